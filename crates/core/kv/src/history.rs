@@ -99,9 +99,14 @@ impl ReadBudget {
         if before >= steps { Ok(()) } else { Err(HistoryError::BudgetExceeded) }
     }
 
+    /// The remaining steps.
+    pub fn left(&self) -> u64 {
+        self.0.load(Ordering::Relaxed)
+    }
+
     /// Whether nothing is left.
     pub fn is_spent(&self) -> bool {
-        self.0.load(Ordering::Relaxed) == 0
+        self.left() == 0
     }
 }
 
@@ -307,6 +312,10 @@ impl History {
 
     pub(crate) fn set_budget(&mut self, budget: Arc<ReadBudget>) {
         self.budget = budget;
+    }
+
+    pub(crate) fn budget(&self) -> &ReadBudget {
+        &self.budget
     }
 
     pub(crate) fn disk(&self) -> Option<&Arc<dyn DiskMaps>> {

@@ -226,6 +226,11 @@ impl State {
         state
     }
 
+    /// The budget for reads of append-only maps.
+    pub fn budget(&self) -> &ReadBudget {
+        self.history.budget()
+    }
+
     /// The same state, with these older entries of append-only maps.
     #[must_use]
     pub fn with_disk_maps(mut self, disk: Arc<dyn DiskMaps>) -> Self {

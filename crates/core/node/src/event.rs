@@ -133,6 +133,8 @@ pub enum QueryAnswer {
     Receipt(Bytes),
     /// To [`Query::Receipt`]: transactions up to this one are archived, and this node cannot read the archive.
     Archived(TxId),
+    /// Only the actor that has sent the transaction gets its receipt.
+    Private,
     /// To [`Query::ReadIndex`]: a snapshot with this transaction is recent enough.
     ReadIndex(TxId),
 }

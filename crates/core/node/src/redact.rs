@@ -34,6 +34,7 @@ impl fmt::Debug for QueryAnswer {
             Self::Status(status) => f.debug_tuple("Status").field(status).finish(),
             Self::Transaction(status) => f.debug_tuple("Transaction").field(status).finish(),
             Self::Receipt(receipt) => f.debug_tuple("Receipt").field(&ByteCount::of(receipt)).finish(),
+            Self::Private => f.write_str("Private"),
             Self::Archived(txid) => f.debug_tuple("Archived").field(txid).finish(),
             Self::ReadIndex(txid) => f.debug_tuple("ReadIndex").field(txid).finish(),
         }
@@ -77,6 +78,7 @@ impl fmt::Debug for Found {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Receipt(receipt) => f.debug_tuple("Receipt").field(&ByteCount::of(receipt)).finish(),
+            Self::Private => f.write_str("Private"),
             Self::Answer(answer) => f.debug_tuple("Answer").field(answer).finish(),
         }
     }

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use synod_kv::{State, Tx};
+use synod_types::codec::DecodeReason;
 use synod_types::{
     ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, Seqno, Time, View, encode_variants, limits,
 };
@@ -169,6 +170,10 @@ pub struct Reply {
     /// The work of the call in gas: a billion takes about a second. Counts towards the budgets of the block and of the
     /// request, and towards the actor's share of the network, even if the call is refused. Not stored in the ledger.
     pub gas: u64,
+    /// Whether only the call's actor gets the transaction's receipt.
+    pub is_private: bool,
+    /// The node extends the read to a multiple of this many microseconds; 0 for no padding. Not stored in the ledger.
+    pub padding_us: u32,
 }
 
 impl Reply {
@@ -184,7 +189,7 @@ impl Reply {
 
     /// A reply that drops the call's writes.
     pub const fn new(status: u16, content_type: ContentType, body: Bytes) -> Self {
-        Self { status, content_type, body, writes: false, claims: None, gas: 0 }
+        Self { status, content_type, body, writes: false, claims: None, gas: 0, is_private: false, padding_us: 0 }
     }
 
     /// Keeps the call's writes.
@@ -201,6 +206,23 @@ impl Reply {
         self
     }
 
+    /// Keeps the transaction's receipt from other actors.
+    #[must_use]
+    pub const fn private(mut self) -> Self {
+        self.is_private = true;
+        self
+    }
+
+    /// Hides how long a read took that had this many `lookups` of records with [`crate::Readers`]. Count a lookup
+    /// whether it has found a record or not. Works only for queries that [`Frontend::takes_long`] reports.
+    #[must_use]
+    pub const fn with_padding(mut self, lookups: u32) -> Self {
+        if lookups > 0 {
+            self.padding_us = lookups.saturating_mul(PADDING_PER_LOOKUP_US).saturating_add(PADDING_PER_READ_US);
+        }
+        self
+    }
+
     /// Sets the digest for the receipt.
     #[must_use]
     pub const fn with_claims(mut self, claims: Digest) -> Self {
@@ -208,6 +230,12 @@ impl Reply {
         self
     }
 }
+
+/// Covers what a read takes longer while the processor's caches are cold.
+const PADDING_PER_READ_US: u32 = 750;
+
+/// Covers loading a record and evaluating a rule. The largest batch then occupies a thread no longer than other reads may.
+const PADDING_PER_LOOKUP_US: u32 = 250;
 
 /// The kind of a reply's body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -223,11 +251,15 @@ pub enum ContentType {
 
 encode_variants! { ContentType { Binary, Text, Json } }
 
+/// The bits in the flags of an encoded reply.
+const WRITES: u8 = 1;
+const PRIVATE: u8 = 2;
+
 impl Encode for Reply {
     fn encode(&self, out: &mut Encoder) {
         self.status.encode(out);
         self.content_type.encode(out);
-        self.writes.encode(out);
+        (u8::from(self.writes) * WRITES + u8::from(self.is_private) * PRIVATE).encode(out);
         self.claims.encode(out);
         self.body.encode(out);
     }
@@ -237,13 +269,19 @@ impl Decode for Reply {
     fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
         let status = u16::decode(input.reading("reply"))?;
         let content_type = ContentType::decode(input)?;
+        let flags = u8::decode(input)?;
+        if flags & !(WRITES | PRIVATE) != 0 {
+            return Err(input.error(DecodeReason::ValueNotAllowed));
+        }
         Ok(Self {
             status,
             content_type,
-            writes: bool::decode(input)?,
+            writes: flags & WRITES != 0,
+            is_private: flags & PRIVATE != 0,
             claims: Option::decode(input)?,
             body: Bytes::copy_from_slice(input.bytes(limits::BLOCK_BYTES_MAX)?),
             gas: 0,
+            padding_us: 0,
         })
     }
 }

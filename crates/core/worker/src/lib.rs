@@ -12,6 +12,7 @@ mod block;
 mod failure;
 mod message;
 mod reader;
+mod readers;
 mod redact;
 mod settings;
 mod snapshot;
@@ -27,6 +28,7 @@ pub use block::{
 };
 pub use message::{Apply, Call, Execute, Executed, Outcome, ToWorker};
 pub use reader::{Committed, Reader};
+pub use readers::{Group, Readers, may_read};
 pub use settings::{AdapterSettings, Configure, DecidedSettings, SettingsRefused};
 pub use snapshot::WorkerSnapshot;
 pub use usage::{state_used, state_used_by};

@@ -185,7 +185,7 @@ impl ClientRead {
     /// What to look for in the block.
     pub fn wanted(&self) -> Wanted {
         match &self.purpose {
-            Purpose::Receipt { .. } => Wanted::Receipt,
+            Purpose::Receipt { .. } => Wanted::Receipt(self.actor),
             Purpose::Retry(waiting) => Wanted::Answer(waiting.request.actor, waiting.request.request_id),
         }
     }

@@ -10,7 +10,8 @@ use bytes::Bytes;
 use synod_crypto::SessionKeys;
 use synod_ledger::{KeyHistory, MaySign, Opened, Receipt, SealedBlock};
 use synod_types::boundary::{LogRecord, Ticket};
-use synod_types::{ActorId, Digest, RequestId, Seqno, TxId, Untrusted};
+use synod_types::{ActorId, Decode, Digest, RequestId, Seqno, TxId, Untrusted};
+use synod_worker::Reply;
 
 use crate::epochs::KeyRing;
 use crate::event::{Answer, Event};
@@ -30,8 +31,8 @@ pub struct Opening {
 
 /// The data to find in a block.
 pub(crate) enum Wanted {
-    /// The transaction's receipt.
-    Receipt,
+    /// The transaction's receipt, for this actor.
+    Receipt(ActorId),
     /// The response to this request.
     Answer(ActorId, RequestId),
 }
@@ -40,6 +41,8 @@ pub(crate) enum Wanted {
 pub enum Found {
     /// A COSE receipt.
     Receipt(Bytes),
+    /// The receipt is private to another actor.
+    Private,
     /// The response to an earlier request.
     Answer(Answer),
 }
@@ -58,11 +61,22 @@ impl Opening {
         // The host may have returned any data.
         let covering = record.check(|record| keys.covering(&record, txid).ok_or(())).ok();
         let found = covering.and_then(|(block, opened, session)| match wanted {
-            Wanted::Receipt => keys.receipt(&block, &opened, session, txid.seqno).map(Found::Receipt),
+            Wanted::Receipt(actor) if is_private_to_another(&block, &opened, txid.seqno, actor) => Some(Found::Private),
+            Wanted::Receipt(_) => keys.receipt(&block, &opened, session, txid.seqno).map(Found::Receipt),
             Wanted::Answer(actor, id) => answer(opened, actor, id, txid).map(Found::Answer),
         });
         Event::Opened { ticket, found }
     }
+}
+
+/// Whether another actor than `reader` has sent the transaction `seqno`, and its adapter has marked it as private.
+fn is_private_to_another(block: &SealedBlock, opened: &Opened, seqno: Seqno, reader: ActorId) -> bool {
+    let requests = opened.content.iter().flat_map(|content| &content.requests);
+    let calls = requests.flat_map(|request| request.calls.iter().map(|call| (request.actor.id, call)));
+    let mut transactions = (block.header.first_seqno.0..).zip(calls.filter(|(_, call)| call.write_set.is_some()));
+    transactions.find(|(at, _)| *at == seqno.0).is_some_and(|(_, (actor, call))| {
+        actor != reader && Reply::from_bytes(&call.reply).map_or(true, |reply| reply.is_private)
+    })
 }
 
 fn answer(opened: Opened, actor: ActorId, id: RequestId, txid: TxId) -> Option<Answer> {

@@ -156,6 +156,9 @@ impl Node {
             (Some(Purpose::Receipt { token }), Some(Found::Receipt(receipt))) => {
                 self.actions.push_back(Action::Answer { token, result: Ok(QueryAnswer::Receipt(receipt)) });
             }
+            (Some(Purpose::Receipt { token }), Some(Found::Private)) => {
+                self.actions.push_back(Action::Answer { token, result: Ok(QueryAnswer::Private) });
+            }
             (Some(Purpose::Retry(waiting)), Some(Found::Answer(answer))) => self.requests.respond(*waiting, Ok(answer)),
             (Some(purpose), _) => self.refuse_read(purpose, Refusal::LedgerUnreadable),
             (None, _) => {}

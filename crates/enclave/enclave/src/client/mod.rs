@@ -11,6 +11,7 @@ pub mod governance_tables;
 pub mod http;
 pub mod identity;
 pub mod metrics;
+mod padding;
 pub mod purpose;
 pub mod queries;
 pub mod quota;

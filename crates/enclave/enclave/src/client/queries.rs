@@ -30,6 +30,11 @@ pub fn response(service: &Service, query: Query, answer: QueryAnswer) -> Respons
             let hint = "retry at another node, or ask the operator for the archive";
             Response { reply: Failure::new(410, "Archived", message, hint).reply(), txid: None }
         }
+        QueryAnswer::Private => {
+            let message = "only the actor that has sent this transaction gets its receipt";
+            let hint = "use the identity of that actor, or ask it for the receipt";
+            Response { reply: Failure::new(403, "ReceiptPrivate", message, hint).reply(), txid: None }
+        }
         QueryAnswer::ReadIndex(txid) => Response { reply: committed(&txid), txid: Some(txid) },
     }
 }

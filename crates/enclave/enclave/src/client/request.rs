@@ -28,6 +28,7 @@ use crate::client::governance::watch::Watch;
 use crate::client::http::error::Failure;
 use crate::client::http::head::ReadOptions;
 use crate::client::http::response::Response;
+use crate::client::padding::padded;
 use crate::client::quota::Permit;
 use crate::client::router::{Route, route};
 use crate::client::service::Service;
@@ -392,7 +393,7 @@ impl Exchange {
             }
         };
         let (shared, purpose, actor) = (Arc::clone(service), *purpose, self.actor.id);
-        let job = move || (!shared.backlogs(purpose).is_used_up(actor)).then(|| read(&shared));
+        let job = move || (!shared.backlogs(purpose).is_used_up(actor)).then(|| padded(|| read(&shared)));
         // The turn is held here too until the response is there. The session counts it before other requests run.
         match pool.run(actor, Arc::clone(&turn), job).await {
             Some(Some((reply, txid))) => Ok(Response { reply, txid: Some(txid) }),
