@@ -3,6 +3,8 @@
 //! ```text
 //! call = 0: u8, key: u64 big-endian, message: the rest
 //!      | 1: u8, key: u64 big-endian
+//!      | 2: u8, key: u64 big-endian, readers: UTF-8, 255: u8, message: the rest
+//!      | 3: u8, name: UTF-8, 255: u8, actors: the rest
 //! ```
 
 use bytes::Bytes;
@@ -16,35 +18,54 @@ pub enum LogCall<'a> {
     Put { key: u64, message: &'a [u8] },
     /// Draw 32 bytes and write them at `key`.
     Random { key: u64 },
+    /// Write `message` at the actor's own `key`, for `readers`.
+    PutPrivate { key: u64, readers: &'a str, message: &'a [u8] },
+    /// Replace the actors of the actor's own group `name`.
+    SetGroup { name: &'a str, actors: &'a [u8] },
 }
 
 const PUT: u8 = 0;
 const RANDOM: u8 = 1;
+const PUT_PRIVATE: u8 = 2;
+const SET_GROUP: u8 = 3;
 
 impl<'a> LogCall<'a> {
     pub fn encode(self) -> Bytes {
-        let (kind, key, message) = match self {
-            Self::Put { key, message } => (PUT, key, message),
-            Self::Random { key } => (RANDOM, key, &[][..]),
+        let parts: &[&[u8]] = match self {
+            Self::Put { key, message } => &[&[PUT], &key.to_be_bytes(), message],
+            Self::Random { key } => &[&[RANDOM], &key.to_be_bytes()],
+            Self::PutPrivate { key, readers, message } => {
+                &[&[PUT_PRIVATE], &key.to_be_bytes(), readers.as_bytes(), &[END], message]
+            }
+            Self::SetGroup { name, actors } => &[&[SET_GROUP], name.as_bytes(), &[END], actors],
         };
-        let mut bytes = Vec::with_capacity(9 + message.len());
-        bytes.push(kind);
-        bytes.extend_from_slice(&key.to_be_bytes());
-        bytes.extend_from_slice(message);
-        bytes.into()
+        parts.concat().into()
     }
 
     /// Decodes a call; `None` if it is malformed. Calls may come from another node's frontend.
     pub fn decode(bytes: &'a [u8]) -> Option<Self> {
         let (kind, rest) = bytes.split_first()?;
-        let (key, message) = rest.split_first_chunk()?;
+        if *kind == SET_GROUP {
+            return text_and_body(rest).map(|(name, actors)| Self::SetGroup { name, actors });
+        }
+        let (key, rest) = rest.split_first_chunk()?;
         let key = u64::from_be_bytes(*key);
         match *kind {
-            PUT if message.len() <= MESSAGE_BYTES_MAX => Some(Self::Put { key, message }),
-            RANDOM if message.is_empty() => Some(Self::Random { key }),
+            PUT if rest.len() <= MESSAGE_BYTES_MAX => Some(Self::Put { key, message: rest }),
+            RANDOM if rest.is_empty() => Some(Self::Random { key }),
+            PUT_PRIVATE => text_and_body(rest).map(|(readers, message)| Self::PutPrivate { key, readers, message }),
             _ => None,
         }
     }
+}
+
+/// Ends a text. UTF-8 never contains this byte.
+const END: u8 = 0xff;
+
+fn text_and_body(bytes: &[u8]) -> Option<(&str, &[u8])> {
+    let mut parts = bytes.splitn(2, |byte| *byte == END);
+    let (text, body) = (str::from_utf8(parts.next()?).ok()?, parts.next()?);
+    (body.len() <= MESSAGE_BYTES_MAX).then_some((text, body))
 }
 
 #[cfg(test)]

@@ -2,51 +2,72 @@
 
 use bytes::Bytes;
 use synod_kv::State;
+use synod_types::ActorId;
 use synod_worker::{ActorFacts, ContentType, Frontend, Method, Plan, Reply, Request, Then};
 
 use crate::call::LogCall;
-use crate::{MESSAGE_BYTES_MAX, MESSAGES, Refusal};
+use crate::{MESSAGE_BYTES_MAX, MESSAGES, Refusal, private};
 
 /// The stateless part.
 pub struct LogFrontend;
 
 impl Frontend for LogFrontend {
-    fn plan(&self, _actor: &ActorFacts, request: &Request<'_>) -> Plan {
-        plan(request).unwrap_or_else(|refusal| Plan::Answer(refusal.reply()))
+    fn plan(&self, actor: &ActorFacts, request: &Request<'_>) -> Plan {
+        plan(actor.id, request).unwrap_or_else(|refusal| Plan::Answer(refusal.reply()))
     }
 
-    fn read(&self, state: &State, _actor: &ActorFacts, query: &[u8]) -> Reply {
-        let key = query.try_into().map(u64::from_be_bytes).map_err(|_| Refusal::CallMalformed);
-        let message = key.and_then(|key| match MESSAGES.get(state, &key) {
-            Ok(Some(message)) => Ok(message.to_bytes()),
+    /// A query is a key, followed by the author if the message is private.
+    fn read(&self, state: &State, actor: &ActorFacts, query: &[u8]) -> Reply {
+        let Some((key, author)) = query.split_first_chunk() else { return Refusal::CallMalformed.reply() };
+        let key = u64::from_be_bytes(*key);
+        let reply = |message| match message {
+            Some(message) => Reply::new(200, ContentType::Binary, message),
+            None => Refusal::KeyNotFound.reply(),
+        };
+        if author.is_empty() {
             // All stored values are valid messages.
-            Ok(None) | Err(_) => Err(Refusal::KeyNotFound),
-        });
-        message.map_or_else(Refusal::reply, |message| Reply::new(200, ContentType::Binary, message))
+            return reply(MESSAGES.get(state, &key).ok().flatten().map(|message| message.to_bytes()));
+        }
+        let Ok(author) = author.try_into().map(ActorId) else { return Refusal::CallMalformed.reply() };
+        reply(private::get(state, actor.id, author, key)).with_padding(1)
+    }
+
+    /// Reads of private messages are padded.
+    fn takes_long(&self, query: &[u8]) -> bool {
+        query.len() > size_of::<u64>()
     }
 }
 
-fn plan(request: &Request<'_>) -> Result<Plan, Refusal> {
-    match request.path.split_once('/') {
-        None => {
-            let key = key(request.path)?;
-            match request.method {
-                Method::Get => Ok(Plan::Read(Bytes::copy_from_slice(&key.to_be_bytes()))),
-                Method::Put if request.body.len() > MESSAGE_BYTES_MAX => Err(Refusal::MessageTooLarge),
-                Method::Put => Ok(execute(LogCall::Put { key, message: request.body })),
-                Method::Post | Method::Delete => Err(Refusal::MethodNotAllowed),
-            }
+fn plan(actor: ActorId, request: &Request<'_>) -> Result<Plan, Refusal> {
+    let body = || Some(request.body).filter(|body| body.len() <= MESSAGE_BYTES_MAX).ok_or(Refusal::MessageTooLarge);
+    let plan = match (request.path.split_once('/'), request.method) {
+        (Some(("private", segment)), Method::Get) => {
+            let author = parameter(request, "author=")?.map_or(Some(actor), ActorId::from_hex);
+            let author = author.ok_or(Refusal::QueryInvalid)?;
+            Plan::Read([&key(segment)?.to_be_bytes()[..], &author.0].concat().into())
         }
-        Some((segment, "random")) => {
-            let key = key(segment)?;
-            if request.method == Method::Post {
-                Ok(execute(LogCall::Random { key }))
-            } else {
-                Err(Refusal::MethodNotAllowed)
-            }
+        (Some(("private", segment)), Method::Put) => {
+            let readers = parameter(request, "readers=")?.unwrap_or_default();
+            execute(LogCall::PutPrivate { key: key(segment)?, readers, message: body()? })
         }
-        Some(_) => Err(Refusal::PathUnknown),
+        // To ignore a list of readers would publish the message.
+        (_, Method::Put | Method::Post) if !request.query.is_empty() => return Err(Refusal::QueryInvalid),
+        (Some(("groups", name)), Method::Put) => execute(LogCall::SetGroup { name, actors: body()? }),
+        (None, Method::Get) => Plan::Read(Bytes::copy_from_slice(&key(request.path)?.to_be_bytes())),
+        (None, Method::Put) => execute(LogCall::Put { key: key(request.path)?, message: body()? }),
+        (Some((segment, "random")), Method::Post) => execute(LogCall::Random { key: key(segment)? }),
+        (None | Some(("private" | "groups", _) | (_, "random")), _) => return Err(Refusal::MethodNotAllowed),
+        (Some(_), _) => return Err(Refusal::PathUnknown),
+    };
+    Ok(plan)
+}
+
+/// The value of the only parameter that the query may have.
+fn parameter<'r>(request: &Request<'r>, prefix: &str) -> Result<Option<&'r str>, Refusal> {
+    if request.query.is_empty() {
+        return Ok(None);
     }
+    request.query.strip_prefix(prefix).map(Some).ok_or(Refusal::QueryInvalid)
 }
 
 fn execute(call: LogCall<'_>) -> Plan {

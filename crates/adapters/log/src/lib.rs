@@ -1,21 +1,25 @@
-//! The smallest useful application: private messages by key.
+//! The smallest useful application: messages by key.
 //!
 //! | request | answer |
 //! |---|---|
 //! | `PUT /app/log/<key>`, any bytes | 200, empty, once the message at `key` has committed |
 //! | `GET /app/log/<key>` | 200, the message's bytes; 404 if there is none |
 //! | `POST /app/log/<key>/random` | 200, 64 hexadecimal digits: fresh random bytes, stored at `key` |
+//! | `PUT /app/log/private/<key>?readers=<list>` | 200; only the actor and these readers can read the message |
+//! | `GET /app/log/private/<key>?author=<actor ID>` | 200, the message; 404 if there is none that the actor may read |
+//! | `PUT /app/log/groups/<name>`, actor IDs | 200; they read the actor's messages that list `group:<name>` |
 //!
 //! A key is a decimal number of 64 bits. Refusals are JSON: see [`Refusal`].
 //!
 //! Each write has a digest in its receipt, see [`claims`]. With the receipt and the message, anyone can prove that the
 //! message was written at that key. The receipt alone reveals nothing.
 //!
-//! The last request shows an advantage of replicating writes instead of calls: its result is random, yet all nodes
+//! A request for random bytes shows an advantage of replicating writes instead of calls: its result is random, yet all nodes
 //! store the same bytes.
 
 mod call;
 mod frontend;
+mod private;
 mod refusal;
 
 use std::sync::Arc;
@@ -23,11 +27,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use synod_crypto::sha256;
 use synod_kv::{Map, Tx, Value};
-use synod_types::Digest;
+use synod_types::{ActorId, Digest};
 use synod_worker::{Adapter, AdapterKit, CallContext, ContentType, Reply, SetupError};
 
 use crate::call::LogCall;
 use crate::frontend::LogFrontend;
+pub use crate::private::is_group_name;
 pub use crate::refusal::Refusal;
 
 /// The adapter's name in paths and in the genesis document.
@@ -51,7 +56,13 @@ pub fn claims(key: u64, message: &[u8]) -> Digest {
     sha256(&[b"synod log message v1", &key.to_be_bytes(), message])
 }
 
-/// The messages.
+/// The digest in the receipt of a private message: SHA-256(`synod log private message v1` || author, 32 B || key, 8 B,
+/// big-endian || message).
+pub fn private_claims(author: ActorId, key: u64, message: &[u8]) -> Digest {
+    sha256(&[b"synod log private message v1", &author.0, &key.to_be_bytes(), message])
+}
+
+/// The messages that all actors read and write.
 static MESSAGES: Map<u64, Value> = Map::from_static("log.messages");
 
 /// The ordered part.
@@ -71,16 +82,27 @@ impl Adapter for Log {
     }
 
     fn execute(&mut self, tx: &mut Tx<'_>, context: &CallContext<'_>, input: &[u8]) -> Reply {
+        let actor = context.actor.id;
+        let written = || Reply::new(200, ContentType::Binary, Bytes::new()).with_writes();
         match LogCall::decode(input) {
             Some(LogCall::Put { key, message }) => {
                 MESSAGES.put(tx, &key, &Value::new(message));
-                Reply::new(200, ContentType::Binary, Bytes::new()).with_writes().with_claims(claims(key, message))
+                written().with_claims(claims(key, message))
             }
             Some(LogCall::Random { key }) => {
                 let drawn = draw(context);
                 MESSAGES.put(tx, &key, &Value::new(&drawn.0));
                 Reply::text(200, drawn.to_hex()).with_writes().with_claims(claims(key, &drawn.0))
             }
+            Some(LogCall::PutPrivate { key, readers, message }) => match private::put(tx, actor, key, readers, message)
+            {
+                Ok(()) => written().private().with_claims(private_claims(actor, key, message)),
+                Err(refusal) => refusal.reply(),
+            },
+            Some(LogCall::SetGroup { name, actors }) => match private::set_group(tx, actor, name, actors) {
+                Ok(()) => written().private(),
+                Err(refusal) => refusal.reply(),
+            },
             None => Refusal::CallMalformed.reply(),
         }
     }

@@ -3,11 +3,12 @@
 use synod_worker::Reply;
 
 use crate::MESSAGE_BYTES_MAX;
+use crate::private::{GROUP_ACTORS_MAX, GROUP_NAME_BYTES_MAX, READERS_MAX};
 
 /// The reason why a request was refused. The response is `{"error":{"code","message","hint"}}`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refusal {
-    /// There is no message at the key.
+    /// There is no message at the key, or the actor may not read it.
     KeyNotFound,
     /// The path's first segment is not a decimal number of 64 bits.
     KeyInvalid,
@@ -17,6 +18,12 @@ pub enum Refusal {
     MethodNotAllowed,
     /// The message is above [`MESSAGE_BYTES_MAX`].
     MessageTooLarge,
+    /// The query has a parameter that the path does not take, or an invalid author.
+    QueryInvalid,
+    /// The list of a message's readers is malformed or too long.
+    ReadersInvalid,
+    /// The name of a group, or the list of its actors, is malformed or too long.
+    GroupInvalid,
     /// The call is malformed, because another version of the program created it.
     CallMalformed,
 }
@@ -25,7 +32,9 @@ impl Refusal {
     /// The HTTP status.
     pub const fn status(self) -> u16 {
         match self {
-            Self::KeyInvalid | Self::CallMalformed => 400,
+            Self::KeyInvalid | Self::QueryInvalid | Self::ReadersInvalid | Self::GroupInvalid | Self::CallMalformed => {
+                400
+            }
             Self::KeyNotFound | Self::PathUnknown => 404,
             Self::MethodNotAllowed => 405,
             Self::MessageTooLarge => 413,
@@ -45,13 +54,33 @@ impl Refusal {
         match self {
             Self::KeyNotFound => ("there is no message at this key", "PUT a message first".into()),
             Self::KeyInvalid => ("the key is not a decimal number of 64 bits", "use a path such as /app/log/42".into()),
-            Self::PathUnknown => ("the log has no such path", "use /app/log/<key> or /app/log/<key>/random".into()),
+            Self::PathUnknown => (
+                "the log has no such path",
+                "use /app/log/ with <key>, <key>/random, private/<key> or groups/<name>".into(),
+            ),
             Self::MethodNotAllowed => {
                 ("the path does not support this method", "PUT or GET a key; POST to its /random".into())
             }
             Self::MessageTooLarge => {
                 ("the message is too large", format!("send at most {MESSAGE_BYTES_MAX} bytes; split larger messages"))
             }
+            Self::QueryInvalid => (
+                "the query is not valid for this path",
+                "PUT /app/log/private/<key>?readers=<list>, or GET /app/log/private/<key>?author=<actor ID>".into(),
+            ),
+            Self::ReadersInvalid => (
+                "the list of readers is not valid",
+                format!(
+                    "list at most {READERS_MAX} of <actor ID>, group:<name> and everyone, with plain commas and colons"
+                ),
+            ),
+            Self::GroupInvalid => (
+                "the group is not valid",
+                format!(
+                    "name it with at most {GROUP_NAME_BYTES_MAX} characters of a-z, 0-9 and hyphen; \
+                     list at most {GROUP_ACTORS_MAX} actor IDs, with commas"
+                ),
+            ),
             Self::CallMalformed => ("the call is malformed", "run the same release on all nodes".into()),
         }
     }

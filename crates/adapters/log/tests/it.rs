@@ -209,3 +209,94 @@ proptest! {
         reader.frontend(LOG).expect("the log is there").read(&reader.latest().state, &ACTOR, &body);
     }
 }
+
+mod private {
+    use std::collections::BTreeMap;
+
+    use super::*;
+
+    /// Processes a request of the actor with this number.
+    fn send(worker: &mut Worker, actor: u8, method: Method, target: &str, body: &str) -> Reply {
+        let actor = ActorFacts { id: ActorId([actor; 32]), ..ACTOR };
+        let (path, query) = target.split_once('?').unwrap_or((target, ""));
+        let reader = worker.reader();
+        let frontend = reader.frontend(LOG).expect("the log is there");
+        match frontend.plan(&actor, &Request { method, path, query, body: body.as_bytes(), now: Time(0) }) {
+            Plan::Answer(reply) => reply,
+            Plan::Read(query) => {
+                let reply = frontend.read(&reader.latest().state, &actor, &query);
+                assert_eq!(reply.padding_us > 0, frontend.takes_long(&query), "only long reads can be padded");
+                reply
+            }
+            Plan::Execute { mut calls, .. } => {
+                let env = BlockEnv { view: View(2), first_seqno: worker.tip().next(), time: Time(0), seed: [0; 32] };
+                let execute = Execute::one(env, vec![Call { adapter: LOG, actor, input: calls.remove(0) }]);
+                let mut executed = worker.handle(ToWorker::Execute(execute)).expect("an execution is answered");
+                worker.handle(ToWorker::Commit { upto: worker.tip() });
+                executed.outcomes.remove(0).reply
+            }
+        }
+    }
+
+    fn id(actor: u8) -> String {
+        ActorId([actor; 32]).to_hex()
+    }
+
+    #[test]
+    fn mistakes_in_readers_publish_nothing() {
+        let many = vec![id(2); 33].join(",");
+        let rows = [
+            (format!("7?readers={}", id(2)), "QueryInvalid"),
+            (format!("private/7?reader={}", id(2)), "QueryInvalid"),
+            ("private/7?readers=bob".into(), "ReadersInvalid"),
+            ("private/7?readers=group:".into(), "ReadersInvalid"),
+            (format!("private/7?readers={many}"), "ReadersInvalid"),
+            ("groups/banks".into(), "GroupInvalid"),
+        ];
+        for (target, code) in rows {
+            let reply = send(&mut worker(), 1, Method::Put, &target, "secret");
+            assert!(!reply.writes && String::from_utf8_lossy(&reply.body).contains(code), "{target}");
+        }
+    }
+
+    /// A write of `author`: the actors of group `number`, or the readers of the message at key `number`.
+    fn write() -> impl Strategy<Value = (u8, bool, u8, Vec<String>)> {
+        let actor = || (1..=4u8).prop_map(id);
+        let reader = prop_oneof![4 => actor(), 4 => "group:[01]", 1 => "everyone"];
+        prop_oneof![
+            (1..=3u8, Just(true), 0..2u8, prop::collection::vec(actor(), 0..3)),
+            (1..=3u8, Just(false), 0..2u8, prop::collection::vec(reader, 0..3)),
+        ]
+    }
+
+    proptest! {
+        #[test]
+        fn readers_see_a_message_and_others_see_none(writes in prop::collection::vec(write(), 1..20)) {
+            let (mut worker, mut groups, mut messages) = (worker(), BTreeMap::new(), BTreeMap::new());
+            let absent = send(&mut worker, 1, Method::Get, "private/0", "");
+            for (step, (author, is_group, number, list)) in writes.into_iter().enumerate() {
+                let (target, body) = if is_group {
+                    groups.insert((author, format!("group:{number}")), list.clone());
+                    (format!("groups/{number}"), list.join(","))
+                } else {
+                    messages.insert((author, number), (step.to_string(), list.clone()));
+                    (format!("private/{number}?readers={}", list.join(",")), step.to_string())
+                };
+                let reply = send(&mut worker, author, Method::Put, &target, &body);
+                prop_assert!(reply.writes && reply.is_private);
+
+                for ((&(author, key), (message, readers)), reader) in messages.iter().flat_map(|m| [m; 4].into_iter().zip(1..)) {
+                    let is_in = |group: &String| groups.get(&(author, group.clone())).is_some_and(|ids| ids.contains(&id(reader)));
+                    let is_listed = readers.iter().any(|listed| listed == "everyone" || *listed == id(reader) || is_in(listed));
+                    let reply = send(&mut worker, reader, Method::Get, &format!("private/{key}?author={}", id(author)), "");
+                    if reader == author || is_listed {
+                        prop_assert_eq!(&reply.body[..], message.as_bytes());
+                    } else {
+                        prop_assert_eq!(&reply, &absent);
+                    }
+                    prop_assert_eq!(send(&mut worker, reader, Method::Get, &key.to_string(), "").status, 404);
+                }
+            }
+        }
+    }
+}

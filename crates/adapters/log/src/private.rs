@@ -1,0 +1,80 @@
+//! Private messages: their author names the readers.
+//!
+//! Each author has its own keys. In a shared space, a write could destroy a hidden message, and the refund of state would
+//! reveal its size.
+
+use std::convert::Infallible;
+
+use bytes::Bytes;
+use synod_kv::{Map, MapName, State, Tx, Value};
+use synod_types::ActorId;
+use synod_worker::{Group, Readers, may_read};
+
+use crate::Refusal;
+
+/// The messages by author and key.
+static MESSAGES: Map<(ActorId, u64), Value> = Map::from_static("log.private");
+
+/// The readers of each message, as the author has listed them.
+static READERS: Map<(ActorId, u64), Value> = Map::from_static("log.readers");
+
+const GROUPS: MapName = MapName::from_static("log.groups");
+
+/// Stores a message. `readers` is a list with commas, of actor IDs, `group:NAME` and `everyone`.
+pub fn put(tx: &mut Tx<'_>, author: ActorId, key: u64, readers: &str, message: &[u8]) -> Result<(), Refusal> {
+    reader_set(author, readers).ok_or(Refusal::ReadersInvalid)?;
+    READERS.put(tx, &(author, key), &Value::new(readers.as_bytes()));
+    MESSAGES.put(tx, &(author, key), &Value::new(message));
+    Ok(())
+}
+
+/// The message of `author` at `key`, if there is one that `reader` may read.
+pub fn get(state: &State, reader: ActorId, author: ActorId, key: u64) -> Option<Bytes> {
+    let readers = READERS.get(state, &(author, key)).ok()??;
+    let reader_set = reader_set(author, str::from_utf8(readers.as_slice()).ok()?)?;
+    let Ok(true) = may_read(state, reader, reader_set, Err) else { return None };
+    Some(MESSAGES.get(state, &(author, key)).ok()??.to_bytes())
+}
+
+/// Replaces a group of `owner`. `actors` is a list of actor IDs, with commas.
+pub fn set_group(tx: &mut Tx<'_>, owner: ActorId, name: &str, actors: &[u8]) -> Result<(), Refusal> {
+    let actors = str::from_utf8(actors).ok().and_then(|actors| list(actors, GROUP_ACTORS_MAX, ActorId::from_hex));
+    let (group, actors) = group(owner, name).zip(actors).ok_or(Refusal::GroupInvalid)?;
+    group.set(tx, &actors);
+    Ok(())
+}
+
+/// The author and the listed readers. The log has no rules.
+fn reader_set(author: ActorId, readers: &str) -> Option<Vec<Readers<Infallible>>> {
+    let mut reader_set = list(readers, READERS_MAX, |reader| match reader.strip_prefix("group:") {
+        Some(name) => group(author, name).map(Readers::Group),
+        None if reader == "everyone" => Some(Readers::Everyone),
+        None => ActorId::from_hex(reader).map(Readers::Actor),
+    })?;
+    reader_set.push(Readers::Actor(author));
+    Some(reader_set)
+}
+
+fn group(owner: ActorId, name: &str) -> Option<Group> {
+    is_group_name(name).then(|| Group::new(GROUPS, owner, name))
+}
+
+/// Whether `name` can name a group: 1 to 32 lower-case letters, digits and hyphens.
+pub fn is_group_name(name: &str) -> bool {
+    let is_allowed = |byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-');
+    (1..=GROUP_NAME_BYTES_MAX).contains(&name.len()) && name.bytes().all(is_allowed)
+}
+
+fn list<T>(text: &str, count_max: usize, item: impl Fn(&str) -> Option<T>) -> Option<Vec<T>> {
+    let items: Vec<T> = text.trim().split_terminator(',').take(count_max + 1).map(item).collect::<Option<_>>()?;
+    (items.len() <= count_max).then_some(items)
+}
+
+/// The most actors and groups that a message lists: checking them stays within the padding of a read.
+pub const READERS_MAX: usize = 32;
+
+/// The most actors of a group: their IDs take as much as the largest message.
+pub const GROUP_ACTORS_MAX: usize = 1_000;
+
+/// The longest name of a group, in bytes: a few words.
+pub const GROUP_NAME_BYTES_MAX: usize = 32;
