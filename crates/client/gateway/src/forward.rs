@@ -16,11 +16,11 @@ pub(crate) struct ForwardedResponse {
     pub txid: Option<TxId>,
 }
 
-/// Forwards `body` to the Ethereum instance `instance`. The client adds a request id, so that retries at other nodes
+/// Forwards `body` to an `endpoint`. The client adds a request id, so that retries at other nodes
 /// execute the request only once. If a tool sends the same body again, it is a new request, and the nodes report the
 /// duplicate.
-pub(crate) async fn forward(client: &Client, instance: &str, body: Bytes) -> ForwardedResponse {
-    let request = Request::post(format!("/app/evm/{instance}"), body.clone());
+pub(crate) async fn forward(client: &Client, endpoint: &str, body: Bytes) -> ForwardedResponse {
+    let request = Request::post(format!("/app/evm/{endpoint}"), body.clone());
     match client.send(request).await {
         Ok(response) if response.is_success() => ForwardedResponse { body: response.body, txid: response.txid },
         Ok(response) => ForwardedResponse { body: refusal(&body, &response), txid: None },

@@ -28,6 +28,7 @@
 
 mod access;
 mod batch;
+mod endpoint;
 mod error;
 mod filters;
 mod forward;

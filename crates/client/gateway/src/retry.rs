@@ -23,12 +23,12 @@ use crate::pool::{Pool, QueueOutcome, TOO_HIGH};
 use crate::sender::sender;
 
 /// Like [`forward`], but retries early transactions and those that did not fit into a block.
-pub(crate) async fn forward_with_retry(client: &Client, pool: &Pool, instance: &str, body: Bytes) -> ForwardedResponse {
+pub(crate) async fn forward_with_retry(client: &Client, pool: &Pool, endpoint: &str, body: Bytes) -> ForwardedResponse {
     let is_sending = mentions(&body, &SENDING);
     if is_sending {
         pool.record_arrival();
     }
-    let answered = forward(client, instance, body.clone()).await;
+    let answered = forward(client, endpoint, body.clone()).await;
     let is_postponed = || POSTPONED.iter().any(|words| contains(&answered.body, words));
     if !is_sending || (pool.is_empty() && !is_postponed()) {
         return answered;
@@ -39,14 +39,14 @@ pub(crate) async fn forward_with_retry(client: &Client, pool: &Pool, instance: &
     // If the counts differ, responses cannot be assigned to requests.
     let Some(answers) = answers.filter(|answers| answers.len() == items.len()) else { return answered };
     let mut answers = Answers { all: answers, txid: answered.txid };
-    answers.complete(client, instance, &items).await;
+    answers.complete(client, endpoint, &items).await;
 
-    let held = items.iter().zip(&answers.all).map(|(item, answer)| pool.hold(client, instance, item, answer));
+    let held = items.iter().zip(&answers.all).map(|(item, answer)| pool.hold(client, endpoint, item, answer));
     let held: Vec<_> = held.collect();
     let accepted = items.iter().zip(&answers.all).filter(|(_, answer)| contains(answer.get().as_bytes(), RESULT));
     let accepted = accepted.filter_map(|(item, _)| transaction(item));
     let accepted = accepted.filter_map(|transaction| Some((sender(&transaction)?, transaction.nonce())));
-    let successors = pool.clone().send_successors(client.clone(), instance.to_owned(), accepted.collect());
+    let successors = pool.clone().send_successors(client.clone(), endpoint.to_owned(), accepted.collect());
     // A task of its own, because this client may disconnect, and others wait for the successors. It does not panic.
     let _ = tokio::spawn(successors).await;
 
@@ -77,15 +77,15 @@ impl Answers {
     ///
     /// # Errors
     /// The error response, if the nodes refuse the whole batch.
-    pub(crate) async fn ask(client: &Client, instance: &str, items: &[&RawValue]) -> Result<Self, Bytes> {
-        let mut answers = Self::ask_once(client, instance, items).await?;
-        answers.complete(client, instance, items).await;
+    pub(crate) async fn ask(client: &Client, endpoint: &str, items: &[&RawValue]) -> Result<Self, Bytes> {
+        let mut answers = Self::ask_once(client, endpoint, items).await?;
+        answers.complete(client, endpoint, items).await;
         Ok(answers)
     }
 
     /// Finds transactions that were refused because they had been executed already: a copy of an earlier request may
     /// arrive late if a leader fails. Their response is the hash.
-    pub async fn find_executed(&mut self, client: &Client, instance: &str, items: &[&RawValue]) {
+    pub async fn find_executed(&mut self, client: &Client, endpoint: &str, items: &[&RawValue]) {
         for (item, answer) in items.iter().zip(&mut self.all) {
             if !contains(answer.get().as_bytes(), TOO_LOW) {
                 continue;
@@ -95,16 +95,16 @@ impl Answers {
             let receipt =
                 format!(r#"{{"jsonrpc":"2.0","id":1,"method":"eth_getTransactionReceipt","params":["{hex}"]}}"#);
             let Some(receipt) = raw(receipt.as_bytes()) else { continue };
-            let found = Self::ask_once(client, instance, &[&receipt]).await;
+            let found = Self::ask_once(client, endpoint, &[&receipt]).await;
             if found.is_ok_and(|found| contains(found.all[0].get().as_bytes(), "transactionHash")) {
                 *answer = hash;
             }
         }
     }
 
-    async fn ask_once(client: &Client, instance: &str, items: &[&RawValue]) -> Result<Self, Bytes> {
+    async fn ask_once(client: &Client, endpoint: &str, items: &[&RawValue]) -> Result<Self, Bytes> {
         let body = serde_json::to_string(items).expect("raw JSON serialises");
-        let ForwardedResponse { body, txid } = forward(client, instance, body.into()).await;
+        let ForwardedResponse { body, txid } = forward(client, endpoint, body.into()).await;
         match list(&body).filter(|answers| answers.len() == items.len()) {
             Some(all) => Ok(Self { all, txid }),
             None => Err(body),
@@ -112,7 +112,7 @@ impl Answers {
     }
 
     /// Retries those of `items` that did not fit into a block, as long as others succeed.
-    async fn complete(&mut self, client: &Client, instance: &str, items: &[&RawValue]) {
+    async fn complete(&mut self, client: &Client, endpoint: &str, items: &[&RawValue]) {
         let mut before = usize::MAX;
         loop {
             let found: Vec<usize> = (0..items.len()).filter(|place| self.needs_retry(*place)).collect();
@@ -121,7 +121,7 @@ impl Answers {
             }
             before = found.len();
             let again: Vec<_> = found.iter().map(|place| items[*place]).collect();
-            let Ok(answers) = Self::ask_once(client, instance, &again).await else { return };
+            let Ok(answers) = Self::ask_once(client, endpoint, &again).await else { return };
             for (place, answer) in found.into_iter().zip(answers.all) {
                 self.all[place] = answer;
             }

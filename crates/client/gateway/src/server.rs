@@ -17,6 +17,7 @@ use synod_types::limits::REQUEST_BODY_BYTES_MAX;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, Semaphore};
 
+use crate::endpoint::endpoint;
 use crate::forward::{ForwardedResponse, LIMIT_EXCEEDED, SERVER_ERROR, error_answer};
 use crate::idle::{Idle, IdleConnections};
 use crate::{GatewayState, batch};
@@ -94,12 +95,15 @@ async fn answer(request: Request<Incoming>, state: &GatewayState) -> Answer {
 }
 
 async fn post(request: Request<Incoming>, path: &str, state: &GatewayState) -> Answer {
-    let Some(instance) = instance(path) else {
-        return text(StatusCode::NOT_FOUND, "the path must be / or the name of an Ethereum instance\n");
+    let Some(endpoint) = endpoint(path, request.headers()) else {
+        return text(
+            StatusCode::NOT_FOUND,
+            "the path must be / or the name of an Ethereum instance, then /t/TOKEN for a login\n",
+        );
     };
     match Limited::new(request.into_body(), REQUEST_BODY_BYTES_MAX).collect().await {
         Ok(body) => {
-            let ForwardedResponse { body, txid } = batch::answer(state, instance, body.to_bytes()).await;
+            let ForwardedResponse { body, txid } = batch::answer(state, &endpoint, body.to_bytes()).await;
             with_txid(json(StatusCode::OK, body), txid)
         }
         Err(error) if error.is::<http_body_util::LengthLimitError>() => {
@@ -107,17 +111,6 @@ async fn post(request: Request<Incoming>, path: &str, state: &GatewayState) -> A
             json(StatusCode::PAYLOAD_TOO_LARGE, error_answer(b"", LIMIT_EXCEEDED, &message))
         }
         Err(_) => json(StatusCode::BAD_REQUEST, error_answer(b"", SERVER_ERROR, "the request is incomplete")),
-    }
-}
-
-/// The instance in a path; the root is the live one.
-fn instance(path: &str) -> Option<&str> {
-    let name = path.strip_prefix('/')?;
-    let plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.'));
-    match name {
-        "" => Some("main"),
-        _ if plain => Some(name),
-        _ => None,
     }
 }
 
@@ -171,17 +164,3 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 /// The timeout for a complete request head. Also closes idle connections.
 const HEADER_WITHIN: Duration = Duration::from_secs(600);
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn paths_contain_only_the_instance() {
-        assert_eq!(instance("/"), Some("main"));
-        assert_eq!(instance("/block-17"), Some("block-17"));
-        for path in ["", "/a/b", "/a%20b", "/../node/status", "/a?b"] {
-            assert_eq!(instance(path), None, "{path:?}");
-        }
-    }
-}

@@ -60,18 +60,18 @@ pub(crate) async fn answer(
         "eth_newPendingTransactionFilter" => install(filters, upstream, Kind::Pending, 0).await,
         "eth_uninstallFilter" => {
             let name: String = parameter(params)?;
-            Ok(filters.uninstall(Instant::now(), upstream.instance, &name).to_string())
+            Ok(filters.uninstall(Instant::now(), upstream.endpoint, &name).to_string())
         }
         "eth_getFilterLogs" => {
             let name: String = parameter(params)?;
-            match filters.find(Instant::now(), upstream.instance, &name).as_ref().map(|filter| &filter.kind) {
+            match filters.find(Instant::now(), upstream.endpoint, &name).as_ref().map(|filter| &filter.kind) {
                 Some(Kind::Logs(criteria)) => all_logs(upstream, criteria).await,
                 _ => Err(not_found()),
             }
         }
         _ => {
             let name: String = parameter(params)?;
-            let filter = filters.find(Instant::now(), upstream.instance, &name).ok_or_else(not_found)?;
+            let filter = filters.find(Instant::now(), upstream.endpoint, &name).ok_or_else(not_found)?;
             let mut told = filter.told.lock().await;
             match &filter.kind {
                 Kind::Logs(criteria) => new_logs(upstream, criteria, &mut told).await,
@@ -84,7 +84,7 @@ pub(crate) async fn answer(
 
 async fn install(filters: &Filters, upstream: Upstream<'_>, kind: Kind, size: usize) -> Result<String, RpcError> {
     let told = AsyncMutex::new(upstream.head().await?);
-    let filter = Filter { instance: upstream.instance.to_owned(), kind, told };
+    let filter = Filter { endpoint: upstream.endpoint.to_owned(), kind, told };
     match filters.install(Instant::now(), filter, size) {
         Ok(name) => Ok(format!("\"{name}\"")),
         Err(table::TableFull) => Err(RpcError::new(LIMIT_EXCEEDED, "too many filters: uninstall unused ones")),

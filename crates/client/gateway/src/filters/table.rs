@@ -8,17 +8,16 @@ use serde_json::{Map, Value};
 use synod_client::RequestIds;
 use tokio::sync::Mutex as AsyncMutex;
 
-/// All filters of a gateway. Every client of the gateway has the same permissions, so filter ids need not be secret.
-#[derive(Debug, Default)]
+/// All filters of a gateway. All clients of an endpoint have the same permissions, so filter ids need not be secret.
+#[derive(Default)]
 pub(crate) struct Filters {
     table: Mutex<Table>,
 }
 
 /// One filter.
-#[derive(Debug)]
 pub(crate) struct Filter {
-    /// The instance.
-    pub instance: String,
+    /// The endpoint. It may contain a login token.
+    pub endpoint: String,
     /// The kind of filter.
     pub kind: Kind,
     /// The last reported block. Locked during a query, so that concurrent clients receive each change only once between
@@ -48,13 +47,12 @@ pub(crate) struct Criteria {
     pub to: Option<u64>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Default)]
 struct Table {
     names: RequestIds,
     filters: HashMap<String, Entry>,
 }
 
-#[derive(Debug)]
 struct Entry {
     filter: Arc<Filter>,
     size: usize,
@@ -88,11 +86,11 @@ impl Filters {
         Ok(name)
     }
 
-    /// The filter of this instance with this id. Renews its lifetime.
-    pub(crate) fn find(&self, now: Instant, instance: &str, name: &str) -> Option<Arc<Filter>> {
+    /// The filter of this endpoint with this id. Renews its lifetime.
+    pub(crate) fn find(&self, now: Instant, endpoint: &str, name: &str) -> Option<Arc<Filter>> {
         let mut table = self.lock();
         let entry = table.filters.get_mut(name).filter(|entry| entry.is_active(now))?;
-        if entry.filter.instance != instance {
+        if entry.filter.endpoint != endpoint {
             return None;
         }
         entry.used = now;
@@ -100,8 +98,8 @@ impl Filters {
     }
 
     /// Removes a filter. Returns whether it existed.
-    pub(crate) fn uninstall(&self, now: Instant, instance: &str, name: &str) -> bool {
-        let found = self.find(now, instance, name).is_some();
+    pub(crate) fn uninstall(&self, now: Instant, endpoint: &str, name: &str) -> bool {
+        let found = self.find(now, endpoint, name).is_some();
         found && self.lock().filters.remove(name).is_some()
     }
 
@@ -124,8 +122,8 @@ const FILTERS_BYTES_MAX: usize = 64 << 20;
 mod tests {
     use super::*;
 
-    fn blocks(instance: &str) -> Filter {
-        Filter { instance: instance.into(), kind: Kind::Blocks, told: AsyncMutex::new(0) }
+    fn blocks(endpoint: &str) -> Filter {
+        Filter { endpoint: endpoint.into(), kind: Kind::Blocks, told: AsyncMutex::new(0) }
     }
 
     #[test]

@@ -7,13 +7,13 @@ use synod_client::Client;
 
 use crate::forward::{LIMIT_EXCEEDED, SERVER_ERROR, forward};
 
-/// One instance on the nodes.
+/// One endpoint on the nodes.
 #[derive(Clone, Copy)]
 pub(crate) struct Upstream<'a> {
     /// The nodes.
     pub client: &'a Client,
-    /// The instance.
-    pub instance: &'a str,
+    /// The endpoint.
+    pub endpoint: &'a str,
 }
 
 /// A JSON-RPC error.
@@ -87,7 +87,7 @@ impl Upstream<'_> {
     }
 
     async fn post(self, body: &Value) -> Result<String, RpcError> {
-        let answer = forward(self.client, self.instance, body.to_string().into()).await.body;
+        let answer = forward(self.client, self.endpoint, body.to_string().into()).await.body;
         String::from_utf8(answer.into()).map_err(|_| not_understood())
     }
 }
