@@ -9,6 +9,8 @@ use synod_kv::{Lookup, Tx};
 use synod_types::{ActorId, Decode};
 use synod_worker::{Adapter, BlockEnv, CallContext, ContentType, Reply, SetupError};
 
+use crate::access::audit;
+use crate::access::login::Login;
 use crate::call::{Action, Call, SignedTransaction};
 use crate::chain::{AcceptedTransaction, Chain};
 use crate::claims::{Origin, claims};
@@ -101,6 +103,18 @@ impl EvmAdapter {
             Action::CloseEmpty => {
                 self.close_empty(tx, &instance).unwrap_or_else(|damaged| HttpError::from(damaged).reply())
             }
+            Action::Login(login) => {
+                self.login(tx, context, &instance, &login).unwrap_or_else(|error| render::call_error(&error))
+            }
+            Action::Revoke(token) => match token.revoke(tx, context, &instance) {
+                true => render::call_result("true").with_writes().private(),
+                false => render::call_error(&RpcError::token_invalid()),
+            },
+            Action::Audit(body) if audit::auditors().contains(tx, context.actor.id) => {
+                audit::record(tx, context, &instance, &body);
+                Reply::text(200, "").with_writes().private()
+            }
+            Action::Audit(_) => Reply::text(403, ""),
             other => self.administer(tx, context, &instance, other).unwrap_or_else(|error| error.reply()),
         }
     }
@@ -135,7 +149,7 @@ impl EvmAdapter {
             Some(live) => live,
             None => LiveBlock::open(&chain, tx, &self.codes, context.block, name)?,
         };
-        let taken = live.take(&chain, tx, &self.codes, (context.actor.id, transaction));
+        let taken = live.take(&chain, tx, &self.codes, context, transaction);
         // If the block's first transaction was refused, the block was never opened, and the writes of opening are
         // dropped.
         if taken.is_ok() || live.resync(&chain, tx) {
@@ -161,6 +175,22 @@ impl EvmAdapter {
         let chain = self.chain(tx, name)?.ok_or_else(|| RpcError::instance_unknown(name))?;
         let account = chain.store(tx, &self.codes).account(address)?;
         Ok(account.map_or(0, |account| account.nonce))
+    }
+
+    fn login(
+        &mut self,
+        tx: &mut Tx<'_>,
+        context: &CallContext<'_>,
+        name: &str,
+        login: &Login,
+    ) -> Result<Reply, RpcError> {
+        let chain = self.chain(tx, name)?.ok_or_else(|| RpcError::instance_unknown(name))?;
+        // An actor chooses the chain id of an import, and members may give its name to a live instance.
+        if !chain.instance.is_live() {
+            return Err(RpcError::instance_is_historic(name));
+        }
+        let token = login.begin(tx, context, name, chain.instance.chain_id).map_err(RpcError::login_refused)?;
+        Ok(render::call_result(&format!("\"{}\"", token.expose_secret())).with_writes().private())
     }
 
     fn administer(
@@ -212,9 +242,13 @@ impl EvmAdapter {
                 put_instance(tx, name, &Instance { kind, ..chain.instance.clone() });
                 Ok(written(&json!({"instance": name, "complete": true})))
             }
-            Action::Create { .. } | Action::Transact(_) | Action::PendingNonce(_) | Action::CloseEmpty => {
-                Err(HttpError::bad_request("a call of another kind was expected"))
-            }
+            Action::Create { .. }
+            | Action::Transact(_)
+            | Action::PendingNonce(_)
+            | Action::CloseEmpty
+            | Action::Login(_)
+            | Action::Revoke(_)
+            | Action::Audit(_) => Err(HttpError::bad_request("a call of another kind was expected")),
         }
     }
 }
@@ -266,7 +300,8 @@ fn written(answer: &serde_json::Value) -> Reply {
 fn accepted_reply(instance: &str, origin: Origin, taken: &AcceptedTransaction) -> Reply {
     let body = Bytes::copy_from_slice(taken.hash.as_slice());
     let claims = claims(instance, origin, taken.hash, taken.success);
-    Reply::new(200, ContentType::Binary, body).with_writes().with_claims(claims)
+    let reply = Reply::new(200, ContentType::Binary, body).with_writes().with_claims(claims);
+    if taken.is_private { reply.private() } else { reply }
 }
 
 impl From<TxRefused> for RpcError {

@@ -7,6 +7,8 @@ use synod_types::codec::DecodeReason;
 use synod_types::limits::REQUEST_BODY_BYTES_MAX;
 use synod_types::{Decode, DecodeError, Decoder, Encode, Encoder};
 
+use crate::access::audit::AUDIT_BODY_BYTES_MAX;
+use crate::access::login::{Login, Token};
 use crate::alloc::Alloc;
 use crate::block_extras::BlockExtras;
 use crate::fork::Forks;
@@ -54,6 +56,12 @@ pub(crate) enum Action {
     Import(SignedTransaction),
     /// Close an empty block of a live instance, if one is due: see [`crate::trailing`].
     CloseEmpty,
+    /// Store a login, and return its token.
+    Login(Login),
+    /// End the login with this token.
+    Revoke(Token),
+    /// Record that an auditor sends this body.
+    Audit(Bytes),
 }
 
 /// A signed transaction with its recovered sender.
@@ -113,6 +121,18 @@ impl Encode for Call {
                 transaction.encode(out);
             }
             Action::CloseEmpty => 8u8.encode(out),
+            Action::Login(login) => {
+                9u8.encode(out);
+                login.encode(out);
+            }
+            Action::Revoke(token) => {
+                10u8.encode(out);
+                token.encode(out);
+            }
+            Action::Audit(body) => {
+                11u8.encode(out);
+                out.bytes(body);
+            }
         }
     }
 }
@@ -137,6 +157,9 @@ impl Decode for Call {
             6 => Action::Complete,
             7 => Action::Import(SignedTransaction::decode(input)?),
             8 => Action::CloseEmpty,
+            9 => Action::Login(Login::decode(input)?),
+            10 => Action::Revoke(Token::decode(input)?),
+            11 => Action::Audit(Bytes::copy_from_slice(input.bytes(AUDIT_BODY_BYTES_MAX)?)),
             _ => return Err(refused),
         };
         Ok(Self { instance, action })

@@ -5,8 +5,9 @@ use alloy_primitives::{B256, U256, keccak256};
 use revm::context::result::ExecutionResult;
 use revm::context::{BlockEnv, CfgEnv};
 use synod_kv::{Lookup, Tx};
-use synod_types::Seqno;
+use synod_types::{ActorId, Seqno};
 
+use crate::access::Parties;
 use crate::block::{Position, block_env};
 use crate::call::SignedTransaction;
 use crate::code_cache::CodeCache;
@@ -61,11 +62,17 @@ const INDEX_BYTES_MAX: u64 = 12 << 20;
 /// The most transactions of one block: a historic block is closed in one piece.
 const TRANSACTIONS_MAX: u32 = 1 << 16;
 
+/// The log indexes that are reserved for each confidential transaction. The largest receipt has fewer logs.
+const LOG_INDEXES_PER_TRANSACTION: u64 = 1 << 18;
+
+const _: () = assert!((RECEIPT_BYTES_MAX / 20) < LOG_INDEXES_PER_TRANSACTION as usize, "each log has an address");
+
 /// The result of an accepted transaction.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct AcceptedTransaction {
     pub(crate) hash: B256,
     pub(crate) success: bool,
+    pub(crate) is_private: bool,
     /// The block's progress including this transaction.
     pub(crate) progress: Progress,
 }
@@ -83,6 +90,11 @@ impl OpenBlock {
         &self.cfg
     }
 
+    /// Sets what PREVRANDAO returns from the next transaction on.
+    pub(crate) const fn set_randomness(&mut self, randomness: B256) {
+        self.env.prevrandao = Some(randomness);
+    }
+
     /// What the EVM is told of this block.
     pub(crate) const fn env(&self) -> &BlockEnv {
         &self.env
@@ -98,13 +110,14 @@ impl Chain {
     /// Executes a signed transaction as the next one of `block`, and writes what changed, the
     /// transaction itself and its receipt.
     ///
-    /// Does not verify the sender's signature again.
+    /// Does not verify the sender's signature again. The transaction is public unless it is `private_to` a submitter.
     pub(crate) fn take(
         &self,
         tx: &mut Tx<'_>,
         codes: &CodeCache,
         block: &OpenBlock,
         transaction: &SignedTransaction,
+        private_to: Option<ActorId>,
     ) -> Result<AcceptedTransaction, TxRefused> {
         let SignedTransaction { sender, raw } = transaction;
         let envelope = signed::decode(raw)?;
@@ -122,7 +135,8 @@ impl Chain {
             }
         })?;
         settle(tx, &self.maps, &outcome.state);
-        self.record(tx, block, transaction, hash, outcome.result)
+        let parties = private_to.map(|submitter| Parties::of(submitter, *sender, &envelope));
+        self.record(tx, block, transaction, hash, parties, outcome.result)
     }
 
     /// Whether the transaction with this hash is in `block`.
@@ -173,15 +187,22 @@ impl Chain {
         block: &OpenBlock,
         SignedTransaction { sender, raw }: &SignedTransaction,
         hash: B256,
+        parties: Option<Parties>,
         result: ExecutionResult,
     ) -> Result<AcceptedTransaction, TxRefused> {
         let (success, gas_used) = (result.is_success(), result.tx_gas_used());
+        // A receipt must not reveal the gas and the number of logs of hidden transactions before it.
+        let (gas_before, first_log) = match parties {
+            Some(_) => (0, u64::from(block.progress.transactions) * LOG_INDEXES_PER_TRANSACTION),
+            None => (block.progress.gas_used, block.progress.logs),
+        };
         let receipt = Receipt {
             success,
             hash,
+            parties,
             gas_used,
-            cumulative_gas_used: block.progress.gas_used + gas_used,
-            first_log: block.progress.logs,
+            cumulative_gas_used: gas_before + gas_used,
+            first_log,
             logs: if success { result.into_logs() } else { Vec::new() },
         };
         let (record, index_bytes) = (receipt.encode(), block.progress.index_bytes + log_index::size_max(&receipt));
@@ -194,11 +215,11 @@ impl Chain {
         self.maps.positions.put(tx, hash.as_slice(), key);
         let progress = Progress {
             transactions: block.progress.transactions + 1,
-            gas_used: receipt.cumulative_gas_used,
+            gas_used: block.progress.gas_used + gas_used,
             logs: receipt.next_log(),
             index_bytes,
         };
-        Ok(AcceptedTransaction { hash, success, progress })
+        Ok(AcceptedTransaction { hash, success, is_private: parties.is_some(), progress })
     }
 }
 

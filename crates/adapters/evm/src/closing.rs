@@ -4,13 +4,13 @@ use std::ops::Bound;
 
 use alloy_consensus::EMPTY_OMMER_ROOT_HASH;
 use alloy_consensus::proofs::{ordered_trie_root, ordered_trie_root_encoded};
-use alloy_primitives::{B256, Bloom, keccak256};
+use alloy_primitives::{B256, Bloom};
 use alloy_rlp::Encodable;
 use revm::primitives::BLOCK_HASH_HISTORY;
 use revm::primitives::hardfork::SpecId;
 use synod_kv::{Lookup, Tx};
 
-use crate::block::{Ancestor, Block};
+use crate::block::{Ancestor, Block, Position};
 use crate::block_extras::BlockExtras;
 use crate::chain::{Chain, OpenBlock};
 use crate::code_cache::CodeCache;
@@ -74,14 +74,19 @@ impl Chain {
     ) -> Result<Contents, StateError> {
         let store = self.store(tx, codes);
         let mut bloom = Bloom::ZERO;
-        let (mut transactions, mut receipts) = (Vec::new(), Vec::new());
-        for (place, (transaction, receipt)) in
-            (0..).zip(store.transactions(number, count).zip(store.receipts(number, count)))
-        {
-            let (transaction, receipt) = (transaction?, receipt?);
+        let (mut hashes, mut transactions, mut receipts) = (Vec::new(), Vec::new(), Vec::new());
+        for (place, receipt) in (0..).zip(store.receipts(number, count)) {
+            let receipt = receipt?;
+            hashes.extend_from_slice(receipt.hash.as_slice());
+            index.add(place, &receipt);
+            // All actors read the header, so it covers only public transactions.
+            if receipt.parties.is_some() {
+                continue;
+            }
+            let transaction = store.transaction(Position { block: number, index: place })?;
+            let transaction = transaction.ok_or(StateError::Damaged("transaction"))?;
             let own_bloom = receipt.bloom();
             bloom |= own_bloom;
-            index.add(place, &receipt);
             let tx_type = transaction.raw.first().copied().filter(|first| *first < 0xc0).unwrap_or_default();
             let mut encoding = Vec::with_capacity(512);
             receipt.encode_2718(tx_type, &own_bloom, &mut encoding);
@@ -96,7 +101,7 @@ impl Chain {
         meter::spend_each(bytes, meter::BYTE_GAS);
         Ok(Contents {
             bloom,
-            hashes: transactions.iter().flat_map(|raw| keccak256(raw).0).collect(),
+            hashes,
             transactions_root: ordered_trie_root_encoded(&transactions),
             receipts_root: ordered_trie_root_encoded(&receipts),
             size,

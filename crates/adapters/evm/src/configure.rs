@@ -1,9 +1,10 @@
-//! Changes of the settings: new instances, other limits, a later fork, and permission for imports.
+//! Changes of the settings: new instances, other limits, a later fork, the policy, and permissions.
 
 use std::collections::BTreeMap;
 
 use synod_kv::{Lookup, Tx};
 
+use crate::access::Policy;
 use crate::code_cache::CodeCache;
 use crate::historic::put_instance;
 use crate::instance::Instance;
@@ -17,13 +18,13 @@ use crate::store::{self, Store};
 pub(crate) fn configure(tx: &mut Tx<'_>, old: &[u8], new: &[u8]) -> Result<(), String> {
     let old = Settings::parse(old).map_err(|why| format!("the settings in force cannot be read: {why}"))?;
     let new = Settings::parse(new)?;
-    new.write_import(tx);
+    new.write_permissions(tx);
     let mut known: BTreeMap<_, _> = old.instances.into_iter().map(|live| (live.name.clone(), live)).collect();
     let mut reasons = Vec::new();
     for live in new.instances {
         let done = match known.remove(&live.name) {
-            Some(before) => follow(tx, &before, &live),
-            None => live.write(tx),
+            Some(before) => follow(tx, &before, &live, new.policy),
+            None => live.write(tx, new.policy),
         };
         reasons.extend(done.err());
     }
@@ -33,7 +34,7 @@ pub(crate) fn configure(tx: &mut Tx<'_>, old: &[u8], new: &[u8]) -> Result<(), S
 }
 
 /// Changes the mutable settings of an existing instance.
-fn follow(tx: &mut Tx<'_>, before: &LiveInstance, after: &LiveInstance) -> Result<(), String> {
+fn follow(tx: &mut Tx<'_>, before: &LiveInstance, after: &LiveInstance, policy: Policy) -> Result<(), String> {
     let name = &after.name;
     let changed: Vec<_> = after.beginning(before).collect();
     if !changed.is_empty() {
@@ -45,7 +46,7 @@ fn follow(tx: &mut Tx<'_>, before: &LiveInstance, after: &LiveInstance) -> Resul
     }
     let damaged = || format!("the records of instance {name} cannot be read");
     let instance = store::instance(&*tx, name).ok().flatten().filter(Instance::is_live).ok_or_else(damaged)?;
-    let mut next = Instance { limits: after.limits()?, kind: after.kind()?, ..instance.clone() };
+    let mut next = Instance { limits: after.limits()?, kind: after.kind(policy)?, ..instance.clone() };
     if fork > old_fork {
         let head = head(&*tx, &Maps::of(name, &instance)).ok_or_else(damaged)?;
         next.forks = next.forks.raised(head + 1, fork);

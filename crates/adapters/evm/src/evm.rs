@@ -6,13 +6,13 @@
 use std::cell::{Cell, RefCell};
 
 use alloy_primitives::{Address, Bytes, U256};
-use revm::bytecode::opcode::{CREATE, CREATE2, KECCAK256};
+use revm::bytecode::opcode::{CALLER, CREATE, CREATE2, KECCAK256, ORIGIN};
 use revm::context::JournalTr as _;
 use revm::context::result::{EVMError, ExecutionResult, ResultAndState};
 use revm::context::{BlockEnv, CfgEnv, Context, Evm, FrameStack, LocalContext, TxEnv};
 use revm::handler::instructions::EthInstructions;
 use revm::handler::{EthFrame, ExecuteEvm, MainnetContext, SystemCallEvm};
-use revm::interpreter::instructions::{contract, system};
+use revm::interpreter::instructions::{contract, system, tx_info};
 use revm::interpreter::interpreter::EthInterpreter;
 use revm::interpreter::{Host, Instruction, InstructionContext, InstructionResult};
 use revm::primitives::hardfork::SpecId;
@@ -105,6 +105,8 @@ thread_local! {
     static FRAMES: RefCell<FrameStack<EthFrame>> = RefCell::new(FrameStack::new_prealloc(8));
     /// The permutations of KECCAK256 that the current run may still use.
     static PERMUTATIONS_LEFT: Cell<u64> = const { Cell::new(0) };
+    /// See [`has_seen_zero_sender`].
+    static ZERO_SENDER_SEEN: Cell<bool> = const { Cell::new(false) };
 }
 
 type Instructions<D> = EthInstructions<EthInterpreter, MainnetContext<D>>;
@@ -113,12 +115,38 @@ type MeteredEvm<D> = Evm<MainnetContext<D>, (), Instructions<D>, Precompiles, Et
 fn instructions<D: Database<Error = StateError>>(fork: SpecId) -> Instructions<D> {
     let mut instructions = Instructions::<D>::new_mainnet_with_spec(fork);
     instructions.insert_instruction(KECCAK256, Instruction::new(keccak256), KECCAK256_GAS);
+    instructions.insert_instruction(CALLER, Instruction::new(caller), BASE_GAS);
+    instructions.insert_instruction(ORIGIN, Instruction::new(origin), BASE_GAS);
     if !fork.is_enabled_in(SpecId::SHANGHAI) {
         instructions.insert_instruction(CREATE, Instruction::new(create::<false, _>), 0);
         instructions.insert_instruction(CREATE2, Instruction::new(create::<true, _>), 0);
     }
     instructions
 }
+
+/// Whether a contract in this thread's last run has asked for its sender, and got the zero address.
+pub(crate) fn has_seen_zero_sender() -> bool {
+    ZERO_SENDER_SEEN.get()
+}
+
+fn caller<H: Host + ?Sized>(context: InstructionContext<'_, H, EthInterpreter>) -> Result<(), InstructionResult> {
+    note_sender(context.interpreter.input.caller_address);
+    system::caller(context)
+}
+
+fn origin<H: Host + ?Sized>(context: InstructionContext<'_, H, EthInterpreter>) -> Result<(), InstructionResult> {
+    note_sender(context.host.caller());
+    tx_info::origin(context)
+}
+
+fn note_sender(sender: Address) {
+    if sender.is_zero() {
+        ZERO_SENDER_SEEN.set(true);
+    }
+}
+
+/// The price of CALLER and ORIGIN (yellow paper, appendix G).
+const BASE_GAS: u16 = 2;
 
 /// KECCAK256, which takes ten times as long as other instructions for the same gas: it counts by its time, and a run that
 /// exceeds [`PERMUTATIONS_MAX`] is out of gas.
@@ -179,6 +207,7 @@ fn with_evm<D: Database<Error = StateError>, T>(
     let mut evm =
         Evm { ctx: context, inspector: (), instruction: instructions(spec), precompiles, frame_stack: FRAMES.take() };
     PERMUTATIONS_LEFT.set(PERMUTATIONS_MAX);
+    ZERO_SENDER_SEEN.set(false);
     let outcome = run(&mut evm);
     evm.frame_stack.clear();
     FRAMES.set(evm.frame_stack);

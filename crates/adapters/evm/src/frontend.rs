@@ -6,6 +6,9 @@ use synod_kv::{Lookup, State};
 use synod_types::{Decode, Encode, Time};
 use synod_worker::{ActorFacts, ContentType, Due, Frontend, Method, Plan, Reply, Request, Then};
 
+use crate::access::Credential;
+use crate::access::audit::AUDIT_BODY_BYTES_MAX;
+use crate::access::login::Token;
 use crate::call::{Action, Call};
 use crate::code_cache::CodeCache;
 use crate::error::HttpError;
@@ -24,13 +27,13 @@ pub(crate) struct EvmFrontend {
 }
 
 impl Frontend for EvmFrontend {
-    fn plan(&self, _actor: &ActorFacts, request: &Request<'_>) -> Plan {
-        plan(request).unwrap_or_else(|error| Plan::Answer(error.reply()))
+    fn plan(&self, actor: &ActorFacts, request: &Request<'_>) -> Plan {
+        plan(actor, request).unwrap_or_else(|error| Plan::Answer(error.reply()))
     }
 
-    fn read(&self, state: &State, _actor: &ActorFacts, query: &[u8]) -> Reply {
+    fn read(&self, state: &State, actor: &ActorFacts, query: &[u8]) -> Reply {
         match query.split_first() {
-            Some((&RPC, token)) => self.finish_rpc(state, token, Vec::new()),
+            Some((&RPC, token)) => self.finish_rpc(state, actor, token, Vec::new()),
             Some((&QUERY, query)) => Query::from_bytes(query)
                 .map_err(|_| HttpError::bad_request("the query does not decode"))
                 .and_then(|query| self.answer(state, &query))
@@ -52,9 +55,9 @@ impl Frontend for EvmFrontend {
         }
     }
 
-    fn finish(&self, state: &State, _actor: &ActorFacts, token: &[u8], replies: Vec<Reply>) -> Reply {
+    fn finish(&self, state: &State, actor: &ActorFacts, token: &[u8], replies: Vec<Reply>) -> Reply {
         match token.split_first() {
-            Some((&RPC, token)) => self.finish_rpc(state, token, replies),
+            Some((&RPC, token)) => self.finish_rpc(state, actor, token, replies),
             Some((&IMPORT, _)) => finish_import(&replies),
             _ => HttpError::bad_request("the token does not decode").reply(),
         }
@@ -68,7 +71,7 @@ const QUERY: u8 = 1;
 /// First byte of a token: imported transactions.
 const IMPORT: u8 = 2;
 
-fn plan(request: &Request<'_>) -> Result<Plan, HttpError> {
+fn plan(actor: &ActorFacts, request: &Request<'_>) -> Result<Plan, HttpError> {
     let path: Vec<&str> = request.path.split('/').collect();
     let name = path[0];
     if !name.is_empty() && !is_name(name) {
@@ -76,10 +79,17 @@ fn plan(request: &Request<'_>) -> Result<Plan, HttpError> {
     }
     let one = |action| execute(name, [action], Then::Reply);
     let instance = || name.to_owned();
+    let rpc = |credential| tagged(rpc::plan(name, actor.id, credential, request));
     match (request.method, &path[1..]) {
         (Method::Get, []) if name.is_empty() => Ok(query(&Query::Instances)),
         (_, _) if name.is_empty() => Err(not_found()),
-        (Method::Post, []) => Ok(tagged(rpc::plan(name, request.body, request.now))),
+        (Method::Post, []) => Ok(rpc(Credential::None)),
+        (Method::Post, ["t", token]) => Ok(rpc(Credential::Token(Token::parse(token).ok_or_else(token_malformed)?))),
+        (Method::Post, ["audit"]) if request.body.len() > AUDIT_BODY_BYTES_MAX => {
+            let message = format!("the request of an auditor has at most {AUDIT_BODY_BYTES_MAX} bytes");
+            Err(HttpError::new(413, "BodyTooLarge", message, "split the request"))
+        }
+        (Method::Post, ["audit"]) => Ok(rpc(Credential::Audit)),
         (Method::Get, []) => Ok(query(&Query::Instance(instance()))),
         (Method::Put, []) => Ok(one(import::create(request.body)?)),
         (Method::Post, ["alloc"]) => Ok(one(import::allocate(request.body)?)),
@@ -103,6 +113,10 @@ fn not_found() -> HttpError {
     HttpError::new(404, "NotFound", "the EVM adapter has no such path", "JSON-RPC is at POST /app/evm/<instance>")
 }
 
+fn token_malformed() -> HttpError {
+    HttpError::new(403, "TokenMalformed", "the login token is malformed", "use the result of synod_login")
+}
+
 fn query(query: &Query) -> Plan {
     Plan::Read(Bytes::from([&[QUERY], query.to_bytes().as_slice()].concat()))
 }
@@ -123,7 +137,7 @@ fn tagged(plan: Plan) -> Plan {
 }
 
 impl EvmFrontend {
-    fn finish_rpc(&self, state: &State, token: &[u8], replies: Vec<Reply>) -> Reply {
+    fn finish_rpc(&self, state: &State, actor: &ActorFacts, token: &[u8], replies: Vec<Reply>) -> Reply {
         let Ok(batch) = Batch::from_bytes(token) else {
             return HttpError::bad_request("the token does not decode").reply();
         };
@@ -133,7 +147,8 @@ impl EvmFrontend {
             Err(error) => return HttpError::from(error).reply(),
         };
         let maps = Maps::of(&batch.instance, &instance);
-        rpc::finish(&instance, Store { view: state, maps: &maps, codes: &self.codes, before: None }, &batch, replies)
+        let store = Store { view: state, maps: &maps, codes: &self.codes, before: None };
+        rpc::finish(&instance, store, *actor, &batch, replies)
     }
 
     fn answer(&self, state: &State, query: &Query) -> Result<Reply, HttpError> {
@@ -164,8 +179,10 @@ impl EvmFrontend {
             Kind::Live { .. } => ("live", None),
             Kind::Historic { complete, .. } => ("historic", Some(complete)),
         };
+        let policy = if instance.is_confidential() { "confidential" } else { "transparent" };
         Ok(json!({
             "name": name, "kind": kind, "complete": complete, "chainId": instance.chain_id, "head": store.head()?,
+            "policy": policy,
         }))
     }
 }

@@ -152,7 +152,7 @@ impl Chain {
         transaction: &SignedTransaction,
     ) -> Result<AcceptedTransaction, HttpError> {
         let (block, _) = self.open(tx)?;
-        let taken = self.take(tx, codes, &block, transaction).map_err(refused)?;
+        let taken = self.take(tx, codes, &block, transaction, None).map_err(refused)?;
         tx.put(&self.maps.meta, PROGRESS, taken.progress.encode());
         Ok(taken)
     }

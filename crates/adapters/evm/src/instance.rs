@@ -4,6 +4,7 @@ use revm::primitives::hardfork::SpecId;
 use synod_types::codec::DecodeReason;
 use synod_types::{ActorId, Decode, DecodeError, Decoder, Encode, Encoder};
 
+use crate::access::Policy;
 use crate::fork::Forks;
 use crate::trailing::EMPTY_BLOCKS_DEFAULT;
 
@@ -32,6 +33,8 @@ pub(crate) enum Kind {
     Live {
         /// How many empty blocks follow the last transaction.
         empty_blocks: u8,
+        /// What actors may read.
+        policy: Policy,
     },
     /// Imported from another chain, fees and all, by the actor who created it. Never becomes live.
     Historic {
@@ -67,6 +70,11 @@ impl Instance {
         matches!(self.kind, Kind::Live { .. })
     }
 
+    /// Whether reads are restricted. Historic instances contain public chains.
+    pub(crate) const fn is_confidential(&self) -> bool {
+        matches!(self.kind, Kind::Live { policy: Policy::Confidential, .. })
+    }
+
     /// The rules in force in a block.
     pub(crate) fn fork_at(&self, number: u64, timestamp: u64) -> SpecId {
         self.forks.at(number, timestamp)
@@ -85,8 +93,11 @@ impl Encode for Instance {
         self.limits.block_gas_limit.encode(out);
         self.limits.code_size_max.encode(out);
         match self.kind {
-            Kind::Live { empty_blocks } => {
-                2u8.encode(out);
+            Kind::Live { empty_blocks, policy } => {
+                match policy {
+                    Policy::Transparent => 2u8.encode(out),
+                    Policy::Confidential => 3u8.encode(out),
+                }
                 empty_blocks.encode(out);
             }
             Kind::Historic { importer, complete } => {
@@ -111,9 +122,10 @@ impl Decode for Instance {
         };
         let kind = match u8::decode(input)? {
             // The format before instances closed empty blocks.
-            0 => Kind::Live { empty_blocks: EMPTY_BLOCKS_DEFAULT },
+            0 => Kind::Live { empty_blocks: EMPTY_BLOCKS_DEFAULT, policy: Policy::Transparent },
             1 => Kind::Historic { importer: ActorId::decode(input)?, complete: bool::decode(input)? },
-            2 => Kind::Live { empty_blocks: u8::decode(input)? },
+            2 => Kind::Live { empty_blocks: u8::decode(input)?, policy: Policy::Transparent },
+            3 => Kind::Live { empty_blocks: u8::decode(input)?, policy: Policy::Confidential },
             _ => return Err(refused),
         };
         Ok(Self { chain_id, forks, limits, kind })
@@ -128,7 +140,7 @@ mod tests {
 
     #[test]
     fn an_instance_reads_back_as_written() {
-        let kind = Kind::Live { empty_blocks: 3 };
+        let kind = Kind::Live { empty_blocks: 3, policy: Policy::Confidential };
         let live = Instance { chain_id: 7, forks: Forks::always(SpecId::PRAGUE), limits: Limits::DEFAULT, kind };
         let historic = Instance {
             forks: Forks::mainnet(),

@@ -10,12 +10,13 @@
 //!
 //! The path of a request: [`frontend`] plans it (decoding, signature recovery); [`adapter`] executes its calls, in
 //! [`live`] or [`historic`] blocks through [`chain`], [`evm`] and [`settle`]; [`closing`] ends a block; [`rpc`]
-//! responds from committed snapshots through [`store`].
+//! responds from committed snapshots through [`store`], with what [`access`] allows the reader to see.
 //!
 //! Sources: the Ethereum execution specifications (ethereum/execution-specs, execution-apis) and the EIPs cited in the
 //! code. Deviations: live headers have no state root, blocks may share a second, and limits on gas and code are the
 //! network's policy.
 
+mod access;
 mod account;
 mod adapter;
 mod alloc;
@@ -56,6 +57,7 @@ use std::sync::Arc;
 
 use synod_worker::AdapterKit;
 
+pub use crate::access::siwe::LOGIN_STATEMENT;
 pub use crate::claims::{Origin, claims};
 
 /// The adapter's name in paths, genesis documents and names of maps.

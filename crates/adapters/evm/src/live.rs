@@ -6,7 +6,7 @@ use alloy_primitives::{B256, Bytes, U256};
 use revm::primitives::hardfork::SpecId;
 use synod_kv::{Lookup, Tx};
 use synod_types::{ActorId, Time};
-use synod_worker::BlockEnv;
+use synod_worker::{BlockEnv, CallContext};
 
 use crate::block::{Ancestor, Position};
 use crate::block_extras::BlockExtras;
@@ -38,9 +38,7 @@ impl LiveBlock {
         env: &BlockEnv,
         name: &str,
     ) -> Result<Self, StateError> {
-        let store = chain.store(&*tx, codes);
-        let head = store.head()?.ok_or(StateError::Damaged("head"))?;
-        let parent = store.ancestor(head)?.ok_or(StateError::Damaged("head"))?;
+        let parent = chain.store(&*tx, codes).latest()?;
         let randao = synod_crypto::sha256(&[b"synod evm prevrandao", name.as_bytes(), &env.seed]);
         let header = next_header(&chain.instance, &parent, env.time, B256::new(randao.0));
         note_parent(tx, chain, &header);
@@ -51,15 +49,22 @@ impl LiveBlock {
         })
     }
 
-    /// Adds a transaction that `actor` has sent.
+    /// Adds a transaction that the actor of `context` has sent.
     pub(crate) fn take(
         &mut self,
         chain: &Chain,
         tx: &mut Tx<'_>,
         codes: &CodeCache,
-        (actor, transaction): (ActorId, &SignedTransaction),
+        context: &CallContext<'_>,
+        transaction: &SignedTransaction,
     ) -> Result<AcceptedTransaction, TxRefused> {
-        let taken = chain.take(tx, codes, &self.block, transaction)?;
+        // The seed is secret, and the header's `mixHash` is another digest of it. So no reader can compute this value.
+        let seqno = context.seqno.0.to_be_bytes();
+        let randomness = synod_crypto::sha256(&[b"synod evm randomness", &context.block.seed, &seqno]);
+        self.block.set_randomness(B256::new(randomness.0));
+        let actor = context.actor.id;
+        let private_to = chain.instance.is_confidential().then_some(actor);
+        let taken = chain.take(tx, codes, &self.block, transaction, private_to)?;
         self.actor = actor;
         self.before = std::mem::replace(&mut self.block.progress, taken.progress);
         Ok(taken)
@@ -79,6 +84,10 @@ impl LiveBlock {
 
     /// Closes the block.
     pub(crate) fn close(mut self, chain: &Chain, tx: &mut Tx<'_>, codes: &CodeCache) -> Result<(), StateError> {
+        // All actors read the header.
+        if chain.instance.is_confidential() {
+            self.block.progress.gas_used = 0;
+        }
         // Tools expect no block to use more than its limit.
         let header = &mut self.block.header;
         header.gas_limit = header.gas_limit.max(self.block.progress.gas_used);

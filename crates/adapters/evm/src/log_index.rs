@@ -225,6 +225,7 @@ mod tests {
         let topic = B256::repeat_byte(0xee);
         let log = Log { address: Address::repeat_byte(0xaa), data: LogData::new_unchecked(vec![topic], Bytes::new()) };
         let receipt = Receipt {
+            parties: None,
             success: true,
             hash: topic,
             gas_used: 0,
@@ -236,7 +237,7 @@ mod tests {
         for place in [0, 1, 300] {
             index.add(place, &receipt);
         }
-        let (forks, kind) = (Forks::always(SpecId::PRAGUE), Kind::Live { empty_blocks: 0 });
+        let (forks, kind) = (Forks::always(SpecId::PRAGUE), Kind::Live { empty_blocks: 0, policy: Default::default() });
         let live = Instance { chain_id: 1, forks, limits: Limits::DEFAULT, kind };
         let (state, maps) = (State::default(), Maps::of("main", &live));
         let mut tx = Tx::new(&state);

@@ -3,12 +3,14 @@
 use alloy_consensus::{Eip658Value, RlpEncodableReceipt};
 use alloy_primitives::{Address, B256, Bloom, Bytes, Log, LogData, logs_bloom};
 
+use crate::access::Parties;
 use crate::error::StateError;
 use crate::varint::{self, Fields};
 
 /// The result of a transaction.
 ///
-/// Stored as: one byte with the status; the transaction's hash; gas used, gas used in the block so far, number of earlier logs in the block,
+/// Stored as: one byte with flags; the transaction's hash; its parties, if it has them;
+/// gas used, gas used in the block so far, number of earlier logs in the block,
 /// number of logs (each a varint); then each log: address, topics and data. Topics have no leading zero bytes, because
 /// three of four topics are addresses or small numbers in practice.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,10 +19,12 @@ pub(crate) struct Receipt {
     pub(crate) success: bool,
     /// The hash of the transaction.
     pub(crate) hash: B256,
+    /// `None` if the transaction is public.
+    pub(crate) parties: Option<Parties>,
     pub(crate) gas_used: u64,
-    /// The gas used in the block up to and including this transaction.
+    /// The gas used in the block up to and including this transaction. With parties, only that of this transaction.
     pub(crate) cumulative_gas_used: u64,
-    /// How many logs the block holds before this transaction's.
+    /// The index of the first log in the block.
     pub(crate) first_log: u64,
     pub(crate) logs: Vec<Log>,
 }
@@ -28,12 +32,19 @@ pub(crate) struct Receipt {
 /// The most topics of a log: LOG4.
 const TOPICS_MAX: usize = 4;
 
+/// The bits of the first byte.
+const SUCCESS: u8 = 1;
+const HAS_PARTIES: u8 = 2;
+
 impl Receipt {
     /// The stored form.
     pub(crate) fn encode(&self) -> Vec<u8> {
-        let mut out = Vec::with_capacity(48 + self.logs.len() * 128);
-        out.push(u8::from(self.success));
+        let mut out = Vec::with_capacity(128 + self.logs.len() * 128);
+        out.push(u8::from(self.success) * SUCCESS + u8::from(self.parties.is_some()) * HAS_PARTIES);
         out.extend_from_slice(self.hash.as_slice());
+        if let Some(parties) = &self.parties {
+            parties.encode(&mut out);
+        }
         for number in [self.gas_used, self.cumulative_gas_used, self.first_log, self.logs.len() as u64] {
             varint::put(&mut out, number);
         }
@@ -54,14 +65,15 @@ impl Receipt {
     /// Reads the stored form.
     pub(crate) fn decode(record: &[u8]) -> Result<Self, StateError> {
         let mut fields = Fields::new(record, "receipt");
-        let (success, hash) = (fields.byte()? != 0, B256::new(fields.array()?));
+        let (flags, hash) = (fields.byte()?, B256::new(fields.array()?));
+        let parties = (flags & HAS_PARTIES != 0).then(|| Parties::decode(&mut fields)).transpose()?;
         let (gas_used, cumulative_gas_used, first_log) = (fields.number()?, fields.number()?, fields.number()?);
         let count = fields.size()?;
         let logs = (0..count).map(|_| decode_log(&mut fields)).collect::<Result<_, _>>()?;
-        Ok(Self { success, hash, gas_used, cumulative_gas_used, first_log, logs })
+        Ok(Self { success: flags & SUCCESS != 0, hash, parties, gas_used, cumulative_gas_used, first_log, logs })
     }
 
-    /// How many logs the block holds up to and including this transaction's.
+    /// The index after that of the last log.
     pub(crate) const fn next_log(&self) -> u64 {
         self.first_log + self.logs.len() as u64
     }
@@ -121,7 +133,15 @@ mod tests {
             Log { address: Address::repeat_byte(3), data: LogData::new_unchecked(topics, Bytes::from(vec![0, 0, 7])) };
         let plain = Log { address: Address::ZERO, data: LogData::new_unchecked(Vec::new(), Bytes::new()) };
         let (hash, logs) = (B256::repeat_byte(0xaa), vec![log, plain]);
-        Receipt { success: true, hash, gas_used: 51_000, cumulative_gas_used: 102_000, first_log: 9, logs }
+        Receipt {
+            success: true,
+            hash,
+            parties: None,
+            gas_used: 51_000,
+            cumulative_gas_used: 102_000,
+            first_log: 9,
+            logs,
+        }
     }
 
     #[test]

@@ -100,6 +100,10 @@ pub(crate) fn describe(invalid: &InvalidTransaction, instance: &Instance, sender
     match invalid {
         I::NonceTooHigh { tx, state } => format!("nonce too high: address {sender}, tx: {tx} state: {state}"),
         I::NonceOverflowInTransaction => format!("nonce has max value: address {sender}"),
+        // The submitter of a signed transaction need not be the owner of the account.
+        I::LackOfFundForMaxFee { fee, .. } if instance.is_confidential() => {
+            format!("insufficient funds for gas * price + value: address {sender} want {fee}")
+        }
         I::LackOfFundForMaxFee { fee, balance } => {
             format!("insufficient funds for gas * price + value: address {sender} have {balance} want {fee}")
         }

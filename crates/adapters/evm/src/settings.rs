@@ -7,10 +7,11 @@ use alloy_consensus::proofs::ordered_trie_root_encoded;
 use revm::primitives::hardfork::SpecId;
 use serde::Deserialize;
 use synod_kv::{Lookup, Tx};
-use synod_types::Seqno;
 use synod_types::limits::REQUEST_BODY_BYTES_MAX;
+use synod_types::{ActorId, Seqno};
 use synod_worker::CALL_GAS_MAX;
 
+use crate::access::{Policy, audit};
 use crate::alloc::Alloc;
 use crate::block::Block;
 use crate::block_extras::BlockExtras;
@@ -36,6 +37,24 @@ pub(crate) struct Settings {
     /// rules and prices of any fork, so members must allow them.
     #[serde(default)]
     import: bool,
+    /// What actors may read on all live instances.
+    #[serde(default)]
+    pub(crate) policy: Policy,
+    /// The actors that may read everything, on the record.
+    #[serde(default)]
+    auditors: Vec<Auditor>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(try_from = "String")]
+struct Auditor(ActorId);
+
+impl TryFrom<String> for Auditor {
+    type Error = &'static str;
+
+    fn try_from(id: String) -> Result<Self, Self::Error> {
+        ActorId::from_hex(&id).map(Self).ok_or("an auditor is the ID of an actor: 64 hexadecimal digits")
+    }
 }
 
 /// A live instance.
@@ -93,8 +112,8 @@ const INSTANCES_MAX: usize = 64;
 /// Creates the instances in `settings`. The error contains the reason.
 pub(crate) fn write_genesis(tx: &mut Tx<'_>, settings: &[u8]) -> Result<(), String> {
     let settings = Settings::parse(settings)?;
-    settings.write_import(tx);
-    settings.instances.into_iter().try_for_each(|live| live.write(tx))
+    settings.write_permissions(tx);
+    settings.instances.into_iter().try_for_each(|live| live.write(tx, settings.policy))
 }
 
 /// Whether the settings in force allow imports.
@@ -106,8 +125,9 @@ pub(crate) fn allow_import(view: &impl Lookup) -> bool {
 const IMPORT: &[u8] = b"import";
 
 impl Settings {
-    /// Writes whether imports are allowed.
-    pub(crate) fn write_import(&self, tx: &mut Tx<'_>) {
+    /// Writes whether imports are allowed, and who the auditors are.
+    pub(crate) fn write_permissions(&self, tx: &mut Tx<'_>) {
+        audit::auditors().set(tx, &self.auditors.iter().map(|Auditor(id)| *id).collect::<Vec<_>>());
         match (self.import, allow_import(tx)) {
             (true, false) => tx.put(&SETTINGS, IMPORT, [1]),
             (false, true) => tx.remove(&SETTINGS, IMPORT),
@@ -139,7 +159,7 @@ impl Settings {
 
 impl LiveInstance {
     /// Creates the instance. Removes an import of the same name; otherwise, any actor could block a name for members.
-    pub(crate) fn write(mut self, tx: &mut Tx<'_>) -> Result<(), String> {
+    pub(crate) fn write(mut self, tx: &mut Tx<'_>, policy: Policy) -> Result<(), String> {
         if !is_name(&self.name) {
             return Err(format!(
                 "instance name {:?}: 1 to {NAME_SIZE_MAX} characters of a-z, 0-9 and hyphen",
@@ -147,7 +167,7 @@ impl LiveInstance {
             ));
         }
         let fork = self.fork()?;
-        let kind = self.kind()?;
+        let kind = self.kind(policy)?;
         let instance = Instance { chain_id: self.chain_id.0, forks: Forks::always(fork), limits: self.limits()?, kind };
         if self.predeploys {
             predeploys::add(&mut self.alloc);
@@ -176,13 +196,13 @@ impl LiveInstance {
         known.ok_or_else(|| format!("fork {:?} of instance {}: cancun, prague or osaka", self.fork, self.name))
     }
 
-    pub(crate) fn kind(&self) -> Result<Kind, String> {
+    pub(crate) fn kind(&self, policy: Policy) -> Result<Kind, String> {
         let Some(Number(count)) = self.empty_blocks else {
-            return Ok(Kind::Live { empty_blocks: EMPTY_BLOCKS_DEFAULT });
+            return Ok(Kind::Live { empty_blocks: EMPTY_BLOCKS_DEFAULT, policy });
         };
         let allowed = u8::try_from(count).ok().filter(|count| *count <= EMPTY_BLOCKS_MAX);
         let too_many = || format!("instance {}: empty_blocks is at most {EMPTY_BLOCKS_MAX}", self.name);
-        allowed.map(|empty_blocks| Kind::Live { empty_blocks }).ok_or_else(too_many)
+        allowed.map(|empty_blocks| Kind::Live { empty_blocks, policy }).ok_or_else(too_many)
     }
 
     pub(crate) fn limits(&self) -> Result<Limits, String> {

@@ -112,6 +112,11 @@ fn authority(authorization: &SignedAuthorization) -> Option<Address> {
     address_of(authorization.signature_hash(), &signature)
 }
 
+/// The account that has signed `hash`. `signature` has the 65 bytes that wallets return.
+pub(crate) fn signer(hash: B256, signature: &[u8]) -> Option<Address> {
+    address_of(hash, &Signature::from_raw(signature).ok()?)
+}
+
 /// The address whose key made `signature` over `hash` (Yellow Paper, appendix F).
 fn address_of(hash: B256, signature: &Signature) -> Option<Address> {
     let mut compact = [0; 64];

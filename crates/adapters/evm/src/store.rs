@@ -134,6 +134,12 @@ impl<'a, L: Lookup> Store<'a, L> {
         record.map(|record| Ancestor::decode(number, record.as_slice())).transpose()
     }
 
+    /// The latest block of a live instance, which always has one.
+    pub(crate) fn latest(&self) -> Result<Ancestor, StateError> {
+        let head = self.head()?.ok_or(StateError::Damaged("head"))?;
+        self.ancestor(head)?.ok_or(StateError::Damaged("head"))
+    }
+
     /// Where the transaction with this hash is.
     pub(crate) fn position(&self, hash: B256) -> Result<Option<Position>, StateError> {
         let record = self.maps.positions.get(self.view, hash.as_slice())?;
@@ -160,16 +166,6 @@ impl<'a, L: Lookup> Store<'a, L> {
         let record = self.maps.contents.get(self.view, &block.header.number.to_be_bytes())?;
         let record = record.ok_or(StateError::Damaged("list of transactions"))?;
         Ok(record.as_slice().as_chunks().0.iter().copied().map(B256::new).collect())
-    }
-
-    /// The first `count` transactions of a block, in order.
-    pub(crate) fn transactions(
-        &self,
-        block: u64,
-        count: u32,
-    ) -> impl Iterator<Item = Result<StoredTransaction, StateError>> {
-        let at = move |index| self.transaction(Position { block, index })?.ok_or(StateError::Damaged("transaction"));
-        (0..count).map(at)
     }
 
     /// The receipts of the first `count` transactions of a block, in order.

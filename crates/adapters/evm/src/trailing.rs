@@ -30,7 +30,7 @@ pub(crate) const EMPTY_BLOCKS_DEFAULT: u8 = 8;
 impl Trailing {
     /// Notes that a block with a transaction of `actor` was closed.
     pub(crate) fn begin(tx: &mut Tx<'_>, name: &str, instance: &Instance, actor: ActorId) -> Result<(), StateError> {
-        let Kind::Live { empty_blocks: left } = instance.kind else { return Ok(()) };
+        let Kind::Live { empty_blocks: left, .. } = instance.kind else { return Ok(()) };
         let next = (left > 0).then_some(Self { actor, left });
         // Under load, the entry does not change from block to block.
         if Self::of(tx, name)? != next {

@@ -23,11 +23,13 @@ use synod_types::Time;
 mod image;
 mod init;
 mod join;
+mod log;
 mod recover;
 
 pub use image::*;
 pub use init::{NetworkNewArgs, NodeInitArgs};
 pub use join::{NewNodeArgs, NodeJoinArgs};
+pub use log::*;
 pub use recover::*;
 
 /// Confidential consortium networks: run one, talk to one, check its ledger.
@@ -58,7 +60,7 @@ pub enum Command {
     Image(ImageCommand),
     /// Serve a network's Ethereum instance as plain HTTP JSON-RPC on this machine.
     Gateway(GatewayArgs),
-    /// Write and read private messages by key.
+    /// Write and read messages by key, for all actors or for chosen readers.
     #[command(subcommand)]
     Log(LogCommand),
     /// Show the constitution, compare it with a file, or check a new one.
@@ -403,6 +405,16 @@ pub enum Admin {
     Public,
 }
 
+/// What organisations can read of each other's Ethereum data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, serde::Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum ReadPolicy {
+    /// Their own transactions, and what contracts allow.
+    Confidential,
+    /// Everything.
+    Transparent,
+}
+
 /// The options of a sandbox.
 #[derive(Debug, Args)]
 #[command(after_help = SANDBOX_EXAMPLES)]
@@ -419,11 +431,14 @@ pub struct SandboxArgs {
     /// Who can read governance in the ledger's files. Cannot change after the network is created.
     #[arg(long, value_enum, default_value_t)]
     pub admin: Admin,
+    /// What organisations can read of each other's Ethereum data in a new network [default: transparent].
+    #[arg(long, value_enum)]
+    pub policy: Option<ReadPolicy>,
     /// Create the network with this constitution: TOML, as `synod constitution show` prints it.
     ///
     /// It lists the members and participants. It may list nodes, without their keys; otherwise, --nodes sets their
     /// number. `synod constitution check` reports errors in it.
-    #[arg(long, value_name = "FILE", requires = "identity", conflicts_with_all = ["members", "participants", "admin"])]
+    #[arg(long, value_name = "FILE", requires = "identity", conflicts_with_all = ["members", "participants", "admin", "policy"])]
     pub constitution: Option<PathBuf>,
     /// Authenticate the gateway and other commands as PATH.crt with the key PATH.key, of a member or participant. The
     /// network file stores the setting; choose another identity if members remove that actor.
@@ -477,43 +492,6 @@ pub struct GatewayArgs {
     pub token_file: Option<PathBuf>,
     #[command(flatten)]
     pub trust: TrustArgs,
-}
-
-/// The commands for messages.
-#[derive(Debug, Subcommand)]
-pub enum LogCommand {
-    /// Store a message; print the id of its committed transaction.
-    Put(LogPutArgs),
-    /// Print a message.
-    Get(LogGetArgs),
-}
-
-/// The message to store.
-#[derive(Debug, Args)]
-pub struct LogPutArgs {
-    /// The network.
-    #[command(flatten)]
-    pub network: NetworkArgs,
-    /// The message's key, a number.
-    #[arg(long)]
-    pub key: u64,
-    /// The message, at most 64 KiB.
-    #[arg(long)]
-    pub message: String,
-}
-
-/// The message to read.
-#[derive(Debug, Args)]
-pub struct LogGetArgs {
-    /// The network.
-    #[command(flatten)]
-    pub network: NetworkArgs,
-    /// The message's key, a number.
-    #[arg(long)]
-    pub key: u64,
-    /// Wait until the node has applied this transaction.
-    #[arg(long, value_name = "TXID")]
-    pub at_least: Option<synod_types::TxId>,
 }
 
 /// The commands for ledgers.
@@ -635,6 +613,9 @@ pub struct ReceiptVerifyArgs {
     /// The message.
     #[arg(long, requires = "key", value_name = "TEXT")]
     pub message: Option<String>,
+    /// The ID of the actor that has written the message, if it is private.
+    #[arg(long, requires = "key", value_name = "ID")]
+    pub author: Option<B256>,
     /// Check that the transaction was the Ethereum transaction with this hash.
     #[arg(long, value_name = "HASH", conflicts_with = "key")]
     pub transaction: Option<B256>,
@@ -647,12 +628,14 @@ pub struct ReceiptVerifyArgs {
 #[derive(Debug, Subcommand)]
 #[command(after_help = BENCH_NOTES)]
 pub enum BenchCommand {
-    /// Private messages by key.
+    /// Messages by key.
     Log(BenchLogArgs),
     /// Transfers of Ether between a thousand accounts.
     Transfer(BenchEvmArgs),
     /// Transfers of an ERC-20 token between a thousand accounts.
     Erc20(BenchEvmArgs),
+    /// Reads of ERC-20 balances with eth_call; with a login if the network is confidential.
+    Call(BenchEvmArgs),
     /// Reads of random Ethereum blocks, receipts and logs.
     History(BenchEvmArgs),
     /// Blocks of Ethereum's main network, each checked against its header.
@@ -668,7 +651,7 @@ pub struct LoadArgs {
     /// The number of connections.
     #[arg(long, default_value_t = 1, value_parser = count(1..=1_024))]
     pub connections: usize,
-    /// The number of requests in flight per connection [default: log and history 1, transfer and erc20 200, replay 2].
+    /// The number of requests in flight per connection [default: log and history 1, transfer, erc20 and call 200, replay 2].
     #[arg(long, value_parser = count(1..=100_000))]
     pub depth: Option<usize>,
     /// The number of transactions per request.

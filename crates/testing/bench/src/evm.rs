@@ -319,7 +319,7 @@ fn share(count: u64, place: u64, places: u64) -> u64 {
 const TOKEN_CODE: &str = include_str!("BenchToken.hex");
 
 /// The initial balance of each sender: more than it can spend.
-const FUNDS: u64 = 1_000_000_000;
+pub(crate) const FUNDS: u64 = 1_000_000_000;
 
 /// The number of accounts per funding transaction: about 25,000 gas each, below five million in total.
 const FUND_PER_TRANSACTION: usize = 200;

@@ -1,6 +1,6 @@
 //! A load generator for Synod networks that checks every response.
 //!
-//! Each workload is a function: [`log`], [`transfer`], [`erc20`], [`history`] and [`replay`]. It connects to a network, generates a
+//! Each workload is a function: [`log`], [`transfer`], [`erc20`], [`call()`], [`history`] and [`replay`]. It connects to a network, generates a
 //! [`Load`] and returns a [`Report`] with throughput, latency and the number of wrong or lost responses.
 //!
 //! By default, each connection keeps a fixed number of requests in flight, which measures the highest throughput. With
@@ -12,6 +12,7 @@
 
 mod accounts;
 mod block_file;
+mod call;
 mod cpu;
 mod error;
 mod evm;
@@ -130,6 +131,28 @@ pub async fn erc20(network: Network, load: &Load) -> Result<Report, BenchError> 
     let mut chain = Chain::inspect(&client, accounts::senders()).await?;
     let token = chain.deploy_token(&client).await?;
     evm(&client, load, &chain, Kind::Erc20(token)).await
+}
+
+/// Deploys an ERC-20 token, and reads a balance with `eth_call`. On a confidential network, the caller first logs in
+/// with a message that contains `login_statement`.
+///
+/// # Errors
+/// If the run could not start or finish.
+pub async fn call(network: Network, load: &Load, login_statement: &str) -> Result<Report, BenchError> {
+    let client = client(network)?;
+    client.prefer_leader().await;
+    let mut chain = Chain::inspect(&client, vec![accounts::sender(0), accounts::sender(1)]).await?;
+    let token = chain.deploy_token(&client).await?;
+    let calls = call::CallLoad::new(&client, token, &accounts::sender(1), login_statement).await?;
+    let load = &Load { batch: 1, ..load.clone() };
+    let plan = Plan {
+        load,
+        home: Home::Leader,
+        transactions: load.transactions,
+        depth: EVM_DEPTH,
+        seconds: Some(load.seconds),
+    };
+    Ok(run::run(&client, plan, vec![calls; load.connections]).await?.report("call"))
 }
 
 /// Reads random blocks, receipts and logs of the live Ethereum instance.

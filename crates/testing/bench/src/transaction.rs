@@ -33,10 +33,15 @@ pub(crate) fn sign(call: &Call, secret: &SecretKey) -> (Vec<u8>, B256) {
         input: call.data.clone().into(),
         ..TxEip1559::default()
     };
-    let digest = Message::from_digest(transaction.signature_hash().0);
-    let (parity, compact) = SECP256K1.sign_ecdsa_recoverable(digest, secret).serialize_compact();
-    let signed = transaction.into_signed(Signature::from_bytes_and_parity(&compact, i32::from(parity) == 1));
+    let signature = sign_hash(transaction.signature_hash(), secret);
+    let signed = transaction.into_signed(signature);
     (signed.encoded_2718(), *signed.hash())
+}
+
+/// Signs the hash of a transaction or a message.
+pub(crate) fn sign_hash(hash: B256, secret: &SecretKey) -> Signature {
+    let (parity, compact) = SECP256K1.sign_ecdsa_recoverable(Message::from_digest(hash.0), secret).serialize_compact();
+    Signature::from_bytes_and_parity(&compact, i32::from(parity) == 1)
 }
 
 #[cfg(test)]

@@ -4,12 +4,15 @@ use synod_types::codec::DecodeReason;
 use synod_types::limits::{REQUEST_BODY_BYTES_MAX, REQUEST_CALLS_MAX};
 use synod_types::{Decode, DecodeError, Decoder, Encode, Encoder, Time};
 
+use crate::access::Credential;
+use crate::access::login::Token;
 use crate::instance::NAME_SIZE_MAX;
 
 /// A planned body.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Batch {
     pub(crate) instance: String,
+    pub(crate) credential: Credential,
     /// Whether the body was one request, not an array of them.
     pub(crate) is_single: bool,
     /// The arrival time of the body. Calls and estimates run as if the next block had this time.
@@ -69,6 +72,7 @@ const QUICK: &[&str] = &[
     "eth_accounts",
     "eth_blockNumber",
     "eth_gasPrice",
+    "synod_nonce",
 ];
 
 /// Reads with one look-up in the latest state. For earlier blocks, they may read from disk.
@@ -86,6 +90,14 @@ const QUICK_ITEMS_MAX: usize = 16;
 impl Encode for Batch {
     fn encode(&self, out: &mut Encoder) {
         out.bytes(self.instance.as_bytes());
+        match &self.credential {
+            Credential::None => 0u8.encode(out),
+            Credential::Token(token) => {
+                1u8.encode(out);
+                token.encode(out);
+            }
+            Credential::Audit => 2u8.encode(out),
+        }
         self.is_single.encode(out);
         self.now.encode(out);
         out.list(&self.items);
@@ -95,8 +107,14 @@ impl Encode for Batch {
 impl Decode for Batch {
     fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
         let instance = input.reading("batch").text(NAME_SIZE_MAX)?.into();
+        let credential = match u8::decode(input)? {
+            0 => Credential::None,
+            1 => Credential::Token(Token::decode(input)?),
+            2 => Credential::Audit,
+            _ => return Err(input.error(DecodeReason::ValueNotAllowed)),
+        };
         let (is_single, now) = (bool::decode(input)?, Time::decode(input)?);
-        Ok(Self { instance, is_single, now, items: input.list(REQUEST_CALLS_MAX)? })
+        Ok(Self { instance, credential, is_single, now, items: input.list(REQUEST_CALLS_MAX)? })
     }
 }
 
@@ -153,7 +171,8 @@ mod tests {
         let read = |method: &str| Work::Read { method: method.into(), params: None };
         let takes_long = |works: Vec<Work>| {
             let items = works.into_iter().map(|work| Item { id: None, work }).collect();
-            Batch { instance: "main".into(), is_single: false, now: Time(0), items }.takes_long()
+            Batch { instance: "main".into(), credential: Credential::None, is_single: false, now: Time(0), items }
+                .takes_long()
         };
         assert!(!takes_long(vec![read("eth_chainId"), Work::Call]));
         assert!(takes_long(vec![Work::Call, read("eth_call")]));
@@ -181,7 +200,13 @@ mod tests {
         let read = Work::Read { method: "eth_call".into(), params: Some("[]".into()) };
         let works = [Work::Call, Work::CallReceipt, read, Work::Answer("\"result\":1".into())];
         let items = works.map(|work| Item { id: Some("\"a\"".into()), work });
-        let batch = Batch { instance: "main".into(), is_single: false, now: Time(7), items: items.to_vec() };
+        let batch = Batch {
+            instance: "main".into(),
+            credential: Credential::Audit,
+            is_single: false,
+            now: Time(7),
+            items: items.to_vec(),
+        };
         let encoding = batch.to_bytes();
         for torn in 0..encoding.len() {
             assert!(Batch::from_bytes(&encoding[..torn]).is_err(), "torn at {torn}");

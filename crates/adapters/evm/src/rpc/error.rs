@@ -29,6 +29,8 @@ const INVALID_PARAMS: i64 = -32602;
 const INTERNAL: i64 = -32603;
 /// The request is valid, but its data is unavailable.
 const SERVER: i64 = -32000;
+/// The reader has not proven what the request needs.
+const UNAUTHORIZED: i64 = -32001;
 /// A signed transaction was refused.
 const REJECTED: i64 = -32003;
 /// The request exceeds a limit.
@@ -69,6 +71,21 @@ impl RpcError {
     /// The request exceeds a limit.
     pub(crate) fn limit(reason: impl Into<String>) -> Self {
         Self::new(LIMIT, reason)
+    }
+
+    /// The reader has not proven what the request needs.
+    pub(crate) fn unauthorized(reason: impl Into<String>) -> Self {
+        Self::new(UNAUTHORIZED, reason)
+    }
+
+    /// The request's token proves no account. The message is the same for all reasons.
+    pub(crate) fn token_invalid() -> Self {
+        Self::unauthorized("the login token has expired, was revoked, or belongs to another organisation; log in again")
+    }
+
+    /// A message does not log its account in.
+    pub(crate) fn login_refused(reason: impl std::fmt::Display) -> Self {
+        Self::unauthorized(format!("login refused: {reason}"))
     }
 
     /// No instance has this name.

@@ -88,9 +88,9 @@ fn rewards<L: Lookup>(reader: &Reader<'_, L>, block: &Block, percentiles: &[f64]
         return Ok(vec![0; percentiles.len()]);
     }
     let base_fee = block.header.base_fee_per_gas.unwrap_or_default();
-    let transactions = reader.transactions(block)?;
+    let transactions = reader.visible()?.transactions(block)?;
     let mut paid = Vec::with_capacity(transactions.len());
-    for ((stored, _), receipt) in
+    for ((_, stored, _), receipt) in
         transactions.iter().zip(reader.store.receipts(block.header.number, block.transactions))
     {
         let (envelope, receipt) =

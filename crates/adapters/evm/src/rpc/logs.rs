@@ -1,6 +1,9 @@
 //! `eth_getLogs`, based on the index.
+//!
+//! For a viewer with restrictions, the search ignores topics until it has removed the hidden logs. Otherwise, its time
+//! and its limits would confirm a guess of a hidden topic.
 
-use alloy_primitives::Log;
+use alloy_primitives::{Address, B256, Log};
 use serde::Deserialize;
 use synod_kv::Lookup;
 
@@ -9,9 +12,13 @@ use super::json::Json;
 use super::params::{AddressParam, BlockId, Word};
 use super::reader::Reader;
 use super::render;
+use super::signed_query::{self, Auth, hash, number};
+use super::viewer::Viewer;
+use super::visible::{Allowance, Visible};
 use crate::block::Position;
 use crate::error::StateError;
 use crate::log_index::{AnyOf, Candidates, Item};
+use crate::receipt::Receipt;
 
 /// The maximum number of logs in one response. Clients then narrow the range; providers of geth use the same limit.
 pub(crate) const LOGS_MAX: usize = 10_000;
@@ -23,7 +30,7 @@ const ALTERNATIVES_MAX: usize = 1_000;
 pub(crate) const BATCH_READS_MAX: u64 = 400_000;
 
 /// What logs to find.
-#[derive(Debug, Default, Deserialize)]
+#[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Filter {
     from_block: Option<BlockId>,
@@ -32,6 +39,9 @@ pub(crate) struct Filter {
     address: Option<OneOrMany<AddressParam>>,
     #[serde(default)]
     topics: Option<Vec<Option<OneOrMany<Option<Word>>>>>,
+    /// The account of a signed query.
+    from: Option<AddressParam>,
+    auth: Option<Auth>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -56,29 +66,51 @@ struct Query {
     wanted: Wanted,
 }
 
-/// Which logs match: those with at least so many topics that meet every condition.
+/// Which logs match.
 struct Wanted {
-    conditions: Vec<AnyOf>,
-    /// The minimum number of topics. A wildcard requires a topic, so `[null]` does not match logs without topics.
-    topics_min: usize,
+    /// Empty for any address.
+    addresses: Vec<Address>,
+    /// The alternatives at each position; empty for any topic. So `[null]` does not match logs without topics.
+    topics: Vec<Vec<B256>>,
 }
 
 impl Wanted {
     fn matches(&self, log: &Log) -> bool {
-        log.topics().len() >= self.topics_min
-            && self.conditions.iter().all(|any_of| any_of.iter().any(|item| is_of(log, item)))
+        let is_among = |(any_of, topic): (&Vec<B256>, &B256)| any_of.is_empty() || any_of.contains(topic);
+        self.matches_address(log)
+            && log.topics().len() >= self.topics.len()
+            && self.topics.iter().zip(log.topics()).all(is_among)
+    }
+
+    fn matches_address(&self, log: &Log) -> bool {
+        self.addresses.is_empty() || self.addresses.contains(&log.address)
+    }
+
+    /// What to look up in the index for `viewer`.
+    fn conditions(&self, viewer: Viewer) -> Vec<AnyOf> {
+        let mut conditions: Vec<AnyOf> = vec![self.addresses.iter().copied().map(Item::Address).collect()];
+        if viewer.sees_all {
+            for (place, any_of) in (0..).zip(&self.topics) {
+                conditions.push(any_of.iter().map(|topic| Item::Topic(place, *topic)).collect());
+            }
+        }
+        conditions.retain(|any_of| !any_of.is_empty());
+        conditions
     }
 }
 
 /// The logs that `filter` asks for, as a JSON array.
-pub(crate) fn get_logs<L: Lookup>(reader: &Reader<'_, L>, json: &mut Json, filter: Filter) -> Result<(), RpcError> {
-    let query = check(reader, filter)?;
+pub(crate) fn get_logs<L: Lookup>(reader: &Reader<'_, L>, json: &mut Json, mut filter: Filter) -> Result<(), RpcError> {
+    let wanted = wanted(filter.address.take(), filter.topics.take().unwrap_or_default())?;
+    let visible = Visible { reader, viewer: viewer(reader, &filter, &wanted)? };
+    let conditions = wanted.conditions(visible.viewer);
+    let query = check(reader, &filter, wanted)?;
     let mut found = Found { json: Json::default(), count: 0 };
-    let done = match query {
+    let done = visible.padded(|| match query {
         None => Ok(()),
-        Some(query) if query.wanted.conditions.is_empty() => scan(reader, &query, &mut found),
-        Some(query) => search(reader, &query, &mut found),
-    };
+        Some(query) if conditions.is_empty() => scan(&visible, &query, &mut found),
+        Some(query) => search(&visible, &query, &conditions, &mut found),
+    });
     if done.is_err() {
         reader.written.set(reader.written.get().saturating_add(found.json.size()));
     }
@@ -88,9 +120,21 @@ pub(crate) fn get_logs<L: Lookup>(reader: &Reader<'_, L>, json: &mut Json, filte
     Ok(())
 }
 
+/// The viewer of the batch, with the account that has signed the query if there is one.
+fn viewer<L: Lookup>(reader: &Reader<'_, L>, filter: &Filter, wanted: &Wanted) -> Result<Viewer, RpcError> {
+    let Some(auth) = &filter.auth else { return reader.viewer() };
+    let (Some(from), Some(BlockId::Number(first)), Some(BlockId::Number(last))) =
+        (filter.from, filter.from_block, filter.to_block)
+    else {
+        return Err(RpcError::invalid_params("a signed filter has `from`, and numbers as fromBlock and toBlock"));
+    };
+    let addresses = hash(wanted.addresses.iter().map(Address::into_word));
+    let topics = hash(wanted.topics.iter().map(|any_of| hash(any_of.iter().copied())));
+    auth.verify(reader, signed_query::LOG_QUERY, from.0, &[addresses, topics, number(first), number(last)])
+}
+
 /// `None` if the range is empty because there is no block yet.
-fn check<L: Lookup>(reader: &Reader<'_, L>, filter: Filter) -> Result<Option<Query>, RpcError> {
-    let wanted = wanted(filter.address, filter.topics.unwrap_or_default())?;
+fn check<L: Lookup>(reader: &Reader<'_, L>, filter: &Filter, wanted: Wanted) -> Result<Option<Query>, RpcError> {
     if let Some(Word(hash)) = filter.block_hash {
         if filter.from_block.is_some() || filter.to_block.is_some() {
             return Err(RpcError::invalid_params(
@@ -116,50 +160,48 @@ fn wanted(
     address: Option<OneOrMany<AddressParam>>,
     topics: Vec<Option<OneOrMany<Option<Word>>>>,
 ) -> Result<Wanted, RpcError> {
-    let topics_min = topics.len();
-    if topics_min > 4 {
+    if topics.len() > 4 {
         return Err(RpcError::invalid_params("exceed max topics: a log has at most 4"));
     }
     let addresses = address.map(OneOrMany::into_vec).unwrap_or_default();
-    let mut conditions = vec![addresses.into_iter().map(|AddressParam(address)| Item::Address(address)).collect()];
-    for (place, alternatives) in (0..).zip(topics) {
+    let addresses: Vec<_> = addresses.into_iter().map(|AddressParam(address)| address).collect();
+    let any_of = |alternatives: Option<OneOrMany<Option<Word>>>| {
         let alternatives = alternatives.map(OneOrMany::into_vec).unwrap_or_default();
         // A null among the alternatives matches any topic.
-        let words: Option<Vec<Word>> = alternatives.into_iter().collect();
-        conditions.push(words.unwrap_or_default().into_iter().map(|Word(topic)| Item::Topic(place, topic)).collect());
-    }
-    if conditions.iter().any(|any_of: &AnyOf| any_of.len() > ALTERNATIVES_MAX) {
+        alternatives.into_iter().map(|word| Some(word?.0)).collect::<Option<Vec<_>>>().unwrap_or_default()
+    };
+    let topics: Vec<_> = topics.into_iter().map(any_of).collect();
+    if topics.iter().map(Vec::len).chain([addresses.len()]).any(|count| count > ALTERNATIVES_MAX) {
         return Err(RpcError::invalid_params(format!(
             "exceed max addresses or topics per search position: {ALTERNATIVES_MAX}"
         )));
     }
-    conditions.retain(|any_of| !any_of.is_empty());
-    Ok(Wanted { conditions, topics_min })
+    Ok(Wanted { addresses, topics })
 }
 
-fn search<L: Lookup>(reader: &Reader<'_, L>, query: &Query, found: &mut Found) -> Result<(), RpcError> {
-    let store = &reader.store;
-    let mut candidates =
-        Candidates::new(store.view, store.maps, &query.wanted.conditions, query.range, &reader.reads_left);
+fn search<L: Lookup>(
+    visible: &Visible<'_, '_, L>,
+    query: &Query,
+    conditions: &[AnyOf],
+    found: &mut Found,
+) -> Result<(), RpcError> {
+    let Reader { store, reads_left, .. } = visible.reader;
+    let mut candidates = Candidates::new(store.view, store.maps, conditions, query.range, reads_left);
     while let Some((number, places)) = candidates.next()? {
-        for index in places {
-            found.collect(reader, Position { block: number, index }, &query.wanted)?;
-        }
+        found.collect(visible, number, places, &query.wanted)?;
     }
     if candidates.is_exhausted() { Err(too_much()) } else { Ok(()) }
 }
 
-fn scan<L: Lookup>(reader: &Reader<'_, L>, query: &Query, found: &mut Found) -> Result<(), RpcError> {
+fn scan<L: Lookup>(visible: &Visible<'_, '_, L>, query: &Query, found: &mut Found) -> Result<(), RpcError> {
     let (from, to) = query.range;
     if to - from >= UNFILTERED_BLOCKS_MAX {
-        let message = format!("query exceeds max block range {UNFILTERED_BLOCKS_MAX}, name an address or a topic");
-        return Err(RpcError::limit(message));
+        let indexed = if visible.viewer.sees_all { "an address or a topic" } else { "an address" };
+        return Err(RpcError::limit(format!("query exceeds max block range {UNFILTERED_BLOCKS_MAX}, name {indexed}")));
     }
     for number in from..=to {
-        let Some(block) = reader.block_at(number)? else { continue };
-        for index in 0..block.transactions {
-            found.collect(reader, Position { block: number, index }, &query.wanted)?;
-        }
+        let Some(block) = visible.reader.block_at(number)? else { continue };
+        found.collect(visible, number, 0..block.transactions, &query.wanted)?;
     }
     Ok(())
 }
@@ -174,12 +216,33 @@ struct Found {
 }
 
 impl Found {
-    /// Adds the matching logs of one transaction.
-    fn collect<L: Lookup>(&mut self, reader: &Reader<'_, L>, at: Position, wanted: &Wanted) -> Result<(), RpcError> {
-        let Some(receipt) = reader.store.receipt(at)? else { return Ok(()) };
+    /// Adds the matching logs of the transactions with these `indexes` in `block`.
+    fn collect<L: Lookup>(
+        &mut self,
+        visible: &Visible<'_, '_, L>,
+        block: u64,
+        indexes: impl IntoIterator<Item = u32>,
+        wanted: &Wanted,
+    ) -> Result<(), RpcError> {
+        let mut allowance = Allowance::default();
+        for index in indexes {
+            let at = Position { block, index };
+            let receipt = visible.logs(at, |log| wanted.matches_address(log), &mut allowance)?;
+            self.add(visible.reader, at, &receipt, wanted)?;
+        }
+        Ok(())
+    }
+
+    fn add<L: Lookup>(
+        &mut self,
+        reader: &Reader<'_, L>,
+        at: Position,
+        receipt: &Receipt,
+        wanted: &Wanted,
+    ) -> Result<(), RpcError> {
         // Each log is compared with each alternative, which takes about as long as decoding a byte.
-        let compared = LOG_BYTES + wanted.conditions.iter().map(AnyOf::len).sum::<usize>();
-        reader.count_read(receipt.logs.iter().map(|log| log.data.data.len() + compared).sum())?;
+        let alternatives = wanted.addresses.len() + wanted.topics.iter().map(Vec::len).sum::<usize>();
+        reader.count_read(receipt.logs.len() * alternatives)?;
         let mut block = None;
         for (log_index, log) in (receipt.first_log..).zip(&receipt.logs) {
             if !wanted.matches(log) {
@@ -199,15 +262,5 @@ impl Found {
             render::log(&mut self.json, block, at, receipt.hash, log_index, log);
         }
         Ok(())
-    }
-}
-
-/// What address and topics of a log take.
-const LOG_BYTES: usize = 100;
-
-fn is_of(log: &Log, item: &Item) -> bool {
-    match item {
-        Item::Address(address) => log.address == *address,
-        Item::Topic(place, topic) => log.topics().get(usize::from(*place)) == Some(topic),
     }
 }

@@ -1,16 +1,21 @@
 //! The methods that read.
 
-use alloy_primitives::{B256, keccak256};
+use alloy_primitives::{B256, U256, keccak256};
 use synod_kv::Lookup;
+use synod_types::Seqno;
+use synod_worker::ActorKind;
 
 use super::error::RpcError;
 use super::fees::{self, BlockCount};
 use super::json::Json;
 use super::logs;
+use super::overrides::{BlockOverrides, StateOverrides};
 use super::params::{AddressParam, BlockId, Params, Quantity, Quantity64, Word};
 use super::reader::Reader;
 use super::render::{self, Transactions};
 use super::simulate;
+use super::visible::{TransactionId, Visible, VisibleTransaction};
+use crate::access::{audit, siwe};
 use crate::block::{Block, Position};
 use crate::hex;
 
@@ -36,17 +41,17 @@ pub(crate) fn answer<L: Lookup>(
         "eth_blockNumber" => json.quantity(reader.store.head()?.unwrap_or_default()),
         "eth_gasPrice" => json.quantity(fees::gas_price(reader)?),
         "eth_feeHistory" => fee_history(reader, params, json)?,
-        "eth_getBalance" => json.quantity256(account(reader, params)?.balance),
+        "eth_getBalance" => get_balance(reader, params, json)?,
         "eth_getTransactionCount" => json.quantity(account(reader, params)?.nonce),
         "eth_getCode" => get_code(reader, params, json)?,
         "eth_getStorageAt" => get_storage(reader, params, json)?,
         "eth_call" => {
-            let (state, block) = (params.optional(2)?.unwrap_or_default(), params.optional(3)?.unwrap_or_default());
+            let (state, block) = overrides(reader, params)?;
             let output = simulate::call(reader, params.required(0)?, tag(params, 1)?, state, &block)?;
             json.data(&output);
         }
         "eth_estimateGas" => {
-            let (state, block) = (params.optional(2)?.unwrap_or_default(), params.optional(3)?.unwrap_or_default());
+            let (state, block) = overrides(reader, params)?;
             json.quantity(simulate::estimate_gas(reader, params.required(0)?, tag(params, 1)?, state, &block)?);
         }
         "eth_getBlockByNumber" => get_block(reader, params.required(0)?, params, json)?,
@@ -56,14 +61,15 @@ pub(crate) fn answer<L: Lookup>(
         "eth_getUncleCountByBlockNumber" => count_uncles(reader, params.required(0)?, json)?,
         "eth_getUncleCountByBlockHash" => count_uncles(reader, by_hash(params)?, json)?,
         "eth_getTransactionByHash" => {
-            let position = reader.store.position(params.required::<Word>(0)?.0)?;
-            get_transaction(reader, position, json)?;
+            get_transaction(reader, Some(TransactionId::Hash(params.required::<Word>(0)?.0)), json)?;
         }
         "eth_getTransactionByBlockNumberAndIndex" => get_indexed(reader, params.required(0)?, params, json)?,
         "eth_getTransactionByBlockHashAndIndex" => get_indexed(reader, by_hash(params)?, params, json)?,
-        "eth_getTransactionReceipt" => get_receipt(reader, params.required::<Word>(0)?.0, json)?,
+        "eth_getTransactionReceipt" => get_receipt(&reader.visible()?, params.required::<Word>(0)?.0, json)?,
         "eth_getBlockReceipts" => get_block_receipts(reader, params.required(0)?, json)?,
         "eth_getLogs" => logs::get_logs(reader, json, params.required(0)?)?,
+        "synod_nonce" => json.text(&siwe::nonce(reader.actor.id, reader.now)),
+        "synod_getAudits" => get_audits(reader, params, json)?,
         _ => return Err(RpcError::method_unknown(method)),
     }
     Ok(())
@@ -72,6 +78,20 @@ pub(crate) fn answer<L: Lookup>(
 /// The block that the parameter at `place` names; the latest if it is missing.
 fn tag(params: &Params<'_>, place: usize) -> Result<BlockId, RpcError> {
     Ok(params.optional(place)?.unwrap_or_default())
+}
+
+/// The overrides of a call. They could replace the code, the lists of readers or the time that protect a contract's data.
+fn overrides<L: Lookup>(
+    reader: &Reader<'_, L>,
+    params: &Params<'_>,
+) -> Result<(StateOverrides, BlockOverrides), RpcError> {
+    let state: StateOverrides = params.optional(2)?.unwrap_or_default();
+    let block: BlockOverrides = params.optional(3)?.unwrap_or_default();
+    if reader.viewer()?.sees_all || state.is_empty() && block == BlockOverrides::default() {
+        Ok((state, block))
+    } else {
+        Err(RpcError::unauthorized("calls cannot override the state or the block on a confidential network"))
+    }
 }
 
 fn by_hash(params: &Params<'_>) -> Result<BlockId, RpcError> {
@@ -89,6 +109,13 @@ fn account<L: Lookup>(reader: &Reader<'_, L>, params: &Params<'_>) -> Result<cra
     Ok(reader.state(tag(params, 1)?)?.account(address)?.unwrap_or_default())
 }
 
+fn get_balance<L: Lookup>(reader: &Reader<'_, L>, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
+    let AddressParam(address) = params.required(0)?;
+    let info = reader.viewer()?.info(&reader.state(tag(params, 1)?)?, address)?;
+    json.quantity256(info.map_or(U256::ZERO, |info| info.balance));
+    Ok(())
+}
+
 fn get_code<L: Lookup>(reader: &Reader<'_, L>, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
     match account(reader, params)?.code_hash {
         Some(hash) => json.data(reader.store.code(hash)?.original_byte_slice()),
@@ -99,7 +126,9 @@ fn get_code<L: Lookup>(reader: &Reader<'_, L>, params: &Params<'_>, json: &mut J
 
 fn get_storage<L: Lookup>(reader: &Reader<'_, L>, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
     let (AddressParam(address), Quantity(slot)) = (params.required(0)?, params.required(1)?);
-    json.data(&reader.state(tag(params, 2)?)?.slot(address, slot)?.to_be_bytes::<32>());
+    let state = reader.state(tag(params, 2)?)?;
+    let word = if reader.viewer()?.may_read_slot(slot) { state.slot(address, slot)? } else { U256::ZERO };
+    json.data(&word.to_be_bytes::<32>());
     Ok(())
 }
 
@@ -114,17 +143,18 @@ fn get_block<L: Lookup>(
         json.null();
         return Ok(());
     };
+    let visible = reader.visible()?;
     if full {
-        render::block(json, reader.instance, &block, &Transactions::Full(&reader.transactions(&block)?))?;
+        render::block(json, reader.instance, &block, &Transactions::Full(&visible.transactions(&block)?))?;
     } else {
-        render::block(json, reader.instance, &block, &Transactions::Hashes(&reader.transaction_hashes(&block)?))?;
+        render::block(json, reader.instance, &block, &Transactions::Hashes(&visible.hashes(&block)?))?;
     }
     Ok(())
 }
 
 fn count_transactions<L: Lookup>(reader: &Reader<'_, L>, id: BlockId, json: &mut Json) -> Result<(), RpcError> {
     match reader.block(id)? {
-        Some(block) => json.quantity(u64::from(block.transactions)),
+        Some(block) => json.quantity(reader.visible()?.hashes(&block)?.len() as u64),
         None => json.null(),
     }
     Ok(())
@@ -147,17 +177,18 @@ fn get_indexed<L: Lookup>(
     let Quantity64(index) = params.required(1)?;
     let block = reader.block(id)?;
     let at = |block: &Block| Some(Position { block: block.header.number, index: u32::try_from(index).ok()? });
-    get_transaction(reader, block.as_deref().and_then(at), json)
+    get_transaction(reader, block.as_deref().and_then(at).map(TransactionId::Position), json)
 }
 
-fn get_transaction<L: Lookup>(reader: &Reader<'_, L>, at: Option<Position>, json: &mut Json) -> Result<(), RpcError> {
-    if let Some(at) = at
-        // A transaction of a block that an import has not closed yet is in no block.
-        && let Some(block) = reader.block_at(at.block)?
-        && let Some(stored) = reader.store.transaction(at)?
+fn get_transaction<L: Lookup>(
+    reader: &Reader<'_, L>,
+    id: Option<TransactionId>,
+    json: &mut Json,
+) -> Result<(), RpcError> {
+    if let Some(id) = id
+        && let Some(VisibleTransaction { block, index, stored }) = reader.visible()?.transaction(id)?
     {
-        let hash = keccak256(&stored.raw);
-        render::transaction(json, reader.instance, &block, at.index, &stored, hash)?;
+        render::transaction(json, reader.instance, &block, index, &stored, keccak256(&stored.raw))?;
     } else {
         json.null();
     }
@@ -165,15 +196,14 @@ fn get_transaction<L: Lookup>(reader: &Reader<'_, L>, at: Option<Position>, json
 }
 
 /// Writes the receipt of the transaction with this hash, or null.
-pub(super) fn get_receipt<L: Lookup>(reader: &Reader<'_, L>, hash: B256, json: &mut Json) -> Result<(), RpcError> {
-    if let Some(at) = reader.store.position(hash)?
-        && let Some(block) = reader.block_at(at.block)?
-        && let Some(stored) = reader.store.transaction(at)?
-        && let Some(receipt) = reader.store.receipt(at)?
-    {
-        render::receipt(json, reader.instance, &block, at.index, (&stored, hash), &receipt)?;
-    } else {
-        json.null();
+pub(super) fn get_receipt<L: Lookup>(
+    visible: &Visible<'_, '_, L>,
+    hash: B256,
+    json: &mut Json,
+) -> Result<(), RpcError> {
+    match visible.receipt(hash)? {
+        Some(receipt) => render::receipt(json, visible.reader.instance, &receipt)?,
+        None => json.null(),
     }
     Ok(())
 }
@@ -183,19 +213,39 @@ fn get_block_receipts<L: Lookup>(reader: &Reader<'_, L>, id: BlockId, json: &mut
         json.null();
         return Ok(());
     };
-    let receipts = reader.store.receipts(block.header.number, block.transactions);
-    let all = reader.transactions(&block)?.into_iter().zip(receipts);
     let mut done = Ok(());
-    // What is left out of an answer that is too large already is not missed: the answer is refused.
-    let all = all.zip(0..);
-    json.array(all, |json, ((stored, receipt), index)| {
-        if super::is_too_large(json) {
-            return;
+    json.array(reader.visible()?.receipts(&block)?, |json, receipt| {
+        // What is left out of an answer that is too large already is not missed: the answer is refused.
+        if !super::is_too_large(json) {
+            done = done.and(render::receipt(json, reader.instance, &receipt));
         }
-        let (stored, hash) = &stored;
-        let result = receipt
-            .and_then(|receipt| render::receipt(json, reader.instance, &block, index, (stored, *hash), &receipt));
-        done = done.and(result);
     });
     Ok(done?)
 }
+
+/// Lists for members who has read as an auditor, and when. The requests themselves may name hidden data.
+fn get_audits<L: Lookup>(reader: &Reader<'_, L>, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
+    if reader.actor.kind != ActorKind::Member {
+        return Err(RpcError::unauthorized("only members may list the reads of auditors"));
+    }
+    let mut from = Seqno(params.optional::<Quantity64>(0)?.unwrap_or_default().0);
+    let mut records = Vec::new();
+    while records.len() < AUDITS_LISTED_MAX
+        && let Some(record) = audit::first(reader.store.view, from)?
+    {
+        reader.count_read(record.size)?;
+        from = record.seqno.next();
+        records.push(record);
+    }
+    json.array(records, |json, record| {
+        json.object(|json| {
+            json.name("seqno").quantity(record.seqno.0);
+            json.name("timestamp").quantity(record.time);
+            json.name("auditor").text(&record.auditor.to_hex());
+        });
+    });
+    Ok(())
+}
+
+/// The most audit records in one response: a request can read that many from disk.
+const AUDITS_LISTED_MAX: usize = 100;

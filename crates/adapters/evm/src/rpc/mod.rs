@@ -16,19 +16,25 @@ mod params;
 mod plan;
 mod reader;
 pub(crate) mod render;
+mod rules;
+mod signed_query;
 mod simulate;
+mod viewer;
+mod visible;
 
 pub(crate) use json::Json;
 pub(crate) use plan::plan;
 
 use alloy_primitives::{B256, hex as digits};
 use synod_kv::Lookup;
-use synod_worker::{ContentType, Reply};
+use synod_worker::{ActorFacts, ContentType, Reply};
 
 use batch::{Batch, Item, Work};
 use error::RpcError;
 use params::Params;
 use reader::Reader;
+use viewer::Viewer;
+use visible::Visible;
 
 use crate::instance::Instance;
 use crate::store::Store;
@@ -37,9 +43,16 @@ use crate::store::Store;
 const ANSWER_BYTES_MAX: usize = 25_000_000;
 
 /// Combines the response: executes the reads, and takes the replies of calls in order.
-pub(crate) fn finish<L: Lookup>(instance: &Instance, store: Store<'_, L>, batch: &Batch, replies: Vec<Reply>) -> Reply {
-    let reader = Reader::new(instance, store, batch.now);
+pub(crate) fn finish<L: Lookup>(
+    instance: &Instance,
+    store: Store<'_, L>,
+    actor: ActorFacts,
+    batch: &Batch,
+    replies: Vec<Reply>,
+) -> Reply {
     let mut replies = replies.into_iter();
+    let viewer = Viewer::new(instance, actor.id).authenticate(store.view, batch, &mut replies);
+    let reader = Reader::new(instance, store, batch.now, actor, viewer);
     let mut out = String::with_capacity(batch.items.len() * 120);
     for item in &batch.items {
         // Notifications have no response, so their reads can be skipped.
@@ -61,7 +74,7 @@ pub(crate) fn finish<L: Lookup>(instance: &Instance, store: Store<'_, L>, batch:
         out.insert(0, '[');
         out.push(']');
     }
-    Reply::json(200, out)
+    Reply::json(200, out).with_padding(reader.padded_lookups())
 }
 
 /// The member `"result"` or `"error"` of one answer.
@@ -103,7 +116,9 @@ fn is_taken(reply: &Reply) -> bool {
 /// The receipt of the transaction with this hash, which is committed.
 fn receipt<L: Lookup>(reader: &Reader<'_, L>, hash: &[u8]) -> Result<String, RpcError> {
     let hash = B256::try_from(hash).map_err(|_| RpcError::server("the call returned no hash"))?;
-    write(reader, |json| methods::get_receipt(reader, hash, json))
+    // The submitter needs no login, so an expired one does not keep the receipt from it.
+    let visible = Visible { reader, viewer: Viewer::new(reader.instance, reader.actor.id) };
+    write(reader, |json| methods::get_receipt(&visible, hash, json))
 }
 
 /// Whether `json` already exceeds the maximum size of a response.

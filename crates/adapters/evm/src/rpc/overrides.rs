@@ -15,6 +15,7 @@ use synod_kv::Lookup;
 
 use super::error::RpcError;
 use super::params::{AddressParam, Quantity, Quantity64, Quantity128, Word};
+use super::viewer::Viewer;
 use crate::code_cache::analysed;
 use crate::error::StateError;
 use crate::hex;
@@ -53,7 +54,7 @@ impl From<hex::Data> for Code {
 }
 
 /// An overridden block. Fields have the names of `eth_simulateV1`, or the older ones of geth and Foundry.
-#[derive(Clone, Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub(crate) struct BlockOverrides {
     number: Option<Quantity>,
@@ -124,6 +125,11 @@ impl StateOverrides {
         Ok(Precompiles::moved(fork, moved))
     }
 
+    /// Whether nothing is overridden.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Whether the account at `address` is overridden.
     pub(crate) fn contains(&self, address: Address) -> bool {
         self.get(address).is_some()
@@ -146,17 +152,18 @@ impl StateOverrides {
     }
 }
 
-/// The committed state with the overrides.
+/// The committed state with the overrides, and without the balances that are hidden from the viewer.
 pub(crate) struct Overlay<'a, L> {
     pub(crate) store: &'a Store<'a, L>,
     pub(crate) overrides: &'a StateOverrides,
+    pub(crate) viewer: Viewer,
 }
 
 impl<L: Lookup> Database for Overlay<'_, L> {
     type Error = StateError;
 
     fn basic(&mut self, address: Address) -> Result<Option<AccountInfo>, StateError> {
-        let info = self.store.info(address)?;
+        let info = self.viewer.info(self.store, address)?;
         let Some(changed) = self.overrides.get(address) else { return Ok(info) };
         let mut info = info.unwrap_or_default();
         if let Some(Quantity(balance)) = changed.balance {

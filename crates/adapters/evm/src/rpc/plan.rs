@@ -6,12 +6,13 @@ use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use synod_types::limits::REQUEST_CALLS_MAX;
-use synod_types::{Encode, Time};
+use synod_types::{ActorId, Encode};
 use synod_worker::{Plan, Then};
 
 use super::batch::{Batch, Item, Work};
 use super::error::RpcError;
 use super::params::{AddressParam, BlockId, Params};
+use crate::access::{Credential, siwe};
 use crate::call::{Action, Call, SignedTransaction};
 use crate::hex;
 use crate::refusal::TxRefused;
@@ -36,8 +37,15 @@ fn present<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<&
 /// One planned request: its place in the answer, and the call it needs.
 type Planned = (Item, Option<Action>);
 
-/// Plans a body for `instance` that arrived at `now`.
-pub(crate) fn plan(instance: &str, body: &[u8], now: Time) -> Plan {
+/// Plans the body of a request to `instance`.
+pub(crate) fn plan(
+    instance: &str,
+    actor: ActorId,
+    credential: Credential,
+    request: &synod_worker::Request<'_>,
+) -> Plan {
+    let synod_worker::Request { body, now, .. } = *request;
+    let plan_request = |json| plan_request(actor, &credential, json);
     let (is_single, planned) = match parse(body) {
         Ok(Body::Single(request)) => (true, vec![plan_request(request)]),
         Ok(Body::Many(requests)) => (false, requests.iter().map(|request| plan_request(request.get())).collect()),
@@ -45,8 +53,9 @@ pub(crate) fn plan(instance: &str, body: &[u8], now: Time) -> Plan {
     };
     let (items, actions): (Vec<_>, Vec<_>) = planned.into_iter().unzip();
     let call = |action| Bytes::from(Call { instance: instance.to_owned(), action }.to_bytes());
-    let calls: Vec<Bytes> = actions.into_iter().flatten().map(call).collect();
-    let token = Bytes::from(Batch { instance: instance.to_owned(), is_single, now, items }.to_bytes());
+    let audit = (credential == Credential::Audit).then(|| Action::Audit(Bytes::copy_from_slice(body)));
+    let calls: Vec<Bytes> = [audit].into_iter().chain(actions).flatten().map(call).collect();
+    let token = Bytes::from(Batch { instance: instance.to_owned(), credential, is_single, now, items }.to_bytes());
     if calls.is_empty() { Plan::Read(token) } else { Plan::Execute { calls, then: Then::Finish(token) } }
 }
 
@@ -72,7 +81,7 @@ fn parse(body: &[u8]) -> Result<Body<'_>, RpcError> {
     }
 }
 
-fn plan_request(json: &str) -> Planned {
+fn plan_request(actor: ActorId, credential: &Credential, json: &str) -> Planned {
     let Ok(request) = serde_json::from_str::<Request<'_>>(json) else {
         return answer("null".into(), &RpcError::invalid_request("not a JSON-RPC request"));
     };
@@ -84,7 +93,7 @@ fn plan_request(json: &str) -> Planned {
         return answer(id.unwrap_or_else(|| "null".into()), &RpcError::invalid_request("the request has no method"));
     };
     let params = request.params.map(RawValue::get);
-    match plan_call(&method, params) {
+    match plan_call(actor, credential, &method, params) {
         Ok(Some(action)) => {
             let work = if method == SEND_SYNC { Work::CallReceipt } else { Work::Call };
             (Item { id, work }, Some(action))
@@ -98,7 +107,12 @@ fn plan_request(json: &str) -> Planned {
 }
 
 /// The call that a method needs, if it needs one.
-fn plan_call(method: &str, params: Option<&str>) -> Result<Option<Action>, RpcError> {
+fn plan_call(
+    actor: ActorId,
+    credential: &Credential,
+    method: &str,
+    params: Option<&str>,
+) -> Result<Option<Action>, RpcError> {
     match method {
         "eth_sendRawTransaction" | SEND_SYNC => {
             let hex::Data(raw) = Params::parse(params)?.required(0)?;
@@ -111,6 +125,17 @@ fn plan_call(method: &str, params: Option<&str>) -> Result<Option<Action>, RpcEr
             let pending = params.optional(1)? == Some(BlockId::Pending);
             Ok(pending.then_some(Action::PendingNonce(address)))
         }
+        "synod_login" => {
+            let params = Params::parse(params)?;
+            let (message, hex::Data(signature)) = (params.required::<String>(0)?, params.required(1)?);
+            Ok(Some(Action::Login(siwe::verify(actor, &message, &signature).map_err(RpcError::login_refused)?)))
+        }
+        "synod_revoke" => match credential {
+            Credential::Token(token) => Ok(Some(Action::Revoke(token.clone()))),
+            Credential::None | Credential::Audit => {
+                Err(RpcError::unauthorized("send synod_revoke with the token to revoke"))
+            }
+        },
         _ => Ok(None),
     }
 }

@@ -1,23 +1,43 @@
 //! Reads of one instance in one committed snapshot.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use alloy_primitives::B256;
+use alloy_primitives::Address;
 use synod_kv::Lookup;
 use synod_types::Time;
+use synod_worker::ActorFacts;
 
 use super::error::RpcError;
 use super::logs::{BATCH_READS_MAX, too_much};
 use super::params::BlockId;
 use super::simulate::BATCH_GAS_MAX;
-use crate::block::Block;
+use super::viewer::Viewer;
+use super::visible::Visible;
+use crate::block::{Block, Position};
 use crate::error::StateError;
 use crate::instance::Instance;
-use crate::store::{Store, StoredTransaction};
+use crate::receipt::Receipt;
+use crate::store::Store;
 
 /// The record size at which decoding and hashing take as long as finding the record.
 const READ_BYTES: u64 = 256;
+
+/// What address and topics of a log take.
+const LOG_BYTES: usize = 100;
+
+/// Amounts of the three kinds of work that a batch has limits for.
+#[derive(Clone, Copy)]
+pub(crate) struct Budgets {
+    gas: u64,
+    reads: u64,
+    /// See [`synod_kv::ReadBudget`].
+    steps: u64,
+}
+
+/// Padded lookups cost a multiple of this. A batch can afford a thousand.
+const PADDING: Budgets = Budgets { gas: 250_000, reads: 300, steps: 900 };
 
 /// One instance in one committed snapshot, for the requests of one batch.
 pub(crate) struct Reader<'a, L> {
@@ -25,21 +45,88 @@ pub(crate) struct Reader<'a, L> {
     pub(crate) store: Store<'a, L>,
     /// The arrival time of the batch.
     pub(crate) now: Time,
-    /// The remaining gas for the batch's calls and estimates.
+    pub(crate) actor: ActorFacts,
+    /// An invalid credential fails only the methods that depend on it, so that tools can still connect and log in.
+    viewer: Result<Viewer, RpcError>,
+    /// The remaining gas for the batch's calls, estimates and rules.
     pub(crate) gas_left: Cell<u64>,
     /// The remaining number of records that the batch may read, see [`Reader::count_read`].
     pub(crate) reads_left: Cell<u64>,
     /// The size of all JSON written for the batch, including discarded responses.
     pub(crate) written: Cell<usize>,
+    padded_lookups: Cell<u32>,
+    /// Whether the events of a contract are public, for the contracts that the current lookup has met.
+    pub(super) public_contracts: RefCell<BTreeMap<Address, bool>>,
     /// The last block that was read, because lists of logs and receipts use the same one repeatedly.
     latest_block: RefCell<Option<Rc<Block>>>,
 }
 
 impl<'a, L: Lookup> Reader<'a, L> {
     /// A reader for one batch.
-    pub(crate) const fn new(instance: &'a Instance, store: Store<'a, L>, now: Time) -> Self {
-        let (gas_left, reads_left) = (Cell::new(BATCH_GAS_MAX), Cell::new(BATCH_READS_MAX));
-        Self { instance, store, now, gas_left, reads_left, written: Cell::new(0), latest_block: RefCell::new(None) }
+    pub(crate) const fn new(
+        instance: &'a Instance,
+        store: Store<'a, L>,
+        now: Time,
+        actor: ActorFacts,
+        viewer: Result<Viewer, RpcError>,
+    ) -> Self {
+        Self {
+            instance,
+            store,
+            now,
+            actor,
+            viewer,
+            gas_left: Cell::new(BATCH_GAS_MAX),
+            reads_left: Cell::new(BATCH_READS_MAX),
+            written: Cell::new(0),
+            padded_lookups: Cell::new(0),
+            public_contracts: RefCell::new(BTreeMap::new()),
+            latest_block: RefCell::new(None),
+        }
+    }
+
+    /// Who reads.
+    pub(crate) fn viewer(&self) -> Result<Viewer, RpcError> {
+        self.viewer.clone()
+    }
+
+    /// The transactions, receipts and logs that the viewer may read.
+    pub(super) fn visible(&self) -> Result<Visible<'_, 'a, L>, RpcError> {
+        Ok(Visible { reader: self, viewer: self.viewer()? })
+    }
+
+    /// Counts gas towards the batch's limit.
+    pub(crate) fn spend_gas(&self, gas: u64) {
+        self.gas_left.set(self.gas_left.get().saturating_sub(gas));
+    }
+
+    /// What the batch may still use.
+    pub(crate) fn budgets(&self) -> Budgets {
+        Budgets {
+            gas: self.gas_left.get(),
+            reads: self.reads_left.get(),
+            steps: self.store.view.state().budget().left(),
+        }
+    }
+
+    /// Rounds up the work of a lookup that began with the budgets `before`. Otherwise, a client could measure the work
+    /// exactly: it would count how many further requests of the batch succeed.
+    pub(crate) fn pad(&self, before: Budgets) {
+        let after = self.budgets();
+        let padding = |used: u64, unit: u64| unit - used % unit;
+        self.spend_gas(padding(before.gas - after.gas, PADDING.gas));
+        self.reads_left.set(after.reads.saturating_sub(padding(before.reads - after.reads, PADDING.reads)));
+        // If this uses up the budget, the next read reports it.
+        let _ = self.store.view.state().budget().spend(padding(before.steps - after.steps, PADDING.steps));
+        self.padded_lookups.set(self.padded_lookups.get() + 1);
+        // What a hidden record has left in these caches would make later requests cheaper.
+        self.public_contracts.take();
+        self.latest_block.take();
+    }
+
+    /// How often [`Self::pad`] was called.
+    pub(crate) const fn padded_lookups(&self) -> u32 {
+        self.padded_lookups.get()
     }
 
     /// Counts a record of this size towards the batch's limit. Large records count several times.
@@ -49,21 +136,11 @@ impl<'a, L: Lookup> Reader<'a, L> {
         if left.is_some() { Ok(()) } else { Err(too_much()) }
     }
 
-    /// The transactions of a block with their hashes, in order.
-    pub(crate) fn transactions(&self, block: &Block) -> Result<Vec<(StoredTransaction, B256)>, RpcError> {
-        let counted = |(stored, hash): (Result<StoredTransaction, StateError>, B256)| {
-            let stored = stored?;
-            self.count_read(stored.raw.len())?;
-            Ok((stored, hash))
-        };
-        let transactions = self.store.transactions(block.header.number, block.transactions);
-        transactions.zip(self.transaction_hashes(block)?).map(counted).collect()
-    }
-
-    /// The hashes of the transactions in a block, in order.
-    pub(crate) fn transaction_hashes(&self, block: &Block) -> Result<Vec<B256>, RpcError> {
-        self.count_read(block.transactions as usize * size_of::<B256>())?;
-        Ok(self.store.transaction_hashes(block)?)
+    /// The receipt of a transaction that exists, with its hidden logs.
+    pub(super) fn receipt(&self, at: Position) -> Result<Receipt, RpcError> {
+        let receipt = self.store.receipt(at)?.ok_or(StateError::Damaged("receipt"))?;
+        self.count_read(receipt.logs.iter().map(|log| LOG_BYTES + log.data.data.len()).sum())?;
+        Ok(receipt)
     }
 
     /// The number of the block that `id` names. A number may name a block that is not there yet.

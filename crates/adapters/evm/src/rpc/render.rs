@@ -8,11 +8,11 @@ use synod_worker::Reply;
 
 use super::error::RpcError;
 use super::json::Json;
+use super::visible::VisibleReceipt;
 use crate::block::{Block, Position};
 use crate::chain::{blob_gas_price, effective_gas_price};
 use crate::error::StateError;
 use crate::instance::Instance;
-use crate::receipt::Receipt;
 use crate::signed::{self, Envelope};
 use crate::store::StoredTransaction;
 
@@ -25,15 +25,20 @@ pub(crate) fn call_error(error: &RpcError) -> Reply {
 
 /// The reply of a call whose result is a quantity: the member `"result"` of its answer.
 pub(crate) fn call_quantity(number: u64) -> Reply {
-    Reply::json(200, format!("\"result\":\"{number:#x}\""))
+    call_result(&format!("\"{number:#x}\""))
 }
 
-/// How a block shows its transactions.
+/// The reply of a call with this JSON as its result.
+pub(crate) fn call_result(json: &str) -> Reply {
+    Reply::json(200, format!("\"result\":{json}"))
+}
+
+/// How a block shows its transactions, each with its index.
 pub(crate) enum Transactions<'a> {
     /// As hashes.
-    Hashes(&'a [B256]),
+    Hashes(&'a [(u32, B256)]),
     /// As objects.
-    Full(&'a [(StoredTransaction, B256)]),
+    Full(&'a [(u32, StoredTransaction, B256)]),
 }
 
 /// A block object.
@@ -61,13 +66,13 @@ pub(crate) fn block(
         }
         json.name("transactions");
         match transactions {
-            Transactions::Hashes(all) => json.array(*all, |json, hash| json.data(hash.as_slice())),
+            Transactions::Hashes(all) => json.array(*all, |json, (_, hash)| json.data(hash.as_slice())),
             // What is left out of an answer that is too large already is not missed: the answer is refused.
-            Transactions::Full(full) => json.array((0..).zip(*full), |json, (index, (stored, hash))| {
+            Transactions::Full(full) => json.array(*full, |json, (index, stored, hash)| {
                 if super::is_too_large(json) {
                     return;
                 }
-                let result = transaction(json, instance, block, index, stored, *hash);
+                let result = transaction(json, instance, block, *index, stored, *hash);
                 damaged = std::mem::replace(&mut damaged, Ok(())).and(result);
             }),
         }
@@ -205,33 +210,30 @@ fn signature(json: &mut Json, envelope: &Envelope) {
     }
 }
 
-/// A receipt object.
-pub(crate) fn receipt(
-    json: &mut Json,
-    instance: &Instance,
-    block: &Block,
-    index: u32,
-    (stored, hash): (&StoredTransaction, B256),
-    receipt: &Receipt,
-) -> Result<(), StateError> {
-    let envelope = signed::decode(&stored.raw).map_err(|_| StateError::Damaged("transaction"))?;
+/// A receipt object. Strict clients need all its members, so those of a hidden transaction are zero.
+pub(super) fn receipt(json: &mut Json, instance: &Instance, visible: &VisibleReceipt) -> Result<(), StateError> {
+    let VisibleReceipt { block, receipt, stored, .. } = visible;
+    let (index, hash) = (visible.index, receipt.hash);
+    let envelope = stored.as_ref().map(|stored| signed::decode(&stored.raw));
+    let envelope = envelope.transpose().map_err(|_| StateError::Damaged("transaction"))?;
+    let (envelope, sender) = (envelope.as_ref(), stored.as_ref().map_or(Address::ZERO, |stored| stored.sender));
     let header = &block.header;
     json.object(|json| {
         json.name("transactionHash").data(hash.as_slice());
         json.name("transactionIndex").quantity(u64::from(index));
         json.name("blockHash").data(block.hash.as_slice());
         json.name("blockNumber").quantity(header.number);
-        json.name("from").data(stored.sender.as_slice());
-        json.name("to").address_or_null(envelope.to());
-        json.name("contractAddress").address_or_null(created(&envelope, stored.sender));
-        json.name("type").quantity(u64::from(envelope.tx_type() as u8));
+        json.name("from").data(sender.as_slice());
+        json.name("to").address_or_null(envelope.map_or(Some(Address::ZERO), |envelope| envelope.to()));
+        json.name("contractAddress").address_or_null(envelope.and_then(|envelope| created(envelope, sender)));
+        json.name("type").quantity(envelope.map_or(0, |envelope| u64::from(envelope.tx_type() as u8)));
         // Before Byzantium a receipt had no status; true is what its absence meant to tools.
         json.name("status").quantity(u64::from(receipt.success));
         json.name("gasUsed").quantity(receipt.gas_used);
         json.name("cumulativeGasUsed").quantity(receipt.cumulative_gas_used);
-        let price = effective_gas_price(&envelope, header, instance);
+        let price = envelope.map_or(0, |envelope| effective_gas_price(envelope, header, instance));
         json.name("effectiveGasPrice").quantity256(U256::from(price));
-        if let Some(used) = envelope.blob_gas_used() {
+        if let Some(used) = envelope.and_then(|envelope| envelope.blob_gas_used()) {
             json.name("blobGasUsed").quantity(used);
             json.name("blobGasPrice").quantity256(blob_gas_price(header, instance).unwrap_or_default());
         }
@@ -271,7 +273,9 @@ pub(crate) fn closed_block(instance: &Instance, block: &Block) -> String {
     json.object(|json| {
         json.name("number").quantity(header.number);
         json.name("hash").data(block.hash.as_slice());
-        json.name("transactions").quantity(u64::from(block.transactions));
+        if !instance.is_confidential() {
+            json.name("transactions").quantity(u64::from(block.transactions));
+        }
         json.name("gasUsed").quantity(header.gas_used);
         json.name("logsBloom").data(bloom.as_slice());
         json.name("transactionsRoot").data(header.transactions_root.as_slice());

@@ -1,9 +1,13 @@
 //! `eth_call` and `eth_estimateGas`: simulated transactions.
+//!
+//! On a confidential instance, contracts protect their views with `msg.sender`, so a caller must prove its `from`. Tools
+//! also send `from` without any proof. Such a call runs from the zero address, and is refused if a contract looks at the
+//! sender. Such an estimate is a constant, because gas is free.
 
 use alloy_consensus::Header;
 use alloy_eips::eip2930::{AccessList, AccessListItem};
 use alloy_eips::eip2935::HISTORY_STORAGE_ADDRESS;
-use alloy_primitives::{Address, Bytes, TxKind, U256};
+use alloy_primitives::{Address, Bytes, TxKind, U256, keccak256};
 use revm::Database;
 use revm::context::result::ExecutionResult;
 use revm::context::{BlockEnv, TxEnv};
@@ -16,6 +20,8 @@ use super::error::RpcError;
 use super::overrides::{BlockOverrides, Overlay, StateOverrides};
 use super::params::{AddressParam, BlockId, Quantity, Quantity64, Quantity128, Word};
 use super::reader::Reader;
+use super::signed_query::{self, Auth, number};
+use super::viewer::Viewer;
 use crate::block::{Ancestor, block_env};
 use crate::error::StateError;
 use crate::evm::{self, Purpose, RunError};
@@ -28,7 +34,7 @@ use crate::refusal::{Facts, TIP_ABOVE_FEE, describe};
 use crate::store::Store;
 
 /// A call object. Fields without effect on the result are ignored, because gas is free in calls.
-#[derive(Clone, Debug, Default, Deserialize)]
+#[derive(Clone, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct CallObject {
     from: Option<AddressParam>,
@@ -43,6 +49,7 @@ pub(crate) struct CallObject {
     access_list: Option<Vec<AccessListEntry>>,
     authorization_list: Option<Vec<AuthorizationObject>>,
     chain_id: Option<Quantity64>,
+    auth: Option<Auth>,
 }
 
 #[derive(Clone, Debug, Deserialize)]
@@ -92,6 +99,11 @@ pub(crate) fn estimate_gas<L: Lookup>(
     let mut simulation = Simulation::new(reader, object, (block, state), reader.instance.limits.gas_limit)?;
     overrides.apply(&mut simulation.block);
     let mut high = simulation.tx.gas_limit;
+    if simulation.unproven.is_some() {
+        // Tools add a margin, and the result must stay within the limit.
+        let ample = high.min(reader.instance.limits.gas_limit / 2);
+        return Ok(if simulation.is_plain_transfer()? { TRANSFER_GAS } else { ample });
+    }
     if simulation.is_plain_transfer()? && high >= TRANSFER_GAS {
         simulation.ask(TRANSFER_GAS)?;
         return Ok(TRANSFER_GAS);
@@ -154,6 +166,9 @@ struct Simulation<'r, 'a, L> {
     cfg: revm::context::CfgEnv,
     precompiles: Precompiles,
     tx: TxEnv,
+    viewer: Viewer,
+    /// The `from` that the caller has not proven. The call then runs from the zero address.
+    unproven: Option<Address>,
 }
 
 impl<'r, 'a, L: Lookup> Simulation<'r, 'a, L> {
@@ -167,11 +182,16 @@ impl<'r, 'a, L: Lookup> Simulation<'r, 'a, L> {
         check_gas(reader)?;
         let instance = reader.instance;
         let store = reader.state(id)?;
+        let viewer = object.viewer(reader)?;
+        let (sender, unproven) = object.sender(viewer)?;
+        if !viewer.sees_all && store.before.is_some() {
+            check_recent(reader, id)?;
+        }
         let (header, state) = context(reader, &store, id, state)?;
         let fork = instance.fork_at(header.number, header.timestamp);
         let mut block = block_env(&header, fork);
         let gas_max = evm::question_gas_max(gas_max, fork);
-        let tx = object.tx_env(instance, gas_max)?;
+        let tx = object.tx_env(instance, sender, gas_max)?;
         let mut cfg = evm::rules(instance, fork, Purpose::Question);
         // Without a fee, the call need not meet the base fee, and sees none, as in geth.
         if tx.gas_price == 0 {
@@ -179,15 +199,21 @@ impl<'r, 'a, L: Lookup> Simulation<'r, 'a, L> {
             block.basefee = 0;
         }
         let precompiles = state.precompiles(fork)?;
-        Ok(Self { reader, store, state, block, cfg, precompiles, tx })
+        Ok(Self { reader, store, state, block, cfg, precompiles, tx, viewer, unproven })
     }
 
     fn ask(&self, gas_limit: u64) -> Result<ExecutionResult, RpcError> {
         check_gas(self.reader)?;
         let tx = TxEnv { gas_limit, ..self.tx.clone() };
         let outcome = evm::run(self.overlay(), self.cfg.clone(), self.block.clone(), self.precompiles.clone(), tx);
-        let left = self.reader.gas_left.get().saturating_sub(meter::take().max(TRANSFER_GAS));
-        self.reader.gas_left.set(left);
+        self.reader.spend_gas(meter::take().max(TRANSFER_GAS));
+        if let Some(from) = self.unproven
+            && (evm::has_seen_zero_sender() || !self.tx.value.is_zero())
+        {
+            return Err(RpcError::unauthorized(format!(
+                "the call depends on its sender, and {from} is not proven; log in with synod_login, sign the query, or omit `from`"
+            )));
+        }
         outcome.map(|outcome| outcome.result).map_err(|error| self.refused(error))
     }
 
@@ -215,7 +241,7 @@ impl<'r, 'a, L: Lookup> Simulation<'r, 'a, L> {
     }
 
     fn overlay(&self) -> impl Database<Error = StateError> + '_ {
-        Overlay { store: &self.store, overrides: &self.state }
+        Overlay { store: &self.store, overrides: &self.state, viewer: self.viewer }
     }
 
     fn refused(&self, error: RunError) -> RpcError {
@@ -237,8 +263,55 @@ fn check_gas<L: Lookup>(reader: &Reader<'_, L>) -> Result<(), RpcError> {
     Err(RpcError::limit("the calls of this batch use too much gas together, send fewer"))
 }
 
+/// Refuses a call in an old state, where a revoked reader would still have access, and a mended contract its defect.
+fn check_recent<L: Lookup>(reader: &Reader<'_, L>, id: BlockId) -> Result<(), RpcError> {
+    let next = reader.block_at(reader.number(id)? + 1)?.ok_or(StateError::Damaged("block"))?;
+    if reader.now.seconds().saturating_sub(next.header.timestamp) <= STATE_AGE_SECONDS_MAX {
+        return Ok(());
+    }
+    Err(RpcError::unauthorized(format!(
+        "on a confidential network, calls use a state of the last {STATE_AGE_SECONDS_MAX} seconds; use the block \"latest\""
+    )))
+}
+
+/// How long a replaced state serves confidential calls: wallets name the block that they have polled last, every 20 s.
+const STATE_AGE_SECONDS_MAX: u64 = 30;
+
 impl CallObject {
-    fn tx_env(self, instance: &Instance, gas_max: u64) -> Result<TxEnv, RpcError> {
+    /// The viewer of the batch, with the account that has signed the query if there is one.
+    fn viewer<L: Lookup>(&self, reader: &Reader<'_, L>) -> Result<Viewer, RpcError> {
+        let Some(auth) = &self.auth else { return reader.viewer() };
+        // The signature does not cover these lists, and they could change which code runs.
+        let (Some(from), Some(to), None, None) = (self.from, self.to, &self.access_list, &self.authorization_list)
+        else {
+            return Err(RpcError::invalid_params(
+                "a signed call has `from` and `to`, and no access list or authorizations",
+            ));
+        };
+        let fields = [
+            to.0.into_word(),
+            number(self.gas.unwrap_or_default().0),
+            number(self.gas_price.unwrap_or_default().0),
+            self.value.unwrap_or_default().0.into(),
+            keccak256(input(self.data.clone(), self.input.clone())?),
+        ];
+        auth.verify(reader, signed_query::CALL, from.0, &fields)
+    }
+
+    /// The sender that contracts see, and `from` if it is not proven.
+    fn sender(&self, viewer: Viewer) -> Result<(Address, Option<Address>), RpcError> {
+        // Some tools send the zero address when the user has named no sender.
+        let Some(AddressParam(from)) = self.from.filter(|from| !from.0.is_zero()) else {
+            return Ok((viewer.account.unwrap_or_default(), None));
+        };
+        match viewer.account {
+            account if viewer.sees_all || account == Some(from) => Ok((from, None)),
+            Some(account) => Err(RpcError::unauthorized(format!("`from` is {from}, but the login is for {account}"))),
+            None => Ok((Address::ZERO, Some(from))),
+        }
+    }
+
+    fn tx_env(self, instance: &Instance, sender: Address, gas_max: u64) -> Result<TxEnv, RpcError> {
         let chain_id = instance.chain_id;
         if let Some(Quantity64(asked)) = self.chain_id
             && asked != chain_id
@@ -257,7 +330,7 @@ impl CallObject {
                 (Some(_), _) => EIP1559,
                 (None, list) => u8::from(list.is_some()),
             },
-            caller: self.from.map_or(Address::ZERO, |AddressParam(from)| from),
+            caller: sender,
             gas_limit,
             gas_price: fee,
             kind: to.map_or(TxKind::Create, TxKind::Call),

@@ -4,6 +4,7 @@
 
 mod bounds;
 mod common;
+mod confidential;
 mod historic;
 mod hostile_imports;
 mod reads;

@@ -117,7 +117,7 @@ fn members_instances_take_the_names_of_imports() {
 
     let second = json!({"name": "second", "chain_id": 4242});
     assert_eq!(network.configure(&settings(&[main(json!({})), second.clone()])), Ok(()));
-    let shown = json!({"name": "second", "kind": "live", "complete": null, "chainId": 4242, "head": 0});
+    let shown = json!({"name": "second", "kind": "live", "policy": "transparent", "complete": null, "chainId": 4242, "head": 0});
     assert_eq!(network.ok(Method::Get, "second", b""), shown);
     let body = json!({"jsonrpc": "2.0", "id": 1, "method": "eth_getBalance", "params": [alice.address, "latest"]});
     assert_eq!(network.ok(Method::Post, "second", body.to_string().as_bytes())["result"], "0x0");

@@ -26,6 +26,9 @@ pub async fn bench(command: BenchCommand, json: bool) -> Result<ExitCode, Failur
             synod_bench::transfer(load.network.load()?, &load.into()).await?
         }
         BenchCommand::Erc20(BenchEvmArgs { load }) => synod_bench::erc20(load.network.load()?, &load.into()).await?,
+        BenchCommand::Call(BenchEvmArgs { load }) => {
+            synod_bench::call(load.network.load()?, &load.into(), synod_evm::LOGIN_STATEMENT).await?
+        }
         BenchCommand::History(BenchEvmArgs { load }) => {
             synod_bench::history(load.network.load()?, &load.into()).await?
         }

@@ -1,13 +1,16 @@
-//! `synod log put|get`.
+//! `synod log put|get|group`.
 
-use serde_json::json;
+use serde_json::{Value, json};
+use synod_client::governance::Governance;
 use synod_client::{Client, ClientError, ClientOptions, Request};
+use synod_types::ActorId;
 
-use crate::cli::{LogCommand, LogGetArgs, LogPutArgs};
+use crate::cli::{LogCommand, LogGetArgs, LogGroupArgs, LogPutArgs};
+use crate::command::governance::actor_ids;
 use crate::failure::Failure;
 use crate::output;
 
-/// Stores or reads one message.
+/// Stores or reads one message, or sets a group of readers.
 ///
 /// # Errors
 /// If no node responds, or the request is refused.
@@ -15,24 +18,49 @@ pub async fn log(command: LogCommand, json: bool) -> Result<(), Failure> {
     match command {
         LogCommand::Put(args) => put(args, json).await,
         LogCommand::Get(args) => get(args, json).await,
+        LogCommand::Group(args) => set_group(args, json).await,
     }
 }
 
 async fn put(args: LogPutArgs, json: bool) -> Result<(), Failure> {
     let client = Client::with_options(args.network.load()?, output::client_options())?;
-    let answer = client.send(Request::put(format!("/app/log/{}", args.key), args.message)).await?;
-    match (answer.is_success(), answer.txid) {
-        (true, Some(txid)) if json => output::json(&json!({"key": args.key, "txid": txid.to_string()})),
-        (true, Some(txid)) => output::text(&format!("{txid}\n")),
-        _ => Err(refused(&answer)),
-    }
+    let mut readers = ids_of(&client, &args.reader).await?;
+    readers.extend(args.group.iter().map(|name| format!("group:{name}")));
+    let path = match readers[..] {
+        [] => format!("/app/log/{}", args.key),
+        _ => format!("/app/log/private/{}?readers={}", args.key, readers.join(",")),
+    };
+    write(&client, Request::put(path, args.message), json.then(|| json!({"key": args.key}))).await
+}
+
+async fn set_group(args: LogGroupArgs, json: bool) -> Result<(), Failure> {
+    let client = Client::with_options(args.network.load()?, output::client_options())?;
+    let actors = ids_of(&client, &args.actors).await?;
+    let request = Request::put(format!("/app/log/groups/{}", args.name), actors.join(","));
+    write(&client, request, json.then(|| json!({"group": args.name, "actors": actors}))).await
+}
+
+/// Sends a write, and prints its transaction ID: alone, or as a member of `json`.
+async fn write(client: &Client, request: Request, json: Option<Value>) -> Result<(), Failure> {
+    let answer = client.send(request).await?;
+    let txid = answer.txid.filter(|_| answer.is_success()).ok_or_else(|| refused(&answer))?;
+    let Some(mut json) = json else { return output::text(&format!("{txid}\n")) };
+    json["txid"] = txid.to_string().into();
+    output::json(&json)
+}
+
+async fn ids_of(client: &Client, actors: &[String]) -> Result<Vec<String>, Failure> {
+    Ok(actor_ids(&Governance::new(client), actors).await?.iter().map(ActorId::to_hex).collect())
 }
 
 async fn get(args: LogGetArgs, json: bool) -> Result<(), Failure> {
     // Without a minimum transaction, read linearizably: users expect to see the latest writes of others.
     let options = ClientOptions { reads_own_writes: false, ..output::client_options() };
     let client = Client::with_options(args.network.load()?, options)?;
-    let mut request = Request::get(format!("/app/log/{}", args.key));
+    let mut request = Request::get(match ids_of(&client, args.author.as_slice()).await?.pop() {
+        Some(author) => format!("/app/log/private/{}?author={author}", args.key),
+        None => format!("/app/log/{}", args.key),
+    });
     request.at_least = args.at_least;
     request.linearizable = args.at_least.is_none();
     let answer = client.send(request).await.map_err(|error| match args.at_least {
@@ -50,9 +78,13 @@ async fn get(args: LogGetArgs, json: bool) -> Result<(), Failure> {
             output::bytes(&answer.body)?;
             output::text("\n")
         }
+        404 if args.author.is_some() => Err(Failure::new(
+            format!("this author has no message at key {} that you may read", args.key),
+            "check the key, and ask the author to add you to the readers",
+        )),
         404 => Err(Failure::new(
             format!("there is no message at key {}", args.key),
-            format!("store one with synod log put --key {} --message TEXT", args.key),
+            format!("store one with synod log put --key {} --message TEXT; a private message needs --author", args.key),
         )),
         _ => Err(refused(&answer)),
     }

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use synod_client::{Client, ReceiptError, Service, Verification, service_text};
 use synod_evm::Origin;
 use synod_ledger::{ReceiptRefused, VerifiedReceipt, adapter_claims};
-use synod_types::Digest;
+use synod_types::{ActorId, Digest};
 
 use crate::cli::{ReceiptCommand, ReceiptGetArgs, ReceiptVerifyArgs};
 use crate::failure::{Failure, Hint, unreadable, unwritable};
@@ -83,9 +83,12 @@ struct Statement {
 fn proven(args: &ReceiptVerifyArgs, receipt: &VerifiedReceipt) -> Result<Option<Statement>, Failure> {
     let (statements, content, hint) = match (args.key, &args.message, args.transaction) {
         (Some(key), Some(message), _) => (
-            vec![message_written(receipt, key, message)],
+            vec![match args.author {
+                Some(author) => private_message_written(receipt, ActorId(author.0), key, message),
+                None => message_written(receipt, key, message),
+            }],
             format!("that this message was written at key {key}"),
-            "check that key and message exactly match those of this transaction",
+            "check that key and message exactly match those of this transaction; a private message needs --author",
         ),
         (_, _, Some(hash)) => (
             transaction_executed(&args.instance, hash),
@@ -105,6 +108,15 @@ fn message_written(receipt: &VerifiedReceipt, key: u64, message: &str) -> Statem
         claims: adapter_claims(synod_log::NAME, synod_log::claims(key, message.as_bytes())),
         words: format!("this message was written at key {key} in transaction {}", receipt.txid),
         facts: json!({"key": key, "message": message}),
+    }
+}
+
+fn private_message_written(receipt: &VerifiedReceipt, author: ActorId, key: u64, message: &str) -> Statement {
+    let id = author.to_hex();
+    Statement {
+        claims: adapter_claims(synod_log::NAME, synod_log::private_claims(author, key, message.as_bytes())),
+        words: format!("actor {id} wrote this private message at key {key} in transaction {}", receipt.txid),
+        facts: json!({"key": key, "message": message, "author": id}),
     }
 }
 

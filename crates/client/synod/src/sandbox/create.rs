@@ -19,6 +19,7 @@ use super::accounts::DEV_ACCOUNTS;
 use super::founding::Founding;
 use super::layout::{ACCOUNTS, ADMIN_KEY, Access, GENESIS, LEDGER, NetworkDir, SERVICE_CERTIFICATE, write};
 use crate::adapters;
+use crate::cli::ReadPolicy;
 use crate::command::share;
 use crate::failure::{Failure, Hint};
 use crate::node_dir::{VALID_DAYS, now, slot_certificate, write_network, write_slot};
@@ -34,6 +35,8 @@ pub struct Plan {
     pub participants: u64,
     /// Who can read governance in the ledger's files.
     pub admin: AdminPart,
+    /// What organisations can read of each other's Ethereum data.
+    pub policy: ReadPolicy,
 }
 
 /// Creates a network for experiments. Its directory contains the keys of all actors.
@@ -70,7 +73,7 @@ pub fn create(dir: &NetworkDir, plan: &Plan) -> Result<(), Failure> {
     let claims = platform::own_claims()?;
     genesis.constitution.nodes.values_mut().for_each(|node| node.claims = Some(claims.clone()));
     genesis.add_adapter(synod_log::NAME, "").hint(MISTAKE)?;
-    genesis.add_adapter(synod_evm::NAME, &evm_settings()).hint(MISTAKE)?;
+    genesis.add_adapter(synod_evm::NAME, &evm_settings(plan.policy)).hint(MISTAKE)?;
     found(dir, &Founding { genesis, keys }, MISTAKE)?;
     write(&dir.path().join(ACCOUNTS), accounts().as_bytes(), Access::Secret)
 }
@@ -143,12 +146,12 @@ fn actors(
 
 /// One live instance, `main`, with the development and bench accounts funded. Block imports are allowed, for `synod
 /// bench replay`.
-fn evm_settings() -> String {
+fn evm_settings(policy: ReadPolicy) -> String {
     let senders = synod_bench::funded_addresses().map(|address| address.to_string());
     let funded = DEV_ACCOUNTS.iter().map(|account| account.address.to_owned()).chain(senders);
     let alloc: serde_json::Map<_, _> = funded.map(|address| (address, json!({"balance": FUNDS_WEI}))).collect();
-    let settings = json!({"instances": [{"name": "main", "chain_id": CHAIN_ID, "alloc": alloc}], "import": true});
-    settings.to_string()
+    let main = json!({"name": "main", "chain_id": CHAIN_ID, "alloc": alloc});
+    json!({"instances": [main], "import": true, "policy": policy}).to_string()
 }
 
 fn accounts() -> String {
@@ -173,7 +176,11 @@ mod tests {
     fn a_new_network_has_every_file_and_its_ledger_verifies() {
         let dir = tempfile::tempdir().unwrap();
         let network = NetworkDir::lock(dir.path()).unwrap();
-        create(&network, &Plan { nodes: 3, members: 2, participants: 1, admin: AdminPart::Sealed }).unwrap();
+        create(
+            &network,
+            &Plan { nodes: 3, members: 2, participants: 1, admin: AdminPart::Sealed, policy: ReadPolicy::Transparent },
+        )
+        .unwrap();
         for file in [
             "service.crt",
             "genesis.toml",

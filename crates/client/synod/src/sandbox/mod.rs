@@ -22,7 +22,7 @@ use synod_gateway::{Gateway, GatewayError, Origins, Port};
 use synod_governance::entries::AdminPart;
 use tokio::task::JoinHandle;
 
-use crate::cli::{Admin, SandboxArgs};
+use crate::cli::{Admin, ReadPolicy, SandboxArgs};
 use crate::command::node;
 use crate::failure::{Failure, Hint};
 use crate::{output, platform, signals};
@@ -115,7 +115,12 @@ fn founding(dir: &NetworkDir, args: &SandboxArgs) -> Result<Option<Founding>, Fa
 
 fn prepare(dir: &NetworkDir, args: &SandboxArgs, founding: Option<Founding>) -> Result<Vec<NodeDir>, Failure> {
     let nodes: Vec<_> = match founding {
-        None if dir.is_made() => resumed(dir)?,
+        None if dir.is_made() => {
+            if args.policy.is_some() {
+                eprintln!("warning: --policy has no effect on an existing network; members change it with set_adapter");
+            }
+            resumed(dir)?
+        }
         Some(founding) => {
             create::found(dir, &founding, "synod constitution check FILE checks a constitution")?;
             founding.keys.keys().map(|id| dir.node(id.0)).collect()
@@ -157,7 +162,8 @@ fn plan(args: &SandboxArgs) -> create::Plan {
         Admin::Sealed => AdminPart::Sealed,
         Admin::Public => AdminPart::Public,
     };
-    create::Plan { nodes: args.nodes, members: args.members, participants: args.participants, admin }
+    let policy = args.policy.unwrap_or(ReadPolicy::Transparent);
+    create::Plan { nodes: args.nodes, members: args.members, participants: args.participants, admin, policy }
 }
 
 /// Waits until the network serves clients and accepts the identity of the network file. If nodes refuse it, they keep
@@ -264,7 +270,8 @@ pub fn made_for_test(nodes: u64) -> tempfile::TempDir {
     let path = tempfile::tempdir().unwrap();
     let dir = NetworkDir::lock(path.path()).unwrap();
     let admin = synod_governance::entries::AdminPart::Sealed;
-    create::create(&dir, &create::Plan { nodes, members: 2, participants: 1, admin }).unwrap();
+    create::create(&dir, &create::Plan { nodes, members: 2, participants: 1, admin, policy: ReadPolicy::Transparent })
+        .unwrap();
     dir.configure((1..=nodes).map(|id| dir.node(id)).collect(), &args_for_test()).unwrap();
     path
 }

@@ -16,6 +16,7 @@ mod governance_load;
 mod machines;
 mod membership;
 mod provisioning;
+mod readers;
 mod receipts;
 mod recovery;
 mod refused;

@@ -23,23 +23,34 @@ pub struct Network {
     pub worker: Worker,
     pub time: Time,
     pub actor: ActorFacts,
+    /// The randomness of the next block.
+    pub seed: [u8; 32],
     /// How many bytes of state an actor may use.
     pub state_quota: u64,
     /// The last execution, for tests of write sets.
     pub executed: Option<Executed>,
 }
 
+/// Networks of tests are transparent, unless their settings name a policy.
+fn with_policy(settings: &Value) -> Value {
+    let mut settings = settings.clone();
+    if let Some(members) = settings.as_object_mut() {
+        members.entry("policy").or_insert("transparent".into());
+    }
+    settings
+}
+
 impl Network {
     /// A network whose genesis has these settings.
     pub fn new(settings: &Value) -> Self {
         let kits = [synod_evm::kit()];
-        let settings = settings.to_string();
+        let settings = with_policy(settings).to_string();
         let genesis = Worker::genesis(&kits, &[(EVM, settings.as_bytes())]).unwrap();
         let mut worker = Worker::new(&kits);
         worker.handle(ToWorker::Apply(Apply::one(Seqno(1), &genesis)));
         worker.handle(ToWorker::Commit { upto: Seqno(1) });
         let actor = ActorFacts { id: ActorId([7; 32]), kind: ActorKind::Participant };
-        Self { worker, time: Time(1_700_000_000_000_000), actor, state_quota: u64::MAX, executed: None }
+        Self { worker, time: Time(1_700_000_000_000_000), actor, seed: [9; 32], state_quota: u64::MAX, executed: None }
     }
 
     /// A network that accepts imports and has no live instance.
@@ -50,6 +61,7 @@ impl Network {
     /// Changes the adapter's settings like a decision of members, and commits the result. An error contains the
     /// adapter's reason.
     pub fn configure(&mut self, settings: &Value) -> Result<(), String> {
+        let settings = with_policy(settings);
         let asked = self.worker.reader().try_settings("evm", settings.to_string().as_bytes());
         let first_seqno = self.worker.tip().next();
         let env = BlockEnv { view: View(1), first_seqno, time: self.time, seed: [9; 32] };
@@ -77,8 +89,13 @@ impl Network {
 
     /// Executes calls as one block, and leaves it uncommitted.
     pub fn execute_uncommitted(&mut self, calls: Vec<Bytes>) -> Vec<Reply> {
-        let env = BlockEnv { view: View(1), first_seqno: self.worker.tip().next(), time: self.time, seed: [9; 32] };
-        let calls = calls.into_iter().map(|input| Call { adapter: EVM, actor: self.actor, input }).collect();
+        let actor = self.actor;
+        self.execute_calls(calls.into_iter().map(|input| Call { adapter: EVM, actor, input }).collect())
+    }
+
+    /// Executes the calls of several actors as one block, and leaves it uncommitted.
+    pub fn execute_calls(&mut self, calls: Vec<Call>) -> Vec<Reply> {
+        let env = BlockEnv { view: View(1), first_seqno: self.worker.tip().next(), time: self.time, seed: self.seed };
         let execute = Execute { state_quota: self.state_quota, ..Execute::one(env, calls) };
         let executed = self.worker.handle(ToWorker::Execute(execute)).unwrap();
         let replies = executed.outcomes.iter().map(|outcome| outcome.reply.clone()).collect();

@@ -19,5 +19,6 @@ pub use constitution::constitution;
 pub use proposal::proposal;
 pub use revoke::revoke;
 pub use rule::rule;
+pub use session::actor_ids;
 pub use session::certificates;
 pub use watch::gov;

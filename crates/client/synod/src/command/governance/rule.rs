@@ -3,7 +3,7 @@
 use serde_json::json;
 use synod_governance::statement::rule_digest;
 use synod_governance::{Request, RuleBody, RuleRemovalBody};
-use synod_types::{ActorId, Digest};
+use synod_types::Digest;
 
 use crate::cli::{RuleCommand, RuleListArgs, RuleRemoveArgs, RuleSetArgs};
 use crate::failure::Failure;
@@ -59,10 +59,7 @@ async fn next_counter(session: &Session) -> Result<u64, Failure> {
 
 async fn list(args: RuleListArgs, json: bool) -> Result<(), Failure> {
     let session = Session::open(&args.govern)?;
-    let member = match &args.member {
-        Some(text) => Some(id_of(&session, text).await?),
-        None => None,
-    };
+    let member = super::actor_ids(&session.governance, args.member.as_slice()).await?.pop();
     let answer = session.governance.rules(member).await?;
     if json {
         return show::verbatim(&answer.body);
@@ -71,13 +68,4 @@ async fn list(args: RuleListArgs, json: bool) -> Result<(), Failure> {
         format!("{}  {}  {}\n", rule.digest, rule.txid.as_deref().unwrap_or("?"), show::inline(&rule.rule))
     };
     output::text(&answer.view.rules.iter().map(line).collect::<String>())
-}
-
-/// The member with this id or name.
-async fn id_of(session: &Session, text: &str) -> Result<ActorId, Failure> {
-    if let Some(id) = ActorId::from_hex(text) {
-        return Ok(id);
-    }
-    let named = session.signer(None).await?.constitution.actor_named(text);
-    named.ok_or_else(|| Failure::new(format!("there is no actor {text:?}"), "synod constitution show lists the actors"))
 }

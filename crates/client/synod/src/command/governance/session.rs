@@ -18,6 +18,7 @@ use synod_governance::{Constitution, Request, Statement};
 use crate::cli::GovernArgs;
 use crate::failure::{Failure, Hint, unreadable};
 use crate::output;
+use synod_types::ActorId;
 
 use super::show;
 
@@ -112,6 +113,25 @@ fn name_actors(refusal: &mut Refusal, constitution: &Constitution) {
     for message in reasons.chain([&mut refusal.message]) {
         *message = show::with_names(message, constitution);
     }
+}
+
+/// The actors with these IDs or names. Reads the constitution only for names.
+///
+/// # Errors
+/// If no node responds, or no actor has one of the names.
+pub async fn actor_ids(governance: &Governance, actors: &[String]) -> Result<Vec<ActorId>, Failure> {
+    if let Some(ids) = actors.iter().map(|actor| ActorId::from_hex(actor)).collect() {
+        return Ok(ids);
+    }
+    let in_force = governance.agreed_constitution().await?.view;
+    let document =
+        Document::parse(&in_force.toml).map_err(|_| Failure::new("the constitution cannot be read", MISMATCH))?;
+    let id_of = |actor: &String| {
+        let unknown =
+            || Failure::new(format!("there is no actor {actor:?}"), "synod constitution show lists the actors");
+        ActorId::from_hex(actor).or_else(|| document.constitution().actor_named(actor)).ok_or_else(unknown)
+    };
+    actors.iter().map(id_of).collect()
 }
 
 /// The transaction id of a write.

@@ -1,0 +1,177 @@
+//! Logins: a signed message ([`super::siwe`]) is exchanged for a token that proves the account in later reads.
+//!
+//! Logins are part of the state. So every node accepts a token, the worker needs no key, and a token can be revoked.
+//!
+//! ```text
+//! token   key, secret 16 B
+//! key     expiry in seconds u64 big-endian, the first 16 B of the message's digest
+//! value   account 20 B, SHA-256 of secret, actor and instance; empty after a revocation
+//! ```
+//! An entry stays until it expires, so that its message cannot be used again.
+
+use std::fmt;
+
+use alloy_primitives::{Address, B256, hex};
+use synod_crypto::sha256;
+use synod_kv::{Lookup, MapName, Tx};
+use synod_types::{ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, Time};
+use synod_worker::CallContext;
+
+/// A message whose signature and nonce were checked.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Login {
+    pub(crate) account: Address,
+    /// What the account has signed.
+    pub(crate) digest: B256,
+    pub(crate) chain_id: u64,
+    /// In seconds since 1970.
+    pub(crate) not_before: u64,
+    /// In seconds since 1970.
+    pub(crate) expires: u64,
+}
+
+/// Why a login was refused.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum LoginRefused {
+    #[error("the message is for chain {have}, but this is chain {want}")]
+    ChainDiffers { have: u64, want: u64 },
+    #[error("the message has expired or is not valid yet; the network's time is {now} seconds since 1970")]
+    NotCurrent { now: u64 },
+    #[error("the message must expire within 24 hours")]
+    ExpiresTooLate,
+    #[error("the message was used already; sign one with a new nonce")]
+    AlreadyUsed,
+}
+
+/// Proves an account to the nodes, but only together with the certificate of the actor that it was issued to.
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) struct Token {
+    key: [u8; 24],
+    secret: [u8; 16],
+}
+
+impl Login {
+    /// Stores the login for the instance with this name and chain id, and returns its token.
+    pub(crate) fn begin(
+        &self,
+        tx: &mut Tx<'_>,
+        context: &CallContext<'_>,
+        instance: &str,
+        chain_id: u64,
+    ) -> Result<Token, LoginRefused> {
+        let now = context.block.time.seconds();
+        if self.chain_id != chain_id {
+            return Err(LoginRefused::ChainDiffers { have: self.chain_id, want: chain_id });
+        }
+        if !(self.not_before..self.expires).contains(&now) {
+            return Err(LoginRefused::NotCurrent { now });
+        }
+        if self.expires - now > LOGIN_SECONDS_MAX {
+            return Err(LoginRefused::ExpiresTooLate);
+        }
+        let secret = sha256(&[b"synod evm login secret", &context.block.seed, self.digest.as_slice()]);
+        let token = [&self.expires.to_be_bytes(), &self.digest[..16], &secret.0[..16]].concat();
+        let token = Token::from_bytes(&token).expect("these are the fields of a token");
+        if tx.has(&LOGINS, &token.key) {
+            return Err(LoginRefused::AlreadyUsed);
+        }
+        remove_expired(tx, now);
+        tx.put(&LOGINS, token.key, [self.account.as_slice(), &token.digest(context.actor.id, instance).0].concat());
+        Ok(token)
+    }
+}
+
+impl Token {
+    /// Reads the form of [`Self::expose_secret`].
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        Self::from_bytes(&hex::decode(text).ok()?).ok()
+    }
+
+    /// The token as 80 hexadecimal digits.
+    pub(crate) fn expose_secret(&self) -> String {
+        hex::encode(self.to_bytes())
+    }
+
+    /// The account that the token proves at `now`, if `actor` presents it to `instance`.
+    pub(crate) fn account(&self, view: &impl Lookup, now: Time, actor: ActorId, instance: &str) -> Option<Address> {
+        let (account, digest) = view.get(&LOGINS, &self.key)?.as_slice().split_first_chunk()?;
+        // Comparing digests keeps the timing independent of the secret.
+        let is_valid = digest == self.digest(actor, instance).0 && !is_expired(&self.key, now.seconds());
+        is_valid.then_some(Address::new(*account))
+    }
+
+    /// Ends the login. Returns whether the token was valid.
+    pub(crate) fn revoke(&self, tx: &mut Tx<'_>, context: &CallContext<'_>, instance: &str) -> bool {
+        let is_valid = self.account(tx, context.block.time, context.actor.id, instance).is_some();
+        if is_valid {
+            tx.put(&LOGINS, self.key, Vec::new());
+        }
+        is_valid
+    }
+
+    fn digest(&self, actor: ActorId, instance: &str) -> Digest {
+        sha256(&[&self.secret, &actor.0, instance.as_bytes()])
+    }
+}
+
+fn is_expired(key: &[u8], now: u64) -> bool {
+    key.first_chunk().is_none_or(|expires| u64::from_be_bytes(*expires) <= now)
+}
+
+fn remove_expired(tx: &mut Tx<'_>, now: u64) {
+    let oldest = tx.range(&LOGINS, ..).take(REMOVED_PER_LOGIN_MAX).map(|(key, _)| key.to_vec());
+    let expired: Vec<_> = oldest.filter(|key| is_expired(key, now)).collect();
+    for key in expired {
+        tx.remove(&LOGINS, key.as_slice());
+    }
+}
+
+impl fmt::Debug for Token {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Token(<redacted>)")
+    }
+}
+
+impl Encode for Token {
+    fn encode(&self, out: &mut Encoder) {
+        out.raw(&self.key);
+        out.raw(&self.secret);
+    }
+}
+
+impl Decode for Token {
+    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
+        Ok(Self { key: input.array()?, secret: input.array()? })
+    }
+}
+
+impl Encode for Login {
+    fn encode(&self, out: &mut Encoder) {
+        out.raw(self.account.as_slice());
+        out.raw(self.digest.as_slice());
+        self.chain_id.encode(out);
+        self.not_before.encode(out);
+        self.expires.encode(out);
+    }
+}
+
+impl Decode for Login {
+    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
+        Ok(Self {
+            account: Address::new(input.array()?),
+            digest: B256::new(input.array()?),
+            chain_id: u64::decode(input)?,
+            not_before: u64::decode(input)?,
+            expires: u64::decode(input)?,
+        })
+    }
+}
+
+/// The logins of all instances, in the order of their expiry.
+const LOGINS: MapName = MapName::from_static("evm.logins");
+
+/// The longest login: a day, and five minutes for clocks that are ahead.
+const LOGIN_SECONDS_MAX: u64 = 86_400 + 300;
+
+/// The expired logins that a new one removes: more than it adds, so they do not accumulate.
+const REMOVED_PER_LOGIN_MAX: usize = 4;

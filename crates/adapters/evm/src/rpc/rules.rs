@@ -1,0 +1,167 @@
+//! The rules of contracts: the optional views `canReadEvent` and `canReadTx` of `contracts/ISynodAccess.sol`.
+//!
+//! Rules run on the latest committed state, so a revocation also covers earlier records. A rule allows a read by
+//! returning its own selector, as in ERC-1271. Every other outcome denies it.
+
+use std::sync::LazyLock;
+
+use alloy_primitives::{Address, B256, Log, Selector, TxKind, U256, address, fixed_bytes, keccak256};
+use revm::context::TxEnv;
+use revm::context::result::{ExecutionResult, ResultAndState};
+use synod_kv::Lookup;
+
+use super::error::RpcError;
+use super::overrides::{Overlay, StateOverrides};
+use super::reader::Reader;
+use super::viewer::{IMPLEMENTATION_SLOT, Viewer};
+use crate::access::Parties;
+use crate::block::block_env;
+use crate::error::StateError;
+use crate::evm::{self, Purpose, RunError};
+use crate::live::next_header;
+use crate::meter;
+use crate::precompiles::Precompiles;
+
+/// Asks the recipient of a transaction whether `viewer` may read it.
+///
+/// A contract without this rule denies. Inputs often pass through such contracts, for example wallets and routers, on
+/// their way to one that has rules.
+pub(super) fn can_read_tx<L: Lookup>(
+    reader: &Reader<'_, L>,
+    viewer: Viewer,
+    parties: &Parties,
+) -> Result<bool, RpcError> {
+    if code_hash(reader, parties.recipient)?.is_none() {
+        return Ok(false);
+    }
+    let arguments = [account(viewer), word(parties.selector), parties.sender.into_word(), viewer.actor.0.into()];
+    let outcome = call(reader, viewer, parties.recipient, *CAN_READ_TX, &arguments)?;
+    Ok(returns(&outcome, word(*CAN_READ_TX)))
+}
+
+/// Asks the contract that has emitted `log` whether `viewer` may read it. A contract without this rule allows it.
+pub(super) fn can_read_event<L: Lookup>(reader: &Reader<'_, L>, viewer: Viewer, log: &Log) -> Result<bool, RpcError> {
+    let known = reader.public_contracts.borrow().get(&log.address).copied();
+    let is_public = known.map_or_else(|| has_public_events(reader, viewer, log.address), Ok)?;
+    reader.public_contracts.borrow_mut().insert(log.address, is_public);
+    if is_public {
+        return Ok(true);
+    }
+    let outcome = call(reader, viewer, log.address, *CAN_READ_EVENT, &event_arguments(viewer, log.topics()))?;
+    Ok(returns(&outcome, word(*CAN_READ_EVENT)))
+}
+
+/// Whether `contract` has no `canReadEvent`.
+///
+/// The result of a call cannot show that: a missing function reverts like a failing one. ERC-165 alone would publish the
+/// events of a developer who has forgotten it. So this also searches for the selector in all code that a call reaches,
+/// which covers proxies. A false match only hides events.
+fn has_public_events<L: Lookup>(reader: &Reader<'_, L>, viewer: Viewer, contract: Address) -> Result<bool, RpcError> {
+    // Code that no longer exists may have had rules.
+    if code_hash(reader, contract)?.is_none() || contains_rule(reader, contract)? {
+        return Ok(false);
+    }
+    let viewer = Viewer { account: None, ..viewer };
+    let probe = call(reader, viewer, contract, *CAN_READ_EVENT, &event_arguments(viewer, &[]))?;
+    // A paused proxy does not reach its implementation.
+    let implementation = Address::from_word(reader.store.slot(contract, IMPLEMENTATION_SLOT)?.into());
+    for reached in probe.state.into_keys().chain([implementation]).filter(|reached| *reached != contract) {
+        if contains_rule(reader, reached)? {
+            return Ok(false);
+        }
+    }
+    let supports = |interface| -> Result<bool, RpcError> {
+        let outcome = call(reader, viewer, contract, SUPPORTS_INTERFACE, &[word(interface)])?;
+        Ok(returns(&outcome, U256::ONE.into()))
+    };
+    Ok(!supports(*CAN_READ_EVENT ^ *CAN_READ_TX)? || supports(INVALID_INTERFACE)?)
+}
+
+fn contains_rule<L: Lookup>(reader: &Reader<'_, L>, contract: Address) -> Result<bool, RpcError> {
+    let Some(hash) = code_hash(reader, contract)? else { return Ok(false) };
+    check_gas(reader)?;
+    let (code, selector) = (reader.store.code(hash)?, CAN_READ_EVENT.0);
+    reader.spend_gas(code.len() as u64);
+    Ok(code.original_byte_slice().array_windows().any(|window| *window == selector))
+}
+
+fn code_hash<L: Lookup>(reader: &Reader<'_, L>, address: Address) -> Result<Option<B256>, StateError> {
+    Ok(reader.store.account(address)?.and_then(|account| account.code_hash))
+}
+
+/// Calls a view, and drops what it writes.
+fn call<L: Lookup>(
+    reader: &Reader<'_, L>,
+    viewer: Viewer,
+    contract: Address,
+    selector: Selector,
+    arguments: &[B256],
+) -> Result<ResultAndState, RpcError> {
+    check_gas(reader)?;
+    let (instance, store) = (reader.instance, &reader.store);
+    let header = next_header(instance, &store.latest()?, reader.now, B256::ZERO);
+    let fork = instance.fork_at(header.number, header.timestamp);
+    let tx = TxEnv {
+        caller: RULE_CALLER,
+        kind: TxKind::Call(contract),
+        gas_limit: INTRINSIC_GAS + RULE_GAS_MAX,
+        data: selector.into_iter().chain(arguments.iter().flat_map(|word| word.0)).collect(),
+        chain_id: Some(instance.chain_id),
+        ..TxEnv::default()
+    };
+    let database = Overlay { store, overrides: &StateOverrides::default(), viewer };
+    let cfg = evm::rules(instance, fork, Purpose::Question);
+    meter::take();
+    let outcome = evm::run(database, cfg, block_env(&header, fork), Precompiles::new(fork), tx);
+    reader.spend_gas(meter::take().saturating_sub(INTRINSIC_GAS) + meter::CALL_GAS);
+    outcome.map_err(|error| match error {
+        RunError::Database(error) => error.into(),
+        _ => RpcError::server("the node cannot evaluate the rules of contracts"),
+    })
+}
+
+fn check_gas<L: Lookup>(reader: &Reader<'_, L>) -> Result<(), RpcError> {
+    if reader.gas_left.get() > 0 { Ok(()) } else { Err(super::logs::too_much()) }
+}
+
+fn returns(outcome: &ResultAndState, expected: B256) -> bool {
+    matches!(&outcome.result, ExecutionResult::Success { output, .. } if output.data()[..] == expected[..])
+}
+
+/// `(reader, topic0, topics, org)` in the ABI's encoding: the array follows the four words of the head.
+fn event_arguments(viewer: Viewer, topics: &[B256]) -> Vec<B256> {
+    let (offset, count) = (U256::from(4 * size_of::<B256>()), U256::from(topics.len()));
+    let topic0 = topics.first().copied().unwrap_or_default();
+    [&[account(viewer), topic0, offset.into(), viewer.actor.0.into(), count.into()], topics].concat()
+}
+
+/// The argument `reader`. Without a login, it is an address without a key, made from the actor's ID. The zero address
+/// would match unset fields, and the sender of every minted token.
+fn account(viewer: Viewer) -> B256 {
+    viewer.account.unwrap_or_else(|| Address::from_word(viewer.actor.0.into())).into_word()
+}
+
+fn word(selector: Selector) -> B256 {
+    B256::right_padding_from(selector.as_slice())
+}
+
+fn selector(signature: &str) -> Selector {
+    Selector::from_slice(&keccak256(signature)[..4])
+}
+
+static CAN_READ_EVENT: LazyLock<Selector> =
+    LazyLock::new(|| selector("canReadEvent(address,bytes32,bytes32[],bytes32)"));
+static CAN_READ_TX: LazyLock<Selector> = LazyLock::new(|| selector("canReadTx(address,bytes4,address,bytes32)"));
+
+/// The function of ERC-165, and the interface that a contract with this function must deny.
+const SUPPORTS_INTERFACE: Selector = fixed_bytes!("01ffc9a7");
+const INVALID_INTERFACE: Selector = fixed_bytes!("ffffffff");
+
+/// The sender of calls to rules. It has no key, so contracts can refuse to answer users.
+const RULE_CALLER: Address = address!("0x000000000000000000000000000000000000c0c0");
+
+/// The gas of a contract's rule, including its input: some forty reads of storage, or 0.1 ms.
+const RULE_GAS_MAX: u64 = 100_000;
+
+/// What the EVM charges for a signature and for storing a transaction. A rule has neither.
+const INTRINSIC_GAS: u64 = 21_000;

@@ -1,0 +1,85 @@
+//! The identity behind a read, and what it may see of accounts.
+
+use alloy_primitives::{Address, U256, uint};
+use revm::state::AccountInfo;
+use synod_kv::Lookup;
+use synod_types::ActorId;
+use synod_worker::Reply;
+
+use super::batch::Batch;
+use super::error::RpcError;
+use crate::access::{Credential, audit};
+use crate::error::StateError;
+use crate::instance::Instance;
+use crate::store::Store;
+
+/// Who reads.
+#[derive(Clone, Copy)]
+pub(crate) struct Viewer {
+    /// The organisation, from the certificate of the connection.
+    pub(crate) actor: ActorId,
+    /// The account that a login or a signed query has proven.
+    pub(crate) account: Option<Address>,
+    /// Set under the transparent policy, on historic instances, and for auditors.
+    pub(crate) sees_all: bool,
+}
+
+impl Viewer {
+    /// An organisation without further credentials.
+    pub(crate) const fn new(instance: &Instance, actor: ActorId) -> Self {
+        Self { actor, account: None, sees_all: !instance.is_confidential() }
+    }
+
+    /// Adds what the batch's credential proves. For an audit, this takes the first of `replies`.
+    pub(crate) fn authenticate(
+        self,
+        view: &impl Lookup,
+        batch: &Batch,
+        replies: &mut impl Iterator<Item = Reply>,
+    ) -> Result<Self, RpcError> {
+        match &batch.credential {
+            Credential::None => Ok(self),
+            Credential::Token(token) => {
+                let account = token.account(view, batch.now, self.actor, &batch.instance);
+                Ok(Self { account: Some(account.ok_or_else(RpcError::token_invalid)?), ..self })
+            }
+            Credential::Audit => match replies.next() {
+                // A retry gets the reply of the first attempt, but members may have removed the auditor since.
+                _ if !audit::auditors().contains(view, self.actor) => Err(RpcError::unauthorized(
+                    "this actor is not an auditor; members list auditors in the settings of the adapter evm",
+                )),
+                Some(recorded) if recorded.writes => Ok(Self { sees_all: true, ..self }),
+                Some(refused) => Err(super::refused_by_worker(refused.status)),
+                None => Err(super::not_executed()),
+            },
+        }
+    }
+
+    /// The account at `address`. The balances of other users are zero; those of contracts are open.
+    pub(crate) fn info<L: Lookup>(
+        &self,
+        store: &Store<'_, L>,
+        address: Address,
+    ) -> Result<Option<AccountInfo>, StateError> {
+        let Some(info) = store.info(address)? else { return Ok(None) };
+        if self.sees_all || self.account == Some(address) || info.balance.is_zero() {
+            return Ok(Some(info));
+        }
+        let code = store.code(info.code_hash)?;
+        if !code.is_empty() && !code.is_eip7702() {
+            return Ok(Some(info));
+        }
+        Ok(Some(AccountInfo { balance: U256::ZERO, ..info }).filter(|info| !info.is_empty()))
+    }
+
+    /// Whether the viewer may read this storage slot directly. Tools need the slots of proxies to upgrade them.
+    pub(crate) fn may_read_slot(&self, slot: U256) -> bool {
+        self.sees_all || [IMPLEMENTATION_SLOT, BEACON_SLOT, ADMIN_SLOT].contains(&slot)
+    }
+}
+
+/// The slots of ERC-1967.
+pub(super) const IMPLEMENTATION_SLOT: U256 =
+    uint!(0x360894a13ba1a3210667c828492db98dca3e2076cc3735a920a3ca505d382bbc_U256);
+const BEACON_SLOT: U256 = uint!(0xa3f0ad74e5423aebfd80d3ef4346578335a9a72aeaee59ff6cb3582b35133d50_U256);
+const ADMIN_SLOT: U256 = uint!(0xb53127684a568b3173ae13b9f8a6016e243e63b6e8ee1178d6a717850b5d6103_U256);

@@ -1,0 +1,232 @@
+//! Transactions, receipts and logs as one viewer sees them. The methods get them only from here.
+//!
+//! | record | reader set |
+//! |---|---|
+//! | transaction | its submitter, its sender, its recipient, and whom the recipient's `canReadTx` allows |
+//! | log | the submitter and the sender of its transaction, and whom the emitter's `canReadEvent` allows |
+//! | receipt | readers of the transaction; readers of one of its logs get status and position only |
+//!
+//! A hidden record is `None` here, or missing from a list, like one that does not exist.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use alloy_primitives::{Address, B256, Log};
+use synod_kv::Lookup;
+use synod_types::ActorId;
+use synod_worker::{Readers, may_read};
+
+use super::error::RpcError;
+use super::reader::Reader;
+use super::rules;
+use super::viewer::Viewer;
+use crate::access::Parties;
+use crate::block::{Block, Position};
+use crate::error::StateError;
+use crate::receipt::Receipt;
+use crate::store::StoredTransaction;
+
+/// The records of an instance that a viewer may read.
+pub(super) struct Visible<'r, 'a, L> {
+    pub(super) reader: &'r Reader<'a, L>,
+    pub(super) viewer: Viewer,
+}
+
+/// How a request names a transaction.
+#[derive(Clone, Copy)]
+pub(super) enum TransactionId {
+    Hash(B256),
+    Position(Position),
+}
+
+/// A transaction and its place.
+pub(super) struct VisibleTransaction {
+    pub(super) block: Rc<Block>,
+    pub(super) index: u32,
+    pub(super) stored: StoredTransaction,
+}
+
+/// A receipt without hidden logs.
+pub(super) struct VisibleReceipt {
+    pub(super) block: Rc<Block>,
+    pub(super) index: u32,
+    pub(super) receipt: Receipt,
+    /// `None` if the viewer may read only logs.
+    pub(super) stored: Option<StoredTransaction>,
+}
+
+/// The parts of a reader set that depend on the viewer's account.
+enum Rule<'a> {
+    Account(Address),
+    CanReadTx(&'a Parties),
+    CanReadEvent(&'a Log),
+}
+
+impl<L: Lookup> Visible<'_, '_, L> {
+    /// One transaction.
+    pub(super) fn transaction(&self, id: TransactionId) -> Result<Option<VisibleTransaction>, RpcError> {
+        self.padded(|| {
+            let Some((block, at)) = self.find(id)? else { return Ok(None) };
+            if !self.viewer.sees_all && !self.may_read_transaction(&self.reader.receipt(at)?)? {
+                return Ok(None);
+            }
+            Ok(Some(VisibleTransaction { block, index: at.index, stored: self.stored(at)? }))
+        })
+    }
+
+    /// The receipt of one transaction.
+    pub(super) fn receipt(&self, hash: B256) -> Result<Option<VisibleReceipt>, RpcError> {
+        let budgets = self.reader.budgets();
+        let found = self.find(TransactionId::Hash(hash)).and_then(|found| match found {
+            Some((block, at)) => self.receipt_at(block, at.index),
+            None => Ok(None),
+        });
+        // Tools ask for the receipt of each transaction that they send, and nothing in it is hidden from them.
+        let is_own = matches!(&found, Ok(Some(found)) if self.hidden_parties(&found.receipt).is_none());
+        if !self.viewer.sees_all && !is_own {
+            self.reader.pad(budgets);
+        }
+        found
+    }
+
+    /// The indexes and hashes of a block's transactions.
+    pub(super) fn hashes(&self, block: &Block) -> Result<Vec<(u32, B256)>, RpcError> {
+        self.padded(|| self.list(block))
+    }
+
+    /// A block's transactions, with their indexes and hashes.
+    pub(super) fn transactions(&self, block: &Block) -> Result<Vec<(u32, StoredTransaction, B256)>, RpcError> {
+        let load = |(index, hash)| Ok((index, self.stored(Position { block: block.header.number, index })?, hash));
+        self.hashes(block)?.into_iter().map(load).collect()
+    }
+
+    /// The receipts of [`Self::transactions`].
+    pub(super) fn receipts(&self, block: &Rc<Block>) -> Result<Vec<VisibleReceipt>, RpcError> {
+        let load = |(index, _)| self.receipt_at(Rc::clone(block), index).transpose();
+        self.padded(|| self.list(block)?.into_iter().filter_map(load).collect())
+    }
+
+    /// The receipt at `at` without its hidden logs, so that the others have consecutive indexes.
+    ///
+    /// Logs that are not `is_wanted` only affect these indexes. Their rules use `allowance`.
+    pub(super) fn logs(
+        &self,
+        at: Position,
+        is_wanted: impl Fn(&Log) -> bool,
+        allowance: &mut Allowance,
+    ) -> Result<Receipt, RpcError> {
+        let mut receipt = self.reader.receipt(at)?;
+        let Some(parties) = self.hidden_parties(&receipt).copied() else { return Ok(receipt) };
+        for log in std::mem::take(&mut receipt.logs) {
+            let check = || self.is_in([Readers::Rule(Rule::CanReadEvent(&log))]);
+            if if is_wanted(&log) { check()? } else { allowance.spend(self.reader, parties.submitter, check)? } {
+                receipt.logs.push(log);
+            }
+        }
+        Ok(receipt)
+    }
+
+    /// Runs a lookup that may meet hidden records, and hides how much work it took.
+    pub(super) fn padded<T>(&self, lookup: impl FnOnce() -> T) -> T {
+        let budgets = self.reader.budgets();
+        let found = lookup();
+        if !self.viewer.sees_all {
+            self.reader.pad(budgets);
+        }
+        found
+    }
+
+    fn find(&self, id: TransactionId) -> Result<Option<(Rc<Block>, Position)>, RpcError> {
+        let at = match id {
+            TransactionId::Hash(hash) => self.reader.store.position(hash)?,
+            TransactionId::Position(at) => Some(at),
+        };
+        let Some(at) = at else { return Ok(None) };
+        // A transaction of a block that an import has not closed yet is in no block.
+        let block = self.reader.block_at(at.block)?.filter(|block| at.index < block.transactions);
+        Ok(block.map(|block| (block, at)))
+    }
+
+    fn list(&self, block: &Block) -> Result<Vec<(u32, B256)>, RpcError> {
+        if self.viewer.sees_all {
+            self.reader.count_read(block.transactions as usize * size_of::<B256>())?;
+            return Ok((0..).zip(self.reader.store.transaction_hashes(block)?).collect());
+        }
+        let (mut listed, mut allowance) = (Vec::new(), Allowance::default());
+        for index in 0..block.transactions {
+            let receipt = self.reader.receipt(Position { block: block.header.number, index })?;
+            let is_visible = match self.hidden_parties(&receipt) {
+                Some(parties) => {
+                    allowance.spend(self.reader, parties.submitter, || self.may_read_transaction(&receipt))?
+                }
+                None => true,
+            };
+            listed.extend(is_visible.then_some((index, receipt.hash)));
+        }
+        Ok(listed)
+    }
+
+    fn receipt_at(&self, block: Rc<Block>, index: u32) -> Result<Option<VisibleReceipt>, RpcError> {
+        let at = Position { block: block.header.number, index };
+        let receipt = self.logs(at, |_| true, &mut Allowance::default())?;
+        let stored = self.may_read_transaction(&receipt)?.then(|| self.stored(at)).transpose()?;
+        // The gas would reveal the size of hidden logs, and which way the contracts took.
+        let receipt = match self.hidden_parties(&receipt) {
+            Some(_) => Receipt { gas_used: 0, cumulative_gas_used: 0, ..receipt },
+            None => receipt,
+        };
+        Ok((stored.is_some() || !receipt.logs.is_empty()).then_some(VisibleReceipt { block, index, receipt, stored }))
+    }
+
+    fn stored(&self, at: Position) -> Result<StoredTransaction, RpcError> {
+        let stored = self.reader.store.transaction(at)?.ok_or(StateError::Damaged("transaction"))?;
+        self.reader.count_read(stored.raw.len())?;
+        Ok(stored)
+    }
+
+    /// The parties of a transaction, unless the viewer may read all of it without asking a contract.
+    fn hidden_parties<'p>(&self, receipt: &'p Receipt) -> Option<&'p Parties> {
+        let parties = receipt.parties.as_ref().filter(|_| !self.viewer.sees_all)?;
+        let owners = [Readers::Actor(parties.submitter), Readers::Rule(Rule::Account(parties.sender))];
+        (self.is_in(owners) != Ok(true)).then_some(parties)
+    }
+
+    fn may_read_transaction(&self, receipt: &Receipt) -> Result<bool, RpcError> {
+        let Some(parties) = self.hidden_parties(receipt) else { return Ok(true) };
+        self.is_in([Rule::Account(parties.recipient), Rule::CanReadTx(parties)].map(Readers::Rule))
+    }
+
+    fn is_in<'p>(&self, reader_set: impl IntoIterator<Item = Readers<Rule<'p>>>) -> Result<bool, RpcError> {
+        let Self { reader, viewer } = *self;
+        may_read(reader.store.view, viewer.actor, reader_set, |rule| match rule {
+            Rule::Account(account) => Ok(viewer.account == Some(account)),
+            Rule::CanReadTx(parties) => rules::can_read_tx(reader, viewer, parties),
+            Rule::CanReadEvent(log) => rules::can_read_event(reader, viewer, log),
+        })
+    }
+}
+
+/// The gas that rules have used in one block, for records that the viewer has not asked for by hash or address.
+///
+/// Each submitter has its own. So expensive rules hide only that submitter's records, and the block stays readable.
+#[derive(Default)]
+pub(super) struct Allowance(BTreeMap<ActorId, u64>);
+
+impl Allowance {
+    /// Runs `check`, or denies the read if the allowance of `submitter` is used up.
+    fn spend<L: Lookup>(
+        &mut self,
+        reader: &Reader<'_, L>,
+        submitter: ActorId,
+        check: impl FnOnce() -> Result<bool, RpcError>,
+    ) -> Result<bool, RpcError> {
+        let (spent, before) = (self.0.entry(submitter).or_default(), reader.gas_left.get());
+        let is_allowed = *spent < ALLOWANCE_GAS_FULL && check()?;
+        *spent += before - reader.gas_left.get();
+        Ok(is_allowed)
+    }
+}
+
+/// The gas that rules may use for one submitter's transactions in one block, when the block is listed: enough for a
+/// thousand rules with five reads of storage each.
+const ALLOWANCE_GAS_FULL: u64 = 20_000_000;

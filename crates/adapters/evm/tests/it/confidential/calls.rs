@@ -1,0 +1,88 @@
+//! The sender and the state of calls and estimates.
+
+use std::time::Duration;
+
+use super::*;
+use crate::common::token::word;
+
+/// A world in which account 1 may read a note, and the call that reads it.
+fn with_note() -> (World, Value) {
+    let mut world = World::new();
+    world.send(ADMIN, world.notes, allow(U256::ZERO, word(address(1)), true));
+    world.send(ADMIN, world.notes, note(1, B256::ZERO));
+    let call = json!({"from": address(1), "to": world.notes, "data": input("read(uint256)", &[U256::ZERO])});
+    (world, call)
+}
+
+#[test]
+fn a_wrong_from_is_an_error() {
+    let (mut world, call) = with_note();
+    let (right, wrong) = (world.log_in(1, 1), world.log_in(2, 2));
+    assert_eq!(world.result(&right, "eth_call", json!([call])), json!(text(B256::ZERO, 0)));
+    world.assert_unauthorized(&wrong, "eth_call", json!([call]), "the login is for");
+    world.assert_unauthorized(&wrong, "eth_estimateGas", json!([call]), "the login is for");
+    world.assert_unauthorized(&org(2), "eth_call", json!([call]), "is not proven");
+    let origin = world.install("325f5260205ff3");
+    for call in
+        [json!({"from": address(1), "to": origin}), json!({"from": address(1), "to": address(2), "value": "0x1"})]
+    {
+        world.assert_unauthorized(&org(2), "eth_call", json!([call]), "is not proven");
+    }
+}
+
+#[test]
+fn tools_need_no_login_for_getters_and_estimates() {
+    let (mut world, call) = with_note();
+    let getter = json!({"from": address(1), "to": world.install("60075f5260205ff3")});
+    assert_eq!(world.result(&org(1), "eth_call", json!([getter])), json!(B256::with_last_byte(7)));
+    assert_eq!(world.result(&org(1), "eth_estimateGas", json!([call])), format!("{:#x}", 15_000_000));
+    let payment = json!({"from": address(1), "to": address(2), "value": "0xffffffffffffffff"});
+    assert_eq!(world.result(&org(1), "eth_estimateGas", json!([payment])), "0x5208");
+}
+
+#[test]
+fn overrides_are_refused() {
+    let (mut world, call) = with_note();
+    let client = world.log_in(1, 1);
+    let code = json!({world.notes.to_string(): {"code": "0x00"}});
+    for method in ["eth_call", "eth_estimateGas"] {
+        world.assert_unauthorized(&client, method, json!([call, "latest", code]), "cannot override");
+        world.assert_unauthorized(&client, method, json!([call, "latest", {}, {"time": "0x1"}]), "cannot override");
+        world.result(&client, method, json!([call, "latest", {}, {}]));
+    }
+}
+
+#[test]
+fn revoked_readers_cannot_call_in_old_states() {
+    let (mut world, call) = with_note();
+    let client = world.log_in(1, 1);
+    let before = world.result(&client, "eth_blockNumber", json!([]));
+    world.send(ADMIN, world.notes, allow(U256::ZERO, word(address(1)), false));
+    world.result(&client, "eth_call", json!([call, before]));
+    world.network.time = world.network.time.after(Duration::from_secs(31));
+    world.assert_unauthorized(&client, "eth_call", json!([call, before]), "the last 30 seconds");
+}
+
+#[test]
+fn refusals_do_not_contain_balances() {
+    let mut world = World::new();
+    let raw = world.sign(1, address(2), u64::MAX, Bytes::new());
+    let answer = world.rpc(&org(2), "eth_sendRawTransaction", json!([raw])).to_string();
+    assert!(answer.contains("insufficient funds") && !answer.contains("have"), "{answer}");
+}
+
+#[test]
+fn each_transaction_has_its_own_secret_randomness() {
+    let mut drawn = std::collections::BTreeSet::new();
+    for seed in [1, 2] {
+        let mut world = World::new();
+        let prevrandao = world.install("445f5260205ff3");
+        drawn.insert(world.result(&org(1), "eth_call", json!([{"to": prevrandao}])).to_string());
+        world.network.seed = [seed; 32];
+        let draws = (0..3).map(|_| (1, world.sign(1, world.notes, 0, input("draw()", &[])))).collect();
+        for hash in world.block(draws) {
+            assert!(drawn.insert(world.receipt(&org(1), hash)["logs"][0]["data"].to_string()));
+        }
+        assert!(drawn.insert(world.result(&org(1), "eth_getBlockByNumber", json!(["latest"]))["mixHash"].to_string()));
+    }
+}

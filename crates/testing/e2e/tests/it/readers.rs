@@ -1,0 +1,37 @@
+//! Reader sets on a running network: private messages, their receipts, and logins.
+
+use synod_e2e::Sandbox;
+
+#[test]
+fn private_messages_and_receipts_reach_only_readers() {
+    let sandbox = Sandbox::start();
+    let as_member = |number: u8, command: &str| {
+        sandbox.shell(&format!(r#"synod {command} --identity "$SYNOD_DIR/members/member-{number}""#))
+    };
+    let get = |member| as_member(member, "log get --key 7 --author member-1");
+    let absent = get(3);
+    let group = as_member(1, "log group banks member-2 member-1 --json").succeeded().json();
+    let txid = as_member(1, "log put --key 7 --message secret --group banks").succeeded().stdout;
+    assert_eq!(get(2).succeeded().stdout, "secret\n");
+    let hidden = get(3);
+    assert_eq!((hidden.status, hidden.stderr.lines().last()), (1, absent.stderr.lines().last()));
+
+    let receipt = format!(r#"receipt get {} --out "$SYNOD_DIR/receipt""#, txid.trim());
+    let refused = as_member(3, &receipt).stderr;
+    assert!(refused.contains("only the actor that has sent"), "{refused}");
+    as_member(1, &receipt).succeeded();
+    let verify = r#"synod receipt verify "$SYNOD_DIR/receipt" --key 7 --message secret --author"#;
+    sandbox.shell(&format!("{verify} {}", group["actors"][1])).succeeded();
+    assert_eq!(sandbox.shell(&format!("{verify} {}", group["actors"][0])).status, 1);
+
+    as_member(1, "log group banks member-3").succeeded();
+    assert_eq!([get(2).status, get(3).status], [1, 0]);
+}
+
+#[test]
+fn benchmarks_run_on_a_confidential_network() {
+    let sandbox = Sandbox::with_arguments(&["--policy", "confidential"]);
+    for workload in ["erc20", "call", "history"] {
+        sandbox.synod(&["bench", workload, "--transactions", "100"]).succeeded();
+    }
+}
