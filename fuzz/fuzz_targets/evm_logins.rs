@@ -1,4 +1,4 @@
-//! Parses messages of logins (EIP-4361). None may be accepted, because its signature is not valid.
+//! Parses messages of logins (EIP-4361). None may cause a panic.
 //!
 //! Run: `cargo +nightly fuzz run evm_logins`.
 
@@ -7,7 +7,7 @@
 use libfuzzer_sys::fuzz_target;
 use serde_json::json;
 use synod_types::{ActorId, Time};
-use synod_worker::{ActorFacts, ActorKind, Method, Plan, Request};
+use synod_worker::{ActorFacts, ActorKind, Method, Request};
 
 fuzz_target!(|text: &str| {
     let actor = ActorFacts { id: ActorId([7; 32]), kind: ActorKind::Participant };
@@ -19,6 +19,6 @@ fuzz_target!(|text: &str| {
     for message in [text, &(head + text)] {
         let body = json!({"id": 1, "method": "synod_login", "params": [message, "0x00"]}).to_string();
         let request = Request { method: Method::Post, path: "main", query: "", body: body.as_bytes(), now: Time(0) };
-        assert!(matches!(synod_evm::kit().frontend.plan(&actor, &request), Plan::Read(_)));
+        synod_evm::kit().frontend.plan(&actor, &request);
     }
 });

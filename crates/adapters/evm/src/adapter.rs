@@ -111,8 +111,7 @@ impl EvmAdapter {
                 false => render::call_error(&RpcError::token_invalid()),
             },
             Action::Audit(body) if audit::auditors().contains(tx, context.actor.id) => {
-                audit::record(tx, context, &instance, &body);
-                Reply::text(200, "").with_writes().private()
+                audit::record(tx, context, &instance, &body)
             }
             Action::Audit(_) => Reply::text(403, ""),
             other => self.administer(tx, context, &instance, other).unwrap_or_else(|error| error.reply()),

@@ -84,12 +84,12 @@ fn plan(actor: &ActorFacts, request: &Request<'_>) -> Result<Plan, HttpError> {
         (Method::Get, []) if name.is_empty() => Ok(query(&Query::Instances)),
         (_, _) if name.is_empty() => Err(not_found()),
         (Method::Post, []) => Ok(rpc(Credential::None)),
-        (Method::Post, ["t", token]) => Ok(rpc(Credential::Token(Token::parse(token).ok_or_else(token_malformed)?))),
+        (Method::Post, ["t", login]) => Ok(rpc(Credential::Token(Token::parse(login).ok_or_else(token_malformed)?))),
         (Method::Post, ["audit"]) if request.body.len() > AUDIT_BODY_BYTES_MAX => {
             let message = format!("the request of an auditor has at most {AUDIT_BODY_BYTES_MAX} bytes");
             Err(HttpError::new(413, "BodyTooLarge", message, "split the request"))
         }
-        (Method::Post, ["audit"]) => Ok(rpc(Credential::Audit)),
+        (Method::Post, ["audit"]) => Ok(rpc(Credential::Audit(synod_crypto::sha256(&[request.body])))),
         (Method::Get, []) => Ok(query(&Query::Instance(instance()))),
         (Method::Put, []) => Ok(one(import::create(request.body)?)),
         (Method::Post, ["alloc"]) => Ok(one(import::allocate(request.body)?)),

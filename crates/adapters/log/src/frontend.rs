@@ -29,12 +29,9 @@ impl Frontend for LogFrontend {
             return reply(MESSAGES.get(state, &key).ok().flatten().map(|message| message.to_bytes()));
         }
         let Ok(author) = author.try_into().map(ActorId) else { return Refusal::CallMalformed.reply() };
-        reply(private::get(state, actor.id, author, key)).with_padding(1)
-    }
-
-    /// Reads of private messages are padded.
-    fn takes_long(&self, query: &[u8]) -> bool {
-        query.len() > size_of::<u64>()
+        let found = state.budget().padded(|| private::get(state, actor.id, author, key), Option::is_some);
+        // Without a budget for padding, the node repeats the read on another thread.
+        reply(found.ok().flatten())
     }
 }
 
@@ -50,8 +47,8 @@ fn plan(actor: ActorId, request: &Request<'_>) -> Result<Plan, Refusal> {
             let readers = parameter(request, "readers=")?.unwrap_or_default();
             execute(LogCall::PutPrivate { key: key(segment)?, readers, message: body()? })
         }
-        // To ignore a list of readers would publish the message.
-        (_, Method::Put | Method::Post) if !request.query.is_empty() => return Err(Refusal::QueryInvalid),
+        // To ignore a list of readers would publish the message. To ignore an author would return that of any actor.
+        _ if !request.query.is_empty() => return Err(Refusal::QueryInvalid),
         (Some(("groups", name)), Method::Put) => execute(LogCall::SetGroup { name, actors: body()? }),
         (None, Method::Get) => Plan::Read(Bytes::copy_from_slice(&key(request.path)?.to_be_bytes())),
         (None, Method::Put) => execute(LogCall::Put { key: key(request.path)?, message: body()? }),

@@ -12,7 +12,7 @@
 //! A key is a decimal number of 64 bits. Refusals are JSON: see [`Refusal`].
 //!
 //! Each write has a digest in its receipt, see [`claims`]. With the receipt and the message, anyone can prove that the
-//! message was written at that key. The receipt alone reveals nothing.
+//! message was written at that key. The holder of a receipt can also test guesses of the message.
 //!
 //! A request for random bytes shows an advantage of replicating writes instead of calls: its result is random, yet all nodes
 //! store the same bytes.

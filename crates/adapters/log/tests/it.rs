@@ -213,6 +213,8 @@ proptest! {
 mod private {
     use std::collections::BTreeMap;
 
+    use synod_kv::ReadBudget;
+
     use super::*;
 
     /// Processes a request of the actor with this number.
@@ -224,8 +226,9 @@ mod private {
         match frontend.plan(&actor, &Request { method, path, query, body: body.as_bytes(), now: Time(0) }) {
             Plan::Answer(reply) => reply,
             Plan::Read(query) => {
-                let reply = frontend.read(&reader.latest().state, &actor, &query);
-                assert_eq!(reply.padding_us > 0, frontend.takes_long(&query), "only long reads can be padded");
+                let state = reader.latest().state.with_budget(ReadBudget::new(ReadBudget::PADDING_STEPS).into());
+                let reply = frontend.read(&state, &actor, &query);
+                assert_eq!(state.budget().is_spent(), path.starts_with("private") && reply.status == 404, "padding");
                 reply
             }
             Plan::Execute { mut calls, .. } => {

@@ -36,10 +36,10 @@ struct Queues {
     last_arrival: Instant,
 }
 
-/// An account on an endpoint.
-#[derive(Clone, PartialEq, Eq, Hash)]
+/// An account on an instance.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Sender {
-    endpoint: String,
+    instance: String,
     address: Address,
 }
 
@@ -80,12 +80,12 @@ impl Pool {
     pub(crate) fn hold(
         &self,
         client: &Client,
-        endpoint: &str,
+        instance: &str,
         request: &RawValue,
         refusal: &RawValue,
     ) -> Option<oneshot::Receiver<QueueOutcome>> {
         let Gap { address, nonce, .. } = Gap::of(refusal).filter(|_| Item::read(request).is_one_of(&SENDING))?;
-        let sender = Sender { endpoint: endpoint.to_owned(), address };
+        let sender = Sender { instance: instance.to_owned(), address };
         let (to, settled) = oneshot::channel();
         {
             let queues = &self.lock().of_senders;
@@ -120,9 +120,9 @@ impl Pool {
     async fn serve(self, client: Client, sender: Sender) {
         while let Some(first) = self.take_first(&sender) {
             let (nonce, waited) = (first.nonce, first.since.elapsed());
-            if self.send(&client, &sender.endpoint, vec![(sender.address, first)]).await {
+            if self.send(&client, &sender.instance, vec![(sender.address, first)]).await {
                 self.clone()
-                    .send_successors(client.clone(), sender.endpoint.clone(), vec![(sender.address, nonce)])
+                    .send_successors(client.clone(), sender.instance.clone(), vec![(sender.address, nonce)])
                     .await;
                 continue;
             }
@@ -133,21 +133,21 @@ impl Pool {
 
     /// Sends the queued transactions that follow `accepted`: senders with the nonce of their latest transaction.
     /// If one of them remains early, the rest waits for the next retry.
-    pub(crate) async fn send_successors(self, client: Client, endpoint: String, mut accepted: Vec<(Address, u64)>) {
+    pub(crate) async fn send_successors(self, client: Client, instance: String, mut accepted: Vec<(Address, u64)>) {
         loop {
-            let next = self.take_successors(&endpoint, &mut accepted);
-            if next.is_empty() || !self.send(&client, &endpoint, next).await {
+            let next = self.take_successors(&instance, &mut accepted);
+            if next.is_empty() || !self.send(&client, &instance, next).await {
                 return;
             }
         }
     }
 
     /// Sends queued transactions. Returns whether they need not be sent again.
-    async fn send(&self, client: &Client, endpoint: &str, queued: Vec<(Address, QueuedTransaction)>) -> bool {
+    async fn send(&self, client: &Client, instance: &str, queued: Vec<(Address, QueuedTransaction)>) -> bool {
         let requests: Vec<&RawValue> = queued.iter().map(|(_, early)| &*early.request).collect();
-        let mut answers = Answers::ask(client, endpoint, &requests).await;
+        let mut answers = Answers::ask(client, instance, &requests).await;
         if let Ok(answers) = &mut answers {
-            answers.find_executed(client, endpoint, &requests).await;
+            answers.find_executed(client, instance, &requests).await;
         }
         let mut is_settled = true;
         for (place, (address, early)) in queued.into_iter().enumerate() {
@@ -157,7 +157,7 @@ impl Pool {
             };
             if let Some(early) = again {
                 is_settled = false;
-                self.queue(client, Sender { endpoint: endpoint.to_owned(), address }, early);
+                self.queue(client, Sender { instance: instance.to_owned(), address }, early);
             }
         }
         is_settled
@@ -176,11 +176,11 @@ impl Pool {
 
     /// Takes the transactions that follow `accepted`, as many as fit into a request, and moves `accepted` to the last
     /// ones taken.
-    fn take_successors(&self, endpoint: &str, accepted: &mut [(Address, u64)]) -> Vec<(Address, QueuedTransaction)> {
+    fn take_successors(&self, instance: &str, accepted: &mut [(Address, u64)]) -> Vec<(Address, QueuedTransaction)> {
         let queues = &mut self.lock().of_senders;
         let (mut taken, mut bytes) = (Vec::new(), 0);
         for (address, nonce) in accepted {
-            let Some(queue) = queues.get_mut(&Sender { endpoint: endpoint.to_owned(), address: *address }) else {
+            let Some(queue) = queues.get_mut(&Sender { instance: instance.to_owned(), address: *address }) else {
                 continue;
             };
             while let Some(early) = queue.first().filter(|early| early.nonce <= nonce.saturating_add(1)) {

@@ -41,12 +41,14 @@ pub(crate) async fn forward_with_retry(client: &Client, pool: &Pool, endpoint: &
     let mut answers = Answers { all: answers, txid: answered.txid };
     answers.complete(client, endpoint, &items).await;
 
-    let held = items.iter().zip(&answers.all).map(|(item, answer)| pool.hold(client, endpoint, item, answer));
+    // A sender has one queue, whichever login it uses. Transactions need no credential.
+    let instance = endpoint.split_once('/').map_or(endpoint, |(instance, _)| instance);
+    let held = items.iter().zip(&answers.all).map(|(item, answer)| pool.hold(client, instance, item, answer));
     let held: Vec<_> = held.collect();
     let accepted = items.iter().zip(&answers.all).filter(|(_, answer)| contains(answer.get().as_bytes(), RESULT));
     let accepted = accepted.filter_map(|(item, _)| transaction(item));
     let accepted = accepted.filter_map(|transaction| Some((sender(&transaction)?, transaction.nonce())));
-    let successors = pool.clone().send_successors(client.clone(), endpoint.to_owned(), accepted.collect());
+    let successors = pool.clone().send_successors(client.clone(), instance.to_owned(), accepted.collect());
     // A task of its own, because this client may disconnect, and others wait for the successors. It does not panic.
     let _ = tokio::spawn(successors).await;
 

@@ -12,13 +12,12 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Bound;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use synod_types::Seqno;
 
 use crate::encoded::Entries;
 use crate::table::{Merged, Table};
-use crate::{Key, KeyBuffer, Lookup, MapName, Tx, Value};
+use crate::{Key, KeyBuffer, Lookup, MapName, ReadBudget, Tx, Value};
 
 /// A map whose entries are never removed. The last segment of its name starts with an underscore: `evm.main._receipts`.
 ///
@@ -77,37 +76,6 @@ pub trait DiskMaps: Send + Sync {
 
     /// What a restarted node needs to find the files and open them. Secret.
     fn manifest(&self) -> Vec<u8>;
-}
-
-/// The remaining work that a request may spend on reading from disk, in steps of about a microsecond.
-#[derive(Debug)]
-pub struct ReadBudget(AtomicU64);
-
-impl ReadBudget {
-    /// A budget of this many steps.
-    pub const fn new(steps: u64) -> Self {
-        Self(AtomicU64::new(steps))
-    }
-
-    /// Takes some steps out of the budget.
-    ///
-    /// # Errors
-    /// If there are fewer left. Then no more can be taken.
-    pub fn spend(&self, steps: u64) -> Result<(), HistoryError> {
-        let spend = |left: u64| Some(left.saturating_sub(steps));
-        let before = self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, spend).unwrap_or_default();
-        if before >= steps { Ok(()) } else { Err(HistoryError::BudgetExceeded) }
-    }
-
-    /// The remaining steps.
-    pub fn left(&self) -> u64 {
-        self.0.load(Ordering::Relaxed)
-    }
-
-    /// Whether nothing is left.
-    pub fn is_spent(&self) -> bool {
-        self.left() == 0
-    }
 }
 
 /// The append-only maps of a state.

@@ -12,6 +12,7 @@
 //! Operations never fail because of missing keys or concurrent writers. Oversized keys and values are errors of the
 //! caller and cause a panic. External data arrives as an [`EncodedWriteSet`], which refuses non-canonical input.
 
+mod budget;
 mod encoded;
 mod history;
 mod inline;
@@ -27,8 +28,9 @@ mod tx;
 mod value;
 mod write_set;
 
+pub use budget::{ReadBudget, Timer};
 pub use encoded::EncodedWriteSet;
-pub use history::{AppendOnly, DiskMaps, HistoryError, Memtable, ReadBudget, entry_key, map_name};
+pub use history::{AppendOnly, DiskMaps, HistoryError, Memtable, entry_key, map_name};
 pub use key::{FixedKey, Key, KeyBuffer, KeyCodec};
 pub use layers::Layers;
 pub use map::{Entries, EntryRefused, Map};

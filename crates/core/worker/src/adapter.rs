@@ -172,8 +172,6 @@ pub struct Reply {
     pub gas: u64,
     /// Whether only the call's actor gets the transaction's receipt.
     pub is_private: bool,
-    /// The node extends the read to a multiple of this many microseconds; 0 for no padding. Not stored in the ledger.
-    pub padding_us: u32,
 }
 
 impl Reply {
@@ -189,7 +187,7 @@ impl Reply {
 
     /// A reply that drops the call's writes.
     pub const fn new(status: u16, content_type: ContentType, body: Bytes) -> Self {
-        Self { status, content_type, body, writes: false, claims: None, gas: 0, is_private: false, padding_us: 0 }
+        Self { status, content_type, body, writes: false, claims: None, gas: 0, is_private: false }
     }
 
     /// Keeps the call's writes.
@@ -213,16 +211,6 @@ impl Reply {
         self
     }
 
-    /// Hides how long a read took that had this many `lookups` of records with [`crate::Readers`]. Count a lookup
-    /// whether it has found a record or not. Works only for queries that [`Frontend::takes_long`] reports.
-    #[must_use]
-    pub const fn with_padding(mut self, lookups: u32) -> Self {
-        if lookups > 0 {
-            self.padding_us = lookups.saturating_mul(PADDING_PER_LOOKUP_US).saturating_add(PADDING_PER_READ_US);
-        }
-        self
-    }
-
     /// Sets the digest for the receipt.
     #[must_use]
     pub const fn with_claims(mut self, claims: Digest) -> Self {
@@ -230,12 +218,6 @@ impl Reply {
         self
     }
 }
-
-/// Covers what a read takes longer while the processor's caches are cold.
-const PADDING_PER_READ_US: u32 = 750;
-
-/// Covers loading a record and evaluating a rule. The largest batch then occupies a thread no longer than other reads may.
-const PADDING_PER_LOOKUP_US: u32 = 250;
 
 /// The kind of a reply's body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -281,7 +263,6 @@ impl Decode for Reply {
             claims: Option::decode(input)?,
             body: Bytes::copy_from_slice(input.bytes(limits::BLOCK_BYTES_MAX)?),
             gas: 0,
-            padding_us: 0,
         })
     }
 }

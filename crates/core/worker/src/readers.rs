@@ -4,7 +4,7 @@
 //! an absent one. That takes three things:
 //!
 //! 1. **The same response.** Turn a hidden record into `None` where it is loaded, so that the code above cannot distinguish them.
-//! 2. **The same time.** Checking readers takes longer than finding nothing: use [`crate::Reply::with_padding`].
+//! 2. **The same time.** Checking readers takes longer than finding nothing: use [`synod_kv::ReadBudget::padded`].
 //! 3. **No receipt for others.** Its digests would confirm a guess of the content: use [`crate::Reply::private`].
 
 use synod_kv::{Key, Lookup, MapName, Tx};

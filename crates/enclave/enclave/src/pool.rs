@@ -6,6 +6,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Condvar, PoisonError};
+use std::time::{Duration, Instant};
 use std::{io, thread};
 
 use synod_types::ActorId;
@@ -146,6 +147,28 @@ impl Queue {
             jobs = self.more.wait(jobs).unwrap_or_else(PoisonError::into_inner);
             jobs.idle -= 1;
         }
+    }
+}
+
+/// Pads lookups by blocking their thread of the pool. If the thread went on, the start of the client's next read would
+/// reveal the end of this one.
+#[derive(Debug)]
+pub struct PoolTimer(Instant);
+
+impl PoolTimer {
+    /// A timer that starts now.
+    pub fn start() -> Self {
+        Self(Instant::now())
+    }
+}
+
+impl synod_kv::Timer for PoolTimer {
+    fn now(&self) -> Duration {
+        self.0.elapsed()
+    }
+
+    fn sleep(&self, duration: Duration) {
+        thread::sleep(duration);
     }
 }
 

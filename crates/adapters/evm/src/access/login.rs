@@ -170,8 +170,8 @@ impl Decode for Login {
 /// The logins of all instances, in the order of their expiry.
 const LOGINS: MapName = MapName::from_static("evm.logins");
 
-/// The longest login: a day, and five minutes for clocks that are ahead.
-const LOGIN_SECONDS_MAX: u64 = 86_400 + 300;
+/// The longest life of a login or a signed query: a day, and five minutes for clocks that are ahead.
+pub(crate) const LOGIN_SECONDS_MAX: u64 = 86_400 + 300;
 
 /// The expired logins that a new one removes: more than it adds, so they do not accumulate.
 const REMOVED_PER_LOGIN_MAX: usize = 4;

@@ -13,7 +13,7 @@ pub(crate) mod siwe;
 use alloy_consensus::Transaction as _;
 use alloy_primitives::{Address, Selector};
 use serde::Deserialize;
-use synod_types::ActorId;
+use synod_types::{ActorId, Digest};
 
 use crate::error::StateError;
 use crate::signed::Envelope;
@@ -37,8 +37,8 @@ pub(crate) enum Credential {
     None,
     /// The token of a login, not yet checked.
     Token(login::Token),
-    /// The claim to be an auditor. The first call of the request checks and records it.
-    Audit,
+    /// The claim to be an auditor, with the SHA-256 of the body. The first call of the request checks and records it.
+    Audit(Digest),
 }
 
 /// The facts of a transaction that decide who may read it.

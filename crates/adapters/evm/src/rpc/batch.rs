@@ -2,7 +2,7 @@
 
 use synod_types::codec::DecodeReason;
 use synod_types::limits::{REQUEST_BODY_BYTES_MAX, REQUEST_CALLS_MAX};
-use synod_types::{Decode, DecodeError, Decoder, Encode, Encoder, Time};
+use synod_types::{Decode, DecodeError, Decoder, Digest, Encode, Encoder, Time};
 
 use crate::access::Credential;
 use crate::access::login::Token;
@@ -96,7 +96,10 @@ impl Encode for Batch {
                 1u8.encode(out);
                 token.encode(out);
             }
-            Credential::Audit => 2u8.encode(out),
+            Credential::Audit(digest) => {
+                2u8.encode(out);
+                digest.encode(out);
+            }
         }
         self.is_single.encode(out);
         self.now.encode(out);
@@ -110,7 +113,7 @@ impl Decode for Batch {
         let credential = match u8::decode(input)? {
             0 => Credential::None,
             1 => Credential::Token(Token::decode(input)?),
-            2 => Credential::Audit,
+            2 => Credential::Audit(Digest::decode(input)?),
             _ => return Err(input.error(DecodeReason::ValueNotAllowed)),
         };
         let (is_single, now) = (bool::decode(input)?, Time::decode(input)?);
@@ -202,7 +205,7 @@ mod tests {
         let items = works.map(|work| Item { id: Some("\"a\"".into()), work });
         let batch = Batch {
             instance: "main".into(),
-            credential: Credential::Audit,
+            credential: Credential::Audit(Digest([7; 32])),
             is_single: false,
             now: Time(7),
             items: items.to_vec(),

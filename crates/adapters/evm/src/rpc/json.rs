@@ -35,10 +35,13 @@ impl Json {
 
     /// Writes an array.
     pub(crate) fn array<T>(&mut self, items: impl IntoIterator<Item = T>, mut item: impl FnMut(&mut Self, T)) {
+        self.list(|json| items.into_iter().for_each(|value| item(json, value)));
+    }
+
+    /// Writes an array with all values that `items` writes.
+    pub(crate) fn list(&mut self, items: impl FnOnce(&mut Self)) {
         self.open('[');
-        for value in items {
-            item(self, value);
-        }
+        items(self);
         self.0.push(']');
     }
 

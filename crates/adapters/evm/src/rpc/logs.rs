@@ -77,13 +77,9 @@ struct Wanted {
 impl Wanted {
     fn matches(&self, log: &Log) -> bool {
         let is_among = |(any_of, topic): (&Vec<B256>, &B256)| any_of.is_empty() || any_of.contains(topic);
-        self.matches_address(log)
+        (self.addresses.is_empty() || self.addresses.contains(&log.address))
             && log.topics().len() >= self.topics.len()
             && self.topics.iter().zip(log.topics()).all(is_among)
-    }
-
-    fn matches_address(&self, log: &Log) -> bool {
-        self.addresses.is_empty() || self.addresses.contains(&log.address)
     }
 
     /// What to look up in the index for `viewer`.
@@ -227,7 +223,7 @@ impl Found {
         let mut allowance = Allowance::default();
         for index in indexes {
             let at = Position { block, index };
-            let receipt = visible.logs(at, |log| wanted.matches_address(log), &mut allowance)?;
+            let receipt = visible.logs(at, |log| wanted.addresses.contains(&log.address), &mut allowance)?;
             self.add(visible.reader, at, &receipt, wanted)?;
         }
         Ok(())

@@ -154,7 +154,7 @@ fn get_block<L: Lookup>(
 
 fn count_transactions<L: Lookup>(reader: &Reader<'_, L>, id: BlockId, json: &mut Json) -> Result<(), RpcError> {
     match reader.block(id)? {
-        Some(block) => json.quantity(reader.visible()?.hashes(&block)?.len() as u64),
+        Some(block) => json.quantity(reader.visible()?.count(&block)? as u64),
         None => json.null(),
     }
     Ok(())
@@ -213,14 +213,14 @@ fn get_block_receipts<L: Lookup>(reader: &Reader<'_, L>, id: BlockId, json: &mut
         json.null();
         return Ok(());
     };
-    let mut done = Ok(());
-    json.array(reader.visible()?.receipts(&block)?, |json, receipt| {
-        // What is left out of an answer that is too large already is not missed: the answer is refused.
-        if !super::is_too_large(json) {
-            done = done.and(render::receipt(json, reader.instance, &receipt));
-        }
+    let (visible, mut done) = (reader.visible()?, Ok(()));
+    json.list(|json| {
+        done = visible.receipts(&block, |receipt| {
+            render::receipt(json, reader.instance, &receipt)?;
+            if super::is_too_large(json) { Err(super::too_large()) } else { Ok(()) }
+        });
     });
-    Ok(done?)
+    done
 }
 
 /// Lists for members who has read as an auditor, and when. The requests themselves may name hidden data.

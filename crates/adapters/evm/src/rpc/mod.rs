@@ -74,7 +74,7 @@ pub(crate) fn finish<L: Lookup>(
         out.insert(0, '[');
         out.push(']');
     }
-    Reply::json(200, out).with_padding(reader.padded_lookups())
+    Reply::json(200, out)
 }
 
 /// The member `"result"` or `"error"` of one answer.

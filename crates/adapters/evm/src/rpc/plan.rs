@@ -53,7 +53,7 @@ pub(crate) fn plan(
     };
     let (items, actions): (Vec<_>, Vec<_>) = planned.into_iter().unzip();
     let call = |action| Bytes::from(Call { instance: instance.to_owned(), action }.to_bytes());
-    let audit = (credential == Credential::Audit).then(|| Action::Audit(Bytes::copy_from_slice(body)));
+    let audit = matches!(credential, Credential::Audit(_)).then(|| Action::Audit(Bytes::copy_from_slice(body)));
     let calls: Vec<Bytes> = [audit].into_iter().chain(actions).flatten().map(call).collect();
     let token = Bytes::from(Batch { instance: instance.to_owned(), credential, is_single, now, items }.to_bytes());
     if calls.is_empty() { Plan::Read(token) } else { Plan::Execute { calls, then: Then::Finish(token) } }
@@ -132,7 +132,7 @@ fn plan_call(
         }
         "synod_revoke" => match credential {
             Credential::Token(token) => Ok(Some(Action::Revoke(token.clone()))),
-            Credential::None | Credential::Audit => {
+            Credential::None | Credential::Audit(_) => {
                 Err(RpcError::unauthorized("send synod_revoke with the token to revoke"))
             }
         },

@@ -27,17 +27,11 @@ const READ_BYTES: u64 = 256;
 /// What address and topics of a log take.
 const LOG_BYTES: usize = 100;
 
-/// Amounts of the three kinds of work that a batch has limits for.
-#[derive(Clone, Copy)]
-pub(crate) struct Budgets {
-    gas: u64,
-    reads: u64,
-    /// See [`synod_kv::ReadBudget`].
-    steps: u64,
-}
+/// The unit of gas for padded lookups: the rules of an ordinary transaction and its logs, and finding them.
+const PADDING_GAS: u64 = 1_000_000;
 
-/// Padded lookups cost a multiple of this. A batch can afford a thousand.
-const PADDING: Budgets = Budgets { gas: 250_000, reads: 300, steps: 900 };
+/// The unit of [`Reader::count_read`] for padded lookups: a block with a thousand transactions.
+const PADDING_READS: u64 = 1_500;
 
 /// One instance in one committed snapshot, for the requests of one batch.
 pub(crate) struct Reader<'a, L> {
@@ -54,7 +48,6 @@ pub(crate) struct Reader<'a, L> {
     pub(crate) reads_left: Cell<u64>,
     /// The size of all JSON written for the batch, including discarded responses.
     pub(crate) written: Cell<usize>,
-    padded_lookups: Cell<u32>,
     /// Whether the events of a contract are public, for the contracts that the current lookup has met.
     pub(super) public_contracts: RefCell<BTreeMap<Address, bool>>,
     /// The last block that was read, because lists of logs and receipts use the same one repeatedly.
@@ -79,7 +72,6 @@ impl<'a, L: Lookup> Reader<'a, L> {
             gas_left: Cell::new(BATCH_GAS_MAX),
             reads_left: Cell::new(BATCH_READS_MAX),
             written: Cell::new(0),
-            padded_lookups: Cell::new(0),
             public_contracts: RefCell::new(BTreeMap::new()),
             latest_block: RefCell::new(None),
         }
@@ -100,33 +92,34 @@ impl<'a, L: Lookup> Reader<'a, L> {
         self.gas_left.set(self.gas_left.get().saturating_sub(gas));
     }
 
-    /// What the batch may still use.
-    pub(crate) fn budgets(&self) -> Budgets {
-        Budgets {
-            gas: self.gas_left.get(),
-            reads: self.reads_left.get(),
-            steps: self.store.view.state().budget().left(),
+    /// Like [`synod_kv::ReadBudget::padded`], and also for the batch's gas and records. A client can measure each of
+    /// them exactly, by counting how many further requests of the batch succeed.
+    pub(crate) fn padded<T>(
+        &self,
+        lookup: impl FnOnce() -> Result<T, RpcError>,
+        is_complete: impl Fn(&T) -> bool,
+    ) -> Result<T, RpcError> {
+        let budgets = [(&self.gas_left, PADDING_GAS), (&self.reads_left, PADDING_READS)];
+        if budgets.iter().any(|(left, unit)| left.get() < *unit) {
+            return Err(too_much());
         }
-    }
-
-    /// Rounds up the work of a lookup that began with the budgets `before`. Otherwise, a client could measure the work
-    /// exactly: it would count how many further requests of the batch succeed.
-    pub(crate) fn pad(&self, before: Budgets) {
-        let after = self.budgets();
-        let padding = |used: u64, unit: u64| unit - used % unit;
-        self.spend_gas(padding(before.gas - after.gas, PADDING.gas));
-        self.reads_left.set(after.reads.saturating_sub(padding(before.reads - after.reads, PADDING.reads)));
-        // If this uses up the budget, the next read reports it.
-        let _ = self.store.view.state().budget().spend(padding(before.steps - after.steps, PADDING.steps));
-        self.padded_lookups.set(self.padded_lookups.get() + 1);
+        let budgets = budgets.map(|(left, unit)| (left, unit, left.get() % unit));
+        budgets.iter().for_each(|(left, _, withheld)| left.update(|left| left - withheld - 1));
+        let is_complete = |found: &Result<T, RpcError>| found.as_ref().is_ok_and(&is_complete);
+        let found = self.store.view.state().budget().padded(lookup, is_complete).unwrap_or_else(|_| Err(too_much()));
+        for (left, unit, withheld) in budgets {
+            left.update(|left| withheld + if is_complete(&found) { left } else { left - left % unit });
+        }
         // What a hidden record has left in these caches would make later requests cheaper.
         self.public_contracts.take();
         self.latest_block.take();
+        found
     }
 
-    /// How often [`Self::pad`] was called.
-    pub(crate) const fn padded_lookups(&self) -> u32 {
-        self.padded_lookups.get()
+    /// How long ago another block has followed the block `number`; 0 for the latest.
+    pub(crate) fn seconds_since_replaced(&self, number: u64) -> Result<u64, RpcError> {
+        let next = self.block_at(number.saturating_add(1))?;
+        Ok(next.map_or(0, |next| self.now.seconds().saturating_sub(next.header.timestamp)))
     }
 
     /// Counts a record of this size towards the batch's limit. Large records count several times.

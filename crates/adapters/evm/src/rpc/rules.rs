@@ -13,7 +13,7 @@ use synod_kv::Lookup;
 use super::error::RpcError;
 use super::overrides::{Overlay, StateOverrides};
 use super::reader::Reader;
-use super::viewer::{IMPLEMENTATION_SLOT, Viewer};
+use super::viewer::{BEACON_SLOT, IMPLEMENTATION_SLOT, Viewer};
 use crate::access::Parties;
 use crate::block::block_env;
 use crate::error::StateError;
@@ -63,8 +63,13 @@ fn has_public_events<L: Lookup>(reader: &Reader<'_, L>, viewer: Viewer, contract
     }
     let viewer = Viewer { account: None, ..viewer };
     let probe = call(reader, viewer, contract, *CAN_READ_EVENT, &event_arguments(viewer, &[]))?;
-    // A paused proxy does not reach its implementation.
-    let implementation = Address::from_word(reader.store.slot(contract, IMPLEMENTATION_SLOT)?.into());
+    // A paused proxy does not reach its implementation. Only a beacon that responds can name it.
+    let address_in = |slot| reader.store.slot(contract, slot).map(|word| Address::from_word(word.into()));
+    let (mut implementation, beacon) = (address_in(IMPLEMENTATION_SLOT)?, address_in(BEACON_SLOT)?);
+    if !beacon.is_zero() {
+        let Some(named) = result(&call(reader, viewer, beacon, IMPLEMENTATION, &[])?) else { return Ok(false) };
+        implementation = Address::from_word(named);
+    }
     for reached in probe.state.into_keys().chain([implementation]).filter(|reached| *reached != contract) {
         if contains_rule(reader, reached)? {
             return Ok(false);
@@ -125,7 +130,13 @@ fn check_gas<L: Lookup>(reader: &Reader<'_, L>) -> Result<(), RpcError> {
 }
 
 fn returns(outcome: &ResultAndState, expected: B256) -> bool {
-    matches!(&outcome.result, ExecutionResult::Success { output, .. } if output.data()[..] == expected[..])
+    result(outcome) == Some(expected)
+}
+
+/// What a call has returned, if it is exactly one word.
+fn result(outcome: &ResultAndState) -> Option<B256> {
+    let ExecutionResult::Success { output, .. } = &outcome.result else { return None };
+    B256::try_from(&output.data()[..]).ok()
 }
 
 /// `(reader, topic0, topics, org)` in the ABI's encoding: the array follows the four words of the head.
@@ -156,6 +167,9 @@ static CAN_READ_TX: LazyLock<Selector> = LazyLock::new(|| selector("canReadTx(ad
 /// The function of ERC-165, and the interface that a contract with this function must deny.
 const SUPPORTS_INTERFACE: Selector = fixed_bytes!("01ffc9a7");
 const INVALID_INTERFACE: Selector = fixed_bytes!("ffffffff");
+
+/// The function `implementation()` of a beacon (ERC-1967).
+const IMPLEMENTATION: Selector = fixed_bytes!("5c60da1b");
 
 /// The sender of calls to rules. It has no key, so contracts can refuse to answer users.
 const RULE_CALLER: Address = address!("0x000000000000000000000000000000000000c0c0");

@@ -10,6 +10,7 @@ use super::error::RpcError;
 use super::params::{Quantity64, Word};
 use super::reader::Reader;
 use super::viewer::Viewer;
+use crate::access::login::LOGIN_SECONDS_MAX;
 use crate::{hex, signed};
 
 /// The member `auth` of a call object or a filter.
@@ -54,7 +55,8 @@ impl Auth {
         if reader.block_at(block_number.0)?.is_none_or(|block| block.hash != block_hash.0) {
             return Err(RpcError::unauthorized("the leash of the query names no block of this chain"));
         }
-        let is_recent = reader.store.head()? <= Some(block_number.0.saturating_add(block_range.0));
+        let is_recent = reader.store.head()? <= Some(block_number.0.saturating_add(block_range.0))
+            && reader.seconds_since_replaced(block_number.0)? <= LOGIN_SECONDS_MAX;
         if !is_recent || reader.store.account(from)?.unwrap_or_default().nonce > nonce.0 {
             return Err(RpcError::unauthorized(
                 "the leash of the query has expired; sign it with the latest block and nonce",

@@ -265,8 +265,7 @@ fn check_gas<L: Lookup>(reader: &Reader<'_, L>) -> Result<(), RpcError> {
 
 /// Refuses a call in an old state, where a revoked reader would still have access, and a mended contract its defect.
 fn check_recent<L: Lookup>(reader: &Reader<'_, L>, id: BlockId) -> Result<(), RpcError> {
-    let next = reader.block_at(reader.number(id)? + 1)?.ok_or(StateError::Damaged("block"))?;
-    if reader.now.seconds().saturating_sub(next.header.timestamp) <= STATE_AGE_SECONDS_MAX {
+    if reader.seconds_since_replaced(reader.number(id)?)? <= STATE_AGE_SECONDS_MAX {
         return Ok(());
     }
     Err(RpcError::unauthorized(format!(

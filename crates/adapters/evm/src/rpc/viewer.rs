@@ -43,14 +43,14 @@ impl Viewer {
                 let account = token.account(view, batch.now, self.actor, &batch.instance);
                 Ok(Self { account: Some(account.ok_or_else(RpcError::token_invalid)?), ..self })
             }
-            Credential::Audit => match replies.next() {
+            Credential::Audit(digest) => match replies.next() {
                 // A retry gets the reply of the first attempt, but members may have removed the auditor since.
                 _ if !audit::auditors().contains(view, self.actor) => Err(RpcError::unauthorized(
                     "this actor is not an auditor; members list auditors in the settings of the adapter evm",
                 )),
-                Some(recorded) if recorded.writes => Ok(Self { sees_all: true, ..self }),
-                Some(refused) => Err(super::refused_by_worker(refused.status)),
-                None => Err(super::not_executed()),
+                Some(reply) if audit::is_recorded(&reply, digest, batch.now) => Ok(Self { sees_all: true, ..self }),
+                Some(refused) if !refused.writes => Err(super::refused_by_worker(refused.status)),
+                _ => Err(super::not_executed()),
             },
         }
     }
@@ -81,5 +81,5 @@ impl Viewer {
 /// The slots of ERC-1967.
 pub(super) const IMPLEMENTATION_SLOT: U256 =
     uint!(0x360894a13ba1a3210667c828492db98dca3e2076cc3735a920a3ca505d382bbc_U256);
-const BEACON_SLOT: U256 = uint!(0xa3f0ad74e5423aebfd80d3ef4346578335a9a72aeaee59ff6cb3582b35133d50_U256);
+pub(super) const BEACON_SLOT: U256 = uint!(0xa3f0ad74e5423aebfd80d3ef4346578335a9a72aeaee59ff6cb3582b35133d50_U256);
 const ADMIN_SLOT: U256 = uint!(0xb53127684a568b3173ae13b9f8a6016e243e63b6e8ee1178d6a717850b5d6103_U256);

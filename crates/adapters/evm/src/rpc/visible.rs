@@ -65,28 +65,31 @@ enum Rule<'a> {
 impl<L: Lookup> Visible<'_, '_, L> {
     /// One transaction.
     pub(super) fn transaction(&self, id: TransactionId) -> Result<Option<VisibleTransaction>, RpcError> {
-        self.padded(|| {
+        let lookup = || {
             let Some((block, at)) = self.find(id)? else { return Ok(None) };
             if !self.viewer.sees_all && !self.may_read_transaction(&self.reader.receipt(at)?)? {
                 return Ok(None);
             }
             Ok(Some(VisibleTransaction { block, index: at.index, stored: self.stored(at)? }))
-        })
+        };
+        self.padded_unless(lookup, Option::is_some)
     }
 
     /// The receipt of one transaction.
     pub(super) fn receipt(&self, hash: B256) -> Result<Option<VisibleReceipt>, RpcError> {
-        let budgets = self.reader.budgets();
-        let found = self.find(TransactionId::Hash(hash)).and_then(|found| match found {
-            Some((block, at)) => self.receipt_at(block, at.index),
+        let lookup = || match self.find(TransactionId::Hash(hash))? {
+            Some((block, at)) => self.receipt_at(block, at.index, None),
             None => Ok(None),
-        });
+        };
         // Tools ask for the receipt of each transaction that they send, and nothing in it is hidden from them.
-        let is_own = matches!(&found, Ok(Some(found)) if self.hidden_parties(&found.receipt).is_none());
-        if !self.viewer.sees_all && !is_own {
-            self.reader.pad(budgets);
-        }
-        found
+        self.padded_unless(lookup, |found| {
+            found.as_ref().is_some_and(|found| self.hidden_parties(&found.receipt).is_none())
+        })
+    }
+
+    /// The number of a block's transactions.
+    pub(super) fn count(&self, block: &Block) -> Result<usize, RpcError> {
+        if self.viewer.sees_all { Ok(block.transactions as usize) } else { Ok(self.hashes(block)?.len()) }
     }
 
     /// The indexes and hashes of a block's transactions.
@@ -100,26 +103,34 @@ impl<L: Lookup> Visible<'_, '_, L> {
         self.hashes(block)?.into_iter().map(load).collect()
     }
 
-    /// The receipts of [`Self::transactions`].
-    pub(super) fn receipts(&self, block: &Rc<Block>) -> Result<Vec<VisibleReceipt>, RpcError> {
-        let load = |(index, _)| self.receipt_at(Rc::clone(block), index).transpose();
-        self.padded(|| self.list(block)?.into_iter().filter_map(load).collect())
+    /// Passes the receipts of [`Self::transactions`] to `visit`, one at a time, because each may take megabytes.
+    pub(super) fn receipts(
+        &self,
+        block: &Rc<Block>,
+        mut visit: impl FnMut(VisibleReceipt) -> Result<(), RpcError>,
+    ) -> Result<(), RpcError> {
+        let mut allowance = Allowance::default();
+        let load =
+            |(index, _)| self.receipt_at(Rc::clone(block), index, Some(&mut allowance))?.map_or(Ok(()), &mut visit);
+        self.padded(|| self.list(block)?.into_iter().try_for_each(load))
     }
 
     /// The receipt at `at` without its hidden logs, so that the others have consecutive indexes.
     ///
-    /// Logs that are not `is_wanted` only affect these indexes. Their rules use `allowance`.
+    /// The rules of logs use `allowance`, unless the request has asked for them by hash or address: `is_named`.
     pub(super) fn logs(
         &self,
         at: Position,
-        is_wanted: impl Fn(&Log) -> bool,
+        is_named: impl Fn(&Log) -> bool,
         allowance: &mut Allowance,
     ) -> Result<Receipt, RpcError> {
         let mut receipt = self.reader.receipt(at)?;
         let Some(parties) = self.hidden_parties(&receipt).copied() else { return Ok(receipt) };
         for log in std::mem::take(&mut receipt.logs) {
             let check = || self.is_in([Readers::Rule(Rule::CanReadEvent(&log))]);
-            if if is_wanted(&log) { check()? } else { allowance.spend(self.reader, parties.submitter, check)? } {
+            let is_visible =
+                if is_named(&log) { check()? } else { allowance.spend(self.reader, parties.submitter, check)? };
+            if is_visible {
                 receipt.logs.push(log);
             }
         }
@@ -127,13 +138,16 @@ impl<L: Lookup> Visible<'_, '_, L> {
     }
 
     /// Runs a lookup that may meet hidden records, and hides how much work it took.
-    pub(super) fn padded<T>(&self, lookup: impl FnOnce() -> T) -> T {
-        let budgets = self.reader.budgets();
-        let found = lookup();
-        if !self.viewer.sees_all {
-            self.reader.pad(budgets);
-        }
-        found
+    pub(super) fn padded<T>(&self, lookup: impl FnOnce() -> Result<T, RpcError>) -> Result<T, RpcError> {
+        self.padded_unless(lookup, |_| false)
+    }
+
+    fn padded_unless<T>(
+        &self,
+        lookup: impl FnOnce() -> Result<T, RpcError>,
+        is_complete: impl Fn(&T) -> bool,
+    ) -> Result<T, RpcError> {
+        if self.viewer.sees_all { lookup() } else { self.reader.padded(lookup, is_complete) }
     }
 
     fn find(&self, id: TransactionId) -> Result<Option<(Rc<Block>, Position)>, RpcError> {
@@ -156,19 +170,27 @@ impl<L: Lookup> Visible<'_, '_, L> {
         for index in 0..block.transactions {
             let receipt = self.reader.receipt(Position { block: block.header.number, index })?;
             let is_visible = match self.hidden_parties(&receipt) {
-                Some(parties) => {
+                Some(parties) if self.viewer.account != Some(parties.recipient) => {
                     allowance.spend(self.reader, parties.submitter, || self.may_read_transaction(&receipt))?
                 }
-                None => true,
+                _ => true,
             };
             listed.extend(is_visible.then_some((index, receipt.hash)));
         }
         Ok(listed)
     }
 
-    fn receipt_at(&self, block: Rc<Block>, index: u32) -> Result<Option<VisibleReceipt>, RpcError> {
+    fn receipt_at(
+        &self,
+        block: Rc<Block>,
+        index: u32,
+        allowance: Option<&mut Allowance>,
+    ) -> Result<Option<VisibleReceipt>, RpcError> {
         let at = Position { block: block.header.number, index };
-        let receipt = self.logs(at, |_| true, &mut Allowance::default())?;
+        let receipt = match allowance {
+            Some(allowance) => self.logs(at, |_| false, allowance)?,
+            None => self.logs(at, |_| true, &mut Allowance::default())?,
+        };
         let stored = self.may_read_transaction(&receipt)?.then(|| self.stored(at)).transpose()?;
         // The gas would reveal the size of hidden logs, and which way the contracts took.
         let receipt = match self.hidden_parties(&receipt) {
@@ -188,7 +210,8 @@ impl<L: Lookup> Visible<'_, '_, L> {
     fn hidden_parties<'p>(&self, receipt: &'p Receipt) -> Option<&'p Parties> {
         let parties = receipt.parties.as_ref().filter(|_| !self.viewer.sees_all)?;
         let owners = [Readers::Actor(parties.submitter), Readers::Rule(Rule::Account(parties.sender))];
-        (self.is_in(owners) != Ok(true)).then_some(parties)
+        let is_owner = self.is_in(owners).expect("only the rules of contracts can fail");
+        (!is_owner).then_some(parties)
     }
 
     fn may_read_transaction(&self, receipt: &Receipt) -> Result<bool, RpcError> {

@@ -11,7 +11,6 @@ pub mod governance_tables;
 pub mod http;
 pub mod identity;
 pub mod metrics;
-mod padding;
 pub mod purpose;
 pub mod queries;
 pub mod quota;

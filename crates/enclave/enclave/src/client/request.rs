@@ -28,13 +28,12 @@ use crate::client::governance::watch::Watch;
 use crate::client::http::error::Failure;
 use crate::client::http::head::ReadOptions;
 use crate::client::http::response::Response;
-use crate::client::padding::padded;
 use crate::client::quota::Permit;
 use crate::client::router::{Route, route};
 use crate::client::service::Service;
 use crate::client::waits::Expired;
 use crate::client::{queries, usage};
-use crate::pool::Pool;
+use crate::pool::{Pool, PoolTimer};
 
 /// A request as the session received it.
 pub struct IncomingRequest<'a> {
@@ -393,7 +392,7 @@ impl Exchange {
             }
         };
         let (shared, purpose, actor) = (Arc::clone(service), *purpose, self.actor.id);
-        let job = move || (!shared.backlogs(purpose).is_used_up(actor)).then(|| padded(|| read(&shared)));
+        let job = move || (!shared.backlogs(purpose).is_used_up(actor)).then(|| read(&shared));
         // The turn is held here too until the response is there. The session counts it before other requests run.
         match pool.run(actor, Arc::clone(&turn), job).await {
             Some(Some((reply, txid))) => Ok(Response { reply, txid: Some(txid) }),
@@ -497,10 +496,10 @@ impl Exchange {
 
 /// The budget of a request that may read older entries from disk.
 fn budget() -> Arc<ReadBudget> {
-    Arc::new(ReadBudget::new(READ_STEPS_MAX))
+    Arc::new(ReadBudget::new(READ_STEPS_MAX).with_timer(PoolTimer::start()))
 }
 
-/// Runs `read`. Returns `None` if it needs entries on disk.
+/// Runs `read`. Returns `None` if it needs entries on disk, or padding.
 fn without_disk(read: impl FnOnce(&Arc<ReadBudget>) -> Reply) -> Option<Reply> {
     let budget = Arc::new(ReadBudget::new(INLINE_STEPS_MAX));
     Some(read(&budget)).filter(|_| !budget.is_spent())
@@ -512,6 +511,8 @@ const READ_STEPS_MAX: u64 = 1_000_000;
 
 /// What a request may read of history on the thread of the sessions: some pages in memory, but none from disk.
 const INLINE_STEPS_MAX: u64 = 300;
+
+const _: () = assert!(INLINE_STEPS_MAX < ReadBudget::PADDING_STEPS, "padded lookups run only in the pool");
 
 /// Polls a request. If an adapter's frontend panics, only this request fails: the panic drops only state of the
 /// request itself.

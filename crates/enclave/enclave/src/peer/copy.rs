@@ -440,7 +440,7 @@ impl<'c> Receiving<'c> {
         let vote = follower_vote(&keys.service, *slot, self.node.network(), view, committed, &append.records);
         let written = (self.append)(Append { vote: Some(vote), ..append });
         if written.is_err() {
-            // Nobody knows what is on this disk now, so nothing else may be written.
+            // The content of this disk is unknown now, so nothing else may be written.
             self.ledger = None;
         }
         Ok(written?)

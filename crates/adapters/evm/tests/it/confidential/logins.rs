@@ -77,3 +77,12 @@ fn logins_expire_and_leave_the_state() {
     let state = &world.network.worker.reader().latest().state;
     assert_eq!(state.range(&MapName::from_static("evm.logins"), ..).count(), 1);
 }
+
+#[test]
+fn tokens_work_only_on_their_instance() {
+    let mut two = settings("confidential");
+    two["instances"].as_array_mut().unwrap().push(json!({"name": "second", "chain_id": 2}));
+    let mut world = World::with(&two);
+    let client = world.log_in(1, 1);
+    assert!(!is_valid(&mut world, &Client { path: client.path.replace("main", "second"), ..client }));
+}

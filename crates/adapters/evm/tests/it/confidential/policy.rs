@@ -58,9 +58,19 @@ fn auditors_read_everything_on_the_record() {
     world.network.actor = auditor.actor;
     let body = json!({"id": 1, "method": "eth_getTransactionByHash", "params": [hash]}).to_string();
     let plan = world.network.plan(Method::Post, &auditor.path, body.as_bytes());
-    let Plan::Execute { then: Then::Finish(token), .. } = plan else { panic!("the request is not ordered") };
+    let Plan::Execute { then: Then::Finish(token), calls } = plan else { panic!("the request is not ordered") };
     let unrecorded = world.network.finish(&token, vec![Reply::text(503, "")]).body;
     assert_eq!(serde_json::from_slice::<Value>(&unrecorded).unwrap()["error"]["code"], -32005);
+
+    // A used request ID brings back the reply of an earlier record.
+    let recorded = world.network.execute(calls);
+    let mut repeat = |body: &str, seconds| {
+        world.network.time = world.network.time.after(std::time::Duration::from_secs(seconds));
+        let plan = world.network.plan(Method::Post, &auditor.path, body.as_bytes());
+        let Plan::Execute { then: Then::Finish(token), .. } = plan else { panic!("the request is not ordered") };
+        String::from_utf8_lossy(&world.network.finish(&token, recorded.clone()).body).contains("result")
+    };
+    assert_eq!([repeat(&body, 1), repeat(&format!("{body} "), 0), repeat(&body, 10)], [true, false, false]);
 
     world.network.configure(&settings("confidential")).unwrap();
     world.assert_unauthorized(&auditor, "eth_getTransactionByHash", json!([hash]), "not an auditor");

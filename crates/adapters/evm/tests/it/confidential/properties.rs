@@ -152,17 +152,23 @@ fn requests(world: &mut World, blocks: usize, hashes: &[B256]) -> Vec<(&'static 
     all
 }
 
-/// The responses of all routes, each with its padding.
-fn observe(world: &mut World, model: &Model, blocks: usize, hashes: &[B256]) -> Vec<(String, u32)> {
+/// The responses of all routes, each with the steps that it has taken from the budget for reads.
+fn observe(world: &mut World, model: &Model, blocks: usize, hashes: &[B256]) -> Vec<(String, u64)> {
     let client = model.account.map_or(org(model.org), |account| world.log_in(model.org, account));
-    let mut replies = Vec::new();
+    let steps_left = |world: &World| world.network.worker.reader().latest().state.budget().left();
+    let text = |reply: Reply| String::from_utf8(reply.body.to_vec()).unwrap();
+    let mut seen = Vec::new();
     for (method, params) in requests(world, blocks, hashes) {
-        replies.push(world.post(&client, &json!({"id": method, "method": method, "params": params})));
+        let before = steps_left(world);
+        let reply = world.post(&client, &json!({"id": method, "method": method, "params": params}));
+        seen.push((text(reply), before - steps_left(world)));
     }
     for path in (0..blocks + 2).map(|number| format!("main/blocks/{number}")).chain([String::new()]) {
-        replies.push(world.network.request(Method::Get, &path, b""));
+        let described = text(world.network.request(Method::Get, &path, b""));
+        assert!(!described.contains(r#""transactions""#), "{described}");
+        seen.push((described, 0));
     }
-    replies.iter().map(|reply| (String::from_utf8(reply.body.to_vec()).unwrap(), reply.padding_us)).collect()
+    seen
 }
 
 proptest! {
@@ -188,7 +194,13 @@ proptest! {
             prop_assert_eq!(shown, logs, "the logs of {:?}", step);
         }
 
-        // Where the hidden transactions never happened, the reader gets the same bytes.
+        let counts = seen.iter().filter(|(body, _)| body.contains("eth_getBlockTransactionCountByNumber")).skip(2);
+        for ((body, _), block) in counts.zip(&blocks) {
+            let count = block.iter().filter(|step| model.sees(**step).0).count();
+            prop_assert!(body.contains(&format!(r#""result":"{count:#x}""#)), "{} in {}", count, body);
+        }
+
+        // In the twin, the hidden hashes, inputs, logs and payments do not exist. Only nonces and positions are the same.
         let (mut twin, _) = run(&blocks, |step| model.sees(step) == (false, vec![]));
         for (hidden, absent) in seen.iter().zip(observe(&mut twin, &model, blocks.len(), &hashes)) {
             prop_assert_eq!(without_own_gas(&hidden.0), without_own_gas(&absent.0));

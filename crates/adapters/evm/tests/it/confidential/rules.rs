@@ -85,31 +85,65 @@ fn expensive_rules_hide_only_their_submitter() {
     let hostile = world.proxy();
     world.send(ADMIN, hostile, set_fault(5));
     world.send(ADMIN, world.notes, allow(word(address(1)), org_word(2), true));
-    let mut transactions: Vec<_> = (0..500).map(|_| (3, world.sign(3, hostile, 0, note(0, B256::ZERO)))).collect();
+    world.send(ADMIN, world.notes, allow(U256::ZERO, org_word(2), true));
+    let mut transactions: Vec<_> = (0..500).map(|_| (3, world.sign(3, hostile, 0, note(1, B256::ZERO)))).collect();
     transactions.push((1, world.sign(1, world.notes, 0, note(1, B256::ZERO))));
-    let hashes = world.block(transactions);
-    assert_eq!(world.result(&org(2), "eth_getBlockByNumber", json!(["latest"]))["transactions"], json!([hashes[500]]));
+    let honest = json!(world.block(transactions)[500]);
+    assert_eq!(world.result(&org(2), "eth_getBlockByNumber", json!(["latest"]))["transactions"], json!([honest]));
+    assert_eq!(world.result(&org(2), "eth_getLogs", json!([{}]))[0]["transactionHash"], honest);
+    assert_eq!(world.result(&org(2), "eth_getBlockReceipts", json!(["latest"]))[0]["transactionHash"], honest);
 }
 
-/// A batch runs into its limit after the same number of lookups.
+/// Each proxy has an address in a slot of ERC-1967, and emits a log without calling that address.
+#[test]
+fn paused_proxies_keep_their_rules() {
+    let mut world = World::new();
+    let plain = world.install("00");
+    let mut beacon = |target: Address| world.install(&format!("73{target:x}5f5260205ff3"));
+    let (to_plain, to_notes) = (beacon(plain), beacon(address(ADMIN).create(0)));
+    let rows = [
+        ("implementation", plain, 1),
+        ("implementation", world.notes, 0),
+        ("beacon", to_plain, 1),
+        ("beacon", to_notes, 0),
+        ("beacon", world.install("5f5ffd"), 0),
+        ("admin", world.notes, 1),
+    ];
+    for (name, target, visible) in rows {
+        let slot = B256::from(U256::from_be_bytes(keccak256(format!("eip1967.proxy.{name}")).0) - U256::ONE);
+        let proxy = world.install(&format!("73{target:x}7f{slot:x}555f5fa0"));
+        world.send(1, proxy, Bytes::new());
+        assert_eq!(world.count_logs(&org(2), proxy), visible, "{name}");
+        assert_eq!(world.result(&org(2), "eth_getStorageAt", json!([proxy, slot])), json!(target.into_word()));
+    }
+}
+
+/// A batch first uses up most of its gas, and then looks up a record until it runs into a limit.
 #[test]
 fn limits_do_not_reveal_hidden_records() {
     let mut world = World::new();
     let hidden = world.send(1, world.notes, note(0b111, B256::ZERO));
-    let answer = |method: &str, params: Value| {
-        let body = json!(vec![json!({"id": 1, "method": method, "params": [params]}); 100]).to_string();
-        let Plan::Read(query) = world.network.plan(Method::Post, "main", body.as_bytes()) else { panic!("no read") };
-        let reader = world.network.worker.reader();
-        let state = reader.latest().state.with_budget(Arc::new(ReadBudget::new(45_003)));
+    let request = |method: &str, params: &Value| json!({"id": 1, "method": method, "params": [params]});
+    let burn = |gas: u64| request("eth_call", &json!({"data": "0xfe", "gas": format!("{gas:#x}")}));
+    let answer = |gas_left: u64, steps: u64, lookup: Value| {
+        let batch = json!([vec![burn(50_000_000); 5], vec![burn(50_000_000 - gas_left)], vec![lookup; 5]].concat());
+        let plan = world.network.plan(Method::Post, "main", batch.to_string().as_bytes());
+        let (Plan::Read(query), reader) = (plan, world.network.worker.reader()) else { panic!("no read") };
+        let state = reader.latest().state.with_budget(Arc::new(ReadBudget::new(steps)));
         let reply = reader.frontend(EVM).unwrap().read(&state, &org(2).actor, &query);
-        assert!(String::from_utf8_lossy(&reply.body).contains("-32005"));
-        reply
+        let text = String::from_utf8(reply.body.to_vec()).unwrap();
+        assert!(text.contains("-32005"), "{text}");
+        text
     };
-    for method in ["eth_getTransactionByHash", "eth_getTransactionReceipt"] {
-        assert_eq!(answer(method, json!(hidden)), answer(method, json!(B256::ZERO)), "{method}");
+    let pairs = [
+        ("eth_getTransactionByHash", json!(hidden), json!(B256::ZERO)),
+        ("eth_getTransactionReceipt", json!(hidden), json!(B256::ZERO)),
+        ("eth_getLogs", json!({"address": world.notes}), json!({"address": address(7)})),
+    ];
+    let low_gas = [0, 1, 9_000, 999_999, 1_000_000, 1_000_001, 2_020_000].map(|gas| (gas, u64::MAX));
+    for (gas, steps) in low_gas.into_iter().chain((4_000..4_100).map(|steps| (40_000_000, steps))) {
+        for (method, hidden, absent) in &pairs {
+            assert_eq!(answer(gas, steps, request(method, hidden)), answer(gas, steps, request(method, absent)));
+        }
     }
-    assert_eq!(
-        answer("eth_getLogs", json!({"address": world.notes})),
-        answer("eth_getLogs", json!({"address": address(7)}))
-    );
 }
