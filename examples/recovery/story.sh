@@ -41,7 +41,7 @@ sleep 0.5
 mkdir copies
 cp -r "$SYNOD_DIR/node-1/ledger" copies/older
 sleep 0.5
-cp -r "$SYNOD_DIR/node-2/ledger" copies/newer
+synod backup copies/newer --node "$SYNOD_DIR/node-2"
 wait "$load"
 lost=$(synod log put --key 2 --message "written after the copies")
 synod receipt get "$lost" --out lost.cose

@@ -344,6 +344,17 @@ impl World {
         self.plan(takes, node, Local::SnapshotStored(checkpoint, parts, worker.state));
     }
 
+    /// Counts a step of a snapshot like one of the ledger, and crashes the node if the run has chosen this step.
+    fn crashes_at_step(&mut self, node: NodeId, what: &'static str) -> bool {
+        self.probes.disk_steps += 1;
+        let crashes = self.swarm.crash_at_disk_step == Some(self.probes.disk_steps);
+        if crashes {
+            self.probes.crashes_at_disk_steps += 1;
+            self.crash(node, what);
+        }
+        crashes
+    }
+
     /// A snapshot is on disk. A crash before this leaves none.
     pub(crate) fn snapshot_stored(
         &mut self,
@@ -363,7 +374,13 @@ impl World {
             }
             _ => {}
         }
+        if self.crashes_at_step(node, "crashes before its snapshot is complete") {
+            return Ok(());
+        }
         self.machine(node).disk.store_snapshot(checkpoint.index, parts);
+        if self.crashes_at_step(node, "crashes before it removes older history") {
+            return Ok(());
+        }
         if let Some(process) = self.process(node) {
             state.disk_maps().into_iter().for_each(|files| process.store.snapshot_completed(&**files));
         }

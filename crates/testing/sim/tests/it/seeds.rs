@@ -103,11 +103,15 @@ fn small(nodes: u64) -> Swarm {
 #[test]
 fn a_crash_before_any_step_of_any_disk_loses_nothing() {
     // The steps are counted over all disks. Each run crashes the node whose disk would perform the next one.
-    for nodes in [1, 3] {
+    for (nodes, snapshot_interval) in [(1, None), (3, None), (1, Some(1)), (3, Some(1))] {
+        let mut starts_from_snapshots = 0;
         for step in 1..=150 {
-            let swarm = Swarm { crash_at_disk_step: Some(step), ..small(nodes) };
-            simulate_swarm(step, swarm, false)
-                .unwrap_or_else(|failure| panic!("{nodes} nodes, step {step}: {failure}"));
+            let swarm = Swarm { crash_at_disk_step: Some(step), snapshot_interval, ..small(nodes) };
+            let report = simulate_swarm(step, swarm, false).unwrap_or_else(|failure| {
+                panic!("{nodes} nodes, snapshots {snapshot_interval:?}, step {step}: {failure}")
+            });
+            starts_from_snapshots += report.probes.starts_from_snapshots;
         }
+        assert_eq!(starts_from_snapshots > 0, snapshot_interval.is_some());
     }
 }
