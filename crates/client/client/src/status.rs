@@ -25,9 +25,34 @@ pub struct NodeStatus {
     /// Whether the free memory is below the operator's reserve.
     #[serde(default)]
     pub memory_low: bool,
+    /// `None` in the node's first seconds.
+    #[serde(default)]
+    pub growth: Option<Growth>,
     /// Actors' certificates that expire within three months, or have expired.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub certificates_expiring: Vec<CertificateExpiring>,
+}
+
+/// What a node uses and has left, and how that has changed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Growth {
+    /// The period of the changes: an hour, or the time since the node's start.
+    pub seconds: u64,
+    /// The application state of all actors.
+    pub state: Trend,
+    /// The free memory of the node's machine.
+    pub memory_free: Trend,
+    /// The free space on the node's disk.
+    pub disk_free: Trend,
+}
+
+/// A size and its change, in bytes, but only exact to a MiB.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Trend {
+    /// The latest size.
+    pub bytes: u64,
+    /// By how much it has grown.
+    pub change: i64,
 }
 
 /// A certificate that needs to be renewed.

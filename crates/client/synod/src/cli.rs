@@ -320,7 +320,7 @@ pub enum NodeCommand {
     /// Last, the organisations that own nodes. If all nodes stop, more than half of these organisations must start theirs:
     /// only together can they decrypt the ledger. A warning appears if too few of them respond.
     ///
-    /// With --json: {"nodes": [{"id", "url", "pid", "role", "view", "last", "committed", "disk_low", "memory_low", "dir", "problem"}],
+    /// With --json: {"nodes": [{"id", "url", "pid", "role", "view", "last", "committed", "disk_low", "memory_low", "growth", "dir", "problem"}],
     /// "state": {"quota", "actors": [{"id", "name", "used"}]}, "certificates": [{"holder": "member", "participant" or "leaf",
     /// "name", "expires": seconds since 1970}], "keys": {"needed", "holders": [{"name", "reachable"}]}}; a node that does not
     /// answer has null for all but id, url, dir and problem, which says why, and "state" and "keys" are null if no node reports

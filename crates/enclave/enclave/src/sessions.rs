@@ -125,6 +125,7 @@ impl Sessions {
             open_channels: AtomicUsize::new(0),
             refusal_logged: Lock::default(),
         });
+        shared.context.client_runtime.spawn(crate::client::growth::sample(Arc::clone(&shared.context.service)));
         shared.context.client_runtime.spawn(upkeep::run(Arc::clone(&shared.context.service)));
         let channels = &shared.context.channels;
         channels.spawn(dial_all(Arc::clone(&shared)));

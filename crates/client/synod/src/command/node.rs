@@ -2,7 +2,9 @@
 
 use serde::Serialize;
 use std::process::ExitCode;
-use synod_client::{CertificateExpiring, Client, Identity, LinkError, NodeEntry, NodeStatus, StateUsage};
+use synod_client::{
+    CertificateExpiring, Client, Growth, Identity, LinkError, NodeEntry, NodeStatus, StateUsage, Trend,
+};
 use synod_crypto::Certificate;
 use synod_governance::renewal::expires_soon;
 use synod_types::NodeId;
@@ -58,6 +60,7 @@ pub struct NodeLine {
     committed: Option<String>,
     disk_low: Option<bool>,
     memory_low: Option<bool>,
+    growth: Option<Growth>,
     dir: Option<String>,
     /// The reason for a missing status.
     problem: Option<String>,
@@ -72,6 +75,7 @@ impl NodeLine {
         let is_refusal = matches!(status, Err(LinkError::Refused { .. }));
         let disk_low = status.as_ref().ok().map(|status| status.disk_low);
         let memory_low = status.as_ref().ok().map(|status| status.memory_low);
+        let growth = status.as_ref().ok().and_then(|status| status.growth);
         let (role, view, last, committed) = match status {
             Ok(status) => (Some(status.role), Some(status.view), Some(status.last), Some(status.committed)),
             Err(_) => (None, None, None, None),
@@ -88,6 +92,7 @@ impl NodeLine {
             committed,
             disk_low,
             memory_low,
+            growth,
             dir: entry.dir.as_ref().map(|dir| dir.display().to_string()),
         }
     }
@@ -128,6 +133,7 @@ pub async fn status(args: NetworkArgs, json: bool) -> Result<ExitCode, Failure> 
         output::text("node  role        view          last     committed      pid  url\n")?;
         nodes.nodes.iter().try_for_each(|node| output::text(&node.text()))?;
         nodes.state.iter().try_for_each(|state| output::text(&usage_text(state)))?;
+        output::text(&nodes.growth_text())?;
         output::text(&nodes.space_text())?;
         output::text(&certificates_text(&nodes.certificates, now().seconds()))?;
         nodes.keys.iter().try_for_each(|keys| output::text(&keys.text()))?;
@@ -270,6 +276,23 @@ fn size(bytes: u64) -> String {
 }
 
 impl Nodes {
+    /// What each node uses and has left; empty if no node has measured it yet.
+    fn growth_text(&self) -> String {
+        let trend = |Trend { bytes, change }| {
+            format!("{} ({}{})", size(bytes), if change < 0 { '-' } else { '+' }, size(change.unsigned_abs()))
+        };
+        let line = |node: &NodeLine| {
+            let Growth { seconds, state, memory_free, disk_free } = node.growth?;
+            let [state, memory, disk] = [state, memory_free, disk_free].map(trend);
+            Some(format!("{:>4}  {state:>23}  {memory:>23}  {disk:>23}  {seconds:>7} s\n", node.id))
+        };
+        let lines: String = self.nodes.iter().filter_map(line).collect();
+        if lines.is_empty() {
+            return lines;
+        }
+        format!("\nnode  {:>23}  {:>23}  {:>23}  change in\n{lines}", "state", "free memory", "free disk space")
+    }
+
     /// The nodes that are low on disk space or memory; empty if there are none.
     fn space_text(&self) -> String {
         let text = |what: &str, is_low: fn(&NodeLine) -> Option<bool>| {
@@ -319,6 +342,7 @@ mod tests {
             committed: "3.8".into(),
             disk_low: true,
             memory_low: false,
+            growth: None,
             certificates_expiring: Vec::new(),
         });
         NodeLine::new(&entry, status.ok_or(LinkError::TimedOut))
@@ -359,6 +383,7 @@ mod tests {
                 committed: committed.into(),
                 disk_low: false,
                 memory_low: false,
+                growth: None,
                 certificates_expiring: told,
             };
             (NodeId(1), Ok(status))
@@ -377,11 +402,11 @@ mod tests {
         let json = |line| serde_json::to_string(&nodes(vec![line])).unwrap();
         assert_eq!(
             json(line(Some("leader"))),
-            r#"{"nodes":[{"id":2,"url":"https://127.0.0.1:7","pid":null,"role":"leader","view":3,"last":"3.9","committed":"3.8","disk_low":true,"memory_low":false,"dir":null,"problem":null}],"state":null,"certificates":[],"keys":null}"#
+            r#"{"nodes":[{"id":2,"url":"https://127.0.0.1:7","pid":null,"role":"leader","view":3,"last":"3.9","committed":"3.8","disk_low":true,"memory_low":false,"growth":null,"dir":null,"problem":null}],"state":null,"certificates":[],"keys":null}"#
         );
         assert_eq!(
             json(line(None)),
-            r#"{"nodes":[{"id":2,"url":"https://127.0.0.1:7","pid":null,"role":null,"view":null,"last":null,"committed":null,"disk_low":null,"memory_low":null,"dir":null,"problem":"the response timed out"}],"state":null,"certificates":[],"keys":null}"#
+            r#"{"nodes":[{"id":2,"url":"https://127.0.0.1:7","pid":null,"role":null,"view":null,"last":null,"committed":null,"disk_low":null,"memory_low":null,"growth":null,"dir":null,"problem":"the response timed out"}],"state":null,"certificates":[],"keys":null}"#
         );
     }
 

@@ -39,7 +39,8 @@ impl Gauge {
         self.0.store(number, Ordering::Relaxed);
     }
 
-    fn get(&self) -> u64 {
+    /// The current value.
+    pub fn get(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
 }
@@ -134,6 +135,7 @@ metrics! {
     Gauge memory_low "synod_memory_low" "1 while less memory is free on this node's machine than its reserve, else 0.";
     Gauge disk_free "synod_disk_free_bytes" "Free space on this node's disk.";
     Gauge memory_free "synod_memory_free_bytes" "Free memory on this node's machine.";
+    Gauge state "synod_state_bytes" "Application state of all actors, rounded down to MiB.";
     Histogram queue "synod_queue_seconds" "From a request's arrival at the leader to the start of its execution; forwarded requests are not counted.";
     Histogram execute "synod_execute_seconds" "Execution of a block.";
     Histogram seal "synod_seal_seconds" "Sealing of a block by its leader.";

@@ -8,6 +8,7 @@ pub mod connection;
 pub mod expiry;
 pub mod governance;
 pub mod governance_tables;
+pub mod growth;
 pub mod http;
 pub mod identity;
 pub mod metrics;

@@ -54,6 +54,7 @@ fn status_reply(service: &Service, status: &Status) -> Reply {
         "committed": status.committed.to_string(),
         "disk_low": status.disk_low,
         "memory_low": status.memory_low,
+        "growth": service.growth.json(),
     });
     // The following fields appear only if an operator or member has to act.
     let refused = |(adapter, refused): (&str, SettingsRefused)| {

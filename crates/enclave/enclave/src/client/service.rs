@@ -17,6 +17,7 @@ use crate::client::expiry::Expiry;
 use crate::client::governance::GovernanceApi;
 use crate::client::governance::log::Contents;
 use crate::client::governance_tables::{GovernanceSnapshot, GovernanceTables};
+use crate::client::growth::Growth;
 use crate::client::http::error::Failure;
 use crate::client::metrics::Metrics;
 use crate::client::purpose::Purpose;
@@ -62,6 +63,8 @@ pub struct Service {
     pub serving: Serving,
     /// The node's metrics.
     pub metrics: Metrics,
+    /// How some of them have changed.
+    pub growth: Growth,
     /// Quotas of application sessions.
     applications: Quotas,
     /// Quotas of governance sessions.
@@ -129,6 +132,7 @@ impl Service {
             views: Views::new(VIEWS_MAX),
             serving: Serving::default(),
             metrics: Metrics::default(),
+            growth: Growth::default(),
             applications: Quotas::new(BODIES_BYTES_MAX, BODIES_BYTES_PER_ACTOR_MAX),
             governance_sessions: Quotas::new(GOVERNANCE_BODIES_BYTES_MAX, GOVERNANCE_BODIES_BYTES_PER_ACTOR_MAX),
             governance_reads: Quota::new(GOVERNANCE_READS_MAX, GOVERNANCE_READS_PER_ACTOR_MAX),

@@ -4,6 +4,17 @@ use std::fs;
 
 use synod_e2e::{NodeStatus, Sandbox, decide, status, wait_until};
 
+#[test]
+fn the_status_shows_how_the_state_grows() {
+    let sandbox = Sandbox::start();
+    let growth = || sandbox.synod(&["node", "status", "--json"]).json()["nodes"][0]["growth"].take();
+    wait_until("the first sample", || growth()["disk_free"]["bytes"].as_u64().filter(|free| *free > 0));
+    sandbox.synod(&["bench", "log", "--size", "65536", "--transactions", "40", "--duration", "60"]).succeeded();
+    wait_until("2 MiB of state", || (growth()["state"]["change"] == 2 << 20).then_some(()));
+    let shown = sandbox.synod(&["node", "status"]).stdout;
+    assert!(shown.contains("2.0 MiB (+2.0 MiB)"), "{shown}");
+}
+
 /// A reserve larger than any disk.
 #[test]
 fn members_govern_while_disks_are_low_and_writes_resume() {
