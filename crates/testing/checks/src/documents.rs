@@ -13,6 +13,7 @@ fn documents() -> Vec<PathBuf> {
     found.retain(|path| path.extension().is_some_and(|ending| ending == "md"));
     found.extend(repository::files_below("docs", ".md"));
     found.extend(repository::files_below("benches", ".md"));
+    found.extend(repository::files_below("contracts", ".md"));
     found.extend(repository::files_below("examples", ".md"));
     found.sort();
     found

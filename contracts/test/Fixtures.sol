@@ -1,0 +1,65 @@
+// SPDX-License-Identifier: Apache-2.0
+pragma solidity ^0.8.20;
+
+import {ConfidentialERC20, ERC20} from "@synod/contracts/ConfidentialERC20.sol";
+import {SynodAccess} from "@synod/contracts/SynodAccess.sol";
+
+contract RegulatedToken is ConfidentialERC20 {
+    address private regulator;
+    bool private supplyPublic;
+
+    constructor() ERC20("Regulated", "REG") {
+        _mint(msg.sender, 1000);
+    }
+
+    function setRegulator(address account) external {
+        regulator = account;
+    }
+
+    function publishSupply() external {
+        supplyPublic = true;
+    }
+
+    function _canReadAll(address reader) internal view override returns (bool) {
+        return reader == regulator;
+    }
+
+    function _isSupplyPublic() internal view override returns (bool) {
+        return supplyPublic;
+    }
+}
+
+/// Measures the exact gas of a call, as an attacker would.
+contract GasMeter {
+    function measure(address target, bytes calldata data, uint256 limit) external returns (bool success, uint256 used) {
+        uint256 start = gasleft();
+        (success,) = target.call{gas: limit}(data);
+        used = start - gasleft();
+    }
+}
+
+/// Shows its events, and its owner's calls of `announce`, to one organisation.
+contract Bulletin is SynodAccess {
+    address private immutable owner = msg.sender;
+    bytes32 private immutable partner;
+
+    event Announced();
+
+    constructor(bytes32 org) {
+        partner = org;
+    }
+
+    function announce() external {
+        emit Announced();
+    }
+
+    function draft() external {}
+
+    function _canReadEvent(address, bytes32, bytes32[] calldata, bytes32 org) internal view override returns (bool) {
+        return org == partner;
+    }
+
+    function _canReadTx(address, bytes4 selector, address sender, bytes32 org) internal view override returns (bool) {
+        return org == partner && sender == owner && selector == this.announce.selector;
+    }
+}

@@ -1,0 +1,26 @@
+// Compiles Fixtures.sol and the examples in the README against the installed package, and writes artifacts.json.
+import assert from "node:assert/strict";
+import { readFileSync, writeFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import { dirname, join } from "node:path";
+import solc from "solc";
+
+const { resolve } = createRequire(import.meta.url);
+const readme = readFileSync(join(dirname(resolve("@synod/contracts")), "README.md"), "utf8");
+const examples = [...readme.matchAll(/```solidity\n(.*?)```/gs)].map(([, code]) => code);
+const sources = {
+  Fixtures: { content: readFileSync(new URL("Fixtures.sol", import.meta.url), "utf8") },
+  Examples: { content: ["// SPDX-License-Identifier: Apache-2.0", "pragma solidity ^0.8.20;", ...examples].join("\n") },
+};
+const settings = {
+  optimizer: { enabled: true },
+  evmVersion: "cancun",
+  outputSelection: { "*": { "*": ["abi", "evm.bytecode.object"] } },
+};
+const findImport = (path) => ({ contents: readFileSync(resolve(path), "utf8") });
+const output = JSON.parse(solc.compile(JSON.stringify({ language: "Solidity", sources, settings }), { import: findImport }));
+assert.deepEqual((output.errors ?? []).map((error) => error.formattedMessage), [], "the compiler reports errors or warnings");
+
+const contracts = Object.entries({ ...output.contracts.Fixtures, ...output.contracts.Examples });
+const artifacts = contracts.map(([name, { abi, evm }]) => [name, { abi, bytecode: `0x${evm.bytecode.object}` }]);
+writeFileSync("artifacts.json", JSON.stringify(Object.fromEntries(artifacts)));
