@@ -1,5 +1,5 @@
-//! External programs for tests: unmodified Ethereum tools from npm, the Python package `ccf`, and a few Debian
-//! packages.
+//! External programs for tests: unmodified Ethereum tools from npm, the Python packages `ccf` and `web3`, and a few
+//! Debian packages.
 //!
 //! [`npm`] and [`python`] install pinned versions once, below `target/tools`. Debian packages are installed by
 //! `test.sh`. If a program is missing, the test fails with the command that installs it.
@@ -35,8 +35,8 @@ pub fn kill(signal: &str, pids: impl IntoIterator<Item = u32>) {
     assert!(shell.status().expect("the shell starts").success(), "kill {signal}: a process is not running");
 }
 
-/// The folder whose `node_modules` holds `cast`, ethers, solc and OpenZeppelin's contracts, and whose
-/// `contracts.json` holds the compiled contracts of the tests.
+/// The folder whose `node_modules` holds `cast`, ethers, viem, Playwright, solc and OpenZeppelin's contracts, and
+/// whose `contracts.json` holds the compiled contracts of the tests.
 ///
 /// # Panics
 /// If npm is missing or cannot install them.
@@ -53,10 +53,10 @@ pub fn npm() -> &'static Path {
     })
 }
 
-/// The Python interpreter of an environment with the package `ccf`, the independent verifier of receipts.
+/// The Python interpreter of an environment with web3.py and `ccf`, the independent verifier of receipts.
 ///
 /// # Panics
-/// If Python's venv is missing or pip cannot install the package.
+/// If Python's venv is missing or pip cannot install the packages.
 pub fn python() -> &'static Path {
     static PYTHON: OnceLock<PathBuf> = OnceLock::new();
     PYTHON.get_or_init(|| {
@@ -64,7 +64,7 @@ pub fn python() -> &'static Path {
             let mut venv = command("python3");
             venv.args(["-m", "venv", "venv"]).current_dir(folder);
             let mut pip = Command::new(folder.join("venv/bin/pip"));
-            // The package asks for Python 3.12; what is used of it here runs on 3.11 too, which Debian 12 has.
+            // `ccf` asks for Python 3.12; what is used of it here runs on 3.11 too, which Debian 12 has.
             pip.args(["install", "--quiet", "--disable-pip-version-check", "--ignore-requires-python", "--no-deps"]);
             pip.args(["--requirement", "requirements.txt"]).current_dir(folder);
             vec![venv, pip]

@@ -7,6 +7,7 @@ mod auditors;
 mod backup;
 mod bad_input;
 mod client_api;
+mod confidential;
 mod disk_space;
 mod documents;
 mod faults;

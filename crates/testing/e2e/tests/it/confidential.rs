@@ -1,0 +1,43 @@
+//! Contracts, Ethereum tools and a DApp on a confidential network. The assertions are in the JavaScript tests that
+//! these functions run.
+
+use std::path::Path;
+
+use synod_e2e::{Sandbox, reserve_machine, shell};
+
+#[test]
+fn the_contracts_package_enforces_its_rules() {
+    let tests = node_tests("contracts/test");
+    sandbox().shell(&tests).succeeded();
+}
+
+#[test]
+fn unmodified_tools_show_each_reader_its_part() {
+    let tests = node_tests("crates/testing/tools/confidential");
+    let python = quoted(synod_tools::python());
+    sandbox().shell(&format!("PYTHON={python} {tests}")).succeeded();
+}
+
+/// The demo starts its own sandboxes.
+#[test]
+fn the_supply_chain_shows_each_reader_its_part() {
+    // Fails with a hint if Chromium is not installed.
+    synod_tools::command("chromium");
+    let tests = node_tests("examples/supply-chain/test");
+    let _machine = reserve_machine();
+    shell(&tests, synod_tools::npm(), &[]).succeeded();
+}
+
+fn sandbox() -> Sandbox {
+    Sandbox::with_arguments(&["--policy", "confidential", "--participants", "3"])
+}
+
+/// Installs the npm packages, and returns the shell command that runs the tests in `directory` of the repository.
+fn node_tests(directory: &str) -> String {
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tools/node-test.sh");
+    format!("bash {} {} {directory}", quoted(&script), quoted(synod_tools::npm()))
+}
+
+fn quoted(path: &Path) -> String {
+    format!("'{}'", path.display().to_string().replace('\'', r"'\''"))
+}
