@@ -4,8 +4,7 @@ pragma solidity ^0.8.20;
 /// @title Authenticates readers inside a contract, without a login
 /// @notice A view takes a `ReadProof` as an argument and passes it to `_authenticate`. The proof is an EIP-712
 /// signature for one contract on one chain.
-/// @dev Every holder of a proof can use it repeatedly. So never authorise a change of state with a proof. Calls at an
-/// earlier block run at that block's time, so an expired proof still reads the state from before its expiry.
+/// @dev Every holder of a proof can use it repeatedly. So never authorise a change of state with a proof.
 abstract contract SynodAuth {
     /// A signature of `reader`. `expiry` is in seconds since 1970.
     struct ReadProof {

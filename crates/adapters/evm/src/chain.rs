@@ -7,7 +7,7 @@ use revm::context::{BlockEnv, CfgEnv};
 use synod_kv::{Lookup, Tx};
 use synod_types::{ActorId, Seqno};
 
-use crate::access::Parties;
+use crate::access::{Parties, guarded};
 use crate::block::{Position, block_env};
 use crate::call::SignedTransaction;
 use crate::code_cache::CodeCache;
@@ -128,7 +128,8 @@ impl Chain {
         let fees = if self.instance.is_live() { Fees::Free } else { Fees::Signed };
         let env = signed::tx_env(&envelope, *sender, fees);
         let (cfg, precompiles) = (block.cfg.clone(), Precompiles::new(block.cfg.spec));
-        let outcome = evm::run(self.store(tx, codes), cfg, block.env.clone(), precompiles, env).map_err(|error| {
+        let run = if private_to.is_some() { evm::run_confidential } else { evm::run };
+        let outcome = run(self.store(tx, codes), cfg, block.env.clone(), precompiles, env).map_err(|error| {
             match TxRefused::from_run(error, &self.instance, *sender, &facts) {
                 TxRefused::NonceTooLow { .. } if self.holds(tx, block, hash) => TxRefused::AlreadyKnown,
                 refused => refused,
@@ -200,6 +201,7 @@ impl Chain {
             success,
             hash,
             parties,
+            guarded: parties.map(|_| guarded::take()).unwrap_or_default(),
             gas_used,
             cumulative_gas_used: gas_before + gas_used,
             first_log,

@@ -6,7 +6,7 @@
 use std::cell::{Cell, RefCell};
 
 use alloy_primitives::{Address, Bytes, U256};
-use revm::bytecode::opcode::{CALLER, CREATE, CREATE2, KECCAK256, ORIGIN};
+use revm::bytecode::opcode::{CALLER, CREATE, CREATE2, KECCAK256, LOG0, ORIGIN};
 use revm::context::JournalTr as _;
 use revm::context::result::{EVMError, ExecutionResult, ResultAndState};
 use revm::context::{BlockEnv, CfgEnv, Context, Evm, FrameStack, LocalContext, TxEnv};
@@ -19,6 +19,7 @@ use revm::primitives::hardfork::SpecId;
 use revm::state::EvmState;
 use revm::{Database, Journal};
 
+use crate::access::guarded;
 use crate::error::StateError;
 use crate::fork::blob_fraction;
 use crate::instance::Instance;
@@ -83,6 +84,37 @@ pub(crate) fn run(
     meter::spend(outcome.result.gas().total_gas_spent());
     Ok(outcome)
 }
+
+/// Like [`run`], on a confidential instance. Afterwards, [`guarded::take`] returns the contracts with guarded logs.
+pub(crate) fn run_confidential(
+    database: impl Database<Error = StateError>,
+    cfg: CfgEnv,
+    block: BlockEnv,
+    precompiles: Precompiles,
+    mut tx: TxEnv,
+) -> Result<ResultAndState, RunError> {
+    // The gas would show which of the listed slots a contract reads, and so confirm a guess of a secret key in a mapping.
+    tx.access_list.0.clear();
+    guarded::take();
+    let outcome = with_evm(database, cfg, block, precompiles, |evm| {
+        let logs = [
+            guarded::log::<0, _>,
+            guarded::log::<1, _>,
+            guarded::log::<2, _>,
+            guarded::log::<3, _>,
+            guarded::log::<4, _>,
+        ];
+        for (opcode, log) in (LOG0..).zip(logs) {
+            evm.instruction.insert_instruction(opcode, Instruction::new(log), LOG_GAS);
+        }
+        evm.transact(tx)
+    })?;
+    meter::spend(outcome.result.gas().total_gas_spent());
+    Ok(outcome)
+}
+
+/// The part of the price of LOG that does not depend on its size (yellow paper, appendix G).
+const LOG_GAS: u16 = 375;
 
 /// Calls a system contract as the protocol does at the beginning or end of a block (EIP-4788 and others).
 pub(crate) fn run_system_call(

@@ -59,8 +59,10 @@ impl LiveBlock {
         transaction: &SignedTransaction,
     ) -> Result<AcceptedTransaction, TxRefused> {
         // The seed is secret, and the header's `mixHash` is another digest of it. So no reader can compute this value.
+        // A refused transaction uses no seqno, and must not preview the value of the next one.
         let seqno = context.seqno.0.to_be_bytes();
-        let randomness = synod_crypto::sha256(&[b"synod evm randomness", &context.block.seed, &seqno]);
+        let randomness =
+            synod_crypto::sha256(&[b"synod evm randomness", &context.block.seed, &seqno, &transaction.raw]);
         self.block.set_randomness(B256::new(randomness.0));
         let actor = context.actor.id;
         let private_to = chain.instance.is_confidential().then_some(actor);

@@ -226,6 +226,7 @@ mod tests {
         let log = Log { address: Address::repeat_byte(0xaa), data: LogData::new_unchecked(vec![topic], Bytes::new()) };
         let receipt = Receipt {
             parties: None,
+            guarded: Default::default(),
             success: true,
             hash: topic,
             gas_used: 0,

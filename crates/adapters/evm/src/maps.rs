@@ -14,6 +14,9 @@ pub(crate) struct Maps {
     pub(crate) accounts: MapName,
     /// Address and slot to the word, without leading zeros; a slot that holds zero is absent.
     pub(crate) storage: MapName,
+    /// Whether new words keep their leading zeros. On a confidential instance, the state usage of a writer would
+    /// otherwise reveal their size.
+    pub(crate) has_full_words: bool,
     /// Keccak-256 to code.
     pub(crate) code: MapName,
     /// Number (big-endian) to [`crate::block::Block`].
@@ -46,6 +49,7 @@ impl Maps {
         Self {
             accounts: map("accounts_"),
             storage: map("storage_"),
+            has_full_words: instance.is_confidential(),
             code: map("code"),
             blocks: AppendOnly::new(map("_blocks")),
             numbers: AppendOnly::new(map("_numbers")),

@@ -1,5 +1,7 @@
 //! Receipts: the stored encoding, and Ethereum's encoding for the receipts root.
 
+use std::collections::BTreeSet;
+
 use alloy_consensus::{Eip658Value, RlpEncodableReceipt};
 use alloy_primitives::{Address, B256, Bloom, Bytes, Log, LogData, logs_bloom};
 
@@ -21,6 +23,8 @@ pub(crate) struct Receipt {
     pub(crate) hash: B256,
     /// `None` if the transaction is public.
     pub(crate) parties: Option<Parties>,
+    /// The contracts whose logs need the consent of a rule: see [`crate::access::guarded`].
+    pub(crate) guarded: BTreeSet<Address>,
     pub(crate) gas_used: u64,
     /// The gas used in the block up to and including this transaction. With parties, only that of this transaction.
     pub(crate) cumulative_gas_used: u64,
@@ -36,6 +40,9 @@ const TOPICS_MAX: usize = 4;
 const SUCCESS: u8 = 1;
 const HAS_PARTIES: u8 = 2;
 
+/// Marks a guarded log, in the byte with the number of its topics.
+const GUARDED: u8 = 0x80;
+
 impl Receipt {
     /// The stored form.
     pub(crate) fn encode(&self) -> Vec<u8> {
@@ -50,7 +57,7 @@ impl Receipt {
         }
         for log in &self.logs {
             out.extend_from_slice(log.address.as_slice());
-            out.push(log.topics().len() as u8);
+            out.push(log.topics().len() as u8 + u8::from(self.guarded.contains(&log.address)) * GUARDED);
             for topic in log.topics() {
                 let significant = &topic[leading_zeros(topic)..];
                 out.push(significant.len() as u8);
@@ -69,8 +76,18 @@ impl Receipt {
         let parties = (flags & HAS_PARTIES != 0).then(|| Parties::decode(&mut fields)).transpose()?;
         let (gas_used, cumulative_gas_used, first_log) = (fields.number()?, fields.number()?, fields.number()?);
         let count = fields.size()?;
-        let logs = (0..count).map(|_| decode_log(&mut fields)).collect::<Result<_, _>>()?;
-        Ok(Self { success: flags & SUCCESS != 0, hash, parties, gas_used, cumulative_gas_used, first_log, logs })
+        let mut guarded = BTreeSet::new();
+        let logs = (0..count).map(|_| decode_log(&mut fields, &mut guarded)).collect::<Result<_, _>>()?;
+        Ok(Self {
+            success: flags & SUCCESS != 0,
+            hash,
+            parties,
+            guarded,
+            gas_used,
+            cumulative_gas_used,
+            first_log,
+            logs,
+        })
     }
 
     /// The index after that of the last log.
@@ -101,10 +118,12 @@ fn leading_zeros(word: &B256) -> usize {
     word.iter().take_while(|byte| **byte == 0).count()
 }
 
-fn decode_log(fields: &mut Fields<'_>) -> Result<Log, StateError> {
+fn decode_log(fields: &mut Fields<'_>, guarded: &mut BTreeSet<Address>) -> Result<Log, StateError> {
     let damaged = StateError::Damaged("receipt");
     let address = Address::from(fields.array()?);
-    let count = usize::from(fields.byte()?);
+    let first = fields.byte()?;
+    guarded.extend((first & GUARDED != 0).then_some(address));
+    let count = usize::from(first & !GUARDED);
     if count > TOPICS_MAX {
         return Err(damaged);
     }
@@ -137,11 +156,23 @@ mod tests {
             success: true,
             hash,
             parties: None,
+            guarded: BTreeSet::new(),
             gas_used: 51_000,
             cumulative_gas_used: 102_000,
             first_log: 9,
             logs,
         }
+    }
+
+    #[test]
+    fn parties_and_guarded_logs_are_stored() {
+        let [sender, recipient] = [2, 3].map(Address::repeat_byte);
+        let parties = Parties { submitter: synod_types::ActorId([1; 32]), sender, recipient, selector: [4; 4].into() };
+        let receipt = Receipt { parties: Some(parties), guarded: [transfer().logs[0].address].into(), ..transfer() };
+        let record = receipt.encode();
+        assert_eq!((record[0], &record[33..109]), (3, &[&[1; 32][..], &[2; 20], &[3; 20], &[4; 4]].concat()[..]));
+        assert_eq!(Receipt::decode(&record), Ok(receipt));
+        assert!((0..record.len()).all(|end| Receipt::decode(&record[..end]).is_err()));
     }
 
     #[test]

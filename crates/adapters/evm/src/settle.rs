@@ -56,6 +56,8 @@ pub(crate) fn put_slot(tx: &mut Tx<'_>, maps: &Maps, address: Address, slot: U25
     let key = account::slot_key(address, slot);
     if value.is_zero() {
         tx.remove(&maps.storage, key);
+    } else if maps.has_full_words {
+        tx.put(&maps.storage, key, value.to_be_bytes::<32>());
     } else {
         tx.put(&maps.storage, key, account::word_encode(value));
     }

@@ -7,6 +7,7 @@
 //! A transaction that was executed under the transparent policy has no parties, and stays public.
 
 pub(crate) mod audit;
+pub(crate) mod guarded;
 pub(crate) mod login;
 pub(crate) mod siwe;
 

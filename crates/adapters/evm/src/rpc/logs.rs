@@ -75,11 +75,9 @@ struct Wanted {
 }
 
 impl Wanted {
-    fn matches(&self, log: &Log) -> bool {
+    fn matches_topics(&self, log: &Log) -> bool {
         let is_among = |(any_of, topic): (&Vec<B256>, &B256)| any_of.is_empty() || any_of.contains(topic);
-        (self.addresses.is_empty() || self.addresses.contains(&log.address))
-            && log.topics().len() >= self.topics.len()
-            && self.topics.iter().zip(log.topics()).all(is_among)
+        log.topics().len() >= self.topics.len() && self.topics.iter().zip(log.topics()).all(is_among)
     }
 
     /// What to look up in the index for `viewer`.
@@ -97,8 +95,9 @@ impl Wanted {
 
 /// The logs that `filter` asks for, as a JSON array.
 pub(crate) fn get_logs<L: Lookup>(reader: &Reader<'_, L>, json: &mut Json, mut filter: Filter) -> Result<(), RpcError> {
-    let wanted = wanted(filter.address.take(), filter.topics.take().unwrap_or_default())?;
+    let mut wanted = wanted(filter.address.take(), filter.topics.take().unwrap_or_default())?;
     let visible = Visible { reader, viewer: viewer(reader, &filter, &wanted)? };
+    wanted.addresses.sort_unstable();
     let conditions = wanted.conditions(visible.viewer);
     let query = check(reader, &filter, wanted)?;
     let mut found = Found { json: Json::default(), count: 0 };
@@ -223,8 +222,8 @@ impl Found {
         let mut allowance = Allowance::default();
         for index in indexes {
             let at = Position { block, index };
-            let receipt = visible.logs(at, |log| wanted.addresses.contains(&log.address), &mut allowance)?;
-            self.add(visible.reader, at, &receipt, wanted)?;
+            let (receipt, log_indexes) = visible.logs(at, &wanted.addresses, &mut allowance)?;
+            self.add(visible.reader, at, &receipt, log_indexes, wanted)?;
         }
         Ok(())
     }
@@ -234,14 +233,15 @@ impl Found {
         reader: &Reader<'_, L>,
         at: Position,
         receipt: &Receipt,
+        log_indexes: Vec<u64>,
         wanted: &Wanted,
     ) -> Result<(), RpcError> {
         // Each log is compared with each alternative, which takes about as long as decoding a byte.
-        let alternatives = wanted.addresses.len() + wanted.topics.iter().map(Vec::len).sum::<usize>();
+        let alternatives = wanted.topics.iter().map(Vec::len).sum::<usize>();
         reader.count_read(receipt.logs.len() * alternatives)?;
         let mut block = None;
-        for (log_index, log) in (receipt.first_log..).zip(&receipt.logs) {
-            if !wanted.matches(log) {
+        for (log_index, log) in log_indexes.into_iter().zip(&receipt.logs) {
+            if !wanted.matches_topics(log) {
                 continue;
             }
             self.count += 1;

@@ -238,7 +238,7 @@ pub(super) fn receipt(json: &mut Json, instance: &Instance, visible: &VisibleRec
             json.name("blobGasPrice").quantity256(blob_gas_price(header, instance).unwrap_or_default());
         }
         json.name("logsBloom").data(receipt.bloom().as_slice());
-        json.name("logs").array((receipt.first_log..).zip(&receipt.logs), |json, (log_index, entry)| {
+        json.name("logs").array(visible.log_indexes.iter().copied().zip(&receipt.logs), |json, (log_index, entry)| {
             log(json, block, Position { block: header.number, index }, hash, log_index, entry);
         });
     });

@@ -3,9 +3,7 @@
 //! Rules run on the latest committed state, so a revocation also covers earlier records. A rule allows a read by
 //! returning its own selector, as in ERC-1271. Every other outcome denies it.
 
-use std::sync::LazyLock;
-
-use alloy_primitives::{Address, B256, Log, Selector, TxKind, U256, address, fixed_bytes, keccak256};
+use alloy_primitives::{Address, B256, Log, Selector, TxKind, U256, address, fixed_bytes};
 use revm::context::TxEnv;
 use revm::context::result::{ExecutionResult, ResultAndState};
 use synod_kv::Lookup;
@@ -13,8 +11,9 @@ use synod_kv::Lookup;
 use super::error::RpcError;
 use super::overrides::{Overlay, StateOverrides};
 use super::reader::Reader;
-use super::viewer::{BEACON_SLOT, IMPLEMENTATION_SLOT, Viewer};
+use super::viewer::Viewer;
 use crate::access::Parties;
+use crate::access::guarded::{self, CAN_READ_EVENT, CAN_READ_TX};
 use crate::block::block_env;
 use crate::error::StateError;
 use crate::evm::{self, Purpose, RunError};
@@ -39,13 +38,21 @@ pub(super) fn can_read_tx<L: Lookup>(
     Ok(returns(&outcome, word(*CAN_READ_TX)))
 }
 
-/// Asks the contract that has emitted `log` whether `viewer` may read it. A contract without this rule allows it.
-pub(super) fn can_read_event<L: Lookup>(reader: &Reader<'_, L>, viewer: Viewer, log: &Log) -> Result<bool, RpcError> {
-    let known = reader.public_contracts.borrow().get(&log.address).copied();
-    let is_public = known.map_or_else(|| has_public_events(reader, viewer, log.address), Ok)?;
-    reader.public_contracts.borrow_mut().insert(log.address, is_public);
-    if is_public {
-        return Ok(true);
+/// Asks the contract that has emitted `log` whether `viewer` may read it. A contract without this rule allows it,
+/// unless the log [`is_guarded`](guarded).
+pub(super) fn can_read_event<L: Lookup>(
+    reader: &Reader<'_, L>,
+    viewer: Viewer,
+    log: &Log,
+    is_guarded: bool,
+) -> Result<bool, RpcError> {
+    if !is_guarded {
+        let known = reader.public_contracts.borrow().get(&log.address).copied();
+        let is_public = known.map_or_else(|| has_public_events(reader, viewer, log.address), Ok)?;
+        reader.public_contracts.borrow_mut().insert(log.address, is_public);
+        if is_public {
+            return Ok(true);
+        }
     }
     let outcome = call(reader, viewer, log.address, *CAN_READ_EVENT, &event_arguments(viewer, log.topics()))?;
     Ok(returns(&outcome, word(*CAN_READ_EVENT)))
@@ -55,7 +62,7 @@ pub(super) fn can_read_event<L: Lookup>(reader: &Reader<'_, L>, viewer: Viewer, 
 ///
 /// The result of a call cannot show that: a missing function reverts like a failing one. ERC-165 alone would publish the
 /// events of a developer who has forgotten it. So this also searches for the selector in all code that a call reaches,
-/// which covers proxies. A false match only hides events.
+/// which covers proxies.
 fn has_public_events<L: Lookup>(reader: &Reader<'_, L>, viewer: Viewer, contract: Address) -> Result<bool, RpcError> {
     // Code that no longer exists may have had rules.
     if code_hash(reader, contract)?.is_none() || contains_rule(reader, contract)? {
@@ -63,14 +70,7 @@ fn has_public_events<L: Lookup>(reader: &Reader<'_, L>, viewer: Viewer, contract
     }
     let viewer = Viewer { account: None, ..viewer };
     let probe = call(reader, viewer, contract, *CAN_READ_EVENT, &event_arguments(viewer, &[]))?;
-    // A paused proxy does not reach its implementation. Only a beacon that responds can name it.
-    let address_in = |slot| reader.store.slot(contract, slot).map(|word| Address::from_word(word.into()));
-    let (mut implementation, beacon) = (address_in(IMPLEMENTATION_SLOT)?, address_in(BEACON_SLOT)?);
-    if !beacon.is_zero() {
-        let Some(named) = result(&call(reader, viewer, beacon, IMPLEMENTATION, &[])?) else { return Ok(false) };
-        implementation = Address::from_word(named);
-    }
-    for reached in probe.state.into_keys().chain([implementation]).filter(|reached| *reached != contract) {
+    for reached in probe.state.into_keys().filter(|reached| *reached != contract) {
         if contains_rule(reader, reached)? {
             return Ok(false);
         }
@@ -85,9 +85,9 @@ fn has_public_events<L: Lookup>(reader: &Reader<'_, L>, viewer: Viewer, contract
 fn contains_rule<L: Lookup>(reader: &Reader<'_, L>, contract: Address) -> Result<bool, RpcError> {
     let Some(hash) = code_hash(reader, contract)? else { return Ok(false) };
     check_gas(reader)?;
-    let (code, selector) = (reader.store.code(hash)?, CAN_READ_EVENT.0);
+    let code = reader.store.code(hash)?;
     reader.spend_gas(code.len() as u64);
-    Ok(code.original_byte_slice().array_windows().any(|window| *window == selector))
+    Ok(guarded::contains_rule(&code))
 }
 
 fn code_hash<L: Lookup>(reader: &Reader<'_, L>, address: Address) -> Result<Option<B256>, StateError> {
@@ -118,7 +118,7 @@ fn call<L: Lookup>(
     let cfg = evm::rules(instance, fork, Purpose::Question);
     meter::take();
     let outcome = evm::run(database, cfg, block_env(&header, fork), Precompiles::new(fork), tx);
-    reader.spend_gas(meter::take().saturating_sub(INTRINSIC_GAS) + meter::CALL_GAS);
+    reader.spend_gas((meter::take().saturating_sub(INTRINSIC_GAS) + meter::CALL_GAS).next_multiple_of(RULE_GAS_STEP));
     outcome.map_err(|error| match error {
         RunError::Database(error) => error.into(),
         _ => RpcError::server("the node cannot evaluate the rules of contracts"),
@@ -130,13 +130,7 @@ fn check_gas<L: Lookup>(reader: &Reader<'_, L>) -> Result<(), RpcError> {
 }
 
 fn returns(outcome: &ResultAndState, expected: B256) -> bool {
-    result(outcome) == Some(expected)
-}
-
-/// What a call has returned, if it is exactly one word.
-fn result(outcome: &ResultAndState) -> Option<B256> {
-    let ExecutionResult::Success { output, .. } = &outcome.result else { return None };
-    B256::try_from(&output.data()[..]).ok()
+    matches!(&outcome.result, ExecutionResult::Success { output, .. } if output.data()[..] == expected[..])
 }
 
 /// `(reader, topic0, topics, org)` in the ABI's encoding: the array follows the four words of the head.
@@ -156,26 +150,19 @@ fn word(selector: Selector) -> B256 {
     B256::right_padding_from(selector.as_slice())
 }
 
-fn selector(signature: &str) -> Selector {
-    Selector::from_slice(&keccak256(signature)[..4])
-}
-
-static CAN_READ_EVENT: LazyLock<Selector> =
-    LazyLock::new(|| selector("canReadEvent(address,bytes32,bytes32[],bytes32)"));
-static CAN_READ_TX: LazyLock<Selector> = LazyLock::new(|| selector("canReadTx(address,bytes4,address,bytes32)"));
-
 /// The function of ERC-165, and the interface that a contract with this function must deny.
 const SUPPORTS_INTERFACE: Selector = fixed_bytes!("01ffc9a7");
 const INVALID_INTERFACE: Selector = fixed_bytes!("ffffffff");
-
-/// The function `implementation()` of a beacon (ERC-1967).
-const IMPLEMENTATION: Selector = fixed_bytes!("5c60da1b");
 
 /// The sender of calls to rules. It has no key, so contracts can refuse to answer users.
 const RULE_CALLER: Address = address!("0x000000000000000000000000000000000000c0c0");
 
 /// The gas of a contract's rule, including its input: some forty reads of storage, or 0.1 ms.
 const RULE_GAS_MAX: u64 = 100_000;
+
+/// Rules cost a multiple of this, and ordinary ones exactly this. A reader can measure the cost with a rule of its own in
+/// the same search, and the exact gas depends on hidden topics.
+const RULE_GAS_STEP: u64 = 20_000;
 
 /// What the EVM charges for a signature and for storing a transaction. A rule has neither.
 const INTRINSIC_GAS: u64 = 21_000;

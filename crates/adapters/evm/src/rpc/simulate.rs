@@ -187,7 +187,11 @@ impl<'r, 'a, L: Lookup> Simulation<'r, 'a, L> {
         if !viewer.sees_all && store.before.is_some() {
             check_recent(reader, id)?;
         }
-        let (header, state) = context(reader, &store, id, state)?;
+        let (mut header, state) = context(reader, &store, id, state)?;
+        if !viewer.sees_all {
+            // On a quiet chain, a recently replaced block may be old. Access that has expired since must not return.
+            header.timestamp = header.timestamp.max(reader.now.seconds().saturating_sub(STATE_AGE_SECONDS_MAX));
+        }
         let fork = instance.fork_at(header.number, header.timestamp);
         let mut block = block_env(&header, fork);
         let gas_max = evm::question_gas_max(gas_max, fork);
@@ -205,7 +209,8 @@ impl<'r, 'a, L: Lookup> Simulation<'r, 'a, L> {
     fn ask(&self, gas_limit: u64) -> Result<ExecutionResult, RpcError> {
         check_gas(self.reader)?;
         let tx = TxEnv { gas_limit, ..self.tx.clone() };
-        let outcome = evm::run(self.overlay(), self.cfg.clone(), self.block.clone(), self.precompiles.clone(), tx);
+        let run = if self.reader.instance.is_confidential() { evm::run_confidential } else { evm::run };
+        let outcome = run(self.overlay(), self.cfg.clone(), self.block.clone(), self.precompiles.clone(), tx);
         self.reader.spend_gas(meter::take().max(TRANSFER_GAS));
         if let Some(from) = self.unproven
             && (evm::has_seen_zero_sender() || !self.tx.value.is_zero())

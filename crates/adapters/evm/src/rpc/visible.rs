@@ -51,6 +51,7 @@ pub(super) struct VisibleReceipt {
     pub(super) block: Rc<Block>,
     pub(super) index: u32,
     pub(super) receipt: Receipt,
+    pub(super) log_indexes: Vec<u64>,
     /// `None` if the viewer may read only logs.
     pub(super) stored: Option<StoredTransaction>,
 }
@@ -59,7 +60,7 @@ pub(super) struct VisibleReceipt {
 enum Rule<'a> {
     Account(Address),
     CanReadTx(&'a Parties),
-    CanReadEvent(&'a Log),
+    CanReadEvent { log: &'a Log, is_guarded: bool },
 }
 
 impl<L: Lookup> Visible<'_, '_, L> {
@@ -78,7 +79,7 @@ impl<L: Lookup> Visible<'_, '_, L> {
     /// The receipt of one transaction.
     pub(super) fn receipt(&self, hash: B256) -> Result<Option<VisibleReceipt>, RpcError> {
         let lookup = || match self.find(TransactionId::Hash(hash))? {
-            Some((block, at)) => self.receipt_at(block, at.index, None),
+            Some((block, at)) => self.receipt_at(block, at.index, &mut Allowance::default()),
             None => Ok(None),
         };
         // Tools ask for the receipt of each transaction that they send, and nothing in it is hidden from them.
@@ -110,31 +111,43 @@ impl<L: Lookup> Visible<'_, '_, L> {
         mut visit: impl FnMut(VisibleReceipt) -> Result<(), RpcError>,
     ) -> Result<(), RpcError> {
         let mut allowance = Allowance::default();
-        let load =
-            |(index, _)| self.receipt_at(Rc::clone(block), index, Some(&mut allowance))?.map_or(Ok(()), &mut visit);
+        let load = |(index, _)| self.receipt_at(Rc::clone(block), index, &mut allowance)?.map_or(Ok(()), &mut visit);
         self.padded(|| self.list(block)?.into_iter().try_for_each(load))
     }
 
-    /// The receipt at `at` without its hidden logs, so that the others have consecutive indexes.
+    /// The receipt at `at` with the visible logs of `contracts`, and the indexes of these logs. `contracts` is sorted. If
+    /// it is empty, all contracts count, and their rules use `allowance`.
     ///
-    /// The rules of logs use `allowance`, unless the request has asked for them by hash or address: `is_named`.
+    /// Among consecutive logs of one contract, hidden ones leave no gap in the indexes. Those of other contracts do. If a
+    /// foreign rule could move the index of a token's event, indexers would count the event twice.
     pub(super) fn logs(
         &self,
         at: Position,
-        is_named: impl Fn(&Log) -> bool,
+        contracts: &[Address],
         allowance: &mut Allowance,
-    ) -> Result<Receipt, RpcError> {
+    ) -> Result<(Receipt, Vec<u64>), RpcError> {
         let mut receipt = self.reader.receipt(at)?;
-        let Some(parties) = self.hidden_parties(&receipt).copied() else { return Ok(receipt) };
-        for log in std::mem::take(&mut receipt.logs) {
-            let check = || self.is_in([Readers::Rule(Rule::CanReadEvent(&log))]);
-            let is_visible =
-                if is_named(&log) { check()? } else { allowance.spend(self.reader, parties.submitter, check)? };
+        let parties = self.hidden_parties(&receipt).copied();
+        let (mut indexes, mut emitter, mut next_index) = (Vec::new(), None, 0);
+        for (place, log) in (receipt.first_log..).zip(std::mem::take(&mut receipt.logs)) {
+            if emitter.replace(log.address) != Some(log.address) {
+                next_index = place;
+            }
+            let is_guarded = receipt.guarded.contains(&log.address);
+            let check = || self.is_in([Readers::Rule(Rule::CanReadEvent { log: &log, is_guarded })]);
+            let is_visible = match parties {
+                _ if !contracts.is_empty() && contracts.binary_search(&log.address).is_err() => false,
+                None => true,
+                Some(parties) if contracts.is_empty() => allowance.spend(self.reader, parties.submitter, check)?,
+                Some(_) => check()?,
+            };
             if is_visible {
                 receipt.logs.push(log);
+                indexes.push(next_index);
+                next_index += 1;
             }
         }
-        Ok(receipt)
+        Ok((receipt, indexes))
     }
 
     /// Runs a lookup that may meet hidden records, and hides how much work it took.
@@ -184,20 +197,23 @@ impl<L: Lookup> Visible<'_, '_, L> {
         &self,
         block: Rc<Block>,
         index: u32,
-        allowance: Option<&mut Allowance>,
+        allowance: &mut Allowance,
     ) -> Result<Option<VisibleReceipt>, RpcError> {
         let at = Position { block: block.header.number, index };
-        let receipt = match allowance {
-            Some(allowance) => self.logs(at, |_| false, allowance)?,
-            None => self.logs(at, |_| true, &mut Allowance::default())?,
-        };
+        let (receipt, log_indexes) = self.logs(at, &[], allowance)?;
         let stored = self.may_read_transaction(&receipt)?.then(|| self.stored(at)).transpose()?;
         // The gas would reveal the size of hidden logs, and which way the contracts took.
         let receipt = match self.hidden_parties(&receipt) {
             Some(_) => Receipt { gas_used: 0, cumulative_gas_used: 0, ..receipt },
             None => receipt,
         };
-        Ok((stored.is_some() || !receipt.logs.is_empty()).then_some(VisibleReceipt { block, index, receipt, stored }))
+        Ok((stored.is_some() || !receipt.logs.is_empty()).then_some(VisibleReceipt {
+            block,
+            index,
+            receipt,
+            log_indexes,
+            stored,
+        }))
     }
 
     fn stored(&self, at: Position) -> Result<StoredTransaction, RpcError> {
@@ -224,12 +240,12 @@ impl<L: Lookup> Visible<'_, '_, L> {
         may_read(reader.store.view, viewer.actor, reader_set, |rule| match rule {
             Rule::Account(account) => Ok(viewer.account == Some(account)),
             Rule::CanReadTx(parties) => rules::can_read_tx(reader, viewer, parties),
-            Rule::CanReadEvent(log) => rules::can_read_event(reader, viewer, log),
+            Rule::CanReadEvent { log, is_guarded } => rules::can_read_event(reader, viewer, log, is_guarded),
         })
     }
 }
 
-/// The gas that rules have used in one block, for records that the viewer has not asked for by hash or address.
+/// The gas that rules have used in one block, of contracts that the request has not named.
 ///
 /// Each submitter has its own. So expensive rules hide only that submitter's records, and the block stays readable.
 #[derive(Default)]
@@ -250,6 +266,6 @@ impl Allowance {
     }
 }
 
-/// The gas that rules may use for one submitter's transactions in one block, when the block is listed: enough for a
-/// thousand rules with five reads of storage each.
-const ALLOWANCE_GAS_FULL: u64 = 20_000_000;
+/// The gas that rules may use for one submitter's transactions in one block, unless a request names their
+/// contracts: enough for two thousand ordinary rules.
+const ALLOWANCE_GAS_FULL: u64 = 40_000_000;

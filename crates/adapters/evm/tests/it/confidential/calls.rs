@@ -86,3 +86,61 @@ fn each_transaction_has_its_own_secret_randomness() {
         assert!(drawn.insert(world.result(&org(1), "eth_getBlockByNumber", json!(["latest"]))["mixHash"].to_string()));
     }
 }
+
+#[test]
+fn refused_transactions_cannot_preview_randomness() {
+    // Two transactions at the same position of the same block, as after a refusal.
+    let [one, other] = [1, 2].map(|account| {
+        let mut world = World::new();
+        let hash = world.send(account, world.notes, input("draw()", &[]));
+        world.receipt(&org(account), hash)["logs"][0]["data"].take()
+    });
+    assert_ne!(one, other);
+}
+
+#[test]
+fn access_lists_do_not_reveal_which_slot_is_read() {
+    let mut world = World::new();
+    // Reads slot 7, and returns the remaining gas.
+    let contract = world.install("6007545a5f5260205ff3");
+    let [right, wrong] = [7, 8].map(|slot| {
+        let list = json!([{"address": contract, "storageKeys": [B256::with_last_byte(slot)]}]);
+        world.result(&org(2), "eth_call", json!([{"to": contract, "accessList": list}]))
+    });
+    assert_eq!(right, wrong);
+}
+
+#[test]
+fn state_usage_does_not_reveal_the_size_of_a_word() {
+    let [small, large] = [U256::ONE, U256::MAX].map(|value| {
+        let mut world = World::new();
+        let store = world.install("5f355f55");
+        world.send(1, store, B256::from(value).into());
+        synod_worker::state_used_by(&world.network.worker.reader().latest().state, &org(1).actor.id)
+    });
+    assert_eq!(small, large);
+}
+
+#[test]
+fn only_the_slots_of_proxies_are_open() {
+    let mut world = World::new();
+    let store = world.install("60015f3555");
+    for (name, is_open) in [("implementation", true), ("beacon", true), ("admin", true), ("other", false)] {
+        let slot = B256::from(U256::from_be_bytes(keccak256(format!("eip1967.proxy.{name}")).0) - U256::ONE);
+        world.send(1, store, slot.into());
+        assert_eq!(
+            world.result(&org(1), "eth_getStorageAt", json!([store, slot])),
+            json!(B256::with_last_byte(is_open.into()))
+        );
+    }
+}
+
+#[test]
+fn calls_cannot_go_back_in_time() {
+    let mut world = World::new();
+    let clock = world.install("425f5260205ff3");
+    world.network.time = world.network.time.after(Duration::from_secs(3_600));
+    world.send(1, clock, Bytes::new());
+    let oldest = B256::from(U256::from(world.network.time.seconds() - 30));
+    assert_eq!(world.result(&org(2), "eth_call", json!([{"to": clock}, "0x2"])), json!(oldest));
+}

@@ -94,27 +94,39 @@ fn expensive_rules_hide_only_their_submitter() {
     assert_eq!(world.result(&org(2), "eth_getBlockReceipts", json!(["latest"]))[0]["transactionHash"], honest);
 }
 
-/// Each proxy has an address in a slot of ERC-1967, and emits a log without calling that address.
+/// Each proxy forwards only the calls of account 1, so nodes never reach its rules.
 #[test]
-fn paused_proxies_keep_their_rules() {
+fn logs_stay_hidden_when_their_rule_is_out_of_reach() {
     let mut world = World::new();
-    let plain = world.install("00");
-    let mut beacon = |target: Address| world.install(&format!("73{target:x}5f5260205ff3"));
-    let (to_plain, to_notes) = (beacon(plain), beacon(address(ADMIN).create(0)));
-    let rows = [
-        ("implementation", plain, 1),
-        ("implementation", world.notes, 0),
-        ("beacon", to_plain, 1),
-        ("beacon", to_notes, 0),
-        ("beacon", world.install("5f5ffd"), 0),
-        ("admin", world.notes, 1),
-    ];
-    for (name, target, visible) in rows {
-        let slot = B256::from(U256::from_be_bytes(keccak256(format!("eip1967.proxy.{name}")).0) - U256::ONE);
-        let proxy = world.install(&format!("73{target:x}7f{slot:x}555f5fa0"));
-        world.send(1, proxy, Bytes::new());
-        assert_eq!(world.count_logs(&org(2), proxy), visible, "{name}");
-        assert_eq!(world.result(&org(2), "eth_getStorageAt", json!([proxy, slot])), json!(target.into_word()));
+    let plain = world.install("5f5fa0");
+    for (implementation, visible) in [(plain, 1), (world.notes, 0)] {
+        let proxy =
+            world.install(&format!("3373{:x}14601d575f5ffd5b365f5f375f5f365f73{implementation:x}5af4", address(1)));
+        world.send(1, proxy, note(1, B256::ZERO));
+        assert_eq!([1, 2].map(|reader| world.count_logs(&org(reader), proxy)), [1, visible]);
+    }
+}
+
+/// The contract emits a log itself, and then forwards the call to code with rules, like a diamond (ERC-2535).
+#[test]
+fn rules_may_be_in_other_code_than_the_event() {
+    let mut world = World::new();
+    let diamond = world.install(&format!("5f5fa0365f5f375f5f365f73{:x}5af4", world.notes));
+    world.send(1, diamond, Bytes::new());
+    assert_eq!([1, 2].map(|reader| world.count_logs(&org(reader), diamond)), [1, 0]);
+}
+
+#[test]
+fn foreign_rules_do_not_move_the_index_of_a_log() {
+    let mut world = World::new();
+    // Passes its input to `Notes`, and then calls a contract with a public log.
+    let public = world.install("5f5fa0");
+    let both = world.install(&format!("365f5f375f5f365f5f73{:x}5af15f5f5f5f5f73{public:x}5af1", world.notes));
+    world.send(1, both, note(0b11, B256::ZERO));
+    for is_allowed in [false, true] {
+        world.send(ADMIN, world.notes, allow(U256::ZERO, org_word(2), is_allowed));
+        let logs = world.result(&org(2), "eth_getLogs", json!([{"fromBlock": "0x0"}]));
+        assert_eq!(logs[usize::from(is_allowed)]["logIndex"], "0x2");
     }
 }
 
