@@ -33,10 +33,17 @@ fn commit(coefficient: &Scalar) -> PublicKey {
 
 /// Whether `share` has this index in the dealing with these commitments. The secret has index 0.
 pub fn verify(commitments: &[PublicKey], index: usize, share: &Scalar) -> bool {
-    let x = scalar(index);
-    let expected =
-        commitments.iter().rev().fold(ProjectivePoint::IDENTITY, |sum, point| sum * x + point.to_projective());
+    let expected = commitments
+        .iter()
+        .rev()
+        .fold(ProjectivePoint::IDENTITY, |sum, point| times(sum, index) + point.to_projective());
     ProjectivePoint::GENERATOR * share == expected
+}
+
+/// Multiplies by doubling and adding. Indices are public and have at most 8 bits; a multiplication by a scalar handles 256.
+fn times(point: ProjectivePoint, index: usize) -> ProjectivePoint {
+    let bits = (0..usize::BITS - index.leading_zeros()).rev().map(|bit| (index >> bit) & 1 == 1);
+    bits.fold(ProjectivePoint::IDENTITY, |sum, is_set| if is_set { sum + sum + point } else { sum + sum })
 }
 
 /// Restores the secret from as many verified shares as the threshold requires, with their distinct indices: Lagrange's
