@@ -8,7 +8,13 @@ pub const SEAL_APPLICATION: &str = "synod seal application v1";
 /// The key that seals the administrative part of blocks. Context: view, leader, salt.
 pub const SEAL_ADMIN: &str = "synod seal administration v1";
 /// The key that seals the session keys of the previous epoch. Context: the network.
-pub const SEAL_PREVIOUS_KEYS: &str = "synod seal previous keys v1";
+pub const SEAL_PREVIOUS_KEYS: &str = "synod seal previous keys v2";
+/// The seed of the history key, from the keys of the first epoch. No context.
+pub const HISTORY_KEY: &str = "synod history key v1";
+/// The link key of an epoch, from that of the previous epoch or from the history key. No context.
+pub const LINK_KEY: &str = "synod link key v1";
+/// A seed for encrypting secrets that nodes forget, from the history key. Context: a seed from the current keys.
+pub const HISTORY_SEED: &str = "synod history seed v1";
 /// The key that seals a snapshot. Context: the network, and the digest of the snapshot's header.
 pub const SEAL_SNAPSHOT: &str = "synod seal snapshot v1";
 /// The key that seals the header of a snapshot. Context: the network, and a salt.

@@ -31,7 +31,8 @@ pub use digest::{Hasher, HmacKey, derive, sha256};
 pub use request_ids::RequestIds;
 pub use seal::{OpenError, SEAL_OVERHEAD, SealingKey};
 pub use secret::{
-    AdminKey, ApplicationKey, AuditorKeys, LedgerKeys, NetworkKeys, SALT_SIZE, SecretRefused, SessionKeys, random_bytes,
+    AdminKey, ApplicationKey, AuditorKeys, HistoryKey, LedgerKeys, LinkKey, NetworkKeys, SALT_SIZE, SecretRefused,
+    SessionKeys, random_bytes,
 };
 pub use sign::{
     Actor, ActorKey, KeyRefused, Node, NodeKey, Platform, PlatformKey, Purpose, Service, ServiceKey, SigningKey,

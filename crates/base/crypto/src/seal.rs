@@ -13,7 +13,7 @@ use zeroize::Zeroizing;
 
 use crate::digest::derive;
 use crate::labels;
-use crate::secret::{AdminKey, ApplicationKey, NetworkKeys, SALT_SIZE};
+use crate::secret::{AdminKey, ApplicationKey, LinkKey, NetworkKeys, SALT_SIZE};
 use crate::sign::{NodeKey, PlatformKey, ServiceKey};
 
 /// The difference in size between sealed data and plaintext, in bytes.
@@ -39,9 +39,10 @@ impl SealingKey {
         Self::new(&Zeroizing::new(derive(&*key.expose_scalar(), labels::SEAL_VOTE, &[&node.0.to_le_bytes()])))
     }
 
-    /// The key for the session keys of the epoch before that of `keys`.
-    pub(crate) fn previous_keys(keys: &NetworkKeys, network: Digest) -> Self {
-        Self::new(&Zeroizing::new(derive(&keys.expose_all(), labels::SEAL_PREVIOUS_KEYS, &[&network.0])))
+    /// The key for the session keys of the epoch before that of `keys`. `link` belongs to the earlier epoch.
+    pub(crate) fn previous_keys(keys: &NetworkKeys, link: &LinkKey, network: Digest) -> Self {
+        let secret = Zeroizing::new([&keys.expose_all()[..], link.expose_secret()].concat());
+        Self::new(&Zeroizing::new(derive(&secret, labels::SEAL_PREVIOUS_KEYS, &[&network.0])))
     }
 
     /// The key for a snapshot of `node` in the epoch of `keys`. `header` is the digest of its header, which contains a random

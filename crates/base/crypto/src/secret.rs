@@ -70,6 +70,42 @@ secret! {
     /// The session key of one epoch for administrative data: actors, origins and results of requests.
     AdminKey
 }
+secret! {
+    /// Together with the keys of an epoch, opens those of all earlier ones. Share holders keep it, and nodes forget it.
+    HistoryKey
+}
+secret! {
+    /// Protects the session keys of one epoch in the first block of the next one. Each link key is derived from the one
+    /// before, so a node that keeps only the current one cannot compute earlier ones.
+    LinkKey
+}
+
+impl HistoryKey {
+    /// The history key of the network whose first epoch has these keys. It is a scalar of P-256.
+    pub fn of_first_epoch(keys: &NetworkKeys) -> Self {
+        let seed = Zeroizing::new(derive(&keys.expose_all(), labels::HISTORY_KEY, &[]));
+        Self(*ServiceKey::from_seed(&seed).expose_scalar())
+    }
+
+    /// The link key of `epoch`. Takes one derivation for each epoch up to it.
+    pub fn link(&self, epoch: Epoch) -> LinkKey {
+        (0..epoch.0).fold(LinkKey(self.0), |link, _| link.next())
+    }
+
+    /// Makes a [`NetworkKeys::splitting_seed`] depend on this key too. A seed reveals what was encrypted with it, so the
+    /// current keys alone must not determine the seed for a secret that nodes forget.
+    pub fn seed(&self, splitting_seed: &[u8; 32]) -> Zeroizing<[u8; 32]> {
+        Zeroizing::new(derive(&self.0, labels::HISTORY_SEED, &[splitting_seed]))
+    }
+}
+
+impl LinkKey {
+    /// The link key of the next epoch.
+    #[must_use]
+    pub fn next(&self) -> Self {
+        Self(derive(&self.0, labels::LINK_KEY, &[]))
+    }
+}
 
 impl ApplicationKey {
     /// The key for the epoch's commit evidence.
@@ -148,12 +184,16 @@ impl SessionKeys {
     /// # Errors
     /// If `bytes` does not have this format.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, SecretRefused> {
+        let keys = Self::from_checked_bytes(bytes)?;
+        // Only scalars of P-256 can be split among share holders.
+        let are_scalars = [&keys.application.0, &keys.admin.0].iter().all(|key| ServiceKey::from_scalar(key).is_ok());
+        if are_scalars { Ok(keys) } else { Err(SecretRefused) }
+    }
+
+    /// Decodes keys that nodes have checked before. The check takes much longer than their decryption.
+    fn from_checked_bytes(bytes: &[u8]) -> Result<Self, SecretRefused> {
         let bytes: &[u8; Self::SIZE] = bytes.try_into().map_err(|_| SecretRefused)?;
         let array = |at: usize| std::array::from_fn(|i| bytes[at + i]);
-        // Only scalars of P-256 can be split among share holders.
-        if [4, 36].iter().any(|at| ServiceKey::from_scalar(&array(*at)).is_err()) {
-            return Err(SecretRefused);
-        }
         Ok(Self {
             epoch: Epoch(u32::from_le_bytes([bytes[0], bytes[1], bytes[2], bytes[3]])),
             application: ApplicationKey(array(4)),
@@ -178,19 +218,18 @@ impl NetworkKeys {
         Zeroizing::new(derive(&self.expose_all(), labels::SPLIT_KEYS, &[&network.0, &chain.0, &holders.0]))
     }
 
-    /// Encrypts the session keys of the previous epoch. Only those with all of these keys can decrypt them: an auditor with
-    /// the session keys of one epoch reads no other.
-    pub fn seal_previous(&self, network: Digest, previous: &SessionKeys) -> Vec<u8> {
-        SealingKey::previous_keys(self, network).seal(0, 0, &network.0, previous.expose_bytes().to_vec())
+    /// Encrypts the session keys of the previous epoch. Decryption needs all of these keys, and the link key of the previous epoch.
+    pub fn seal_previous(&self, network: Digest, link: &LinkKey, previous: &SessionKeys) -> Vec<u8> {
+        SealingKey::previous_keys(self, link, network).seal(0, 0, &network.0, previous.expose_bytes().to_vec())
     }
 
     /// Decrypts keys from [`NetworkKeys::seal_previous`].
     ///
     /// # Errors
     /// If they were encrypted with other keys.
-    pub fn open_previous(&self, network: Digest, sealed: &[u8]) -> Result<SessionKeys, SecretRefused> {
-        let bytes = SealingKey::previous_keys(self, network).open(0, 0, &network.0, sealed);
-        SessionKeys::from_bytes(&Zeroizing::new(bytes.map_err(|_| SecretRefused)?))
+    pub fn open_previous(&self, network: Digest, link: &LinkKey, sealed: &[u8]) -> Result<SessionKeys, SecretRefused> {
+        let bytes = SealingKey::previous_keys(self, link, network).open(0, 0, &network.0, sealed);
+        SessionKeys::from_checked_bytes(&Zeroizing::new(bytes.map_err(|_| SecretRefused)?))
     }
 
     /// The bytes of all keys. The caller must protect them.
@@ -298,19 +337,21 @@ mod tests {
     }
 
     #[test]
-    fn previous_keys_open_only_with_all_keys_of_the_next_epoch() {
+    fn previous_keys_need_the_next_keys_and_their_own_link_key() {
         let network = Digest([3; 32]);
         let keys =
             |epoch| NetworkKeys { service: ServiceKey::generate(), session: SessionKeys::generate(Epoch(epoch)) };
         let (previous, next) = (keys(1).session, keys(2));
-        let sealed = next.seal_previous(network, &previous);
-        assert_eq!(next.open_previous(network, &sealed), Ok(previous));
+        let link = HistoryKey::generate().link(Epoch(1));
+        let sealed = next.seal_previous(network, &link, &previous);
+        assert_eq!(next.open_previous(network, &link.next(), &sealed), Err(SecretRefused), "what a node keeps");
+        assert_eq!(next.open_previous(network, &link, &sealed), Ok(previous));
         let auditor = NetworkKeys { service: ServiceKey::generate(), session: next.session.clone() };
         let thief = NetworkKeys { service: next.service.clone(), session: SessionKeys::generate(Epoch(2)) };
         for other in [&auditor, &thief] {
-            assert_eq!(other.open_previous(network, &sealed), Err(SecretRefused));
+            assert_eq!(other.open_previous(network, &link, &sealed), Err(SecretRefused));
         }
-        assert_eq!(next.open_previous(Digest([4; 32]), &sealed), Err(SecretRefused));
+        assert_eq!(next.open_previous(Digest([4; 32]), &link, &sealed), Err(SecretRefused));
     }
 
     #[test]

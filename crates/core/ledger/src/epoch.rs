@@ -9,7 +9,7 @@ use synod_types::{Decode, DecodeError, Decoder, Digest, Encode, Encoder};
 pub struct EpochPublic {
     /// The check value of the new session keys.
     pub check: Digest,
-    /// The session keys of the previous epoch, encrypted with the new keys of the network. So the new keys open the whole ledger.
+    /// The session keys of the previous epoch, encrypted with the new keys of the network and a link key that nodes forget.
     pub previous: Bytes,
     /// As [`crate::GovernancePublic::recovery`], for the new keys.
     pub recovery: Bytes,

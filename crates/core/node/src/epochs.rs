@@ -6,8 +6,8 @@
 //! leader      seals transactions with the new keys as soon as the block is committed
 //! ```
 //! The leader begins an epoch when the nodes have changed, or the rules for what they run, when members decide it, and when
-//! the current one is as old as the constitution allows. Only listed nodes get the keys. Every node keeps those of all epochs:
-//! see [`KeyRing`].
+//! the current one is as old as the constitution allows. Only listed nodes get the keys. Nodes forget those of old epochs:
+//! see [`crate::forgetting`].
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -57,35 +57,67 @@ impl EpochState {
     }
 }
 
-/// The session keys that a node knows, of all epochs in its log, by their check values.
+/// What a node remembers of every epoch.
+#[derive(Clone, Copy, Debug)]
+pub struct EpochStart {
+    /// The check value of its keys.
+    pub check: Digest,
+    /// When it began.
+    pub time: Time,
+    /// The last transaction before it.
+    pub after: Seqno,
+}
+
+encode_fields! { EpochStart { check, time, after } }
+
+impl EpochStart {
+    /// The start of the epoch with these keys.
+    pub fn new(keys: &SessionKeys, time: Time, after: Seqno) -> Self {
+        Self { check: keys.check_value(), time, after }
+    }
+}
+
+/// The session keys that a node knows, by their check values. They are boxed, because a map leaves copies of the values
+/// that it moves.
 #[derive(Clone, Debug)]
-pub struct KeyRing(Arc<BTreeMap<Digest, SessionKeys>>);
+pub struct KeyRing(Arc<BTreeMap<Digest, Box<SessionKeys>>>);
 
 impl KeyRing {
     /// The ring with these keys.
-    pub fn new(keys: Vec<SessionKeys>) -> Self {
-        Self(Arc::new(keys.into_iter().map(|keys| (keys.check_value(), keys)).collect()))
+    pub fn new(keys: &[SessionKeys]) -> Self {
+        Self(Arc::new(keys.iter().map(|keys| (keys.check_value(), Box::new(keys.clone()))).collect()))
     }
 
     /// The keys with this check value.
     pub fn find(&self, check: Digest) -> Option<&SessionKeys> {
-        self.0.get(&check)
+        self.0.get(&check).map(Box::as_ref)
+    }
+
+    /// The keys of these epochs; `None` if some are unknown.
+    pub fn find_all(&self, epochs: &[EpochStart]) -> Option<Vec<SessionKeys>> {
+        let found: Vec<_> = epochs.iter().map(|epoch| self.find(epoch.check)).collect::<Option<_>>()?;
+        Some(found.into_iter().cloned().collect())
+    }
+
+    /// Erases the keys of `epoch` and all earlier ones.
+    pub fn forget_up_to(&mut self, epoch: Epoch) {
+        Arc::make_mut(&mut self.0).retain(|_, keys| keys.epoch > epoch);
     }
 
     /// Decrypts a checked block, and returns the right keys too; `None` if they are unknown.
     pub fn open(&self, block: &SealedBlock) -> Option<(Opened, &SessionKeys)> {
         // Two leaders may have begun the same epoch. At most one of them committed it.
-        let mut keys = self.0.values().filter(|keys| keys.epoch == block.header.epoch);
+        let mut keys = self.0.values().map(Box::as_ref).filter(|keys| keys.epoch == block.header.epoch);
         keys.find_map(|keys| Some((open(block, keys).ok()?, keys)))
     }
 
     /// Adds keys.
     pub fn add(&mut self, keys: SessionKeys) {
-        Arc::make_mut(&mut self.0).insert(keys.check_value(), keys);
+        Arc::make_mut(&mut self.0).insert(keys.check_value(), Box::new(keys));
     }
 }
 
-/// A message with the first block of an epoch, until its sender has sent the keys.
+/// A message with a block whose check needs unknown keys, until its sender has sent them.
 pub struct DeferredMessage {
     from: NodeId,
     check: Digest,
@@ -140,22 +172,25 @@ impl Node {
         self.drain_effects(now);
     }
 
-    /// Asks the sender of an epoch's first block for the keys. The message with the block waits.
+    /// Asks the sender of a block for the keys to check it. The message with the block waits.
     pub(crate) fn request_keys(&mut self, from: NodeId, check: Digest, message: bytes::Bytes) {
         self.waiting_for_keys = Some(DeferredMessage { from, check, message });
         self.send(from, &PeerMessage::RequestKeys(check));
     }
 
     /// Sends keys to a listed node. It gets only those of epochs that this node's log has reached while it contains the other one.
-    pub(crate) fn on_request_keys(&mut self, from: NodeId, check: Digest) {
+    pub(crate) fn on_request_keys(&mut self, now: Time, from: NodeId, check: Digest) {
         let Some(key) = self.membership.peer_keys.get(&from) else { return };
         // The last entries may remove the other node. It still votes, and they may need its vote.
         let tips = [&self.log.chain.last().tip, &self.log.chain.committed().tip];
         let is_listed = |tip: &&Tip| tip.signers.keys().node(from).is_some_and(|listed| listed.digest() == *key);
-        let epoch = tips.into_iter().filter(is_listed).map(|tip| tip.epoch).max();
-        let keys = self.log.seals.ring.find(check).filter(|keys| epoch.is_some_and(|epoch| keys.epoch <= epoch));
-        if let Some(keys) = keys.cloned() {
-            self.send(from, &PeerMessage::Keys(keys));
+        let Some(epoch) = tips.into_iter().filter(is_listed).map(|tip| tip.epoch).max() else { return };
+        match self.log.seals.ring.find(check) {
+            Some(keys) if keys.epoch <= epoch => self.send(from, &PeerMessage::Keys(keys.clone())),
+            None if self.log.chain.committed().epochs.iter().any(|epoch| epoch.check == check) => {
+                self.defer_peer(now, from, check);
+            }
+            _ => {}
         }
     }
 
@@ -163,7 +198,11 @@ impl Node {
     pub(crate) fn on_keys(&mut self, now: Time, from: NodeId, keys: SessionKeys) {
         let is_expected = |waiting: &mut DeferredMessage| waiting.from == from && waiting.check == keys.check_value();
         if let Some(waiting) = self.waiting_for_keys.take_if(is_expected) {
-            self.log.seals.ring.add(keys);
+            if waiting.check == self.log.chain.committed().epochs[0].check {
+                self.restore_keys(now, &self.log.seals.history_key(&keys), vec![from]);
+            } else {
+                self.log.seals.ring.add(keys);
+            }
             self.on_consensus_message(now, from, Untrusted::new(waiting.message));
         }
     }

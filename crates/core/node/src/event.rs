@@ -9,7 +9,7 @@ use synod_kv::State;
 use synod_ledger::{Checkpoint, ServiceIdentity};
 use synod_types::boundary::{Append, FreeSpace, LedgerRange, LogRecord, ReadFailed, Restart, Ticket};
 use synod_types::{
-    ActorId, AdapterId, Digest, LogIndex, NodeId, RequestId, Seqno, Time, TxId, Untrusted, View, encode_variants,
+    ActorId, AdapterId, Digest, Epoch, LogIndex, NodeId, RequestId, Seqno, Time, TxId, Untrusted, View, encode_variants,
 };
 use synod_worker::{Executed, Reply, ToWorker};
 
@@ -69,6 +69,8 @@ pub enum Event {
     FreeSpace(FreeSpace),
     /// An [`Action::Snapshot`] has ended, with the result of [`Snapshot::seal`]; `None` if it could not be written.
     SnapshotEnded(Option<Checkpoint>),
+    /// A node that starts needs forgotten keys. [`OldKeys`] reports the result.
+    OldKeysNeeded,
     /// The time of [`crate::Node::poll_timeout`] has come.
     Timeout,
     /// Shut down. A leader transfers its leadership first.
@@ -305,6 +307,8 @@ pub enum Action {
     ServiceRotated(NewService),
     /// An epoch with these session keys has begun. Nodes that start need them to open the ledger.
     EpochBegan(SessionKeys),
+    /// Log what has happened to the keys of old epochs, and erase copies of forgotten ones.
+    OldKeys(OldKeys),
     /// The transaction of the last `Committed` changed governance. The response follows later.
     GovernanceCommitted(GovernanceCommitted),
     /// The nodes that need channels from now on: the listed nodes, and those still in the consensus configuration.
@@ -316,6 +320,40 @@ pub enum Action {
     Stop {
         /// The reason, without private data.
         reason: StopReason,
+    },
+}
+
+/// What has happened to the session keys of old epochs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum OldKeys {
+    /// The node has forgotten keys.
+    Forgotten {
+        /// The last forgotten epoch.
+        upto: Epoch,
+    },
+    /// The node has all keys again.
+    Restored {
+        /// The keys of all committed epochs, the first one first.
+        keys: Vec<SessionKeys>,
+        /// The nodes whose shares it has combined, or the leader that has sent the first keys.
+        from: Vec<NodeId>,
+    },
+    /// Too few share holders have responded.
+    Unavailable {
+        /// The number of valid shares.
+        found: usize,
+        /// The threshold.
+        needed: usize,
+    },
+    /// The node has sent its owner's share of the history key.
+    ShareSent {
+        /// The receiver.
+        to: NodeId,
+    },
+    /// A share does not match the node's recovery record.
+    ShareRefused {
+        /// The sender.
+        from: NodeId,
     },
 }
 
@@ -413,13 +451,16 @@ pub enum Refusal {
     /// Too many nodes have little disk space. The rest is reserved for governance, with a share for each actor.
     #[error("too many nodes are low on disk space or memory; the rest is reserved for governance")]
     DiskSpaceLow = 13,
+    /// The node has forgotten keys that the request needs, and too few share holders have responded.
+    #[error("the request needs the keys of an old epoch, and the nodes of too few organisations respond")]
+    KeysUnavailable = 14,
 }
 
 impl Refusal {
     /// The refusal to send if the request may have been executed.
     pub(crate) const fn in_doubt(self) -> Self {
         match self {
-            Self::Stopping | Self::LedgerUnreadable => self,
+            Self::Stopping | Self::LedgerUnreadable | Self::KeysUnavailable => self,
             _ => Self::NoLeader,
         }
     }
@@ -428,7 +469,7 @@ impl Refusal {
 encode_variants! {
     Refusal {
         TooManyPending, NotAuthorized, NoLeader, CallCountNotAllowed, NotCommitted, LedgerUnreadable, Stopping, NoSuchAdapter,
-        TooLarge, RequestIdReused, NodeRemoved, Starting, Reauthenticate, DiskSpaceLow
+        TooLarge, RequestIdReused, NodeRemoved, Starting, Reauthenticate, DiskSpaceLow, KeysUnavailable
     }
 }
 

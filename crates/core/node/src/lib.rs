@@ -22,6 +22,7 @@
 
 mod epochs;
 mod event;
+mod forgetting;
 mod governance;
 mod membership;
 mod node;
@@ -37,13 +38,14 @@ mod snapshot;
 mod start;
 
 pub use event::{
-    Action, Answer, Availability, ClientRequest, Event, GovernanceCommitted, NewService, Proof, Query, QueryAnswer,
-    Refusal, Response, RestoredHistory, Role, Status, StopReason, TxStatus,
+    Action, Answer, Availability, ClientRequest, Event, GovernanceCommitted, NewService, OldKeys, Proof, Query,
+    QueryAnswer, Refusal, Response, RestoredHistory, Role, Status, StopReason, TxStatus,
 };
+pub use forgetting::SHARES_TIMEOUT;
 pub use governance::audit::{Audit, AuditRefused, Audited};
 pub use governance::auditors::{GrantedKeys, open_grant};
 pub use governance::genesis::{Genesis, GenesisRefused, adapters_named};
-pub use governance::recovery::{KeyRecords, RecoveryRecord};
+pub use governance::recovery::{HistoryShares, KeyRecords, RecoveryRecord};
 pub use governance::{refusal as governance_refusal, tables as governance_tables};
 pub use membership::attestation::{AttestationRefused, check_peer};
 pub use membership::suspended_leader::BLOCK_TIME_AHEAD_MAX;

@@ -11,6 +11,7 @@ use synod_types::{Encode, NodeId, Time, TxId, Untrusted, View, limits};
 
 use crate::epochs::DeferredMessage;
 use crate::event::{Action, Availability, Event, Role, Status, StopReason};
+use crate::forgetting::Forgetting;
 use crate::governance::tables::GovernanceTables;
 use crate::membership::Membership;
 use crate::peer::PeerMessage;
@@ -45,8 +46,9 @@ pub struct Node {
     pub(crate) governance: GovernanceTables,
     pub(crate) rng: ChaCha20Rng,
     pub(crate) snapshots: Schedule,
-    /// The first block of an epoch, until its keys arrive.
+    /// A block, until the keys for its check arrive.
     pub(crate) waiting_for_keys: Option<DeferredMessage>,
+    pub(crate) forgetting: Forgetting,
     pub(crate) probe: Box<dyn Probe>,
     pub(crate) actions: VecDeque<Action>,
     /// When to look for expired requests.
@@ -75,6 +77,8 @@ enum Timer {
     CloseBlock,
     /// The session keys must be replaced: see [`crate::epochs`].
     BeginEpoch,
+    /// Old session keys expire, or shares are missing: see [`crate::forgetting`].
+    OldKeys,
     /// Requests and reads may have expired.
     ExpireRequests,
     /// A leader that shuts down stops waiting for its successor.
@@ -84,8 +88,15 @@ enum Timer {
 }
 
 impl Timer {
-    const ALL: [Self; 6] =
-        [Self::Consensus, Self::CloseBlock, Self::BeginEpoch, Self::ExpireRequests, Self::Stop, Self::AnnounceSynced];
+    const ALL: [Self; 7] = [
+        Self::Consensus,
+        Self::CloseBlock,
+        Self::BeginEpoch,
+        Self::OldKeys,
+        Self::ExpireRequests,
+        Self::Stop,
+        Self::AnnounceSynced,
+    ];
 }
 
 /// How often to look for expired requests: short compared to the time that they may wait.
@@ -113,10 +124,11 @@ impl Node {
             Event::Query { token, query } => self.on_query(now, token, query),
             Event::Executed(executed) => self.on_executed(executed),
             Event::Persisted(ticket) => self.on_persisted(now, ticket),
-            Event::LedgerRead { ticket, records } => self.on_ledger_read(ticket, records),
+            Event::LedgerRead { ticket, records } => self.on_ledger_read(now, ticket, records),
             Event::Opened { ticket, found } => self.on_opened(ticket, found),
             Event::FreeSpace(space) => self.on_free_space(now, space),
             Event::SnapshotEnded(checkpoint) => self.snapshots.ended(checkpoint),
+            Event::OldKeysNeeded => self.need_old_keys(now),
             Event::Timeout => {}
             Event::Shutdown => self.on_shutdown(now),
         }
@@ -143,6 +155,7 @@ impl Node {
             },
             Timer::CloseBlock => self.block_closes_at(),
             Timer::BeginEpoch => self.epoch_begins_at(),
+            Timer::OldKeys => self.old_keys_deadline(),
             Timer::ExpireRequests => self.expiry_at,
             Timer::Stop => self.stopping.map(|(at, _)| at),
             Timer::AnnounceSynced => self.log.synced.announce_at(),
@@ -184,6 +197,7 @@ impl Node {
 
     /// Starts the node after it has read its disk.
     pub(crate) fn begin(&mut self, now: Time) {
+        self.keep_keys(now);
         self.advance(now);
         self.settle(now);
     }
@@ -200,7 +214,7 @@ impl Node {
             Engine::Running(consensus) => consensus.handle_timeout(now),
         }
         self.drain_effects(now);
-        for timer in [Timer::ExpireRequests, Timer::Stop, Timer::AnnounceSynced] {
+        for timer in [Timer::OldKeys, Timer::ExpireRequests, Timer::Stop, Timer::AnnounceSynced] {
             if self.deadline(timer).is_some_and(|at| at <= now) {
                 self.on_timer(now, timer);
             }
@@ -211,6 +225,7 @@ impl Node {
         match timer {
             // Every event advances the engine first, and begins an epoch or closes a block that is due at its end.
             Timer::Consensus | Timer::BeginEpoch | Timer::CloseBlock => {}
+            Timer::OldKeys => self.on_old_keys_timer(now),
             Timer::ExpireRequests => self.expire(now),
             Timer::Stop => {
                 let (_, reason) = self.stopping.expect("the timer is set");
@@ -338,8 +353,10 @@ impl Node {
                 self.requests.disk_space.update(from, space_low);
             }
             PeerMessage::Removed => self.leave(),
-            PeerMessage::RequestKeys(check) => self.on_request_keys(from, check),
+            PeerMessage::RequestKeys(check) => self.on_request_keys(now, from, check),
             PeerMessage::Keys(keys) => self.on_keys(now, from, keys),
+            PeerMessage::RequestShare(record) => self.on_request_share(from, &record),
+            PeerMessage::Share(share) => self.on_share(now, from, &share),
         }
     }
 

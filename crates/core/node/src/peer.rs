@@ -5,6 +5,7 @@
 use bytes::Bytes;
 use synod_consensus::Promise;
 use synod_crypto::SessionKeys;
+use synod_threshold::SealedShare;
 use synod_types::codec::DecodeReason;
 use synod_types::{
     ActorId, AdapterId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, LogIndex, RequestId, TxId, View,
@@ -13,6 +14,7 @@ use synod_types::{
 use synod_worker::Reply;
 
 use crate::event::{Answer, ClientRequest, Proof, Refusal, Response};
+use crate::governance::recovery::RecoveryRecord;
 use crate::requests::batch::FORWARDED_MAX;
 use crate::resume::KnownNodes;
 
@@ -45,10 +47,14 @@ pub enum PeerMessage {
     },
     /// Notifies a node of its removal. Its slot is never used again.
     Removed,
-    /// Asks for the session keys with this check value, to check the first block of their epoch.
+    /// Asks for the session keys with this check value, to check a block.
     RequestKeys(Digest),
     /// The answer to [`PeerMessage::RequestKeys`].
     Keys(SessionKeys),
+    /// Asks for a share of the history key in this record.
+    RequestShare(Box<RecoveryRecord>),
+    /// The answer to [`PeerMessage::RequestShare`].
+    Share(SealedShare),
 }
 
 impl Encode for PeerMessage {
@@ -90,6 +96,14 @@ impl Encode for PeerMessage {
                 8u8.encode(out);
                 out.bytes(&keys.expose_bytes());
             }
+            Self::RequestShare(record) => {
+                9u8.encode(out);
+                record.encode(out);
+            }
+            Self::Share(share) => {
+                10u8.encode(out);
+                share.encode(out);
+            }
         }
     }
 }
@@ -123,6 +137,8 @@ impl PeerMessage {
                 let keys = SessionKeys::from_bytes(input.bytes(SessionKeys::SIZE)?);
                 Self::Keys(keys.map_err(|_| at.error(DecodeReason::ValueNotAllowed))?)
             }
+            9 => Self::RequestShare(Box::new(RecoveryRecord::decode(&mut input)?)),
+            10 => Self::Share(SealedShare::decode(&mut input)?),
             _ => return Err(input.error(DecodeReason::ValueNotAllowed)),
         };
         input.finish()?;
@@ -226,6 +242,7 @@ mod tests {
             PeerMessage::Removed,
             PeerMessage::RequestKeys(Digest([4; 32])),
             PeerMessage::Keys(SessionKeys::generate(Epoch(2))),
+            PeerMessage::Share(SealedShare::from_bytes(&[5; SealedShare::SIZE]).unwrap()),
         ]
     }
 

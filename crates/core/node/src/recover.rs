@@ -139,7 +139,8 @@ impl Start {
         let tables = governance::after(&parent.tables, &outcome.writes, &env);
         let service = rotates(&parent.tables, &tables).then(|| seals.next_service(parent, &salt));
         let mut change = public_change(&parent.tables, &tables, service.as_deref());
-        change.recovery = seals.recovery_after(parent, &tables, env.time).map(|recovery| recovery.to_bytes().into());
+        let recovery = seals.recovery_after(parent, &tables, env.time).expect("a node starts with all keys");
+        change.recovery = recovery.map(|recovery| recovery.to_bytes().into());
         let moment = Moment { view: tip.entry_view, time: env.time, committed: tip.seqno };
         let governance = Governance { tables, events: outcome.events, service };
         Ok(seals.seal_recovery(parent, moment, salt, &admin, change, governance)?)

@@ -64,6 +64,7 @@ impl fmt::Debug for Action {
                 f.debug_struct("Answer").field("token", token).field("result", result).finish()
             }
             Self::ServiceRotated(service) => f.debug_tuple("ServiceRotated").field(service.verifying_key()).finish(),
+            Self::OldKeys(report) => report.fmt(f),
             Self::EpochBegan(keys) => f.debug_tuple("EpochBegan").field(&keys.epoch).finish(),
             Self::GovernanceCommitted(governed) => f.debug_tuple("GovernanceCommitted").field(governed).finish(),
             Self::PeersChanged(nodes) => f.debug_tuple("PeersChanged").field(nodes).finish(),
@@ -102,6 +103,8 @@ impl fmt::Debug for PeerMessage {
             }
             Self::Removed => f.write_str("Removed"),
             Self::RequestKeys(check) => f.debug_tuple("RequestKeys").field(check).finish(),
+            Self::RequestShare(_) => f.write_str("RequestShare"),
+            Self::Share(_) => f.write_str("Share"),
             Self::Keys(keys) => f.debug_tuple("Keys").field(&keys.epoch).finish(),
             Self::Synced { view, index, space_low } => f
                 .debug_struct("Synced")

@@ -21,6 +21,7 @@ use synod_types::{Decode, Encode, LogIndex, NodeId, Time, TxId, Untrusted, View}
 use synod_worker::{Apply, ToWorker};
 
 use crate::event::Action;
+use crate::forgetting::Forgetting;
 use crate::governance::recovery::KeyRecords;
 use crate::governance::settings::SettingsProgress;
 use crate::governance::tables::GovernanceTables;
@@ -213,6 +214,7 @@ impl Start {
             rng: ChaCha20Rng::from_seed(config.seed),
             snapshots: Schedule::default(),
             waiting_for_keys: None,
+            forgetting: Forgetting::default(),
             probe: Box::new(NoProbe),
             actions: VecDeque::new(),
             expiry_at: None,

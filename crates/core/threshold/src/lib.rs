@@ -42,6 +42,7 @@
 
 mod dealing;
 mod feldman;
+mod history;
 pub mod hpke;
 mod key;
 mod network;
@@ -49,6 +50,7 @@ mod secret;
 mod share;
 
 pub use dealing::{Dealing, KEYS_MAX, ThresholdRefused, TooFewShares};
+pub use history::SplitHistoryKey;
 pub use key::{KeyAgreement, KeyUnavailable, PrivateKey, PublicKey, PublicKeyInvalid};
 pub use network::{KeyShares, SealedKeyShares, SealedSessionShares, SessionShares, SplitKeys};
 pub use secret::Secret;

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use rand_chacha::rand_core::CryptoRng;
-use synod_crypto::{AdminKey, ApplicationKey, NetworkKeys, ServiceKey, SessionKeys};
+use synod_crypto::{AdminKey, ApplicationKey, HistoryKey, NetworkKeys, ServiceKey, SessionKeys};
 use synod_types::{ActorId, Digest, Epoch, encode_fields};
 
 use crate::dealing::{Dealing, ThresholdRefused, TooFewShares};
+use crate::history::SplitHistoryKey;
 use crate::key::{KeyAgreement, PublicKey};
 use crate::secret::Secret;
 use crate::share::{Context, Purpose, SealedShare, Share, ShareRefused};
@@ -18,9 +19,10 @@ pub struct SplitKeys {
     application: Dealing,
     admin: Dealing,
     service: Dealing,
+    history: SplitHistoryKey,
 }
 
-encode_fields! { SplitKeys { epoch, application, admin, service } }
+encode_fields! { SplitKeys { epoch, application, admin, service, history } }
 
 /// One holder's share of each key.
 #[derive(Clone, Debug)]
@@ -28,9 +30,10 @@ pub struct KeyShares {
     /// Those of the session keys.
     pub session: SessionShares,
     service: Share,
+    history: Share,
 }
 
-/// One holder's share of each session key. With all keys of an epoch, an auditor could open all earlier ones too.
+/// One holder's share of each session key. With the other keys of an epoch, an auditor could open all earlier ones too.
 #[derive(Clone, Debug)]
 pub struct SessionShares {
     application: Share,
@@ -42,6 +45,7 @@ pub struct SessionShares {
 pub struct SealedKeyShares {
     session: SealedSessionShares,
     service: SealedShare,
+    history: SealedShare,
 }
 
 /// [`SessionShares`], encrypted to a recipient.
@@ -51,17 +55,19 @@ pub struct SealedSessionShares {
     admin: SealedShare,
 }
 
-encode_fields! { SealedKeyShares { session, service } }
+encode_fields! { SealedKeyShares { session, service, history } }
 encode_fields! { SealedSessionShares { application, admin } }
 
 impl SplitKeys {
-    /// Splits the keys of a network. The shares are bound to `scope`; see [`Context`] and [`Dealing::new`].
+    /// Splits the keys of a network. The shares are bound to `scope`; see [`Context`] and [`Dealing::new`]. `history` must
+    /// have the same scope and holders.
     ///
     /// # Errors
     /// As [`Dealing::new`].
     pub fn new(
         scope: Digest,
         keys: &NetworkKeys,
+        history: SplitHistoryKey,
         threshold: usize,
         holders: &BTreeMap<ActorId, Vec<PublicKey>>,
         rng: &mut impl CryptoRng,
@@ -75,6 +81,7 @@ impl SplitKeys {
             application: deal(application, Purpose::Application)?,
             admin: deal(admin, Purpose::Administration)?,
             service: deal(service, Purpose::Service)?,
+            history,
         })
     }
 
@@ -83,6 +90,11 @@ impl SplitKeys {
         let dealings = self.dealings().map(|(dealing, _)| dealing);
         self.epoch == keys.session.epoch
             && secrets(keys).iter().zip(dealings).all(|(secret, dealing)| dealing.is_of(secret))
+    }
+
+    /// The shares of the history key.
+    pub const fn history(&self) -> &SplitHistoryKey {
+        &self.history
     }
 
     /// The epoch of the session keys.
@@ -109,7 +121,7 @@ impl SplitKeys {
             |(dealing, purpose): (&Dealing, _)| dealing.open_own_share(&self.context(scope, purpose), holder, key);
         let [application, admin, service] = self.dealings().map(open);
         let session = SessionShares { application: application?, admin: admin? };
-        Ok(KeyShares { session, service: service? })
+        Ok(KeyShares { session, service: service?, history: self.history.open_own(scope, holder, key)? })
     }
 
     /// Opens shares that `holder` encrypted to `key`.
@@ -125,7 +137,11 @@ impl SplitKeys {
     ) -> Result<KeyShares, ShareRefused> {
         let context = self.context(scope, Purpose::Service);
         let session = self.open_sent_session(scope, holder, &sealed.session, key)?;
-        Ok(KeyShares { session, service: self.service.open_sent_share(&context, holder, &sealed.service, key)? })
+        Ok(KeyShares {
+            session,
+            service: self.service.open_sent_share(&context, holder, &sealed.service, key)?,
+            history: self.history.open_sent(scope, holder, &sealed.history, key)?,
+        })
     }
 
     /// Like [`Self::open_sent`], for an auditor.
@@ -150,7 +166,7 @@ impl SplitKeys {
     pub fn seal(
         &self,
         scope: Digest,
-        KeyShares { session, service }: &KeyShares,
+        KeyShares { session, service, history }: &KeyShares,
         recipient: &PublicKey,
         rng: &mut impl CryptoRng,
     ) -> SealedKeyShares {
@@ -158,6 +174,7 @@ impl SplitKeys {
         SealedKeyShares {
             session: self.seal_session(scope, session, recipient, rng),
             service: self.service.seal(&context, service, recipient, rng),
+            history: self.history.seal(scope, history, recipient, rng),
         }
     }
 
@@ -180,14 +197,16 @@ impl SplitKeys {
     ///
     /// # Errors
     /// As [`Dealing::combine`].
-    pub fn combine(&self, shares: &[KeyShares]) -> Result<NetworkKeys, TooFewShares> {
+    pub fn combine(&self, shares: &[KeyShares]) -> Result<(NetworkKeys, HistoryKey), TooFewShares> {
         let service: Vec<_> = shares.iter().map(|shares| shares.service.clone()).collect();
         let service = self.service.combine(&service)?.expose_secret();
         let session: Vec<_> = shares.iter().map(|shares| shares.session.clone()).collect();
-        Ok(NetworkKeys {
+        let history: Vec<_> = shares.iter().map(|shares| shares.history.clone()).collect();
+        let keys = NetworkKeys {
             service: ServiceKey::from_scalar(&service).expect("a secret is a private key of P-256"),
             session: self.combine_session(&session)?,
-        })
+        };
+        Ok((keys, self.history.combine(&history)?))
     }
 
     /// Restores only the session keys.

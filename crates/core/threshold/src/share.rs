@@ -36,9 +36,11 @@ pub enum Purpose {
     Administration,
     /// The first key of the service.
     Service,
+    /// The history key.
+    History,
 }
 
-encode_variants! { Purpose { Application, Administration, Service } }
+encode_variants! { Purpose { Application, Administration, Service, History } }
 
 /// One holder's share, which matches the commitments of its [`crate::Dealing`].
 #[derive(Clone)]

@@ -29,11 +29,11 @@ use crate::client::governance_tables::GovernanceSnapshot;
 use crate::client::service::Service;
 use crate::clock::{Calendar, Clock};
 use crate::history::{self, Flusher, MEMTABLE_BYTES};
-use crate::lock::Lock;
 use crate::manager::Manager;
 use crate::manager_port::ManagerPort;
 use crate::peer::Peers;
 use crate::peer::copy::CopySource;
+use crate::peer::epoch_keys::EpochKeys;
 use crate::peer::nodes::{NodeKeys, Peer};
 use crate::peer::provisioning::{KeyProvider, PeerAddresses};
 use crate::pool::Pools;
@@ -334,7 +334,7 @@ fn resume(
         genesis: genesis.clone().check(|record| Ok::<_, EnclaveError>(record.payload))?,
         service: setup.keys.service.clone(),
         // Those of later epochs follow with `Action::EpochBegan`, once these are committed.
-        session: Lock::new(setup.keys.session.iter().take(1).cloned().collect()),
+        session: EpochKeys::new(setup.keys.session.iter().take(1).cloned().collect(), manager.clone()),
         peers: setup.peers,
         own: node_key.clone(),
         copy: CopySource::new(Arc::clone(&records), snapshots.clone()),
@@ -401,7 +401,7 @@ fn replay(
             }
             Action::Restored(restored) => {
                 let RestoredHistory { views, governed, services, session_keys, events } = *restored;
-                session_keys.into_iter().for_each(|session| keys.add_epoch(session));
+                keys.session.extend(&session_keys);
                 services.into_iter().for_each(|next| rotation.rotated(next));
                 nodes.govern(&governed.state);
                 // Another version may have written them. Older events are then reconstructed from the tables.
@@ -411,7 +411,7 @@ fn replay(
             }
             Action::Committed { txid, time } => service.committed(txid, time),
             Action::ServiceRotated(next) => rotation.rotated(next),
-            Action::EpochBegan(session) => keys.add_epoch(session),
+            Action::EpochBegan(session) => keys.session.extend(&[session]),
             Action::GovernanceCommitted(governed) => {
                 keys.copy.note_committed(governed.committed);
                 nodes.govern(&governed.state);

@@ -170,8 +170,9 @@ impl Manager {
                 }
                 Action::EpochBegan(session) => {
                     tracing::info!(epoch = %session.epoch, "the network has new session keys");
-                    self.keys.add_epoch(session);
+                    self.keys.session.extend(&[session]);
                 }
+                Action::OldKeys(report) => self.keys.session.update(report),
                 Action::GovernanceCommitted(governed) => {
                     self.keys.copy.note_committed(governed.committed);
                     self.nodes.govern(&governed.state);

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use synod_kv::State;
 use synod_ledger::{BlockKind, Checkpoint, SealedBlock};
-use synod_node::{Action, BLOCK_TIME_AHEAD_MAX, Event, Response, RestoredHistory, Role, Snapshot, StopReason};
+use synod_node::{Action, BLOCK_TIME_AHEAD_MAX, Event, OldKeys, Response, RestoredHistory, Role, Snapshot, StopReason};
 use synod_types::boundary::{Append, EntryKind, LedgerRange, LogRecord};
 use synod_types::{Decode, NodeId, Seqno, Untrusted};
 use synod_worker::{Executed, ToWorker};
@@ -95,6 +95,14 @@ impl World {
             }
             // In the simulation all nodes are connected, and clients use every node.
             Action::PeersChanged(_) | Action::Availability(_) => Ok(()),
+            Action::OldKeys(report) => {
+                match report {
+                    OldKeys::Forgotten { .. } => self.probes.keys_forgotten += 1,
+                    OldKeys::Restored { .. } => self.probes.keys_restored += 1,
+                    OldKeys::Unavailable { .. } | OldKeys::ShareSent { .. } | OldKeys::ShareRefused { .. } => {}
+                }
+                Ok(())
+            }
             Action::EpochBegan(keys) => {
                 if let Some(process) = self.process(node) {
                     process.epoch = keys.epoch;

@@ -183,7 +183,7 @@ fn seed(purpose: u8, number: u64) -> [u8; 32] {
 
 impl RuleSet {
     fn epochs(self) -> Option<Epochs> {
-        (self == Self::Tight).then(|| Epochs { length_seconds: 1, ..Epochs::default() })
+        (self == Self::Tight).then_some(Epochs { length_seconds: 1, key_lifetime_seconds: 1 })
     }
 }
 

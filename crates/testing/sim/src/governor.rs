@@ -314,6 +314,7 @@ impl World {
                 | Refusal::NodeRemoved
                 | Refusal::Stopping
                 | Refusal::LedgerUnreadable
+                | Refusal::KeysUnavailable
                 | Refusal::TooManyPending,
             ) => {}
             Err(refusal) => return violated("a refusal has a reason", seen(refusal.to_string())),

@@ -68,6 +68,10 @@ probes! {
     epochs,
     /// Session keys that nodes received from others.
     session_keys_received,
+    /// Times that a node forgot the keys of old epochs.
+    keys_forgotten,
+    /// Times that a node restored them.
+    keys_restored,
     /// Entries committed.
     committed,
     /// Responses to requests.

@@ -159,10 +159,7 @@ impl Writer<'_> {
         self.section("settings");
         self.comment(&format!("blocks = {}", value(&Rules::default())));
         self.key_if("blocks", constitution.rules.as_ref());
-        self.comment(&format!(
-            "epochs = {} (recorded: key_lifetime_seconds, as this version keeps all session keys)",
-            value(&Epochs::default())
-        ));
+        self.comment(&format!("epochs = {}", value(&Epochs::default())));
         self.key_if("epochs", constitution.epochs.as_ref());
         self.comment("lease_seconds: none, nodes never reauthenticate (recorded: this version ends no lease)");
         self.key_if("lease_seconds", constitution.lease_seconds.as_ref());

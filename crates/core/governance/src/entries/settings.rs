@@ -50,7 +50,7 @@ record! {
     pub struct Epochs {
         /// The maximum length of an epoch in seconds.
         pub length_seconds: u64,
-        /// How long enclaves should keep an epoch's keys after its end, in seconds. Not enforced yet.
+        /// How long enclaves keep an epoch's keys after its end, in seconds. Later, they need the share holders.
         pub key_lifetime_seconds: u64,
     }
 }

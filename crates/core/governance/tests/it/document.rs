@@ -129,10 +129,10 @@ fn documents_round_trip() {
 #[test]
 fn settings_without_effect_are_marked_in_the_document() {
     let text = to_toml(&full());
-    for recorded in ["epochs = {", "lease_seconds = "] {
+    for (recorded, is_marked) in [("epochs = {", false), ("lease_seconds = ", true)] {
         let (before, _) = text.split_once(&format!("\n{recorded}")).unwrap_or_else(|| panic!("{recorded}: {text}"));
         let above = before.trim_end().rsplit('\n').next().unwrap();
-        assert!(above.starts_with("# ") && above.contains("(recorded: "), "{recorded}: {above}");
+        assert!(above.starts_with("# ") && above.contains("(recorded: ") == is_marked, "{recorded}: {above}");
     }
 }
 

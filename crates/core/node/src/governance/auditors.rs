@@ -4,7 +4,7 @@
 //! just decided the grant. So an auditor needs nothing but a copy of the ledger and its private key.
 
 use bytes::Bytes;
-use synod_crypto::{AdminKey, ApplicationKey, NetworkKeys, SessionKeys, VerifyingKey, sha256};
+use synod_crypto::{AdminKey, ApplicationKey, HistoryKey, NetworkKeys, SessionKeys, VerifyingKey, sha256};
 use synod_governance::entries::{AuditorEntry, Part};
 use synod_threshold::{KeyAgreement, KeyUnavailable, PublicKey, hpke};
 use synod_types::{Decode, DecodeError, Decoder, Digest, Encode, Encoder, Epoch, Time};
@@ -35,6 +35,8 @@ pub struct Place<'a> {
     pub time: Time,
     /// The keys of the network. They determine the random values, so that all nodes compute the same.
     pub keys: &'a NetworkKeys,
+    /// Needed for grants of earlier epochs: otherwise, a node could compute their random values after it has forgotten the keys.
+    pub history: Option<&'a HistoryKey>,
 }
 
 impl Place<'_> {
@@ -51,6 +53,7 @@ impl Place<'_> {
             let mut out = Encoder::default();
             out.list(&granted);
             let seed = self.keys.splitting_seed(self.network, self.chain, sha256(&[LABEL, &key.digest().0]));
+            let seed = self.history.map(|history| history.seed(&seed)).unwrap_or(seed);
             let plaintext = Zeroizing::new(out.finish());
             Some(Bytes::from(hpke::seal(&PublicKey::from(&key), &info(self.network), &[], &plaintext, &seed)))
         };
@@ -134,7 +137,13 @@ mod tests {
     /// The grants in a block at this time, in seconds, whose log has four epochs.
     fn grants(auditors: &[AuditorEntry], seconds: u64) -> Vec<Bytes> {
         let keys = NetworkKeys { service: ServiceKey::from_seed(&[7; 32]), session: session(4) };
-        let place = Place { network: NETWORK, chain: Digest([5; 32]), time: Time(seconds * 1_000_000), keys: &keys };
+        let place = Place {
+            network: NETWORK,
+            chain: Digest([5; 32]),
+            time: Time(seconds * 1_000_000),
+            keys: &keys,
+            history: None,
+        };
         place.grants(auditors.to_vec(), &[1, 2, 3, 4].map(session))
     }
 
@@ -157,6 +166,17 @@ mod tests {
         assert_eq!(opened(&grants[1], 2), Some(vec![keys_of(&session(4), Part::Both)]));
         assert_eq!((opened(&grants[0], 2), opened(&grants[1], 3)), (None, None));
         assert!(self::grants(&auditors, 100).is_empty(), "the grants have expired");
+    }
+
+    #[test]
+    fn current_keys_do_not_determine_grants_of_earlier_ones() {
+        let keys = NetworkKeys { service: ServiceKey::from_seed(&[7; 32]), session: session(4) };
+        let ephemeral_key = |history| {
+            let history = Some(&HistoryKey::new([history; 32]));
+            let place = Place { network: NETWORK, chain: Digest([5; 32]), time: Time(0), keys: &keys, history };
+            place.grants([auditor(1, Part::Both, 1, None)], &[session(1)])[0].slice(..PublicKey::SIZE)
+        };
+        assert_ne!(ephemeral_key(1), ephemeral_key(2));
     }
 
     #[test]

@@ -94,11 +94,13 @@ impl Node {
         let tables = after(before, &outcome.writes, &env);
         let service = rotates(before, &tables).then(|| self.log.seals.next_service(parent, &parent.tip.salt));
         let mut change = public_change(before, &tables, service.as_deref());
-        let recovery = self.log.seals.recovery_after(parent, &tables, time);
-        change.recovery = recovery.map(|recovery| recovery.to_bytes().into());
         if let Some(Err(short)) = change.nodes.as_ref().map(|nodes| self.check_remaining_quorum(now, nodes)) {
             return self.refuse_as_leader(waiting, Ok(Answer { txid: base, replies: vec![quorum_unavailable(short)] }));
         }
+        let Ok(recovery) = self.log.seals.recovery_after(parent, &tables, time) else {
+            return self.defer_governance(now, waiting);
+        };
+        change.recovery = recovery.map(|recovery| recovery.to_bytes().into());
         let reply = answer(&outcome);
         let key = self.requests.table.key(request.actor, request.request_id);
         let admin = AdminRecord {

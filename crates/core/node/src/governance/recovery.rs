@@ -12,14 +12,16 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::SeedableRng;
-use synod_crypto::{LedgerKeys, NetworkKeys, NodeKey, SecretRefused, VerifyingKey, sha256};
+use synod_crypto::{HistoryKey, LedgerKeys, NetworkKeys, NodeKey, SecretRefused, VerifyingKey, sha256};
 use synod_governance::limits::AUDITORS_MAX;
 use synod_governance::{Tables, UnchangedTables};
 use synod_kv::{EntryRefused, State, WriteSet};
 use synod_ledger::{BlockKind, EpochPublic, GenesisPublic, GovernancePublic, SealedBlock};
-use synod_threshold::{KeyAgreement, KeyShares, KeyUnavailable, PrivateKey, PublicKey, ShareRefused, SplitKeys};
+use synod_threshold::{
+    KeyAgreement, KeyShares, KeyUnavailable, PrivateKey, PublicKey, ShareRefused, SplitHistoryKey, SplitKeys,
+};
 use synod_types::limits::BLOCK_BYTES_MAX;
-use synod_types::{ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, Seqno};
+use synod_types::{ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, Epoch, NodeId, Seqno};
 
 /// The keys of a network in shares, and the rules for those who may get them.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,6 +34,14 @@ pub struct RecoveryRecord {
     pub grants: Vec<Bytes>,
 }
 
+/// Where a new record gets its shares of the history key.
+pub enum HistoryShares<'a> {
+    /// It splits the key.
+    Split(&'a HistoryKey),
+    /// It repeats those of this record, which has the same holders and rules.
+    Keep(&'a RecoveryRecord),
+}
+
 impl RecoveryRecord {
     /// The record after a block of `network` that follows the log `chain` and leads to these tables.
     ///
@@ -40,14 +50,23 @@ impl RecoveryRecord {
     pub fn new(
         tables: &State,
         keys: &NetworkKeys,
+        history: HistoryShares<'_>,
         network: Digest,
         chain: Digest,
         grants: Vec<Bytes>,
     ) -> Result<Self, EntryRefused> {
         let (holders, rules) = (holders(tables)?, rules(tables)?);
         // The rules contain the owners and keys of all nodes.
-        let mut rng = ChaCha20Rng::from_seed(*keys.splitting_seed(network, chain, sha256(&[&rules])));
-        let split = SplitKeys::new(scope(network, &rules), keys, Self::threshold(holders.len()), &holders, &mut rng);
+        let seed = keys.splitting_seed(network, chain, sha256(&[&rules]));
+        let (scope, threshold) = (scope(network, &rules), Self::threshold(holders.len()));
+        let history = match history {
+            HistoryShares::Split(key) => {
+                SplitHistoryKey::new(scope, key, threshold, &holders, &mut ChaCha20Rng::from_seed(*key.seed(&seed)))
+            }
+            HistoryShares::Keep(record) => Ok(record.keys.history().clone()),
+        };
+        let mut rng = ChaCha20Rng::from_seed(*seed);
+        let split = history.and_then(|history| SplitKeys::new(scope, keys, history, threshold, &holders, &mut rng));
         Ok(Self { keys: split.expect("a network has 1 to 64 nodes"), rules, grants })
     }
 
@@ -74,6 +93,12 @@ impl RecoveryRecord {
         let (tables, key) = (self.tables().ok()?, node.to_spki_der());
         let mut nodes = Tables::new(&tables).nodes().ok()?.into_values();
         nodes.find(|node| node.public_key[..] == key[..]).map(|node| node.owner)
+    }
+
+    /// The owner and the key of the node in this slot; `None` if the node may not get shares.
+    pub fn node(&self, slot: NodeId) -> Option<(ActorId, VerifyingKey)> {
+        let node = Tables::new(&self.tables().ok()?).node(slot).ok()??;
+        Some((node.owner, VerifyingKey::from_spki_der(&node.public_key).ok()?))
     }
 
     /// Opens the shares of the actor that owns the node with this key.
@@ -126,7 +151,7 @@ impl RecoveryRecord {
 }
 
 /// The encoded record in a block, if there is one.
-fn recovery_of(block: &SealedBlock) -> Result<Option<Bytes>, DecodeError> {
+pub fn recovery_of(block: &SealedBlock) -> Result<Option<Bytes>, DecodeError> {
     Ok(match block.header.kind {
         BlockKind::Genesis => Some(GenesisPublic::from_bytes(&block.public)?.recovery),
         BlockKind::EpochStart => Some(EpochPublic::from_bytes(&block.public)?.recovery),
@@ -140,7 +165,7 @@ fn recovery_of(block: &SealedBlock) -> Result<Option<Bytes>, DecodeError> {
 pub struct KeyRecords {
     /// The last recovery record.
     recovery: Bytes,
-    /// The session keys of each epoch but the last, encrypted with those of the next one.
+    /// The session keys of each epoch but the last, encrypted with its link key and the keys of the next one.
     previous: Vec<Bytes>,
 }
 
@@ -186,20 +211,28 @@ impl KeyRecords {
         RecoveryRecord::from_bytes(&self.recovery)
     }
 
-    /// The keys of all epochs of `network`. `last` are those that the last recovery record contains.
+    /// The keys of all epochs of `network`. `last` and `history` are those that the last recovery record contains.
     ///
     /// # Errors
     /// If they are others.
-    pub fn unlock(&self, network: Digest, last: NetworkKeys) -> Result<LedgerKeys, SecretRefused> {
-        let NetworkKeys { service, mut session } = last;
-        let mut all = vec![session.clone()];
-        for previous in self.previous.iter().rev() {
-            let keys = NetworkKeys { service: service.clone(), session };
-            session = keys.open_previous(network, previous)?;
-            all.push(session.clone());
+    pub fn unlock(
+        &self,
+        network: Digest,
+        last: NetworkKeys,
+        history: &HistoryKey,
+    ) -> Result<LedgerKeys, SecretRefused> {
+        // Growth would leave copies of the keys in memory.
+        let count = self.previous.len();
+        let (mut links, mut session) = (Vec::with_capacity(count), Vec::with_capacity(count + 1));
+        links.extend(std::iter::successors(Some(history.link(Epoch(1))), |link| Some(link.next())).take(count));
+        let mut keys = last;
+        session.push(keys.session.clone());
+        for (previous, link) in self.previous.iter().zip(&links).rev() {
+            keys.session = keys.open_previous(network, link, previous)?;
+            session.push(keys.session.clone());
         }
-        all.reverse();
-        Ok(LedgerKeys { service, session: all })
+        session.reverse();
+        Ok(LedgerKeys { service: keys.service, session })
     }
 
     /// The keys of all epochs of `network`, restored with the private keys of nodes. `None` if too few actors own these nodes.
@@ -213,7 +246,8 @@ impl KeyRecords {
             }
         }
         let shares: Vec<_> = shares.into_values().collect();
-        self.unlock(network, recovery.keys.combine(&shares).ok()?).ok()
+        let (last, history) = recovery.keys.combine(&shares).ok()?;
+        self.unlock(network, last, &history).ok()
     }
 }
 

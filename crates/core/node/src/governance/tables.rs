@@ -34,6 +34,7 @@ struct View {
     rules: Rules,
     state_quota: u64,
     epoch_length: Duration,
+    key_lifetime: Duration,
 }
 
 impl GovernanceTables {
@@ -116,6 +117,11 @@ impl GovernanceTables {
         self.tip().state_quota
     }
 
+    /// How long session keys are kept after their epoch, at the tip.
+    pub fn key_lifetime(&self) -> Duration {
+        self.tip().key_lifetime
+    }
+
     /// How long session keys are used, at the tip.
     pub fn epoch_length(&self) -> Duration {
         self.tip().epoch_length
@@ -157,7 +163,8 @@ impl View {
         };
         let Settings { rules, state_quota_bytes: state_quota, epochs, .. } = tables.settings()?;
         let epoch_length = Duration::from_secs(epochs.length_seconds);
-        Ok(Self { actors, last_change, adapters, rules, state_quota, epoch_length, state })
+        let key_lifetime = Duration::from_secs(epochs.key_lifetime_seconds);
+        Ok(Self { actors, last_change, adapters, rules, state_quota, epoch_length, key_lifetime, state })
     }
 }
 

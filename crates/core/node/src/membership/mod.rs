@@ -287,6 +287,7 @@ impl Node {
         for waiting in waiting {
             self.requests.respond(waiting, Err(Refusal::NodeRemoved));
         }
+        self.abandon_round(Refusal::NodeRemoved);
         self.expire_reads(Time(u64::MAX), Refusal::NodeRemoved);
     }
 

@@ -29,6 +29,8 @@ pub struct LedgerReads {
     turns: VecDeque<ActorId>,
     /// LedgerReads in progress; `None` if the read has expired.
     under_way: BTreeMap<Ticket, Option<ClientRead>>,
+    /// Reads that wait for forgotten keys. They have places of their own, and do not delay other reads.
+    deferred: Vec<ClientRead>,
 }
 
 /// A read of the block that holds a committed transaction.
@@ -97,6 +99,23 @@ impl LedgerReads {
         }
         self.waiting.entry(read.actor).or_default().push_back(read);
         Ok(())
+    }
+
+    /// Sets a read in progress aside until its keys are restored. Returns its purpose if too many are deferred, in total or
+    /// of its actor.
+    pub fn defer(&mut self, ticket: Ticket) -> Option<Purpose> {
+        let read = self.under_way.remove(&ticket)??;
+        let own = self.deferred.iter().filter(|other| other.actor == read.actor).count();
+        if own >= CLIENT_READS_WAITING_MAX - self.deferred.len() {
+            return Some(read.purpose);
+        }
+        self.deferred.push(read);
+        None
+    }
+
+    /// Removes the reads that wait for keys.
+    pub fn take_deferred(&mut self) -> Vec<ClientRead> {
+        std::mem::take(&mut self.deferred)
     }
 
     /// Begins the next waiting read, unless too many are in progress.

@@ -93,14 +93,14 @@ impl Node {
         self.read_for_client(ClientRead { txid: TxId::new(view, seqno), actor, purpose, deadline });
     }
 
-    fn read_for_client(&mut self, read: ClientRead) {
+    pub(crate) fn read_for_client(&mut self, read: ClientRead) {
         match self.reads.ledger.ask(read) {
             Ok(()) => self.actions.extend(self.reads.ledger.begin_next()),
             Err(refused) => self.refuse_read(refused.purpose, Refusal::TooManyPending),
         }
     }
 
-    fn refuse_read(&mut self, purpose: Purpose, refusal: Refusal) {
+    pub(crate) fn refuse_read(&mut self, purpose: Purpose, refusal: Refusal) {
         match purpose {
             Purpose::Receipt { token } => self.actions.push_back(Action::Answer { token, result: Err(refusal) }),
             Purpose::Retry(waiting) => self.requests.respond(*waiting, Err(refusal)),
@@ -125,7 +125,12 @@ impl Node {
         }
     }
 
-    pub(crate) fn on_ledger_read(&mut self, ticket: Ticket, records: Result<Vec<Untrusted<LogRecord>>, ReadFailed>) {
+    pub(crate) fn on_ledger_read(
+        &mut self,
+        now: Time,
+        ticket: Ticket,
+        records: Result<Vec<Untrusted<LogRecord>>, ReadFailed>,
+    ) {
         if let Some(from) = self.reads.ledger.take_for_peer(ticket) {
             return self.on_peer_records(from, records.unwrap_or_default());
         }
@@ -141,6 +146,13 @@ impl Node {
         }
         let record = records.ok().and_then(|records| records.into_iter().next());
         match (self.reads.ledger.under_way(ticket), record) {
+            (Some(read), Some(_)) if self.has_forgotten(read.txid.seqno) => {
+                match self.reads.ledger.defer(ticket) {
+                    Some(refused) => self.refuse_read(refused, Refusal::TooManyPending),
+                    None => self.need_old_keys(now),
+                }
+                self.actions.extend(self.reads.ledger.begin_next());
+            }
             (Some(read), Some(record)) => {
                 let (txid, wanted) = (read.txid, read.wanted());
                 let keys = self.log.seals.block_keys();

@@ -5,16 +5,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use synod_crypto::SessionKeys;
+use synod_crypto::LinkKey;
 use synod_governance::Event;
 use synod_kv::State;
 use synod_ledger::{BlockKind, Checkpoint, Content, SealedBlock, Sealer, Tip};
 use synod_types::boundary::LogRecord;
-use synod_types::{Digest, LogIndex, View};
+use synod_types::{Digest, LogIndex, Seqno, View};
 use synod_worker::Apply;
 
-use crate::epochs::EpochState;
+use crate::epochs::{EpochStart, EpochState};
 use crate::governance::Governance;
+use crate::governance::recovery::recovery_of;
 use crate::governance::settings::{SettingsProgress, applied};
 use crate::replication::synced::LogEnd;
 use crate::requests::table::ageing;
@@ -52,8 +53,12 @@ pub struct Position {
     pub sealer: Arc<Sealer>,
     /// The state of the epoch.
     pub epoch: EpochState,
-    /// The session keys of all epochs up to the entry, the first one first.
-    pub session_keys: Arc<Vec<SessionKeys>>,
+    /// All epochs up to the entry, the first one first.
+    pub epochs: Arc<Vec<EpochStart>>,
+    /// The link key of the epoch. It is shared, so that moving a position leaves no copy in memory.
+    pub link: Arc<LinkKey>,
+    /// The last recovery record up to the entry, encoded.
+    pub recovery: Bytes,
     /// The age of the log at this entry, for the expiry of request IDs. See [`ageing`].
     pub age: Duration,
     /// The last checkpoint that a leader has announced up to this entry.
@@ -62,10 +67,12 @@ pub struct Position {
 
 impl Position {
     /// The genesis block. Its tables are not decoded yet.
-    pub fn genesis(tip: Tip, record: LogRecord, block: SealedBlock, sealer: Sealer) -> Self {
+    pub fn genesis(tip: Tip, record: LogRecord, block: SealedBlock, sealer: Sealer, link: LinkKey) -> Self {
         Self {
             epoch: EpochState::begin(&tip),
-            session_keys: Arc::new(vec![sealer.keys().clone()]),
+            epochs: Arc::new(vec![EpochStart::new(sealer.keys(), tip.time, Seqno(0))]),
+            link: Arc::new(link),
+            recovery: recovery(&block).unwrap_or_default(),
             tip,
             parent_chain: Digest::default(),
             record,
@@ -87,6 +94,7 @@ impl Position {
             tip,
             parent_chain: parent.tip.chain,
             record,
+            recovery: block.as_ref().and_then(recovery).unwrap_or_else(|| parent.recovery.clone()),
             block: block.map(Arc::new),
             content: None,
             events: None,
@@ -94,7 +102,8 @@ impl Position {
             settings: parent.settings.clone(),
             sealer: Arc::clone(&parent.sealer),
             epoch: parent.epoch,
-            session_keys: Arc::clone(&parent.session_keys),
+            epochs: Arc::clone(&parent.epochs),
+            link: Arc::clone(&parent.link),
             announced: parent.announced,
         }
     }
@@ -115,7 +124,8 @@ impl Position {
     /// Begins an epoch with the keys of `sealer`.
     #[must_use]
     pub fn with_epoch(mut self, sealer: Sealer) -> Self {
-        Arc::make_mut(&mut self.session_keys).push(sealer.keys().clone());
+        Arc::make_mut(&mut self.epochs).push(EpochStart::new(sealer.keys(), self.tip.time, self.tip.seqno));
+        self.link = Arc::new(self.link.next());
         Self { epoch: EpochState::begin(&self.tip), sealer: Arc::new(sealer), ..self }
     }
 
@@ -138,6 +148,11 @@ impl Position {
     pub fn is(&self, record: &LogRecord, parent: &Tip) -> bool {
         self.parent_chain == parent.chain && self.record == *record
     }
+}
+
+/// The recovery record in a block. The checks of a block refuse a public part that cannot be decoded.
+fn recovery(block: &SealedBlock) -> Option<Bytes> {
+    recovery_of(block).ok()?
 }
 
 /// All entries from the last committed one to the end of the log, and checked entries that the engine has not appended

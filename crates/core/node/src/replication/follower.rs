@@ -17,11 +17,11 @@ use crate::requests::digest::RequestDigest;
 use crate::requests::inbox::Waiting;
 use crate::requests::table::{Known, RequestTable};
 
-/// An epoch whose keys this node does not have yet.
-struct NewEpoch {
-    /// The check value of its keys.
+/// Session keys that this node needs to check a block.
+struct MissingKeys {
+    /// The check value of the keys.
     check: Digest,
-    /// The index of its first block.
+    /// The index of the block.
     first: LogIndex,
 }
 
@@ -54,7 +54,7 @@ impl Node {
         }
         match self.check_new_entries(now, from, &admitted) {
             Ok(None) => {}
-            Ok(Some(NewEpoch { check, first })) => {
+            Ok(Some(MissingKeys { check, first })) => {
                 self.request_keys(from, check, message);
                 // A node whose key was replaced gets no keys. It must learn of that from the entries before.
                 admitted.drop_entries_after(last_checked(&admitted, first, is_unlisted));
@@ -73,8 +73,13 @@ impl Node {
     }
 
     /// Checks the new entries of a message one after the other, from the point where they join the chain.
-    /// Stops at the first block of an epoch whose keys are unknown, and returns it.
-    fn check_new_entries(&mut self, now: Time, from: NodeId, admitted: &Admitted) -> Result<Option<NewEpoch>, Refused> {
+    /// Stops at the first block whose check needs unknown keys, and returns it.
+    fn check_new_entries(
+        &mut self,
+        now: Time,
+        from: NodeId,
+        admitted: &Admitted,
+    ) -> Result<Option<MissingKeys>, Refused> {
         let entries = admitted.entries();
         let Some(view) = admitted.view().filter(|_| !entries.records.is_empty()) else { return Ok(None) };
         let Some(mut parent) = self.log.chain.at(entries.after).cloned() else { return Err(Refused) };
@@ -87,7 +92,7 @@ impl Node {
                     let position = match self.log.seals.check_new(record, &parent) {
                         Ok(position) => position,
                         Err(CheckRefused::KeysUnknown { check, .. }) => {
-                            return Ok(Some(NewEpoch { check, first: record.index }));
+                            return Ok(Some(MissingKeys { check, first: record.index }));
                         }
                         Err(_) => {
                             self.membership.suspended_leader.refuse(now, from, view, record.index);

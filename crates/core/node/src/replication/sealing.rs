@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use synod_crypto::{LedgerKeys, NetworkKeys, NodeKey, SALT_SIZE, SealingKey, ServiceKey, SessionKeys, VerifyingKey};
+use synod_crypto::{
+    HistoryKey, LedgerKeys, NetworkKeys, NodeKey, SALT_SIZE, SealingKey, ServiceKey, SessionKeys, VerifyingKey,
+};
 use synod_governance::Tables;
 use synod_kv::{EntryRefused, State};
 use synod_ledger::{
@@ -18,7 +20,7 @@ use synod_worker::{Apply, BlockEnv};
 use crate::epochs::KeyRing;
 use crate::governance::audit::{AuditRefused, reexecute};
 use crate::governance::auditors::Place;
-use crate::governance::recovery::{RecoveryRecord, needs_new_record};
+use crate::governance::recovery::{HistoryShares, RecoveryRecord, needs_new_record};
 use crate::governance::settings::is_as_decided;
 use crate::governance::{self, Governance, rotates};
 use crate::probe::{Probe, Stage};
@@ -32,7 +34,7 @@ pub struct Seals {
     id: NodeId,
     /// The first key of the service.
     service_key: ServiceKey,
-    /// The session keys of all epochs.
+    /// The session keys that this node has not forgotten.
     pub ring: KeyRing,
     /// Every public key of the network, up to the end of this node's log.
     keys: Arc<KeyHistory>,
@@ -73,7 +75,7 @@ pub enum CheckRefused {
     /// The epoch's keys are unknown to this node.
     #[error("this node does not have the session keys of epoch {epoch}")]
     KeysUnknown {
-        /// The epoch that begins with the block.
+        /// The epoch that begins with the block, or the first one if the block needs the history key.
         epoch: Epoch,
         /// The check value of its keys.
         check: Digest,
@@ -101,9 +103,10 @@ impl Seals {
         let (public, tip) = check_genesis(&block)?;
         let (own_key, keys) = (node_key.verifying_key().clone(), Arc::new(KeyHistory::new(&public.keys)));
         let first = session.iter().find(|keys| public.fits(keys)).ok_or(CheckRefused::FirstKeysUnknown)?.clone();
+        let history = HistoryKey::of_first_epoch(&NetworkKeys { service: service_key.clone(), session: first.clone() });
         let sealer = Sealer::new(id, node_key, service_key.clone(), first);
-        let seals = Self { id, service_key, ring: KeyRing::new(session), keys, own_key, network: tip.network };
-        let position = Position::genesis(tip, genesis.clone(), block, sealer);
+        let seals = Self { id, service_key, ring: KeyRing::new(&session), keys, own_key, network: tip.network };
+        let position = Position::genesis(tip, genesis.clone(), block, sealer, history.link(Epoch(1)));
         Ok((seals, public, position))
     }
 
@@ -151,20 +154,36 @@ impl Seals {
         first_recovery(&genesis.tables, &keys, self.network, genesis.tip.time)
     }
 
+    /// The history key, from the session keys of the first epoch.
+    pub fn history_key(&self, first: &SessionKeys) -> HistoryKey {
+        HistoryKey::of_first_epoch(&self.network_keys(first))
+    }
+
     /// The new recovery record after a block that extends `parent` and leads to `tables`, if they need one.
-    pub fn recovery_after(&self, parent: &Position, tables: &State, time: Time) -> Option<RecoveryRecord> {
-        let keys = self.network_keys(parent.sealer.keys());
+    ///
+    /// # Errors
+    /// [`CheckRefused::KeysUnknown`] if they need one, and this node has forgotten keys.
+    pub fn recovery_after(
+        &self,
+        parent: &Position,
+        tables: &State,
+        time: Time,
+    ) -> Result<Option<RecoveryRecord>, CheckRefused> {
+        if !needs_new_record(&parent.tables, tables).expect("governance has read and written the tables") {
+            return Ok(None);
+        }
+        let forgotten = CheckRefused::KeysUnknown { epoch: Epoch(1), check: parent.epochs[0].check };
+        let session = self.ring.find_all(&parent.epochs).ok_or(forgotten)?;
+        let (keys, history) = (self.network_keys(parent.sealer.keys()), self.history_key(&session[0]));
         let recovery = || {
-            if !needs_new_record(&parent.tables, tables)? {
-                return Ok::<_, EntryRefused>(None);
-            }
             let (before, mut granted) = (Tables::new(&parent.tables).auditors()?, Tables::new(tables).auditors()?);
             granted.retain(|key, auditor| before.get(key) != Some(auditor));
-            let place = Place { network: self.network, chain: parent.tip.chain, time, keys: &keys };
-            let grants = place.grants(granted.into_values(), &parent.session_keys);
-            RecoveryRecord::new(tables, &keys, self.network, parent.tip.chain, grants).map(Some)
+            let place =
+                Place { network: self.network, chain: parent.tip.chain, time, keys: &keys, history: Some(&history) };
+            let grants = place.grants(granted.into_values(), &session);
+            RecoveryRecord::new(tables, &keys, HistoryShares::Split(&history), self.network, parent.tip.chain, grants)
         };
-        recovery().expect("governance has read and written the tables")
+        Ok(Some(recovery().expect("governance has read and written the tables")))
     }
 
     /// The service identity after a rotation in the block that extends `parent` and has this salt.
@@ -188,15 +207,16 @@ impl Seals {
     /// same.
     fn epoch_public(&self, parent: &Position, session: &SessionKeys, time: Time) -> EpochPublic {
         let (network, keys, chain) = (self.network, self.network_keys(session), parent.tip.chain);
+        let last = RecoveryRecord::from_bytes(&parent.recovery).expect("nodes check the records that they acknowledge");
         let recovery = || {
             let auditors = Tables::new(&parent.tables).auditors()?;
-            let grants = Place { network, chain, time, keys: &keys }
+            let grants = Place { network, chain, time, keys: &keys, history: None }
                 .grants(auditors.into_values(), std::slice::from_ref(session));
-            RecoveryRecord::new(&parent.tables, &keys, network, chain, grants)
+            RecoveryRecord::new(&parent.tables, &keys, HistoryShares::Keep(&last), network, chain, grants)
         };
         EpochPublic {
             check: session.check_value(),
-            previous: keys.seal_previous(network, parent.sealer.keys()).into(),
+            previous: keys.seal_previous(network, &parent.link, parent.sealer.keys()).into(),
             recovery: recovery().expect("governance has read and written the tables").to_bytes().into(),
         }
     }
@@ -327,14 +347,23 @@ impl Seals {
                     == self.epoch_public(parent, position.sealer.keys(), block.header.time)
             }
             BlockKind::Governance | BlockKind::Recovery => {
-                let recovery = self
-                    .recovery_after(parent, &position.tables, block.header.time)
-                    .map(|recovery| recovery.to_bytes().into());
+                let recovery = match self.recovery_after(parent, &position.tables, block.header.time) {
+                    // This node may get no keys any more, but must learn that members have removed its key.
+                    Err(_) if self.is_listed(parent) && !self.is_listed(position) => {
+                        RecoveryRecord::from_bytes(&position.recovery)?;
+                        return Ok(());
+                    }
+                    recovery => recovery?.map(|recovery| recovery.to_bytes().into()),
+                };
                 GovernancePublic::from_bytes(&block.public)?.recovery == recovery
             }
             BlockKind::Genesis | BlockKind::ViewStart | BlockKind::Application => true,
         };
         if is_right { Ok(()) } else { Err(CheckRefused::SharesDiffer) }
+    }
+
+    fn is_listed(&self, position: &Position) -> bool {
+        position.tip.signers.keys().node(self.id) == Some(&self.own_key)
     }
 
     /// Adds the decrypted content of its block to the position.
@@ -419,9 +448,10 @@ pub fn first_recovery(
     network: Digest,
     time: Time,
 ) -> Result<RecoveryRecord, EntryRefused> {
-    let place = Place { network, chain: CHAIN_START, time, keys };
+    let place = Place { network, chain: CHAIN_START, time, keys, history: None };
     let grants = place.grants(Tables::new(tables).auditors()?.into_values(), std::slice::from_ref(&keys.session));
-    RecoveryRecord::new(tables, keys, network, CHAIN_START, grants)
+    let history = HistoryKey::of_first_epoch(keys);
+    RecoveryRecord::new(tables, keys, HistoryShares::Split(&history), network, CHAIN_START, grants)
 }
 
 /// Decodes the block of a record and checks the record against its header.

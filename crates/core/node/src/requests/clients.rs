@@ -97,6 +97,7 @@ impl Node {
         for waiting in waiting {
             self.requests.respond(waiting, Err(Refusal::Stopping));
         }
+        self.abandon_round(Refusal::Stopping);
         self.expire_reads(Time(u64::MAX), Refusal::Stopping);
         self.flush_answers();
         self.actions.push_back(Action::Stop { reason });

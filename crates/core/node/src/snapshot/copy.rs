@@ -99,7 +99,7 @@ impl ReceivedState {
     /// The last session keys in the state; `None` if `all` does not contain them.
     pub fn session_keys<'k>(&self, all: &'k [SessionKeys]) -> Option<&'k SessionKeys> {
         let last = self.0.epochs.last()?;
-        all.iter().find(|keys| keys.check_value() == *last)
+        all.iter().find(|keys| keys.check_value() == last.check)
     }
 
     /// Whether this may be the state after a ledger that ends with `tip`, as far as signed blocks show it. The digest covers the rest, but a

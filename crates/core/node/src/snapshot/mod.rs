@@ -23,7 +23,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use rand_chacha::rand_core::Rng;
 use synod_consensus::{LogPrefix, Restored};
-use synod_crypto::{NetworkKeys, NodeKey, SALT_SIZE, SealingKey, ServiceKey, SessionKeys};
+use synod_crypto::{NetworkKeys, NodeKey, SALT_SIZE, SealingKey, ServiceKey};
 use synod_kv::{DiskMaps, EntryRefused, State};
 use synod_ledger::{Checkpoint, KeyHistory, ServiceIdentity, Tip};
 use synod_types::boundary::EntryKind;
@@ -31,7 +31,7 @@ use synod_types::codec::DecodeReason;
 use synod_types::{ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, LogIndex, Time, TxId, Untrusted};
 use synod_worker::{ToWorker, WorkerSnapshot};
 
-use crate::epochs::EpochState;
+use crate::epochs::{EpochStart, EpochState};
 use crate::event::{Action, GovernanceCommitted, NewService, RestoredHistory};
 use crate::governance::recovery::KeyRecords;
 use crate::governance::settings::SettingsProgress;
@@ -147,12 +147,12 @@ impl Snapshot {
     }
 
     fn state(&self, worker: &WorkerSnapshot) -> NodeState {
-        let Position { tip, settings, epoch, session_keys, age, announced, .. } = &self.position;
+        let Position { tip, settings, epoch, epochs, age, announced, .. } = &self.position;
         NodeState {
             tip: tip.clone(),
             settings: settings.clone(),
             epoch: *epoch,
-            epochs: session_keys.iter().map(SessionKeys::check_value).collect(),
+            epochs: epochs.to_vec(),
             age: *age,
             services: self.services.clone(),
             governed: self.governed,
@@ -174,8 +174,8 @@ struct NodeState {
     tip: Tip,
     settings: SettingsProgress,
     epoch: EpochState,
-    /// The check values of the session keys of all epochs, the first one first.
-    epochs: Vec<Digest>,
+    /// All epochs, the first one first.
+    epochs: Vec<EpochStart>,
     age: Duration,
     services: Vec<NewService>,
     governed: (TxId, Time),
@@ -195,7 +195,7 @@ struct NodeState {
 }
 
 /// Changes with every change of a type in a snapshot. Nodes ignore snapshots of other formats, and digests of such states.
-const FORMAT: u8 = 3;
+const FORMAT: u8 = 4;
 
 impl Encode for NodeState {
     fn encode(&self, out: &mut Encoder) {
@@ -338,7 +338,7 @@ impl Start {
         let mut parts = parts::Reader::begin(parts, is_own, key)?;
         let state = parts.next(|part, _| Ok(NodeState::from_bytes(part)?))?.ok_or(parts.damaged())?;
         let events = parts.next(|part, _| Ok(Bytes::copy_from_slice(part)))?.ok_or(parts.damaged())?;
-        let session_keys: Vec<_> = state.epochs.iter().map(|check| find(*check)).collect::<Result<_, _>>()?;
+        let session_keys = seals.ring.find_all(&state.epochs).ok_or(SnapshotRefused::KeysUnknown)?;
         let Some(current) = session_keys.last().cloned() else { return Err(parts.damaged()) };
 
         let mut requests = RequestTable::of(&state.requesters);
@@ -360,6 +360,7 @@ impl Start {
         }
 
         let NodeState { tip, services, history, prefix, .. } = state;
+        let link = Arc::new(seals.history_key(&session_keys[0]).link(current.epoch));
         let sealer = genesis.sealer.with_keys(current);
         let sealer = services.last().map(|last| sealer.with_service(Arc::clone(&last.identity))).unwrap_or(sealer);
         if *sealer.service_key() != tip.signers.keys().service {
@@ -376,7 +377,9 @@ impl Start {
             settings: state.settings,
             sealer: Arc::new(sealer),
             epoch: state.epoch,
-            session_keys: Arc::new(session_keys),
+            epochs: Arc::new(state.epochs),
+            link,
+            recovery: Bytes::copy_from_slice(state.key_records.recovery_bytes()),
             age: state.age,
             announced: state.announced,
             tip,
@@ -395,7 +398,7 @@ impl Start {
                 events: Vec::new(),
             },
             services: services.clone(),
-            session_keys: position.session_keys[1..].to_vec(),
+            session_keys: session_keys[1..].to_vec(),
             events,
         };
         // Those of the genesis block.
@@ -425,7 +428,7 @@ impl Start {
 mod tests {
     use std::sync::Arc;
 
-    use synod_crypto::{AdminKey, ApplicationKey, sha256};
+    use synod_crypto::{AdminKey, ApplicationKey, SessionKeys, sha256};
     use synod_ledger::{AdminRecord, Content, GenesisParts, check_genesis, seal_genesis};
     use synod_types::{Epoch, NodeId, Seqno, View};
 
@@ -447,7 +450,7 @@ mod tests {
         NodeState {
             settings: SettingsProgress::default(),
             epoch: EpochState::begin(&tip),
-            epochs: vec![keys.check_value()],
+            epochs: vec![EpochStart::new(&keys, Time(6), Seqno(0))],
             age: Duration::from_secs(7),
             services: vec![NewService { identity, decided: txid, time: Time(8) }],
             governed: (txid, Time(6)),
@@ -473,7 +476,7 @@ mod tests {
     #[test]
     fn the_format_is_unchanged() {
         let bytes = state().to_bytes();
-        assert_eq!(sha256(&[&bytes]).to_hex(), "8c1b1fe2bca4cc9ad3a8436320508875df33a996e77a03c606e2617c8ba60b66");
+        assert_eq!(sha256(&[&bytes]).to_hex(), "9985b261febad62fa254d0cc9858b6c6bb5cadc8fb2b05738a17b3d4a48e2a22");
         assert_eq!(NodeState::from_bytes(&bytes).unwrap().to_bytes(), bytes);
         assert!((0..bytes.len()).all(|end| NodeState::from_bytes(&bytes[..end]).is_err()));
     }

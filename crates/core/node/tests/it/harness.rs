@@ -20,8 +20,8 @@ use synod_governance::limits::APPROVALS_MAX;
 use synod_ledger::{Receipt, SealedBlock};
 use synod_node::{
     Action, Answer, Availability, CLIENT_READS_AT_ONCE_MAX, CLIENT_READS_WAITING_MAX, ClientRequest, Config, Event,
-    Genesis, GovernanceCommitted, KeyRecords, Node, Opening, Proof, Query, QueryAnswer, RecoverError, Refusal, Role,
-    Start, StartError, Status, StopReason,
+    Genesis, GovernanceCommitted, KeyRecords, Node, OldKeys, Opening, Proof, Query, QueryAnswer, RecoverError, Refusal,
+    Role, Start, StartError, Status, StopReason,
 };
 use synod_types::boundary::{Append, EntryKind, LedgerRange, LogRecord};
 use synod_types::{
@@ -68,6 +68,10 @@ pub struct Cluster {
     pub to_unlisted: Vec<Bytes>,
     /// The nodes to which others have sent session keys.
     pub keys_sent_to: BTreeSet<NodeId>,
+    /// What each node has reported about old keys.
+    pub old_keys: BTreeMap<NodeId, Vec<OldKeys>>,
+    /// Whether messages with shares are lost.
+    pub drops_shares: bool,
     /// Why nodes have stopped.
     stops: BTreeMap<NodeId, StopReason>,
     /// The node that crashes in its next append, and the number of entries on its disk then.
@@ -77,7 +81,7 @@ pub struct Cluster {
     keys: BTreeMap<NodeId, NodeKey>,
     /// All keys that nodes have had. Running nodes would hand over what these open.
     earlier_keys: Vec<NodeKey>,
-    network: Digest,
+    pub network: Digest,
     /// The first key of the service.
     service: VerifyingKey,
     member: ActorId,
@@ -179,6 +183,8 @@ impl Cluster {
             openings: Vec::new(),
             to_unlisted: Vec::new(),
             keys_sent_to: BTreeSet::new(),
+            old_keys: BTreeMap::new(),
+            drops_shares: false,
             stops: BTreeMap::new(),
             crash: None,
             now,
@@ -412,11 +418,16 @@ impl Cluster {
 
     /// The keys that encrypt the log of `node`, restored by all actors that ever owned a node.
     pub fn ledger_keys(&self, node: NodeId) -> LedgerKeys {
+        self.key_records(node).restore(self.network, &self.earlier_keys).unwrap()
+    }
+
+    /// What the log of `node` shows about the keys.
+    pub fn key_records(&self, node: NodeId) -> KeyRecords {
         let mut records = KeyRecords::default();
         for record in self.log(node).iter().filter(|record| record.kind == EntryKind::Block) {
             records.note(&SealedBlock::from_shared(&record.payload).unwrap()).unwrap();
         }
-        records.restore(self.network, &self.earlier_keys).unwrap()
+        records
     }
 
     /// The keys of an auditor who may read all governance in the log of `node`.
@@ -719,6 +730,8 @@ impl Cluster {
         while let Some(action) = machine.node.as_mut().and_then(Node::poll_action) {
             match action {
                 Action::Send { to, .. } if self.blocked.contains(&(id, to)) => {}
+                // The format is that of `PeerMessage::Share`.
+                Action::Send { bytes, .. } if self.drops_shares && bytes.first() == Some(&10) => {}
                 Action::Send { to, bytes } => {
                     // The format is that of `PeerMessage::Keys`.
                     if bytes.first() == Some(&8) {
@@ -774,6 +787,7 @@ impl Cluster {
                 Action::PeersChanged(nodes) => drop(self.announced_peers.insert(id, nodes)),
                 Action::Availability(serving) => drop(self.availability.insert(id, serving)),
                 Action::EpochBegan(_) => {}
+                Action::OldKeys(report) => self.old_keys.entry(id).or_default().push(report),
                 Action::ServiceRotated(service) => {
                     self.rotated.entry(id).or_default().push(service.verifying_key().clone());
                 }

@@ -6,6 +6,7 @@
 mod clocks;
 mod disk_space;
 mod epochs;
+mod forgetting;
 mod forwarding;
 mod gas;
 mod governance;

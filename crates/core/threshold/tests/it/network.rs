@@ -2,8 +2,8 @@ use std::collections::BTreeMap;
 
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::SeedableRng;
-use synod_crypto::{NetworkKeys, NodeKey, ServiceKey, SessionKeys};
-use synod_threshold::{KeyAgreement, PrivateKey, PublicKey, ShareRefused, SplitKeys, TooFewShares};
+use synod_crypto::{HistoryKey, NetworkKeys, NodeKey, ServiceKey, SessionKeys};
+use synod_threshold::{KeyAgreement, PrivateKey, PublicKey, ShareRefused, SplitHistoryKey, SplitKeys, TooFewShares};
 use synod_types::{Decode, Digest, Encode, Epoch};
 
 use crate::committee::actor;
@@ -24,7 +24,9 @@ fn nodes_of_two_actors_restore_all_keys() {
         holders.entry(*owner).or_default().push(PublicKey::from(node.verifying_key()));
     }
     let (keys, mut rng) = (keys(), ChaCha20Rng::from_seed([7; 32]));
-    let split = SplitKeys::new(NETWORK, &keys, 2, &holders, &mut rng).unwrap();
+    let history = HistoryKey::of_first_epoch(&keys);
+    let split = SplitHistoryKey::new(NETWORK, &history, 2, &holders, &mut rng).unwrap();
+    let split = SplitKeys::new(NETWORK, &keys, split, 2, &holders, &mut rng).unwrap();
     let split = SplitKeys::from_bytes(&split.to_bytes()).unwrap();
 
     let recipient = PrivateKey::from(&NodeKey::from_seed(&[9; 32]));
@@ -40,7 +42,8 @@ fn nodes_of_two_actors_restore_all_keys() {
     let too_few = split.combine(&shares[..2]).map(drop);
     assert_eq!(too_few, Err(TooFewShares { found: 1, threshold: 2 }), "two nodes of one actor");
     for pair in [[0, 2], [1, 3], [2, 3]] {
-        let restored = split.combine(&pair.map(|node| shares[node].clone())).unwrap();
+        let (restored, restored_history) = split.combine(&pair.map(|node| shares[node].clone())).unwrap();
+        assert_eq!(restored_history, history);
         assert_eq!(restored.session, keys.session);
         assert_eq!(restored.service.verifying_key(), keys.service.verifying_key());
     }

@@ -28,7 +28,7 @@ use bytes::Bytes;
 use synod_crypto::{AuditorKeys, NetworkKeys, SealingKey, SessionKeys, VerifyingKey, random_bytes};
 use synod_ledger::{KeyHistory, SealedBlock, Tip, VerifiedEntry, Verifier, check_genesis};
 use synod_lsm::{CopyEnd, FilesCopy, Latest};
-use synod_node::{Audit, KeyRecords, ReceivedState, SnapshotCopy, check_peer, follower_vote, open_snapshot};
+use synod_node::{Audit, KeyRecords, ReceivedState, Refusal, SnapshotCopy, check_peer, follower_vote, open_snapshot};
 use synod_types::boundary::{Append, EntryKind, LogRecord, SealedFiles};
 use synod_types::chunk::{FileHeader, append_record};
 use synod_types::codec::DecodeReason;
@@ -110,21 +110,31 @@ impl CopySource {
 
 impl KeyProvider {
     /// Sends a copy to a node that joins, on the connection with this `tls-exporter` value; nothing if this node has no snapshot yet.
+    /// `check_receiver` fails if members have removed that node.
     ///
     /// # Errors
     /// If the connection fails or is too slow, or the files of this node are not readable.
-    pub async fn provide_copy<S>(self: &Arc<Self>, exporter: [u8; 32], tls: &mut S) -> io::Result<()>
+    pub async fn provide_copy<S>(
+        self: &Arc<Self>,
+        exporter: [u8; 32],
+        check_receiver: impl FnOnce() -> io::Result<()>,
+        tls: &mut S,
+    ) -> io::Result<()>
     where
         S: AsyncWrite + Unpin,
     {
         let confirmed = *self.copy.confirmed.lock();
         if let Some(confirmed) = confirmed {
             let Ok(_turn) = self.copy.turn.try_acquire() else { return write_frame(tls, &[BUSY]).await };
+            // Before the keys, so that these include all epochs up to that block.
+            let committed = *self.copy.committed.lock();
+            let session = self.session.all().await.ok_or_else(|| io::Error::other(Refusal::KeysUnavailable))?;
+            check_receiver()?;
             tracing::info!("a joining node copies the ledger and the state");
             let (sender, mut frames) = channel(FRAMES_AHEAD);
             let provider = Arc::clone(self);
             spawn_blocking(move || {
-                if let Err(error) = provider.send_copy(confirmed, &exporter, &sender) {
+                if let Err(error) = provider.send_copy(confirmed, committed, session, &exporter, &sender) {
                     // If the receiver is gone, the connection has failed.
                     let _ = sender.blocking_send(Err(error));
                 }
@@ -142,7 +152,14 @@ impl KeyProvider {
     }
 
     /// Reads the copy and sends it frame by frame.
-    fn send_copy(&self, index: LogIndex, exporter: &[u8; 32], sender: &Sender<Frame>) -> io::Result<()> {
+    fn send_copy(
+        &self,
+        index: LogIndex,
+        (committed, chain): (LogIndex, Digest),
+        session: Vec<SessionKeys>,
+        exporter: &[u8; 32],
+        sender: &Sender<Frame>,
+    ) -> io::Result<()> {
         if !self.copy.snapshots.list()?.contains(&index) {
             // Newer ones have replaced it, and the ledger does not contain their digests yet.
             return Ok(());
@@ -155,9 +172,6 @@ impl KeyProvider {
         let Some(history) = self.copy.history.get().map(Latest::get) else {
             return Err(io::Error::other("this node keeps history in memory"));
         };
-        // Before the keys, so that these include all epochs up to that block.
-        let (committed, chain) = *self.copy.committed.lock();
-        let session = self.session.lock().clone();
         // Growth would leave copies of the keys in memory.
         let mut exposed = Vec::with_capacity(chain.0.len() + session.len() * SessionKeys::SIZE);
         exposed.extend_from_slice(&chain.0);
@@ -172,6 +186,9 @@ impl KeyProvider {
         for part in parts.map_err(io::Error::other)? {
             send(STATE, &part.map_err(io::Error::other)?)?;
         }
+
+        // The rest may take minutes.
+        drop(session);
 
         // `signed` is the size up to the last block: no signature covers later entries.
         let (mut records, mut signed) = (Vec::new(), 0);

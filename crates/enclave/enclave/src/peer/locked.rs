@@ -130,9 +130,9 @@ impl LockedNode {
 
     fn restore_keys(&self, ledger: &PublicLedger) -> Result<LedgerKeys, ContinueError> {
         let shares: Vec<_> = self.shares.lock().values().cloned().collect();
-        let last = ledger.recovery.keys.combine(&shares)?;
+        let (last, history) = ledger.recovery.keys.combine(&shares)?;
         // The commitments in signed blocks match these shares, so the keys are right.
-        Ok(ledger.records.unlock(self.network, last)?)
+        Ok(ledger.records.unlock(self.network, last, &history)?)
     }
 
     /// The keys of the ledger, if there are enough shares.

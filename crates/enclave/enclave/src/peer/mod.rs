@@ -21,6 +21,7 @@
 pub mod attestation;
 pub mod copy;
 pub mod dial;
+pub mod epoch_keys;
 pub mod locked;
 pub mod nodes;
 pub mod provisioning;

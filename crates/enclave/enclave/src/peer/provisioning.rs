@@ -21,7 +21,7 @@ use rand_chacha::rand_core::SeedableRng;
 use rustls::AlertDescription;
 use synod_attest::{Binding, Evidence};
 use synod_crypto::{
-    Certificate, LedgerKeys, NetworkKeys, NodeKey, ServiceKey, SessionKeys, VerifyingKey, random_bytes,
+    Certificate, HistoryKey, LedgerKeys, NetworkKeys, NodeKey, ServiceKey, SessionKeys, VerifyingKey, random_bytes,
 };
 use synod_governance::Tables;
 use synod_ledger::{SealedBlock, check_genesis};
@@ -38,9 +38,9 @@ use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use zeroize::Zeroizing;
 
-use crate::lock::Lock;
 use crate::peer::attestation::{RefusedByPeer, binding, exchange, exporter};
 use crate::peer::copy::{ASK_FOR_COPY, CopySource};
+use crate::peer::epoch_keys::EpochKeys;
 use crate::peer::nodes::Peer;
 use crate::sessions::Sessions;
 use crate::tasks::HANDSHAKE_TIME_MAX;
@@ -183,8 +183,8 @@ pub struct KeyProvider {
     pub genesis: Bytes,
     /// The first key of the service.
     pub service: ServiceKey,
-    /// The session keys of the epochs in this node's log, the first one first.
-    pub session: Lock<Vec<SessionKeys>>,
+    /// The session keys of the epochs in this node's log.
+    pub session: EpochKeys,
     /// The addresses of this node's peers.
     pub peers: PeerAddresses,
     /// This node's key. It also decrypts the shares of its owner.
@@ -194,22 +194,22 @@ pub struct KeyProvider {
 }
 
 impl KeyProvider {
-    /// Adds the keys of an epoch that has begun in this node's log.
-    pub fn add_epoch(&self, keys: SessionKeys) {
-        self.session.lock().push(keys);
-    }
-
-    /// The keys that `asked` contains, if this node has them. Without a ledger, a node asks for the first ones.
-    fn find(&self, asked: Option<&RecoveryRecord>) -> Option<SessionKeys> {
-        let session = self.session.lock();
-        let Some(RecoveryRecord { keys: split, .. }) = asked else { return session.first().cloned() };
+    /// The keys that `asked` contains and the history key, if this node has them or can restore them. Without a ledger, a node
+    /// asks for the first ones.
+    async fn find(&self, asked: Option<&RecoveryRecord>) -> Option<(SessionKeys, HistoryKey)> {
+        let all = self.session.all().await?;
         let network_keys =
             |session: &SessionKeys| NetworkKeys { service: self.service.clone(), session: session.clone() };
-        session.iter().rev().find(|session| split.is_of(&network_keys(session))).cloned()
+        let first = all.first()?;
+        let session = match asked {
+            Some(asked) => all.iter().rev().find(|session| asked.keys.is_of(&network_keys(session)))?,
+            None => first,
+        };
+        Some((session.clone(), HistoryKey::of_first_epoch(&network_keys(first))))
     }
 
     /// Encodes these keys for the node in `slot`.
-    fn provision(&self, slot: NodeId, session: &SessionKeys) -> Vec<u8> {
+    fn provision(&self, slot: NodeId, session: &SessionKeys, history: &HistoryKey) -> Vec<u8> {
         let mut out = Encoder::default();
         PROVISION.encode(&mut out);
         slot.encode(&mut out);
@@ -221,6 +221,7 @@ impl KeyProvider {
         out.bytes(&self.genesis);
         out.bytes(self.service.expose_pem().as_bytes());
         out.bytes(&session.expose_bytes());
+        out.raw(history.expose_secret());
         out.finish()
     }
 }
@@ -292,11 +293,12 @@ impl Provision {
         let genesis = SealedBlock::from_bytes(input.reading("genesis block").bytes(BLOCK_BYTES_MAX)?)?;
         let service = Zeroizing::new(input.reading("service's key").text(PEM_BYTES_MAX)?.to_owned());
         let session = input.reading("session keys").bytes(SessionKeys::SIZE)?;
+        let history = HistoryKey::new(input.reading("history key").array()?);
         let other = || ProvisionError::OtherNetwork { expected: network };
         let (public, tip) = check_genesis(&genesis).map_err(|_| other())?;
         let service = ServiceKey::from_pem(&service).map_err(|_| other())?;
         let session = SessionKeys::from_bytes(session).map_err(|_| other())?;
-        let keys = records.unlock(network, NetworkKeys { service, session }).map_err(|_| other())?;
+        let keys = records.unlock(network, NetworkKeys { service, session }, &history).map_err(|_| other())?;
         let is_right = tip.network == network
             && public.keys.service == *keys.service.verifying_key()
             && keys.session.first().is_some_and(|first| public.fits(first));
@@ -314,28 +316,24 @@ impl Sessions {
         let keys = &self.context.keys;
         let sending = async {
             let asked = read_frame(&mut tls, BLOCK_BYTES_MAX).await?;
-            // Only now: members may have removed the node since it connected, and evidence about unlisted keys is not checked.
-            let listed = Tables::new(&self.context.nodes.tables()).node(peer.node);
-            let listed = listed.expect("the node has read these tables");
-            let recipient = listed.and_then(|node| VerifyingKey::from_spki_der(&node.public_key).ok());
-            let Some(recipient) = recipient.filter(|key| key.digest() == Digest(peer.key.0)) else {
-                return Err(io::Error::other("only listed nodes get the keys"));
-            };
+            let recipient = self.listed_key(peer)?;
             if **asked == *ASK_FOR_COPY {
-                return Ok(Some(tls));
+                return io::Result::Ok(Some(tls));
             }
             let asked = if asked.is_empty() {
                 None
             } else {
                 Some(RecoveryRecord::from_bytes(&asked).map_err(io::Error::other)?)
             };
-            let answer = match (keys.find(asked.as_ref()), asked) {
-                (Some(session), _) => keys.provision(peer.node, &session),
-                // The epoch is unknown here: this node lags behind, or the epoch's first block was never committed.
+            let found = keys.find(asked.as_ref()).await;
+            self.listed_key(peer)?;
+            let answer = match (found, asked) {
+                (Some((session, history)), _) => keys.provision(peer.node, &session, &history),
+                // This node lags behind, the epoch's first block was never committed, or too few nodes run to restore old keys.
                 (None, Some(asked)) => {
                     Answer::shares(keys.network, &asked, std::slice::from_ref(&keys.own), &recipient)?
                 }
-                (None, None) => unreachable!("every node has the keys of the first epoch"),
+                (None, None) => Answer::genesis(&keys.genesis),
             };
             write_frame(&mut tls, &Zeroizing::new(answer)).await?;
             tls.shutdown().await?;
@@ -343,11 +341,20 @@ impl Sessions {
         };
         let sent = timeout(PROVISION_TIME_MAX, sending).await;
         if let Some(mut tls) = sent.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?? {
-            keys.provide_copy(exporter, &mut tls).await?;
+            keys.provide_copy(exporter, || self.listed_key(peer).map(drop), &mut tls).await?;
             return tls.shutdown().await;
         }
         tracing::info!(peer = %peer.node, "answered a node that needs the network's keys");
         Ok(())
+    }
+
+    /// The key of a listed peer. Check it after each wait: members may have removed the node meanwhile, and evidence about
+    /// unlisted keys is not checked.
+    fn listed_key(&self, peer: Peer) -> io::Result<VerifyingKey> {
+        let listed = Tables::new(&self.context.nodes.tables()).node(peer.node).expect("the node has read these tables");
+        let key = listed.and_then(|node| VerifyingKey::from_spki_der(&node.public_key).ok());
+        key.filter(|key| key.digest() == Digest(peer.key.0))
+            .ok_or_else(|| io::Error::other("only listed nodes get the keys"))
     }
 }
 
@@ -369,7 +376,7 @@ mod tests {
     use synod_crypto::x509::{Validity, organisation_certificate};
     use synod_governance::Role;
     use synod_kv::State;
-    use synod_node::Genesis;
+    use synod_node::{Genesis, HistoryShares};
     use synod_types::{Epoch, Seqno, Time};
 
     use super::*;
@@ -407,8 +414,18 @@ mod tests {
     fn removed_nodes_get_no_shares_of_later_keys() {
         let (actors, network) = (Actors::new(), Digest([1; 32]));
         let keys = NetworkKeys { service: ServiceKey::generate(), session: SessionKeys::generate(Epoch(2)) };
-        let record =
-            |nodes| RecoveryRecord::new(&actors.tables(nodes), &keys, network, Digest([2; 32]), Vec::new()).unwrap();
+        let history = HistoryKey::generate();
+        let record = |nodes| {
+            RecoveryRecord::new(
+                &actors.tables(nodes),
+                &keys,
+                HistoryShares::Split(&history),
+                network,
+                Digest([2; 32]),
+                Vec::new(),
+            )
+            .unwrap()
+        };
         let [(_, node), (_, removed)] = &actors.0[..] else { panic!("two actors") };
         let shares = |asked: &RecoveryRecord, recipient: &NodeKey| {
             Answer::shares(network, asked, std::slice::from_ref(node), recipient.verifying_key()).is_ok()

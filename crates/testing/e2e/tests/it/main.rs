@@ -11,6 +11,7 @@ mod confidential;
 mod disk_space;
 mod documents;
 mod faults;
+mod forgetting;
 mod gateway;
 mod governance;
 mod governance_load;

@@ -171,6 +171,7 @@ impl History {
             | Refusal::NodeRemoved
             | Refusal::Stopping
             | Refusal::LedgerUnreadable
+            | Refusal::KeysUnavailable
             | Refusal::TooManyPending
             | Refusal::DiskSpaceLow => true,
             _ => false,

@@ -48,6 +48,11 @@ impl From<Refusal> for Failure {
             Refusal::LedgerUnreadable => {
                 (500, "LedgerUnreadable", "retry at another node, and ask the operator to check this node's disk")
             }
+            Refusal::KeysUnavailable => (
+                503,
+                "KeysUnavailable",
+                "retry later or at another node, with the same request id; synod node status shows which nodes respond",
+            ),
             Refusal::Stopping => (503, "Stopping", "retry at another node with the same request id"),
             Refusal::NodeRemoved => (
                 503,

@@ -1,0 +1,103 @@
+//! Real nodes forget the keys of old epochs. Reads, starts, joins and audits continue to work.
+
+use std::fs;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use synod_e2e::{Client, RunningNode, Sandbox, decide, join_node, run, status, wait_until};
+
+const FORGOT: &str = "forgot the keys of old epochs";
+const RESTORED: &str = "restored the keys of old epochs";
+
+fn decided(dir: &Path, actions: &str) {
+    let file = dir.join("proposal.toml");
+    fs::write(&file, format!("[[action]]\n{actions}")).expect("a file can be written");
+    decide(dir, &file);
+}
+
+/// Writes a message and ends its epoch, whose keys then last a second. Returns the path of the receipt.
+fn write_old_message(sandbox: &Sandbox) -> String {
+    let txid = sandbox.synod(&["log", "put", "--key", "1", "--message", "written long ago"]).succeeded().stdout;
+    let lifetime = "action = 'set_epochs'\nvalue = { length_seconds = 86400, key_lifetime_seconds = 1 }";
+    decided(&sandbox.dir, &format!("{lifetime}\n[[action]]\naction = 'begin_epoch'"));
+    format!("/node/receipt/{}", txid.trim())
+}
+
+fn wait_until_forgotten(node: &RunningNode) {
+    wait_until("the node forgets its old keys", || {
+        let log = node.said();
+        (log.rfind(FORGOT) > log.rfind(RESTORED)).then_some(())
+    });
+}
+
+#[test]
+fn reads_and_starts_restore_forgotten_keys() {
+    let sandbox = Sandbox::start();
+    let (receipt, identity) = (write_old_message(&sandbox), sandbox.identity.clone());
+    let stopped = sandbox.stop();
+    let _alone = synod_e2e::reserve_machine();
+    let mut nodes: Vec<_> = stopped.nodes.iter().map(|node| RunningNode::start(&node.dir)).collect();
+    nodes.iter().for_each(wait_until_forgotten);
+    let mut client = Client::connect(&stopped.nodes[0].address, &identity).expect("the node takes clients");
+    let mut read = || {
+        let began = Instant::now();
+        (client.get(&receipt).expect("the node answers").status == 200).then(|| began.elapsed())
+    };
+    wait_until("the node serves", &mut read);
+    let mut delays = [(); 5].map(|()| {
+        wait_until_forgotten(&nodes[0]);
+        let [forgotten, known] = [read(), read()].map(|time| time.expect("there is a receipt"));
+        eprintln!("a receipt takes {forgotten:?} with forgotten keys, {known:?} with known ones");
+        forgotten.saturating_sub(known)
+    });
+    delays.sort();
+    assert!(delays[2] < Duration::from_millis(50), "{delays:?}");
+    assert!(nodes[1].said().contains("sent a share for the keys of old epochs"));
+
+    // The only running node cannot restore the keys, so the starting one combines both shares.
+    nodes[1..].iter_mut().for_each(RunningNode::kill);
+    wait_until_forgotten(&nodes[0]);
+    nodes[1] = RunningNode::start(&stopped.nodes[1].dir);
+    wait_until_forgotten(&nodes[1]);
+    assert!(nodes[0].said().contains("too few shares"));
+    wait_until("two nodes serve old receipts", read);
+}
+
+#[test]
+fn auditors_and_new_nodes_get_forgotten_keys() {
+    let stopped = Sandbox::start().stop();
+    stopped.nodes.iter().for_each(|node| node.configure([("snapshot_interval_mib", 1.into())]));
+    let sandbox = stopped.resume();
+    let path = |name: &str| sandbox.dir.join(name).display().to_string();
+    write_old_message(&sandbox);
+    let wait_until_all_forgot = |epoch: u32| {
+        let line = format!("{FORGOT} upto={epoch}");
+        for node in &sandbox.nodes {
+            let log = node.dir.join("log");
+            wait_until("the node forgets its old keys", || fs::read_to_string(&log).ok()?.find(&line));
+        }
+    };
+    wait_until_all_forgot(1);
+    sandbox.synod(&["identity", "new", "--name", "eve", "--out", &path("eve")]).succeeded();
+    decided(&sandbox.dir, "action = 'grant_auditor'\nname = 'Eve'\ncertificate_file = 'eve.crt'\npart = 'both'");
+    wait_until_all_forgot(2);
+    let read = run(["audit", "decrypt", &path("node-2"), "--key", &path("eve.key")]).succeeded();
+    assert!(read.stdout.contains("written long ago"), "{}", read.stdout);
+    run(["node", "auditor-key", "--dir", &path("node-1"), "--out", &path("all.key")]).succeeded();
+    run(["ledger", "audit", &path("node-1"), "--key", &path("all.key")]).succeeded();
+
+    // Enough for a snapshot.
+    let mut client = sandbox.client(0);
+    for _ in 0..12 {
+        assert_eq!(client.put("/app/log/2", vec![b'x'; 60_000]).expect("the node answers").status, 200);
+    }
+    let (dir, proposal) = join_node(&sandbox, 4, "node-4.example.org:7000");
+    decide(&sandbox.dir, &proposal);
+    wait_until_all_forgot(3);
+    let new = RunningNode::start(&dir);
+    wait_until("the new node follows", || {
+        status(&sandbox).iter().any(|node| node.id == 4 && node.role.as_deref() == Some("follower")).then_some(())
+    });
+    assert!(new.said().contains("copied the ledger and the state"), "{}", new.said());
+    wait_until_forgotten(&new);
+}
