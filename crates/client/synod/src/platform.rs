@@ -217,9 +217,9 @@ pub async fn export_auditor_key(args: &NodeAuditorKeyArgs) -> Result<(), Failure
 pub fn refused(name: &str, error: &UnsealError) -> Failure {
     let hint = match error {
         UnsealError::OtherBuild { .. } => {
-            "start the version of the program that created the key; or, after an upgrade, seal the key for the new build: \
-             synod node reseal --dir DIR; \
-             if members have approved code, create a new key instead: synod node renew --dir DIR"
+            "after an upgrade, if members have rules for code, create a new key: synod node renew --dir DIR; \
+             without such rules, seal the key for the new build: synod node reseal --dir DIR; \
+             or start the version of the program that created the key"
         }
         _ => {
             "use the key file and the platform.key with which the node was created; if platform.key is lost, create a new key for the \
@@ -306,6 +306,7 @@ mod tests {
             refused.contains("sealed by build 0707070707070707") && refused.contains("synod node reseal"),
             "{refused}"
         );
+        assert!(refused.find("node renew").unwrap() < refused.find("node reseal").unwrap(), "{refused}");
         assert!(reseal(&node).unwrap());
         assert_eq!(unsealed(&node, &of_node(&node).unwrap(), SLOT_KEY_FILE).unwrap(), before);
         assert!(!reseal(&node).unwrap(), "nothing is left to do");
