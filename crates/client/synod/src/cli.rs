@@ -139,10 +139,10 @@ pub enum VerifyCommand {
     /// The evidence is bound to a random number, to the node's key and to this connection. It is compared with the node list
     /// and the members' rules for code and platforms.
     ///
-    /// Exit status 0: all are accepted; 1: one is refused or does not respond; 2: the command line is not valid; 4: one is
-    /// below --assurance. With --json: {"nodes": [{"id", "url", "accepted", "platform", "assurance", "code", "signed_at":
-    /// seconds since 1970, null for hardware, "measurements": {name: hex}, "reasons"}], "accepted": number, "assurance": that
-    /// of the weakest node, "has_rules"}.
+    /// Exit status 0: all are accepted; 1: one is refused, does not respond or is missing in the network file; 2: the command
+    /// line is not valid; 4: one is below --assurance. With --json: {"nodes": [{"id", "url", "accepted", "checked": false if it
+    /// is missing, "platform", "assurance", "code", "signed_at": seconds since 1970, null for hardware, "measurements": {name:
+    /// hex}, "reasons"}], "accepted": number, "assurance": that of the weakest node, "has_rules"}.
     Node(VerifyNodeArgs),
     /// Verify evidence from a file. Needs no network.
     ///

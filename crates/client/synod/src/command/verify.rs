@@ -28,6 +28,8 @@ struct Verdict {
     id: u64,
     url: String,
     accepted: bool,
+    /// False if the node was not asked for evidence, because the network file does not list it.
+    checked: bool,
     platform: Option<String>,
     assurance: Assurance,
     code: Option<String>,
@@ -172,7 +174,7 @@ fn report(
     let mut verdicts: Vec<_> = nodes.iter().map(|node| Verdict::new(node, constitution, now, scope)).collect();
     if scope != Scope::OneNode {
         let missing = constitution.nodes.keys().filter(|id| nodes.iter().all(|node| node.id != id.0));
-        verdicts.extend(missing.map(|id| Verdict::refused(id.0, "", "there is no evidence about this node".into())));
+        verdicts.extend(missing.map(|id| Verdict::unchecked(*id, scope)));
     }
     let networks: BTreeSet<_> =
         nodes.iter().filter_map(|node| Some(node.evidence().ok()?.binding.network.to_hex())).collect();
@@ -380,12 +382,22 @@ impl Verdict {
         }
     }
 
+    /// A node of the constitution that was not asked. It may run anything, so it is not accepted either.
+    fn unchecked(id: NodeId, scope: Scope) -> Self {
+        let reason = match scope {
+            Scope::Bundle => "the file contains no evidence about this node",
+            Scope::OneNode | Scope::AllNodes => "the network file does not list this node, so it was not asked",
+        };
+        Self { checked: false, ..Self::refused(id.0, "", reason.into()) }
+    }
+
     /// A node that proves nothing.
     fn refused(id: u64, url: &str, reason: String) -> Self {
         Self {
             id,
             url: url.into(),
             accepted: false,
+            checked: true,
             platform: None,
             assurance: Assurance::None,
             code: None,
@@ -415,8 +427,12 @@ impl Verified {
     fn text(&self) -> String {
         let mut text = String::from("node  platform     verdict   code              signed at\n");
         for node in &self.nodes {
-            let (platform, verdict) =
-                (node.platform.as_deref().unwrap_or("-"), if node.accepted { "accepted" } else { "refused" });
+            let platform = node.platform.as_deref().unwrap_or("-");
+            let verdict = match (node.accepted, node.checked) {
+                (true, _) => "accepted",
+                (false, true) => "refused",
+                (false, false) => "unknown",
+            };
             // The start is enough to compare by eye; JSON has the whole id.
             let code = node.code.as_ref().map_or("-", |code| &code[..16]);
             let signed_at = node.signed_at.map_or_else(|| "-".into(), |at| events::time(Time(at * 1_000_000)));

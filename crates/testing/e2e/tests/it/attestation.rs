@@ -304,3 +304,16 @@ fn forge_end(ledger: &Path, view: View) {
     append_record(&record, &mut forged);
     fs::write(&file, forged).expect("it is writable");
 }
+
+#[test]
+fn nodes_missing_in_the_network_file_are_not_called_refused() {
+    let sandbox = Sandbox::start();
+    let text = fs::read_to_string(&sandbox.network_file).expect("there is a network file");
+    let mut network: serde_json::Value = serde_json::from_str(&text).expect("it is JSON");
+    network["nodes"].as_array_mut().expect("it lists nodes").pop();
+    let file = sandbox.dir.join("outdated.json").display().to_string();
+    fs::write(&file, network.to_string()).expect("a file can be written");
+    let verified = synod_e2e::run(["verify", "node", "--nodes", &file]);
+    assert!(verified.stdout.contains("unknown") && !verified.stdout.contains("refused"), "{}", verified.stdout);
+    assert!(verified.status == 1 && verified.stderr.contains("add node 3"), "{}", verified.stderr);
+}
