@@ -17,6 +17,28 @@ pub enum ShareCommand {
     /// With --json: {"key": its digest, "holder": the actor's ID or null, "epoch", "needed", "holders"}; without --ledger, all but
     /// the first are null.
     Show(ShareShowArgs),
+    /// Encrypt a share key with a passphrase, to keep a copy elsewhere.
+    ///
+    /// A key in an HSM never leaves its device. With --json: {"key": its digest}.
+    Backup(ShareCopyArgs),
+    /// Decrypt the backup of a share key.
+    ///
+    /// With --json: {"key": its digest}.
+    Restore(ShareCopyArgs),
+}
+
+/// A share key and its backup.
+#[derive(Debug, Args)]
+pub struct ShareCopyArgs {
+    /// The share key to back up, or the backup to restore.
+    #[arg(value_name = "FILE")]
+    pub file: String,
+    /// The new file.
+    #[arg(long, value_name = "FILE")]
+    pub out: PathBuf,
+    /// A file whose first line is the passphrase, of at least 16 characters. Use /dev/stdin for a pipe.
+    #[arg(long, value_name = "FILE")]
+    pub passphrase_file: PathBuf,
 }
 
 /// The new share key.

@@ -21,4 +21,5 @@ pub mod renew;
 pub mod run_node;
 pub mod service;
 pub mod share;
+mod share_backup;
 pub mod verify;

@@ -13,13 +13,14 @@ use zeroize::Zeroizing;
 use super::join::{Proposal, owner};
 use super::ledger_copy::LedgerCopy;
 use super::recover::DEVICE;
+use super::share_backup::{backup, restore};
 use crate::cli::{ShareCommand, ShareNewArgs, ShareShowArgs};
 use crate::failure::{Failure, Hint, unreadable};
 use crate::hsm::{self, DeviceKey};
 use crate::output;
 use crate::sandbox::{Access, write_new};
 
-/// Creates or shows a share key.
+/// Creates, shows, backs up or restores a share key.
 ///
 /// # Errors
 /// If a file is not readable or writable, or an HSM refuses.
@@ -27,6 +28,8 @@ pub fn share(command: &ShareCommand, json: bool) -> Result<(), Failure> {
     match command {
         ShareCommand::New(args) => new(args, json),
         ShareCommand::Show(args) => show(args, json),
+        ShareCommand::Backup(args) => backup(args, json),
+        ShareCommand::Restore(args) => restore(args, json),
     }
 }
 
@@ -47,9 +50,7 @@ impl ShareKey {
         if hsm::is_uri(place) {
             return DeviceKey::open(place).map(Self::Device);
         }
-        let pem = Zeroizing::new(fs::read_to_string(place).map_err(unreadable(Path::new(place)))?);
-        let key = NodeKey::from_pem(&pem).map_err(|_| format!("{place} contains no share key"));
-        Ok(Self::File(PrivateKey::from(&key.hint("use the file from synod share new")?)))
+        Ok(Self::File(PrivateKey::from(&read(place)?)))
     }
 
     fn spki(&self) -> PublicKeyDer {
@@ -72,6 +73,16 @@ impl KeyAgreement for ShareKey {
             Self::Device(key) => key.agree(peer),
         }
     }
+}
+
+/// Reads the share key in a file.
+///
+/// # Errors
+/// If there is none.
+pub fn read(file: &str) -> Result<NodeKey, Failure> {
+    let pem = Zeroizing::new(fs::read_to_string(file).map_err(unreadable(Path::new(file)))?);
+    let key = NodeKey::from_pem(&pem).map_err(|_| format!("{file} contains no share key"));
+    key.hint("use the file from synod share new; decrypt a backup first with synod share restore")
 }
 
 fn new(args: &ShareNewArgs, json: bool) -> Result<(), Failure> {

@@ -1,4 +1,4 @@
-//! A share key in an HSM.
+//! Share keys in an HSM, and backups of those in files.
 
 use std::fs;
 use std::path::Path;
@@ -39,4 +39,29 @@ fn a_key_in_an_hsm_opens_the_share_of_its_organisation() {
     shell("synod audit share node-1 --epoch 2 --to eve.crt --share-key members/member-2.share --out 2.json");
     let read = shell("synod audit decrypt node-1 --key eve.key --share 1.json --share 2.json");
     assert!(read.contains("in the second epoch"), "{read}");
+}
+
+#[test]
+fn a_restored_backup_opens_the_share_of_its_organisation() {
+    let sandbox = Sandbox::start();
+    let share = |passphrase: &str, arguments: &str| {
+        sandbox.shell(&format!(
+            "cd $SYNOD_DIR && echo {passphrase} | synod share {arguments} --passphrase-file /dev/stdin --json"
+        ))
+    };
+    let right = "correct horse battery staple";
+    let saved = share(right, "backup members/member-1.share --out backup").succeeded();
+    for (passphrase, arguments, why) in [
+        ("short", "backup members/member-1.share --out restored", "fewer than 16"),
+        (right, "backup pkcs11:object=share --out restored", "cannot leave the device"),
+        ("another long passphrase", "restore backup --out restored", "passphrase is wrong"),
+        (right, "restore members/member-1.share --out restored", "contains no backup"),
+        (right, "restore backup --out members/member-2.share", "exists"),
+    ] {
+        let refused = share(passphrase, arguments);
+        assert!(refused.status == 1 && refused.stderr.contains(why), "{arguments}: {}", refused.stderr);
+    }
+    share(right, "restore backup --out restored").succeeded();
+    let shown = sandbox.shell("cd $SYNOD_DIR && synod share show restored --ledger node-1 --json").succeeded();
+    assert_eq!(shown.json()["key"], saved.json()["key"]);
 }
