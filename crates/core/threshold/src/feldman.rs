@@ -6,6 +6,8 @@
 
 use std::iter;
 
+use aws_lc_rs::agreement::{ECDH_P256, PrivateKey};
+use p256::elliptic_curve::Field;
 use p256::{ProjectivePoint, PublicKey, Scalar};
 use rand_chacha::rand_core::CryptoRng;
 use zeroize::Zeroizing;
@@ -27,7 +29,7 @@ pub fn split(
 }
 
 fn commit(coefficient: &Scalar) -> PublicKey {
-    let point = (ProjectivePoint::GENERATOR * coefficient).to_affine();
+    let point = times_generator(coefficient).to_affine();
     PublicKey::from_affine(point).expect("coefficients are not zero")
 }
 
@@ -37,7 +39,18 @@ pub fn verify(commitments: &[PublicKey], index: usize, share: &Scalar) -> bool {
         .iter()
         .rev()
         .fold(ProjectivePoint::IDENTITY, |sum, point| times(sum, index) + point.to_projective());
-    ProjectivePoint::GENERATOR * share == expected
+    times_generator(share) == expected
+}
+
+/// Multiplies the generator by a secret, in constant time. AWS-LC has tables for this, and the crate `p256` has not.
+fn times_generator(secret: &Scalar) -> ProjectivePoint {
+    if secret.is_zero().into() {
+        return ProjectivePoint::IDENTITY;
+    }
+    let bytes = Zeroizing::new(<[u8; 32]>::from(secret.to_bytes()));
+    let key = PrivateKey::from_private_key(&ECDH_P256, &*bytes).expect("each scalar but zero is a private key");
+    let point = key.compute_public_key().expect("a valid private key has a public key");
+    PublicKey::from_sec1_bytes(point.as_ref()).expect("a public key is on the curve").to_projective()
 }
 
 /// Multiplies by doubling and adding. Indices are public and have at most 8 bits; a multiplication by a scalar handles 256.
@@ -62,4 +75,16 @@ pub fn combine(shares: &[(usize, &Scalar)]) -> Zeroizing<Scalar> {
 
 fn scalar(index: usize) -> Scalar {
     Scalar::from(index as u64)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn both_libraries_multiply_alike() {
+        for secret in [Scalar::ZERO, Scalar::ONE, scalar(77).invert().unwrap(), -Scalar::ONE] {
+            assert_eq!(times_generator(&secret), ProjectivePoint::GENERATOR * secret);
+        }
+    }
 }
