@@ -98,7 +98,7 @@ async fn post(request: Request<Incoming>, path: &str, state: &GatewayState) -> A
     let Some(endpoint) = endpoint(path, request.headers()) else {
         return text(
             StatusCode::NOT_FOUND,
-            "the path must be / or the name of an Ethereum instance, then /t/TOKEN for a login\n",
+            "the path must be /, /INSTANCE, /t/TOKEN, /INSTANCE/t/TOKEN or /INSTANCE/audit\n",
         );
     };
     match Limited::new(request.into_body(), REQUEST_BODY_BYTES_MAX).collect().await {

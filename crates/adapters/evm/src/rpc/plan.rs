@@ -132,9 +132,9 @@ fn plan_call(
         }
         "synod_revoke" => match credential {
             Credential::Token(token) => Ok(Some(Action::Revoke(token.clone()))),
-            Credential::None | Credential::Audit(_) => {
-                Err(RpcError::unauthorized("send synod_revoke with the token to revoke"))
-            }
+            Credential::None | Credential::Audit(_) => Err(RpcError::unauthorized(
+                "synod_revoke takes no parameter; send it to the URL that ends with /t/TOKEN",
+            )),
         },
         _ => Ok(None),
     }

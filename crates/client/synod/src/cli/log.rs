@@ -32,7 +32,7 @@ pub struct LogPutArgs {
     /// Make the message private, and let this actor read it: a name or an ID. May be repeated.
     #[arg(long, value_name = "ACTOR")]
     pub reader: Vec<String>,
-    /// Make the message private, and let this group of yours read it. May be repeated.
+    /// Make the message private, and let this group of yours read it. A group is empty until you set it. May be repeated.
     #[arg(long, value_name = "NAME", value_parser = group_name)]
     pub group: Vec<String>,
 }
@@ -63,9 +63,12 @@ pub struct LogGroupArgs {
     /// The group's name. Each actor has its own groups.
     #[arg(value_parser = group_name)]
     pub name: String,
-    /// All actors of the group, by name or ID. Without any, the group is empty.
-    #[arg(value_name = "ACTOR")]
+    /// All actors of the group, by name or ID.
+    #[arg(value_name = "ACTOR", required_unless_present = "empty")]
     pub actors: Vec<String>,
+    /// Remove all actors from the group.
+    #[arg(long, conflicts_with = "actors")]
+    pub empty: bool,
 }
 
 fn group_name(text: &str) -> Result<String, &'static str> {

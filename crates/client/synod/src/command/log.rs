@@ -84,7 +84,10 @@ async fn get(args: LogGetArgs, json: bool) -> Result<(), Failure> {
         )),
         404 => Err(Failure::new(
             format!("there is no message at key {}", args.key),
-            format!("store one with synod log put --key {} --message TEXT; a private message needs --author", args.key),
+            format!(
+                "add --author for a private message, or store one with synod log put --key {} --message TEXT",
+                args.key
+            ),
         )),
         _ => Err(refused(&answer)),
     }

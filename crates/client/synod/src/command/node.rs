@@ -284,13 +284,16 @@ impl Nodes {
         let line = |node: &NodeLine| {
             let Growth { seconds, state, memory_free, disk_free } = node.growth?;
             let [state, memory, disk] = [state, memory_free, disk_free].map(trend);
-            Some(format!("{:>4}  {state:>23}  {memory:>23}  {disk:>23}  {seconds:>7} s\n", node.id))
+            Some(format!("{:>4}  {state:>23}  {memory:>23}  {disk:>23}  {seconds:>11} s\n", node.id))
         };
         let lines: String = self.nodes.iter().filter_map(line).collect();
         if lines.is_empty() {
             return lines;
         }
-        format!("\nnode  {:>23}  {:>23}  {:>23}  change in\n{lines}", "state", "free memory", "free disk space")
+        format!(
+            "\nnode  {:>23}  {:>23}  {:>23}  measured over\n{lines}",
+            "state, in whole MiB", "free memory", "free disk space"
+        )
     }
 
     /// The nodes that are low on disk space or memory; empty if there are none.

@@ -35,3 +35,18 @@ fn benchmarks_run_on_a_confidential_network() {
         sandbox.synod(&["bench", workload, "--transactions", "100"]).succeeded();
     }
 }
+
+#[test]
+fn members_are_warned_before_they_add_readers() {
+    let sandbox = Sandbox::with_arguments(&["--policy", "confidential"]);
+    let mut settings = sandbox.synod(&["constitution", "show", "--adapter", "evm"]).succeeded().json();
+    settings["policy"] = "transparent".into();
+    settings["auditors"] = sandbox.synod(&["log", "group", "a", "member-2", "--json"]).json()["actors"].take();
+    let proposal = format!("[[action]]\naction = 'set_adapter'\nname = 'evm'\nsettings = '{settings}'\n");
+    std::fs::write(sandbox.dir.join("proposal.toml"), proposal).expect("a file can be written");
+    let submit = r#"cd "$SYNOD_DIR" && synod proposal submit proposal.toml --dry-run --identity members/member-1"#;
+    let shown = sandbox.shell(submit).succeeded().stdout;
+    for warning in ["every actor can then read all data", "\"member-2\" can then read all data"] {
+        assert!(shown.contains(warning), "{shown}");
+    }
+}

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 use synod_governance::Constitution;
+use synod_types::ActorId;
 
 /// One line for each added, removed or changed entry between the current settings of adapter `name` and `settings`,
 /// such as `+ instances[1].chain_id = 4242`. `None` if one of the documents is not JSON.
@@ -17,7 +18,28 @@ pub fn changes(constitution: &Constitution, name: &str, settings: &[u8]) -> Opti
         lines.truncate(LINES_MAX);
         lines.push(format!("and {more} more changes: compare the files"));
     }
+    if name == synod_evm::NAME {
+        lines.extend(new_readers(constitution, &before, &after));
+    }
     Some(lines)
+}
+
+/// Warns of changes that let more actors read Ethereum's data, even if the list of changes is cut.
+fn new_readers(constitution: &Constitution, before: &Value, after: &Value) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if before["policy"] != after["policy"] && after["policy"] != "confidential" && !after["policy"].is_null() {
+        warnings.push("warning: every actor can then read all data, also that from before".to_owned());
+    }
+    let auditors = |settings: &Value| -> BTreeSet<ActorId> {
+        settings["auditors"].as_array().into_iter().flatten().filter_map(|id| ActorId::from_hex(id.as_str()?)).collect()
+    };
+    let names = constitution.names();
+    for id in auditors(after).difference(&auditors(before)) {
+        let auditor =
+            names.get(id).map_or_else(|| format!("{}, which is no actor,", id.to_hex()), |name| format!("{name:?}"));
+        warnings.push(format!("warning: {auditor} can then read all data as an auditor"));
+    }
+    warnings
 }
 
 fn compare(path: &str, before: Option<&Value>, after: Option<&Value>, lines: &mut Vec<String>) {
