@@ -52,7 +52,7 @@ export async function login(url, signer, { lifetimeSeconds = LIFETIME_SECONDS, o
     `Expiration Time: ${expires.toISOString()}`,
   ].join("\n");
   const token = await request(url, "synod_login", [message, await account.signMessage(message)]);
-  return { address, token, url: `${url.replace(/\/$/, "")}/t/${token}`, expires };
+  return { address, token, url: `${url.replace(/(\/t\/\w+)?\/?$/, "")}/t/${token}`, expires };
 }
 
 export async function revoke(session) {
@@ -92,6 +92,7 @@ export async function signReadProof(url, signer, contract, { lifetimeSeconds = L
 }
 
 export async function request(url, method, params = []) {
+  if (typeof url !== "string") throw new TypeError("the first argument must be the gateway's URL, as a string");
   const response = await fetch(url, {
     method: "POST",
     headers: { "content-type": "application/json" },
