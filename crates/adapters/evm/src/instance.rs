@@ -140,7 +140,7 @@ mod tests {
 
     #[test]
     fn an_instance_reads_back_as_written() {
-        let kind = Kind::Live { empty_blocks: 3, policy: Policy::Confidential };
+        let kind = Kind::Live { empty_blocks: 3, policy: Policy::Transparent };
         let live = Instance { chain_id: 7, forks: Forks::always(SpecId::PRAGUE), limits: Limits::DEFAULT, kind };
         let historic = Instance {
             forks: Forks::mainnet(),
@@ -150,7 +150,10 @@ mod tests {
         let vector =
             "010700000000000000010000000000000000000000000c80c3c90100000000ffffffffffff1f0000600000000000000203";
         assert_eq!(hex::encode(live.to_bytes()), vector);
-        for instance in [live, historic] {
+        let confidential =
+            Instance { kind: Kind::Live { empty_blocks: 3, policy: Policy::Confidential }, ..live.clone() };
+        assert_eq!(hex::encode(confidential.to_bytes()), vector.replace("0203", "0303"));
+        for instance in [live, confidential, historic] {
             let mut encoding = instance.to_bytes();
             assert_eq!(Instance::from_bytes(&encoding), Ok(instance));
             encoding[0] = FORMAT + 1;

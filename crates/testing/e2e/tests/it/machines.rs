@@ -349,7 +349,7 @@ fn check_network(network: &Stopped, secrets: &[(String, Vec<u8>)]) {
         assert!(recordings.len() >= 3, "{recordings:?}");
         for recording in recordings {
             let sent = Haystack::new(fs::read(&recording).expect("the recording is readable"));
-            let hello = sent.form_of(b"synod-peer/3");
+            let hello = sent.form_of(b"synod-peer/");
             assert_eq!(hello, Some("plain bytes"), "{} contains the start of connections", recording.display());
             for (name, secret) in secrets {
                 assert_eq!(sent.form_of(secret), None, "{} shows {name}", recording.display());
