@@ -173,18 +173,18 @@ impl Node {
     }
 
     /// Asks the sender of a block for the keys to check it. The message with the block waits.
-    pub(crate) fn request_keys(&mut self, from: NodeId, check: Digest, message: bytes::Bytes) {
+    pub(crate) fn request_keys(&mut self, now: Time, from: NodeId, check: Digest, message: bytes::Bytes) {
         self.waiting_for_keys = Some(DeferredMessage { from, check, message });
         self.send(from, &PeerMessage::RequestKeys(check));
+        // The sender may be a removed node, which cannot restore forgotten keys any more.
+        if check == self.log.chain.committed().epochs[0].check {
+            self.need_old_keys(now);
+        }
     }
 
     /// Sends keys to a listed node. It gets only those of epochs that this node's log has reached while it contains the other one.
     pub(crate) fn on_request_keys(&mut self, now: Time, from: NodeId, check: Digest) {
-        let Some(key) = self.membership.peer_keys.get(&from) else { return };
-        // The last entries may remove the other node. It still votes, and they may need its vote.
-        let tips = [&self.log.chain.last().tip, &self.log.chain.committed().tip];
-        let is_listed = |tip: &&Tip| tip.signers.keys().node(from).is_some_and(|listed| listed.digest() == *key);
-        let Some(epoch) = tips.into_iter().filter(is_listed).map(|tip| tip.epoch).max() else { return };
+        let Some(epoch) = self.last_listed_epoch(from) else { return };
         match self.log.seals.ring.find(check) {
             Some(keys) if keys.epoch <= epoch => self.send(from, &PeerMessage::Keys(keys.clone())),
             None if self.log.chain.committed().epochs.iter().any(|epoch| epoch.check == check) => {
@@ -192,6 +192,15 @@ impl Node {
             }
             _ => {}
         }
+    }
+
+    /// The last epoch in which this node's log lists the key of `peer`; `None` if the peer is unlisted or was removed.
+    pub(crate) fn last_listed_epoch(&self, peer: NodeId) -> Option<Epoch> {
+        let key = self.membership.peer_keys.get(&peer)?;
+        // The last entries may remove the other node. It still votes, and they may need its vote.
+        let tips = [&self.log.chain.last().tip, &self.log.chain.committed().tip];
+        let is_listed = |tip: &&Tip| tip.signers.keys().node(peer).is_some_and(|listed| listed.digest() == *key);
+        tips.into_iter().filter(is_listed).map(|tip| tip.epoch).max()
     }
 
     /// Handles the message that waits for these keys. The keys are right if they match the block in it.

@@ -8,18 +8,19 @@
 //! Old keys are needed to read an old block, to answer a node that starts or lags behind, and for a decision that splits the
 //! history key again. These wait outside their queues, so they delay nothing else. One round of requests serves all of them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use synod_crypto::HistoryKey;
-use synod_governance::Tables;
+use synod_governance::{NodeEntry, Tables};
 use synod_threshold::{PrivateKey, PublicKey, SealedShare, Share};
-use synod_types::{ActorId, Digest, Epoch, NodeId, Seqno, Time};
+use synod_types::{ActorId, Decode, Digest, Encode, Epoch, NodeId, Seqno, Time};
 
 use crate::event::{Action, OldKeys, Refusal};
 use crate::governance::recovery::RecoveryRecord;
 use crate::node::{Engine, Node};
 use crate::peer::PeerMessage;
+use crate::replication::synced::LogEnd;
 use crate::requests::inbox::Waiting;
 
 /// How long a node keeps old keys after it has restored them or has started, unless their lifetime is shorter. Clients cannot
@@ -40,6 +41,8 @@ pub struct Forgetting {
     /// The node forgets nothing before this time.
     not_before: Time,
     round: Option<Round>,
+    /// The node list, and a committed entry in which it was in force.
+    node_list: Option<(BTreeMap<NodeId, NodeEntry>, LogEnd)>,
 }
 
 /// A round of requests for shares.
@@ -58,7 +61,7 @@ struct Round {
 impl Node {
     /// When to forget keys, or to continue the round.
     pub(crate) fn old_keys_deadline(&self) -> Option<Time> {
-        let Forgetting { forgotten, not_before, round } = &self.forgetting;
+        let Forgetting { forgotten, not_before, round, .. } = &self.forgetting;
         if let Some(round) = round {
             return Some(round.ask_at.min(round.deadline));
         }
@@ -90,7 +93,7 @@ impl Node {
 
     /// Whether every majority of the nodes can restore the keys. Otherwise, a network that still commits could be unable to
     /// start or replace a node.
-    fn may_forget(&self) -> bool {
+    fn may_forget(&mut self) -> bool {
         if self.membership.removed {
             return true;
         }
@@ -101,11 +104,17 @@ impl Node {
             return false;
         }
         let nodes = Tables::new(&committed.tables).nodes().expect("governance has read and written the tables");
-        let owners: BTreeMap<_, _> = nodes.into_iter().map(|(slot, node)| (slot, node.owner)).collect();
-        let (listed, threshold) = (owners.keys().copied().collect(), self.committed_record().keys.threshold());
-        [&consensus.configuration().voters, &listed]
-            .iter()
-            .all(|voters| majorities_have_shares(voters, &owners, threshold))
+        let known = self.forgetting.node_list.take().filter(|(known, _)| *known == nodes);
+        let (index, view) = known.map_or((committed.record.index, committed.record.view), |(_, since)| since);
+        // A node that starts with an older list cannot exchange shares with the nodes that are new to it.
+        let has_list = |node: &NodeId| {
+            let synced = self.promises.of_peers.of(*node);
+            *node == self.id || synced.entry_view >= view && synced.index >= index
+        };
+        let is_settled = nodes.keys().eq(&consensus.configuration().voters) && nodes.keys().all(has_list);
+        let owners: Vec<_> = nodes.values().map(|node| node.owner).collect();
+        self.forgetting.node_list = Some((nodes, (index, view)));
+        is_settled && majorities_have_shares(&owners, self.committed_record().keys.threshold())
     }
 
     fn forget_keys(&mut self, now: Time) {
@@ -157,20 +166,23 @@ impl Node {
         self.combine_shares(now);
         let Some(round) = &mut self.forgetting.round else { return };
         round.ask_at = now.after(SHARES_RETRY_DELAY);
-        let request = PeerMessage::RequestShare(Box::new(round.record.clone()));
+        let request = PeerMessage::RequestShare(round.record.to_bytes().into());
         self.peers().into_iter().for_each(|peer| self.send(peer, &request));
     }
 
-    /// Sends the share of this node's owner, encrypted to a node that the record lists. The shares are bound to that list, so it
-    /// cannot be forged. This node's own list may be older, and only excludes keys that members have removed.
-    pub(crate) fn on_request_share(&mut self, from: NodeId, record: &RecoveryRecord) {
-        let Some((_, key)) = record.node(from) else { return };
-        let tip = &self.log.chain.committed().tip;
-        let was_removed = self.log.seals.had_key(from, key.digest()) && tip.signers.keys().node(from) != Some(&key);
-        if was_removed || self.membership.peer_keys.get(&from) != Some(&key.digest()) {
+    /// Sends the share of this node's owner to a listed node, encrypted to its key. The record must list this key too.
+    pub(crate) fn on_request_share(&mut self, from: NodeId, record: &[u8]) {
+        // Before the record is decoded, which takes milliseconds.
+        if self.last_listed_epoch(from).is_none() {
             return;
         }
-        let Some(share) = self.own_share(record) else { return };
+        let Ok(record) = RecoveryRecord::from_bytes(record) else { return };
+        let Some((_, key)) = record.node(from) else { return };
+        if self.membership.peer_keys.get(&from) != Some(&key.digest()) {
+            return;
+        }
+        let Some(share) = self.own_share(&record) else { return };
+        let tip = &self.log.chain.committed().tip;
         let sealed =
             record.keys.history().seal(record.scope(tip.network), &share, &PublicKey::from(&key), &mut self.rng);
         self.send(from, &PeerMessage::Share(sealed));
@@ -237,15 +249,14 @@ impl Node {
     }
 }
 
-/// Whether every majority of `voters` has nodes of `threshold` owners. A voter without an owner has no share.
-fn majorities_have_shares(voters: &BTreeSet<NodeId>, owners: &BTreeMap<NodeId, ActorId>, threshold: usize) -> bool {
+/// Whether every majority of the nodes with these `owners` has nodes of `threshold` different ones.
+fn majorities_have_shares(owners: &[ActorId], threshold: usize) -> bool {
     let mut owned = BTreeMap::<_, usize>::new();
-    voters.iter().for_each(|voter| *owned.entry(owners.get(voter)).or_default() += 1);
-    let unowned = owned.remove(&None).unwrap_or(0);
+    owners.iter().for_each(|owner| *owned.entry(owner).or_default() += 1);
     let mut counts: Vec<_> = owned.into_values().collect();
     counts.sort_unstable();
-    // The largest group of voters with too few shares.
-    unowned + counts.iter().rev().take(threshold - 1).sum::<usize>() <= voters.len() / 2
+    // The largest group of nodes with too few shares.
+    counts.iter().rev().take(threshold - 1).sum::<usize>() <= owners.len() / 2
 }
 
 #[cfg(test)]
@@ -254,20 +265,16 @@ mod tests {
 
     #[test]
     fn majorities_of_few_owners_lack_shares() {
-        // The owners of the first nodes, the number of voters, the threshold, and the result.
-        let rows: [(&[u8], _, _, _); 7] = [
-            (&[1], 1, 1, true),
-            (&[1, 2, 3], 3, 2, true),
-            (&[1, 1, 2, 2, 3], 5, 2, true),
-            (&[1, 1, 2], 3, 2, false),
-            (&[1, 2, 3, 3, 3], 5, 2, false),
-            (&[1, 2, 3, 4], 3, 3, false),
-            (&[1, 2], 3, 2, false),
+        let rows: [(&[u8], _, _); 5] = [
+            (&[1], 1, true),
+            (&[1, 2, 3], 2, true),
+            (&[1, 1, 2, 2, 3], 2, true),
+            (&[1, 1, 2], 2, false),
+            (&[1, 2, 3, 3, 3], 2, false),
         ];
-        for (owners, voters, threshold, expected) in rows {
-            let by_slot = (1..).map(NodeId).zip(owners.iter().map(|owner| ActorId([*owner; 32]))).collect();
-            let voters = (1..=voters).map(NodeId).collect();
-            assert_eq!(majorities_have_shares(&voters, &by_slot, threshold), expected, "{owners:?}");
+        for (owners, threshold, expected) in rows {
+            let ids: Vec<_> = owners.iter().map(|owner| ActorId([*owner; 32])).collect();
+            assert_eq!(majorities_have_shares(&ids, threshold), expected, "{owners:?}");
         }
     }
 }

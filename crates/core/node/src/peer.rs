@@ -14,7 +14,6 @@ use synod_types::{
 use synod_worker::Reply;
 
 use crate::event::{Answer, ClientRequest, Proof, Refusal, Response};
-use crate::governance::recovery::RecoveryRecord;
 use crate::requests::batch::FORWARDED_MAX;
 use crate::resume::KnownNodes;
 
@@ -52,7 +51,7 @@ pub enum PeerMessage {
     /// The answer to [`PeerMessage::RequestKeys`].
     Keys(SessionKeys),
     /// Asks for a share of the history key in this record.
-    RequestShare(Box<RecoveryRecord>),
+    RequestShare(Bytes),
     /// The answer to [`PeerMessage::RequestShare`].
     Share(SealedShare),
 }
@@ -98,7 +97,7 @@ impl Encode for PeerMessage {
             }
             Self::RequestShare(record) => {
                 9u8.encode(out);
-                record.encode(out);
+                out.raw(record);
             }
             Self::Share(share) => {
                 10u8.encode(out);
@@ -137,7 +136,7 @@ impl PeerMessage {
                 let keys = SessionKeys::from_bytes(input.bytes(SessionKeys::SIZE)?);
                 Self::Keys(keys.map_err(|_| at.error(DecodeReason::ValueNotAllowed))?)
             }
-            9 => Self::RequestShare(Box::new(RecoveryRecord::decode(&mut input)?)),
+            9 => return Ok(Self::RequestShare(bytes.slice(1..))),
             10 => Self::Share(SealedShare::decode(&mut input)?),
             _ => return Err(input.error(DecodeReason::ValueNotAllowed)),
         };

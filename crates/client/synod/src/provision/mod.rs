@@ -104,7 +104,10 @@ pub async fn ask_running_nodes(dir: &Path) -> Result<LedgerKeys, Failure> {
         for node in &nodes {
             match ask_once(address, node).await {
                 Ok(Some(Answer::Provision(provision))) => return Ok(provision.keys),
-                Ok(_) => reason = "it does not have the keys of this ledger's last epoch".into(),
+                Ok(_) => match node.restored() {
+                    Some(restored) => return Ok(restored.keys),
+                    None => reason = "it has only its own share of the keys for this ledger".into(),
+                },
                 Err(error) => {
                     is_removed |= matches!(error, ProvisionError::Removed);
                     reason = error.to_string();
@@ -115,7 +118,10 @@ pub async fn ask_running_nodes(dir: &Path) -> Result<LedgerKeys, Failure> {
     if is_removed {
         return Err(Failure::new(ProvisionError::Removed, "use the directory of a node that is in the node list"));
     }
-    Err(Failure::new(format!("no running node hands over the network's keys: {reason}"), "start the network first"))
+    Err(Failure::new(
+        format!("no running node hands over the network's keys: {reason}"),
+        "start the network first: the nodes of more than half of the organisations",
+    ))
 }
 
 /// Adds the peers to `node.toml` that the operator did not list.

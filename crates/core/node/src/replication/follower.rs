@@ -55,7 +55,7 @@ impl Node {
         match self.check_new_entries(now, from, &admitted) {
             Ok(None) => {}
             Ok(Some(MissingKeys { check, first })) => {
-                self.request_keys(from, check, message);
+                self.request_keys(now, from, check, message);
                 // A node whose key was replaced gets no keys. It must learn of that from the entries before.
                 admitted.drop_entries_after(last_checked(&admitted, first, is_unlisted));
             }

@@ -174,7 +174,6 @@ fn nodes_join_and_leave_after_keys_were_forgotten() {
     let (mut cluster, leader, old) = forgotten(4);
     let add = new_node(&mut cluster, 5);
     decided(&mut cluster, leader, 1, vec![add]);
-    run_until_forgotten(&mut cluster);
     cluster.start(NodeId(5));
     run_until_voter(&mut cluster, NodeId(5));
     check(&mut cluster, &[1, 2, 3, 4, 5], 2);
@@ -196,6 +195,23 @@ fn keys_stay_while_a_majority_could_not_restore_them() {
     cluster.run_for(3 * LIFETIME);
     assert_eq!(receipt(&mut cluster, leader, old), Ok(()));
     decided(&mut cluster, leader, 2, vec![removal(NodeId(2))]);
+    run_until_forgotten(&mut cluster);
+}
+
+/// With its old list, the node could not start from shares if one of the others were lost.
+#[test]
+fn keys_stay_until_all_nodes_have_the_node_list() {
+    let (mut cluster, leader, _) = forgotten(5);
+    let rest = others(&cluster, &[leader]);
+    cluster.partition(&[rest[0]], &others(&cluster, &[rest[0]]));
+    let action = other_key(&mut cluster, rest[1]);
+    decided(&mut cluster, leader, 1, vec![action]);
+    cluster.run_until_down(rest[1]);
+    cluster.start(rest[1]);
+    let before = cluster.old_keys[&leader].len();
+    cluster.run_for(6 * LIFETIME);
+    assert!(!cluster.old_keys[&leader][before..].iter().any(|report| matches!(report, OldKeys::Forgotten { .. })));
+    cluster.reconnect();
     run_until_forgotten(&mut cluster);
 }
 
