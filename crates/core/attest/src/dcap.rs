@@ -40,6 +40,10 @@ pub(crate) fn verify(
         .allow_debug(true)
         .verify_with_policy(bytes, collateral, now.seconds(), &QuotePolicy::claims_only(now.seconds()))
         .map_err(|error| EvidenceRefused::Quote { why: shorten(format!("{error:#}")) })?;
+    // The library refuses a revocation list in the second of its expiry, and other collateral only after it.
+    if now.seconds() >= verified.earliest_expiration_date {
+        return Err(EvidenceRefused::Quote { why: "the collateral has expired".into() });
+    }
     let body = match (verified.report.as_sgx(), verified.report.as_td10()) {
         (Some(report), _) => sgx(report),
         (_, Some(report)) => tdx(report),
@@ -148,7 +152,7 @@ fn claims(verified: &QuoteClaims, body: Body) -> Claims {
         advisories: verified.tcb.advisory_ids.clone(),
         chip: pck.ppid.clone(),
         operator: None,
-        valid_until: Time(verified.earliest_expiration_date.saturating_mul(1_000_000)),
+        valid_until: Time(verified.earliest_expiration_date.saturating_sub(1).saturating_mul(1_000_000)),
     }
 }
 

@@ -27,11 +27,12 @@ pub fn read_certificate(name: &str) -> Option<Vec<u8>> {
 /// A sample file in the sources of the library `dcap-qvl`.
 pub fn read_sample(name: &str) -> Option<Vec<u8>> {
     let output = Command::new(env!("CARGO"))
-        .args(["metadata", "--offline", "--format-version", "1"])
+        .args(["metadata", "--locked", "--format-version", "1", "--filter-platform", "host-tuple"])
         .current_dir(env!("CARGO_MANIFEST_DIR"))
         .output()
         .unwrap();
-    let metadata: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
+    assert!(output.status.success(), "cargo metadata: {}", String::from_utf8_lossy(&output.stderr));
+    let metadata: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
     let packages = metadata["packages"].as_array().into_iter().flatten();
     let manifest = packages.into_iter().find(|package| package["name"] == "dcap-qvl")?["manifest_path"].as_str()?;
     let file = Path::new(manifest).with_file_name("sample").join(name);
