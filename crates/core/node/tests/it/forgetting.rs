@@ -55,8 +55,10 @@ fn receipt(cluster: &mut Cluster, node: NodeId, txid: TxId) -> Result<(), Refusa
 fn keys_are_kept_for_their_lifetime_and_no_longer() {
     let (mut cluster, leader, old) = second_epoch(3);
     let current = cluster.write(leader, 2, put(2, "current")).unwrap().txid;
+    // All nodes confirm their logs.
+    cluster.run_for(Duration::from_secs(1));
     cluster.partition(&[leader], &others(&cluster, &[leader]));
-    cluster.run_for(LIFETIME - Duration::from_secs(1));
+    cluster.run_for(LIFETIME - Duration::from_secs(2));
     assert_eq!(receipt(&mut cluster, leader, old), Ok(()));
     cluster.run_for(Duration::from_secs(2));
     assert_eq!(receipt(&mut cluster, leader, old), Err(Refusal::KeysUnavailable));
