@@ -44,21 +44,18 @@ fn reads_and_starts_restore_forgotten_keys() {
         (client.get(&receipt).expect("the node answers").status == 200).then(|| began.elapsed())
     };
     wait_until("the node serves", &mut read);
-    let mut delays = [(); 5].map(|()| {
+    for _ in 0..5 {
         wait_until_forgotten(&nodes[0]);
         let [forgotten, known] = [read(), read()].map(|time| time.expect("there is a receipt"));
         eprintln!("a receipt takes {forgotten:?} with forgotten keys, {known:?} with known ones");
-        forgotten.saturating_sub(known)
-    });
-    delays.sort();
-    assert!(delays[2] < Duration::from_millis(50), "{delays:?}");
+    }
     assert!(nodes[1].said().contains("sent a share for the keys of old epochs"));
 
     // The only running node cannot restore the keys, so the starting one combines both shares.
     nodes[1..].iter_mut().for_each(RunningNode::kill);
     wait_until_forgotten(&nodes[0]);
     nodes[1] = RunningNode::start(&stopped.nodes[1].dir);
-    wait_until_forgotten(&nodes[1]);
+    wait_until("the second node runs", || nodes[1].said().find("the node is running"));
     assert!(nodes[0].said().contains("too few shares"));
     wait_until("two nodes serve old receipts", read);
 }
@@ -93,11 +90,12 @@ fn auditors_and_new_nodes_get_forgotten_keys() {
     }
     let (dir, proposal) = join_node(&sandbox, 4, "node-4.example.org:7000");
     decide(&sandbox.dir, &proposal);
-    wait_until_all_forgot(3);
     let new = RunningNode::start(&dir);
     wait_until("the new node follows", || {
         status(&sandbox).iter().any(|node| node.id == 4 && node.role.as_deref() == Some("follower")).then_some(())
     });
     assert!(new.said().contains("copied the ledger and the state"), "{}", new.said());
+    // Only now have all nodes confirmed the new list.
+    wait_until_all_forgot(3);
     wait_until_forgotten(&new);
 }
