@@ -56,7 +56,10 @@ fn old_files_of_the_ledger_move_to_an_archive() {
     stopped.nodes[0].configure(settings);
     let sandbox = stopped.resume();
     let mut txids = Vec::new();
-    let is_archived = || fs::read_dir(&archive).expect("a directory is readable").next().is_some();
+    // The archive has a file while it is still being copied. The link comes last.
+    let ledger = || fs::read_dir(dir.join("ledger")).expect("a directory is readable").flatten();
+    let is_archived =
+        || ledger().any(|file| file.path().is_symlink() && file.path().extension() == Some("chunk".as_ref()));
     wait_until("a file is archived", || {
         let mut client = sandbox.client(0);
         for key in 0..200 {
