@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use synod_e2e::{Client, RunningNode, Sandbox, decide, join_node, run, status, wait_until};
 
