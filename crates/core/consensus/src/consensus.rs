@@ -213,6 +213,13 @@ impl Consensus {
         Ok(consensus)
     }
 
+    /// Shortens the first election timeout to one heartbeat and the random part. Call it after a start, once the channels to the
+    /// peers are open. The rest of the timeout only tolerates lost heartbeats of a known leader. If there is a leader, its
+    /// followers refuse the pre-vote (Raft dissertation, section 9.6).
+    pub fn shorten_first_election_timeout(&mut self) {
+        self.raw.raft.election_elapsed = self.ticks.election_min.saturating_sub(self.ticks.heartbeat);
+    }
+
     /// Advances the clock to `now`, and performs all heartbeats, elections and retries that are due.
     ///
     /// Call this first in each event, so that the event is handled at its own time.

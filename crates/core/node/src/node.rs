@@ -404,6 +404,7 @@ impl Node {
         let (disk, confirmed) = resuming.confirmed();
         self.promises.unconfirmed_peers = Some(UnconfirmedPeers::new(confirmed, disk));
         let mut consensus = Consensus::new(&config, restored, now).expect("the configuration was checked at start");
+        consensus.shorten_first_election_timeout();
         if self.membership.removed {
             consensus.stop_campaigning();
         }

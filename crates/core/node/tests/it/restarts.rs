@@ -20,6 +20,28 @@ fn isolate(cluster: &mut Cluster, apart: &[NodeId]) {
     }
 }
 
+#[test]
+fn restarted_networks_elect_within_the_shortest_timeout() {
+    let mut cluster = Cluster::new(5);
+    cluster.run_until_leader();
+    cluster.run_idle();
+    cluster.restart_all();
+    let restarted = cluster.now();
+    cluster.run_until_leader();
+    assert!(cluster.now().since(restarted) < Duration::from_millis(500));
+}
+
+#[test]
+fn restarted_followers_do_not_depose_the_leader() {
+    let mut cluster = Cluster::new(3);
+    let leader = cluster.run_until_leader();
+    let (view, follower) = (cluster.status(leader).view, others(&cluster, &[leader])[0]);
+    cluster.silence(leader, follower);
+    cluster.restart(follower);
+    cluster.run_for(Duration::from_secs(3));
+    assert_eq!(cluster.status(leader).view, view);
+}
+
 /// A leader of a later view replaces acknowledged entries with entries of an earlier view, and a crash keeps only
 /// these. So the log ends in an earlier view than the acknowledgement. After the node has reached another view, it has
 /// no trace of the replacement. The leader that saw the acknowledgement is still running.
