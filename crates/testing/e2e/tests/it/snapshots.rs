@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
 use synod_e2e::{Client, RunningNode, Sandbox, Stopped, decide, join_node, run, status, wait_until};
+use synod_types::chunk::parse_file_name;
 
 /// Messages of this size fill the interval between snapshots, 1 MiB, with two hundred writes.
 const MESSAGE_BYTES: usize = 8 << 10;
@@ -58,15 +59,17 @@ fn old_files_of_the_ledger_move_to_an_archive() {
     let mut txids = Vec::new();
     // The archive has a file while it is still being copied. The link comes last.
     let ledger = || fs::read_dir(dir.join("ledger")).expect("a directory is readable").flatten();
-    let is_archived =
-        || ledger().any(|file| file.path().is_symlink() && file.path().extension() == Some("chunk".as_ref()));
-    wait_until("a file is archived", || {
+    let first_archived = || {
+        let links = ledger().filter(|file| file.path().is_symlink());
+        links.filter_map(|link| parse_file_name(link.file_name().to_str()?)).min()
+    };
+    let archived_from = wait_until("a file is archived", || {
         let mut client = sandbox.client(0);
         for key in 0..200 {
             let answer = client.put(&format!("/app/log/{key}"), "x".repeat(64_000)).expect("the node answers");
             txids.push(answer.header("synod-txid").expect("a write has an ID").to_owned());
         }
-        is_archived().then_some(())
+        first_archived()
     });
     let verify = |continues: bool| {
         let (dir, verified) = (dir.display().to_string(), verified.display().to_string());
@@ -76,8 +79,8 @@ fn old_files_of_the_ledger_move_to_an_archive() {
     verify(true).succeeded();
     fs::rename(&archive, &offline).expect("the archive can be moved");
 
-    // Each file has 33 MiB, so this transaction is in the second one.
-    let old = &txids[600];
+    // Each write has an entry of its own, and few entries have none. So this one is near the start of the archived file.
+    let old = &txids[archived_from.0 as usize];
     let receipt = |sandbox: &Sandbox| sandbox.client(0).get(&format!("/node/receipt/{old}")).expect("the node answers");
     let sandbox = restart(sandbox.stop());
     let answer = receipt(&sandbox);
