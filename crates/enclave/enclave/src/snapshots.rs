@@ -63,7 +63,8 @@ pub fn run(
 pub fn compared(service: &Service, keys: &KeyProvider, index: LogIndex, committed: (LogIndex, Digest), is_equal: bool) {
     if is_equal {
         keys.copy.note_committed(committed);
-        return keys.copy.confirm(index);
+        keys.copy.confirm(index);
+        return service.metrics.state_confirmed.set(index.0);
     }
     service.metrics.state_differs.set(1);
     let hint = "see Troubleshooting in the operators' guide";

@@ -132,6 +132,7 @@ metrics! {
     Counter peer_messages_dropped "synod_peer_messages_dropped_total" "Messages to other nodes dropped because too many waited.";
     Gauge disk_low "synod_disk_low" "1 while less is free on this node's disk than its reserve, else 0.";
     Gauge state_differs "synod_state_differs" "1 once the state of this node has differed from that of the leader, else 0.";
+    Gauge state_confirmed "synod_state_confirmed_entry" "The log entry of the last snapshot whose digest equals the one in the ledger, or 0.";
     Gauge memory_low "synod_memory_low" "1 while less memory is free on this node's machine than its reserve, else 0.";
     Gauge disk_free "synod_disk_free_bytes" "Free space on this node's disk.";
     Gauge memory_free "synod_memory_free_bytes" "Free memory on this node's machine.";

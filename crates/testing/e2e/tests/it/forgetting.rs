@@ -6,6 +6,8 @@ use std::time::Instant;
 
 use synod_e2e::{Client, RunningNode, Sandbox, decide, join_node, run, status, wait_until};
 
+use crate::snapshots::write_until_copies_are_offered;
+
 const FORGOT: &str = "forgot the keys of old epochs";
 const RESTORED: &str = "restored the keys of old epochs";
 
@@ -83,11 +85,7 @@ fn auditors_and_new_nodes_get_forgotten_keys() {
     run(["node", "auditor-key", "--dir", &path("node-1"), "--out", &path("all.key")]).succeeded();
     run(["ledger", "audit", &path("node-1"), "--key", &path("all.key")]).succeeded();
 
-    // Enough for a snapshot.
-    let mut client = sandbox.client(0);
-    for _ in 0..12 {
-        assert_eq!(client.put("/app/log/2", vec![b'x'; 60_000]).expect("the node answers").status, 200);
-    }
+    write_until_copies_are_offered(&sandbox);
     let (dir, proposal) = join_node(&sandbox, 4, "node-4.example.org:7000");
     decide(&sandbox.dir, &proposal);
     let new = RunningNode::start(&dir);

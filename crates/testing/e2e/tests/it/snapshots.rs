@@ -132,6 +132,7 @@ fn new_nodes_copy_the_state() {
         sandbox.synod(&["bench", "erc20", "--duration", "1", "--batch", "50", "--depth", "20"]).succeeded();
         (sealed(&sandbox.nodes[0].dir, "history").len() > 2).then_some(())
     });
+    write_until_copies_are_offered(&sandbox);
     let mut clients = all_clients(&sandbox);
     let mut processes = Vec::new();
     // The first one begins an epoch, whose keys the second one needs to read its copy.
@@ -154,6 +155,20 @@ fn new_nodes_copy_the_state() {
     }
     compare_history(clients);
     sandbox.synod(&["bench", "erc20", "--duration", "1", "--batch", "50", "--depth", "20"]).succeeded();
+}
+
+/// Writes until all nodes have a snapshot whose digest is in the ledger. The leader adds the digest to a later block.
+pub fn write_until_copies_are_offered(sandbox: &Sandbox) {
+    let mut clients = all_clients(sandbox);
+    let offers_copy = |client: &mut Client| {
+        let metrics = client.get("/node/metrics").expect("the node answers").text();
+        let entry = metrics.lines().find_map(|line| line.strip_prefix("synod_state_confirmed_entry "));
+        entry.expect("nodes have this metric") != "0"
+    };
+    wait_until("all nodes offer a copy", || {
+        assert_eq!(clients[0].put("/app/log/2", vec![b'x'; 60_000]).expect("the node answers").status, 200);
+        clients.iter_mut().all(offers_copy).then_some(())
+    });
 }
 
 fn all_clients(sandbox: &Sandbox) -> Vec<Client> {
