@@ -317,7 +317,7 @@ pub enum NodeCommand {
     /// Then nodes that are low on disk space or memory, and certificates that expire within 90 days or have expired: those of
     /// actors, and the leaf of this identity.
     ///
-    /// Last, the organisations that own nodes. If all nodes stop, more than half of these organisations must start theirs:
+    /// Last, the organisations that own nodes. If all nodes stop, enough of these organisations must start theirs:
     /// only together can they decrypt the ledger. A warning appears if too few of them respond.
     ///
     /// With --json: {"nodes": [{"id", "url", "pid", "role", "view", "last", "committed", "disk_low", "memory_low", "growth", "dir", "problem"}],

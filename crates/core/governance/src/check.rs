@@ -80,6 +80,9 @@ fn check_settings(settings: &Settings, reasons: &mut Vec<Reason>) {
     within("block_delay_us", block_delay_us, 0, BLOCK_DELAY_US_MAX);
     within("blocks_uncommitted_max", blocks_uncommitted_max.into(), 1, BLOCKS_UNCOMMITTED_MAX.into());
     within("state_quota_bytes", settings.state_quota_bytes, 1, STATE_QUOTA_BYTES_MAX);
+    if let Some(threshold) = settings.share_threshold {
+        within("share_threshold", threshold.into(), 1, NODES_MAX as u64);
+    }
     let periods = [
         ("the length of an epoch", Some(settings.epochs.length_seconds)),
         ("the lifetime of session keys", Some(settings.epochs.key_lifetime_seconds)),

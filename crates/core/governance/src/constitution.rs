@@ -9,8 +9,8 @@ use synod_types::{ActorId, Digest, NodeId, Seqno, Time};
 use crate::actions::reason::Reason;
 use crate::actions::{
     Action, ActionContext, ActionKind, AddActor, ApproveCode, DenyCode, PolicyKey, Roster, SetAutoVote, SetBlocks,
-    SetEpochs, SetLease, SetPolicy, SetProposalExpiry, SetProposers, SetReleaseRule, SetShareKey, SetStateQuota,
-    SetTeeRule, check_node, violation,
+    SetEpochs, SetLease, SetPolicy, SetProposalExpiry, SetProposers, SetReleaseRule, SetShareKey, SetShareThreshold,
+    SetStateQuota, SetTeeRule, check_node, violation,
 };
 use crate::check::check;
 use crate::context::Env;
@@ -23,7 +23,7 @@ use crate::limits::ADAPTERS_MAX;
 use crate::policy::Policy;
 use crate::tables::{
     ADAPTERS, CODE, EPOCHS, EXPIRY, LEASE, NETWORK, NODES, NODES_LAST, POLICIES, PROPOSERS, PublicKeyDer, RULES, Read,
-    SERVICE, SHARE_KEYS, STATE_QUOTA, Tables,
+    SERVICE, SHARE_KEYS, SHARE_THRESHOLD, STATE_QUOTA, Tables,
 };
 
 /// The constitution. Fields that are `None` and missing list entries have their documented defaults.
@@ -59,6 +59,8 @@ pub struct Constitution {
     pub proposal_expiry_seconds: Option<u64>,
     /// How many bytes of application state one actor may use.
     pub state_quota_bytes: Option<u64>,
+    /// How many share holders restore the network's keys.
+    pub share_threshold: Option<u32>,
     /// The keys with which actors can open their shares of the network's keys without a node.
     pub share_keys: BTreeMap<ActorId, PublicKeyDer>,
     /// The auditors, who may read parts of the ledger.
@@ -120,6 +122,7 @@ impl Constitution {
             lease_seconds: None,
             proposal_expiry_seconds: None,
             state_quota_bytes: None,
+            share_threshold: None,
             share_keys: BTreeMap::new(),
             auditors: Vec::new(),
             service: ServiceEntry::default(),
@@ -198,6 +201,7 @@ impl Constitution {
         constitution.lease_seconds = LEASE.get(state, &())?;
         constitution.proposal_expiry_seconds = EXPIRY.get(state, &())?;
         constitution.state_quota_bytes = STATE_QUOTA.get(state, &())?;
+        constitution.share_threshold = SHARE_THRESHOLD.get(state, &())?;
         constitution.share_keys = SHARE_KEYS.range(state, ..).collect::<Read<_>>()?;
         constitution.auditors = tables.auditors()?.into_values().collect();
         constitution.service = tables.service()?;
@@ -356,6 +360,7 @@ impl Constitution {
             self.proposal_expiry_seconds
                 .map(|seconds| Action::SetProposalExpiry(SetProposalExpiry { seconds: Some(seconds) })),
             self.state_quota_bytes.map(|bytes| Action::SetStateQuota(SetStateQuota { bytes: Some(bytes) })),
+            self.share_threshold.map(|holders| Action::SetShareThreshold(SetShareThreshold { holders: Some(holders) })),
         ];
         actions.iter().flatten().try_for_each(|action| genesis.act(Location::Whole, action))
     }

@@ -49,6 +49,7 @@ pub(crate) const EPOCHS: Map<(), Epochs> = Map::from_static("gov.epochs");
 pub(crate) const LEASE: Map<(), u64> = Map::from_static("gov.lease");
 pub(crate) const EXPIRY: Map<(), u64> = Map::from_static("gov.expiry");
 pub(crate) const STATE_QUOTA: Map<(), u64> = Map::from_static("gov.state_quota");
+pub(crate) const SHARE_THRESHOLD: Map<(), u32> = Map::from_static("gov.share_threshold");
 pub(crate) const SERVICE: Map<(), ServiceEntry> = Map::from_static("gov.service");
 pub(crate) const POLICIES: Map<PolicyKey, Policy> = Map::from_static("gov.policies");
 pub(crate) const PROPOSERS: Map<ActionKind, Proposers> = Map::from_static("gov.proposers");
@@ -232,6 +233,7 @@ impl<'s> Tables<'s> {
             lease_seconds: LEASE.get(self.0, &())?,
             proposal_expiry_seconds: EXPIRY.get(self.0, &())?,
             state_quota_bytes: STATE_QUOTA.get(self.0, &())?.unwrap_or(STATE_QUOTA_BYTES),
+            share_threshold: SHARE_THRESHOLD.get(self.0, &())?,
         })
     }
 

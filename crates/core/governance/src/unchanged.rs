@@ -5,7 +5,7 @@
 
 use synod_kv::State;
 
-use crate::tables::{ACTORS, ADAPTERS, AUDITORS, CODE, NODES, RELEASES, REVOKED, SHARE_KEYS, TEES};
+use crate::tables::{ACTORS, ADAPTERS, AUDITORS, CODE, NODES, RELEASES, REVOKED, SHARE_KEYS, SHARE_THRESHOLD, TEES};
 
 /// Compares two states, one derived from the other.
 ///
@@ -44,6 +44,11 @@ impl<'s> UnchangedTables<'s> {
     /// Whether the actors' share keys are unchanged.
     pub fn share_keys(self) -> bool {
         self.0.shares(self.1, SHARE_KEYS.name())
+    }
+
+    /// Whether the share threshold is unchanged.
+    pub fn share_threshold(self) -> bool {
+        self.0.shares(self.1, SHARE_THRESHOLD.name())
     }
 
     /// Whether the auditors are unchanged.

@@ -16,7 +16,7 @@ pub enum AuditCommand {
     Decrypt(AuditDecryptArgs),
     /// Give an auditor your organisation's share of the keys of one epoch, without a vote or a running node.
     ///
-    /// The auditor needs the shares of more than half of the organisations that owned nodes when the epoch began.
+    /// The auditor needs the shares of enough organisations that owned nodes when the epoch began: by default, more than half.
     Share(AuditShareArgs),
 }
 

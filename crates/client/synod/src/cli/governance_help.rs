@@ -36,6 +36,7 @@ Other actions, with their keys:
   set_auto_vote        kind, value: { require = [PREDICATE, ..] }, see `synod rule set --help`
   set_proposal_expiry, set_lease: seconds
   set_state_quota      bytes of the applications' state that one actor may use
+  set_share_threshold  holders: how many organisations restore the network's keys
   set_blocks, set_epochs: value
   set_adapter          name, and settings or settings_file: the whole document;
                        `synod constitution show --adapter NAME` prints the one in force

@@ -7,7 +7,7 @@ use synod_client::Client;
 use synod_client::governance::Governance;
 use synod_governance::Constitution;
 use synod_governance::document::Document;
-use synod_node::RecoveryRecord;
+use synod_governance::entries::shares_needed;
 use synod_types::{ActorId, NodeId};
 use tokio::time::timeout;
 
@@ -51,7 +51,7 @@ impl KeyHolders {
             let actor = actors.find(|actor| actor.certificate.actor_id() == Some(owner));
             actor.map_or_else(|| owner.to_hex(), |actor| actor.name.as_str().to_owned())
         };
-        let needed = RecoveryRecord::threshold(owners.len());
+        let needed = shares_needed(constitution.share_threshold, owners.len());
         let holder = |(owner, found): (_, Option<bool>)| KeyHolder {
             name: name(owner),
             reachable: found == Some(true),
@@ -108,7 +108,7 @@ mod tests {
             is_listed: true,
         };
         let holders: Vec<_> = reachable.iter().enumerate().map(holder).collect();
-        KeyHolders { needed: RecoveryRecord::threshold(holders.len()), holders }
+        KeyHolders { needed: shares_needed(None, holders.len()), holders }
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! The start of a node: it gets the network's keys, which are on no disk.
 //!
-//! A running node hands them over. If none runs, the nodes of a majority of the actors restore them together. A new node first
+//! A running node hands them over. If none runs, the nodes of M actors restore them together. A new node first
 //! gets the genesis block.
 
 mod requests;
@@ -120,7 +120,7 @@ pub async fn ask_running_nodes(dir: &Path) -> Result<LedgerKeys, Failure> {
     }
     Err(Failure::new(
         format!("no running node hands over the network's keys: {reason}"),
-        "start the network first: the nodes of more than half of the organisations",
+        "start the network first; synod node status shows how many organisations must run their nodes",
     ))
 }
 

@@ -43,7 +43,7 @@ pub use set_policy::SetPolicy;
 pub use set_proposers::SetProposers;
 pub use set_share_key::SetShareKey;
 pub use set_tee_rule::SetTeeRule;
-pub use settings::{SetBlocks, SetEpochs, SetLease, SetProposalExpiry, SetStateQuota};
+pub use settings::{SetBlocks, SetEpochs, SetLease, SetProposalExpiry, SetShareThreshold, SetStateQuota};
 
 use synod_kv::{KeyBuffer, KeyCodec, Tx};
 use synod_types::codec::DecodeReason;
@@ -239,6 +239,7 @@ registry! {
     28 => SetStateQuota(SetStateQuota), "set_state_quota", "Sets how much state one actor may use; without a value, the default applies.";
     29 => BeginEpoch(BeginEpoch), "begin_epoch", "Replaces the session keys.";
     30 => SetShareKey(SetShareKey), "set_share_key", "Registers an actor's key for its share of the network's keys; without a key, only its nodes can open the share.";
+    31 => SetShareThreshold(SetShareThreshold), "set_share_threshold", "Sets how many share holders restore the network's keys; without a value, more than half.";
 }
 
 impl ActionKind {

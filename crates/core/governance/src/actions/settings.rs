@@ -8,7 +8,7 @@ use crate::context::Env;
 use crate::document::short;
 use crate::entries::{Epochs, Rules};
 use crate::format::macros::record;
-use crate::tables::{EPOCHS, EXPIRY, LEASE, RULES, Read, STATE_QUOTA};
+use crate::tables::{EPOCHS, EXPIRY, LEASE, RULES, Read, SHARE_THRESHOLD, STATE_QUOTA};
 
 /// Declares an action that sets or removes the only entry of a map, with its summary in both cases.
 macro_rules! setting {
@@ -80,4 +80,11 @@ setting! {
     SetStateQuota { bytes: u64 } in STATE_QUOTA,
     |bytes| format!("set each actor's quota of state: {bytes} bytes"),
     "set each actor's quota of state to the default"
+}
+
+setting! {
+    /// Sets how many share holders restore the network's keys. Without a number, more than half of them do.
+    SetShareThreshold { holders: u32 } in SHARE_THRESHOLD,
+    |holders| format!("set the share threshold: any {holders} of the organisations with nodes can decrypt the ledger"),
+    "set the share threshold to the default: more than half of the organisations with nodes"
 }

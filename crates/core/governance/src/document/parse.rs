@@ -142,6 +142,7 @@ struct ParsedSettings {
     lease_seconds: Option<u64>,
     proposal_expiry_seconds: Option<u64>,
     state_quota_bytes: Option<u64>,
+    share_threshold: Option<u32>,
 }
 
 impl Document {
@@ -267,14 +268,21 @@ impl Reader<'_> {
         self.document.constitution.releases = parsed.release;
         parsed.tee.into_iter().for_each(|tee| self.tee(tee));
         self.voting(parsed.policies, parsed.proposers, parsed.auto_votes);
-        let ParsedSettings { blocks, epochs, lease_seconds, proposal_expiry_seconds, state_quota_bytes } =
-            parsed.settings;
+        let ParsedSettings {
+            blocks,
+            epochs,
+            lease_seconds,
+            proposal_expiry_seconds,
+            state_quota_bytes,
+            share_threshold,
+        } = parsed.settings;
         let constitution = &mut self.document.constitution;
         constitution.rules = blocks;
         constitution.epochs = epochs;
         constitution.lease_seconds = lease_seconds;
         constitution.proposal_expiry_seconds = proposal_expiry_seconds;
         constitution.state_quota_bytes = state_quota_bytes;
+        constitution.share_threshold = share_threshold;
         constitution.service = parsed.service;
         for (name, key) in parsed.share_keys {
             let at = name.span().start;

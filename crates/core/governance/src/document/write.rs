@@ -169,6 +169,8 @@ impl Writer<'_> {
             "state_quota_bytes = {STATE_QUOTA_BYTES} (what one actor may use of the applications' state)"
         ));
         self.key_if("state_quota_bytes", constitution.state_quota_bytes.as_ref());
+        self.comment("share_threshold: none, more than half of the organisations with nodes restore the keys");
+        self.key_if("share_threshold", constitution.share_threshold.as_ref());
     }
 
     fn rest(&mut self, constitution: &Constitution) {

@@ -13,6 +13,8 @@ pub use code::{
 };
 pub use node::{Address, AddressRefused, NodeEntry};
 pub use proposal::{BallotRecord, Count, Decision, Outline, PolicyCount, Proposal, Source, Status};
-pub use settings::{AdapterEntry, AdminPart, Epochs, NetworkEntry, Proposers, Rules, ServiceEntry, Settings};
+pub use settings::{
+    AdapterEntry, AdminPart, Epochs, NetworkEntry, Proposers, Rules, ServiceEntry, Settings, shares_needed,
+};
 pub use standing::{AutoVote, RuleRecord};
 pub use synod_attest::{Platform, TcbStatus};

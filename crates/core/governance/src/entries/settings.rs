@@ -120,4 +120,18 @@ pub struct Settings {
     pub proposal_expiry_seconds: Option<u64>,
     /// How many bytes of application state one actor may use.
     pub state_quota_bytes: u64,
+    /// How many share holders restore the network's keys; `None` for more than half. See [`shares_needed`].
+    pub share_threshold: Option<u32>,
+}
+
+/// How many of `holders` share holders restore the network's keys under this [`Settings::share_threshold`]. While there are fewer
+/// holders than it names, for example after a recovery, all are needed.
+///
+/// ```
+/// use synod_governance::entries::shares_needed;
+///
+/// assert_eq!([None, Some(2), Some(7)].map(|threshold| shares_needed(threshold, 5)), [3, 2, 5]);
+/// ```
+pub fn shares_needed(share_threshold: Option<u32>, holders: usize) -> usize {
+    share_threshold.map_or(holders / 2 + 1, |threshold| holders.min(threshold as usize))
 }

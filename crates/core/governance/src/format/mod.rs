@@ -289,11 +289,12 @@ mod tests {
             Action::SetStateQuota(SetStateQuota { bytes: Some(7) }),
             Action::BeginEpoch(BeginEpoch {}),
             Action::SetShareKey(SetShareKey { id: actor(1), public_key: Some(Blob::new(&b"key"[..]).unwrap()) }),
+            Action::SetShareThreshold(SetShareThreshold { holders: Some(3) }),
         ];
         assert_eq!(actions.len(), ActionKind::ALL.len(), "one of each kind");
         let mut all = Vec::new();
         // 20 and 21 belonged to actions that were removed.
-        for (tag, action) in (1..20).chain(22..=30).zip(&actions) {
+        for (tag, action) in (1..20).chain(22..=31).zip(&actions) {
             let bytes = action.to_bytes();
             assert_eq!((bytes[0], ActionKind::from_tag(tag)), (tag, Some(action.kind())));
             assert!((0..bytes.len()).all(|end| Action::from_bytes(&bytes[..end]).is_err()), "{action:?}");
@@ -302,11 +303,11 @@ mod tests {
         }
         assert_eq!(
             synod_crypto::sha256(&[&all]).to_hex(),
-            "3cdb2ccdf3b4745e0c3cfc6d484a2a3d45e9151886d745eefbe8f568497bef37",
+            "7909851c7a38dbc115d52a853bcdccaaa0ae8ff5a58ac327ba3dbbe099e7affe",
             "{}",
             hex(&all)
         );
-        assert!([0, 20, 21, 31].iter().all(|tag| Action::from_bytes(&[*tag, 1, 0]).is_err()));
+        assert!([0, 20, 21, 32].iter().all(|tag| Action::from_bytes(&[*tag, 1, 0]).is_err()));
     }
 
     #[test]

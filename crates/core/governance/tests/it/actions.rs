@@ -275,6 +275,7 @@ fn settings() -> Vec<Row> {
     let lease = |seconds| Action::SetLease(SetLease { seconds });
     let expiry = |seconds| Action::SetProposalExpiry(SetProposalExpiry { seconds });
     let quota = |bytes| Action::SetStateQuota(SetStateQuota { bytes });
+    let shares = |holders| Action::SetShareThreshold(SetShareThreshold { holders });
     vec![
         Row::new(
             "rules for blocks",
@@ -303,6 +304,10 @@ fn settings() -> Vec<Row> {
         Row::new(
             "actors' quota of state",
             vec![(quota(Some(60)), Some("60 bytes")), (quota(Some(90)), Some("90 bytes")), (quota(None), None)],
+        ),
+        Row::new(
+            "share threshold",
+            vec![(shares(Some(1)), Some("1")), (shares(Some(3)), Some("3")), (shares(None), None)],
         ),
     ]
 }

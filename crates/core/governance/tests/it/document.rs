@@ -99,6 +99,7 @@ fn full() -> Constitution {
         lease_seconds: Some(86_400),
         proposal_expiry_seconds: Some(3_600),
         state_quota_bytes: Some(1 << 30),
+        share_threshold: Some(2),
         auditors: vec![AuditorEntry {
             name: name("Eve"),
             certificate: Org::new("Eve").add().certificate,

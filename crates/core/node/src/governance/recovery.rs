@@ -5,7 +5,7 @@
 //! record is in the public part of the ledger. It also contains the rules by which nodes check each other.
 //!
 //! The first block of each epoch contains a record, and so does each governance block that changes the nodes, these rules, the share
-//! keys or the auditors. All nodes derive the same record, and reject a block with another one.
+//! keys, M or the auditors. All nodes derive the same record, and reject a block with another one.
 
 use std::collections::BTreeMap;
 
@@ -13,6 +13,7 @@ use bytes::Bytes;
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::SeedableRng;
 use synod_crypto::{HistoryKey, LedgerKeys, NetworkKeys, NodeKey, SecretRefused, VerifyingKey, sha256};
+use synod_governance::entries::shares_needed;
 use synod_governance::limits::AUDITORS_MAX;
 use synod_governance::{Tables, UnchangedTables};
 use synod_kv::{EntryRefused, State, WriteSet};
@@ -58,7 +59,7 @@ impl RecoveryRecord {
         let (holders, rules) = (holders(tables)?, rules(tables)?);
         // The rules contain the owners and keys of all nodes.
         let seed = keys.splitting_seed(network, chain, sha256(&[&rules]));
-        let (scope, threshold) = (scope(network, &rules), Self::threshold(holders.len()));
+        let (scope, threshold) = (scope(network, &rules), threshold(tables, holders.len())?);
         let history = match history {
             HistoryShares::Split(key) => {
                 SplitHistoryKey::new(scope, key, threshold, &holders, &mut ChaCha20Rng::from_seed(*key.seed(&seed)))
@@ -76,11 +77,6 @@ impl RecoveryRecord {
     /// If this version cannot decode it.
     pub fn of_block(block: &SealedBlock) -> Result<Option<Self>, DecodeError> {
         recovery_of(block)?.map(|recovery| Self::from_bytes(&recovery)).transpose()
-    }
-
-    /// How many of these share holders restore the keys: more than half.
-    pub const fn threshold(holders: usize) -> usize {
-        holders / 2 + 1
     }
 
     /// What the shares are bound to. With other rules, no holder can open its share.
@@ -145,7 +141,7 @@ impl RecoveryRecord {
     pub fn is_for(&self, tables: &State) -> Result<bool, EntryRefused> {
         let holders = holders(tables)?;
         Ok(self.rules == rules(tables)?
-            && self.keys.threshold() == Self::threshold(holders.len())
+            && self.keys.threshold() == threshold(tables, holders.len())?
             && self.keys.holders().eq(holders.into_keys()))
     }
 }
@@ -262,9 +258,15 @@ fn scope(network: Digest, rules: &[u8]) -> Digest {
 pub fn needs_new_record(before: &State, after: &State) -> Result<bool, EntryRefused> {
     let unchanged = UnchangedTables::between(before, after);
     let auditors = |tables| Tables::new(tables).auditors();
+    let share_threshold = |tables| Tables::new(tables).settings().map(|settings| settings.share_threshold);
     Ok(!(unchanged.nodes() && unchanged.node_policy()) && rules(before)? != rules(after)?
         || !unchanged.share_keys() && holders(before)? != holders(after)?
+        || !unchanged.share_threshold() && share_threshold(before)? != share_threshold(after)?
         || !unchanged.auditors() && auditors(before)? != auditors(after)?)
+}
+
+fn threshold(tables: &State, holders: usize) -> Result<usize, EntryRefused> {
+    Ok(shares_needed(Tables::new(tables).settings()?.share_threshold, holders))
 }
 
 fn rules(tables: &State) -> Result<Bytes, EntryRefused> {

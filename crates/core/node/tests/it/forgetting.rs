@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use synod_crypto::{HistoryKey, NetworkKeys, NodeKey};
 use synod_governance::entries::Epochs;
-use synod_governance::{Action, BeginEpoch, SetEpochs};
+use synod_governance::{Action, BeginEpoch, SetEpochs, SetShareThreshold};
 use synod_ledger::{BlockKind, EpochPublic, SealedBlock, open};
 use synod_node::{CLIENT_READS_WAITING_MAX, OldKeys, Query, QueryAnswer, Refusal, SHARES_TIMEOUT, StopReason};
 use synod_threshold::SealedShare;
@@ -115,6 +115,28 @@ fn too_few_actors_open_no_block_of_a_forgotten_epoch() {
     let history = HistoryKey::of_first_epoch(&first);
     assert!(current.open_previous(network, &history.link(Epoch(2)), &previous).is_err());
     assert_eq!(current.open_previous(network, &history.link(Epoch(1)), &previous), Ok(first.session));
+}
+
+#[test]
+fn members_choose_how_many_actors_restore_the_keys() {
+    let (mut cluster, leader, old) = forgotten(5);
+    let nodes = [1, 2, 3, 4, 5].map(|seed| NodeKey::from_seed(&[seed; 32]));
+    for (number, (holders, needed)) in (1..).zip([(Some(2), 2), (Some(4), 4), (Some(9), 5), (None, 3)]) {
+        let epochs = cluster.ledger_keys(leader).session.len();
+        decided(&mut cluster, leader, number, vec![Action::SetShareThreshold(SetShareThreshold { holders })]);
+        cluster.run_idle();
+        let restore = |count| cluster.key_records(leader).restore(cluster.network, &nodes[..count]);
+        assert!(restore(needed - 1).is_none(), "{holders:?}");
+        assert_eq!(restore(needed).unwrap().session.len(), epochs + 1, "earlier shares must not open later blocks");
+
+        // A majority of the nodes serves old history under each threshold. If it lacks the shares, it keeps the keys.
+        cluster.run_for(3 * LIFETIME);
+        let rest = others(&cluster, &[leader]);
+        cluster.partition(&[leader, rest[0], rest[1]], &rest[2..]);
+        assert_eq!(receipt(&mut cluster, leader, old), Ok(()), "{holders:?}");
+        cluster.reconnect();
+        cluster.run_idle();
+    }
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! A node without the network's keys, before it reads its ledger.
 //!
-//! If no node runs, the nodes of a majority of the actors restore the keys together: see [`RecoveryRecord`]. Each sends its actor's
+//! If no node runs, the nodes of M actors restore the keys together: see [`RecoveryRecord`]. Each sends its actor's
 //! shares to the others. It checks them with the node list and the rules in the public part of its ledger.
 
 use std::collections::BTreeMap;

@@ -189,5 +189,13 @@ fn rows(add_node: &str, eve: &str) -> Vec<Row> {
             ],
             ["\nstate_quota_bytes = 1000000", "\nstate_quota_bytes = 2000000"],
         ),
+        row(
+            [
+                "action = 'set_share_threshold'\nholders = 1",
+                "action = 'set_share_threshold'\nholders = 3",
+                "action = 'set_share_threshold'",
+            ],
+            ["\nshare_threshold = 1", "\nshare_threshold = 3"],
+        ),
     ]
 }
