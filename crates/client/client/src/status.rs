@@ -25,6 +25,9 @@ pub struct NodeStatus {
     /// Whether the free memory is below the operator's reserve.
     #[serde(default)]
     pub memory_low: bool,
+    /// The seqno of the last transaction before the pause, while the network waits for a vote after a stop of all nodes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub paused_after: Option<u64>,
     /// `None` in the node's first seconds.
     #[serde(default)]
     pub growth: Option<Growth>,

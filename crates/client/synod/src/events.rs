@@ -38,6 +38,7 @@ pub fn lines(name: &str, data: &Value) -> Vec<String> {
             let node = &data["node"];
             vec![format!("node {node} replaces all others in a recovery, approved by {}", members.join(", "))]
         }
+        "paused" => vec![format!("network paused: all nodes were stopped after transaction number {}", data["after"])],
         "rule_set" => {
             vec![format!("{} registered the standing rule {}", who(data, "member"), text("rule"))]
         }

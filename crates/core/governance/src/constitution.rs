@@ -9,21 +9,21 @@ use synod_types::{ActorId, Digest, NodeId, Seqno, Time};
 use crate::actions::reason::Reason;
 use crate::actions::{
     Action, ActionContext, ActionKind, AddActor, ApproveCode, DenyCode, PolicyKey, Roster, SetAutoVote, SetBlocks,
-    SetEpochs, SetLease, SetPolicy, SetProposalExpiry, SetProposers, SetReleaseRule, SetShareKey, SetShareThreshold,
-    SetStateQuota, SetTeeRule, check_node, violation,
+    SetEpochs, SetLease, SetPolicy, SetProposalExpiry, SetProposers, SetReleaseRule, SetRestart, SetShareKey,
+    SetShareThreshold, SetStateQuota, SetTeeRule, check_node, violation,
 };
 use crate::check::check;
 use crate::context::Env;
 use crate::entries::{
     AdapterEntry, AdminPart, AuditorEntry, AutoVote, CodeEntry, CodeVerdict, Epochs, Measurement, NetworkEntry,
-    NodeEntry, Platform, Proposers, ReleaseRule, Role, Rules, ServiceEntry, TeeRule,
+    NodeEntry, Platform, Proposers, ReleaseRule, Restart, Role, Rules, ServiceEntry, TeeRule,
 };
 use crate::format::bounded::Name;
 use crate::limits::ADAPTERS_MAX;
 use crate::policy::Policy;
 use crate::tables::{
-    ADAPTERS, CODE, EPOCHS, EXPIRY, LEASE, NETWORK, NODES, NODES_LAST, POLICIES, PROPOSERS, PublicKeyDer, RULES, Read,
-    SERVICE, SHARE_KEYS, SHARE_THRESHOLD, STATE_QUOTA, Tables,
+    ADAPTERS, CODE, EPOCHS, EXPIRY, LEASE, NETWORK, NODES, NODES_LAST, POLICIES, PROPOSERS, PublicKeyDer, RESTART,
+    RULES, Read, SERVICE, SHARE_KEYS, SHARE_THRESHOLD, STATE_QUOTA, Tables,
 };
 
 /// The constitution. Fields that are `None` and missing list entries have their documented defaults.
@@ -61,6 +61,8 @@ pub struct Constitution {
     pub state_quota_bytes: Option<u64>,
     /// How many share holders restore the network's keys.
     pub share_threshold: Option<u32>,
+    /// What happens after a stop of all nodes.
+    pub restart: Option<Restart>,
     /// The keys with which actors can open their shares of the network's keys without a node.
     pub share_keys: BTreeMap<ActorId, PublicKeyDer>,
     /// The auditors, who may read parts of the ledger.
@@ -123,6 +125,7 @@ impl Constitution {
             proposal_expiry_seconds: None,
             state_quota_bytes: None,
             share_threshold: None,
+            restart: None,
             share_keys: BTreeMap::new(),
             auditors: Vec::new(),
             service: ServiceEntry::default(),
@@ -202,6 +205,7 @@ impl Constitution {
         constitution.proposal_expiry_seconds = EXPIRY.get(state, &())?;
         constitution.state_quota_bytes = STATE_QUOTA.get(state, &())?;
         constitution.share_threshold = SHARE_THRESHOLD.get(state, &())?;
+        constitution.restart = RESTART.get(state, &())?;
         constitution.share_keys = SHARE_KEYS.range(state, ..).collect::<Read<_>>()?;
         constitution.auditors = tables.auditors()?.into_values().collect();
         constitution.service = tables.service()?;
@@ -361,6 +365,7 @@ impl Constitution {
                 .map(|seconds| Action::SetProposalExpiry(SetProposalExpiry { seconds: Some(seconds) })),
             self.state_quota_bytes.map(|bytes| Action::SetStateQuota(SetStateQuota { bytes: Some(bytes) })),
             self.share_threshold.map(|holders| Action::SetShareThreshold(SetShareThreshold { holders: Some(holders) })),
+            self.restart.map(|value| Action::SetRestart(SetRestart { value: Some(value) })),
         ];
         actions.iter().flatten().try_for_each(|action| genesis.act(Location::Whole, action))
     }

@@ -2,7 +2,7 @@
 //!
 //! Events are not stored. Executing the request again produces the same events.
 
-use synod_types::{ActorId, Digest, NodeId};
+use synod_types::{ActorId, Digest, NodeId, Seqno};
 
 use crate::entries::{Decision, Source};
 use crate::proposals::tally::Choice;
@@ -59,6 +59,11 @@ pub enum Event {
         node: NodeId,
         /// The members who approved it.
         members: Vec<ActorId>,
+    },
+    /// All nodes have stopped, and the network serves no applications until members resume it.
+    Paused {
+        /// The last transaction before the pause.
+        after: Seqno,
     },
     /// A member registered a standing rule.
     RuleSet {

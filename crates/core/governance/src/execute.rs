@@ -10,9 +10,10 @@
 //! its ballot again.
 
 use synod_kv::{State, Tx, WriteSet};
+use synod_types::Seqno;
 
 use crate::context::{Env, Work};
-use crate::entries::{CrlEntry, Status};
+use crate::entries::{CrlEntry, Restart, Status};
 use crate::event::Event;
 use crate::format::bounded::Blob;
 use crate::identity::{Caller, check_crl};
@@ -24,7 +25,7 @@ use crate::proposals::rules::{remove_rule, set_rule};
 use crate::recovery::recover;
 use crate::refused::Refused;
 use crate::request::Request;
-use crate::tables::{ProposalId, REVOKED};
+use crate::tables::{PAUSED_AFTER, ProposalId, REVOKED};
 
 /// The result of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,6 +57,7 @@ pub fn execute(state: &State, env: &Env, caller: &Caller, request: &Request) -> 
         Request::CloseExpired if work.events.is_empty() => return Err(Refused::NothingExpired),
         Request::CloseExpired => None,
         Request::Recover(approvals) => done(recover(&mut work, approvals))?,
+        Request::Pause => done(pause(&mut work))?,
     };
     let status = match proposal {
         Some(id) => Some(status_of(&work, id)?),
@@ -66,6 +68,16 @@ pub fn execute(state: &State, env: &Env, caller: &Caller, request: &Request) -> 
 
 fn done(result: Result<(), Refused>) -> Result<Option<ProposalId>, Refused> {
     result.map(|()| None)
+}
+
+fn pause(work: &mut Work<'_>) -> Result<(), Refused> {
+    if work.tables().settings()?.restart != Restart::Vote {
+        return Err(Refused::RestartIsAutomatic);
+    }
+    let after = Seqno(work.env.seqno.0.saturating_sub(1));
+    PAUSED_AFTER.put(&mut work.tx, &(), &after.0);
+    work.events.push(Event::Paused { after });
+    Ok(())
 }
 
 fn revoke(work: &mut Work<'_>, caller: &Caller, crl: &Blob<CRL_BYTES_MAX>) -> Result<(), Refused> {

@@ -186,6 +186,9 @@ coded! {
         /// No proposal to close.
         #[error("no open proposal has expired")]
         NothingExpired => "no action is needed",
+        /// A leader pauses a network whose members did not ask for that.
+        #[error("the constitution asks for no vote after a stop of all nodes")]
+        RestartIsAutomatic => "members can ask for one with the action set_restart",
         /// The tables were written by another version.
         #[error("the governance table {map} cannot be read")]
         Unreadable {

@@ -26,6 +26,8 @@ tagged! {
         6 => CloseExpired,
         /// Replaces all nodes after a disaster: signed [`crate::RecoveryBody`]s. Never in a running network.
         7 => Recover(List<Statement, APPROVALS_MAX>),
+        /// Pauses the network after a stop of all nodes. Only a leader makes this request, in the name of its owner.
+        8 => Pause,
     }
 }
 

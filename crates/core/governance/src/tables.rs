@@ -11,8 +11,8 @@ use synod_types::{ActorId, Digest, NodeId, Seqno, Time};
 use crate::actions::{ActionKind, PolicyKey};
 use crate::entries::{
     ActorEntry, AdapterEntry, AuditorEntry, AutoVote, BallotRecord, CodeEntry, CrlEntry, Decision, Epochs, Measurement,
-    NetworkEntry, NodeEntry, Platform, Proposal, Proposers, ReleaseRule, Role, RuleRecord, Rules, ServiceEntry,
-    Settings, Status, TeeRule,
+    NetworkEntry, NodeEntry, Platform, Proposal, Proposers, ReleaseRule, Restart, Role, RuleRecord, Rules,
+    ServiceEntry, Settings, Status, TeeRule,
 };
 use crate::format::bounded::{Blob, List, Name};
 use crate::format::macros::record;
@@ -50,6 +50,9 @@ pub(crate) const LEASE: Map<(), u64> = Map::from_static("gov.lease");
 pub(crate) const EXPIRY: Map<(), u64> = Map::from_static("gov.expiry");
 pub(crate) const STATE_QUOTA: Map<(), u64> = Map::from_static("gov.state_quota");
 pub(crate) const SHARE_THRESHOLD: Map<(), u32> = Map::from_static("gov.share_threshold");
+pub(crate) const RESTART: Map<(), Restart> = Map::from_static("gov.restart");
+/// While the network is paused: the seqno of the last transaction before the pause.
+pub(crate) const PAUSED_AFTER: Map<(), u64> = Map::from_static("gov.paused_after");
 pub(crate) const SERVICE: Map<(), ServiceEntry> = Map::from_static("gov.service");
 pub(crate) const POLICIES: Map<PolicyKey, Policy> = Map::from_static("gov.policies");
 pub(crate) const PROPOSERS: Map<ActionKind, Proposers> = Map::from_static("gov.proposers");
@@ -234,7 +237,13 @@ impl<'s> Tables<'s> {
             proposal_expiry_seconds: EXPIRY.get(self.0, &())?,
             state_quota_bytes: STATE_QUOTA.get(self.0, &())?.unwrap_or(STATE_QUOTA_BYTES),
             share_threshold: SHARE_THRESHOLD.get(self.0, &())?,
+            restart: RESTART.get(self.0, &())?.unwrap_or_default(),
         })
+    }
+
+    /// The last transaction before the pause; `None` unless the network is paused. See [`Restart::Vote`].
+    pub fn paused_after(&self) -> Read<Option<Seqno>> {
+        Ok(PAUSED_AFTER.get(self.0, &())?.map(Seqno))
     }
 
     /// The number of requested service key rotations.

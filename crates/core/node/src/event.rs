@@ -160,6 +160,8 @@ pub struct Status {
     pub disk_low: bool,
     /// Whether less memory is free than the operator's reserve.
     pub memory_low: bool,
+    /// The last transaction before the pause, while the network waits for a vote after a stop of all nodes.
+    pub paused_after: Option<Seqno>,
 }
 
 /// The role of a node.
@@ -201,6 +203,8 @@ pub enum Availability {
     Joining,
     /// The node serves clients.
     Available,
+    /// The node serves everything except applications, which get this refusal.
+    GovernanceOnly(Refusal),
     /// Members have removed the node. It no longer receives their decisions.
     Removed,
 }
@@ -454,6 +458,9 @@ pub enum Refusal {
     /// The node has forgotten keys that the request needs, and too few share holders have responded.
     #[error("the request needs the keys of an old epoch, and the nodes of too few organisations respond")]
     KeysUnavailable = 14,
+    /// All nodes have stopped, and the constitution asks for a vote before applications continue.
+    #[error("the network is paused, because all nodes were stopped")]
+    NetworkPaused = 15,
 }
 
 impl Refusal {
@@ -469,7 +476,8 @@ impl Refusal {
 encode_variants! {
     Refusal {
         TooManyPending, NotAuthorized, NoLeader, CallCountNotAllowed, NotCommitted, LedgerUnreadable, Stopping, NoSuchAdapter,
-        TooLarge, RequestIdReused, NodeRemoved, Starting, Reauthenticate, DiskSpaceLow, KeysUnavailable
+        TooLarge, RequestIdReused, NodeRemoved, Starting, Reauthenticate, DiskSpaceLow, KeysUnavailable,
+        NetworkPaused
     }
 }
 

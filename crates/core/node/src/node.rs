@@ -21,6 +21,7 @@ use crate::replication::Log;
 use crate::replication::leader::Leader;
 use crate::requests::Requests;
 use crate::requests::inbox::Origin;
+use crate::resume::continuity::Continuity;
 use crate::resume::unconfirmed_peers::UnconfirmedPeers;
 use crate::resume::{KnownNodes, LocalState, Promises, Resuming};
 use crate::snapshot::Schedule;
@@ -43,6 +44,7 @@ pub struct Node {
     pub(crate) reads: Reads,
     pub(crate) membership: Membership,
     pub(crate) promises: Promises,
+    pub(crate) continuity: Continuity,
     pub(crate) governance: GovernanceTables,
     pub(crate) rng: ChaCha20Rng,
     pub(crate) snapshots: Schedule,
@@ -177,7 +179,8 @@ impl Node {
         }
         let (last, committed) = (TxId::new(last.tx_view, last.seqno), self.log.history.committed());
         let FreeSpace { disk_low, memory_low, .. } = self.requests.free_space;
-        Status { id: self.id, role, view, leader, last, committed, disk_low, memory_low }
+        let paused_after = self.governance.committed_pause();
+        Status { id: self.id, role, view, leader, last, committed, disk_low, memory_low, paused_after }
     }
 
     /// The number of application calls that wait for a block or a leader.
@@ -241,6 +244,7 @@ impl Node {
         self.drain_effects(now);
         self.reconfigure(now);
         self.begin_epoch_if_due(now);
+        self.establish_continuity(now);
         self.pump(now);
         self.drain_effects(now);
         let is_idle = self.requests.inbox.is_idle() && self.reads.is_idle();
@@ -348,9 +352,12 @@ impl Node {
                 );
             }
             PeerMessage::Remembered { promise, known_nodes } => self.on_remembered(now, from, promise, known_nodes),
-            PeerMessage::Synced { view, index, space_low } => {
+            PeerMessage::Synced { view, index, space_low, continuous_end } => {
                 self.promises.of_peers.note(from, Promise::acknowledged(view, index, view));
                 self.requests.disk_space.update(from, space_low);
+                if let Some(end) = continuous_end.filter(|_| self.log.is_listed(from)) {
+                    self.on_continuous_peer(end);
+                }
             }
             PeerMessage::Removed => self.leave(),
             PeerMessage::RequestKeys(check) => self.on_request_keys(now, from, check),

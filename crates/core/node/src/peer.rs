@@ -43,6 +43,8 @@ pub enum PeerMessage {
         index: LogIndex,
         /// Whether less space is free than the operator's reserve.
         space_low: bool,
+        /// The last committed entry, if the log is continuous: see [`crate::resume::continuity`].
+        continuous_end: Option<(LogIndex, View)>,
     },
     /// Notifies a node of its removal. Its slot is never used again.
     Removed,
@@ -80,11 +82,16 @@ impl Encode for PeerMessage {
                     out.list(&nodes.iter().copied().collect::<Vec<_>>());
                 }
             }
-            Self::Synced { view, index, space_low } => {
+            Self::Synced { view, index, space_low, continuous_end } => {
                 5u8.encode(out);
                 view.encode(out);
                 index.encode(out);
                 space_low.encode(out);
+                continuous_end.is_some().encode(out);
+                if let Some((index, view)) = continuous_end {
+                    index.encode(out);
+                    view.encode(out);
+                }
             }
             Self::Removed => 6u8.encode(out),
             Self::RequestKeys(check) => {
@@ -128,6 +135,10 @@ impl PeerMessage {
                 view: View::decode(&mut input)?,
                 index: LogIndex::decode(&mut input)?,
                 space_low: bool::decode(&mut input)?,
+                continuous_end: match bool::decode(&mut input)? {
+                    true => Some((LogIndex::decode(&mut input)?, View::decode(&mut input)?)),
+                    false => None,
+                },
             },
             6 => Self::Removed,
             7 => Self::RequestKeys(Digest::decode(&mut input)?),
@@ -237,7 +248,12 @@ mod tests {
                     others: [NodeId(4)].into(),
                 },
             },
-            PeerMessage::Synced { view: View(3), index: LogIndex(9), space_low: true },
+            PeerMessage::Synced {
+                view: View(3),
+                index: LogIndex(9),
+                space_low: true,
+                continuous_end: Some((LogIndex(8), View(2))),
+            },
             PeerMessage::Removed,
             PeerMessage::RequestKeys(Digest([4; 32])),
             PeerMessage::Keys(SessionKeys::generate(Epoch(2))),

@@ -10,14 +10,13 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use rand_chacha::rand_core::Rng;
-use synod_attest::VendorRoots;
 use synod_consensus::Vote;
 use synod_governance::bounded::List;
 use synod_governance::limits::APPROVALS_MAX;
-use synod_governance::{Caller, Env, Event, Refused, Request, Role, Scope, Statement, Tables, execute};
-use synod_ledger::{AdminRecord, BlockRefused, BlockTooLarge, Moment};
+use synod_governance::{Event, Refused, Request, Statement, Tables, execute};
+use synod_ledger::{BlockRefused, BlockTooLarge, Moment};
 use synod_types::boundary::{EntryKind, LogRecord};
-use synod_types::{ActorId, ConfigurationChange, ConfigurationStep, Digest, Encode, NodeId, RequestId, Time, View};
+use synod_types::{ActorId, ConfigurationChange, ConfigurationStep, Encode, NodeId, RequestId, Time, View};
 use synod_worker::{ActorFacts, ActorKind};
 
 use crate::governance::{self, Governance, public_change, rotates};
@@ -107,22 +106,10 @@ impl Start {
         approvals: List<Statement, APPROVALS_MAX>,
     ) -> Result<Position, RecoverError> {
         let tip = &parent.tip;
-        let env = Env {
-            network: tip.network,
-            seqno: tip.seqno.next(),
-            time: now.max(tip.time),
-            root: tip.root,
-            vendors: VendorRoots::PRODUCTION,
-        };
+        let env = governance::env_after(tip, now);
         let request = Request::Recover(approvals);
         // The approvals are signed, so it does not matter who submits them.
-        let caller = Caller {
-            actor: ActorId::default(),
-            role: Role::Member,
-            key: Digest::default(),
-            valid_until: Time(u64::MAX),
-            scope: Scope::Full,
-        };
+        let caller = governance::caller(ActorFacts { id: ActorId::default(), kind: ActorKind::Member });
         let outcome = execute(&parent.tables, &env, &caller, &request)?;
         let Some(Event::Recovered { members, .. }) = outcome.events.last() else { unreachable!("it was accepted") };
         let actor = ActorFacts { id: members[0], kind: ActorKind::Member };
@@ -131,9 +118,7 @@ impl Start {
         self.node.rng.fill_bytes(&mut random);
         let (request_id, salt) = random.split_first_chunk::<16>().expect("it is longer");
         let salt = salt.try_into().expect("the rest is a salt");
-        let reply = governance::answer(&outcome);
-        let record = governance::record(RequestId(*request_id), &[request.to_bytes().into()], actor, &reply);
-        let admin = AdminRecord { write_set: outcome.writes.to_bytes().into(), detail: record.to_bytes().into() };
+        let admin = governance::admin_record(RequestId(*request_id), &[request.to_bytes().into()], actor, &outcome);
 
         let seals = &self.node.log.seals;
         let tables = governance::after(&parent.tables, &outcome.writes, &env);

@@ -38,6 +38,7 @@ use crate::replication::leader::Leader;
 use crate::replication::sealing::{CheckRefused, Seals, decode};
 use crate::replication::synced::Synced;
 use crate::requests::Requests;
+use crate::resume::continuity::Continuity;
 use crate::resume::vote_record::Outdated;
 use crate::resume::{Disk, KnownNodes, Promises, Resuming};
 use crate::snapshot::Schedule;
@@ -210,6 +211,7 @@ impl Start {
             reads: Reads::default(),
             membership: Membership::default(),
             promises: Promises::default(),
+            continuity: Continuity::default(),
             governance: governance_tables,
             rng: ChaCha20Rng::from_seed(config.seed),
             snapshots: Schedule::default(),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
 use std::time::{Duration, Instant};
 
-use synod_node::{Action, Availability, Event, Node, Opening, Probe, Role, Stage, StopReason};
+use synod_node::{Action, Availability, Event, Node, Opening, Probe, Refusal, Role, Stage, StopReason};
 use synod_types::boundary::{Append, Ticket, ToHost};
 use synod_types::{AdapterId, Seqno, Time, TxId};
 use synod_worker::ToWorker;
@@ -184,6 +184,10 @@ impl Manager {
                         tracing::warn!(
                             "this node was removed and no longer serves clients; shut it down once the others accept writes"
                         );
+                    }
+                    if serving == Availability::GovernanceOnly(Refusal::NetworkPaused) {
+                        let hint = "synod node status shows how members resume it";
+                        tracing::warn!(hint, "the network is paused, because all nodes were stopped");
                     }
                     self.service.serving.set(serving);
                 }

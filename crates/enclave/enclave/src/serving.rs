@@ -24,7 +24,7 @@ impl Serving {
     /// The error response for all paths except those below `/node/`; `None` if clients are served.
     pub fn refusal(&self) -> Option<Failure> {
         match *self.0.borrow() {
-            synod_node::Availability::Available => None,
+            synod_node::Availability::Available | synod_node::Availability::GovernanceOnly(_) => None,
             synod_node::Availability::Removed => Some(Refusal::NodeRemoved.into()),
             synod_node::Availability::Joining => {
                 let message = "this node is joining the network or catching up";
@@ -32,6 +32,14 @@ impl Serving {
                     "retry at another node with the same request id; GET /node/status shows the state of this node";
                 Some(Failure::new(503, "NodeJoining", message, hint))
             }
+        }
+    }
+
+    /// The error response for applications while only governance is served.
+    pub fn application_refusal(&self) -> Option<Refusal> {
+        match *self.0.borrow() {
+            synod_node::Availability::GovernanceOnly(refusal) => Some(refusal),
+            _ => None,
         }
     }
 

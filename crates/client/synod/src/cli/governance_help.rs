@@ -37,6 +37,8 @@ Other actions, with their keys:
   set_proposal_expiry, set_lease: seconds
   set_state_quota      bytes of the applications' state that one actor may use
   set_share_threshold  holders: how many organisations restore the network's keys
+  set_restart          value: \"automatic\", or \"vote\" to pause after a stop of all nodes
+  resume_network       after, as `synod node status` prints it
   set_blocks, set_epochs: value
   set_adapter          name, and settings or settings_file: the whole document;
                        `synod constitution show --adapter NAME` prints the one in force

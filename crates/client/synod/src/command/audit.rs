@@ -242,6 +242,7 @@ pub const fn request_name(request: &Request) -> &'static str {
         Request::Revoke(_) => "revoke",
         Request::CloseExpired => "close_expired",
         Request::Recover(_) => "recover",
+        Request::Pause => "pause",
     }
 }
 

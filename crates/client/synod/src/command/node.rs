@@ -27,6 +27,9 @@ pub struct Nodes {
     pub certificates: Vec<CertificateExpiring>,
     /// Who can restore the network's keys, if a node sends the constitution.
     pub keys: Option<KeyHolders>,
+    /// The seqno of the last transaction before the pause, if the network is paused.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub paused_after: Option<u64>,
     /// The error of nodes that refuse this client.
     #[serde(skip)]
     pub refusal: Option<Refusal>,
@@ -150,6 +153,9 @@ pub async fn status(args: NetworkArgs, json: bool) -> Result<ExitCode, Failure> 
             eprintln!("node {}: {problem}", node.id);
         }
     }
+    if let Some(after) = nodes.paused_after {
+        eprintln!("{}", pause_warning(after));
+    }
     if let Some(refusal) = nodes.refusal {
         return Err(refusal.into_failure());
     }
@@ -171,9 +177,11 @@ pub async fn ask(client: &Client) -> Nodes {
         Err(LinkError::Refused { message, hint }) => Some(Refusal { message: message.clone(), hint: hint.clone() }),
         _ => None,
     });
-    let certificates = certificates(&statuses);
+    let latest = latest(&statuses);
+    let certificates = latest.map(|status| status.certificates_expiring.clone()).unwrap_or_default();
+    let paused_after = latest.and_then(|status| status.paused_after);
     let nodes = entries.iter().zip(statuses).map(|(entry, (_, status))| NodeLine::new(entry, status)).collect();
-    Nodes { nodes, state: None, certificates, keys: None, refusal }
+    Nodes { nodes, state: None, certificates, keys: None, paused_after, refusal }
 }
 
 /// Reads who holds the network's keys, if a node responds.
@@ -198,11 +206,19 @@ pub fn leaf_expiring(identity: &Identity) -> Option<CertificateExpiring> {
     })
 }
 
-/// The certificates that expire soon, from the node that has committed most: lagging nodes may list renewed ones.
-fn certificates(statuses: &[(NodeId, Result<NodeStatus, LinkError>)]) -> Vec<CertificateExpiring> {
+/// The status of the node that has committed most: lagging nodes may list renewed certificates, or a pause that has ended.
+fn latest(statuses: &[(NodeId, Result<NodeStatus, LinkError>)]) -> Option<&NodeStatus> {
     let answers = statuses.iter().filter_map(|(_, status)| status.as_ref().ok());
-    let latest = answers.max_by_key(|status| status.committed().map(|txid| txid.seqno));
-    latest.map(|status| status.certificates_expiring.clone()).unwrap_or_default()
+    answers.max_by_key(|status| status.committed().map(|txid| txid.seqno))
+}
+
+/// What members do about a pause after the transaction with the seqno `after`.
+pub fn pause_warning(after: u64) -> String {
+    format!(
+        "warning: all nodes were stopped after transaction number {after}, so the network serves no applications\n\
+         hint: check with synod receipt get that it has your last transactions, then let members accept this proposal:\n\n\
+         [[action]]\naction = \"resume_network\"\nafter = {after}"
+    )
 }
 
 fn certificates_text(certificates: &[CertificateExpiring], now: u64) -> String {
@@ -345,6 +361,7 @@ mod tests {
             committed: "3.8".into(),
             disk_low: true,
             memory_low: false,
+            paused_after: None,
             growth: None,
             certificates_expiring: Vec::new(),
         });
@@ -352,7 +369,7 @@ mod tests {
     }
 
     fn nodes(nodes: Vec<NodeLine>) -> Nodes {
-        Nodes { nodes, state: None, certificates: Vec::new(), keys: None, refusal: None }
+        Nodes { nodes, state: None, certificates: Vec::new(), keys: None, paused_after: None, refusal: None }
     }
 
     fn expiring(holder: &str, name: &str, expires: u64) -> CertificateExpiring {
@@ -386,6 +403,7 @@ mod tests {
                 committed: committed.into(),
                 disk_low: false,
                 memory_low: false,
+                paused_after: None,
                 growth: None,
                 certificates_expiring: told,
             };
@@ -397,7 +415,7 @@ mod tests {
             (NodeId(2), Err(LinkError::TimedOut)),
             status("2.9", vec![expiring("member", "South", 6)]),
         ];
-        assert_eq!(certificates(&answers), [expiring("member", "South", 6)]);
+        assert_eq!(latest(&answers).unwrap().certificates_expiring, [expiring("member", "South", 6)]);
     }
 
     #[test]

@@ -11,6 +11,7 @@ mod remove_actor;
 mod remove_node;
 mod replace_actor;
 mod replace_node;
+mod resume_network;
 mod revoke_auditor;
 mod roster;
 mod rotate_service_identity;
@@ -34,6 +35,7 @@ pub use remove_actor::RemoveActor;
 pub use remove_node::RemoveNode;
 pub use replace_actor::ReplaceActor;
 pub use replace_node::{Owner, ReplaceNode};
+pub use resume_network::ResumeNetwork;
 pub use revoke_auditor::RevokeAuditor;
 pub(crate) use roster::Roster;
 pub use rotate_service_identity::RotateServiceIdentity;
@@ -43,7 +45,7 @@ pub use set_policy::SetPolicy;
 pub use set_proposers::SetProposers;
 pub use set_share_key::SetShareKey;
 pub use set_tee_rule::SetTeeRule;
-pub use settings::{SetBlocks, SetEpochs, SetLease, SetProposalExpiry, SetShareThreshold, SetStateQuota};
+pub use settings::{SetBlocks, SetEpochs, SetLease, SetProposalExpiry, SetRestart, SetShareThreshold, SetStateQuota};
 
 use synod_kv::{KeyBuffer, KeyCodec, Tx};
 use synod_types::codec::DecodeReason;
@@ -240,6 +242,8 @@ registry! {
     29 => BeginEpoch(BeginEpoch), "begin_epoch", "Replaces the session keys.";
     30 => SetShareKey(SetShareKey), "set_share_key", "Registers an actor's key for its share of the network's keys; without a key, only its nodes can open the share.";
     31 => SetShareThreshold(SetShareThreshold), "set_share_threshold", "Sets how many share holders restore the network's keys; without a value, more than half.";
+    32 => SetRestart(SetRestart), "set_restart", "Sets whether members vote after a stop of all nodes; without a value, they do not.";
+    33 => ResumeNetwork(ResumeNetwork), "resume_network", "Lets the network serve applications again after a stop of all nodes.";
 }
 
 impl ActionKind {

@@ -129,6 +129,15 @@ coded! {
         /// The action has no effect.
         #[error("the action changes nothing")]
         NothingChanges => "remove the action",
+        /// The network serves applications.
+        #[error("the network is not paused")]
+        NotPaused => "remove the action",
+        /// The action is for another pause.
+        #[error("the network is paused after transaction number {after}")]
+        OtherPause {
+            /// The seqno of the last transaction before the current pause.
+            after: u64,
+        } => "check that the ledger lacks no transaction, then set `after` to this number",
         /// No such adapter.
         #[error("the network has no adapter {name:?}", name = name.as_str())]
         NoSuchAdapter {

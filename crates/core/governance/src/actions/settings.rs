@@ -6,9 +6,9 @@ use super::{ActionContext, ActionHandler, ActionKind};
 use crate::actions::reason::Reason;
 use crate::context::Env;
 use crate::document::short;
-use crate::entries::{Epochs, Rules};
+use crate::entries::{Epochs, Restart, Rules};
 use crate::format::macros::record;
-use crate::tables::{EPOCHS, EXPIRY, LEASE, RULES, Read, SHARE_THRESHOLD, STATE_QUOTA};
+use crate::tables::{EPOCHS, EXPIRY, LEASE, RESTART, RULES, Read, SHARE_THRESHOLD, STATE_QUOTA};
 
 /// Declares an action that sets or removes the only entry of a map, with its summary in both cases.
 macro_rules! setting {
@@ -87,4 +87,11 @@ setting! {
     SetShareThreshold { holders: u32 } in SHARE_THRESHOLD,
     |holders| format!("set the share threshold: any {holders} of the organisations with nodes can decrypt the ledger"),
     "set the share threshold to the default: more than half of the organisations with nodes"
+}
+
+setting! {
+    /// Sets what happens after a stop of all nodes. Without a value, the network serves at once.
+    SetRestart { value: Restart } in RESTART,
+    |restart| format!("set the restart after a stop of all nodes: {}", short(restart)),
+    "set the restart after a stop of all nodes to the default: automatic"
 }

@@ -131,6 +131,7 @@ fn facts(constitution: &Constitution) -> BTreeMap<String, String> {
     setting("proposals' expiry", constitution.proposal_expiry_seconds.map(|seconds| format!("{seconds} s")));
     setting("actors' quota of state", constitution.state_quota_bytes.map(|bytes| format!("{bytes} bytes")));
     setting("share threshold", constitution.share_threshold.map(|holders| holders.to_string()));
+    setting("restart", constitution.restart.map(|value| short(&value)));
     let key = match constitution.service.rotations {
         0 => "key 1".to_owned(),
         count => format!("key {}, which replaces key {count}", count.saturating_add(1)),

@@ -15,7 +15,7 @@ use crate::actions::{ActionKind, AddActor, AddNode, PolicyKey};
 use crate::constitution::{Constitution, ConstitutionError, Location};
 use crate::entries::{
     AdapterEntry, Address, AdminPart, AuditorEntry, AutoVote, CertificateDer, CodeEntry, CodeVerdict, Epochs,
-    Measurement, NodeClaims, NodeEntry, Pins, Platform, Proposers, ReleaseRule, Role, Rules, ServiceEntry,
+    Measurement, NodeClaims, NodeEntry, Pins, Platform, Proposers, ReleaseRule, Restart, Role, Rules, ServiceEntry,
     TcbComponent, TcbStatus, TeeRule,
 };
 use crate::format::bounded::{Blob, List, Name};
@@ -143,6 +143,7 @@ struct ParsedSettings {
     proposal_expiry_seconds: Option<u64>,
     state_quota_bytes: Option<u64>,
     share_threshold: Option<u32>,
+    restart: Option<Restart>,
 }
 
 impl Document {
@@ -268,21 +269,14 @@ impl Reader<'_> {
         self.document.constitution.releases = parsed.release;
         parsed.tee.into_iter().for_each(|tee| self.tee(tee));
         self.voting(parsed.policies, parsed.proposers, parsed.auto_votes);
-        let ParsedSettings {
-            blocks,
-            epochs,
-            lease_seconds,
-            proposal_expiry_seconds,
-            state_quota_bytes,
-            share_threshold,
-        } = parsed.settings;
-        let constitution = &mut self.document.constitution;
-        constitution.rules = blocks;
-        constitution.epochs = epochs;
-        constitution.lease_seconds = lease_seconds;
-        constitution.proposal_expiry_seconds = proposal_expiry_seconds;
-        constitution.state_quota_bytes = state_quota_bytes;
-        constitution.share_threshold = share_threshold;
+        let (settings, constitution) = (parsed.settings, &mut self.document.constitution);
+        constitution.rules = settings.blocks;
+        constitution.epochs = settings.epochs;
+        constitution.lease_seconds = settings.lease_seconds;
+        constitution.proposal_expiry_seconds = settings.proposal_expiry_seconds;
+        constitution.state_quota_bytes = settings.state_quota_bytes;
+        constitution.share_threshold = settings.share_threshold;
+        constitution.restart = settings.restart;
         constitution.service = parsed.service;
         for (name, key) in parsed.share_keys {
             let at = name.span().start;

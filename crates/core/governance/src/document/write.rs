@@ -171,6 +171,8 @@ impl Writer<'_> {
         self.key_if("state_quota_bytes", constitution.state_quota_bytes.as_ref());
         self.comment("share_threshold: none, more than half of the organisations with nodes restore the keys");
         self.key_if("share_threshold", constitution.share_threshold.as_ref());
+        self.comment("restart = \"automatic\" (\"vote\": after a stop of all nodes, applications wait for a vote)");
+        self.key_if("restart", constitution.restart.as_ref());
     }
 
     fn rest(&mut self, constitution: &Constitution) {

@@ -75,6 +75,18 @@ tagged! {
 }
 
 tagged! {
+    /// What happens after a stop of all nodes, when no node remembers what the others had on their disks.
+    #[derive(Copy, Default)]
+    pub enum Restart {
+        /// The network serves applications at once.
+        #[default]
+        0 => Automatic,
+        /// The network is paused: it serves only governance, until members decide [`crate::ResumeNetwork`].
+        1 => Vote,
+    }
+}
+
+tagged! {
     /// Who can read governance transactions in the ledger's files.
     #[derive(Copy, Default)]
     pub enum AdminPart {
@@ -122,6 +134,8 @@ pub struct Settings {
     pub state_quota_bytes: u64,
     /// How many share holders restore the network's keys; `None` for more than half. See [`shares_needed`].
     pub share_threshold: Option<u32>,
+    /// What happens after a stop of all nodes.
+    pub restart: Restart,
 }
 
 /// How many of `holders` share holders restore the network's keys under this [`Settings::share_threshold`]. While there are fewer

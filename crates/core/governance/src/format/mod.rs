@@ -207,6 +207,7 @@ mod tests {
             (Request::Revoke(Blob::new(&b"crl"[..]).unwrap()), "050300000063726c"),
             (Request::CloseExpired, "06"),
             (Request::Recover(List::new(vec![statement()]).unwrap()), "0701000000060000007369676e6564"),
+            (Request::Pause, "08"),
         ];
         for (request, expected) in rows {
             check(request, expected);
@@ -290,11 +291,13 @@ mod tests {
             Action::BeginEpoch(BeginEpoch {}),
             Action::SetShareKey(SetShareKey { id: actor(1), public_key: Some(Blob::new(&b"key"[..]).unwrap()) }),
             Action::SetShareThreshold(SetShareThreshold { holders: Some(3) }),
+            Action::SetRestart(SetRestart { value: Some(Restart::Vote) }),
+            Action::ResumeNetwork(ResumeNetwork { after: 14 }),
         ];
         assert_eq!(actions.len(), ActionKind::ALL.len(), "one of each kind");
         let mut all = Vec::new();
         // 20 and 21 belonged to actions that were removed.
-        for (tag, action) in (1..20).chain(22..=31).zip(&actions) {
+        for (tag, action) in (1..20).chain(22..=33).zip(&actions) {
             let bytes = action.to_bytes();
             assert_eq!((bytes[0], ActionKind::from_tag(tag)), (tag, Some(action.kind())));
             assert!((0..bytes.len()).all(|end| Action::from_bytes(&bytes[..end]).is_err()), "{action:?}");
@@ -303,11 +306,11 @@ mod tests {
         }
         assert_eq!(
             synod_crypto::sha256(&[&all]).to_hex(),
-            "7909851c7a38dbc115d52a853bcdccaaa0ae8ff5a58ac327ba3dbbe099e7affe",
+            "2c15af558cf9a5fbf8ffc97ddc44834beac20e25f4da3b039af58952cef1d16f",
             "{}",
             hex(&all)
         );
-        assert!([0, 20, 21, 32].iter().all(|tag| Action::from_bytes(&[*tag, 1, 0]).is_err()));
+        assert!([0, 20, 21, 34].iter().all(|tag| Action::from_bytes(&[*tag, 1, 0]).is_err()));
     }
 
     #[test]

@@ -98,6 +98,11 @@ pub enum EventFields {
         /// The names of the members who approved it.
         members: Vec<String>,
     },
+    /// `paused`
+    Paused {
+        /// The seqno of the last transaction before the pause.
+        after: u64,
+    },
     /// `rule_set`, `rule_removed`
     Rule {
         /// The member.
@@ -155,6 +160,7 @@ pub fn event(event: &Event, before: Tables<'_>, after: Tables<'_>, as_of: &AsOf<
             let members = members.iter().map(name).collect::<Read<_>>()?;
             ("recovered", EventFields::Recovered { node: *node, members })
         }
+        Event::Paused { after } => ("paused", EventFields::Paused { after: after.0 }),
         Event::RuleSet { member, rule } => {
             ("rule_set", EventFields::Rule { member: member.to_hex(), name: actor(member)?.0, rule: rule.to_hex() })
         }

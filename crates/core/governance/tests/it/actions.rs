@@ -6,7 +6,7 @@ use synod_attest::VendorRoots;
 use synod_governance::bounded::{Blob, List, TextBlob};
 use synod_governance::document::{Change, Document, diff, dry_run, to_toml};
 use synod_governance::entries::{
-    AdapterEntry, Address, AuditorEntry, AutoVote, Epochs, Part, Platform, Proposers, TcbComponent, TeeRule,
+    AdapterEntry, Address, AuditorEntry, AutoVote, Epochs, Part, Platform, Proposers, Restart, TcbComponent, TeeRule,
 };
 use synod_governance::*;
 use synod_types::{Digest, NodeId};
@@ -79,6 +79,8 @@ fn each_kind_of_action_changes_only_its_own_entries() {
             assert!(counts.contains(&row.what.as_str()), "{}: all else can be taken back", row.what);
         }
     }
+    // A pause is not part of the constitution: see `pause.rs`.
+    executed.insert(ActionKind::ResumeNetwork);
     let all: BTreeSet<_> = ActionKind::ALL.iter().copied().collect();
     assert_eq!(executed, all, "each kind has its row");
 }
@@ -276,6 +278,7 @@ fn settings() -> Vec<Row> {
     let expiry = |seconds| Action::SetProposalExpiry(SetProposalExpiry { seconds });
     let quota = |bytes| Action::SetStateQuota(SetStateQuota { bytes });
     let shares = |holders| Action::SetShareThreshold(SetShareThreshold { holders });
+    let restart = |value| Action::SetRestart(SetRestart { value });
     vec![
         Row::new(
             "rules for blocks",
@@ -305,6 +308,7 @@ fn settings() -> Vec<Row> {
             "actors' quota of state",
             vec![(quota(Some(60)), Some("60 bytes")), (quota(Some(90)), Some("90 bytes")), (quota(None), None)],
         ),
+        Row::new("restart", vec![(restart(Some(Restart::Vote)), Some("\"vote\"")), (restart(None), None)]),
         Row::new(
             "share threshold",
             vec![(shares(Some(1)), Some("1")), (shares(Some(3)), Some("3")), (shares(None), None)],

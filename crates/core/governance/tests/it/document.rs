@@ -100,6 +100,7 @@ fn full() -> Constitution {
         proposal_expiry_seconds: Some(3_600),
         state_quota_bytes: Some(1 << 30),
         share_threshold: Some(2),
+        restart: Some(entries::Restart::Vote),
         auditors: vec![AuditorEntry {
             name: name("Eve"),
             certificate: Org::new("Eve").add().certificate,

@@ -8,6 +8,7 @@ mod cost;
 mod document;
 mod identity;
 mod model;
+mod pause;
 mod recovery;
 mod refusals;
 mod renewal;

@@ -24,7 +24,7 @@ use synod_governance::{
     Caller, Env, Event, Outcome, Refused, Request, Role, Scope, Tables, UnchangedTables, execute, view,
 };
 use synod_kv::{State, WriteSet};
-use synod_ledger::{ActorRecord, AdminRecord, CallRecord, Content, PublicChange, RequestRecord, ServiceIdentity};
+use synod_ledger::{ActorRecord, AdminRecord, CallRecord, Content, PublicChange, RequestRecord, ServiceIdentity, Tip};
 use synod_types::{AdapterId, Decode, DecodeError, Digest, Encode, RequestId, Time, TxId};
 use synod_worker::{ActorFacts, ActorKind, Apply, Reply, ToWorker};
 
@@ -77,14 +77,8 @@ impl Node {
         let parent = self.log.chain.last();
         let base = TxId::new(parent.tip.tx_view, parent.tip.seqno);
         let view = parent.tip.open_view;
-        let time = now.max(parent.tip.time);
-        let env = Env {
-            network: parent.tip.network,
-            seqno: base.seqno.next(),
-            time,
-            root: parent.tip.root,
-            vendors: VendorRoots::PRODUCTION,
-        };
+        let env = env_after(&parent.tip, now);
+        let time = env.time;
         let request = &waiting.request;
         let before = self.governance.state();
         let outcome = match carry_out(before, &env, actor, request) {
@@ -103,10 +97,7 @@ impl Node {
         change.recovery = recovery.map(|recovery| recovery.to_bytes().into());
         let reply = answer(&outcome);
         let key = self.requests.table.key(request.actor, request.request_id);
-        let admin = AdminRecord {
-            write_set: outcome.writes.to_bytes().into(),
-            detail: record(request.request_id, &request.calls, actor, &reply).to_bytes().into(),
-        };
+        let admin = admin_record(request.request_id, &request.calls, actor, &outcome);
         let moment = synod_ledger::Moment { view, time, committed: self.log.history.committed().seqno };
         let governance = Governance { tables, events: outcome.events, service };
         let Ok(block) = self.log.seals.seal_governance(parent, moment, &admin, change, governance) else {
@@ -160,17 +151,26 @@ impl Node {
 fn carry_out(state: &State, env: &Env, actor: ActorFacts, request: &ClientRequest) -> Result<Outcome, Reply> {
     let [call] = &request.calls[..] else { return Err(malformed()) };
     let asked = match Request::from_bytes(call) {
-        Ok(Request::Recover(_)) | Err(_) => return Err(malformed()),
+        Ok(Request::Recover(_) | Request::Pause) | Err(_) => return Err(malformed()),
         Ok(asked) => asked,
     };
+    // The session has authenticated the actor, and the leader has checked that this is still valid.
+    execute(state, env, &caller(actor), &asked).map_err(|refused| refusal(&refused))
+}
+
+/// The facts of the transaction that follows `tip` at `now`.
+pub fn env_after(tip: &Tip, now: Time) -> Env {
+    let (seqno, time) = (tip.seqno.next(), now.max(tip.time));
+    Env { network: tip.network, seqno, time, root: tip.root, vendors: VendorRoots::PRODUCTION }
+}
+
+/// An actor whose authentication needs no further check.
+pub const fn caller(actor: ActorFacts) -> Caller {
     let role = match actor.kind {
         ActorKind::Member => Role::Member,
         ActorKind::Participant => Role::Participant,
     };
-    // The session has authenticated the actor, and the leader has checked that this is still valid.
-    let caller =
-        Caller { actor: actor.id, role, key: Digest(actor.id.0), valid_until: Time(u64::MAX), scope: Scope::Full };
-    execute(state, env, &caller, &asked).map_err(|refused| refusal(&refused))
+    Caller { actor: actor.id, role, key: Digest(actor.id.0), valid_until: Time(u64::MAX), scope: Scope::Full }
 }
 
 /// The state after these writes.
@@ -198,8 +198,14 @@ pub fn public_change(before: &State, after: &State, service: Option<&ServiceIden
     }
 }
 
+/// The administrative part of the block with a request and its outcome.
+pub fn admin_record(request_id: RequestId, calls: &[Bytes], actor: ActorFacts, outcome: &Outcome) -> AdminRecord {
+    let detail = record(request_id, calls, actor, &answer(outcome)).to_bytes().into();
+    AdminRecord { write_set: outcome.writes.to_bytes().into(), detail }
+}
+
 /// The request as the ledger stores it.
-pub fn record(request_id: RequestId, calls: &[Bytes], actor: ActorFacts, reply: &Reply) -> RequestRecord {
+fn record(request_id: RequestId, calls: &[Bytes], actor: ActorFacts, reply: &Reply) -> RequestRecord {
     let call = |input: &Bytes| CallRecord {
         input: input.clone(),
         write_set: None,
@@ -215,7 +221,7 @@ pub fn record(request_id: RequestId, calls: &[Bytes], actor: ActorFacts, reply: 
 }
 
 /// The response to a request with this outcome.
-pub fn answer(outcome: &Outcome) -> Reply {
+fn answer(outcome: &Outcome) -> Reply {
     let status = outcome.status.map(|status| status.name().to_owned());
     let result = view::RequestResult { proposal: outcome.proposal, status };
     Reply::json(200, serde_json::json!(result).to_string()).with_writes()

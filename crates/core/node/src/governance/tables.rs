@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use synod_governance::entries::AdapterEntry;
+use synod_governance::entries::{AdapterEntry, Restart};
 use synod_governance::{LastChange, Role, Rules, Settings, Tables, UnchangedTables};
 use synod_kv::{EntryRefused, State, WriteSet};
 use synod_types::{ActorId, AdapterId, LogIndex, Seqno, Time};
@@ -35,6 +35,8 @@ struct View {
     state_quota: u64,
     epoch_length: Duration,
     key_lifetime: Duration,
+    restart: Restart,
+    paused_after: Option<Seqno>,
 }
 
 impl GovernanceTables {
@@ -127,6 +129,21 @@ impl GovernanceTables {
         self.tip().epoch_length
     }
 
+    /// What happens after a stop of all nodes, at the tip.
+    pub fn restart(&self) -> Restart {
+        self.tip().restart
+    }
+
+    /// Whether the network is paused at the tip.
+    pub fn is_paused(&self) -> bool {
+        self.tip().paused_after.is_some()
+    }
+
+    /// The last transaction before the pause, if the committed tables have one.
+    pub const fn committed_pause(&self) -> Option<Seqno> {
+        self.committed.paused_after
+    }
+
     /// The committed tables.
     pub const fn committed(&self) -> &State {
         &self.committed.state
@@ -161,10 +178,22 @@ impl View {
             true => Arc::clone(&self.adapters),
             false => tables.adapters()?.into_iter().map(name).collect(),
         };
-        let Settings { rules, state_quota_bytes: state_quota, epochs, .. } = tables.settings()?;
+        let Settings { rules, state_quota_bytes: state_quota, epochs, restart, .. } = tables.settings()?;
+        let paused_after = tables.paused_after()?;
         let epoch_length = Duration::from_secs(epochs.length_seconds);
         let key_lifetime = Duration::from_secs(epochs.key_lifetime_seconds);
-        Ok(Self { actors, last_change, adapters, rules, state_quota, epoch_length, key_lifetime, state })
+        Ok(Self {
+            actors,
+            last_change,
+            adapters,
+            rules,
+            state_quota,
+            epoch_length,
+            key_lifetime,
+            restart,
+            paused_after,
+            state,
+        })
     }
 }
 

@@ -214,7 +214,10 @@ impl Node {
         // Only listed nodes that have caught up are voters. A removed node serves clients until the configuration no
         // longer contains it. A node whose own key is not listed has been offline for longer than that.
         let is_known = !self.has_replaced_key(self.log.chain.committed());
-        if is_known && voters.contains(&self.id) { Availability::Available } else { Availability::Joining }
+        if !is_known || !voters.contains(&self.id) {
+            return Availability::Joining;
+        }
+        self.pause_refusal().map_or(Availability::Available, Availability::GovernanceOnly)
     }
 
     /// Emits [`Action::Availability`] if the availability has changed.

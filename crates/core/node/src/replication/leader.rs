@@ -104,7 +104,7 @@ impl Node {
     /// Whether transactions may be sealed now. The engine accepts no proposals during a leadership transfer.
     pub(crate) fn may_propose(&self) -> bool {
         let Engine::Running(consensus) = &self.engine else { return false };
-        consensus.transferring_to().is_none() && self.may_seal_transactions()
+        consensus.transferring_to().is_none() && self.may_seal_transactions() && !self.awaits_continuity()
     }
 
     /// When the next block would close, if any request waits.
@@ -188,7 +188,7 @@ impl Node {
     }
 
     /// Adopts the uncommitted blocks that this node did not execute itself as layers.
-    fn apply_inherited(&mut self) {
+    pub(crate) fn apply_inherited(&mut self) {
         let top = self.leader.layers.last_mut().map_or(self.log.chain.committed().record.index, |layer| layer.index);
         let inherited =
             self.log.chain.uncommitted().filter(|position| position.record.index > top && position.record.count > 0);
@@ -285,6 +285,9 @@ impl Node {
         let in_block = executing.places.get(&key).map(|place| &mut executing.requests[*place]);
         let done = self.requests.table.find(key);
         match (in_block, done) {
+            (None, None) if adapter != AdapterId::GOVERNANCE && self.governance.is_paused() => {
+                self.refuse(waiting, Refusal::NetworkPaused);
+            }
             (None, None) if executing.uses_reserve && !self.requests.disk_space.may_use_reserve(&waiting.request) => {
                 self.refuse(waiting, Refusal::DiskSpaceLow);
             }

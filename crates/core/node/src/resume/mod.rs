@@ -16,6 +16,7 @@
 //!
 //! A crash must not look like a rollback: [`Promise`] explains what is compared.
 
+pub mod continuity;
 pub mod unconfirmed_peers;
 pub mod vote_record;
 

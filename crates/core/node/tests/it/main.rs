@@ -15,6 +15,7 @@ mod interrupted;
 mod keys;
 mod membership;
 mod organisation;
+mod pause;
 mod proofs;
 mod quorum_check;
 mod quota;

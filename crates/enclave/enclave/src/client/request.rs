@@ -122,6 +122,7 @@ fn process(connection: &Arc<Connection>, incoming: IncomingRequest<'_>) -> Resul
     let now = |reply, txid| Ok(Responding::Now(Outcome::Response(Response { reply, txid })));
     match route {
         Route::App { adapter, path, query } => {
+            service.serving.application_refusal().map_or(Ok(()), Err)?;
             let request = Request { method, path, query, body, now: service.calendar.now() };
             exchange.call_adapter(service, adapter, &request)
         }

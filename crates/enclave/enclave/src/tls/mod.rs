@@ -292,10 +292,10 @@ pub fn dial_name() -> ServerName<'static> {
 ///
 /// Nodes refuse peers with another number. Increase it, and that of [`KEYS_PROTOCOL`], with every change of blocks, of messages
 /// between nodes, or of what a governance request writes: followers compute the same writes, and would reject the block.
-const PEER_PROTOCOL: &[u8] = b"synod-peer/4";
+const PEER_PROTOCOL: &[u8] = b"synod-peer/5";
 
 /// The ALPN protocol with which new nodes request the network's keys.
-pub const KEYS_PROTOCOL: &[u8] = b"synod-keys/4";
+pub const KEYS_PROTOCOL: &[u8] = b"synod-keys/5";
 
 #[cfg(test)]
 mod tests;

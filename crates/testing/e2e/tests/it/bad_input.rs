@@ -133,7 +133,7 @@ fn unknown_certificates_and_malformed_tls_are_rejected() {
         tls.read_exact(&mut answer)
     });
     assert!(anonymous.is_err(), "a client without a certificate is not served");
-    let participant = Tls::connect(&peer_door, Some(&sandbox.identity), &[b"synod-peer/4"]).and_then(|mut tls| {
+    let participant = Tls::connect(&peer_door, Some(&sandbox.identity), &[b"synod-peer/5"]).and_then(|mut tls| {
         tls.write_all(&noise)?;
         let mut answer = [0; 1];
         tls.read_exact(&mut answer)

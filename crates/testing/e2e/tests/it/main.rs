@@ -17,6 +17,7 @@ mod governance;
 mod governance_load;
 mod machines;
 mod membership;
+mod pause;
 mod provisioning;
 mod readers;
 mod receipts;

@@ -69,6 +69,12 @@ impl From<Refusal> for Failure {
                 "DiskSpaceLow",
                 "ask the operators to free disk space or memory, then retry; reads and governance still work",
             ),
+            // Not 503: clients would retry for a vote that may take hours.
+            Refusal::NetworkPaused => (
+                423,
+                "NetworkPaused",
+                "wait until members have checked the ledger and resumed the network; synod node status shows how",
+            ),
             Refusal::TooLarge => (413, "TooLarge", "split the request"),
             Refusal::NoSuchAdapter => (404, "NoSuchAdapter", "use /app/<adapter>/… with an adapter of this network"),
         };

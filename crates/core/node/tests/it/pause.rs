@@ -1,0 +1,130 @@
+//! Networks whose constitution asks for a vote after a stop of all nodes.
+
+use std::time::Duration;
+
+use synod_governance::entries::Restart;
+use synod_governance::{Action, Request, ResumeNetwork, SetRestart};
+use synod_node::{Availability, Refusal};
+use synod_types::{Encode, NodeId, Seqno};
+
+use crate::harness::{Cluster, put};
+use crate::membership::{decided, others};
+use crate::organisation::{body, founder_of, propose};
+
+fn cluster(nodes: u64) -> (Cluster, NodeId) {
+    let mut cluster = Cluster::new(nodes);
+    let leader = cluster.run_until_leader();
+    decided(&mut cluster, leader, 0, vec![Action::SetRestart(SetRestart { value: Some(Restart::Vote) })]);
+    cluster.write(leader, 1, put(1, "before")).unwrap();
+    cluster.run_for(Duration::from_secs(1));
+    (cluster, leader)
+}
+
+fn resume(after: Seqno) -> Vec<Action> {
+    vec![Action::ResumeNetwork(ResumeNetwork { after: after.0 })]
+}
+
+/// Checks that all running nodes refuse applications. Returns the leader, and the last transaction before the pause.
+fn paused(cluster: &mut Cluster) -> (NodeId, Seqno) {
+    let leader = cluster.run_until_leader();
+    assert_eq!(cluster.write(leader, 9, put(9, "too early")), Err(Refusal::NetworkPaused));
+    cluster.run_idle();
+    for node in cluster.nodes() {
+        assert_eq!(cluster.availability[&node], Availability::GovernanceOnly(Refusal::NetworkPaused));
+    }
+    (leader, cluster.status(leader).paused_after.unwrap())
+}
+
+fn check_serves(cluster: &mut Cluster, id: u8) {
+    let leader = cluster.run_until_leader();
+    cluster.write(leader, id, put(id.into(), "served")).unwrap();
+    cluster.run_for(Duration::from_secs(1));
+    assert!(cluster.nodes().all(|node| cluster.availability[&node] == Availability::Available));
+}
+
+#[test]
+fn applications_wait_for_the_vote() {
+    for nodes in [1, 3] {
+        let (mut cluster, leader) = cluster(nodes);
+        let last = cluster.status(leader).committed.seqno;
+        cluster.restart_all();
+        assert_eq!(cluster.availability[&leader], Availability::GovernanceOnly(Refusal::Starting));
+        let (leader, after) = paused(&mut cluster);
+        assert_eq!(after, last);
+        decided(&mut cluster, leader, 1, resume(after));
+        check_serves(&mut cluster, 2);
+    }
+}
+
+#[test]
+fn one_running_node_prevents_the_pause() {
+    let (mut cluster, _) = cluster(3);
+    for (id, survivor) in (2..).zip([1, 2, 3].map(NodeId)) {
+        let stopped = others(&cluster, &[survivor]);
+        stopped.iter().for_each(|node| cluster.stop(*node));
+        stopped.iter().for_each(|node| cluster.start(*node));
+        check_serves(&mut cluster, id);
+    }
+}
+
+#[test]
+fn a_pause_and_its_ballots_outlast_the_leader() {
+    let (mut cluster, _) = cluster(3);
+    cluster.restart_all();
+    let (first, after) = paused(&mut cluster);
+    cluster.run_for(Duration::from_secs(1));
+    cluster.stop(first);
+    assert_eq!(paused(&mut cluster).1, after);
+}
+
+/// The hosts return to disks with a proposal that lacks only the last ballot, or with the decision.
+#[test]
+fn earlier_votes_do_not_resume_a_rolled_back_network() {
+    let (mut cluster, _) = cluster(3);
+    cluster.restart_all();
+    let (leader, after) = paused(&mut cluster);
+    propose(&mut cluster, leader, 60, resume(after));
+    let images = |cluster: &Cluster| [1, 2, 3].map(|node| cluster.image(NodeId(node)));
+    let proposed = images(&cluster);
+    let founder = founder_of(&cluster);
+    let ballot = founder.accept_last(&cluster, leader);
+    cluster.govern(leader, founder.id(), 61, ballot.clone()).unwrap();
+    cluster.run_idle();
+    let resumed = images(&cluster);
+    check_serves(&mut cluster, 2);
+
+    for images in [resumed, proposed] {
+        (1..=3).for_each(|node| cluster.stop(NodeId(node)));
+        (1..).zip(images).for_each(|(node, image)| cluster.start_from(NodeId(node), image).unwrap());
+        let (leader, again) = paused(&mut cluster);
+        cluster.govern(leader, founder.id(), 62, ballot.clone()).unwrap();
+        assert_eq!(paused(&mut cluster).1, again);
+    }
+}
+
+/// One node was offline and has an honest disk, so the running node confirms it. The other one is rolled back.
+#[test]
+fn a_log_without_the_peers_last_entry_is_paused() {
+    let (mut cluster, survivor) = cluster(3);
+    let [offline, rolled_back] = others(&cluster, &[survivor])[..] else { panic!("three nodes") };
+    let image = cluster.image(rolled_back);
+    cluster.stop(offline);
+    cluster.write(survivor, 2, put(2, "lost")).unwrap();
+    cluster.stop(rolled_back);
+    // It no longer leads, so it sends no entries.
+    cluster.run_for(Duration::from_secs(3));
+    cluster.start(offline);
+    cluster.run_for(Duration::from_millis(20));
+    cluster.stop(survivor);
+    cluster.start_from(rolled_back, image).unwrap();
+    paused(&mut cluster);
+    assert_eq!(cluster.read(offline, 2), None);
+}
+
+#[test]
+fn clients_cannot_pause_the_network() {
+    let (mut cluster, leader) = cluster(3);
+    let founder = founder_of(&cluster).id();
+    assert_eq!(body(&cluster.govern(leader, founder, 60, Request::Pause.to_bytes().into())).0, 400);
+    check_serves(&mut cluster, 2);
+}
