@@ -12,7 +12,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use rand_chacha::rand_core::CryptoRng;
+use rand_chacha::ChaCha20Rng;
+use rand_chacha::rand_core::SeedableRng;
 use synod_crypto::{AdminKey, ApplicationKey, SessionKeys};
 use synod_governance::Tables;
 use synod_kv::{EntryRefused, State};
@@ -228,7 +229,24 @@ impl Node {
 }
 
 /// Random keys. Each is a scalar of P-256, so that it can be split among share holders.
-fn generate(epoch: Epoch, rng: &mut impl CryptoRng) -> SessionKeys {
+///
+/// Replaces the seed of `rng` afterwards. A seed determines all earlier output too, so it would keep forgotten keys in memory.
+fn generate(epoch: Epoch, rng: &mut ChaCha20Rng) -> SessionKeys {
     let mut key = || *Secret::generate(rng).expose_secret();
-    SessionKeys { epoch, application: ApplicationKey::new(key()), admin: AdminKey::new(key()) }
+    let keys = SessionKeys { epoch, application: ApplicationKey::new(key()), admin: AdminKey::new(key()) };
+    *rng = ChaCha20Rng::from_rng(rng);
+    keys
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_generator_cannot_repeat_earlier_keys() {
+        let mut rng = ChaCha20Rng::from_seed([1; 32]);
+        let keys = generate(Epoch(2), &mut rng);
+        rng.set_word_pos(0);
+        assert_ne!(generate(Epoch(2), &mut rng), keys);
+    }
 }
