@@ -86,6 +86,8 @@ pub enum RecoverCommand {
     ///
     /// Copies the ledger to the node's directory. Then start the node with `synod node run`. With --json: {"slot", "transaction",
     /// "service_digest": that of the new service key}.
+    ///
+    /// A node that created its key in its VM gets the approvals on its disk instead, and continues by itself. The fields are then null.
     Finish(RecoverFinishArgs),
 }
 
@@ -156,9 +158,9 @@ pub struct RecoverApproveArgs {
 pub struct RecoverFinishArgs {
     /// The file from `synod recover plan`.
     pub plan: PathBuf,
-    /// The copy of the ledger that the plan names.
+    /// The copy of the ledger that the plan names. Not for a node that created its key in its VM: it has the copy on its disk.
     #[arg(long, value_name = "DIR")]
-    pub ledger: PathBuf,
+    pub ledger: Option<PathBuf>,
     /// The directory of the new node.
     #[arg(long, value_name = "DIR")]
     pub dir: PathBuf,

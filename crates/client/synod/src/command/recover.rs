@@ -6,6 +6,7 @@
 //! finish    a majority of both ──▶ the ledger of the new node
 //! ```
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -15,18 +16,19 @@ use serde_json::json;
 use synod_client::governance::finish as assemble;
 use synod_client::{Identity, now};
 use synod_crypto::{VerifyingKey, sha256};
-use synod_enclave::{ContinueError, LockedNode, seal_shares};
-use synod_governance::bounded::{Blob, List};
+use synod_enclave::{LockedNode, seal_shares};
+use synod_governance::bounded::Blob;
 use synod_governance::statement::prepare as prepare_statement;
 use synod_governance::{Action, Constitution, RecoveryBody, Statement, Tables};
 use synod_host::{HostError, NodeConfig, write_ledger};
 use synod_kv::State;
 use synod_ledger::{GovernancePublic, SealedBlock};
-use synod_node::{RecoverError, RecoveryRecord};
+use synod_node::RecoveryRecord;
 use synod_threshold::{PrivateKey, SealedKeyShares};
 use synod_types::{ActorId, Decode, Digest, Encode, NodeId, Seqno, TxId};
 
 use super::governance::{certificates, evidence, prepared};
+use super::init::creates_keys_at_start;
 use super::ledger::ledger_dir;
 use super::ledger_copy::LedgerCopy;
 use super::network::read_node;
@@ -34,8 +36,9 @@ use super::share::ShareKey;
 use crate::cli::{RecoverApproveArgs, RecoverCommand, RecoverFinishArgs, RecoverPlanArgs, RecoverPrepareArgs};
 use crate::failure::{Failure, Hint, unreadable};
 use crate::provision::SlotKey;
+use crate::provision::approvals::{APPROVALS, Approvals, MORE_SHARES};
 use crate::sandbox::{Access, LEDGER, NODE_CONFIG, read_expected, write, write_new};
-use crate::{events, node_dir, output, platform};
+use crate::{events, image, node_dir, output, platform};
 
 /// Carries out one step of a recovery.
 ///
@@ -306,46 +309,59 @@ fn own_slot(dir: &Path) -> Result<SlotKey, Failure> {
 }
 
 fn finish(args: &RecoverFinishArgs, json: bool) -> Result<(), Failure> {
-    let Plan { network, body, .. } = Plan::load(&args.plan)?;
-    let mut config =
-        NodeConfig::parse(&fs::read_to_string(args.dir.join(NODE_CONFIG)).hint(NEW_NODE)?).hint(NEW_NODE)?;
-    let own = own_slot(&args.dir)?;
-    if own.key.verifying_key().to_spki_der() != body.node.public_key[..] {
+    let (plan, approvals) = (Plan::load(&args.plan)?, read_approvals(&args.approvals)?);
+    match (&args.ledger, creates_keys_at_start(&args.dir)) {
+        (Some(copy), false) => continue_copy(&plan, &approvals, copy, &args.dir, json),
+        (None, true) => pass_to_machine(&plan, &approvals, &args.dir, json),
+        (Some(_), true) => Err(Failure::new("this node continues the ledger on its own disk", "leave out --ledger")),
+        (None, false) => Err(Failure::new("the node has no ledger", "set --ledger to the copy that the plan names")),
+    }
+}
+
+/// Gives the approvals to a node that has its key only in its VM. That node checks them.
+fn pass_to_machine(plan: &Plan, approvals: &Approvals, dir: &Path, json: bool) -> Result<(), Failure> {
+    let holders: BTreeSet<_> = approvals.shares.iter().map(|(holder, _)| holder).collect();
+    let needed = plan.record.keys.threshold();
+    if holders.len() < needed {
+        return Err(Failure::new(
+            format!("the files contain {} of {needed} needed shares", holders.len()),
+            MORE_SHARES,
+        ));
+    }
+    let file = dir.join(APPROVALS);
+    write(&file, &approvals.to_bytes(), Access::Public)?;
+    if image::pass_operator_files(dir)? {
+        eprintln!("the node reads the approvals from its disk within ten seconds; its log shows the result");
+    } else {
+        eprintln!("wrote {}\nhint: add it to the disk of the node with synod image disk", file.display());
+    }
+    if json { output::json(&json!({"slot": null, "transaction": null, "service_digest": null})) } else { Ok(()) }
+}
+
+/// Continues `copy` in the directory of the new node.
+fn continue_copy(plan: &Plan, approvals: &Approvals, copy: &Path, dir: &Path, json: bool) -> Result<(), Failure> {
+    let network = plan.network;
+    let mut config = NodeConfig::parse(&fs::read_to_string(dir.join(NODE_CONFIG)).hint(NEW_NODE)?).hint(NEW_NODE)?;
+    let own = own_slot(dir)?;
+    if own.key.verifying_key().to_spki_der() != plan.body.node.public_key[..] {
         return Err(Failure::new("the members approved another node", NEW_NODE));
     }
-    let ledger = args.dir.join(LEDGER);
+    let ledger = dir.join(LEDGER);
     if ledger.exists() {
         return Err(Failure::new(format!("{} already exists", ledger.display()), NEW_NODE));
     }
-    let records = || node_dir::records(&args.ledger);
-    let locked = LockedNode::new(
-        network,
-        own.certificate,
-        own.key,
-        &[],
-        Arc::new(platform::of_node(&args.dir)?),
-        &node_dir::stored(&args.ledger)?,
-    )
-    .hint("synod ledger verify checks the copy")?;
-    let statements = add_approvals(&locked, &args.approvals)?;
-    let recovered = locked.continue_ledger(records()?, statements).map_err(|error| {
-        let hint = match &error {
-            ContinueError::Locked(_) => {
-                "let more organisations add their shares: synod recover approve with --share-key or --node"
-            }
-            ContinueError::Refused(RecoverError::Refused(refused)) => refused.hint(),
-            _ => "synod ledger verify checks the copy",
-        };
-        Failure::new(error, hint)
-    })?;
+    let (platform, stored) = (Arc::new(platform::of_node(dir)?), node_dir::stored(copy)?);
+    let locked = LockedNode::new(network, own.certificate, own.key, &[], platform, &stored);
+    let recovered = approvals.continue_ledger(&locked.hint("synod ledger verify checks the copy")?, &stored)?;
 
     config.network = network;
-    write(&args.dir.join(NODE_CONFIG), config.to_toml().as_bytes(), Access::Public)?;
-    let draft = args.dir.join("ledger.draft");
+    write(&dir.join(NODE_CONFIG), config.to_toml().as_bytes(), Access::Public)?;
+    let draft = dir.join("ledger.draft");
     let first = recovered.records[0].index;
-    let copied = records()?.take_while(|record| record.as_ref().map_or(true, |record| record.index < first));
+    let copied =
+        node_dir::records(copy)?.take_while(|record| record.as_ref().map_or(true, |record| record.index < first));
     let all = copied.chain(recovered.records.iter().cloned().map(Ok));
-    write_ledger(&ledger_dir(&args.ledger), (&draft, &ledger), network, all, recovered.vote).map_err(|error| {
+    write_ledger(&ledger_dir(copy), (&draft, &ledger), network, all, recovered.vote).map_err(|error| {
         let hint = continue_hint(&error);
         Failure::new(error, hint)
     })?;
@@ -363,7 +379,7 @@ fn finish(args: &RecoverFinishArgs, json: bool) -> Result<(), Failure> {
     output::text(&format!(
         "node {slot} continues the ledger with transaction {txid}\nservice identity    {service}\n"
     ))?;
-    let dir = args.dir.display();
+    let dir = dir.display();
     eprintln!(
         "hint: start the node with synod node run --dir {dir}; replace the nodes in the network files of clients by it;"
     );
@@ -380,23 +396,22 @@ const fn continue_hint(error: &HostError) -> &'static str {
     }
 }
 
-/// Adds the shares in these files to the node, and returns the members' statements.
-fn add_approvals<const MAX: usize>(node: &LockedNode, files: &[PathBuf]) -> Result<List<Statement, MAX>, Failure> {
-    let mut statements = Vec::new();
+fn read_approvals(files: &[PathBuf]) -> Result<Approvals, Failure> {
+    let mut approvals = Approvals::default();
     for file in files {
         let refused = |why: String| {
             Failure::new(format!("{}: {why}", file.display()), "let this organisation approve the plan again")
         };
         let approval: ApprovalFile = serde_json::from_slice(&fs::read(file).map_err(unreadable(file))?)
             .map_err(|error| refused(error.to_string()))?;
-        statements.extend(approval.statement);
+        approvals.statements.extend(approval.statement);
         if let (Some(holder), Some(shares)) = (approval.holder, approval.shares) {
             let holder = ActorId::from_hex(&holder).ok_or_else(|| refused("the share holder is malformed".into()))?;
             let shares = SealedKeyShares::from_bytes(&shares).map_err(|error| refused(error.to_string()))?;
-            node.add_shares(holder, &shares).map_err(|error| refused(error.to_string()))?;
+            approvals.shares.push((holder, shares));
         }
     }
-    List::new(statements).hint("use the approvals of fewer members")
+    Ok(approvals)
 }
 
 const VERSION: &str = "use the version of synod that the network runs";

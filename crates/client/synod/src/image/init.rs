@@ -110,17 +110,19 @@ fn run() -> Result<ExitStatus, Failure> {
     node.arg0("synod").args(["node", "run", "--dir", NODE, "--vm-disk", DISK]).env_clear().env("NO_COLOR", "1");
     let mut node = node.spawn().hint(hint)?;
     stop_with_power_button(&node);
-    thread::spawn(renew_endorsements);
+    thread::spawn(follow_settings);
     node.wait().hint(hint)
 }
 
-/// Copies the platform's endorsements from the disk when the operator has replaced them there. Never returns.
-fn renew_endorsements() {
+/// Copies the platform's endorsements and the operator's files from the disk, where the operator may replace them. Never returns.
+fn follow_settings() {
     loop {
-        thread::sleep(ENDORSEMENTS_AGE_MAX);
+        thread::sleep(SETTINGS_AGE_MAX);
+        let Ok(settings) = Settings::read(Path::new(DISK)) else { continue };
+        // The next round tries again.
+        let _ = settings.write_operator_files(Path::new(NODE));
         let known = fs::read_to_string(endorsements()).unwrap_or_default();
-        if let Ok(settings) = Settings::read(Path::new(DISK))
-            && settings.endorsements != known
+        if settings.endorsements != known
             && write(&endorsements(), settings.endorsements.as_bytes(), Access::Public).is_ok()
         {
             eprintln!("{PREFIX} the node uses the new endorsements");
@@ -133,8 +135,8 @@ fn endorsements() -> PathBuf {
     Path::new(NODE).with_file_name(ENDORSEMENTS)
 }
 
-/// How long the node may use endorsements that the operator has replaced: soon enough to see the effect, for one read of 2 MiB.
-const ENDORSEMENTS_AGE_MAX: Duration = Duration::from_secs(10);
+/// How long the node may use files that the operator has replaced: soon enough to see the effect, for one read of 2 MiB.
+const SETTINGS_AGE_MAX: Duration = Duration::from_secs(10);
 
 /// Stops the node when the host presses the machine's power button.
 fn stop_with_power_button(node: &Child) {

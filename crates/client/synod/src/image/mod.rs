@@ -22,7 +22,7 @@ mod settings;
 use std::process::ExitCode;
 
 pub use disk::DISK;
-pub use settings::{import, store};
+pub use settings::{import, pass_operator_files, store};
 
 use crate::cli::ImageCommand;
 use crate::failure::Failure;

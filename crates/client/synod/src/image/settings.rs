@@ -33,6 +33,7 @@ use crate::failure::{Failure, Hint, unreadable, unwritable};
 use crate::node_dir::{NEXT_SLOT_CERTIFICATE, SLOT_CERTIFICATE};
 use crate::platform::{NEXT_SLOT_KEY_FILE, SLOT_KEY_FILE};
 use crate::provision::add_peers;
+use crate::provision::approvals::APPROVALS;
 use crate::sandbox::{Access, NODE_CONFIG, SERVICE_CERTIFICATE, write};
 
 /// The settings of one VM.
@@ -114,9 +115,30 @@ impl Settings {
     /// # Errors
     /// If a file is not base64, or the directory is not writable.
     pub fn write_files(&self, node: &Path) -> Result<(), Failure> {
-        write_files(node, &OPERATOR_FILES, &self.operator_files)?;
+        self.write_operator_files(node)?;
         write_files(node, &NODE_FILES, &self.node_files)
     }
+
+    /// Like [`Self::write_files`], but only the files that the node never changes. So it may be running.
+    ///
+    /// # Errors
+    /// As [`Self::write_files`].
+    pub fn write_operator_files(&self, node: &Path) -> Result<(), Failure> {
+        write_files(node, &OPERATOR_FILES, &self.operator_files)
+    }
+}
+
+/// Copies the operator's files from the node's directory to the disk in it. The VM may be running. Returns whether there is a disk.
+///
+/// # Errors
+/// If the files are too large, or the disk is not writable.
+pub fn pass_operator_files(node: &Path) -> Result<bool, Failure> {
+    let disk = node.join(DISK);
+    if !disk.exists() {
+        return Ok(false);
+    }
+    let settings = read_part(&disk, FROM_OPERATOR)?.1.ok_or("there are no settings").hint(REWRITE)?;
+    Settings { operator_files: read_files(node, &OPERATOR_FILES)?, ..settings }.write(&disk).map(|()| true)
 }
 
 /// Stores the node's files on the VM's disk, if the node got new keys. `node` is its directory, which is in memory.
@@ -187,7 +209,10 @@ fn write_part(disk: &Path, part: u64, settings: Option<&Settings>) -> Result<(),
     let number = last.saturating_add(1);
     let text = serde_json::to_vec_pretty(&(number, settings)).hint("use paths that are text")?;
     if text.len() >= COPY_SIZE {
-        return Err(Failure::new("the settings are larger than 512 KiB", "list fewer peers in node.toml"));
+        return Err(Failure::new(
+            "the settings are larger than 512 KiB",
+            "list fewer peers in node.toml; in a recovery, use no more approvals than needed",
+        ));
     }
     let start = part + number % 2 * COPY_SIZE as u64;
     // After a power loss, the missing sectors are zero. The text then ends early, which is not valid.
@@ -226,7 +251,7 @@ fn write_synced(disk: &Path, start: u64, bytes: &[u8]) -> Result<(), Failure> {
 pub const ENDORSEMENTS: &str = "platform.crt";
 
 /// The files that only the operator changes. So the VM always uses the current ones.
-const OPERATOR_FILES: [&str; 2] = [REQUEST, RELEASE];
+const OPERATOR_FILES: [&str; 3] = [REQUEST, RELEASE, APPROVALS];
 
 /// The files that the node changes.
 const NODE_FILES: [&str; 6] =

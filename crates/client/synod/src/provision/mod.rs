@@ -3,6 +3,7 @@
 //! A running node hands them over. If none runs, the nodes of M actors restore them together. A new node first
 //! gets the genesis block.
 
+pub mod approvals;
 mod requests;
 mod slot_key;
 

@@ -17,9 +17,10 @@ use tokio::sync::Semaphore;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
+use super::approvals::AwaitedApprovals;
 use super::slot_key::SlotKey;
 use super::stored_ledger;
-use crate::command::init::NO_NETWORK;
+use crate::command::init::{NO_NETWORK, creates_keys_at_start};
 use crate::command::run_node::{REMOVED, key_replaced_hint};
 use crate::failure::{Failure, Hint};
 use crate::sandbox::NODE_CONFIG;
@@ -77,13 +78,18 @@ impl<'a> KeyRequests<'a> {
         let (mut answers, mut answered) = unbounded_channel();
         let connections = Arc::new(Semaphore::new(CONNECTIONS_MAX));
         let (mut next, mut delay) = (Instant::now(), RETRY_DELAY_MIN);
+        let mut approvals = AwaitedApprovals::default();
         loop {
             if let Some(restored) = self.restored() {
                 return Ok(restored);
             }
             tokio::select! {
                 () = sleep_until(next) => {
-                    self.send(&answers)?;
+                    if !self.recovers_network() {
+                        self.send(&answers)?;
+                    } else if approvals.try_continue(self.dir, self.listed(), host)? {
+                        self.read_ledger(host)?;
+                    }
                     next = Instant::now() + delay;
                     delay = (delay * 2).min(RETRY_DELAY_MAX);
                 }
@@ -140,6 +146,12 @@ impl<'a> KeyRequests<'a> {
         }
         written.hint("check the ledger's directory")?;
         Ok(!host.is_new())
+    }
+
+    /// Whether the node waits for the approvals of a recovery: it is new, and has a ledger but no peer to ask.
+    fn recovers_network(&self) -> bool {
+        let node = self.listed();
+        self.config.peers.is_empty() && node.has_ledger() && !node.is_listed() && creates_keys_at_start(self.dir)
     }
 
     fn read_ledger(&mut self, host: &Host) -> Result<(), Failure> {

@@ -70,7 +70,7 @@ fn nodes_in_virtual_machines_keep_and_hide_their_data() {
     drop(machines.remove(0));
     write(&stopped.nodes[1], 3, "by two of three");
     drop(machines);
-    let new = new_node(&stopped);
+    let new = new_node(&stopped, &stopped.nodes[..1]);
     let joining = Machine::start(&new, &image);
     let mut machines = start();
     machines[0].wait_for(FROM_SNAPSHOT, 1);
@@ -128,6 +128,54 @@ fn nodes_in_virtual_machines_keep_and_hide_their_data() {
     assert!(refused.status == 77 && refused.stderr.contains("this node runs in a VM"), "{refused:?}");
 }
 
+/// As on SEV-SNP and TDX, the key of the new node exists only in its machine.
+#[test]
+fn a_machine_recovers_a_lost_network() {
+    let sandbox = Sandbox::start();
+    let written = sandbox.synod(&["log", "put", "--key", "1", "--message", MESSAGE]).succeeded().stdout;
+    let path = |name: &str| sandbox.dir.join(name).display().to_string();
+    fs::write(path("begin.toml"), "[[action]]\naction = 'begin_epoch'").expect("a file can be written");
+    decide(&sandbox.dir, path("begin.toml").as_ref());
+    let identity = sandbox.identity.clone();
+    let stopped = sandbox.stop();
+    let _alone = reserve_machine();
+    let path = |name: &str| stopped.dir.join(name).display().to_string();
+    let rescue = new_node(&stopped, &[]);
+    run(["backup", &path("copy"), "--node", &path("node-1")]).succeeded();
+    run(["backup", &path("node-4/ledger"), "--node", &path("copy")]).succeeded();
+    stopped.nodes.iter().for_each(|node| fs::remove_dir_all(&node.dir).expect("a directory can be removed"));
+    let machine = Machine::start(&rescue, &build_image(synod(), &stopped.dir.join("image")));
+    machine.wait_for("waiting for the approvals of a recovery", 1);
+
+    let proposal = run(["image", "proposal", "--disk", &path("node-4/disk")]).succeeded().stdout;
+    fs::write(path("rescue.toml"), proposal).expect("a file can be written");
+    let (plan, copy) = (path("plan.json"), path("copy"));
+    run(["recover", "plan", "--ledger", &copy, "--node", &path("rescue.toml"), "--out", &plan]).succeeded();
+    let approve = |name: &str, option: &str, key: &str| {
+        let (out, key) = (path(name), path(&format!("members/{key}")));
+        run(["recover", "approve", &plan, "--ledger", &copy, option, &key, "--out", &out]).succeeded();
+        out
+    };
+    let shares = [1, 2].map(|n| approve(&format!("share-{n}.json"), "--share-key", &format!("member-{n}.share")));
+    let votes = [1, 2].map(|n| approve(&format!("vote-{n}.json"), "--identity", &format!("member-{n}")));
+    let finish = |files: &[String]| {
+        run(["recover", "finish", &plan, "--dir", &path("node-4")].into_iter().chain(files.iter().map(String::as_str)))
+    };
+    assert!(finish(&shares[..1]).stderr.contains("1 of 2 needed shares"));
+    finish(&[&shares[..], &votes[..1]].concat()).succeeded();
+    machine.wait_for("the approvals do not continue this ledger", 1);
+    finish(&[shares, votes].concat()).succeeded();
+    machine.wait_until_running();
+
+    wait_until("the node serves the old data, and accepts more", || {
+        let mut client = Client::connect(&rescue.address, &identity).ok()?;
+        client.get("/app/log/1").ok().filter(|read| read.text() == MESSAGE)?;
+        client.get(&format!("/node/receipt/{}", written.trim())).ok().filter(|receipt| receipt.status == 200)?;
+        client.put("/app/log/2", "after").ok().filter(|response| response.status == 200)
+    });
+    machine.stop();
+}
+
 /// All machines lose power again and again while a client writes. They must serve again by themselves, with every acknowledged
 /// write. Prints the time from the start of the emulated machines to the first write.
 #[test]
@@ -173,13 +221,16 @@ fn twenty_power_losses_under_load_lose_nothing() {
     machines.into_iter().for_each(Machine::stop);
 }
 
-/// The node of an organisation that joins.
-fn new_node(network: &Stopped) -> Node {
+/// A node that creates its key in its machine, and knows these peers.
+fn new_node(network: &Stopped, peers: &[Node]) -> Node {
     let path = |name: &str| network.dir.join(name).display().to_string();
-    let config = fs::read_to_string(network.nodes[0].dir.join("node.toml")).expect("the node has settings");
-    let config: toml::Table = config.parse().expect("it is TOML");
-    let text = |value: &toml::Value| value.as_str().expect("a text").to_owned();
-    let (id, first) = (text(&config["network"]), format!("1={}", text(&config["peer_address"])));
+    let setting = |node: &Node, key: &str| {
+        let config = fs::read_to_string(node.dir.join("node.toml")).expect("the node has settings");
+        config.parse::<toml::Table>().expect("it is TOML")[key].as_str().expect("a text").to_owned()
+    };
+    let id = setting(&network.nodes[0], "network");
+    let peers: Vec<_> =
+        peers.iter().map(|peer| format!("--peer={}={}", peer.id, setting(peer, "peer_address"))).collect();
     let [client, peer] = free_ports().map(|port| format!("127.0.0.1:{port}"));
     let arguments = [
         ["--dir", &path("node-4")],
@@ -189,9 +240,9 @@ fn new_node(network: &Stopped) -> Node {
         ["--client-address", &client],
         ["--peer-address", &peer],
         ["--network", &id],
-        ["--peer", &first],
     ];
-    run([&["node", "init", "--keys-at-start"], arguments.as_flattened()].concat()).succeeded();
+    let init = [&["node", "init", "--keys-at-start"], arguments.as_flattened()].concat();
+    run(init.into_iter().chain(peers.iter().map(String::as_str))).succeeded();
     assert!(!network.dir.join("node-4/slot.key").exists(), "its machine creates the key");
     let node = Node { id: 4, address: client, dir: network.dir.join("node-4") };
     node.configure([("record_boundary", RECORDING.into())]);
