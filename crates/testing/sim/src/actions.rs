@@ -10,6 +10,7 @@ use synod_worker::{Executed, ToWorker};
 
 use crate::check::{Checked, Violation, secrecy, violated};
 use crate::clock::Instant;
+use crate::copy::Offer;
 use crate::disk::{Disk, Done, Ending, Job};
 use crate::fragile::journal;
 use crate::machine::{Fate, Item, Process, StartFacts};
@@ -76,8 +77,11 @@ impl World {
             }
             Action::Worker(message) => self.hand_to_worker(node, message),
             Action::Snapshot(snapshot) => self.through_worker(node, Item::Snapshot(snapshot)),
-            Action::StateCompared { is_equal: true, .. } => {
+            Action::StateCompared { is_equal: true, index, committed } => {
                 self.probes.states_compared += 1;
+                if let Some(process) = self.process(node) {
+                    process.offer = Offer { snapshot: Some(index), last: committed.0 };
+                }
                 Ok(())
             }
             Action::StateCompared { index, .. } => {
@@ -113,7 +117,12 @@ impl World {
                 let told = self.machines[&node].process.as_ref().map_or(Seqno(0), |process| process.told);
                 self.truth.rotated(node, told, service.verifying_key())
             }
-            Action::GovernanceCommitted(governed) => self.tables_reported(node, governed.txid, &governed.state),
+            Action::GovernanceCommitted(governed) => {
+                if let Some(process) = self.process(node) {
+                    process.offer.last = governed.committed.0;
+                }
+                self.tables_reported(node, governed.txid, &governed.state)
+            }
             Action::Stop { reason } => self.stopped(node, reason),
         }
     }
@@ -516,6 +525,10 @@ impl World {
     pub(crate) fn start_if_down(&mut self, node: NodeId, incarnation: u64) -> Checked {
         let machine = &self.machines[&node];
         if machine.incarnation != incarnation || machine.process.is_some() || !machine.participates() {
+            return Ok(());
+        }
+        if !self.copy_to(node)? {
+            self.plan_start(1_000, node);
             return Ok(());
         }
         let retained_bytes_max = self.swarm.retained_bytes_max;

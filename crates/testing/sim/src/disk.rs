@@ -401,6 +401,11 @@ impl Disk {
         self.snapshots.pop_front();
     }
 
+    /// The snapshot after this entry, if the disk still has it.
+    pub fn snapshot(&self, index: LogIndex) -> Option<&[Bytes]> {
+        self.snapshots.iter().find(|(after, _)| *after == index).map(|(_, parts)| &parts[..])
+    }
+
     /// The snapshots, newest first.
     pub fn snapshots(&self) -> impl Iterator<Item = &[Bytes]> {
         self.snapshots.iter().map(|(_, parts)| &parts[..])

@@ -24,6 +24,7 @@ pub mod check;
 pub mod client;
 pub mod clock;
 pub mod consortium;
+mod copy;
 mod corrupt;
 pub mod disk;
 mod faults;

@@ -15,6 +15,7 @@ use synod_worker::{BlockEnv, Executed, Reader, ToWorker, Worker, WorkerSnapshot}
 use crate::check::{Checked, violated};
 use crate::clock::{Clock, Instant};
 use crate::consortium::{Consortium, kits};
+use crate::copy::Offer;
 use crate::disk::{Disk, Ending, SNAPSHOTS_KEPT};
 use crate::medium::Image;
 
@@ -100,6 +101,8 @@ pub struct Process {
     pub executes: Option<BlockEnv>,
     /// The last epoch whose beginning is committed, as it has reported.
     pub epoch: Epoch,
+    /// What it offers to nodes that join.
+    pub(crate) offer: Offer,
     /// When each peer sent its last received message.
     pub heard: BTreeMap<NodeId, Instant>,
     /// The client session behind each token.
@@ -304,6 +307,7 @@ fn start(
         told: Seqno(0),
         executes: None,
         epoch: Epoch(1),
+        offer: Offer::default(),
         heard: BTreeMap::new(),
         sessions: BTreeMap::new(),
     };

@@ -104,6 +104,12 @@ probes! {
     snapshots,
     /// Starts from a snapshot.
     starts_from_snapshots,
+    /// Nodes that copied the ledger and the state of another one.
+    copies,
+    /// Copies that ended early, because the sender failed or the new node lost power.
+    copies_interrupted,
+    /// Steps of disks during copies.
+    copy_steps,
     /// Receipts of transactions whose blocks are archived.
     receipts_archived,
     /// States of nodes that were compared with the announced ones.

@@ -236,6 +236,8 @@ pub struct Swarm {
     pub crash_between_actions_ppm: u32,
     /// The number of the disk step, counted over all disks, before which the node crashes.
     pub crash_at_disk_step: Option<u64>,
+    /// The step of a copy before which the new node loses power.
+    pub crash_at_copy_step: Option<u64>,
     /// How many crashes in a million are power losses. The others end only the process, and unsynced writes survive.
     pub power_fails_ppm: u32,
     /// How many messages in a million have a changed byte in one of their blocks.
@@ -280,6 +282,7 @@ impl Swarm {
             worker: *prng.pick(&[Delay::QUICK, Delay::QUICK, Delay { min: 100, max: 20_000 }]),
             crash_between_actions_ppm: *prng.pick(&[0, 0, 0, 500, 2_000]),
             crash_at_disk_step: None,
+            crash_at_copy_step: None,
             power_fails_ppm: *prng.pick(&[1_000_000, 500_000, 0]),
             corrupted_ppm: *prng.pick(&[0, 0, 0, 20_000]),
             sabotage: None,
@@ -350,6 +353,7 @@ impl Swarm {
             worker: Delay::QUICK,
             crash_between_actions_ppm: 0,
             crash_at_disk_step: None,
+            crash_at_copy_step: None,
             power_fails_ppm: 1_000_000,
             corrupted_ppm: 0,
             sabotage: None,

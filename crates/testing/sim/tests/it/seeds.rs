@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 
-use synod_sim::swarm::{Delay, DiskFaults, Fault, Target, Workload};
+use synod_sim::swarm::{Decision, Delay, DiskFaults, Fault, Target, Workload};
 use synod_sim::{Failure, Probes, Swarm, simulate, simulate_swarm};
 
 /// The range of seeds, from `SYNOD_SIM_SEED` and `SYNOD_SIM_SEEDS`.
@@ -113,5 +113,27 @@ fn a_crash_before_any_step_of_any_disk_loses_nothing() {
             starts_from_snapshots += report.probes.starts_from_snapshots;
         }
         assert_eq!(starts_from_snapshots > 0, snapshot_interval.is_some());
+    }
+}
+
+#[test]
+fn a_power_loss_before_any_step_of_a_copy_loses_nothing() {
+    // One seed, so that each run has the same steps. The new node starts when the faults end.
+    let run = |crash_at_copy_step| {
+        let swarm = Swarm {
+            crash_at_copy_step,
+            snapshot_interval: Some(1),
+            new_nodes: 1,
+            decisions: vec![(2_400_000, Decision::AddNode)],
+            workload: Workload { think: Delay { min: 400_000, max: 700_000 }, ..small(3).workload },
+            ..small(3)
+        };
+        let report = simulate_swarm(1, swarm, false);
+        report.unwrap_or_else(|failure| panic!("step {crash_at_copy_step:?}: {failure}")).probes
+    };
+    let complete = run(None);
+    assert!(complete.copies == 1 && complete.copy_steps > 20, "{complete:?}");
+    for step in 1..=complete.copy_steps {
+        assert_eq!(run(Some(step)).copies_interrupted, 1);
     }
 }

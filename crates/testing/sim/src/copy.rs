@@ -1,0 +1,165 @@
+//! A new node copies the ledger and the state of a running one before its first start.
+//!
+//! The steps and their order are those of the enclave (`peer/copy.rs`), with the same code for snapshots, history and vote records. The
+//! connection is not simulated. The new node may lose power before each step of its disk, and the sender may fail between two frames.
+
+use std::convert::Infallible;
+use std::io;
+
+use bytes::Bytes;
+use synod_crypto::{LedgerKeys, NetworkKeys};
+use synod_ledger::{GovernancePublic, SealedBlock};
+use synod_lsm::FilesCopy;
+use synod_node::{ReceivedState, SnapshotCopy, follower_vote, open_snapshot};
+use synod_types::boundary::{Append, EntryKind, LogRecord};
+use synod_types::{Decode, Digest, LogIndex, NodeId, Untrusted};
+
+use crate::check::{Checked, secrecy};
+use crate::disk::{Ending, Job};
+use crate::world::World;
+
+/// What a node offers to those that join.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Offer {
+    /// The entry of a snapshot whose digest is in the committed ledger.
+    pub snapshot: Option<LogIndex>,
+    /// The last entry of the copy: that with the digest, or a later governance transaction.
+    pub last: LogIndex,
+}
+
+/// The new node has lost power.
+struct PowerLoss;
+
+/// How often the sender fails before a frame.
+const SENDER_FAILS_PPM: u32 = 30_000;
+
+impl World {
+    /// Lets a node copy, if it has never started and a peer has something to offer. Returns whether the node still has power.
+    pub(crate) fn copy_to(&mut self, node: NodeId) -> Checked<bool> {
+        if self.machines[&node].disk.readable().count() > 1 || self.machines[&node].incarnation > 0 {
+            return Ok(true);
+        }
+        let mut senders = self.machines.keys().filter_map(|sender| self.offer_to(node, *sender));
+        let Some((sender, snapshot, records)) = senders.next() else { return Ok(true) };
+        self.trace.note(self.now, node, "copies", &[("from", sender.0), ("snapshot", snapshot.0)]);
+        let copied = self.copy(node, sender, snapshot, &records);
+        secrecy::check_history(node, &self.machines[&node].disk.history)?;
+        if copied.is_err() {
+            self.probes.copies_interrupted += 1;
+            self.trace.note(self.now, node, "loses power while it copies", &[]);
+            self.machine(node).disk.end_with(Ending::Power);
+            // The next start copies again only if the disk has no further record.
+            self.machine(node).disk.open().expect("a power loss leaves a readable disk");
+        }
+        Ok(copied.is_ok())
+    }
+
+    /// The sender, its snapshot and its records, if it has these and they list `node`.
+    fn offer_to(&self, node: NodeId, sender: NodeId) -> Option<(NodeId, LogIndex, Vec<LogRecord>)> {
+        let machine = &self.machines[&sender];
+        let Offer { snapshot, last } = machine.process.as_ref()?.offer;
+        let snapshot = snapshot.filter(|index| machine.disk.snapshot(*index).is_some())?;
+        let records: Vec<_> = machine.disk.readable().take_while(|record| record.index <= last).cloned().collect();
+        let governance = blocks(&records).filter(|block| block.header.kind.is_governance());
+        let nodes = governance.filter_map(|block| GovernancePublic::from_bytes(&block.public).ok()?.nodes).last()?;
+        (nodes.contains_key(&node) && nodes.contains_key(&sender)).then_some((sender, snapshot, records))
+    }
+
+    fn copy(
+        &mut self,
+        node: NodeId,
+        sender: NodeId,
+        snapshot: LogIndex,
+        records: &[LogRecord],
+    ) -> Result<(), PowerLoss> {
+        let keys = self.consortium.ledger_keys(&blocks(records).collect::<Vec<_>>());
+        let keys = keys.expect("the share holders can restore the keys");
+        if !self.copy_records(node, &keys, records)? {
+            return Ok(());
+        }
+        let history = self.machines[&sender].process.as_ref().expect("a sender runs").store.latest().get();
+        let mut files = FilesCopy::begin(self.machines[&node].disk.history.clone(), self.node_seeds.bytes().into());
+        for entry in history.entries() {
+            let (key, value) = entry.expect("this disk damages no file");
+            files.add(&key, &value).expect("the entries are in order");
+        }
+        self.copy_step(node)?;
+        let manifest = files.finish(history.copy_end()).expect("this disk has space");
+        let parts = self.reseal(node, sender, snapshot, &keys, &manifest);
+        self.copy_step(node)?;
+        self.machine(node).disk.store_snapshot(snapshot, parts);
+        self.probes.copies += 1;
+        Ok(())
+    }
+
+    /// Writes the records in frames that end with a block. None count as committed before the last one. Returns whether all arrived.
+    fn copy_records(&mut self, node: NodeId, keys: &LedgerKeys, records: &[LogRecord]) -> Result<bool, PowerLoss> {
+        let end = |record: &LogRecord| (record.index, record.view);
+        let (genesis, mut last) = (end(&records[0]), end(&records[0]));
+        let network = self.consortium.network;
+        let vote =
+            |view, committed, next: &[_]| Some(follower_vote(&keys.service, node, network, view, committed, next));
+        let blocks_per_frame = self.chance.between(1, records.len() as u64) as usize;
+        let blocks: Vec<_> = records[1..].split_inclusive(|record| record.kind == EntryKind::Block).collect();
+        for records in blocks.chunks(blocks_per_frame).map(<[_]>::concat) {
+            if self.healed_at.is_none() && self.chance.chance(SENDER_FAILS_PPM) {
+                let (truncate_from, vote) = (Some(genesis.0.next()), vote(last.1, genesis, &[]));
+                self.probes.copies_interrupted += 1;
+                return self.copy_append(node, Append { truncate_from, vote, ..Append::default() }).map(|()| false);
+            }
+            last = end(records.last().expect("a frame has a block"));
+            self.copy_append(node, Append { vote: vote(last.1, genesis, &records), records, ..Append::default() })?;
+        }
+        self.copy_append(node, Append { vote: vote(last.1, last, &[]), ..Append::default() }).map(|()| true)
+    }
+
+    fn copy_append(&mut self, node: NodeId, append: Append) -> Result<(), PowerLoss> {
+        self.machine(node).disk.submit(Job::Append(append));
+        while self.machine(node).disk.next_step_takes().is_some() {
+            self.copy_step(node)?;
+            self.machine(node).disk.step();
+        }
+        Ok(())
+    }
+
+    /// Counts a step of the disk, before which the node may lose power.
+    fn copy_step(&mut self, node: NodeId) -> Result<(), PowerLoss> {
+        self.probes.copy_steps += 1;
+        let is_chosen = self.swarm.crash_at_copy_step == Some(self.probes.copy_steps);
+        if is_chosen || self.machine(node).disk.draws_crash() { Err(PowerLoss) } else { Ok(()) }
+    }
+
+    /// The snapshot of `sender`, sealed for `node`.
+    fn reseal(
+        &mut self,
+        node: NodeId,
+        sender: NodeId,
+        index: LogIndex,
+        keys: &LedgerKeys,
+        manifest: &[u8],
+    ) -> Vec<Bytes> {
+        let with = |session: &_| NetworkKeys { service: keys.service.clone(), session: Clone::clone(session) };
+        let find = |check: Digest| keys.session.iter().find(|session| session.check_value() == check).map(with);
+        let sealed = self.machines[&sender].disk.snapshot(index).expect("the sender has offered it").to_vec();
+        let sealed = sealed.into_iter().map(|part| Ok::<_, io::Error>(Untrusted::new(part)));
+        let [from, to] = [sender, node].map(|node| self.consortium.node_key(node));
+        let opened = open_snapshot(sealed, self.consortium.network, &from, find);
+        let mut opened = opened.expect("a node reads its snapshot").map(|part| part.expect("no part is damaged"));
+        let state = ReceivedState::new(&opened.next().expect("a snapshot has parts")).expect("this version wrote it");
+        let keys = with(state.session_keys(&keys.session).expect("the ledger has reached the snapshot"));
+        let mut parts = Vec::new();
+        let write = |part| {
+            parts.push(part);
+            Ok::<_, Infallible>(())
+        };
+        let Ok(mut copy) = SnapshotCopy::begin(&state, &keys, &to, self.node_seeds.bytes(), write);
+        let Ok(()) = opened.try_for_each(|part| copy.write(part.to_vec()));
+        let Ok(()) = copy.finish(manifest);
+        parts
+    }
+}
+
+fn blocks(records: &[LogRecord]) -> impl Iterator<Item = SealedBlock> {
+    let blocks = records.iter().filter(|record| record.kind == EntryKind::Block);
+    blocks.map(|record| SealedBlock::from_shared(&record.payload).expect("nodes write blocks"))
+}
