@@ -43,7 +43,7 @@ pub fn join_node_like(sandbox: &Sandbox, binary: &Path, like: &str, id: u64, add
     (dir.into(), proposal)
 }
 
-/// Submits a proposal to the network in `dir` as member 1; members 1 and 2 of three vote until it is accepted.
+/// Submits a proposal to the network in `dir` as member 1; members vote in turn until it is accepted.
 ///
 /// # Panics
 /// If it is not.
@@ -56,12 +56,12 @@ pub fn decide(dir: &Path, proposal: &Path) {
     };
     let submitted = synod(1, &["proposal", "submit", &file]);
     let id = submitted.json()["proposal"].as_u64().expect("a proposal has a number").to_string();
-    for number in 1..=2 {
+    for number in (1..).take_while(|number| dir.join(format!("members/member-{number}.key")).exists()) {
         if synod(number, &["ballot", "submit", &id, "accept"]).json()["status"] == "Accepted" {
             return;
         }
     }
-    panic!("two of three members are enough: {}", synod(1, &["proposal", "show", &id]).stdout);
+    panic!("the ballots of all members are enough: {}", synod(1, &["proposal", "show", &id]).stdout);
 }
 
 /// Two free ports. Other programs may take them at any time.

@@ -62,6 +62,38 @@ fn reads_and_starts_restore_forgotten_keys() {
     wait_until("two nodes serve old receipts", read);
 }
 
+/// Of five organisations, three are needed. The thief has whole directories and `platform.key`, and runs their nodes too.
+#[test]
+fn two_of_five_directories_open_no_forgotten_block() {
+    let sandbox = Sandbox::with_arguments(&["--nodes", "5", "--members", "5"]);
+    write_old_message(&sandbox);
+    for node in &sandbox.nodes {
+        wait_until("the node forgets its old keys", || fs::read_to_string(node.dir.join("log")).ok()?.find(FORGOT));
+    }
+    let stopped = sandbox.stop();
+    let path = |name: &str| stopped.dir.join(name).display().to_string();
+    let (ledger, certificate, key) = (path("node-1"), path("thief.crt"), path("thief.key"));
+    run(["identity", "new", "--name", "thief", "--out", &path("thief")]).succeeded();
+    let shares = [1, 2, 3].map(|node| {
+        let (dir, out) = (path(&format!("node-{node}")), path(&format!("{node}.json")));
+        run(["audit", "share", &ledger, "--epoch", "1", "--to", &certificate, "--node", &dir, "--out", &out])
+            .succeeded();
+        format!("--share={out}")
+    });
+    for count in 1..=3 {
+        let read = run(["audit", "decrypt", &ledger, "--key", &key]
+            .into_iter()
+            .chain(shares[..count].iter().map(String::as_str)));
+        assert_eq!(read.stdout.contains("written long ago"), count == 3, "{count} directories: {read:?}");
+    }
+
+    let stolen = [0, 1].map(|node| RunningNode::start(&stopped.nodes[node].dir));
+    for node in &stolen {
+        wait_until("the node lacks a share", || node.said().find("need the nodes of 1 more organisation"));
+    }
+    assert_eq!(run(["node", "auditor-key", "--dir", &ledger, "--out", &path("all.key")]).status, 1);
+}
+
 #[test]
 fn auditors_and_new_nodes_get_forgotten_keys() {
     let stopped = Sandbox::start().stop();
