@@ -14,6 +14,7 @@ mod members;
 mod node;
 mod sandbox;
 mod status;
+mod volume;
 
 pub use binary::{Finished, next_build, run, shell, synod};
 pub use client::{Client, Identity, Response, Tls};
@@ -22,3 +23,4 @@ pub use members::{decide, free_ports, join_node, join_node_like};
 pub use node::RunningNode;
 pub use sandbox::{Node, Options, Sandbox, Stopped, reserve_machine};
 pub use status::{NodeStatus, leader, status, wait_until};
+pub use volume::Volume;

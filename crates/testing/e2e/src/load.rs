@@ -45,9 +45,14 @@ struct Shared {
 impl Load {
     /// Begins to write.
     pub fn start(sandbox: &Sandbox, writers: u64) -> Self {
+        Self::at(&sandbox.nodes, &sandbox.identity, writers)
+    }
+
+    /// Begins to write to nodes that no sandbox runs.
+    pub fn at(nodes: &[Node], identity: &Identity, writers: u64) -> Self {
         let shared = Arc::new(Shared {
-            nodes: sandbox.nodes.clone(),
-            identity: sandbox.identity.clone(),
+            nodes: nodes.to_vec(),
+            identity: identity.clone(),
             stop: AtomicBool::new(false),
             view: AtomicU64::new(0),
             count: AtomicU64::new(0),

@@ -1,9 +1,13 @@
 //! Killed nodes under load: acknowledged writes are neither lost nor duplicated.
 
 use std::collections::BTreeSet;
+use std::fs;
+use std::os::unix::fs::symlink;
 use std::time::{Duration, Instant};
 
-use synod_e2e::{Acknowledged, Load, NodeStatus, Sandbox, leader, run, status, wait_until};
+use synod_e2e::{
+    Acknowledged, Load, NodeStatus, RunningNode, Sandbox, Volume, leader, reserve_machine, run, status, wait_until,
+};
 
 #[test]
 fn ten_killed_leaders_lose_and_duplicate_nothing() {
@@ -18,6 +22,43 @@ fn two_killed_nodes_lose_and_duplicate_nothing() {
 #[test]
 fn killing_all_nodes_loses_and_duplicates_nothing() {
     check(2, |leader, followers| [std::slice::from_ref(leader), followers].concat());
+}
+
+/// A killed process leaves its unsynced writes in the kernel. Here, they are lost too.
+#[test]
+fn twenty_power_losses_lose_and_duplicate_nothing() {
+    let Some(volume) = Volume::mount() else {
+        return eprintln!("skipped: power losses need root, mkfs.ext4 and a loop device");
+    };
+    let sandbox = Sandbox::start();
+    let (before, identity) = (settled(&sandbox), sandbox.identity.clone());
+    let stopped = sandbox.stop();
+    for node in &stopped.nodes {
+        let (ledger, moved) = (node.dir.join("ledger"), volume.path().join(node.id.to_string()));
+        synod_e2e::shell(&format!("mv ledger '{}' && sync", moved.display()), &node.dir, &[]).succeeded();
+        symlink(moved, ledger).expect("a link can be created");
+    }
+    let alone = reserve_machine();
+    let start = || stopped.nodes.iter().map(|node| RunningNode::start(&node.dir)).collect::<Vec<_>>();
+    let (mut nodes, load) = (start(), Load::at(&stopped.nodes, &identity, WRITERS));
+    for round in 1..=20 {
+        let enough = load.count() + WRITES_BETWEEN_KILLS;
+        wait_until("writes are acknowledged", || (load.count() >= enough).then_some(()));
+        let unsynced = volume.path().join(format!("unsynced-{round}"));
+        fs::write(&unsynced, "content").expect("a file can be written");
+        volume.lose_power();
+        nodes.iter_mut().for_each(RunningNode::kill);
+        volume.restore_power();
+        assert_eq!(fs::read(&unsynced).unwrap_or_default(), b"", "the volume drops unsynced writes");
+
+        let (view, restored) = (load.view(), Instant::now());
+        nodes = start();
+        wait_until("a new leader acknowledges writes", || (load.view() > view).then_some(()));
+        eprintln!("round {round}: writes go on after {:?}", restored.elapsed());
+    }
+    let acknowledged = load.stop();
+    drop((nodes, alone));
+    assert_written_once(stopped.resume(), before, &acknowledged);
 }
 
 /// Kills `victims` under load, `rounds` times, each time after the last ones are back in the quorum.
@@ -41,17 +82,20 @@ fn check(rounds: usize, victims: fn(&NodeStatus, &[NodeStatus]) -> Vec<NodeStatu
         assert!(gap <= GAP_MAX, "writes went on only {gap:?} after the kill, {GAP_MAX:?} are allowed");
         wait_until("the killed nodes are back in the quorum", || are_back(&sandbox, &victims));
     }
-    let acknowledged = load.stop();
-    let after = settled(&sandbox);
+    assert_written_once(sandbox, before, &load.stop());
+}
 
+/// The ledgers contain exactly the acknowledged writes after the seqno `before`.
+fn assert_written_once(sandbox: Sandbox, before: u64, acknowledged: &[Acknowledged]) {
+    let after = settled(&sandbox);
     let written = after - before;
     assert_eq!(
         written,
         acknowledged.len() as u64,
         "one transaction for each acknowledged write, however often it was sent"
     );
-    assert_read_back(&sandbox, &acknowledged);
-    assert_retries_are_recognised(&sandbox, &acknowledged);
+    assert_read_back(&sandbox, acknowledged);
+    assert_retries_are_recognised(&sandbox, acknowledged);
     assert_eq!(settled(&sandbox), after, "a retry writes nothing");
     assert_ledgers_agree(sandbox);
 }

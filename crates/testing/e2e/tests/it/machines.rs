@@ -176,51 +176,6 @@ fn a_machine_recovers_a_lost_network() {
     machine.stop();
 }
 
-/// All machines lose power again and again while a client writes. They must serve again by themselves, with every acknowledged
-/// write. Prints the time from the start of the emulated machines to the first write.
-#[test]
-#[ignore = "takes ten minutes"]
-fn twenty_power_losses_under_load_lose_nothing() {
-    let sandbox = Sandbox::start();
-    let identity = sandbox.identity.clone();
-    let stopped = sandbox.stop();
-    let _alone = reserve_machine();
-    let image = build_image(synod(), &stopped.dir.join("image"));
-    let start = || stopped.nodes.iter().map(|node| Machine::start(node, &image)).collect::<Vec<_>>();
-    let connect = |node: &Node| Client::connect(&node.address, &identity).ok();
-    let mut written = 0_u64;
-    for round in 1..=20 {
-        let (machines, began) = (start(), Instant::now());
-        wait_until("a node accepts a write", || {
-            let put = connect(&stopped.nodes[0])?.put(&format!("/app/log/{written}"), written.to_string()).ok()?;
-            (put.status == 200).then_some(())
-        });
-        let (took, before) = (began.elapsed(), written);
-        written = thread::scope(|scope| {
-            let load = scope.spawn(|| {
-                let mut next = before + 1;
-                let Some(mut client) = connect(&stopped.nodes[1]) else { return next };
-                while client.put(&format!("/app/log/{next}"), next.to_string()).is_ok_and(|put| put.status == 200) {
-                    next += 1;
-                }
-                next
-            });
-            thread::sleep(Duration::from_secs(2));
-            drop(machines);
-            load.join().expect("the client does not panic")
-        });
-        println!("round {round}: serving after {took:.1?}, then {} writes", written - before);
-    }
-    let machines = start();
-    for key in 0..written {
-        wait_until("an acknowledged write is there", || {
-            let read = connect(&stopped.nodes[2])?.get(&format!("/app/log/{key}")).ok()?;
-            (read.status == 200 && read.text() == key.to_string()).then_some(())
-        });
-    }
-    machines.into_iter().for_each(Machine::stop);
-}
-
 /// A node that creates its key in its machine, and knows these peers.
 fn new_node(network: &Stopped, peers: &[Node]) -> Node {
     let path = |name: &str| network.dir.join(name).display().to_string();

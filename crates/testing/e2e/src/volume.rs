@@ -1,0 +1,75 @@
+//! A file system that can lose power.
+
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use tempfile::TempDir;
+
+use crate::Finished;
+
+/// An ext4 file system in a file. It is unmounted when this is dropped.
+#[derive(Debug)]
+pub struct Volume {
+    image: PathBuf,
+    mounted: PathBuf,
+    _folder: TempDir,
+}
+
+impl Volume {
+    /// Creates and mounts one. `None` if this process may not mount: that needs root and loop devices.
+    ///
+    /// # Panics
+    /// If the files cannot be created.
+    pub fn mount() -> Option<Self> {
+        let folder = tempfile::tempdir().expect("a temporary folder can be made");
+        let (image, mounted) = (folder.path().join("image"), folder.path().join("mounted"));
+        File::create(&image).and_then(|file| file.set_len(SIZE)).expect("a file can be created");
+        fs::create_dir(&mounted).expect("a directory can be created");
+        let volume = Self { image, mounted, _folder: folder };
+        (succeeds(Command::new("mkfs.ext4").arg(&volume.image)) && volume.attach()).then_some(volume)
+    }
+
+    /// Its root.
+    pub fn path(&self) -> &Path {
+        &self.mounted
+    }
+
+    /// Drops all writes that were not synced, and lets every later operation fail. The kernel's own tests simulate a power loss with
+    /// the same request: `EXT4_IOC_SHUTDOWN` with `EXT4_GOING_FLAGS_NOLOGFLUSH`.
+    ///
+    /// # Panics
+    /// If the kernel refuses.
+    pub fn lose_power(&self) {
+        let request =
+            "import fcntl, os, struct, sys; fcntl.ioctl(os.open(sys.argv[1], 0), 0x8004587D, struct.pack('I', 2))";
+        let output = synod_tools::command("python3").args(["-c", request]).arg(&self.mounted).output();
+        Finished::from(output.expect("Python runs")).succeeded();
+    }
+
+    /// Mounts it again, which replays its journal.
+    ///
+    /// # Panics
+    /// If a process still uses it.
+    pub fn restore_power(&self) {
+        assert!(succeeds(Command::new("umount").arg(&self.mounted)) && self.attach(), "the volume is mounted again");
+    }
+
+    fn attach(&self) -> bool {
+        succeeds(Command::new("mount").args(["-o", "loop"]).args([&self.image, &self.mounted]))
+    }
+}
+
+impl Drop for Volume {
+    fn drop(&mut self) {
+        // After a failed test, nodes may still use it.
+        succeeds(Command::new("umount").arg("--lazy").arg(&self.mounted));
+    }
+}
+
+fn succeeds(command: &mut Command) -> bool {
+    command.output().is_ok_and(|output| output.status.success())
+}
+
+/// Enough for three ledgers and their reserve. The file is sparse.
+const SIZE: u64 = 1 << 30;
