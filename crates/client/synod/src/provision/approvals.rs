@@ -5,6 +5,7 @@
 
 use std::fs;
 use std::path::Path;
+use std::time::{Duration, Instant};
 
 use synod_enclave::{ContinueError, LockedNode, StoredLedger};
 use synod_governance::Statement;
@@ -22,6 +23,9 @@ use crate::failure::{Failure, Hint};
 
 /// The file with the approvals, in the directory of a node that creates its key in its VM.
 pub const APPROVALS: &str = "approvals";
+
+/// After how long the same approvals are tried again, in case the disk had failed. Each attempt reads the whole ledger.
+const RETRY_DELAY: Duration = Duration::from_secs(60);
 
 /// What organisations give a new node.
 #[derive(Debug, Default)]
@@ -77,20 +81,21 @@ impl Decode for Approvals {
 /// A running node that waits for the file [`APPROVALS`].
 #[derive(Default)]
 pub struct AwaitedApprovals {
-    /// The content that was tried last. Each attempt reads the whole ledger.
-    tried: Option<Vec<u8>>,
+    /// The content that was tried last, and when.
+    tried: Option<(Vec<u8>, Instant)>,
 }
 
 impl AwaitedApprovals {
-    /// Continues the host's ledger, if the file in `dir` is new and sufficient. Returns whether it was.
+    /// Continues the host's ledger, if the file in `dir` is sufficient. Returns whether it was.
     ///
     /// # Errors
     /// If the ledger is not writable.
     pub fn try_continue(&mut self, dir: &Path, node: &LockedNode, host: &mut Host) -> Result<bool, Failure> {
         let content = fs::read(dir.join(APPROVALS)).unwrap_or_default();
-        if self.tried.replace(content.clone()).is_some_and(|tried| tried == content) {
+        if self.tried.as_ref().is_some_and(|(tried, at)| *tried == content && at.elapsed() < RETRY_DELAY) {
             return Ok(false);
         }
+        self.tried = Some((content.clone(), Instant::now()));
         if content.is_empty() {
             tracing::info!(hint = "see synod recover --help", "waiting for the approvals of a recovery");
             return Ok(false);
