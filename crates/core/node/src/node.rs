@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use rand_chacha::ChaCha20Rng;
+use rand_chacha::rand_core::{Rng, SeedableRng};
 use synod_consensus::{Consensus, Effect, Promise, Restored};
 use synod_types::boundary::FreeSpace;
 use synod_types::{Encode, NodeId, Time, TxId, Untrusted, View, limits};
@@ -181,6 +182,13 @@ impl Node {
         let FreeSpace { disk_low, memory_low, .. } = self.requests.free_space;
         let paused_after = self.governance.committed_pause();
         Status { id: self.id, role, view, leader, last, committed, disk_low, memory_low, paused_after }
+    }
+
+    /// Mixes fresh randomness into the generator, so that [`crate::Config::seed`] does not determine the keys of later epochs.
+    pub fn add_entropy(&mut self, fresh: [u8; 32]) {
+        let mut old = [0; 32];
+        self.rng.fill_bytes(&mut old);
+        self.rng = ChaCha20Rng::from_seed(synod_crypto::sha256(&[&old, &fresh]).0);
     }
 
     /// The number of application calls that wait for a block or a leader.

@@ -51,7 +51,7 @@ pub struct Config {
     pub node_key: NodeKey,
     /// The keys that open the ledger.
     pub keys: LedgerKeys,
-    /// Fresh randomness from the platform. All random values of this node derive from it.
+    /// Fresh randomness from the platform. All random values of this node derive from it and from [`Node::add_entropy`].
     pub seed: [u8; 32],
     /// Election times; `None` for the defaults, which suit a local network.
     pub times: Option<Times>,

@@ -23,6 +23,9 @@ use crate::stream::HostSink;
 use crate::tls::rotation::Rotation;
 use crate::worker::Work;
 
+/// How often the node gets fresh randomness. An old copy of its generator in memory then predicts no keys.
+const RESEED_INTERVAL: Duration = Duration::from_secs(1);
+
 /// The node, and the parts that its actions address.
 pub struct Manager {
     /// The node.
@@ -58,8 +61,13 @@ impl Manager {
         if let Some(reason) = self.act(&mut timings) {
             return Some(reason);
         }
+        let mut reseeded = Instant::now();
         loop {
             let first = self.wait(inbox)?;
+            if reseeded.elapsed() >= RESEED_INTERVAL {
+                self.node.add_entropy(synod_crypto::random_bytes());
+                reseeded = Instant::now();
+            }
             let mut requests = Vec::new();
             let mut others = Vec::new();
             let rest = std::iter::from_fn(|| inbox.try_recv().ok()).take(MESSAGES_AT_ONCE);
