@@ -1,6 +1,7 @@
 //! The status of nodes.
 
 use serde::{Deserialize, Serialize};
+use synod_governance::entries::Pause;
 use synod_types::TxId;
 
 /// A node's answer to `GET /node/status`, as far as clients read it.
@@ -25,9 +26,9 @@ pub struct NodeStatus {
     /// Whether the free memory is below the operator's reserve.
     #[serde(default)]
     pub memory_low: bool,
-    /// The seqno of the last transaction before the pause, while the network waits for a vote after a stop of all nodes.
+    /// The pause, while the network waits for a vote after a stop of all nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub paused_after: Option<u64>,
+    pub pause: Option<Pause>,
     /// `None` in the node's first seconds.
     #[serde(default)]
     pub growth: Option<Growth>,

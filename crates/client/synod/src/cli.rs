@@ -324,7 +324,7 @@ pub enum NodeCommand {
     /// "state": {"quota", "actors": [{"id", "name", "used"}]}, "certificates": [{"holder": "member", "participant" or "leaf",
     /// "name", "expires": seconds since 1970}], "keys": {"needed", "holders": [{"name", "reachable"}]}}; a node that does not
     /// answer has null for all but id, url, dir and problem, which says why, and "state" and "keys" are null if no node reports
-    /// them. "paused_after" appears while the network waits for a vote after a stop of all nodes. Exit status 1 if one did not answer.
+    /// them. "pause": {"after", "root"} appears while the network waits for a vote after a stop of all nodes. Exit status 1 if one did not answer.
     Status(NetworkArgs),
 }
 

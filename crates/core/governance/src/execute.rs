@@ -13,7 +13,7 @@ use synod_kv::{State, Tx, WriteSet};
 use synod_types::Seqno;
 
 use crate::context::{Env, Work};
-use crate::entries::{CrlEntry, Restart, Status};
+use crate::entries::{CrlEntry, Pause, Restart, Status};
 use crate::event::Event;
 use crate::format::bounded::Blob;
 use crate::identity::{Caller, check_crl};
@@ -25,7 +25,7 @@ use crate::proposals::rules::{remove_rule, set_rule};
 use crate::recovery::recover;
 use crate::refused::Refused;
 use crate::request::Request;
-use crate::tables::{PAUSED_AFTER, ProposalId, REVOKED};
+use crate::tables::{PAUSE, ProposalId, REVOKED};
 
 /// The result of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -75,7 +75,7 @@ fn pause(work: &mut Work<'_>) -> Result<(), Refused> {
         return Err(Refused::RestartIsAutomatic);
     }
     let after = Seqno(work.env.seqno.0.saturating_sub(1));
-    PAUSED_AFTER.put(&mut work.tx, &(), &after.0);
+    PAUSE.put(&mut work.tx, &(), &Pause { after: after.0, root: work.env.root });
     work.events.push(Event::Paused { after });
     Ok(())
 }

@@ -11,7 +11,7 @@ use synod_types::{ActorId, Digest, NodeId, Seqno, Time};
 use crate::actions::{ActionKind, PolicyKey};
 use crate::entries::{
     ActorEntry, AdapterEntry, AuditorEntry, AutoVote, BallotRecord, CodeEntry, CrlEntry, Decision, Epochs, Measurement,
-    NetworkEntry, NodeEntry, Platform, Proposal, Proposers, ReleaseRule, Restart, Role, RuleRecord, Rules,
+    NetworkEntry, NodeEntry, Pause, Platform, Proposal, Proposers, ReleaseRule, Restart, Role, RuleRecord, Rules,
     ServiceEntry, Settings, Status, TeeRule,
 };
 use crate::format::bounded::{Blob, List, Name};
@@ -51,8 +51,8 @@ pub(crate) const EXPIRY: Map<(), u64> = Map::from_static("gov.expiry");
 pub(crate) const STATE_QUOTA: Map<(), u64> = Map::from_static("gov.state_quota");
 pub(crate) const SHARE_THRESHOLD: Map<(), u32> = Map::from_static("gov.share_threshold");
 pub(crate) const RESTART: Map<(), Restart> = Map::from_static("gov.restart");
-/// While the network is paused: the seqno of the last transaction before the pause.
-pub(crate) const PAUSED_AFTER: Map<(), u64> = Map::from_static("gov.paused_after");
+/// Empty unless the network is paused.
+pub(crate) const PAUSE: Map<(), Pause> = Map::from_static("gov.pause");
 pub(crate) const SERVICE: Map<(), ServiceEntry> = Map::from_static("gov.service");
 pub(crate) const POLICIES: Map<PolicyKey, Policy> = Map::from_static("gov.policies");
 pub(crate) const PROPOSERS: Map<ActionKind, Proposers> = Map::from_static("gov.proposers");
@@ -241,9 +241,9 @@ impl<'s> Tables<'s> {
         })
     }
 
-    /// The last transaction before the pause; `None` unless the network is paused. See [`Restart::Vote`].
-    pub fn paused_after(&self) -> Read<Option<Seqno>> {
-        Ok(PAUSED_AFTER.get(self.0, &())?.map(Seqno))
+    /// The pause; `None` unless the network is paused.
+    pub fn pause(&self) -> Read<Option<Pause>> {
+        PAUSE.get(self.0, &())
     }
 
     /// The number of requested service key rotations.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use synod_crypto::{SessionKeys, VerifyingKey};
+use synod_governance::entries::Pause;
 use synod_kv::State;
 use synod_ledger::{Checkpoint, ServiceIdentity};
 use synod_types::boundary::{Append, FreeSpace, LedgerRange, LogRecord, ReadFailed, Restart, Ticket};
@@ -160,8 +161,8 @@ pub struct Status {
     pub disk_low: bool,
     /// Whether less memory is free than the operator's reserve.
     pub memory_low: bool,
-    /// The last transaction before the pause, while the network waits for a vote after a stop of all nodes.
-    pub paused_after: Option<Seqno>,
+    /// The pause, while the network waits for a vote after a stop of all nodes.
+    pub pause: Option<Pause>,
 }
 
 /// The role of a node.

@@ -180,8 +180,8 @@ impl Node {
         }
         let (last, committed) = (TxId::new(last.tx_view, last.seqno), self.log.history.committed());
         let FreeSpace { disk_low, memory_low, .. } = self.requests.free_space;
-        let paused_after = self.governance.committed_pause();
-        Status { id: self.id, role, view, leader, last, committed, disk_low, memory_low, paused_after }
+        let pause = self.governance.committed_pause();
+        Status { id: self.id, role, view, leader, last, committed, disk_low, memory_low, pause }
     }
 
     /// Mixes fresh randomness into the generator, so that [`crate::Config::seed`] does not determine the keys of later epochs.
@@ -272,7 +272,12 @@ impl Node {
                 Effect::Truncated { from } => self.on_truncated(from),
                 Effect::Append(append) => self.on_append(append),
                 Effect::RoleChanged { role, view, leader } => self.on_role_changed(now, role, view, leader),
-                Effect::Committed { records } => records.iter().for_each(|record| self.on_committed(record)),
+                Effect::Committed { records } => {
+                    for record in &records {
+                        self.on_committed(record);
+                        self.check_continuity(now);
+                    }
+                }
                 Effect::ReadReady { context, index } => self.on_read_ready(context, index),
                 Effect::NeedRecords { from, to } => self.read_for_peer(from, to),
             }
@@ -360,11 +365,11 @@ impl Node {
                 );
             }
             PeerMessage::Remembered { promise, known_nodes } => self.on_remembered(now, from, promise, known_nodes),
-            PeerMessage::Synced { view, index, space_low, continuous_end } => {
+            PeerMessage::Synced { view, index, space_low, continuous } => {
                 self.promises.of_peers.note(from, Promise::acknowledged(view, index, view));
                 self.requests.disk_space.update(from, space_low);
-                if let Some(end) = continuous_end.filter(|_| self.log.is_listed(from)) {
-                    self.on_continuous_peer(end);
+                if let Some(prefix) = continuous.filter(|_| self.log.is_listed(from)) {
+                    self.on_continuous_peer(now, prefix);
                 }
             }
             PeerMessage::Removed => self.leave(),

@@ -8,7 +8,7 @@ use synod_crypto::SessionKeys;
 use synod_threshold::SealedShare;
 use synod_types::codec::DecodeReason;
 use synod_types::{
-    ActorId, AdapterId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, LogIndex, RequestId, TxId, View,
+    ActorId, AdapterId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, LogIndex, RequestId, Seqno, TxId, View,
     encode_fields, limits,
 };
 use synod_worker::Reply;
@@ -16,6 +16,7 @@ use synod_worker::Reply;
 use crate::event::{Answer, ClientRequest, Proof, Refusal, Response};
 use crate::requests::batch::FORWARDED_MAX;
 use crate::resume::KnownNodes;
+use crate::resume::continuity::Prefix;
 
 /// A message from one node to another.
 #[derive(Clone, PartialEq, Eq)]
@@ -43,8 +44,8 @@ pub enum PeerMessage {
         index: LogIndex,
         /// Whether less space is free than the operator's reserve.
         space_low: bool,
-        /// The last committed entry, if the log is continuous: see [`crate::resume::continuity`].
-        continuous_end: Option<(LogIndex, View)>,
+        /// The committed transactions, if the log is continuous: see [`crate::resume::continuity`].
+        continuous: Option<Prefix>,
     },
     /// Notifies a node of its removal. Its slot is never used again.
     Removed,
@@ -82,15 +83,15 @@ impl Encode for PeerMessage {
                     out.list(&nodes.iter().copied().collect::<Vec<_>>());
                 }
             }
-            Self::Synced { view, index, space_low, continuous_end } => {
+            Self::Synced { view, index, space_low, continuous } => {
                 5u8.encode(out);
                 view.encode(out);
                 index.encode(out);
                 space_low.encode(out);
-                continuous_end.is_some().encode(out);
-                if let Some((index, view)) = continuous_end {
-                    index.encode(out);
-                    view.encode(out);
+                continuous.is_some().encode(out);
+                if let Some(Prefix { seqno, salt }) = continuous {
+                    seqno.encode(out);
+                    out.raw(salt);
                 }
             }
             Self::Removed => 6u8.encode(out),
@@ -135,8 +136,8 @@ impl PeerMessage {
                 view: View::decode(&mut input)?,
                 index: LogIndex::decode(&mut input)?,
                 space_low: bool::decode(&mut input)?,
-                continuous_end: match bool::decode(&mut input)? {
-                    true => Some((LogIndex::decode(&mut input)?, View::decode(&mut input)?)),
+                continuous: match bool::decode(&mut input)? {
+                    true => Some(Prefix { seqno: Seqno::decode(&mut input)?, salt: input.array()? }),
                     false => None,
                 },
             },
@@ -218,7 +219,7 @@ impl Decode for Response {
 
 #[cfg(test)]
 mod tests {
-    use synod_types::{Epoch, NodeId, Seqno, Time, View};
+    use synod_types::{Epoch, NodeId, Time, View};
 
     use super::*;
 
@@ -252,7 +253,7 @@ mod tests {
                 view: View(3),
                 index: LogIndex(9),
                 space_low: true,
-                continuous_end: Some((LogIndex(8), View(2))),
+                continuous: Some(Prefix { seqno: Seqno(8), salt: [2; 32] }),
             },
             PeerMessage::Removed,
             PeerMessage::RequestKeys(Digest([4; 32])),

@@ -106,12 +106,12 @@ impl fmt::Debug for PeerMessage {
             Self::RequestShare(_) => f.write_str("RequestShare"),
             Self::Share(_) => f.write_str("Share"),
             Self::Keys(keys) => f.debug_tuple("Keys").field(&keys.epoch).finish(),
-            Self::Synced { view, index, space_low, continuous_end } => f
+            Self::Synced { view, index, space_low, continuous } => f
                 .debug_struct("Synced")
                 .field("view", view)
                 .field("index", index)
                 .field("space_low", space_low)
-                .field("continuous_end", continuous_end)
+                .field("continuous", continuous)
                 .finish(),
         }
     }

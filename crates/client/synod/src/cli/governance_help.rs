@@ -38,7 +38,7 @@ Other actions, with their keys:
   set_state_quota      bytes of the applications' state that one actor may use
   set_share_threshold  holders: how many organisations restore the network's keys
   set_restart          value: \"automatic\", or \"vote\" to pause after a stop of all nodes
-  resume_network       after, as `synod node status` prints it
+  resume_network       after, root: as `synod node status` prints them
   set_blocks, set_epochs: value
   set_adapter          name, and settings or settings_file: the whole document;
                        `synod constitution show --adapter NAME` prints the one in force

@@ -6,6 +6,7 @@ use synod_client::{
     CertificateExpiring, Client, Growth, Identity, LinkError, NodeEntry, NodeStatus, StateUsage, Trend,
 };
 use synod_crypto::Certificate;
+use synod_governance::entries::Pause;
 use synod_governance::renewal::expires_soon;
 use synod_types::NodeId;
 use synod_types::limits::{STATE_QUOTA_WARNING_PERCENT, is_near_state_quota};
@@ -27,9 +28,9 @@ pub struct Nodes {
     pub certificates: Vec<CertificateExpiring>,
     /// Who can restore the network's keys, if a node sends the constitution.
     pub keys: Option<KeyHolders>,
-    /// The seqno of the last transaction before the pause, if the network is paused.
+    /// The pause, if the network is paused.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub paused_after: Option<u64>,
+    pub pause: Option<Pause>,
     /// The error of nodes that refuse this client.
     #[serde(skip)]
     pub refusal: Option<Refusal>,
@@ -153,8 +154,8 @@ pub async fn status(args: NetworkArgs, json: bool) -> Result<ExitCode, Failure> 
             eprintln!("node {}: {problem}", node.id);
         }
     }
-    if let Some(after) = nodes.paused_after {
-        eprintln!("{}", pause_warning(after));
+    if let Some(pause) = nodes.pause {
+        eprintln!("{}", pause_warning(pause));
     }
     if let Some(refusal) = nodes.refusal {
         return Err(refusal.into_failure());
@@ -179,9 +180,9 @@ pub async fn ask(client: &Client) -> Nodes {
     });
     let latest = latest(&statuses);
     let certificates = latest.map(|status| status.certificates_expiring.clone()).unwrap_or_default();
-    let paused_after = latest.and_then(|status| status.paused_after);
+    let pause = latest.and_then(|status| status.pause);
     let nodes = entries.iter().zip(statuses).map(|(entry, (_, status))| NodeLine::new(entry, status)).collect();
-    Nodes { nodes, state: None, certificates, keys: None, paused_after, refusal }
+    Nodes { nodes, state: None, certificates, keys: None, pause, refusal }
 }
 
 /// Reads who holds the network's keys, if a node responds.
@@ -212,12 +213,12 @@ fn latest(statuses: &[(NodeId, Result<NodeStatus, LinkError>)]) -> Option<&NodeS
     answers.max_by_key(|status| status.committed().map(|txid| txid.seqno))
 }
 
-/// What members do about a pause after the transaction with the seqno `after`.
-pub fn pause_warning(after: u64) -> String {
+/// What members do about a pause.
+fn pause_warning(Pause { after, root }: Pause) -> String {
     format!(
         "warning: all nodes were stopped after transaction number {after}, so the network serves no applications\n\
          hint: check with synod receipt get that it has your last transactions, then let members accept this proposal:\n\n\
-         [[action]]\naction = \"resume_network\"\nafter = {after}"
+         [[action]]\naction = \"resume_network\"\nafter = {after}\nroot = \"{root}\""
     )
 }
 
@@ -361,7 +362,7 @@ mod tests {
             committed: "3.8".into(),
             disk_low: true,
             memory_low: false,
-            paused_after: None,
+            pause: None,
             growth: None,
             certificates_expiring: Vec::new(),
         });
@@ -369,7 +370,7 @@ mod tests {
     }
 
     fn nodes(nodes: Vec<NodeLine>) -> Nodes {
-        Nodes { nodes, state: None, certificates: Vec::new(), keys: None, paused_after: None, refusal: None }
+        Nodes { nodes, state: None, certificates: Vec::new(), keys: None, pause: None, refusal: None }
     }
 
     fn expiring(holder: &str, name: &str, expires: u64) -> CertificateExpiring {
@@ -403,7 +404,7 @@ mod tests {
                 committed: committed.into(),
                 disk_low: false,
                 memory_low: false,
-                paused_after: None,
+                pause: None,
                 growth: None,
                 certificates_expiring: told,
             };

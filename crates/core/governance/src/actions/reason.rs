@@ -133,11 +133,11 @@ coded! {
         #[error("the network is not paused")]
         NotPaused => "remove the action",
         /// The action is for another pause.
-        #[error("the network is paused after transaction number {after}")]
+        #[error("the network is paused with another ledger, which ends with transaction number {after}")]
         OtherPause {
             /// The seqno of the last transaction before the current pause.
             after: u64,
-        } => "check that the ledger lacks no transaction, then set `after` to this number",
+        } => "check that the ledger lacks no transaction, then propose what synod node status prints",
         /// No such adapter.
         #[error("the network has no adapter {name:?}", name = name.as_str())]
         NoSuchAdapter {

@@ -1,34 +1,39 @@
 //! Ends the pause after a stop of all nodes.
 
 use synod_kv::Tx;
+use synod_types::Digest;
 
 use super::{ActionContext, ActionHandler, ActionKind};
 use crate::actions::reason::Reason;
 use crate::context::Env;
+use crate::entries::Pause;
 use crate::format::macros::record;
-use crate::tables::{PAUSED_AFTER, Read};
+use crate::tables::{PAUSE, Read};
 
 record! {
     /// Lets a paused network serve applications again: see [`crate::entries::Restart::Vote`].
     pub struct ResumeNetwork {
-        /// The seqno of the last transaction before the pause. It ties the ballots to this pause: after another stop of all
-        /// nodes, members must check the ledger again.
+        /// The seqno of the last transaction before the pause.
         pub after: u64,
+        /// The root over all transactions up to it. It ties the ballots to the ledger that members have checked.
+        pub root: Digest,
     }
 }
 
 impl ActionHandler for ResumeNetwork {
     fn check(&self, context: &ActionContext<'_>, reasons: &mut Vec<Reason>) -> Read<()> {
-        match context.tables.paused_after()? {
+        match context.tables.pause()? {
             None => reasons.push(Reason::NotPaused),
-            Some(after) if after.0 != self.after => reasons.push(Reason::OtherPause { after: after.0 }),
+            Some(Pause { after, root }) if (after, root) != (self.after, self.root) => {
+                reasons.push(Reason::OtherPause { after });
+            }
             Some(_) => {}
         }
         Ok(())
     }
 
     fn apply(&self, _kind: ActionKind, _env: &Env, tx: &mut Tx<'_>) -> Read<()> {
-        PAUSED_AFTER.remove(tx, &());
+        PAUSE.remove(tx, &());
         Ok(())
     }
 

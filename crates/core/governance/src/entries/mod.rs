@@ -14,7 +14,8 @@ pub use code::{
 pub use node::{Address, AddressRefused, NodeEntry};
 pub use proposal::{BallotRecord, Count, Decision, Outline, PolicyCount, Proposal, Source, Status};
 pub use settings::{
-    AdapterEntry, AdminPart, Epochs, NetworkEntry, Proposers, Restart, Rules, ServiceEntry, Settings, shares_needed,
+    AdapterEntry, AdminPart, Epochs, NetworkEntry, Pause, Proposers, Restart, Rules, ServiceEntry, Settings,
+    shares_needed,
 };
 pub use standing::{AutoVote, RuleRecord};
 pub use synod_attest::{Platform, TcbStatus};

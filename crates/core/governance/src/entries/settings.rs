@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use synod_types::Digest;
+
 use crate::format::bounded::{Name, TextBlob};
 use crate::format::macros::{record, tagged};
 use crate::limits::ADAPTER_SETTINGS_BYTES_MAX;
@@ -83,6 +85,17 @@ tagged! {
         0 => Automatic,
         /// The network is paused: it serves only governance, until members decide [`crate::ResumeNetwork`].
         1 => Vote,
+    }
+}
+
+record! {
+    /// The ledger as it was when all nodes had stopped: see [`Restart::Vote`].
+    #[derive(Copy)]
+    pub struct Pause {
+        /// The seqno of its last transaction.
+        pub after: u64,
+        /// The root over its transactions.
+        pub root: Digest,
     }
 }
 

@@ -292,7 +292,7 @@ mod tests {
             Action::SetShareKey(SetShareKey { id: actor(1), public_key: Some(Blob::new(&b"key"[..]).unwrap()) }),
             Action::SetShareThreshold(SetShareThreshold { holders: Some(3) }),
             Action::SetRestart(SetRestart { value: Some(Restart::Vote) }),
-            Action::ResumeNetwork(ResumeNetwork { after: 14 }),
+            Action::ResumeNetwork(ResumeNetwork { after: 14, root: Digest([2; 32]) }),
         ];
         assert_eq!(actions.len(), ActionKind::ALL.len(), "one of each kind");
         let mut all = Vec::new();
@@ -306,7 +306,7 @@ mod tests {
         }
         assert_eq!(
             synod_crypto::sha256(&[&all]).to_hex(),
-            "2c15af558cf9a5fbf8ffc97ddc44834beac20e25f4da3b039af58952cef1d16f",
+            "48b4854e4fb9f8f2be6b3be612f4434df31c3aabf4c9701fe316abc13c03f09d",
             "{}",
             hex(&all)
         );

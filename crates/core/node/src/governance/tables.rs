@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use synod_governance::entries::{AdapterEntry, Restart};
+use synod_governance::entries::{AdapterEntry, Pause, Restart};
 use synod_governance::{LastChange, Role, Rules, Settings, Tables, UnchangedTables};
 use synod_kv::{EntryRefused, State, WriteSet};
 use synod_types::{ActorId, AdapterId, LogIndex, Seqno, Time};
@@ -36,7 +36,7 @@ struct View {
     epoch_length: Duration,
     key_lifetime: Duration,
     restart: Restart,
-    paused_after: Option<Seqno>,
+    pause: Option<Pause>,
 }
 
 impl GovernanceTables {
@@ -136,12 +136,12 @@ impl GovernanceTables {
 
     /// Whether the network is paused at the tip.
     pub fn is_paused(&self) -> bool {
-        self.tip().paused_after.is_some()
+        self.tip().pause.is_some()
     }
 
-    /// The last transaction before the pause, if the committed tables have one.
-    pub const fn committed_pause(&self) -> Option<Seqno> {
-        self.committed.paused_after
+    /// The pause in the committed tables.
+    pub const fn committed_pause(&self) -> Option<Pause> {
+        self.committed.pause
     }
 
     /// The committed tables.
@@ -179,7 +179,7 @@ impl View {
             false => tables.adapters()?.into_iter().map(name).collect(),
         };
         let Settings { rules, state_quota_bytes: state_quota, epochs, restart, .. } = tables.settings()?;
-        let paused_after = tables.paused_after()?;
+        let pause = tables.pause()?;
         let epoch_length = Duration::from_secs(epochs.length_seconds);
         let key_lifetime = Duration::from_secs(epochs.key_lifetime_seconds);
         Ok(Self {
@@ -191,7 +191,7 @@ impl View {
             epoch_length,
             key_lifetime,
             restart,
-            paused_after,
+            pause,
             state,
         })
     }

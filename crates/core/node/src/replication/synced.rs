@@ -108,8 +108,8 @@ impl Node {
     /// The announcement.
     pub(crate) fn synced_message(&self) -> PeerMessage {
         let (index, view) = self.log.synced.end();
-        let (space_low, continuous_end) = (self.requests.disk_space.is_low(self.id), self.continuous_end());
-        PeerMessage::Synced { view, index, space_low, continuous_end }
+        let (space_low, continuous) = (self.requests.disk_space.is_low(self.id), self.continuous_prefix());
+        PeerMessage::Synced { view, index, space_low, continuous }
     }
 }
 

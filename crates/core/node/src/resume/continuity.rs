@@ -5,23 +5,45 @@
 //! continues the log of a network that was running. No disk stores this fact, so each start clears it.
 //!
 //! ```text
-//! continuous peer  ── its last committed entry, in each announcement ──▶  continuous once this node has committed the same entry
+//! continuous peer  ── its committed prefix, in each announcement ──────▶  continuous once this node has committed the same prefix
 //! other leader     writes a pause, if the constitution asks for one   ──▶  continuous once that is committed
 //! ```
 //! The pause is a governance transaction, so it lasts through elections and restarts until members decide `resume_network`.
 
 use rand_chacha::rand_core::Rng;
+use synod_crypto::SALT_SIZE;
 use synod_governance::entries::Restart;
 use synod_governance::{Request, Tables};
-use synod_ledger::{Moment, PublicChange};
-use synod_types::{Encode, RequestId, Time};
+use synod_ledger::{Moment, PublicChange, Tip};
+use synod_types::{Encode, RequestId, Seqno, Time};
 
 use crate::event::Refusal;
 use crate::governance::{self, Governance};
 use crate::node::{Engine, Node};
 use crate::replication::chain::Position;
 use crate::replication::leader::Leadership;
-use crate::replication::synced::LogEnd;
+
+/// The transactions of a log up to one of them.
+///
+/// Disks that start from old copies repeat the numbers of views and entries. But each view has a random salt, and one leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Prefix {
+    /// The last transaction.
+    pub seqno: Seqno,
+    /// The salt of a view that has this transaction, or begins after it.
+    pub salt: [u8; SALT_SIZE],
+}
+
+impl Prefix {
+    const fn of(tip: &Tip) -> Self {
+        Self { seqno: tip.seqno, salt: tip.salt }
+    }
+
+    /// Whether the log that ends with `tip` begins with this prefix. Always false once that log has opened another view.
+    fn precedes(&self, tip: &Tip) -> bool {
+        tip.salt == self.salt && tip.seqno >= self.seqno
+    }
+}
 
 /// Whether a node's log continues that of a running network.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -29,56 +51,70 @@ pub enum Continuity {
     /// Only the host vouches for the log.
     #[default]
     Unknown,
-    /// It does once this entry is committed.
-    Awaits(LogEnd),
+    /// It does once this prefix is committed.
+    Awaits(Prefix),
     /// It does.
     Continuous,
 }
 
 impl Node {
-    /// The last committed entry, for peers; `None` unless the log is continuous.
-    pub(crate) fn continuous_end(&self) -> Option<LogEnd> {
-        let record = &self.log.chain.committed().record;
-        (self.continuity == Continuity::Continuous).then_some((record.index, record.view))
+    /// The committed transactions, for peers; `None` unless the log is continuous.
+    pub(crate) fn continuous_prefix(&self) -> Option<Prefix> {
+        (self.continuity == Continuity::Continuous).then(|| Prefix::of(&self.log.chain.committed().tip))
     }
 
-    /// A listed peer has announced its [`Self::continuous_end`].
-    pub(crate) fn on_continuous_peer(&mut self, end: LogEnd) {
-        if self.continuity != Continuity::Continuous && self.awaited_entry().is_none() {
-            self.continuity = Continuity::Awaits(end);
+    /// A listed peer has announced its [`Self::continuous_prefix`].
+    pub(crate) fn on_continuous_peer(&mut self, now: Time, prefix: Prefix) {
+        let is_news = match self.continuity {
+            Continuity::Unknown => true,
+            // A lagging peer must not hide that transactions are missing.
+            Continuity::Awaits(awaited) => awaited.seqno <= prefix.seqno && !self.has_awaited_prefix(),
+            Continuity::Continuous => false,
+        };
+        if is_news {
+            self.continuity = Continuity::Awaits(prefix);
+            self.check_continuity(now);
         }
     }
 
-    /// The entry whose commit makes the log continuous, if the log contains it.
-    fn awaited_entry(&self) -> Option<LogEnd> {
-        let (Continuity::Awaits((index, view)), Engine::Running(consensus)) = (self.continuity, &self.engine) else {
-            return None;
-        };
-        (consensus.view_at(index) == Some(view)).then_some((index, view))
+    /// Notes if the awaited prefix is committed. Must see each committed entry.
+    pub(crate) fn check_continuity(&mut self, now: Time) {
+        if matches!(self.continuity, Continuity::Awaits(prefix) if prefix.precedes(&self.log.chain.committed().tip)) {
+            self.become_continuous(now);
+        }
     }
 
-    /// Notes that the log has become continuous, or pauses the network as its leader.
+    fn become_continuous(&mut self, now: Time) {
+        self.continuity = Continuity::Continuous;
+        self.log.synced.announce_by(now);
+    }
+
+    /// Whether the commit of this log makes it continuous.
+    fn has_awaited_prefix(&self) -> bool {
+        let Continuity::Awaits(prefix) = self.continuity else { return false };
+        self.log.chain.uncommitted().any(|position| prefix.precedes(&position.tip))
+    }
+
+    /// Lets a leader decide about a log that no peer has confirmed: it pauses the network, if the constitution asks for that.
     pub(crate) fn establish_continuity(&mut self, now: Time) {
-        if self.continuity == Continuity::Continuous {
+        let chain = &self.log.chain;
+        // Until then, earlier leaders' entries may still change the setting.
+        let leads = self.leader.term.is_some() && chain.committed().record.view == chain.last().record.view;
+        if self.continuity == Continuity::Continuous || !leads || self.has_awaited_prefix() {
             return;
         }
-        let committed = &self.log.chain.committed().record;
-        // Until then, earlier leaders' entries may still change the setting.
-        let leads = self.leader.term.is_some() && committed.view == self.log.chain.last().record.view;
-        let is_continuous = match self.awaited_entry() {
-            Some((index, _)) => index <= committed.index,
-            None if leads && self.governance.restart() == Restart::Vote => return self.pause(now),
-            None => leads,
-        };
-        if is_continuous {
-            self.continuity = Continuity::Continuous;
-            self.log.synced.announce_by(now);
+        match self.governance.restart() {
+            Restart::Vote => self.pause(now),
+            Restart::Automatic => self.become_continuous(now),
         }
     }
 
     /// Whether requests must wait for [`Self::establish_continuity`].
     pub(crate) fn awaits_continuity(&self) -> bool {
-        self.continuity != Continuity::Continuous && self.governance.restart() == Restart::Vote
+        // After a start, the last blocks are not yet known to be committed.
+        let latest = || Tables::new(&self.log.chain.last().tables).settings().expect("governance has read the tables");
+        self.continuity != Continuity::Continuous
+            && [self.governance.restart(), latest().restart].contains(&Restart::Vote)
     }
 
     /// Why applications must not read the committed state; `None` if they may.
@@ -97,7 +133,7 @@ impl Node {
             return;
         }
         let block = self.seal_pause(now);
-        self.continuity = Continuity::Awaits((block.record.index, block.record.view));
+        self.continuity = Continuity::Awaits(Prefix::of(&block.tip));
         self.propose(block);
         self.drain_effects(now);
         // No client waits for it, so it is handled like a block of an earlier leader.

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use synod_governance::entries::Restart;
+use synod_governance::entries::{Pause, Restart};
 use synod_governance::{Action, Request, ResumeNetwork, SetRestart};
 use synod_node::{Availability, Refusal};
-use synod_types::{Encode, NodeId, Seqno};
+use synod_types::{Encode, NodeId};
 
 use crate::harness::{Cluster, put};
 use crate::membership::{decided, others};
@@ -20,19 +20,19 @@ fn cluster(nodes: u64) -> (Cluster, NodeId) {
     (cluster, leader)
 }
 
-fn resume(after: Seqno) -> Vec<Action> {
-    vec![Action::ResumeNetwork(ResumeNetwork { after: after.0 })]
+fn resume(Pause { after, root }: Pause) -> Vec<Action> {
+    vec![Action::ResumeNetwork(ResumeNetwork { after, root })]
 }
 
-/// Checks that all running nodes refuse applications. Returns the leader, and the last transaction before the pause.
-fn paused(cluster: &mut Cluster) -> (NodeId, Seqno) {
+/// Checks that all running nodes refuse applications. Returns the leader, and the pause.
+fn paused(cluster: &mut Cluster) -> (NodeId, Pause) {
     let leader = cluster.run_until_leader();
     assert_eq!(cluster.write(leader, 9, put(9, "too early")), Err(Refusal::NetworkPaused));
     cluster.run_idle();
     for node in cluster.nodes() {
         assert_eq!(cluster.availability[&node], Availability::GovernanceOnly(Refusal::NetworkPaused));
     }
-    (leader, cluster.status(leader).paused_after.unwrap())
+    (leader, cluster.status(leader).pause.unwrap())
 }
 
 fn check_serves(cluster: &mut Cluster, id: u8) {
@@ -49,9 +49,9 @@ fn applications_wait_for_the_vote() {
         let last = cluster.status(leader).committed.seqno;
         cluster.restart_all();
         assert_eq!(cluster.availability[&leader], Availability::GovernanceOnly(Refusal::Starting));
-        let (leader, after) = paused(&mut cluster);
-        assert_eq!(after, last);
-        decided(&mut cluster, leader, 1, resume(after));
+        let (leader, pause) = paused(&mut cluster);
+        assert_eq!(pause.after, last.0);
+        decided(&mut cluster, leader, 1, resume(pause));
         check_serves(&mut cluster, 2);
     }
 }
@@ -68,13 +68,13 @@ fn one_running_node_prevents_the_pause() {
 }
 
 #[test]
-fn a_pause_and_its_ballots_outlast_the_leader() {
+fn a_pause_outlasts_the_leader() {
     let (mut cluster, _) = cluster(3);
     cluster.restart_all();
-    let (first, after) = paused(&mut cluster);
+    let (first, pause) = paused(&mut cluster);
     cluster.run_for(Duration::from_secs(1));
     cluster.stop(first);
-    assert_eq!(paused(&mut cluster).1, after);
+    assert_eq!(paused(&mut cluster).1, pause);
 }
 
 /// The hosts return to disks with a proposal that lacks only the last ballot, or with the decision.
@@ -82,8 +82,8 @@ fn a_pause_and_its_ballots_outlast_the_leader() {
 fn earlier_votes_do_not_resume_a_rolled_back_network() {
     let (mut cluster, _) = cluster(3);
     cluster.restart_all();
-    let (leader, after) = paused(&mut cluster);
-    propose(&mut cluster, leader, 60, resume(after));
+    let (leader, pause) = paused(&mut cluster);
+    propose(&mut cluster, leader, 60, resume(pause));
     let images = |cluster: &Cluster| [1, 2, 3].map(|node| cluster.image(NodeId(node)));
     let proposed = images(&cluster);
     let founder = founder_of(&cluster);
@@ -119,6 +119,51 @@ fn a_log_without_the_peers_last_entry_is_paused() {
     cluster.start_from(rolled_back, image).unwrap();
     paused(&mut cluster);
     assert_eq!(cluster.read(offline, 2), None);
+}
+
+/// Two nodes start from old copies. They repeat the views and the indexes of the ledger that the hosts want to roll back.
+#[test]
+fn a_running_fork_does_not_prevent_the_pause() {
+    let mut cluster = Cluster::new(3);
+    let nodes = [1, 2, 3].map(NodeId);
+    let empty = nodes.map(|node| cluster.image(node));
+    let leader = cluster.run_until_leader();
+    decided(&mut cluster, leader, 0, vec![Action::SetRestart(SetRestart { value: Some(Restart::Vote) })]);
+    cluster.write(leader, 1, put(1, "before")).unwrap();
+    cluster.run_for(Duration::from_secs(1));
+    let (view, images) = (cluster.status(leader).view, nodes.map(|node| cluster.image(node)));
+
+    // With another leader, the fork would notice the votes of the others.
+    let fork = leader;
+    let mut elect = || {
+        nodes.iter().for_each(|node| cluster.stop(*node));
+        nodes.into_iter().zip(empty.clone()).for_each(|(node, image)| cluster.start_from(node, image).unwrap());
+        cluster.run_until_leader()
+    };
+    assert!((0..20).any(|_| elect() == fork));
+    cluster.run_for(Duration::from_secs(1));
+    assert_eq!(cluster.status(fork).view, view);
+
+    let rolled_back = others(&cluster, &[fork]);
+    rolled_back.iter().for_each(|node| cluster.stop(*node));
+    cluster.run_for(Duration::from_secs(3));
+    for (node, image) in nodes.into_iter().zip(images).filter(|(node, _)| *node != fork) {
+        cluster.start_from(node, image).unwrap();
+    }
+    cluster.run_for(Duration::from_millis(20));
+    assert_eq!(nodes.map(|node| cluster.stop_reason(node)), [None; 3]);
+    cluster.stop(fork);
+    paused(&mut cluster);
+}
+
+#[test]
+fn the_setting_holds_if_it_is_the_last_transaction() {
+    let mut cluster = Cluster::new(3);
+    let leader = cluster.run_until_leader();
+    decided(&mut cluster, leader, 0, vec![Action::SetRestart(SetRestart { value: Some(Restart::Vote) })]);
+    cluster.restart_all();
+    assert_eq!(cluster.availability[&leader], Availability::GovernanceOnly(Refusal::Starting));
+    paused(&mut cluster);
 }
 
 #[test]

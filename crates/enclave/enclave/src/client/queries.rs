@@ -57,8 +57,8 @@ fn status_reply(service: &Service, status: &Status) -> Reply {
         "growth": service.growth.json(),
     });
     // The following fields appear only if an operator or member has to act.
-    if let Some(after) = status.paused_after {
-        shown["paused_after"] = after.0.into();
+    if let Some(pause) = status.pause {
+        shown["pause"] = serde_json::json!(pause);
     }
     let refused = |(adapter, refused): (&str, SettingsRefused)| {
         let decided = service.governance.txid_of(refused.decided_at).map(|txid| txid.to_string());

@@ -31,7 +31,7 @@ fn members_resume_the_network_with_the_printed_proposal() {
     let status = sandbox.synod(&["node", "status"]).succeeded().stderr;
     let proposal = &status[status.find("[[action]]").expect("the status contains the proposal")..];
     let (_, seqno) = written.trim().split_once('.').expect("a transaction ID");
-    assert!(proposal.ends_with(&format!("after = {seqno}\n")), "{proposal}");
+    assert!(proposal.contains(&format!("after = {seqno}\n")), "{proposal}");
     decided(&sandbox, proposal);
     wait_until("the network serves", || (sandbox.synod(&["log", "get", "--key", "1"]).status == 0).then_some(()));
 

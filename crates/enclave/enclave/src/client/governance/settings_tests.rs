@@ -110,7 +110,7 @@ async fn the_status_lists_settings_that_an_adapter_refused() {
             committed,
             disk_low: false,
             memory_low: false,
-            paused_after: None,
+            pause: None,
         };
         parliament.world.answer(token, Ok(QueryAnswer::Status(status)));
         let mut answer = String::new();
