@@ -6,10 +6,11 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use bytes::Bytes;
 use synod_governance::bounded::{Blob, List, Name, Note};
 use synod_governance::entries::{Address, CertificateDer};
+use synod_governance::entries::{Pause, Restart};
 use synod_governance::statement::{Body, prepare, proposal_digest};
 use synod_governance::{
-    Action, AddActor, BallotBody, Choice, Pins, ProposalBody, RemoveActor, RemoveNode, Request, RotateServiceIdentity,
-    Tables,
+    Action, AddActor, BallotBody, Choice, Pins, ProposalBody, RemoveActor, RemoveNode, Request, ResumeNetwork,
+    RotateServiceIdentity, SetRestart, SetShareThreshold, Tables,
 };
 use synod_kv::State;
 use synod_node::{Answer, ClientRequest, Refusal};
@@ -46,6 +47,8 @@ struct Deciding {
     digest: Digest,
     /// The proposal and the ballots, in the order of their requests.
     requests: Vec<RequestId>,
+    /// The pause that it ends.
+    resumes: Option<Pause>,
 }
 
 /// A governance request.
@@ -117,6 +120,13 @@ impl World {
         if self.governor.turn != turn {
             return;
         }
+        let pause = self.network_pause();
+        // The nodes have stopped again.
+        self.governor.deciding.take_if(|deciding| deciding.resumes.is_some_and(|resumes| pause != Some(resumes)));
+        if let (None, Some(Pause { after, root })) = (&self.governor.deciding, pause) {
+            self.probes.network_pauses += 1;
+            self.propose(vec![Action::ResumeNetwork(ResumeNetwork { after, root })], pause);
+        }
         if self.governor.deciding.is_none() {
             let Some(decision) = self.governor.queue.pop_front() else { return };
             self.trace.remark(self.now, NodeId(0), || format!("{decision:?}"));
@@ -124,7 +134,7 @@ impl World {
             if actions.is_empty() {
                 return self.plan_governor_turn(0);
             }
-            self.propose(actions);
+            self.propose(actions, None);
         }
         match self.next_statement() {
             Some(request_id) => {
@@ -161,7 +171,12 @@ impl World {
         self.plan_governor_turn(after);
     }
 
-    fn propose(&mut self, actions: Vec<Action>) {
+    /// The pause in the committed tables.
+    fn network_pause(&self) -> Option<Pause> {
+        Tables::new(self.truth.tables()).pause().expect(READABLE)
+    }
+
+    fn propose(&mut self, actions: Vec<Action>, resumes: Option<Pause>) {
         let consortium = self.consortium.clone();
         let proposer = &consortium.members[0];
         let body = ProposalBody {
@@ -173,7 +188,8 @@ impl World {
         };
         let request = Request::Propose(sign(&consortium, proposer, &body));
         let requests = vec![self.governor.note(proposer.id(), &request)];
-        self.governor.deciding = Some(Deciding { digest: proposal_digest(&consortium.network, &body), requests });
+        self.governor.deciding =
+            Some(Deciding { digest: proposal_digest(&consortium.network, &body), requests, resumes });
     }
 
     /// The next statement of the decision; `None` if the proposal is closed.
@@ -205,6 +221,7 @@ impl World {
         let tables = self.truth.tables().clone();
         let tables = Tables::new(&tables);
         let listed: Vec<_> = tables.nodes().expect(READABLE).into_keys().collect();
+        let settings = tables.settings().expect(READABLE);
         let remove = |node: NodeId| Action::RemoveNode(RemoveNode { node });
         // A majority remains, or one of two nodes.
         let removable = if listed.len() == 2 { 1 } else { listed.len().saturating_sub(1) / 2 };
@@ -226,6 +243,12 @@ impl World {
             Decision::RotateServiceAndReplaceNode { target } => {
                 let replaces = self.actions_of(Decision::ReplaceNode { target });
                 self.actions_of(Decision::RotateService).into_iter().chain(replaces).collect()
+            }
+            Decision::VoteAfterStops if settings.restart == Restart::Vote => Vec::new(),
+            Decision::VoteAfterStops => vec![Action::SetRestart(SetRestart { value: Some(Restart::Vote) })],
+            Decision::SetShareThreshold { holders } => {
+                let holders = Some(holders).filter(|holders| settings.share_threshold != Some(*holders));
+                vec![Action::SetShareThreshold(SetShareThreshold { holders })]
             }
             Decision::ToggleParticipant { number } => {
                 let consortium = self.consortium.clone();
@@ -305,6 +328,9 @@ impl World {
             // The request is valid, and no leader refuses it with outdated tables. So it was executed before, or must
             // wait until more nodes are reachable.
             Ok(answer) if answer.replies.iter().all(|reply| matches!(reply.status, 409 | 503)) => {}
+            // Another pause has replaced the one that the proposal names.
+            Ok(answer)
+                if answer.replies.iter().all(|reply| String::from_utf8_lossy(&reply.body).contains("OtherPause")) => {}
             Ok(answer) => {
                 let text = answer.replies.iter().map(|reply| String::from_utf8_lossy(&reply.body).into_owned());
                 return violated("valid decisions are accepted", seen(text.collect()));
@@ -326,7 +352,11 @@ impl World {
 
     /// A node reports the governance tables after a transaction.
     pub(crate) fn tables_reported(&mut self, node: NodeId, txid: TxId, state: &State) -> Checked {
-        self.truth.governed(node, txid.seqno, state)
+        self.truth.governed(node, txid.seqno, state)?;
+        if self.governor.deciding.is_none() && self.network_pause().is_some() {
+            self.plan_governor_turn(0);
+        }
+        Ok(())
     }
 }
 

@@ -122,6 +122,8 @@ probes! {
     changes,
     /// New service keys.
     rotations,
+    /// Pauses after a stop of all nodes, which members began to end.
+    network_pauses,
     /// Nodes that learned of their removal.
     removed,
     /// Disks rolled back.

@@ -124,6 +124,13 @@ pub enum Decision {
         /// The node to replace.
         target: Target,
     },
+    /// Ask for a vote after each stop of all nodes. The members then resume the network after each pause.
+    VoteAfterStops,
+    /// Set the share threshold.
+    SetShareThreshold {
+        /// The number of share holders.
+        holders: u32,
+    },
     /// Remove a participant, or add it again.
     ToggleParticipant {
         /// The participant.
@@ -333,8 +340,14 @@ impl Swarm {
         self.new_nodes_start_ppm = 700_000;
         for _ in 0..prng.between(1, 5) {
             let at = prng.between(500_000, self.faults_last);
-            self.decisions.push((at, decision(&mut prng)));
+            let decision = decision(&mut prng);
+            self.decisions.push((at, decision));
+            if decision == Decision::VoteAfterStops {
+                let crash = Fault::Crash { target: Target::Everyone, lasts: 500_000 };
+                self.faults.extend([(); 2].map(|()| (prng.between(at, self.faults_last), crash)));
+            }
         }
+        self.faults.sort_by_key(|(at, _)| *at);
         self.decisions.sort_by_key(|(at, _)| *at);
         // Members would have to remove a voter that is lost for good, which they do not know here.
         let is_for_good = |fault: &Fault| matches!(fault, Fault::RollBack { .. } | Fault::Forge { .. });
@@ -378,13 +391,15 @@ const LOW_DISKS_PPM: u32 = 200_000;
 const DECIDING_PPM: u32 = 300_000;
 
 fn decision(prng: &mut Prng) -> Decision {
-    match prng.below(13) {
+    match prng.below(16) {
         0..3 => Decision::AddNode,
         3..5 => Decision::RemoveNode { target: target(prng) },
         5..8 => Decision::ReplaceNode { target: target(prng) },
         8 => Decision::ToggleParticipant { number: prng.index(ACTORS) },
         9..11 => Decision::RotateService,
         11 => Decision::RotateServiceAndReplaceNode { target: target(prng) },
+        12..14 => Decision::VoteAfterStops,
+        14 => Decision::SetShareThreshold { holders: *prng.pick(&[1, 2, 3, 4]) },
         _ => Decision::ReplaceMany,
     }
 }

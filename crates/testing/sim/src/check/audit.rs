@@ -20,7 +20,7 @@ use super::truth::Truth;
 use super::{Checked, Violation, violated};
 use crate::consortium::{Consortium, kits};
 use crate::disk::Disk;
-use crate::governor::{Governor, READABLE};
+use crate::governor::{Asked, Governor, READABLE};
 
 /// The result of a committed request.
 #[derive(Debug)]
@@ -198,11 +198,12 @@ impl<'a> Replay<'a> {
         let opened = self.open(block)?;
         let detail = opened.admin.map(|admin| admin.detail).unwrap_or_default();
         let request = RequestRecord::from_shared(&detail).map_err(|error| differs(error.to_string()))?;
-        let Some(asked) = self.audit.governor.asked.get(&request.request_id) else {
-            return violated("only requested operations are executed", seen("no client requested it".into()));
-        };
+        // Leaders write pauses themselves.
+        let pause =
+            Asked { actor: request.actor.id, call: synod_governance::Request::Pause.to_bytes().into(), answer: None };
+        let asked = self.audit.governor.asked.get(&request.request_id).unwrap_or(&pause);
         if asked.actor != request.actor.id || !request.calls.iter().map(|call| &call.input).eq([&asked.call]) {
-            return violated("only requested operations are executed", seen("the request was different".into()));
+            return violated("only requested operations are executed", seen("no member sent this request".into()));
         }
         let txid = TxId::new(header.view, header.first_seqno);
         let replies = request.calls.iter().map(|call| Reply::from_bytes(&call.reply)).collect::<Result<Vec<_>, _>>();
@@ -280,6 +281,9 @@ impl<'a> Replay<'a> {
             let tables = Tables::new(self.governance.tables());
             if tables.actor(&record.actor.id).expect(READABLE).is_none() {
                 return violated("only actors of the network act", seen("an unknown actor's"));
+            }
+            if tables.pause().expect(READABLE).is_some() {
+                return violated("a paused network executes only governance", seen("during a pause"));
             }
             for call in record.calls.iter().filter(|call| call.write_set.is_some()) {
                 seqno = seqno.next();

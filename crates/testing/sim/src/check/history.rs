@@ -173,6 +173,7 @@ impl History {
             | Refusal::LedgerUnreadable
             | Refusal::KeysUnavailable
             | Refusal::TooManyPending
+            | Refusal::NetworkPaused
             | Refusal::DiskSpaceLow => true,
             _ => false,
         };
