@@ -24,7 +24,7 @@ use std::io::{self, ErrorKind};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use synod_crypto::{AuditorKeys, NetworkKeys, SealingKey, SessionKeys, VerifyingKey, random_bytes};
 use synod_ledger::{KeyHistory, SealedBlock, Tip, VerifiedEntry, Verifier, check_genesis};
 use synod_lsm::{CopyEnd, FilesCopy, Latest};
@@ -47,7 +47,7 @@ use crate::lock::Lock;
 use crate::peer::attestation::{binding, exchange, exporter};
 use crate::peer::locked::LockedNode;
 use crate::peer::provisioning::{
-    KeyProvider, PROVISION_TIME_MAX, Provision, ProvisionError, read_frame, report, write_frame,
+    KeyProvider, PROVISION_TIME_MAX, Provision, ProvisionError, read_frame_into, report, write_frame,
 };
 use crate::stored::{RecordSource, StoredSnapshots};
 use crate::tls::{applicant_tls, dial_name, key_id};
@@ -75,7 +75,7 @@ pub struct CopySource {
     turn: Semaphore,
 }
 
-type Frame = Result<Zeroizing<Vec<u8>>, io::Error>;
+type Frame = io::Result<Vec<u8>>;
 
 impl CopySource {
     /// The ledger and the snapshots of this node.
@@ -164,10 +164,8 @@ impl KeyProvider {
             // Newer ones have replaced it, and the ledger does not contain their digests yet.
             return Ok(());
         }
-        let send = |kind: u8, content: &[u8]| {
-            let frame = Zeroizing::new([&[kind], content].concat());
-            sender.blocking_send(Ok(frame)).map_err(|_| io::Error::from(ErrorKind::BrokenPipe))
-        };
+        let send_frame = |frame| sender.blocking_send(Ok(frame)).map_err(|_| io::Error::from(ErrorKind::BrokenPipe));
+        let send = |kind: u8, content: &[u8]| send_frame([&[kind], content].concat());
         // Now, because a receiver that members remove during the copy gets nothing from afterwards.
         let Some(history) = self.copy.history.get().map(Latest::get) else {
             return Err(io::Error::other("this node keeps history in memory"));
@@ -198,6 +196,7 @@ impl KeyProvider {
                 break;
             }
             if records.is_empty() {
+                records.push(RECORDS);
                 records.extend(FileHeader { network: self.network, first_index: record.index }.to_bytes());
             }
             append_record(&record, &mut records);
@@ -205,12 +204,13 @@ impl KeyProvider {
                 signed = records.len();
             }
             if signed >= FRAME_BYTES {
-                send(RECORDS, &std::mem::take(&mut records))?;
+                send_frame(std::mem::replace(&mut records, Vec::with_capacity(2 * FRAME_BYTES)))?;
                 signed = 0;
             }
         }
         if signed > 0 {
-            send(RECORDS, &records[..signed])?;
+            records.truncate(signed);
+            send_frame(records)?;
         }
 
         let mut entries = Encoder::default();
@@ -367,15 +367,16 @@ impl<'c> Receiving<'c> {
     /// Reads all frames.
     async fn run(&mut self, tls: &mut (impl AsyncRead + Unpin)) -> Result<(), ProvisionError> {
         let (mut pace, mut logged) = (Pace::begin(), Instant::now());
+        let mut buffer = BytesMut::with_capacity(2 * FRAME_BYTES);
         loop {
-            let reading = timeout(SILENCE_MAX, read_frame(tls, FRAME_BYTES_MAX));
+            let reading = timeout(SILENCE_MAX, read_frame_into(tls, FRAME_BYTES_MAX, &mut buffer));
             let frame = reading.await.map_err(|_| io::Error::from(ErrorKind::TimedOut))??;
-            let Some((kind, content)) = frame.split_first() else { break };
+            let Some(kind) = frame.first() else { break };
             if pace.bytes == 0 {
                 tracing::info!("copying the ledger and the state of another node");
             }
             pace.add(frame.len())?;
-            self.frame(*kind, content)?;
+            self.frame(*kind, &frame.slice(1..))?;
             if logged.elapsed() >= PROGRESS_EVERY {
                 tracing::info!(mib = pace.bytes >> 20, "copying the ledger and the state of another node");
                 logged = Instant::now();
@@ -391,7 +392,7 @@ impl<'c> Receiving<'c> {
         Ok(())
     }
 
-    fn frame(&mut self, kind: u8, content: &[u8]) -> Result<(), ProvisionError> {
+    fn frame(&mut self, kind: u8, content: &Bytes) -> Result<(), ProvisionError> {
         match kind {
             KEYS => self.keys(content),
             STATE => self.state(content),
@@ -437,11 +438,11 @@ impl<'c> Receiving<'c> {
     }
 
     /// Verifies records and writes them to the ledger.
-    fn records(&mut self, file: &[u8]) -> Result<(), ProvisionError> {
+    fn records(&mut self, file: &Bytes) -> Result<(), ProvisionError> {
         let Some(ledger) = self.ledger.as_mut().filter(|_| !self.is_sender_checked) else {
             return Err(out_of_order());
         };
-        let records = ledger.check(Bytes::copy_from_slice(file))?;
+        let records = ledger.check(file.clone())?;
         self.write(Append { records, ..Append::default() }, self.genesis())
     }
 

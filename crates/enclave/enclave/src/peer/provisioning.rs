@@ -15,7 +15,7 @@
 use std::io;
 use std::sync::Arc;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::SeedableRng;
 use rustls::AlertDescription;
@@ -166,13 +166,32 @@ pub async fn write_frame<S: AsyncWrite + Unpin>(io: &mut S, bytes: &[u8]) -> io:
 
 /// Reads what [`write_frame`] has written. It may contain keys.
 pub async fn read_frame<S: AsyncRead + Unpin>(io: &mut S, size_max: usize) -> io::Result<Zeroizing<Vec<u8>>> {
-    let size = io.read_u32_le().await? as usize;
-    if size > size_max {
-        return Err(io::Error::new(io::ErrorKind::InvalidData, "the message is too large"));
-    }
-    let mut bytes = Zeroizing::new(vec![0; size]);
+    let mut bytes = Zeroizing::new(vec![0; read_size(io, size_max).await?]);
     io.read_exact(&mut bytes).await?;
     Ok(bytes)
+}
+
+/// Like [`read_frame`] for long streams without keys. It reuses the memory of `buffer`, and neither clears nor erases it: that
+/// took half of the time of a copy.
+pub async fn read_frame_into<S: AsyncRead + Unpin>(
+    io: &mut S,
+    size_max: usize,
+    buffer: &mut BytesMut,
+) -> io::Result<Bytes> {
+    let size = read_size(io, size_max).await?;
+    buffer.reserve(size);
+    let mut frame = io.take(size as u64);
+    while buffer.len() < size {
+        if frame.read_buf(buffer).await? == 0 {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+    }
+    Ok(buffer.split().freeze())
+}
+
+async fn read_size<S: AsyncRead + Unpin>(io: &mut S, size_max: usize) -> io::Result<usize> {
+    let size = io.read_u32_le().await? as usize;
+    if size > size_max { Err(io::Error::new(io::ErrorKind::InvalidData, "the message is too large")) } else { Ok(size) }
 }
 
 /// What this node passes on to nodes that start.
