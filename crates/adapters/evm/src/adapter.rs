@@ -22,6 +22,7 @@ use crate::instance::{Instance, Kind, Limits, is_name};
 use crate::live::LiveBlock;
 use crate::maps::{INSTANCES, Maps};
 use crate::meter;
+use crate::privacy::group::{GroupId, Groups};
 use crate::refusal::TxRefused;
 use crate::rpc::error::RpcError;
 use crate::rpc::render;
@@ -92,20 +93,31 @@ impl EvmAdapter {
         };
         match action {
             // The client sends it again.
-            Action::Transact(_) if context.request_gas >= LIVE_REQUEST_GAS_FULL => Reply::json(503, ""),
-            Action::Transact(transaction) => self.transact(tx, context, &instance, &transaction).map_or_else(
-                |error| render::call_error(&error),
-                |taken| accepted_reply(&instance, Origin::Live, &taken),
+            Action::Transact(_) | Action::TransactPrivately(_) if context.request_gas >= LIVE_REQUEST_GAS_FULL => {
+                Reply::json(503, "")
+            }
+            Action::Transact(transaction) => or_error(self.transact(tx, context, &instance, (&transaction, None))),
+            Action::TransactPrivately(transaction) => or_error(
+                self.groups(tx, &instance)
+                    .and_then(|groups| self.transact(tx, context, &instance, (&transaction, Some(&groups)))),
             ),
+            Action::CreateGroup(group) => or_error(self.groups(tx, &instance).and_then(|groups| {
+                let seqno = context.seqno.0.to_be_bytes();
+                let id = GroupId(synod_crypto::sha256(&[b"synod evm group", &context.block.seed, &seqno]).0);
+                groups.create(tx, context.actor.id, id, group).map_err(TxRefused::from)?;
+                Ok(group_reply(id))
+            })),
+            Action::DeleteGroup(id) => or_error(self.groups(tx, &instance).and_then(|groups| {
+                groups.delete(tx, context.actor.id, id)?;
+                Ok(group_reply(id))
+            })),
             Action::PendingNonce(address) => self
                 .pending_nonce(tx, &instance, address)
                 .map_or_else(|error| render::call_error(&error), render::call_quantity),
             Action::CloseEmpty => {
                 self.close_empty(tx, &instance).unwrap_or_else(|damaged| HttpError::from(damaged).reply())
             }
-            Action::Login(login) => {
-                self.login(tx, context, &instance, &login).unwrap_or_else(|error| render::call_error(&error))
-            }
+            Action::Login(login) => or_error(self.login(tx, context, &instance, &login)),
             Action::Revoke(token) => match token.revoke(tx, context, &instance) {
                 true => render::call_result("true").with_writes().private(),
                 false => render::call_error(&RpcError::token_invalid()),
@@ -132,17 +144,25 @@ impl EvmAdapter {
         Ok(Some(chain))
     }
 
+    /// The live instance with this name.
+    fn live_chain(&mut self, view: &impl Lookup, name: &str) -> Result<Arc<Chain>, RpcError> {
+        let chain = self.chain(view, name)?.ok_or_else(|| RpcError::instance_unknown(name))?;
+        if chain.instance.is_live() { Ok(chain) } else { Err(RpcError::instance_is_historic(name)) }
+    }
+
+    /// The privacy groups of the live instance with this name.
+    fn groups(&mut self, view: &impl Lookup, name: &str) -> Result<Groups, RpcError> {
+        self.live_chain(view, name).map(|_| Groups::of(name))
+    }
+
     fn transact(
         &mut self,
         tx: &mut Tx<'_>,
         context: &CallContext<'_>,
         name: &str,
-        transaction: &SignedTransaction,
-    ) -> Result<AcceptedTransaction, RpcError> {
-        let chain = self.chain(tx, name)?.ok_or_else(|| RpcError::instance_unknown(name))?;
-        if !chain.instance.is_live() {
-            return Err(RpcError::instance_is_historic(name));
-        }
+        transaction: (&SignedTransaction, Option<&Groups>),
+    ) -> Result<Reply, RpcError> {
+        let chain = self.live_chain(tx, name)?;
         let open = self.live.remove(name).and_then(|mut live| live.resync(&chain, tx).then_some(live));
         let mut live = match open {
             Some(live) => live,
@@ -154,7 +174,7 @@ impl EvmAdapter {
         if taken.is_ok() || live.resync(&chain, tx) {
             self.live.insert(name.to_owned(), live);
         }
-        Ok(taken?)
+        Ok(accepted_reply(name, Origin::Live, &taken?))
     }
 
     /// Closes one of the remaining empty blocks, unless a block is already open. The block is written when the ledger's
@@ -183,11 +203,8 @@ impl EvmAdapter {
         name: &str,
         login: &Login,
     ) -> Result<Reply, RpcError> {
-        let chain = self.chain(tx, name)?.ok_or_else(|| RpcError::instance_unknown(name))?;
         // An actor chooses the chain id of an import, and members may give its name to a live instance.
-        if !chain.instance.is_live() {
-            return Err(RpcError::instance_is_historic(name));
-        }
+        let chain = self.live_chain(tx, name)?;
         let token = login.begin(tx, context, name, chain.instance.chain_id).map_err(RpcError::login_refused)?;
         Ok(render::call_result(&format!("\"{}\"", token.expose_secret())).with_writes().private())
     }
@@ -247,7 +264,10 @@ impl EvmAdapter {
             | Action::CloseEmpty
             | Action::Login(_)
             | Action::Revoke(_)
-            | Action::Audit(_) => Err(HttpError::bad_request("a call of another kind was expected")),
+            | Action::Audit(_)
+            | Action::TransactPrivately(_)
+            | Action::CreateGroup(_)
+            | Action::DeleteGroup(_) => Err(HttpError::bad_request("a call of another kind was expected")),
         }
     }
 }
@@ -291,6 +311,14 @@ fn create(
     Ok(written(&json!({"instance": name, "accounts": alloc.len()})))
 }
 
+fn or_error(reply: Result<Reply, RpcError>) -> Reply {
+    reply.unwrap_or_else(|error| render::call_error(&error))
+}
+
+fn group_reply(id: GroupId) -> Reply {
+    render::call_result(&format!("\"{id}\"")).with_writes().private()
+}
+
 fn written(answer: &serde_json::Value) -> Reply {
     Reply::json(200, answer.to_string()).with_writes()
 }
@@ -298,7 +326,7 @@ fn written(answer: &serde_json::Value) -> Reply {
 /// The reply to an accepted transaction: its hash. [`crate::frontend`] converts it to the response.
 fn accepted_reply(instance: &str, origin: Origin, taken: &AcceptedTransaction) -> Reply {
     let body = Bytes::copy_from_slice(taken.hash.as_slice());
-    let claims = claims(instance, origin, taken.hash, taken.success);
+    let claims = claims(instance, origin, taken.claimed, taken.success);
     let reply = Reply::new(200, ContentType::Binary, body).with_writes().with_claims(claims);
     if taken.is_private { reply.private() } else { reply }
 }

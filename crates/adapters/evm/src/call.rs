@@ -13,6 +13,7 @@ use crate::alloc::Alloc;
 use crate::block_extras::BlockExtras;
 use crate::fork::Forks;
 use crate::instance::NAME_SIZE_MAX;
+use crate::privacy::group::{Group, GroupId};
 
 /// A call on one instance.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -62,6 +63,12 @@ pub(crate) enum Action {
     Revoke(Token),
     /// Record that an auditor sends this body.
     Audit(Bytes),
+    /// Execute a private transaction on the state of its group: see [`crate::privacy`].
+    TransactPrivately(SignedTransaction),
+    /// Create a privacy group, and return its ID.
+    CreateGroup(Group),
+    /// Close a privacy group for further transactions.
+    DeleteGroup(GroupId),
 }
 
 /// A signed transaction with its recovered sender.
@@ -133,6 +140,18 @@ impl Encode for Call {
                 11u8.encode(out);
                 out.bytes(body);
             }
+            Action::TransactPrivately(transaction) => {
+                12u8.encode(out);
+                transaction.encode(out);
+            }
+            Action::CreateGroup(group) => {
+                13u8.encode(out);
+                group.encode(out);
+            }
+            Action::DeleteGroup(id) => {
+                14u8.encode(out);
+                id.encode(out);
+            }
         }
     }
 }
@@ -160,6 +179,9 @@ impl Decode for Call {
             9 => Action::Login(Login::decode(input)?),
             10 => Action::Revoke(Token::decode(input)?),
             11 => Action::Audit(Bytes::copy_from_slice(input.bytes(AUDIT_BODY_BYTES_MAX)?)),
+            12 => Action::TransactPrivately(SignedTransaction::decode(input)?),
+            13 => Action::CreateGroup(Group::decode(input)?),
+            14 => Action::DeleteGroup(GroupId::decode(input)?),
             _ => return Err(refused),
         };
         Ok(Self { instance, action })
@@ -209,6 +231,9 @@ mod tests {
         let transaction = SignedTransaction { sender: Address::repeat_byte(1), raw: Bytes::from_static(b"raw") };
         let actions = [
             Action::Transact(transaction.clone()),
+            Action::TransactPrivately(transaction.clone()),
+            Action::CreateGroup(Group { name: "deal".into(), ..Group::default() }),
+            Action::DeleteGroup(GroupId([2; 32])),
             Action::Import(transaction),
             Action::PendingNonce(Address::repeat_byte(4)),
             Action::Create {

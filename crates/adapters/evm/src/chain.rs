@@ -54,7 +54,7 @@ pub(crate) struct Progress {
 }
 
 /// The largest receipt, in bytes: more log data than 30 million gas pay for.
-const RECEIPT_BYTES_MAX: usize = 4 << 20;
+pub(crate) const RECEIPT_BYTES_MAX: usize = 4 << 20;
 /// What the entries of one block in the index over logs may take at most, in bytes. They are written when the
 /// block closes, and the ledger's block must still hold them. 30 million gas pay for less than half: so much others may have
 /// used in the block, and so much a transaction may use.
@@ -63,7 +63,7 @@ const INDEX_BYTES_MAX: u64 = 12 << 20;
 const TRANSACTIONS_MAX: u32 = 1 << 16;
 
 /// The log indexes that are reserved for each confidential transaction. The largest receipt has fewer logs.
-const LOG_INDEXES_PER_TRANSACTION: u64 = 1 << 18;
+pub(crate) const LOG_INDEXES_PER_TRANSACTION: u64 = 1 << 18;
 
 const _: () = assert!((RECEIPT_BYTES_MAX / 20) < LOG_INDEXES_PER_TRANSACTION as usize, "each log has an address");
 
@@ -71,6 +71,8 @@ const _: () = assert!((RECEIPT_BYTES_MAX / 20) < LOG_INDEXES_PER_TRANSACTION as 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct AcceptedTransaction {
     pub(crate) hash: B256,
+    /// The hash in the ledger's receipt: that of a private transaction, if `hash` is that of its marker.
+    pub(crate) claimed: B256,
     pub(crate) success: bool,
     pub(crate) is_private: bool,
     /// The block's progress including this transaction.
@@ -137,7 +139,7 @@ impl Chain {
         })?;
         settle(tx, &self.maps, &outcome.state);
         let parties = private_to.map(|submitter| Parties::of(submitter, *sender, &envelope));
-        self.record(tx, block, transaction, hash, parties, outcome.result)
+        self.record(tx, block, transaction, &receipt(block, hash, parties, outcome.result))
     }
 
     /// Whether the transaction with this hash is in `block`.
@@ -146,7 +148,8 @@ impl Chain {
         position.is_some_and(|key| key.as_slice().starts_with(&block.header.number.to_be_bytes()))
     }
 
-    fn check_policy(&self, envelope: &signed::Envelope, block: &OpenBlock) -> Result<(), TxRefused> {
+    /// Checks the limits of the instance and of the block.
+    pub(crate) fn check_policy(&self, envelope: &signed::Envelope, block: &OpenBlock) -> Result<(), TxRefused> {
         if self.instance.is_live() {
             if envelope.tx_type() == TxType::Eip4844 {
                 return Err(TxRefused::Blob);
@@ -182,32 +185,16 @@ impl Chain {
         Ok(())
     }
 
-    fn record(
+    /// Writes a transaction and its receipt as the next ones of `block`.
+    pub(crate) fn record(
         &self,
         tx: &mut Tx<'_>,
         block: &OpenBlock,
         SignedTransaction { sender, raw }: &SignedTransaction,
-        hash: B256,
-        parties: Option<Parties>,
-        result: ExecutionResult,
+        receipt: &Receipt,
     ) -> Result<AcceptedTransaction, TxRefused> {
-        let (success, gas_used) = (result.is_success(), result.tx_gas_used());
-        // A receipt must not reveal the gas and the number of logs of hidden transactions before it.
-        let (gas_before, first_log) = match parties {
-            Some(_) => (0, u64::from(block.progress.transactions) * LOG_INDEXES_PER_TRANSACTION),
-            None => (block.progress.gas_used, block.progress.logs),
-        };
-        let receipt = Receipt {
-            success,
-            hash,
-            parties,
-            guarded: parties.map(|_| guarded::take()).unwrap_or_default(),
-            gas_used,
-            cumulative_gas_used: gas_before + gas_used,
-            first_log,
-            logs: if success { result.into_logs() } else { Vec::new() },
-        };
-        let (record, index_bytes) = (receipt.encode(), block.progress.index_bytes + log_index::size_max(&receipt));
+        let Receipt { hash, success, gas_used, parties, .. } = *receipt;
+        let (record, index_bytes) = (receipt.encode(), block.progress.index_bytes + log_index::size_max(receipt));
         if record.len() > RECEIPT_BYTES_MAX || index_bytes > INDEX_BYTES_MAX {
             return Err(TxRefused::LogsTooLarge);
         }
@@ -221,7 +208,27 @@ impl Chain {
             logs: receipt.next_log(),
             index_bytes,
         };
-        Ok(AcceptedTransaction { hash, success, is_private: parties.is_some(), progress })
+        Ok(AcceptedTransaction { hash, claimed: hash, success, is_private: parties.is_some(), progress })
+    }
+}
+
+/// The receipt of the next transaction of `block`.
+fn receipt(block: &OpenBlock, hash: B256, parties: Option<Parties>, result: ExecutionResult) -> Receipt {
+    let (success, gas_used) = (result.is_success(), result.tx_gas_used());
+    // A receipt must not reveal the gas and the number of logs of hidden transactions before it.
+    let (gas_before, first_log) = match parties {
+        Some(_) => (0, u64::from(block.progress.transactions) * LOG_INDEXES_PER_TRANSACTION),
+        None => (block.progress.gas_used, block.progress.logs),
+    };
+    Receipt {
+        success,
+        hash,
+        parties,
+        guarded: parties.map(|_| guarded::take()).unwrap_or_default(),
+        gas_used,
+        cumulative_gas_used: gas_before + gas_used,
+        first_log,
+        logs: if success { result.into_logs() } else { Vec::new() },
     }
 }
 

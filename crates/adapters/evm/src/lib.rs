@@ -10,7 +10,8 @@
 //!
 //! The path of a request: [`frontend`] plans it (decoding, signature recovery); [`adapter`] executes its calls, in
 //! [`live`] or [`historic`] blocks through [`chain`], [`evm`] and [`settle`]; [`closing`] ends a block; [`rpc`]
-//! responds from committed snapshots through [`store`], with what [`access`] allows the reader to see.
+//! responds from committed snapshots through [`store`], with what [`access`] allows the reader to see. Groups of
+//! organisations can also have contracts of their own: see [`privacy`].
 //!
 //! Sources: the Ethereum execution specifications (ethereum/execution-specs, execution-apis) and the EIPs cited in the
 //! code. Deviations: live headers have no state root, blocks may share a second, and limits on gas and code are the
@@ -42,6 +43,7 @@ mod maps;
 mod meter;
 mod precompiles;
 mod predeploys;
+mod privacy;
 mod query;
 mod receipt;
 mod refusal;

@@ -16,6 +16,7 @@ use crate::closing::NO_UNCLES;
 use crate::code_cache::CodeCache;
 use crate::error::StateError;
 use crate::instance::Instance;
+use crate::privacy::group::Groups;
 use crate::refusal::TxRefused;
 use crate::settle::put_slot;
 
@@ -49,24 +50,30 @@ impl LiveBlock {
         })
     }
 
-    /// Adds a transaction that the actor of `context` has sent.
+    /// Adds a transaction that the actor of `context` has sent. It is a private one if it comes with the instance's `groups`.
     pub(crate) fn take(
         &mut self,
         chain: &Chain,
         tx: &mut Tx<'_>,
         codes: &CodeCache,
         context: &CallContext<'_>,
-        transaction: &SignedTransaction,
+        (transaction, groups): (&SignedTransaction, Option<&Groups>),
     ) -> Result<AcceptedTransaction, TxRefused> {
         // The seed is secret, and the header's `mixHash` is another digest of it. So no reader can compute this value.
         // A refused transaction uses no seqno, and must not preview the value of the next one.
-        let seqno = context.seqno.0.to_be_bytes();
-        let randomness =
-            synod_crypto::sha256(&[b"synod evm randomness", &context.block.seed, &seqno, &transaction.raw]);
+        let (seed, seqno) = (&context.block.seed, context.seqno.0.to_be_bytes());
+        let randomness = synod_crypto::sha256(&[b"synod evm randomness", seed, &seqno, &transaction.raw]);
         self.block.set_randomness(B256::new(randomness.0));
         let actor = context.actor.id;
-        let private_to = chain.instance.is_confidential().then_some(actor);
-        let taken = chain.take(tx, codes, &self.block, transaction, private_to)?;
+        let taken = match groups {
+            Some(groups) => {
+                let nonce = synod_crypto::sha256(&[b"synod evm marker", seed, &seqno]);
+                chain.take_private(tx, groups, &self.block, (actor, transaction), B256::new(nonce.0))?
+            }
+            None => {
+                chain.take(tx, codes, &self.block, transaction, chain.instance.is_confidential().then_some(actor))?
+            }
+        };
         self.actor = actor;
         self.before = std::mem::replace(&mut self.block.progress, taken.progress);
         Ok(taken)

@@ -62,6 +62,21 @@ impl Maps {
             meta: map("meta"),
         }
     }
+
+    /// The maps of a privacy group: state, transactions and receipts of its own, in the blocks of this instance.
+    pub(crate) fn of_group(&self, name: &str) -> Self {
+        let map = |thing: &str| MapName::new(&format!("evm.group.{name}.{thing}")).expect("the name has 32 digits");
+        Self {
+            accounts: map("accounts_"),
+            storage: map("storage_"),
+            // Members of the network see the state usage of all actors.
+            has_full_words: true,
+            code: map("code"),
+            transactions: AppendOnly::new(map("_transactions")),
+            receipts: AppendOnly::new(map("_receipts")),
+            ..self.clone()
+        }
+    }
 }
 
 /// Settings that belong to no instance: see [`crate::settings`].

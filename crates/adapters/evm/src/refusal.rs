@@ -9,6 +9,7 @@ use revm::context::result::InvalidTransaction;
 use crate::error::StateError;
 use crate::evm::RunError;
 use crate::instance::Instance;
+use crate::privacy::PrivacyRefused;
 use crate::signed::{Envelope, SignedRefused};
 
 /// The reason why a signed transaction was refused. It wrote nothing.
@@ -17,6 +18,9 @@ pub(crate) enum TxRefused {
     /// Malformed, or with an invalid signature.
     #[error(transparent)]
     Signed(#[from] SignedRefused),
+    /// The actor may not use the group or the party key.
+    #[error(transparent)]
+    Privacy(#[from] PrivacyRefused),
     /// The signature is valid on every chain.
     #[error("only replay-protected (EIP-155) transactions allowed over RPC")]
     Unprotected,

@@ -26,6 +26,7 @@ use crate::maps::{Maps, SETTINGS};
 use crate::meter::BYTE_GAS;
 use crate::precompiles::EXTRA_GAS_MAX;
 use crate::predeploys;
+use crate::privacy::party::{self, ACTOR_KEYS_MAX, PartyKey};
 use crate::trailing::EMPTY_BLOCKS_DEFAULT;
 
 /// The settings: the network's live instances, and permission for historic ones.
@@ -42,18 +43,21 @@ pub(crate) struct Settings {
     pub(crate) policy: Policy,
     /// The actors that may read everything, on the record.
     #[serde(default)]
-    auditors: Vec<Auditor>,
+    auditors: Vec<Actor>,
+    /// The actor of each party key: see [`crate::privacy`].
+    #[serde(default)]
+    parties: BTreeMap<PartyKey, Actor>,
 }
 
 #[derive(Debug, Deserialize)]
 #[serde(try_from = "String")]
-struct Auditor(ActorId);
+struct Actor(ActorId);
 
-impl TryFrom<String> for Auditor {
+impl TryFrom<String> for Actor {
     type Error = &'static str;
 
     fn try_from(id: String) -> Result<Self, Self::Error> {
-        ActorId::from_hex(&id).map(Self).ok_or("an auditor is the ID of an actor: 64 hexadecimal digits")
+        ActorId::from_hex(&id).map(Self).ok_or("expected the ID of an actor: 64 hexadecimal digits")
     }
 }
 
@@ -125,9 +129,10 @@ pub(crate) fn allow_import(view: &impl Lookup) -> bool {
 const IMPORT: &[u8] = b"import";
 
 impl Settings {
-    /// Writes whether imports are allowed, and who the auditors are.
+    /// Writes whether imports are allowed, who the auditors are, and who has which party key.
     pub(crate) fn write_permissions(&self, tx: &mut Tx<'_>) {
-        audit::auditors().set(tx, &self.auditors.iter().map(|Auditor(id)| *id).collect::<Vec<_>>());
+        audit::auditors().set(tx, &self.auditors.iter().map(|Actor(id)| *id).collect::<Vec<_>>());
+        party::assign(tx, &self.parties.iter().map(|(key, Actor(id))| (*key, *id)).collect());
         match (self.import, allow_import(tx)) {
             (true, false) => tx.put(&SETTINGS, IMPORT, [1]),
             (false, true) => tx.remove(&SETTINGS, IMPORT),
@@ -153,7 +158,17 @@ impl Settings {
                 ));
             }
         }
+        settings.check_parties()?;
         Ok(settings)
+    }
+
+    fn check_parties(&self) -> Result<(), String> {
+        let mut counts = BTreeMap::new();
+        self.parties.values().for_each(|Actor(id)| *counts.entry(id).or_insert(0) += 1);
+        match counts.into_iter().find(|(_, count)| *count > ACTOR_KEYS_MAX) {
+            Some((id, _)) => Err(format!("the actor {} has more than {ACTOR_KEYS_MAX} party keys", id.to_hex())),
+            None => Ok(()),
+        }
     }
 }
 

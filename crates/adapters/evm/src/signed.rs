@@ -80,11 +80,17 @@ pub(crate) fn decode(raw: &[u8]) -> Result<Envelope, SignedRefused> {
 /// Recovers the sender of `envelope`. Takes about twice as long as a token transfer.
 pub(crate) fn recover(envelope: &Envelope, malleable: Malleable) -> Result<Address, SignedRefused> {
     check_authorizations(envelope.authorization_list().unwrap_or_default().len(), envelope.gas_limit())?;
-    let signature = envelope.signature();
-    if malleable == Malleable::Refused && signature.s() > ORDER_HALF {
-        return Err(SignedRefused::SignatureInvalid);
+    let (hash, signature) = (envelope.signature_hash(), envelope.signature());
+    match malleable {
+        Malleable::Refused => recover_canonical(hash, signature),
+        Malleable::Accepted => address_of(hash, signature).ok_or(SignedRefused::SignatureInvalid),
     }
-    address_of(envelope.signature_hash(), signature).ok_or(SignedRefused::SignatureInvalid)
+}
+
+/// The account that has signed `hash`, if the signature has the smaller `s` (EIP-2).
+pub(crate) fn recover_canonical(hash: B256, signature: &Signature) -> Result<Address, SignedRefused> {
+    let address = if signature.s() > ORDER_HALF { None } else { address_of(hash, signature) };
+    address.ok_or(SignedRefused::SignatureInvalid)
 }
 
 /// Checks that `gas` covers this number of authorizations, before any of them is recovered.
@@ -105,11 +111,7 @@ pub(crate) fn recovered(authorization: SignedAuthorization) -> RecoveredAuthoriz
 /// The account that gave an authorization (EIP-7702, "Behavior", step 3).
 fn authority(authorization: &SignedAuthorization) -> Option<Address> {
     meter::spend(meter::RECOVERY_GAS);
-    let signature = authorization.signature().ok()?;
-    if signature.s() > ORDER_HALF {
-        return None;
-    }
-    address_of(authorization.signature_hash(), &signature)
+    recover_canonical(authorization.signature_hash(), &authorization.signature().ok()?).ok()
 }
 
 /// The account that has signed `hash`. `signature` has the 65 bytes that wallets return.

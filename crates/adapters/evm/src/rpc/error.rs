@@ -35,6 +35,8 @@ const UNAUTHORIZED: i64 = -32001;
 const REJECTED: i64 = -32003;
 /// The request exceeds a limit.
 const LIMIT: i64 = -32005;
+/// Besu's code for all errors of privacy groups.
+const PRIVACY: i64 = -50100;
 /// A contract reverted.
 const REVERTED: i64 = 3;
 
@@ -61,6 +63,11 @@ impl RpcError {
     /// The parameters are not the method's.
     pub(crate) fn invalid_params(reason: impl Into<String>) -> Self {
         Self::new(INVALID_PARAMS, reason)
+    }
+
+    /// Whether this is [`Self::invalid_params`].
+    pub(crate) const fn is_invalid_params(&self) -> bool {
+        self.code == INVALID_PARAMS
     }
 
     /// The request is valid, but its data is unavailable.
@@ -103,6 +110,7 @@ impl RpcError {
         let code = match refused {
             TxRefused::Signed(crate::signed::SignedRefused::Malformed(_)) => INVALID_PARAMS,
             TxRefused::Broken(_) => INTERNAL,
+            TxRefused::Privacy(_) => PRIVACY,
             // Tools that retry after a lost response expect the message that every Ethereum node returns then.
             TxRefused::AlreadyKnown | TxRefused::NonceTooLow { .. } => SERVER,
             _ => REJECTED,

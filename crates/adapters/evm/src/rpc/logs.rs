@@ -100,19 +100,36 @@ pub(crate) fn get_logs<L: Lookup>(reader: &Reader<'_, L>, json: &mut Json, mut f
     wanted.addresses.sort_unstable();
     let conditions = wanted.conditions(visible.viewer);
     let query = check(reader, &filter, wanted)?;
-    let mut found = Found { json: Json::default(), count: 0 };
-    let done = visible.padded(|| match query {
-        None => Ok(()),
-        Some(query) if conditions.is_empty() => scan(&visible, &query, &mut found),
-        Some(query) => search(&visible, &query, &conditions, &mut found),
-    });
-    if done.is_err() {
-        reader.written.set(reader.written.get().saturating_add(found.json.size()));
-    }
-    done?;
-    let logs = found.json.finish();
-    json.raw(&format!("[{logs}]"));
-    Ok(())
+    Found::write(reader, json, |found| {
+        visible.padded(|| match query {
+            None => Ok(()),
+            Some(query) if conditions.is_empty() => scan(&visible, &query, found),
+            Some(query) => search(&visible, &query, &conditions, found),
+        })
+    })
+}
+
+/// Like [`get_logs`] in a privacy group. It has no index, and reads the group's receipts. The range begins at the first block by default.
+pub(super) fn get_group_logs<L: Lookup>(
+    reader: &Reader<'_, L>,
+    json: &mut Json,
+    mut filter: Filter,
+) -> Result<(), RpcError> {
+    let mut wanted = wanted(filter.address.take(), filter.topics.take().unwrap_or_default())?;
+    wanted.addresses.sort_unstable();
+    filter.from_block = filter.from_block.or(filter.block_hash.is_none().then_some(BlockId::Earliest));
+    let (visible, query) = (reader.visible()?, check(reader, &filter, wanted)?);
+    Found::write(reader, json, |found| {
+        let Some(Query { range: (from, to), wanted }) = query else { return Ok(()) };
+        let (mut next, last) = (Position { block: from, index: 0 }, Position { block: to, index: u32::MAX }.key());
+        let receipts = &reader.store.maps.receipts;
+        while let Some((key, _)) = receipts.first(reader.store.view, &next.key(), &last).map_err(StateError::from)? {
+            let at = Position::decode(key.as_slice())?;
+            found.collect(&visible, at.block, [at.index], &wanted)?;
+            next = Position { index: at.index + 1, ..at };
+        }
+        Ok(())
+    })
 }
 
 /// The viewer of the batch, with the account that has signed the query if there is one.
@@ -211,6 +228,22 @@ struct Found {
 }
 
 impl Found {
+    /// Writes the logs that `find` adds, as an array.
+    fn write<L: Lookup>(
+        reader: &Reader<'_, L>,
+        json: &mut Json,
+        find: impl FnOnce(&mut Self) -> Result<(), RpcError>,
+    ) -> Result<(), RpcError> {
+        let mut found = Self { json: Json::default(), count: 0 };
+        let done = find(&mut found);
+        if done.is_err() {
+            reader.written.set(reader.written.get().saturating_add(found.json.size()));
+        }
+        done?;
+        json.raw(&format!("[{}]", found.json.finish()));
+        Ok(())
+    }
+
     /// Adds the matching logs of the transactions with these `indexes` in `block`.
     fn collect<L: Lookup>(
         &mut self,

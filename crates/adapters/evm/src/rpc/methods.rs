@@ -11,6 +11,7 @@ use super::json::Json;
 use super::logs;
 use super::overrides::{BlockOverrides, StateOverrides};
 use super::params::{AddressParam, BlockId, Params, Quantity, Quantity64, Word};
+use super::privacy;
 use super::reader::Reader;
 use super::render::{self, Transactions};
 use super::simulate;
@@ -70,6 +71,7 @@ pub(crate) fn answer<L: Lookup>(
         "eth_getLogs" => logs::get_logs(reader, json, params.required(0)?)?,
         "synod_nonce" => json.text(&siwe::nonce(reader.actor.id, reader.now)),
         "synod_getAudits" => get_audits(reader, params, json)?,
+        _ if method.starts_with("priv_") && reader.instance.is_live() => privacy::answer(reader, method, params, json)?,
         _ => return Err(RpcError::method_unknown(method)),
     }
     Ok(())

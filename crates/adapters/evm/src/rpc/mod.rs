@@ -14,6 +14,7 @@ mod methods;
 mod overrides;
 mod params;
 mod plan;
+mod privacy;
 mod reader;
 pub(crate) mod render;
 mod rules;
@@ -52,7 +53,7 @@ pub(crate) fn finish<L: Lookup>(
 ) -> Reply {
     let mut replies = replies.into_iter();
     let viewer = Viewer::new(instance, actor.id).authenticate(store.view, batch, &mut replies);
-    let reader = Reader::new(instance, store, batch.now, actor, viewer);
+    let reader = Reader::new((&batch.instance, instance), store, batch.now, actor, viewer);
     let mut out = String::with_capacity(batch.items.len() * 120);
     for item in &batch.items {
         // Notifications have no response, so their reads can be skipped.

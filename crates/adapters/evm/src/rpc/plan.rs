@@ -136,7 +136,7 @@ fn plan_call(
                 "synod_revoke takes no parameter; send it to the URL that ends with /t/TOKEN",
             )),
         },
-        _ => Ok(None),
+        _ => super::privacy::plan_call(method, params),
     }
 }
 

@@ -15,9 +15,12 @@ use super::params::BlockId;
 use super::simulate::BATCH_GAS_MAX;
 use super::viewer::Viewer;
 use super::visible::Visible;
+use crate::access::Policy;
 use crate::block::{Block, Position};
+use crate::code_cache::CodeCache;
 use crate::error::StateError;
-use crate::instance::Instance;
+use crate::instance::{Instance, Kind};
+use crate::maps::Maps;
 use crate::receipt::Receipt;
 use crate::store::Store;
 
@@ -35,6 +38,8 @@ const PADDING_READS: u64 = 1_500;
 
 /// One instance in one committed snapshot, for the requests of one batch.
 pub(crate) struct Reader<'a, L> {
+    /// The name of the instance.
+    pub(crate) name: &'a str,
     pub(crate) instance: &'a Instance,
     pub(crate) store: Store<'a, L>,
     /// The arrival time of the batch.
@@ -57,13 +62,14 @@ pub(crate) struct Reader<'a, L> {
 impl<'a, L: Lookup> Reader<'a, L> {
     /// A reader for one batch.
     pub(crate) const fn new(
-        instance: &'a Instance,
+        (name, instance): (&'a str, &'a Instance),
         store: Store<'a, L>,
         now: Time,
         actor: ActorFacts,
         viewer: Result<Viewer, RpcError>,
     ) -> Self {
         Self {
+            name,
             instance,
             store,
             now,
@@ -75,6 +81,25 @@ impl<'a, L: Lookup> Reader<'a, L> {
             public_contracts: RefCell::new(BTreeMap::new()),
             latest_block: RefCell::new(None),
         }
+    }
+
+    /// Runs `read` on the `maps` of a privacy group, without restrictions. It uses the budgets of this batch.
+    pub(super) fn in_group<T>(&self, maps: &Maps, read: impl FnOnce(&Reader<'_, L>) -> T) -> T {
+        let instance =
+            Instance { kind: Kind::Live { empty_blocks: 0, policy: Policy::Transparent }, ..self.instance.clone() };
+        let store = Store { maps, codes: &CodeCache::default(), ..self.store };
+        let viewer = Ok(Viewer::new(&instance, self.actor.id));
+        let group = Reader {
+            gas_left: self.gas_left.clone(),
+            reads_left: self.reads_left.clone(),
+            written: self.written.clone(),
+            ..Reader::new((self.name, &instance), store, self.now, self.actor, viewer)
+        };
+        let result = read(&group);
+        self.gas_left.set(group.gas_left.get());
+        self.reads_left.set(group.reads_left.get());
+        self.written.set(group.written.get());
+        result
     }
 
     /// Who reads.

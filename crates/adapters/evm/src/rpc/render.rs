@@ -195,7 +195,8 @@ fn access_list(json: &mut Json, list: &AccessList) {
     });
 }
 
-fn signature(json: &mut Json, envelope: &Envelope) {
+/// The members of a transaction with its signature.
+pub(super) fn signature(json: &mut Json, envelope: &Envelope) {
     let signature = envelope.signature();
     let parity = u64::from(signature.v());
     json.name("r").quantity256(signature.r());
@@ -237,15 +238,21 @@ pub(super) fn receipt(json: &mut Json, instance: &Instance, visible: &VisibleRec
             json.name("blobGasUsed").quantity(used);
             json.name("blobGasPrice").quantity256(blob_gas_price(header, instance).unwrap_or_default());
         }
-        json.name("logsBloom").data(receipt.bloom().as_slice());
-        json.name("logs").array(visible.log_indexes.iter().copied().zip(&receipt.logs), |json, (log_index, entry)| {
-            log(json, block, Position { block: header.number, index }, hash, log_index, entry);
-        });
+        logs(json, visible);
     });
     Ok(())
 }
 
-fn created(envelope: &Envelope, sender: Address) -> Option<Address> {
+/// The members of a receipt with its logs.
+pub(super) fn logs(json: &mut Json, VisibleReceipt { block, index, receipt, log_indexes, .. }: &VisibleReceipt) {
+    json.name("logsBloom").data(receipt.bloom().as_slice());
+    json.name("logs").array(log_indexes.iter().copied().zip(&receipt.logs), |json, (log_index, entry)| {
+        log(json, block, Position { block: block.header.number, index: *index }, receipt.hash, log_index, entry);
+    });
+}
+
+/// The address of the contract that a transaction creates.
+pub(super) fn created(envelope: &Envelope, sender: Address) -> Option<Address> {
     envelope.to().is_none().then(|| sender.create(envelope.nonce()))
 }
 

@@ -7,6 +7,7 @@ mod common;
 mod confidential;
 mod historic;
 mod hostile_imports;
+mod privacy;
 mod reads;
 mod refusals;
 mod replay;

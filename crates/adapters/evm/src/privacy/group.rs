@@ -1,0 +1,192 @@
+//! The groups of one instance. The members of a group never change.
+
+use std::collections::BTreeSet;
+
+use alloy_primitives::{hex, keccak256};
+use synod_kv::{AppendOnly, Lookup, MapName, Tx};
+use synod_types::{ActorId, Decode, DecodeError, Decoder, Encode, Encoder};
+
+use super::PrivacyRefused;
+use super::party::{self, PartyKey};
+use crate::error::StateError;
+use crate::meter;
+use crate::refusal::TxRefused;
+use crate::store::between;
+
+super::base64_name! {
+    /// The ID of a privacy group.
+    GroupId, "the ID of a privacy group: 32 bytes in base64"
+}
+
+/// The most members of a group. Each transaction writes an entry for each of them.
+pub(crate) const MEMBERS_MAX: usize = 128;
+
+/// The longest name or description of a group, in bytes.
+pub(crate) const TEXT_BYTES_MAX: usize = 1 << 10;
+
+impl GroupId {
+    /// The ID of the group of all transactions with `privateFor` among these parties.
+    ///
+    /// Clients compute it too, so the order is that of Besu: by Java's `Arrays.hashCode`.
+    pub(crate) fn of_parties(parties: &BTreeSet<PartyKey>) -> Self {
+        let step = |hash: i32, byte: &u8| hash.wrapping_mul(31).wrapping_add(byte.cast_signed().into());
+        let mut keys: Vec<_> = parties.iter().map(|key| key.0).collect();
+        keys.sort_by_key(|key| key.iter().fold(1, step));
+        Self(keccak256(alloy_rlp::encode(keys)).0)
+    }
+}
+
+/// A privacy group.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Group {
+    pub(crate) members: BTreeSet<PartyKey>,
+    pub(crate) name: String,
+    pub(crate) description: String,
+    /// `None` for the group of transactions with `privateFor`.
+    pub(crate) creator: Option<PartyKey>,
+}
+
+/// The maps with the groups of one instance.
+pub(crate) struct Groups {
+    instance: String,
+    /// Party key and group ID to nothing, for each member. Stays after a deletion, so that members can read the history.
+    memberships: MapName,
+    /// Group ID to [`Group`], until its deletion.
+    records: MapName,
+    /// [`GroupId::of_parties`] of the members and group ID to nothing, until the deletion.
+    by_members: MapName,
+    /// Party key and hash of a marker to group ID and position, for each member.
+    pub(super) markers: AppendOnly,
+    /// Position to return data.
+    pub(super) outputs: AppendOnly,
+}
+
+impl Groups {
+    /// The groups of the live instance with this name.
+    pub(crate) fn of(instance: &str) -> Self {
+        let map = |thing: &str| MapName::new(&format!("evm.{instance}.{thing}")).expect("instance names are short");
+        Self {
+            instance: instance.to_owned(),
+            memberships: map("memberships"),
+            records: map("groups"),
+            by_members: map("groups_by_members"),
+            markers: AppendOnly::new(map("_markers")),
+            outputs: AppendOnly::new(map("_outputs")),
+        }
+    }
+
+    /// The part of the names of a group's maps that is its own: 32 digits. Actors cannot choose IDs, so 128 bits suffice.
+    pub(crate) fn name_of(&self, id: GroupId) -> String {
+        hex::encode(&synod_crypto::sha256(&[&id.0, self.instance.as_bytes()]).0[..16])
+    }
+
+    /// Whether one of `keys` is a member of the group, or was until its deletion.
+    pub(crate) fn has_member(&self, view: &impl Lookup, keys: &[PartyKey], id: GroupId) -> bool {
+        keys.iter().any(|key| view.has(&self.memberships, &[key.0, id.0].concat()))
+    }
+
+    /// The group, if one of `keys` is a member and it is not deleted.
+    pub(crate) fn active(&self, view: &impl Lookup, keys: &[PartyKey], id: GroupId) -> Result<Group, TxRefused> {
+        let group = if self.has_member(view, keys, id) { self.get(view, id)? } else { None };
+        Ok(group.ok_or(PrivacyRefused::NoSuchGroup)?)
+    }
+
+    /// The group of a transaction from `from` with `privateFor`. The first such transaction creates it.
+    pub(crate) fn of_parties(
+        &self,
+        tx: &mut Tx<'_>,
+        from: PartyKey,
+        others: &[PartyKey],
+    ) -> Result<(GroupId, Group), PrivacyRefused> {
+        let group = Group { members: others.iter().copied().chain([from]).collect(), ..Group::default() };
+        let id = GroupId::of_parties(&group.members);
+        if !self.has_member(tx, &[from], id) {
+            self.insert(tx, id, &group)?;
+        }
+        Ok((id, group))
+    }
+
+    /// Creates `group` with the unused ID `id`. If it lists no key of `actor`, the first one becomes a member.
+    pub(crate) fn create(
+        &self,
+        tx: &mut Tx<'_>,
+        actor: ActorId,
+        id: GroupId,
+        mut group: Group,
+    ) -> Result<(), PrivacyRefused> {
+        let keys = party::keys_of(tx, actor);
+        let creator = keys.iter().find(|key| group.members.contains(key)).or(keys.first());
+        let creator = *creator.ok_or(PrivacyRefused::NoPartyKey)?;
+        group.members.insert(creator);
+        self.insert(tx, id, &Group { creator: Some(creator), ..group })
+    }
+
+    /// Closes a group for further transactions.
+    pub(crate) fn delete(&self, tx: &mut Tx<'_>, actor: ActorId, id: GroupId) -> Result<(), TxRefused> {
+        let keys = party::keys_of(tx, actor);
+        let group = self.active(tx, &keys, id)?;
+        if !group.creator.is_some_and(|creator| keys.contains(&creator)) {
+            return Err(PrivacyRefused::NotCreator.into());
+        }
+        tx.remove(&self.records, id.0.as_slice());
+        tx.remove(&self.by_members, [GroupId::of_parties(&group.members).0, id.0].concat().as_slice());
+        Ok(())
+    }
+
+    /// The groups with exactly these members, if `actor` is one of them.
+    pub(crate) fn with_members<'a>(
+        &'a self,
+        view: &'a impl Lookup,
+        actor: ActorId,
+        members: &BTreeSet<PartyKey>,
+    ) -> impl Iterator<Item = Result<(GroupId, Group), StateError>> + 'a {
+        let is_member = party::keys_of(view, actor).iter().any(|key| members.contains(key));
+        let [from, to] = [0, u8::MAX].map(|byte| [GroupId::of_parties(members).0, [byte; 32]].concat());
+        let entries = is_member.then(|| view.range(&self.by_members, between(&from, &to)));
+        entries.into_iter().flatten().map(|(key, _)| {
+            let id = GroupId(*key.last_chunk().ok_or(StateError::Damaged("group"))?);
+            Ok((id, self.get(view, id)?.ok_or(StateError::Damaged("group"))?))
+        })
+    }
+
+    fn get(&self, view: &impl Lookup, id: GroupId) -> Result<Option<Group>, StateError> {
+        let group = view.get(&self.records, &id.0).map(|record| Group::from_bytes(record.as_slice()));
+        group.transpose().map_err(|_| StateError::Damaged("group"))
+    }
+
+    fn insert(&self, tx: &mut Tx<'_>, id: GroupId, group: &Group) -> Result<(), PrivacyRefused> {
+        if group.members.len() > MEMBERS_MAX {
+            return Err(PrivacyRefused::TooManyMembers);
+        }
+        if let Some(unknown) = group.members.iter().find(|key| !party::is_assigned(tx, **key)) {
+            return Err(PrivacyRefused::UnknownParty(*unknown));
+        }
+        meter::spend_each(group.members.len(), meter::WRITE_GAS);
+        for member in &group.members {
+            tx.put(&self.memberships, [member.0, id.0].concat().as_slice(), Vec::new());
+        }
+        tx.put(&self.records, id.0.as_slice(), group.to_bytes());
+        tx.put(&self.by_members, [GroupId::of_parties(&group.members).0, id.0].concat().as_slice(), Vec::new());
+        Ok(())
+    }
+}
+
+impl Encode for Group {
+    fn encode(&self, out: &mut Encoder) {
+        out.list(&self.members.iter().copied().collect::<Vec<_>>());
+        out.bytes(self.name.as_bytes());
+        out.bytes(self.description.as_bytes());
+        self.creator.encode(out);
+    }
+}
+
+impl Decode for Group {
+    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
+        Ok(Self {
+            members: input.reading("privacy group").list(MEMBERS_MAX)?.into_iter().collect(),
+            name: input.text(TEXT_BYTES_MAX)?.into(),
+            description: input.text(TEXT_BYTES_MAX)?.into(),
+            creator: Option::decode(input)?,
+        })
+    }
+}

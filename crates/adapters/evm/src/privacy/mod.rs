@@ -1,0 +1,188 @@
+//! Privacy groups: transactions, contracts and state that only named organisations can read, with the API of Besu.
+//!
+//! Each [`group`] has accounts, storage and receipts of its own, in the blocks of its instance. Its members are
+//! [`party`] keys, which the settings assign to actors. A private [`transaction`] runs on the group's state, and leaves a
+//! [`marker`] in the instance, which all actors can read.
+//!
+//! Every lookup begins at an entry under a party key of the actor. Only members have such entries, so other actors never load
+//! a hidden record. They get the response of an absent one, after the same work.
+//!
+//! Source: the privacy methods of Besu 24 and their client, web3js-quorum.
+
+pub(crate) mod group;
+mod marker;
+pub(crate) mod party;
+pub(crate) mod transaction;
+
+use alloy_primitives::{B256, Bytes, keccak256};
+use revm::context::result::ExecutionResult;
+use synod_kv::{Lookup, Tx};
+use synod_types::ActorId;
+
+pub(crate) use self::marker::MARKER_ADDRESS;
+
+use self::group::{GroupId, Groups};
+use self::transaction::{PrivateTransaction, Recipients};
+use crate::block::Position;
+use crate::call::SignedTransaction;
+use crate::chain::{AcceptedTransaction, Chain, LOG_INDEXES_PER_TRANSACTION, OpenBlock, RECEIPT_BYTES_MAX};
+use crate::code_cache::CodeCache;
+use crate::error::StateError;
+use crate::evm;
+use crate::precompiles::Precompiles;
+use crate::receipt::Receipt;
+use crate::refusal::{Facts, TxRefused};
+use crate::settle::settle;
+use crate::signed::{self, Fees};
+use crate::store::{self, Store};
+
+/// Why a private transaction or a change of a group was refused.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum PrivacyRefused {
+    /// The settings assign no party key to the actor.
+    #[error(
+        "this organisation has no party key; members assign one under \"parties\" in the settings of the adapter evm"
+    )]
+    NoPartyKey,
+    /// The sender's key belongs to another actor, or to none.
+    #[error("privateFrom is not a party key of this organisation")]
+    ForeignSender,
+    /// A key belongs to no actor.
+    #[error("{0} is not the party key of any organisation")]
+    UnknownParty(party::PartyKey),
+    /// The group would be too large.
+    #[error("a privacy group has at most {} members", group::MEMBERS_MAX)]
+    TooManyMembers,
+    /// The group is absent, deleted or hidden.
+    #[error("the privacy group does not exist, or this party is not a member")]
+    NoSuchGroup,
+    /// Another member has created the group, or a transaction with `privateFor`.
+    #[error("only the party that has created a privacy group can delete it")]
+    NotCreator,
+}
+
+/// The most return data that is stored with a receipt, in bytes. Gas does not pay for storing it.
+const OUTPUT_BYTES_MAX: usize = 64 << 10;
+
+impl Chain {
+    /// Executes a private transaction of `actor` on the state of its group, and adds its marker to `block`.
+    ///
+    /// `nonce` is secret and unique. Returns the marker's hash, and the outcome of the private transaction.
+    pub(crate) fn take_private(
+        &self,
+        tx: &mut Tx<'_>,
+        groups: &Groups,
+        block: &OpenBlock,
+        (actor, signed): (ActorId, &SignedTransaction),
+        nonce: B256,
+    ) -> Result<AcceptedTransaction, TxRefused> {
+        let transaction = PrivateTransaction::decode(&signed.raw)?;
+        if !party::keys_of(tx, actor).contains(&transaction.from) {
+            return Err(PrivacyRefused::ForeignSender.into());
+        }
+        let (id, group) = match &transaction.recipients {
+            Recipients::Group(id) => (*id, groups.active(tx, &[transaction.from], *id)?),
+            Recipients::Parties(parties) => groups.of_parties(tx, transaction.from, parties)?,
+        };
+        self.check_policy(&transaction.envelope, block)?;
+
+        let maps = self.maps.of_group(groups.name_of(id).as_str());
+        // With the shared cache, the time and the gas would show whether another group has run the same code.
+        let store = Store { view: &*tx, maps: &maps, codes: &CodeCache::default(), before: None };
+        let env = signed::tx_env(&transaction.envelope, signed.sender, Fees::Free);
+        let (cfg, facts) = (block.cfg().clone(), Facts::of(&transaction.envelope));
+        let outcome = evm::run(store, cfg.clone(), block.env().clone(), Precompiles::new(cfg.spec), env)
+            .map_err(|error| TxRefused::from_run(error, &self.instance, signed.sender, &facts))?;
+        settle(tx, &maps, &outcome.state);
+
+        let at = Position { block: block.header.number, index: block.progress.transactions };
+        let marker = self.add_marker(tx, block, nonce)?;
+        let (success, output) = (outcome.result.is_success(), outcome.result.output().cloned().unwrap_or_default());
+        let receipt = receipt(marker.hash, at, outcome.result).encode();
+        if receipt.len() > RECEIPT_BYTES_MAX {
+            return Err(TxRefused::LogsTooLarge);
+        }
+        maps.transactions.put(tx, at.key(), store::transaction_encode(signed.sender, &signed.raw));
+        maps.receipts.put(tx, at.key(), receipt);
+        if output.len() <= OUTPUT_BYTES_MAX {
+            groups.outputs.put(tx, at.key(), output.as_ref());
+        }
+        for member in &group.members {
+            groups.markers.put(tx, [member.0, marker.hash.0].concat().as_slice(), [&id.0[..], &at.key()].concat());
+        }
+        Ok(AcceptedTransaction { claimed: keccak256(&signed.raw), success, is_private: true, ..marker })
+    }
+}
+
+fn receipt(marker: B256, at: Position, result: ExecutionResult) -> Receipt {
+    let (success, gas_used) = (result.is_success(), result.tx_gas_used());
+    Receipt {
+        success,
+        hash: marker,
+        parties: None,
+        guarded: [].into(),
+        gas_used,
+        cumulative_gas_used: gas_used,
+        first_log: u64::from(at.index) * LOG_INDEXES_PER_TRANSACTION,
+        logs: if success { result.into_logs() } else { Vec::new() },
+    }
+}
+
+impl Groups {
+    /// The group and the position of the private transaction with this marker, if `actor` may read it.
+    pub(crate) fn find_marker(
+        &self,
+        view: &impl Lookup,
+        actor: ActorId,
+        marker: B256,
+    ) -> Result<Option<(GroupId, Position)>, StateError> {
+        for key in party::keys_of(view, actor) {
+            let Some(found) = self.markers.get(view, &[key.0, marker.0].concat())? else { continue };
+            let (id, at) = found.as_slice().split_first_chunk().ok_or(StateError::Damaged("marker"))?;
+            return Ok(Some((GroupId(*id), Position::decode(at)?)));
+        }
+        Ok(None)
+    }
+
+    /// The return data of the private transaction at `at`; `None` if it was too large to store.
+    pub(crate) fn output(&self, view: &impl Lookup, at: Position) -> Result<Option<Bytes>, StateError> {
+        Ok(self.outputs.get(view, &at.key())?.map(|output| output.to_bytes().into()))
+    }
+}
+
+/// Declares a name of 32 bytes, which JSON has in base64.
+macro_rules! base64_name {
+    ($(#[$doc:meta])* $name:ident, $expected:literal) => {
+        $(#[$doc])*
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        pub(crate) struct $name(pub(crate) [u8; 32]);
+
+        impl std::fmt::Display for $name {
+            fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                base64::display::Base64Display::new(&self.0, &base64::prelude::BASE64_STANDARD).fmt(f)
+            }
+        }
+
+        impl<'de> serde::Deserialize<'de> for $name {
+            fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+                use base64::prelude::{BASE64_STANDARD, Engine as _};
+                let read = |text: &str| BASE64_STANDARD.decode(text).ok()?.try_into().ok();
+                $crate::hex::text(deserializer, $expected, read).map(Self)
+            }
+        }
+
+        impl synod_types::Encode for $name {
+            fn encode(&self, out: &mut synod_types::Encoder) {
+                out.raw(&self.0);
+            }
+        }
+
+        impl synod_types::Decode for $name {
+            fn decode(input: &mut synod_types::Decoder<'_>) -> Result<Self, synod_types::DecodeError> {
+                input.array().map(Self)
+            }
+        }
+    };
+}
+
+use base64_name;

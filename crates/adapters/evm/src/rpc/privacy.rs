@@ -1,0 +1,251 @@
+//! Besu's methods for privacy groups: `eea_sendRawTransaction` and `priv_*`. See [`crate::privacy`].
+//!
+//! Within a group, each member reads everything. Other actors read a group that has no transactions.
+
+use std::collections::BTreeSet;
+
+use alloy_consensus::Transaction as _;
+use alloy_primitives::{Bytes, keccak256};
+use serde::Deserialize;
+use synod_kv::Lookup;
+
+use super::error::RpcError;
+use super::json::Json;
+use super::overrides::{BlockOverrides, StateOverrides};
+use super::params::{AddressParam, BlockId, Params, Word};
+use super::reader::Reader;
+use super::visible::VisibleReceipt;
+use super::{logs, render, simulate};
+use crate::block::Position;
+use crate::call::{Action, SignedTransaction};
+use crate::error::StateError;
+use crate::hex;
+use crate::privacy::group::{Group, GroupId, Groups, MEMBERS_MAX, TEXT_BYTES_MAX};
+use crate::privacy::party::{self, PartyKey};
+use crate::privacy::transaction::{PrivateTransaction, RESTRICTED, Recipients};
+use crate::privacy::{MARKER_ADDRESS, PrivacyRefused};
+use crate::refusal::TxRefused;
+
+/// The call that a method needs, if it changes something.
+pub(super) fn plan_call(method: &str, params: Option<&str>) -> Result<Option<Action>, RpcError> {
+    let action = match method {
+        "eea_sendRawTransaction" => Params::parse(params)?.required(0).map(private_transaction).map_err(in_words)??,
+        "priv_createPrivacyGroup" => Params::parse(params)?.required(0).map(new_group).map_err(in_words)??,
+        "priv_deletePrivacyGroup" => Action::DeleteGroup(Params::parse(params)?.required(0).map_err(in_words)?),
+        _ => return Ok(None),
+    };
+    Ok(Some(action))
+}
+
+/// Clients of Besu recognise invalid parameters by the first words of the message.
+fn in_words(error: RpcError) -> RpcError {
+    if error.is_invalid_params() {
+        RpcError::invalid_params(format!("Invalid params: {}", error.message))
+    } else {
+        error
+    }
+}
+
+/// Data with or without `0x`.
+struct RawTransaction(Bytes);
+
+impl<'de> Deserialize<'de> for RawTransaction {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        hex::text(deserializer, "a transaction in hexadecimal", |text| text.parse().ok()).map(Self)
+    }
+}
+
+fn private_transaction(RawTransaction(raw): RawTransaction) -> Result<Action, TxRefused> {
+    let sender = PrivateTransaction::decode(&raw)?.sender()?;
+    Ok(Action::TransactPrivately(SignedTransaction { sender, raw: raw.0 }))
+}
+
+#[derive(Deserialize)]
+struct NewGroup {
+    addresses: BTreeSet<PartyKey>,
+    name: Option<String>,
+    description: Option<String>,
+}
+
+fn new_group(NewGroup { addresses: members, name, description }: NewGroup) -> Result<Action, RpcError> {
+    let (name, description) = (name.unwrap_or_default(), description.unwrap_or_default());
+    if name.len().max(description.len()) > TEXT_BYTES_MAX {
+        let reason = format!("the name and the description have at most {TEXT_BYTES_MAX} bytes each");
+        return Err(in_words(RpcError::invalid_params(reason)));
+    }
+    Ok(Action::CreateGroup(Group { members: bounded(members)?, name, description, creator: None }))
+}
+
+fn bounded(members: BTreeSet<PartyKey>) -> Result<BTreeSet<PartyKey>, TxRefused> {
+    if members.len() > MEMBERS_MAX { Err(PrivacyRefused::TooManyMembers.into()) } else { Ok(members) }
+}
+
+/// Writes the result of a method `priv_*` that reads.
+pub(super) fn answer<L: Lookup>(
+    reader: &Reader<'_, L>,
+    method: &str,
+    params: &Params<'_>,
+    json: &mut Json,
+) -> Result<(), RpcError> {
+    Private { reader, groups: Groups::of(reader.name) }.answer(method, params, json).map_err(in_words)
+}
+
+/// The groups of an instance, as one actor sees them.
+struct Private<'r, 'a, L> {
+    reader: &'r Reader<'a, L>,
+    groups: Groups,
+}
+
+/// A private transaction with its result.
+struct Found {
+    group: GroupId,
+    transaction: PrivateTransaction,
+    signed: SignedTransaction,
+    receipt: VisibleReceipt,
+}
+
+impl<L: Lookup> Private<'_, '_, L> {
+    fn answer(&self, method: &str, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
+        let block = |place| params.optional(place).map(Option::unwrap_or_default);
+        match method {
+            "priv_getPrivacyPrecompileAddress" => json.data(MARKER_ADDRESS.as_slice()),
+            "priv_findPrivacyGroup" => self.find_groups(&bounded(params.required(0)?)?, json)?,
+            "priv_getTransactionCount" => json.quantity(self.nonce(params.required(1)?, params.required(0)?)?),
+            "priv_getEeaTransactionCount" => {
+                let mut members = bounded(params.required(2)?)?;
+                members.insert(params.required(1)?);
+                json.quantity(self.nonce(GroupId::of_parties(&members), params.required(0)?)?);
+            }
+            "priv_getCode" => self.within(params.required(0)?, |group| {
+                let AddressParam(address) = params.required(1)?;
+                let info = group.state(block(2)?)?.info(address)?.unwrap_or_default();
+                json.data(group.store.code(info.code_hash)?.original_byte_slice());
+                Ok(())
+            })?,
+            "priv_call" => json.data(&self.within(params.required(0)?, |group| {
+                let overrides = (StateOverrides::default(), BlockOverrides::default());
+                simulate::call(group, params.required(1)?, block(2)?, overrides.0, &overrides.1)
+            })?),
+            "priv_getLogs" => {
+                self.within(params.required(0)?, |group| logs::get_group_logs(group, json, params.required(1)?))?;
+            }
+            "priv_getTransactionReceipt" => match self.find(params.required(0)?)? {
+                Some(found) => self.receipt(&found, json)?,
+                None => json.null(),
+            },
+            "priv_getPrivateTransaction" => match self.find(params.required(0)?)? {
+                Some(found) => transaction(&found, json),
+                None => json.null(),
+            },
+            _ => return Err(RpcError::method_unknown(method)),
+        }
+        Ok(())
+    }
+
+    /// Runs `read` on the state of a group, or on an empty one if the actor is not a member.
+    fn within<T>(&self, id: GroupId, read: impl FnOnce(&Reader<'_, L>) -> Result<T, RpcError>) -> Result<T, RpcError> {
+        let Reader { store, actor, .. } = self.reader;
+        let is_member = self.groups.has_member(store.view, &party::keys_of(store.view, actor.id), id);
+        let name = if is_member { self.groups.name_of(id) } else { "none".into() };
+        self.reader.in_group(&store.maps.of_group(&name), read)
+    }
+
+    fn nonce(&self, id: GroupId, AddressParam(address): AddressParam) -> Result<u64, RpcError> {
+        self.within(id, |group| Ok(group.state(BlockId::Latest)?.account(address)?.unwrap_or_default().nonce))
+    }
+
+    fn find_groups(&self, members: &BTreeSet<PartyKey>, json: &mut Json) -> Result<(), RpcError> {
+        let mut all = Vec::new();
+        for found in self.groups.with_members(self.reader.store.view, self.reader.actor.id, members) {
+            let (id, Group { members, name, description, creator }) = found?;
+            self.reader.count_read(members.len() * size_of::<PartyKey>() + name.len() + description.len())?;
+            if all.len() == GROUPS_LISTED_MAX {
+                return Err(RpcError::limit(format!("more than {GROUPS_LISTED_MAX} groups have these members")));
+            }
+            all.push(serde_json::json!({
+                "privacyGroupId": id.to_string(),
+                "type": if creator.is_some() { "PANTHEON" } else { "LEGACY" },
+                "name": name,
+                "description": description,
+                "members": members.iter().map(PartyKey::to_string).collect::<Vec<_>>(),
+            }));
+        }
+        json.array(all, |json, group| json.raw(&group.to_string()));
+        Ok(())
+    }
+
+    /// The private transaction with this marker, if the actor may read it.
+    fn find(&self, Word(marker): Word) -> Result<Option<Found>, RpcError> {
+        let Some((id, at)) = self.groups.find_marker(self.reader.store.view, self.reader.actor.id, marker)? else {
+            return Ok(None);
+        };
+        self.within(id, |group| {
+            let damaged = StateError::Damaged("private transaction");
+            let (block, receipt) = (group.block_at(at.block)?.ok_or(damaged)?, group.receipt(at)?);
+            let stored = group.store.transaction(at)?.ok_or(damaged)?;
+            group.count_read(stored.raw.len())?;
+            let transaction = PrivateTransaction::decode(&stored.raw).map_err(|_| damaged)?;
+            let log_indexes = (receipt.first_log..receipt.next_log()).collect();
+            let receipt = VisibleReceipt { block, index: at.index, receipt, log_indexes, stored: None };
+            let signed = SignedTransaction { sender: stored.sender, raw: stored.raw.0 };
+            Ok(Some(Found { group: id, transaction, signed, receipt }))
+        })
+    }
+
+    fn receipt(&self, found: &Found, json: &mut Json) -> Result<(), RpcError> {
+        let VisibleReceipt { block, index, receipt, .. } = &found.receipt;
+        let output =
+            self.groups.output(self.reader.store.view, Position { block: block.header.number, index: *index })?;
+        json.object(|json| {
+            common_members(found, json);
+            json.name("transactionHash").data(keccak256(&found.signed.raw).as_slice());
+            json.name("commitmentHash").data(receipt.hash.as_slice());
+            let created = render::created(&found.transaction.envelope, found.signed.sender);
+            json.name("contractAddress").address_or_null(created);
+            json.name("status").quantity(receipt.success.into());
+            json.name("gasUsed").quantity(receipt.gas_used);
+            render::logs(json, &found.receipt);
+            match output {
+                Some(output) if !receipt.success && !output.is_empty() => {
+                    json.name("output").data(&[]);
+                    json.name("revertReason").data(&output);
+                }
+                Some(output) => json.name("output").data(&output),
+                None => json.name("output").null(),
+            }
+        });
+        Ok(())
+    }
+}
+
+/// The most groups in one response.
+const GROUPS_LISTED_MAX: usize = 2_000;
+
+fn transaction(found: &Found, json: &mut Json) {
+    let envelope = &found.transaction.envelope;
+    json.object(|json| {
+        common_members(found, json);
+        json.name("hash").data(keccak256(&found.signed.raw).as_slice());
+        json.name("nonce").quantity(envelope.nonce());
+        json.name("gas").quantity(envelope.gas_limit());
+        json.name("gasPrice").quantity256(alloy_primitives::U256::from(envelope.max_fee_per_gas()));
+        json.name("value").quantity(0);
+        json.name("input").data(envelope.input());
+        json.name("restriction").text(RESTRICTED);
+        render::signature(json, envelope);
+    });
+}
+
+/// The members that transactions and receipts have in common.
+fn common_members(Found { group, transaction, signed, receipt }: &Found, json: &mut Json) {
+    json.name("blockHash").data(receipt.block.hash.as_slice());
+    json.name("blockNumber").quantity(receipt.block.header.number);
+    json.name("transactionIndex").quantity(receipt.index.into());
+    json.name("from").data(signed.sender.as_slice());
+    json.name("to").address_or_null(transaction.envelope.to());
+    json.name("privateFrom").text(&transaction.from.to_string());
+    json.name("privacyGroupId").text(&group.to_string());
+    if let Recipients::Parties(parties) = &transaction.recipients {
+        json.name("privateFor").array(parties, |json, key| json.text(&key.to_string()));
+    }
+}
