@@ -44,13 +44,26 @@ pub fn npm() -> &'static Path {
     static FOLDER: OnceLock<PathBuf> = OnceLock::new();
     FOLDER.get_or_init(|| {
         install("npm", NPM_INPUTS, |folder| {
-            let mut npm = command("npm");
-            npm.args(["ci", "--ignore-scripts", "--no-audit", "--no-fund", "--loglevel", "error"]).current_dir(folder);
             let mut compile = command("node");
             compile.arg("compile.mjs").current_dir(folder);
-            vec![npm, compile]
+            vec![npm_ci(folder), compile]
         })
     })
+}
+
+/// The folder whose `node_modules` holds the clients of Besu's privacy methods, with their own tests.
+///
+/// # Panics
+/// If npm is missing or cannot install them.
+pub fn quorum() -> &'static Path {
+    static FOLDER: OnceLock<PathBuf> = OnceLock::new();
+    FOLDER.get_or_init(|| install("quorum", QUORUM_INPUTS, |folder| vec![npm_ci(folder)]))
+}
+
+fn npm_ci(folder: &Path) -> Command {
+    let mut npm = command("npm");
+    npm.args(["ci", "--ignore-scripts", "--no-audit", "--no-fund", "--loglevel", "error"]).current_dir(folder);
+    npm
 }
 
 /// The Python interpreter of an environment with web3.py and `ccf`, the independent verifier of receipts.
@@ -138,5 +151,7 @@ const NPM_INPUTS: &[&str] = &[
     "contracts/Token.sol",
     "contracts/Vault.sol",
 ];
+
+const QUORUM_INPUTS: &[&str] = &["package.json", "package-lock.json", "besu.test.mjs", "redirect.cjs"];
 
 const PYTHON_INPUTS: &[&str] = &["requirements.txt", "verify-receipt.py"];

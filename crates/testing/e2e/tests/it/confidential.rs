@@ -38,6 +38,6 @@ fn node_tests(directory: &str) -> String {
     format!("bash {} {} {directory}", quoted(&script), quoted(synod_tools::npm()))
 }
 
-fn quoted(path: &Path) -> String {
+pub fn quoted(path: &Path) -> String {
     format!("'{}'", path.display().to_string().replace('\'', r"'\''"))
 }

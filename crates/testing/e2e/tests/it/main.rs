@@ -18,6 +18,7 @@ mod governance_load;
 mod machines;
 mod membership;
 mod pause;
+mod privacy_groups;
 mod provisioning;
 mod readers;
 mod receipts;

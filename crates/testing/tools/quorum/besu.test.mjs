@@ -1,0 +1,70 @@
+// Runs the tests of web3js-quorum and the examples of quorum-dev-quickstart, unmodified, against three gateways.
+//
+// Needs a sandbox with three participants, and the folder of `synod_tools::quorum` as the working directory.
+import assert from "node:assert/strict";
+import { execFile, execFileSync, spawn } from "node:child_process";
+import { cpSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import { resolve } from "node:path";
+import { test } from "node:test";
+import { promisify } from "node:util";
+
+// Jest ignores tests in node_modules.
+const project = mkdtempSync(resolve("project."));
+process.on("exit", () => rmSync(project, { recursive: true }));
+cpSync("node_modules/web3js-quorum", `${project}/client`, { recursive: true });
+for (const part of ["common", "besu"]) {
+  cpSync(`node_modules/quorum-dev-quickstart/files/${part}/smart_contracts`, `${project}/quickstart`, { recursive: true });
+}
+
+const synod = (...args) => execFileSync("synod", args, { encoding: "utf8", stdio: "pipe" });
+const identity = (role, number) => `${process.env.SYNOD_DIR}/${role}s/${role}-${number}`;
+
+function assignParties(keys) {
+  const id = (number) => JSON.parse(synod("identity", "show", "--json", identity("participant", number))).certificates[0].id;
+  const settings = JSON.parse(synod("constitution", "show", "--adapter", "evm"));
+  settings.parties = Object.fromEntries(keys.map((key, index) => [key, id(index + 1)]));
+  writeFileSync(`${project}/evm.json`, JSON.stringify(settings));
+  writeFileSync(`${project}/proposal.toml`, 'action = [{ action = "set_adapter", name = "evm", settings_file = "evm.json" }]');
+  synod("proposal", "submit", `${project}/proposal.toml`, "--identity", identity("member", 1));
+  for (const member of [1, 2]) synod("ballot", "submit", "1", "accept", "--identity", identity("member", member));
+}
+
+async function startGateway(number) {
+  const args = ["gateway", "--json", "--rpc-port", "0", "--identity", identity("participant", number)];
+  const gateway = spawn("synod", args, { stdio: ["ignore", "pipe", "inherit"] });
+  process.on("exit", () => gateway.kill());
+  gateway.unref();
+  let output = "";
+  for await (const chunk of gateway.stdout) {
+    output += chunk;
+    if (output.endsWith("}\n")) return Number(new URL(JSON.parse(output).url).port);
+  }
+  throw new Error(`the gateway of participant ${number} did not start`);
+}
+
+const { enclave, network } = createRequire(import.meta.url)(`${project}/client/integration-tests/support/keys.js`);
+assignParties(Object.values(enclave).map(({ publicKey }) => publicKey));
+const ports = {};
+for (const [index, { url }] of Object.values(network).entries()) ports[new URL(url).port] = await startGateway(index + 1);
+
+function node(directory, ...args) {
+  const env = { ...process.env, REDIRECTED_PORTS: JSON.stringify(ports) };
+  const options = { cwd: `${project}/${directory}`, env, timeout: 300_000 };
+  return promisify(execFile)("node", ["--require", resolve("redirect.cjs"), ...args], options);
+}
+
+test("web3js-quorum passes its tests for Besu", async () => {
+  const jest = [resolve("node_modules/jest/bin/jest.js"), "--runInBand", "--silent", "--coverage=false", "--json"];
+  const { numPassedTests, numTotalTests } = JSON.parse((await node("client", ...jest, "integration-tests/[^/]*$")).stdout);
+  assert.deepEqual([numPassedTests, numTotalTests], [22, 22]);
+});
+
+// The scripts print errors and exit with 0, so their output is checked.
+test("the quickstart shows a value to the members of its group only", async () => {
+  const run = async (script) => (await node("quickstart", `scripts/privacy/${script}.js`)).stdout;
+  const [byParties, byGroup] = await Promise.all(["private_tx", "private_tx_privacy_group"].map(run));
+  const values = (output) => [...output.matchAll(/^(Member\d) (?:value .* is: 0x0*(\w*)|(cannot))/gm)].map((line) => line.slice(1).join(" ").trim());
+  assert.deepEqual(values(byParties), ["Member1 2f", "Member1 7b", "Member2", "Member3 7b"]);
+  assert.deepEqual(values(byGroup), ["Member1 2f", "Member1 7b", "Member2  cannot", "Member3 7b"]);
+});
