@@ -23,6 +23,9 @@ const DURABILITY: [&str; 3] = [
     "only rolled-back disks are refused",
 ];
 
+/// The properties that a lost vote can violate. Either the node itself notices the loss, or a peer that has seen the vote.
+const VOTES: [&str; 2] = ["a node restarts after any crash", "only rolled-back disks are refused"];
+
 #[test]
 fn missing_syncs_at_start_are_detected() {
     is_found_out(Sabotage::SkipsSyncAtStart, &DURABILITY);
@@ -35,13 +38,12 @@ fn early_sync_confirmations_are_detected() {
 
 #[test]
 fn late_votes_are_detected() {
-    is_found_out(Sabotage::WritesVotesLate, &["a node restarts after any crash"]);
+    is_found_out(Sabotage::WritesVotesLate, &VOTES);
 }
 
 #[test]
 fn lost_votes_are_detected() {
-    let claims = ["a node restarts after any crash", "only rolled-back disks are refused"];
-    is_found_out(Sabotage::ForgetsVotes, &claims);
+    is_found_out(Sabotage::ForgetsVotes, &VOTES);
 }
 
 #[test]
