@@ -51,10 +51,21 @@ pub enum Continuity {
     /// Only the host vouches for the log.
     #[default]
     Unknown,
-    /// It does once this prefix is committed.
+    /// It does once this prefix of a peer is committed.
     Awaits(Prefix),
+    /// It does once this prefix is committed, which ends with this node's pause. Another leader may replace it.
+    Pauses(Prefix),
     /// It does.
     Continuous,
+}
+
+impl Continuity {
+    const fn awaited(self) -> Option<Prefix> {
+        match self {
+            Self::Awaits(prefix) | Self::Pauses(prefix) => Some(prefix),
+            Self::Unknown | Self::Continuous => None,
+        }
+    }
 }
 
 impl Node {
@@ -69,6 +80,7 @@ impl Node {
             Continuity::Unknown => true,
             // A lagging peer must not hide that transactions are missing.
             Continuity::Awaits(awaited) => awaited.seqno <= prefix.seqno && !self.has_awaited_prefix(),
+            Continuity::Pauses(_) => !self.has_awaited_prefix(),
             Continuity::Continuous => false,
         };
         if is_news {
@@ -79,7 +91,7 @@ impl Node {
 
     /// Notes if the awaited prefix is committed. Must see each committed entry.
     pub(crate) fn check_continuity(&mut self, now: Time) {
-        if matches!(self.continuity, Continuity::Awaits(prefix) if prefix.precedes(&self.log.chain.committed().tip)) {
+        if self.continuity.awaited().is_some_and(|prefix| prefix.precedes(&self.log.chain.committed().tip)) {
             self.become_continuous(now);
         }
     }
@@ -91,7 +103,7 @@ impl Node {
 
     /// Whether the commit of this log makes it continuous.
     fn has_awaited_prefix(&self) -> bool {
-        let Continuity::Awaits(prefix) = self.continuity else { return false };
+        let Some(prefix) = self.continuity.awaited() else { return false };
         self.log.chain.uncommitted().any(|position| prefix.precedes(&position.tip))
     }
 
@@ -133,7 +145,7 @@ impl Node {
             return;
         }
         let block = self.seal_pause(now);
-        self.continuity = Continuity::Awaits(Prefix::of(&block.tip));
+        self.continuity = Continuity::Pauses(Prefix::of(&block.tip));
         self.propose(block);
         self.drain_effects(now);
         // No client waits for it, so it is handled like a block of an earlier leader.

@@ -157,6 +157,27 @@ fn a_running_fork_does_not_prevent_the_pause() {
 }
 
 #[test]
+fn a_node_serves_after_its_pause_was_replaced() {
+    let (mut cluster, survivor) = cluster(3);
+    let stopped = others(&cluster, &[survivor]);
+    stopped.iter().for_each(|node| cluster.stop(*node));
+    stopped.iter().for_each(|node| cluster.start(*node));
+    cluster.partition(&[survivor], &stopped);
+    let last = cluster.status(survivor).last;
+    let lone = cluster.run_until(|cluster| stopped.iter().copied().find(|node| cluster.status(*node).last > last));
+    // The pause is on its way to this node, and gets lost.
+    let follower = others(&cluster, &[lone, survivor])[0];
+    cluster.stop(follower);
+    cluster.heal();
+    cluster.partition(&[lone], &[follower, survivor]);
+    cluster.start(follower);
+    cluster.run_for(Duration::from_secs(5));
+    cluster.heal();
+    cluster.run_for(Duration::from_secs(5));
+    assert_eq!(cluster.availability[&lone], Availability::Available);
+}
+
+#[test]
 fn the_setting_holds_if_it_is_the_last_transaction() {
     let mut cluster = Cluster::new(3);
     let leader = cluster.run_until_leader();
