@@ -47,7 +47,7 @@ use crate::lock::Lock;
 use crate::peer::attestation::{binding, exchange, exporter};
 use crate::peer::locked::LockedNode;
 use crate::peer::provisioning::{
-    KeyProvider, PROVISION_TIME_MAX, Provision, ProvisionError, read_frame_into, report, write_frame,
+    KeyProvider, PROVISION_TIME_MAX, Provision, ProvisionError, read_frame, read_frame_into, report, write_frame,
 };
 use crate::stored::{RecordSource, StoredSnapshots};
 use crate::tls::{applicant_tls, dial_name, key_id};
@@ -75,7 +75,7 @@ pub struct CopySource {
     turn: Semaphore,
 }
 
-type Frame = io::Result<Vec<u8>>;
+type Frame = io::Result<Bytes>;
 
 impl CopySource {
     /// The ledger and the snapshots of this node.
@@ -164,8 +164,9 @@ impl KeyProvider {
             // Newer ones have replaced it, and the ledger does not contain their digests yet.
             return Ok(());
         }
-        let send_frame = |frame| sender.blocking_send(Ok(frame)).map_err(|_| io::Error::from(ErrorKind::BrokenPipe));
-        let send = |kind: u8, content: &[u8]| send_frame([&[kind], content].concat());
+        let send_frame =
+            |frame: Bytes| sender.blocking_send(Ok(frame)).map_err(|_| io::Error::from(ErrorKind::BrokenPipe));
+        let send = |kind: u8, content: &[u8]| send_frame([&[kind], content].concat().into());
         // Now, because a receiver that members remove during the copy gets nothing from afterwards.
         let Some(history) = self.copy.history.get().map(Latest::get) else {
             return Err(io::Error::other("this node keeps history in memory"));
@@ -182,7 +183,9 @@ impl KeyProvider {
         // Before the ledger, because newer snapshots replace it.
         let parts = open_snapshot(self.copy.snapshots.parts(index), self.network, &self.own, find);
         for part in parts.map_err(io::Error::other)? {
-            send(STATE, &part.map_err(io::Error::other)?)?;
+            // The first part contains the service's keys.
+            let frame = Zeroizing::new([&[STATE], &part.map_err(io::Error::other)?[..]].concat());
+            send_frame(Bytes::from_owner(frame))?;
         }
 
         // The rest may take minutes.
@@ -204,13 +207,13 @@ impl KeyProvider {
                 signed = records.len();
             }
             if signed >= FRAME_BYTES {
-                send_frame(std::mem::replace(&mut records, Vec::with_capacity(2 * FRAME_BYTES)))?;
+                send_frame(std::mem::replace(&mut records, Vec::with_capacity(2 * FRAME_BYTES)).into())?;
                 signed = 0;
             }
         }
         if signed > 0 {
             records.truncate(signed);
-            send_frame(records)?;
+            send_frame(records.into())?;
         }
 
         let mut entries = Encoder::default();
@@ -369,7 +372,13 @@ impl<'c> Receiving<'c> {
         let (mut pace, mut logged) = (Pace::begin(), Instant::now());
         let mut buffer = BytesMut::with_capacity(2 * FRAME_BYTES);
         loop {
-            let reading = timeout(SILENCE_MAX, read_frame_into(tls, FRAME_BYTES_MAX, &mut buffer));
+            let reading = timeout(SILENCE_MAX, async {
+                match self.snapshot {
+                    // The first part of the state contains the service's keys.
+                    None => read_frame(tls, FRAME_BYTES_MAX).await.map(Bytes::from_owner),
+                    Some(_) => read_frame_into(tls, FRAME_BYTES_MAX, &mut buffer).await,
+                }
+            });
             let frame = reading.await.map_err(|_| io::Error::from(ErrorKind::TimedOut))??;
             let Some(kind) = frame.first() else { break };
             if pace.bytes == 0 {

@@ -172,7 +172,7 @@ pub async fn read_frame<S: AsyncRead + Unpin>(io: &mut S, size_max: usize) -> io
 }
 
 /// Like [`read_frame`] for long streams without keys. It reuses the memory of `buffer`, and neither clears nor erases it: that
-/// took half of the time of a copy.
+/// took about half of the receiver's time in a copy.
 pub async fn read_frame_into<S: AsyncRead + Unpin>(
     io: &mut S,
     size_max: usize,
