@@ -24,7 +24,7 @@ use crate::sender::sender;
 
 /// Like [`forward`], but retries early transactions and those that did not fit into a block.
 pub(crate) async fn forward_with_retry(client: &Client, pool: &Pool, endpoint: &str, body: Bytes) -> ForwardedResponse {
-    let is_sending = mentions(&body, &SENDING);
+    let is_sending = mentions(&body, &SENDING) || mentions(&body, &[SENDING_PRIVATELY]);
     if is_sending {
         pool.record_arrival();
     }
@@ -180,6 +180,9 @@ pub(crate) fn raw(body: &[u8]) -> Option<Box<RawValue>> {
 
 /// The methods that send signed transactions.
 pub(crate) const SENDING: [&str; 2] = ["eth_sendRawTransaction", "eth_sendRawTransactionSync"];
+
+/// Private transactions are retried if a block is full. They are not queued, because each group has its own nonces.
+const SENDING_PRIVATELY: &str = "eea_sendRawTransaction";
 
 /// A member of every successful response.
 const RESULT: &str = r#""result":"#;
@@ -367,7 +370,10 @@ mod tests {
         let address = start(world.network(&[&node])).await;
         let answers = post(address, (0..8).map(|nonce| send(nonce, nonce)).collect()).await;
         let taken: Value = (0..8).map(|nonce| json!({"jsonrpc": "2.0", "id": nonce, "result": nonce})).collect();
-        assert_eq!((answers, node.seen().len()), (taken, 3));
+        assert_eq!((&answers, node.seen().len()), (&taken, 3));
+
+        let private = |nonce| json!({"jsonrpc": "2.0", "id": nonce, "method": SENDING_PRIVATELY, "params": [nonce]});
+        assert_eq!(post(address, (0..8).map(private).collect()).await, taken);
     }
 
     #[tokio::test]
