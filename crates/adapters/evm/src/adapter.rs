@@ -11,7 +11,7 @@ use synod_worker::{Adapter, BlockEnv, CallContext, ContentType, Reply, SetupErro
 
 use crate::access::audit;
 use crate::access::login::Login;
-use crate::call::{Action, Call, SignedTransaction};
+use crate::call::{Action, Call};
 use crate::chain::{AcceptedTransaction, Chain};
 use crate::claims::{Origin, claims};
 use crate::code_cache::CodeCache;
@@ -19,7 +19,7 @@ use crate::configure::configure;
 use crate::error::{HttpError, StateError};
 use crate::historic::{check_importer, put_instance};
 use crate::instance::{Instance, Kind, Limits, is_name};
-use crate::live::LiveBlock;
+use crate::live::{LiveBlock, Submission};
 use crate::maps::{INSTANCES, Maps};
 use crate::meter;
 use crate::privacy::group::{GroupId, Groups};
@@ -96,11 +96,14 @@ impl EvmAdapter {
             Action::Transact(_) | Action::TransactPrivately(_) if context.request_gas >= LIVE_REQUEST_GAS_FULL => {
                 Reply::json(503, "")
             }
-            Action::Transact(transaction) => or_error(self.transact(tx, context, &instance, (&transaction, None))),
-            Action::TransactPrivately(transaction) => or_error(
-                self.groups(tx, &instance)
-                    .and_then(|groups| self.transact(tx, context, &instance, (&transaction, Some(&groups)))),
-            ),
+            Action::Transact(transaction) => {
+                or_error(self.transact(tx, context, &instance, Submission::Public(&transaction)))
+            }
+            Action::TransactPrivately(transaction) => {
+                or_error(self.groups(tx, &instance).and_then(|groups| {
+                    self.transact(tx, context, &instance, Submission::Private(&transaction, &groups))
+                }))
+            }
             Action::CreateGroup(group) => or_error(self.groups(tx, &instance).and_then(|groups| {
                 let seqno = context.seqno.0.to_be_bytes();
                 let id = GroupId(synod_crypto::sha256(&[b"synod evm group", &context.block.seed, &seqno]).0);
@@ -160,7 +163,7 @@ impl EvmAdapter {
         tx: &mut Tx<'_>,
         context: &CallContext<'_>,
         name: &str,
-        transaction: (&SignedTransaction, Option<&Groups>),
+        submission: Submission<'_>,
     ) -> Result<Reply, RpcError> {
         let chain = self.live_chain(tx, name)?;
         let open = self.live.remove(name).and_then(|mut live| live.resync(&chain, tx).then_some(live));
@@ -168,7 +171,7 @@ impl EvmAdapter {
             Some(live) => live,
             None => LiveBlock::open(&chain, tx, &self.codes, context.block, name)?,
         };
-        let taken = live.take(&chain, tx, &self.codes, context, transaction);
+        let taken = live.take(&chain, tx, &self.codes, context, submission);
         // If the block's first transaction was refused, the block was never opened, and the writes of opening are
         // dropped.
         if taken.is_ok() || live.resync(&chain, tx) {

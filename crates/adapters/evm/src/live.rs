@@ -30,6 +30,15 @@ pub(crate) struct LiveBlock {
     pub(crate) actor: ActorId,
 }
 
+/// A transaction for a live instance.
+#[derive(Clone, Copy)]
+pub(crate) enum Submission<'a> {
+    /// It runs on the state of the instance.
+    Public(&'a SignedTransaction),
+    /// It runs on the state of one of these groups.
+    Private(&'a SignedTransaction, &'a Groups),
+}
+
 impl LiveBlock {
     /// Opens the block after the head. The writes become part of the first transaction.
     pub(crate) fn open(
@@ -50,27 +59,28 @@ impl LiveBlock {
         })
     }
 
-    /// Adds a transaction that the actor of `context` has sent. It is a private one if it comes with the instance's `groups`.
+    /// Adds a transaction that the actor of `context` has sent.
     pub(crate) fn take(
         &mut self,
         chain: &Chain,
         tx: &mut Tx<'_>,
         codes: &CodeCache,
         context: &CallContext<'_>,
-        (transaction, groups): (&SignedTransaction, Option<&Groups>),
+        submission: Submission<'_>,
     ) -> Result<AcceptedTransaction, TxRefused> {
+        let (Submission::Public(transaction) | Submission::Private(transaction, _)) = submission;
         // The seed is secret, and the header's `mixHash` is another digest of it. So no reader can compute this value.
         // A refused transaction uses no seqno, and must not preview the value of the next one.
         let (seed, seqno) = (&context.block.seed, context.seqno.0.to_be_bytes());
         let randomness = synod_crypto::sha256(&[b"synod evm randomness", seed, &seqno, &transaction.raw]);
         self.block.set_randomness(B256::new(randomness.0));
         let actor = context.actor.id;
-        let taken = match groups {
-            Some(groups) => {
-                let nonce = synod_crypto::sha256(&[b"synod evm marker", seed, &seqno]);
-                chain.take_private(tx, groups, &self.block, (actor, transaction), B256::new(nonce.0))?
+        let taken = match submission {
+            Submission::Private(_, groups) => {
+                let salt = synod_crypto::sha256(&[b"synod evm marker", seed, &seqno]);
+                chain.take_private(tx, groups, &self.block, (actor, transaction), B256::new(salt.0))?
             }
-            None => {
+            Submission::Public(_) => {
                 chain.take(tx, codes, &self.block, transaction, chain.instance.is_confidential().then_some(actor))?
             }
         };

@@ -1,6 +1,9 @@
 //! The maps of one instance.
 
+use std::borrow::Cow;
+
 use synod_kv::{AppendOnly, MapName};
+use synod_types::Digest;
 
 use crate::instance::Instance;
 #[cfg(doc)]
@@ -10,6 +13,8 @@ use crate::store::Store;
 /// so that members can add an instance with the name of an import. The state keeps earlier accounts and storage: see [`Store::after`].
 #[derive(Clone, Debug)]
 pub(crate) struct Maps {
+    /// See [`Self::of_group`].
+    prefix: Option<Digest>,
     /// Address to [`crate::account::Account`].
     pub(crate) accounts: MapName,
     /// Address and slot to the word, without leading zeros; a slot that holds zero is absent.
@@ -47,6 +52,7 @@ impl Maps {
             MapName::new(&format!("{space}.{name}.{thing}")).expect("instance names have at most 32 allowed characters")
         };
         Self {
+            prefix: None,
             accounts: map("accounts_"),
             storage: map("storage_"),
             has_full_words: instance.is_confidential(),
@@ -64,9 +70,14 @@ impl Maps {
     }
 
     /// The maps of a privacy group: state, transactions and receipts of its own, in the blocks of this instance.
-    pub(crate) fn of_group(&self, name: &str) -> Self {
-        let map = |thing: &str| MapName::new(&format!("evm.group.{name}.{thing}")).expect("the name has 32 digits");
+    ///
+    /// All groups share these maps, and each has a `prefix`: a map takes memory that no quota counts. `None` gives maps that are
+    /// never written.
+    pub(crate) fn of_group(&self, prefix: Option<Digest>) -> Self {
+        let space = if prefix.is_some() { "all" } else { "none" };
+        let map = |thing: &str| MapName::new(&format!("evm.groups.{space}.{thing}")).expect("the name is valid");
         Self {
+            prefix,
             accounts: map("accounts_"),
             storage: map("storage_"),
             // Members of the network see the state usage of all actors.
@@ -76,6 +87,11 @@ impl Maps {
             receipts: AppendOnly::new(map("_receipts")),
             ..self.clone()
         }
+    }
+
+    /// The stored key in one of the maps that [`Self::of_group`] replaces.
+    pub(crate) fn key<'k>(&self, key: &'k [u8]) -> Cow<'k, [u8]> {
+        self.prefix.as_ref().map_or(key.into(), |prefix| [&prefix.0, key].concat().into())
     }
 }
 

@@ -40,20 +40,22 @@ fn account_of(info: &AccountInfo) -> Account {
 
 fn settle_code(tx: &mut Tx<'_>, maps: &Maps, info: &AccountInfo) {
     if let Some(code) = info.code.as_ref().filter(|code| !code.is_empty())
-        && !tx.has(&maps.code, info.code_hash.as_slice())
+        && let key = maps.key(info.code_hash.as_slice())
+        && !tx.has(&maps.code, &key)
     {
-        tx.put(&maps.code, info.code_hash.as_slice(), code.original_byte_slice());
+        tx.put(&maps.code, &*key, code.original_byte_slice());
     }
 }
 
 /// Writes an account as it is.
 pub(crate) fn put_account(tx: &mut Tx<'_>, maps: &Maps, address: Address, account: &Account) {
-    tx.put(&maps.accounts, address.as_slice(), account.encode());
+    tx.put(&maps.accounts, &*maps.key(address.as_slice()), account.encode());
 }
 
 /// Writes a word into a storage slot; zero is absence.
 pub(crate) fn put_slot(tx: &mut Tx<'_>, maps: &Maps, address: Address, slot: U256, value: U256) {
     let key = account::slot_key(address, slot);
+    let key = &*maps.key(&key);
     if value.is_zero() {
         tx.remove(&maps.storage, key);
     } else if maps.has_full_words {
@@ -65,7 +67,7 @@ pub(crate) fn put_slot(tx: &mut Tx<'_>, maps: &Maps, address: Address, slot: U25
 
 /// Adds to a balance outside of any transaction: a reward or a withdrawal.
 pub(crate) fn add_balance(tx: &mut Tx<'_>, maps: &Maps, address: Address, amount: U256) -> Result<(), StateError> {
-    let record = tx.get(&maps.accounts, address.as_slice()).map(|record| Account::decode(record.as_slice()));
+    let record = tx.get(&maps.accounts, &maps.key(address.as_slice())).map(|record| Account::decode(record.as_slice()));
     let mut account = record.transpose()?.unwrap_or_default();
     if !amount.is_zero() {
         account.balance = account.balance.saturating_add(amount);
@@ -77,12 +79,13 @@ pub(crate) fn add_balance(tx: &mut Tx<'_>, maps: &Maps, address: Address, amount
 /// Removes an account with its storage, for which no gas is paid. Stops after more slots than one call may write,
 /// because the worker refuses such a call anyway.
 fn destroy(tx: &mut Tx<'_>, maps: &Maps, address: Address) {
-    if !tx.has(&maps.accounts, address.as_slice()) {
+    let key = maps.key(address.as_slice());
+    if !tx.has(&maps.accounts, &key) {
         return;
     }
-    tx.remove(&maps.accounts, address.as_slice());
+    tx.remove(&maps.accounts, &*key);
     let (from, to) = (account::slot_key(address, U256::ZERO), account::slot_key(address, U256::MAX));
-    let slots = tx.range(&maps.storage, between(&from, &to));
+    let slots = tx.range(&maps.storage, between(&maps.key(&from), &maps.key(&to)));
     let keys: Vec<Vec<u8>> = slots.take(SLOTS_MAX).map(|(key, _)| key.to_vec()).collect();
     meter::spend_each(keys.len(), meter::WRITE_GAS);
     for key in keys {

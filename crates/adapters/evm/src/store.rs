@@ -78,7 +78,7 @@ impl<'a, L: Lookup> Store<'a, L> {
 
     /// The account at `address`, if there is one.
     pub(crate) fn account(&self, address: Address) -> Result<Option<Account>, StateError> {
-        let record = self.value(&self.maps.accounts, address.as_slice())?;
+        let record = self.value(&self.maps.accounts, &self.maps.key(address.as_slice()))?;
         record.map(|record| Account::decode(record.as_slice())).transpose()
     }
 
@@ -96,7 +96,7 @@ impl<'a, L: Lookup> Store<'a, L> {
 
     /// The word in a storage slot.
     pub(crate) fn slot(&self, address: Address, slot: U256) -> Result<U256, StateError> {
-        let record = self.value(&self.maps.storage, &account::slot_key(address, slot))?;
+        let record = self.value(&self.maps.storage, &self.maps.key(&account::slot_key(address, slot)))?;
         record.map_or(Ok(U256::ZERO), |record| account::word_decode(record.as_slice()))
     }
 
@@ -106,7 +106,8 @@ impl<'a, L: Lookup> Store<'a, L> {
             return Ok(Bytecode::default());
         }
         self.codes.get_or_load(hash, || {
-            let code = self.view.get(&self.maps.code, hash.as_slice()).ok_or(StateError::Damaged("code"))?;
+            let code =
+                self.view.get(&self.maps.code, &self.maps.key(hash.as_slice())).ok_or(StateError::Damaged("code"))?;
             Ok(code.to_bytes().into())
         })
     }
@@ -148,14 +149,21 @@ impl<'a, L: Lookup> Store<'a, L> {
 
     /// The transaction at `position`.
     pub(crate) fn transaction(&self, position: Position) -> Result<Option<StoredTransaction>, StateError> {
-        let record = self.maps.transactions.get(self.view, &position.key())?;
+        let record = self.maps.transactions.get(self.view, &self.maps.key(&position.key()))?;
         record.as_ref().map(transaction_decode).transpose()
     }
 
     /// The receipt of the transaction at `position`.
     pub(crate) fn receipt(&self, position: Position) -> Result<Option<Receipt>, StateError> {
-        let record = self.maps.receipts.get(self.view, &position.key())?;
+        let record = self.maps.receipts.get(self.view, &self.maps.key(&position.key()))?;
         record.map(|record| Receipt::decode(record.as_slice())).transpose()
+    }
+
+    /// The first position with a receipt, from `from` up to the end of the block `last`.
+    pub(crate) fn first_receipt(&self, from: Position, last: u64) -> Result<Option<Position>, StateError> {
+        let [from, to] = [from, Position { block: last, index: u32::MAX }].map(Position::key);
+        let first = self.maps.receipts.first(self.view, &self.maps.key(&from), &self.maps.key(&to))?;
+        first.map(|(key, _)| Position::decode(&key.as_slice()[key.as_slice().len() - from.len()..])).transpose()
     }
 
     /// The hashes of the transactions in a closed block, in order.

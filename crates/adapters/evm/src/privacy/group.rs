@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use alloy_primitives::{hex, keccak256};
+use alloy_primitives::keccak256;
+use synod_crypto::sha256;
 use synod_kv::{AppendOnly, Lookup, MapName, Tx};
-use synod_types::{ActorId, Decode, DecodeError, Decoder, Encode, Encoder};
+use synod_types::{ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder};
 
 use super::PrivacyRefused;
 use super::party::{self, PartyKey};
@@ -20,6 +21,9 @@ super::base64_name! {
 
 /// The most members of a group. Each transaction writes an entry for each of them.
 pub(crate) const MEMBERS_MAX: usize = 128;
+
+/// The most groups that one party may have created with the same members. With more, it could make their list too large for the others.
+pub(crate) const SAME_MEMBERS_MAX: usize = 1_000;
 
 /// The longest name or description of a group, in bytes.
 pub(crate) const TEXT_BYTES_MAX: usize = 1 << 10;
@@ -46,6 +50,13 @@ pub(crate) struct Group {
     pub(crate) creator: Option<PartyKey>,
 }
 
+impl Group {
+    /// The key in [`Groups::by_members`].
+    fn index_key(&self, id: GroupId) -> Vec<u8> {
+        [GroupId::of_parties(&self.members).0, self.creator.map_or([0; 32], |creator| creator.0), id.0].concat()
+    }
+}
+
 /// The maps with the groups of one instance.
 pub(crate) struct Groups {
     instance: String,
@@ -53,9 +64,9 @@ pub(crate) struct Groups {
     memberships: MapName,
     /// Group ID to [`Group`], until its deletion.
     records: MapName,
-    /// [`GroupId::of_parties`] of the members and group ID to nothing, until the deletion.
+    /// [`GroupId::of_parties`] of the members, creator and group ID to nothing, until the deletion.
     by_members: MapName,
-    /// Party key and hash of a marker to group ID and position, for each member.
+    /// [`super::marker_key`] to group ID and position, for each member.
     pub(super) markers: AppendOnly,
     /// Position to return data.
     pub(super) outputs: AppendOnly,
@@ -75,9 +86,9 @@ impl Groups {
         }
     }
 
-    /// The part of the names of a group's maps that is its own: 32 digits. Actors cannot choose IDs, so 128 bits suffice.
-    pub(crate) fn name_of(&self, id: GroupId) -> String {
-        hex::encode(&synod_crypto::sha256(&[&id.0, self.instance.as_bytes()]).0[..16])
+    /// What the keys of the group's state begin with.
+    pub(crate) fn prefix(&self, id: GroupId) -> Digest {
+        sha256(&[&id.0, self.instance.as_bytes()])
     }
 
     /// Whether one of `keys` is a member of the group, or was until its deletion.
@@ -92,7 +103,7 @@ impl Groups {
     }
 
     /// The group of a transaction from `from` with `privateFor`. The first such transaction creates it.
-    pub(crate) fn of_parties(
+    pub(crate) fn get_or_create(
         &self,
         tx: &mut Tx<'_>,
         from: PartyKey,
@@ -118,7 +129,14 @@ impl Groups {
         let creator = keys.iter().find(|key| group.members.contains(key)).or(keys.first());
         let creator = *creator.ok_or(PrivacyRefused::NoPartyKey)?;
         group.members.insert(creator);
-        self.insert(tx, id, &Group { creator: Some(creator), ..group })
+        group.creator = Some(creator);
+        let [from, to] = [0, u8::MAX].map(|byte| group.index_key(GroupId([byte; 32])));
+        let count = tx.range(&self.by_members, between(&from, &to)).count();
+        meter::spend_each(count, meter::RECORD_GAS);
+        if count >= SAME_MEMBERS_MAX {
+            return Err(PrivacyRefused::TooManyGroups);
+        }
+        self.insert(tx, id, &group)
     }
 
     /// Closes a group for further transactions.
@@ -129,7 +147,7 @@ impl Groups {
             return Err(PrivacyRefused::NotCreator.into());
         }
         tx.remove(&self.records, id.0.as_slice());
-        tx.remove(&self.by_members, [GroupId::of_parties(&group.members).0, id.0].concat().as_slice());
+        tx.remove(&self.by_members, group.index_key(id).as_slice());
         Ok(())
     }
 
@@ -141,7 +159,7 @@ impl Groups {
         members: &BTreeSet<PartyKey>,
     ) -> impl Iterator<Item = Result<(GroupId, Group), StateError>> + 'a {
         let is_member = party::keys_of(view, actor).iter().any(|key| members.contains(key));
-        let [from, to] = [0, u8::MAX].map(|byte| [GroupId::of_parties(members).0, [byte; 32]].concat());
+        let [from, to] = [0, u8::MAX].map(|byte| [GroupId::of_parties(members).0, [byte; 32], [byte; 32]].concat());
         let entries = is_member.then(|| view.range(&self.by_members, between(&from, &to)));
         entries.into_iter().flatten().map(|(key, _)| {
             let id = GroupId(*key.last_chunk().ok_or(StateError::Damaged("group"))?);
@@ -166,7 +184,7 @@ impl Groups {
             tx.put(&self.memberships, [member.0, id.0].concat().as_slice(), Vec::new());
         }
         tx.put(&self.records, id.0.as_slice(), group.to_bytes());
-        tx.put(&self.by_members, [GroupId::of_parties(&group.members).0, id.0].concat().as_slice(), Vec::new());
+        tx.put(&self.by_members, group.index_key(id).as_slice(), Vec::new());
         Ok(())
     }
 }

@@ -18,15 +18,15 @@ use crate::signed::{self, Envelope, Malleable};
 pub(crate) const MARKER_ADDRESS: Address = Address::with_last_byte(0x7e);
 
 impl Chain {
-    /// Adds a marker with the input `nonce` to `block`.
+    /// Adds a marker with the input `salt` to `block`.
     pub(super) fn add_marker(
         &self,
         tx: &mut synod_kv::Tx<'_>,
         block: &OpenBlock,
-        nonce: B256,
+        salt: B256,
     ) -> Result<AcceptedTransaction, TxRefused> {
         let (chain_id, to) = (Some(self.instance.chain_id), MARKER_ADDRESS.into());
-        let marker = TxLegacy { chain_id, to, input: nonce.into(), ..TxLegacy::default() };
+        let marker = TxLegacy { chain_id, to, input: salt.into(), ..TxLegacy::default() };
         // Tools recover the sender. With a constant signature, each marker has another one, whose key is unknown.
         let envelope = Envelope::from(marker.into_signed(Signature::new(U256::ONE, U256::ONE, false)));
         meter::spend(meter::RECOVERY_GAS);

@@ -5,7 +5,7 @@
 //! [`marker`] in the instance, which all actors can read.
 //!
 //! Every lookup begins at an entry under a party key of the actor. Only members have such entries, so other actors never load
-//! a hidden record. They get the response of an absent one, after the same work.
+//! a hidden record. They get the response of an absent one.
 //!
 //! Source: the privacy methods of Besu 24 and their client, web3js-quorum.
 
@@ -29,6 +29,7 @@ use crate::chain::{AcceptedTransaction, Chain, LOG_INDEXES_PER_TRANSACTION, Open
 use crate::code_cache::CodeCache;
 use crate::error::StateError;
 use crate::evm;
+use crate::meter;
 use crate::precompiles::Precompiles;
 use crate::receipt::Receipt;
 use crate::refusal::{Facts, TxRefused};
@@ -53,6 +54,9 @@ pub(crate) enum PrivacyRefused {
     /// The group would be too large.
     #[error("a privacy group has at most {} members", group::MEMBERS_MAX)]
     TooManyMembers,
+    /// The party has created too many groups with these members.
+    #[error("this party has {} privacy groups with these members; delete one first", group::SAME_MEMBERS_MAX)]
+    TooManyGroups,
     /// The group is absent, deleted or hidden.
     #[error("the privacy group does not exist, or this party is not a member")]
     NoSuchGroup,
@@ -67,14 +71,14 @@ const OUTPUT_BYTES_MAX: usize = 64 << 10;
 impl Chain {
     /// Executes a private transaction of `actor` on the state of its group, and adds its marker to `block`.
     ///
-    /// `nonce` is secret and unique. Returns the marker's hash, and the outcome of the private transaction.
+    /// `salt` is secret and unique. Returns the marker's hash, and the outcome of the private transaction.
     pub(crate) fn take_private(
         &self,
         tx: &mut Tx<'_>,
         groups: &Groups,
         block: &OpenBlock,
         (actor, signed): (ActorId, &SignedTransaction),
-        nonce: B256,
+        salt: B256,
     ) -> Result<AcceptedTransaction, TxRefused> {
         let transaction = PrivateTransaction::decode(&signed.raw)?;
         if !party::keys_of(tx, actor).contains(&transaction.from) {
@@ -82,11 +86,11 @@ impl Chain {
         }
         let (id, group) = match &transaction.recipients {
             Recipients::Group(id) => (*id, groups.active(tx, &[transaction.from], *id)?),
-            Recipients::Parties(parties) => groups.of_parties(tx, transaction.from, parties)?,
+            Recipients::Parties(parties) => groups.get_or_create(tx, transaction.from, parties)?,
         };
         self.check_policy(&transaction.envelope, block)?;
 
-        let maps = self.maps.of_group(groups.name_of(id).as_str());
+        let maps = self.maps.of_group(Some(groups.prefix(id)));
         // With the shared cache, the time and the gas would show whether another group has run the same code.
         let store = Store { view: &*tx, maps: &maps, codes: &CodeCache::default(), before: None };
         let env = signed::tx_env(&transaction.envelope, signed.sender, Fees::Free);
@@ -96,22 +100,31 @@ impl Chain {
         settle(tx, &maps, &outcome.state);
 
         let at = Position { block: block.header.number, index: block.progress.transactions };
-        let marker = self.add_marker(tx, block, nonce)?;
+        let marker = self.add_marker(tx, block, salt)?;
         let (success, output) = (outcome.result.is_success(), outcome.result.output().cloned().unwrap_or_default());
         let receipt = receipt(marker.hash, at, outcome.result).encode();
         if receipt.len() > RECEIPT_BYTES_MAX {
             return Err(TxRefused::LogsTooLarge);
         }
-        maps.transactions.put(tx, at.key(), store::transaction_encode(signed.sender, &signed.raw));
-        maps.receipts.put(tx, at.key(), receipt);
+        let key = at.key();
+        maps.transactions.put(tx, &*maps.key(&key), store::transaction_encode(signed.sender, &signed.raw));
+        maps.receipts.put(tx, &*maps.key(&key), receipt);
         if output.len() <= OUTPUT_BYTES_MAX {
-            groups.outputs.put(tx, at.key(), output.as_ref());
+            meter::spend_each(output.len(), meter::BYTE_GAS);
+            groups.outputs.put(tx, key, output.as_ref());
         }
+        meter::spend_each(group.members.len(), meter::WRITE_GAS);
         for member in &group.members {
-            groups.markers.put(tx, [member.0, marker.hash.0].concat().as_slice(), [&id.0[..], &at.key()].concat());
+            groups.markers.put(tx, marker_key(*member, marker.hash), [&id.0[..], &key].concat());
         }
         Ok(AcceptedTransaction { claimed: keccak256(&signed.raw), success, is_private: true, ..marker })
     }
+}
+
+/// The key under which `member` finds the private transaction with this marker. It is hashed, because the time of a read from disk
+/// depends on the neighbouring keys.
+fn marker_key(member: party::PartyKey, marker: B256) -> [u8; 32] {
+    synod_crypto::sha256(&[&member.0, &marker.0]).0
 }
 
 fn receipt(marker: B256, at: Position, result: ExecutionResult) -> Receipt {
@@ -137,7 +150,7 @@ impl Groups {
         marker: B256,
     ) -> Result<Option<(GroupId, Position)>, StateError> {
         for key in party::keys_of(view, actor) {
-            let Some(found) = self.markers.get(view, &[key.0, marker.0].concat())? else { continue };
+            let Some(found) = self.markers.get(view, &marker_key(key, marker))? else { continue };
             let (id, at) = found.as_slice().split_first_chunk().ok_or(StateError::Damaged("marker"))?;
             return Ok(Some((GroupId(*id), Position::decode(at)?)));
         }

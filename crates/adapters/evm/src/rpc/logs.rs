@@ -121,10 +121,8 @@ pub(super) fn get_group_logs<L: Lookup>(
     let (visible, query) = (reader.visible()?, check(reader, &filter, wanted)?);
     Found::write(reader, json, |found| {
         let Some(Query { range: (from, to), wanted }) = query else { return Ok(()) };
-        let (mut next, last) = (Position { block: from, index: 0 }, Position { block: to, index: u32::MAX }.key());
-        let receipts = &reader.store.maps.receipts;
-        while let Some((key, _)) = receipts.first(reader.store.view, &next.key(), &last).map_err(StateError::from)? {
-            let at = Position::decode(key.as_slice())?;
+        let mut next = Position { block: from, index: 0 };
+        while let Some(at) = reader.store.first_receipt(next, to)? {
             found.collect(&visible, at.block, [at.index], &wanted)?;
             next = Position { index: at.index + 1, ..at };
         }

@@ -29,16 +29,18 @@ use crate::refusal::TxRefused;
 /// The call that a method needs, if it changes something.
 pub(super) fn plan_call(method: &str, params: Option<&str>) -> Result<Option<Action>, RpcError> {
     let action = match method {
-        "eea_sendRawTransaction" => Params::parse(params)?.required(0).map(private_transaction).map_err(in_words)??,
-        "priv_createPrivacyGroup" => Params::parse(params)?.required(0).map(new_group).map_err(in_words)??,
-        "priv_deletePrivacyGroup" => Action::DeleteGroup(Params::parse(params)?.required(0).map_err(in_words)?),
+        "eea_sendRawTransaction" => {
+            Params::parse(params)?.required(0).map(private_transaction).map_err(with_besu_prefix)??
+        }
+        "priv_createPrivacyGroup" => Params::parse(params)?.required(0).map(new_group).map_err(with_besu_prefix)??,
+        "priv_deletePrivacyGroup" => Action::DeleteGroup(Params::parse(params)?.required(0).map_err(with_besu_prefix)?),
         _ => return Ok(None),
     };
     Ok(Some(action))
 }
 
 /// Clients of Besu recognise invalid parameters by the first words of the message.
-fn in_words(error: RpcError) -> RpcError {
+fn with_besu_prefix(error: RpcError) -> RpcError {
     if error.is_invalid_params() {
         RpcError::invalid_params(format!("Invalid params: {}", error.message))
     } else {
@@ -71,7 +73,7 @@ fn new_group(NewGroup { addresses: members, name, description }: NewGroup) -> Re
     let (name, description) = (name.unwrap_or_default(), description.unwrap_or_default());
     if name.len().max(description.len()) > TEXT_BYTES_MAX {
         let reason = format!("the name and the description have at most {TEXT_BYTES_MAX} bytes each");
-        return Err(in_words(RpcError::invalid_params(reason)));
+        return Err(with_besu_prefix(RpcError::invalid_params(reason)));
     }
     Ok(Action::CreateGroup(Group { members: bounded(members)?, name, description, creator: None }))
 }
@@ -87,7 +89,7 @@ pub(super) fn answer<L: Lookup>(
     params: &Params<'_>,
     json: &mut Json,
 ) -> Result<(), RpcError> {
-    Private { reader, groups: Groups::of(reader.name) }.answer(method, params, json).map_err(in_words)
+    Private { reader, groups: Groups::of(reader.name) }.answer(method, params, json).map_err(with_besu_prefix)
 }
 
 /// The groups of an instance, as one actor sees them.
@@ -146,8 +148,7 @@ impl<L: Lookup> Private<'_, '_, L> {
     fn within<T>(&self, id: GroupId, read: impl FnOnce(&Reader<'_, L>) -> Result<T, RpcError>) -> Result<T, RpcError> {
         let Reader { store, actor, .. } = self.reader;
         let is_member = self.groups.has_member(store.view, &party::keys_of(store.view, actor.id), id);
-        let name = if is_member { self.groups.name_of(id) } else { "none".into() };
-        self.reader.in_group(&store.maps.of_group(&name), read)
+        self.reader.in_group(&store.maps.of_group(is_member.then(|| self.groups.prefix(id))), read)
     }
 
     fn nonce(&self, id: GroupId, AddressParam(address): AddressParam) -> Result<u64, RpcError> {
@@ -155,30 +156,24 @@ impl<L: Lookup> Private<'_, '_, L> {
     }
 
     fn find_groups(&self, members: &BTreeSet<PartyKey>, json: &mut Json) -> Result<(), RpcError> {
-        let mut all = Vec::new();
-        for found in self.groups.with_members(self.reader.store.view, self.reader.actor.id, members) {
-            let (id, Group { members, name, description, creator }) = found?;
-            self.reader.count_read(members.len() * size_of::<PartyKey>() + name.len() + description.len())?;
-            if all.len() == GROUPS_LISTED_MAX {
-                return Err(RpcError::limit(format!("more than {GROUPS_LISTED_MAX} groups have these members")));
-            }
-            all.push(serde_json::json!({
-                "privacyGroupId": id.to_string(),
-                "type": if creator.is_some() { "PANTHEON" } else { "LEGACY" },
-                "name": name,
-                "description": description,
-                "members": members.iter().map(PartyKey::to_string).collect::<Vec<_>>(),
-            }));
-        }
-        json.array(all, |json, group| json.raw(&group.to_string()));
-        Ok(())
+        let mut all = self.groups.with_members(self.reader.store.view, self.reader.actor.id, members);
+        let mut done = Ok(());
+        json.list(|json| {
+            done = all.try_for_each(|found| {
+                let before = json.size();
+                json.raw(&group_object(found?).to_string());
+                self.reader.count_read(json.size() - before)?;
+                if super::is_too_large(json) { Err(super::too_large()) } else { Ok(()) }
+            });
+        });
+        done
     }
 
     /// The private transaction with this marker, if the actor may read it.
     fn find(&self, Word(marker): Word) -> Result<Option<Found>, RpcError> {
-        let Some((id, at)) = self.groups.find_marker(self.reader.store.view, self.reader.actor.id, marker)? else {
-            return Ok(None);
-        };
+        // A miss may read the entries of other parties from disk, or find them in a cache.
+        let lookup = || Ok(self.groups.find_marker(self.reader.store.view, self.reader.actor.id, marker)?);
+        let Some((id, at)) = self.reader.padded(lookup, Option::is_some)? else { return Ok(None) };
         self.within(id, |group| {
             let damaged = StateError::Damaged("private transaction");
             let (block, receipt) = (group.block_at(at.block)?.ok_or(damaged)?, group.receipt(at)?);
@@ -218,8 +213,15 @@ impl<L: Lookup> Private<'_, '_, L> {
     }
 }
 
-/// The most groups in one response.
-const GROUPS_LISTED_MAX: usize = 2_000;
+fn group_object((id, Group { members, name, description, creator }): (GroupId, Group)) -> serde_json::Value {
+    serde_json::json!({
+        "privacyGroupId": id.to_string(),
+        "type": if creator.is_some() { "PANTHEON" } else { "LEGACY" },
+        "name": name,
+        "description": description,
+        "members": members.iter().map(PartyKey::to_string).collect::<Vec<_>>(),
+    })
+}
 
 fn transaction(found: &Found, json: &mut Json) {
     let envelope = &found.transaction.envelope;

@@ -95,3 +95,27 @@ fn each_instance_has_its_own_groups() {
     assert!(other("eea_sendRawTransaction", json!([Private { chain_id: 5, ..first }.signed()]))["result"].is_string());
     assert_eq!(other("priv_getCode", json!([id, cell]))["result"], "0x");
 }
+
+#[test]
+fn one_party_cannot_flood_the_groups_of_another() {
+    let mut network = Network::of_parties();
+    let group = json!([{"addresses": keys(&[1, 2])}]);
+    let request = json!({"jsonrpc": "2.0", "id": 1, "method": "priv_createPrivacyGroup", "params": group});
+    for _ in 0..10 {
+        network.as_party(1).post(&json!(vec![&request; 100]).to_string());
+    }
+    assert!(network.error("priv_createPrivacyGroup", group).1.contains("delete one first"));
+    network.create_group(2, &[1]);
+    assert_eq!(find(&mut network, 2, &[1, 2]).len(), 1_001);
+}
+
+/// Each map takes memory and a place in every history file, which no quota counts.
+#[test]
+fn further_groups_need_no_further_maps() {
+    let mut network = Network::of_parties();
+    let counts = [2, 3].map(|other| {
+        network.deploy_cell(1, &To::Parties(vec![other]));
+        network.worker.reader().latest().state.maps().count()
+    });
+    assert_eq!(counts[0], counts[1]);
+}

@@ -32,7 +32,12 @@ fn members_read_the_state_the_receipt_and_the_transaction() {
 #[test]
 fn groups_and_the_instance_share_no_state() {
     let mut network = Network::of_parties();
-    let (_, cell) = network.deploy_cell(1, &To::Parties(vec![2]));
+    let (id, cell) = network.deploy_cell(1, &To::Parties(vec![2]));
+    let (_, twin) = network.deploy_cell(1, &To::Parties(vec![4]));
+    network.send_private(1, &To::Parties(vec![4]), twin.into(), word(7));
+    assert_eq!((twin, network.read_cell(1, &id, cell)), (cell, word(0)));
+    assert_eq!(network.result("priv_getLogs", json!([id, {}])), json!([]));
+
     let elsewhere = network.send_private(1, &To::Parties(vec![3]), cell.into(), word(7));
     assert_eq!((&elsewhere["status"], &elsewhere["output"]), (&json!("0x1"), &json!("0x")));
     assert_eq!(network.result("eth_getCode", json!([cell])), "0x");
