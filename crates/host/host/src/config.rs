@@ -229,7 +229,9 @@ mod peers {
 
     pub fn deserialize<'de, D: Deserializer<'de>>(input: D) -> Result<BTreeMap<NodeId, String>, D::Error> {
         let slot = |(key, address): (String, String)| match key.parse() {
-            Ok(0) | Err(_) => Err(D::Error::custom(format!("`{key}` is not a node's slot: slots are numbers from 1"))),
+            Ok(0) | Err(_) => Err(D::Error::custom(format!(
+                "`{key}` is not a node's slot: slots are numbers from 1, and other settings go above [peers]"
+            ))),
             Ok(id) => Ok((NodeId(id), address)),
         };
         BTreeMap::<String, String>::deserialize(input)?.into_iter().map(slot).collect()

@@ -68,7 +68,7 @@ pub fn init(args: &NodeInitArgs, json: bool) -> Result<(), Failure> {
         Some(_) => eprintln!(
             "hint: start the node, synod node run --dir {dir}, and submit the proposal: synod proposal submit FILE"
         ),
-        None => eprintln!("hint: give the output to the founder who runs synod network new"),
+        None => eprintln!("hint: give the output to the founder who runs synod network new, or to synod recover plan"),
     }
     Ok(())
 }

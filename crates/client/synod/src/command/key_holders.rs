@@ -84,12 +84,12 @@ impl KeyHolders {
         let silent = self.holders.iter().filter(|holder| !holder.reachable && holder.is_listed);
         let silent: Vec<_> = silent.map(|holder| holder.name.as_str()).collect();
         let others = self.holders.len() - silent.len();
-        (!silent.is_empty() && others <= self.needed).then(|| {
-            format!(
-                "warning: if one more organisation fails and all nodes stop, the ledger cannot be decrypted\n\
-                 hint: start the nodes of {}",
-                silent.join(", ")
-            )
+        (self.holders.len() > 1 && others <= self.needed).then(|| {
+            let (which, hint) = match &silent[..] {
+                [] => ("one", "add the node of another organisation, or lower the share threshold".into()),
+                silent => ("one more", format!("start the nodes of {}", silent.join(", "))),
+            };
+            format!("warning: if {which} organisation fails and all nodes stop, the ledger cannot be decrypted\nhint: {hint}")
         })
     }
 }
@@ -136,8 +136,9 @@ mod tests {
         let warning = |reachable: &[bool]| holders(reachable).warning();
         assert!(warning(&[true, true, false]).unwrap().ends_with("hint: start the nodes of port 2"));
         assert!(warning(&[true, false, false]).is_some());
-        // One organisation may fail, or all respond.
-        for fine in [&[true, true, true, true, false][..], &[true], &[true, true]] {
+        assert!(warning(&[true, true]).unwrap().ends_with("lower the share threshold"));
+        // One organisation may fail, or there is only one.
+        for fine in [&[true, true, true, true, false][..], &[true], &[true, true, true]] {
             assert_eq!(warning(fine), None, "{fine:?}");
         }
     }

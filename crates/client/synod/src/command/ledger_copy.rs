@@ -106,7 +106,7 @@ impl LedgerCopy {
     pub fn compare(&self, other: &Self) -> String {
         let (dir, common) = (other.dir.display(), self.common(other).0);
         match (other.last.seqno.0 - common, self.last.seqno.0 - common) {
-            (0, 0) => format!("{dir} ends with the same transaction"),
+            (0, 0) => format!("{dir} ends with the same transaction as the newest copy"),
             (0, missing) => {
                 format!("{dir} is older: it ends with transaction {}, {missing} before the newest", other.last)
             }
@@ -143,7 +143,7 @@ mod tests {
     fn copies_are_compared_with_the_newest() {
         let newest = copy("new", 3, &[(1, 1), (5, 5), (8, 8)]);
         let rows = [
-            (copy("same", 3, &[(1, 1), (5, 5), (8, 8)]), "same ends with the same transaction"),
+            (copy("same", 3, &[(1, 1), (5, 5), (8, 8)]), "same ends with the same transaction as the newest copy"),
             (copy("old", 2, &[(1, 1), (5, 5)]), "old is older: it ends with transaction 2.5, 3 before the newest"),
             (
                 copy("longer", 2, &[(1, 1), (5, 5), (9, 9)]),

@@ -214,7 +214,7 @@ fn latest(statuses: &[(NodeId, Result<NodeStatus, LinkError>)]) -> Option<&NodeS
 }
 
 /// What members do about a pause.
-fn pause_warning(Pause { after, root }: Pause) -> String {
+pub fn pause_warning(Pause { after, root }: Pause) -> String {
     format!(
         "warning: all nodes were stopped after transaction number {after}, so the network serves no applications\n\
          hint: check with synod receipt get that it has your last transactions, then let members accept this proposal:\n\n\

@@ -186,8 +186,8 @@ fn host_hint(error: &HostError) -> &'static str {
         HostError::ConfigNotValid { .. } => "correct that line",
         HostError::SetupFailed { .. } => "raise the process's limits on open files and threads",
         HostError::SlotRefused { .. } => {
-            "keep the directory; restore the latest copy of its ledger, then remove the file `refused` in it; if there is no \
-             newer copy, add a new node and remove this one"
+            "keep the directory; if you have its latest ledger with the file `vote`, restore that and remove the file \
+             `refused`; otherwise, also if you have only a backup, add a new node and remove this one"
         }
         HostError::Quarantined { .. } => {
             "fix the cause that the file describes, then remove that file; see the operators' guide"

@@ -191,6 +191,9 @@ async fn wait_until_ready(
             if nodes.is_ready_but_for(given_up + elsewhere) {
                 waiting.finish_and_clear();
                 warn_if_restricted(&client, &nodes, dir).await;
+                if let Some(pause) = nodes.pause {
+                    eprintln!("{}", node::pause_warning(pause));
+                }
                 return Ok(());
             }
         }

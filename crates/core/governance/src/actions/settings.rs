@@ -85,7 +85,7 @@ setting! {
 setting! {
     /// Sets how many share holders restore the network's keys. Without a number, more than half of them do.
     SetShareThreshold { holders: u32 } in SHARE_THRESHOLD,
-    |holders| format!("set the share threshold: any {holders} of the organisations with nodes can decrypt the ledger"),
+    |holders| format!("set the share threshold: any {holders} of the organisations with nodes can decrypt the ledger; all of them, if there are fewer"),
     "set the share threshold to the default: more than half of the organisations with nodes"
 }
 

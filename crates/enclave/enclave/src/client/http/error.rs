@@ -43,7 +43,7 @@ impl From<Refusal> for Failure {
             Refusal::NotCommitted => (
                 404,
                 "NotCommitted",
-                "check the id, or wait until the transaction is committed: GET /node/tx/<txid> returns its status",
+                "check the id; GET /node/tx/<txid> shows whether the transaction is pending, or will never commit",
             ),
             Refusal::LedgerUnreadable => {
                 (500, "LedgerUnreadable", "retry at another node, and ask the operator to check this node's disk")
