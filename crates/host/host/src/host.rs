@@ -129,12 +129,13 @@ impl Host {
         self.ledger.next_index() == Some(LogIndex(2))
     }
 
-    /// Writes records that another node has sent, before the enclave runs. They are on disk when this returns.
+    /// Writes records that another node has sent, before the enclave runs. They are on disk when the next call returns, so the last
+    /// call must have no records.
     ///
     /// # Errors
     /// If the disk fails, or they do not continue the ledger.
     pub fn write(&mut self, append: &Append) -> Result<(), HostError> {
-        Ok(self.ledger.write(std::slice::from_ref(append))?)
+        Ok(self.ledger.write_behind(append)?)
     }
 
     /// The snapshots on disk.

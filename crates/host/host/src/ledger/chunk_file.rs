@@ -1,11 +1,13 @@
 //! One chunk file and the sparse index of its records.
 
 use std::fs::{self, File};
+use std::num::NonZeroU64;
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 use std::sync::OnceLock;
 
 use bytes::Bytes;
+use rustix::fs::{Advice, fadvise};
 use synod_types::boundary::LogRecord;
 use synod_types::chunk::{Damage, FILE_HEADER_SIZE, FileHeader, Placed, RECORD_OVERHEAD, START_SIZE, Scan, read_start};
 use synod_types::{Digest, LogIndex, Seqno};
@@ -31,6 +33,15 @@ impl Place {
     pub fn read_exact_at(&self, bytes: &mut [u8], offset: u64) -> Result<(), LedgerError> {
         let file = File::open(&self.path).map_err(doing("open", &self.path))?;
         file.read_exact_at(bytes, self.start + offset).map_err(doing("read", &self.path))
+    }
+
+    /// Asks the kernel to start writing the first `size` bytes, and to drop those that are on disk from the page cache. A long copy then
+    /// reuses the same memory, and leaves the cache to other files.
+    pub fn leave_cache(&self, size: u64) {
+        if let Ok(file) = File::open(&self.path) {
+            // Only advice.
+            let _ = fadvise(file, self.start, NonZeroU64::new(size), Advice::DontNeed);
+        }
     }
 }
 

@@ -64,7 +64,8 @@ pub fn write_ledger(
     for record in records {
         ledger.append(&record.map_err(doing("read a record for", draft))?)?;
     }
-    ledger.finish()?;
+    ledger.flush()?;
+    ledger.sync()?;
     let continued = format!("the network was recovered, and a new node continues this ledger in {}", to.display());
     quarantine::quarantine(from, &continued).map_err(doing("quarantine", from))?;
     rename(draft, to)
@@ -89,6 +90,7 @@ pub fn copy_ledger(from: &Path, to: &Path, network: Digest) -> Result<(), HostEr
         let Ok(record) = record?.check(Ok::<_, std::convert::Infallible>);
         target.append(&record)?;
     }
-    target.finish()?;
+    target.flush()?;
+    target.sync()?;
     Ok(())
 }

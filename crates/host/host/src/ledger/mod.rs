@@ -90,6 +90,25 @@ impl Ledger {
     /// If the disk fails, or the records do not continue the ledger. It is then unknown what reached the disk, and
     /// the ledger must not be written to again.
     pub fn write(&mut self, appends: &[Append]) -> Result<(), LedgerError> {
+        self.write_unsynced(appends)?;
+        if appends.iter().any(|append| !append.records.is_empty()) {
+            self.sync()?;
+        }
+        Ok(())
+    }
+
+    /// Like [`Self::write`] for a long copy, but the records are synced only by the next call. The disk writes them meanwhile.
+    ///
+    /// # Errors
+    /// As [`Self::write`].
+    pub fn write_behind(&mut self, append: &Append) -> Result<(), LedgerError> {
+        self.sync()?;
+        self.write_unsynced(std::slice::from_ref(append))?;
+        self.files.iter().rev().take(2).for_each(|file| file.place.leave_cache(file.size));
+        Ok(())
+    }
+
+    fn write_unsynced(&mut self, appends: &[Append]) -> Result<(), LedgerError> {
         if let Some(vote) = appends.iter().rev().find_map(|append| append.vote.as_ref()) {
             match &mut self.storage {
                 Storage::Directory { .. } => vote::replace(&self.directory, vote, self.fsync)?,
@@ -103,10 +122,7 @@ impl Ledger {
             }
             append.records.iter().try_for_each(|record| self.append(record))?;
         }
-        if appends.iter().any(|append| !append.records.is_empty()) {
-            self.finish()?;
-        }
-        Ok(())
+        self.flush()
     }
 
     /// Writes the genesis block if the ledger is empty.
@@ -116,14 +132,10 @@ impl Ledger {
     pub fn begin(&mut self, genesis: &LogRecord) -> Result<(), LedgerError> {
         if self.next_index().is_none() {
             self.append(genesis)?;
-            self.finish()?;
+            self.flush()?;
+            self.sync()?;
         }
         Ok(())
-    }
-
-    fn finish(&mut self) -> Result<(), LedgerError> {
-        self.flush()?;
-        self.sync()
     }
 
     /// The vote record, if one was ever written.
@@ -277,7 +289,7 @@ impl Ledger {
         let at = file.place.start + file.size - self.buffer.len() as u64;
         current.write_all_at(&self.buffer, at).map_err(doing("append to", &file.place.path))?;
         self.buffer.clear();
-        self.buffer.shrink_to(BUFFER_BYTES_MAX);
+        self.buffer.shrink_to(2 * BUFFER_BYTES_MAX);
         Ok(())
     }
 

@@ -38,7 +38,7 @@ impl Ledger {
 
     /// All records, oldest first. One file at a time is in memory.
     pub fn records(&self) -> Records {
-        Records { files: self.files.iter().cloned().collect(), from: LogIndex(0), current: None }
+        Records { files: self.files.iter().cloned().collect(), from: LogIndex(0), current: None, buffer: Bytes::new() }
     }
 
     fn read_indexes(&self, from: LogIndex, to: LogIndex, bytes_max: usize) -> Result<Vec<LogRecord>, LedgerError> {
@@ -175,7 +175,7 @@ impl RecordReader {
         let files = files.map(|((first_index, place, size), next_index)| {
             Arc::new(ChunkFile::later(place, size, first_index, next_index))
         });
-        Ok(Records { files: files.collect(), from: index, current: None })
+        Ok(Records { files: files.collect(), from: index, current: None, buffer: Bytes::new() })
     }
 }
 
@@ -185,21 +185,28 @@ pub struct Records {
     files: VecDeque<Arc<ChunkFile>>,
     from: LogIndex,
     current: Option<(PathBuf, Scan)>,
+    /// The content of the current file.
+    buffer: Bytes,
 }
 
 impl Records {
     /// The records from `index` on, of all files that were not read yet. Earlier files are not read.
     pub fn starting_at(&self, index: LogIndex) -> Self {
         let files = self.files.iter().filter(|file| file.next_index > index).cloned().collect();
-        Self { files, from: index, current: None }
+        Self { files, from: index, current: None, buffer: Bytes::new() }
     }
 
     fn open_next(&mut self) -> Option<Result<(), LedgerError>> {
         let file = self.files.pop_front()?;
+        self.current = None;
+        // Unless the caller still has records in it. New memory takes longer than reading the file.
+        let mut bytes = std::mem::take(&mut self.buffer).try_into_mut().unwrap_or_default();
         let scan = file.size().and_then(|size| {
-            let mut bytes = vec![0; size as usize];
+            bytes.resize(size as usize, 0);
             file.place.read_exact_at(&mut bytes, 0)?;
-            Scan::new(Bytes::from(bytes)).map_err(|damage| file.damaged(damage))
+            file.place.leave_cache(size);
+            self.buffer = bytes.freeze();
+            Scan::new(self.buffer.clone()).map_err(|damage| file.damaged(damage))
         });
         Some(scan.map(|scan| self.current = Some((file.place.path.clone(), scan))))
     }
