@@ -93,7 +93,9 @@ impl EvmAdapter {
         };
         match action {
             // The client sends it again.
-            Action::Transact(_) | Action::TransactPrivately(_) if context.request_gas >= LIVE_REQUEST_GAS_FULL => {
+            Action::Transact(_) | Action::TransactPrivately(_) | Action::TransactQuorum(_)
+                if context.request_gas >= LIVE_REQUEST_GAS_FULL =>
+            {
                 Reply::json(503, "")
             }
             Action::Transact(transaction) => {
@@ -102,6 +104,11 @@ impl EvmAdapter {
             Action::TransactPrivately(transaction) => {
                 or_error(self.groups(tx, &instance).and_then(|groups| {
                     self.transact(tx, context, &instance, Submission::Private(&transaction, &groups))
+                }))
+            }
+            Action::TransactQuorum(transaction) => {
+                or_error(self.groups(tx, &instance).and_then(|groups| {
+                    self.transact(tx, context, &instance, Submission::Quorum(&transaction, &groups))
                 }))
             }
             Action::CreateGroup(group) => or_error(self.groups(tx, &instance).and_then(|groups| {
@@ -269,6 +276,7 @@ impl EvmAdapter {
             | Action::Revoke(_)
             | Action::Audit(_)
             | Action::TransactPrivately(_)
+            | Action::TransactQuorum(_)
             | Action::CreateGroup(_)
             | Action::DeleteGroup(_) => Err(HttpError::bad_request("a call of another kind was expected")),
         }

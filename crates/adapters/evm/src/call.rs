@@ -14,6 +14,7 @@ use crate::block_extras::BlockExtras;
 use crate::fork::Forks;
 use crate::instance::NAME_SIZE_MAX;
 use crate::privacy::group::{Group, GroupId};
+use crate::privacy::quorum::QuorumTransaction;
 
 /// A call on one instance.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -69,6 +70,8 @@ pub(crate) enum Action {
     CreateGroup(Group),
     /// Close a privacy group for further transactions.
     DeleteGroup(GroupId),
+    /// Create or call a private contract: see [`crate::privacy::quorum`].
+    TransactQuorum(QuorumTransaction),
 }
 
 /// A signed transaction with its recovered sender.
@@ -152,6 +155,10 @@ impl Encode for Call {
                 14u8.encode(out);
                 id.encode(out);
             }
+            Action::TransactQuorum(transaction) => {
+                15u8.encode(out);
+                transaction.encode(out);
+            }
         }
     }
 }
@@ -182,6 +189,7 @@ impl Decode for Call {
             12 => Action::TransactPrivately(SignedTransaction::decode(input)?),
             13 => Action::CreateGroup(Group::decode(input)?),
             14 => Action::DeleteGroup(GroupId::decode(input)?),
+            15 => Action::TransactQuorum(QuorumTransaction::decode(input)?),
             _ => return Err(refused),
         };
         Ok(Self { instance, action })

@@ -17,6 +17,7 @@ use crate::code_cache::CodeCache;
 use crate::error::StateError;
 use crate::instance::Instance;
 use crate::privacy::group::Groups;
+use crate::privacy::quorum::QuorumTransaction;
 use crate::refusal::TxRefused;
 use crate::settle::put_slot;
 
@@ -37,6 +38,8 @@ pub(crate) enum Submission<'a> {
     Public(&'a SignedTransaction),
     /// It runs on the state of one of these groups.
     Private(&'a SignedTransaction, &'a Groups),
+    /// Like `Private`, from a client of GoQuorum.
+    Quorum(&'a QuorumTransaction, &'a Groups),
 }
 
 impl LiveBlock {
@@ -68,17 +71,22 @@ impl LiveBlock {
         context: &CallContext<'_>,
         submission: Submission<'_>,
     ) -> Result<AcceptedTransaction, TxRefused> {
-        let (Submission::Public(transaction) | Submission::Private(transaction, _)) = submission;
+        let (Submission::Public(transaction)
+        | Submission::Private(transaction, _)
+        | Submission::Quorum(QuorumTransaction { signed: transaction, .. }, _)) = submission;
         // The seed is secret, and the header's `mixHash` is another digest of it. So no reader can compute this value.
         // A refused transaction uses no seqno, and must not preview the value of the next one.
         let (seed, seqno) = (&context.block.seed, context.seqno.0.to_be_bytes());
         let randomness = synod_crypto::sha256(&[b"synod evm randomness", seed, &seqno, &transaction.raw]);
         self.block.set_randomness(B256::new(randomness.0));
         let actor = context.actor.id;
+        let salt = || B256::new(synod_crypto::sha256(&[b"synod evm marker", seed, &seqno]).0);
         let taken = match submission {
             Submission::Private(_, groups) => {
-                let salt = synod_crypto::sha256(&[b"synod evm marker", seed, &seqno]);
-                chain.take_private(tx, groups, &self.block, (actor, transaction), B256::new(salt.0))?
+                chain.take_private(tx, groups, &self.block, (actor, transaction), salt())?
+            }
+            Submission::Quorum(quorum, groups) => {
+                chain.take_quorum(tx, groups, &self.block, (actor, quorum), salt())?
             }
             Submission::Public(_) => {
                 chain.take(tx, codes, &self.block, transaction, chain.instance.is_confidential().then_some(actor))?

@@ -66,8 +66,10 @@ pub(crate) struct Groups {
     records: MapName,
     /// [`GroupId::of_parties`] of the members, creator and group ID to nothing, until the deletion.
     by_members: MapName,
-    /// [`super::marker_key`] to group ID and position, for each member.
-    pub(super) markers: AppendOnly,
+    /// [`super::Name::key`] to group ID and position, for each member.
+    pub(super) positions: AppendOnly,
+    /// Party key and address to group ID, for each party to a [private contract](super::quorum).
+    pub(super) contracts: MapName,
     /// Position to return data.
     pub(super) outputs: AppendOnly,
 }
@@ -81,7 +83,8 @@ impl Groups {
             memberships: map("memberships"),
             records: map("groups"),
             by_members: map("groups_by_members"),
-            markers: AppendOnly::new(map("_markers")),
+            positions: AppendOnly::new(map("_markers")),
+            contracts: map("private_contracts"),
             outputs: AppendOnly::new(map("_outputs")),
         }
     }
@@ -173,12 +176,7 @@ impl Groups {
     }
 
     fn insert(&self, tx: &mut Tx<'_>, id: GroupId, group: &Group) -> Result<(), PrivacyRefused> {
-        if group.members.len() > MEMBERS_MAX {
-            return Err(PrivacyRefused::TooManyMembers);
-        }
-        if let Some(unknown) = group.members.iter().find(|key| !party::is_assigned(tx, **key)) {
-            return Err(PrivacyRefused::UnknownParty(*unknown));
-        }
+        check_members(tx, &group.members)?;
         meter::spend_each(group.members.len(), meter::WRITE_GAS);
         for member in &group.members {
             tx.put(&self.memberships, [member.0, id.0].concat().as_slice(), Vec::new());
@@ -187,6 +185,15 @@ impl Groups {
         tx.put(&self.by_members, group.index_key(id).as_slice(), Vec::new());
         Ok(())
     }
+}
+
+/// Checks that these parties can form a group.
+pub(super) fn check_members(view: &impl Lookup, members: &BTreeSet<PartyKey>) -> Result<(), PrivacyRefused> {
+    if members.len() > MEMBERS_MAX {
+        return Err(PrivacyRefused::TooManyMembers);
+    }
+    let unknown = members.iter().find(|key| !party::is_assigned(view, **key));
+    unknown.map_or(Ok(()), |unknown| Err(PrivacyRefused::UnknownParty(*unknown)))
 }
 
 impl Encode for Group {

@@ -1,4 +1,5 @@
-//! Privacy groups: transactions, contracts and state that only named organisations can read, with the API of Besu.
+//! Privacy groups: transactions, contracts and state that only named organisations can read, with the API of Besu, or that of
+//! GoQuorum: see [`quorum`].
 //!
 //! Each [`group`] has accounts, storage and receipts of its own, in the blocks of its instance. Its members are
 //! [`party`] keys, which the settings assign to actors. A private [`transaction`] runs on the group's state, and leaves a
@@ -12,9 +13,12 @@
 pub(crate) mod group;
 mod marker;
 pub(crate) mod party;
+pub(crate) mod quorum;
 pub(crate) mod transaction;
 
-use alloy_primitives::{B256, Bytes, keccak256};
+use std::collections::BTreeSet;
+
+use alloy_primitives::{Address, B256, Bytes, keccak256};
 use revm::context::result::ExecutionResult;
 use synod_kv::{Lookup, Tx};
 use synod_types::ActorId;
@@ -34,7 +38,7 @@ use crate::precompiles::Precompiles;
 use crate::receipt::Receipt;
 use crate::refusal::{Facts, TxRefused};
 use crate::settle::settle;
-use crate::signed::{self, Fees};
+use crate::signed::{self, Envelope, Fees};
 use crate::store::{self, Store};
 
 /// Why a private transaction or a change of a group was refused.
@@ -63,6 +67,15 @@ pub(crate) enum PrivacyRefused {
     /// Another member has created the group, or a transaction with `privateFor`.
     #[error("only the party that has created a privacy group can delete it")]
     NotCreator,
+    /// The input of the signed transaction is not the key of the payload.
+    #[error("the transaction was signed for another payload, or for another privateFrom")]
+    OtherPayload,
+    /// The recipient is absent, public or hidden.
+    #[error("the recipient is not a private contract of this party")]
+    NoSuchContract,
+    /// The contract belongs to other parties.
+    #[error("privateFor must name the same parties as the transaction that has created the contract")]
+    OtherParties,
 }
 
 /// The most return data that is stored with a receipt, in bytes. Gas does not pay for storing it.
@@ -88,50 +101,96 @@ impl Chain {
             Recipients::Group(id) => (*id, groups.active(tx, &[transaction.from], *id)?),
             Recipients::Parties(parties) => groups.get_or_create(tx, transaction.from, parties)?,
         };
-        self.check_policy(&transaction.envelope, block)?;
+        let execution = Execution {
+            group: id,
+            members: &group.members,
+            envelope: &transaction.envelope,
+            stored: signed,
+            hash: None,
+        };
+        Ok(self.execute_private(tx, groups, block, &execution, salt)?.0)
+    }
 
-        let maps = self.maps.of_group(Some(groups.prefix(id)));
+    /// Runs a transaction, stores its result for the members, and adds the marker. Also returns the contracts that it has created.
+    fn execute_private(
+        &self,
+        tx: &mut Tx<'_>,
+        groups: &Groups,
+        block: &OpenBlock,
+        &Execution { group, members, envelope, stored, hash }: &Execution<'_>,
+        salt: B256,
+    ) -> Result<(AcceptedTransaction, Vec<Address>), TxRefused> {
+        self.check_policy(envelope, block)?;
+        let maps = self.maps.of_group(Some(groups.prefix(group)));
         // With the shared cache, the time and the gas would show whether another group has run the same code.
         let store = Store { view: &*tx, maps: &maps, codes: &CodeCache::default(), before: None };
-        let env = signed::tx_env(&transaction.envelope, signed.sender, Fees::Free);
-        let (cfg, facts) = (block.cfg().clone(), Facts::of(&transaction.envelope));
+        let env = signed::tx_env(envelope, stored.sender, Fees::Free);
+        let (cfg, facts) = (block.cfg().clone(), Facts::of(envelope));
         let outcome = evm::run(store, cfg.clone(), block.env().clone(), Precompiles::new(cfg.spec), env)
-            .map_err(|error| TxRefused::from_run(error, &self.instance, signed.sender, &facts))?;
+            .map_err(|error| TxRefused::from_run(error, &self.instance, stored.sender, &facts))?;
         settle(tx, &maps, &outcome.state);
+        let created = outcome.state.iter().filter(|(_, account)| account.is_created()).map(|(address, _)| *address);
 
         let at = Position { block: block.header.number, index: block.progress.transactions };
         let marker = self.add_marker(tx, block, salt)?;
+        let name = hash.map_or(Name::Marker(marker.hash), Name::Hash);
+        let (claimed, hash) = (hash.unwrap_or_else(|| keccak256(&stored.raw)), hash.unwrap_or(marker.hash));
         let (success, output) = (outcome.result.is_success(), outcome.result.output().cloned().unwrap_or_default());
-        let receipt = receipt(marker.hash, at, outcome.result).encode();
+        let receipt = receipt(hash, at, outcome.result).encode();
         if receipt.len() > RECEIPT_BYTES_MAX {
             return Err(TxRefused::LogsTooLarge);
         }
         let key = at.key();
-        maps.transactions.put(tx, &*maps.key(&key), store::transaction_encode(signed.sender, &signed.raw));
+        maps.transactions.put(tx, &*maps.key(&key), store::transaction_encode(stored.sender, &stored.raw));
         maps.receipts.put(tx, &*maps.key(&key), receipt);
-        if output.len() <= OUTPUT_BYTES_MAX {
+        if matches!(name, Name::Marker(_)) && output.len() <= OUTPUT_BYTES_MAX {
             meter::spend_each(output.len(), meter::BYTE_GAS);
             groups.outputs.put(tx, key, output.as_ref());
         }
-        meter::spend_each(group.members.len(), meter::WRITE_GAS);
-        for member in &group.members {
-            groups.markers.put(tx, marker_key(*member, marker.hash), [&id.0[..], &key].concat());
+        meter::spend_each(members.len(), meter::WRITE_GAS);
+        for member in members {
+            groups.positions.put(tx, name.key(*member), [&group.0[..], &key].concat());
         }
-        Ok(AcceptedTransaction { claimed: keccak256(&signed.raw), success, is_private: true, ..marker })
+        Ok((AcceptedTransaction { hash, claimed, success, is_private: true, ..marker }, created.collect()))
     }
 }
 
-/// The key under which `member` finds the private transaction with this marker. It is hashed, because the time of a read from disk
-/// depends on the neighbouring keys.
-fn marker_key(member: party::PartyKey, marker: B256) -> [u8; 32] {
-    synod_crypto::sha256(&[&member.0, &marker.0]).0
+/// A private transaction whose actor may use the group.
+struct Execution<'a> {
+    group: GroupId,
+    members: &'a BTreeSet<party::PartyKey>,
+    envelope: &'a Envelope,
+    /// What members read.
+    stored: &'a SignedTransaction,
+    /// The hash by which members find it, unless that is the marker's.
+    hash: Option<B256>,
 }
 
-fn receipt(marker: B256, at: Position, result: ExecutionResult) -> Receipt {
+/// How a client names a private transaction.
+#[derive(Clone, Copy)]
+pub(crate) enum Name {
+    /// Besu: by the hash of its marker.
+    Marker(B256),
+    /// GoQuorum: by its own hash.
+    Hash(B256),
+}
+
+impl Name {
+    /// The key under which `member` finds the transaction. It is hashed, because the time of a read from disk depends on the
+    /// neighbouring keys.
+    fn key(self, member: party::PartyKey) -> [u8; 32] {
+        match self {
+            Self::Marker(marker) => synod_crypto::sha256(&[&member.0, &marker.0]).0,
+            Self::Hash(hash) => synod_crypto::sha256(&[&member.0, &hash.0, b"hash"]).0,
+        }
+    }
+}
+
+fn receipt(hash: B256, at: Position, result: ExecutionResult) -> Receipt {
     let (success, gas_used) = (result.is_success(), result.tx_gas_used());
     Receipt {
         success,
-        hash: marker,
+        hash,
         parties: None,
         guarded: [].into(),
         gas_used,
@@ -142,15 +201,15 @@ fn receipt(marker: B256, at: Position, result: ExecutionResult) -> Receipt {
 }
 
 impl Groups {
-    /// The group and the position of the private transaction with this marker, if `actor` may read it.
-    pub(crate) fn find_marker(
+    /// The group and the position of the private transaction with this name, if `actor` may read it.
+    pub(crate) fn find(
         &self,
         view: &impl Lookup,
         actor: ActorId,
-        marker: B256,
+        name: Name,
     ) -> Result<Option<(GroupId, Position)>, StateError> {
         for key in party::keys_of(view, actor) {
-            let Some(found) = self.markers.get(view, &marker_key(key, marker))? else { continue };
+            let Some(found) = self.positions.get(view, &name.key(key))? else { continue };
             let (id, at) = found.as_slice().split_first_chunk().ok_or(StateError::Damaged("marker"))?;
             return Ok(Some((GroupId(*id), Position::decode(at)?)));
         }

@@ -44,6 +44,13 @@ pub(crate) struct Filter {
     auth: Option<Auth>,
 }
 
+impl Filter {
+    /// The contracts that it names.
+    pub(super) fn into_addresses(self) -> Result<Vec<Address>, RpcError> {
+        Ok(wanted(self.address, Vec::new())?.addresses)
+    }
+}
+
 #[derive(Debug, Deserialize)]
 #[serde(untagged)]
 enum OneOrMany<T> {
@@ -109,15 +116,16 @@ pub(crate) fn get_logs<L: Lookup>(reader: &Reader<'_, L>, json: &mut Json, mut f
     })
 }
 
-/// Like [`get_logs`] in a privacy group. It has no index, and reads the group's receipts. The range begins at the first block by default.
+/// Like [`get_logs`] in a privacy group. It has no index, and reads the group's receipts. The range begins at `first` by default.
 pub(super) fn get_group_logs<L: Lookup>(
     reader: &Reader<'_, L>,
     json: &mut Json,
     mut filter: Filter,
+    first: BlockId,
 ) -> Result<(), RpcError> {
     let mut wanted = wanted(filter.address.take(), filter.topics.take().unwrap_or_default())?;
     wanted.addresses.sort_unstable();
-    filter.from_block = filter.from_block.or(filter.block_hash.is_none().then_some(BlockId::Earliest));
+    filter.from_block = filter.from_block.or(filter.block_hash.is_none().then_some(first));
     let (visible, query) = (reader.visible()?, check(reader, &filter, wanted)?);
     Found::write(reader, json, |found| {
         let Some(Query { range: (from, to), wanted }) = query else { return Ok(()) };

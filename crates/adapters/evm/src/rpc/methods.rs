@@ -11,11 +11,11 @@ use super::json::Json;
 use super::logs;
 use super::overrides::{BlockOverrides, StateOverrides};
 use super::params::{AddressParam, BlockId, Params, Quantity, Quantity64, Word};
-use super::privacy;
 use super::reader::Reader;
 use super::render::{self, Transactions};
 use super::simulate;
-use super::visible::{TransactionId, Visible, VisibleTransaction};
+use super::visible::{TransactionId, Visible, VisibleReceipt, VisibleTransaction};
+use super::{privacy, quorum};
 use crate::access::{audit, siwe};
 use crate::block::{Block, Position};
 use crate::hex;
@@ -191,6 +191,10 @@ fn get_transaction<L: Lookup>(
         && let Some(VisibleTransaction { block, index, stored }) = reader.visible()?.transaction(id)?
     {
         render::transaction(json, reader.instance, &block, index, &stored, keccak256(&stored.raw))?;
+    } else if let Some(TransactionId::Hash(hash)) = id
+        && let Some((VisibleReceipt { block, index, .. }, stored)) = quorum::find(reader, hash)?
+    {
+        render::transaction(json, reader.instance, &block, index, &stored, hash)?;
     } else {
         json.null();
     }
@@ -203,7 +207,12 @@ pub(super) fn get_receipt<L: Lookup>(
     hash: B256,
     json: &mut Json,
 ) -> Result<(), RpcError> {
-    match visible.receipt(hash)? {
+    let with_transaction = |(receipt, stored)| VisibleReceipt { stored: Some(stored), ..receipt };
+    let receipt = match visible.receipt(hash)? {
+        None => quorum::find(visible.reader, hash)?.map(with_transaction),
+        public => public,
+    };
+    match receipt {
         Some(receipt) => render::receipt(json, visible.reader.instance, &receipt)?,
         None => json.null(),
     }

@@ -15,6 +15,7 @@ mod overrides;
 mod params;
 mod plan;
 mod privacy;
+mod quorum;
 mod reader;
 pub(crate) mod render;
 mod rules;
@@ -25,6 +26,7 @@ mod visible;
 
 pub(crate) use json::Json;
 pub(crate) use plan::plan;
+pub use plan::sender;
 
 use alloy_primitives::{B256, hex as digits};
 use synod_kv::Lookup;
@@ -132,7 +134,7 @@ fn too_large() -> RpcError {
 }
 
 fn read<L: Lookup>(reader: &Reader<'_, L>, method: &str, params: Option<&str>) -> Result<String, RpcError> {
-    write(reader, |json| methods::answer(reader, method, &Params::parse(params)?, json))
+    write(reader, |json| quorum::answer(reader, method, &Params::parse(params)?, json))
 }
 
 /// Writes a result, unless the response is already too large.

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use alloy_primitives::Address;
 use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::value::RawValue;
@@ -12,9 +13,12 @@ use synod_worker::{Plan, Then};
 use super::batch::{Batch, Item, Work};
 use super::error::RpcError;
 use super::params::{AddressParam, BlockId, Params};
+use super::privacy::RawTransaction;
 use crate::access::{Credential, siwe};
 use crate::call::{Action, Call, SignedTransaction};
 use crate::hex;
+use crate::privacy::quorum;
+use crate::privacy::transaction::PrivateTransaction;
 use crate::refusal::TxRefused;
 use crate::signed::{self, Malleable};
 
@@ -125,6 +129,7 @@ fn plan_call(
             let pending = params.optional(1)? == Some(BlockId::Pending);
             Ok(pending.then_some(Action::PendingNonce(address)))
         }
+        super::quorum::SEND => super::quorum::plan_call(&Params::parse(params)?).map(Some),
         "synod_login" => {
             let params = Params::parse(params)?;
             let (message, hex::Data(signature)) = (params.required::<String>(0)?, params.required(1)?);
@@ -138,6 +143,20 @@ fn plan_call(
         },
         _ => super::privacy::plan_call(method, params),
     }
+}
+
+/// The account that has signed the transaction in a JSON-RPC request, as a node recovers it. `params` is JSON.
+///
+/// `None` if the method sends no transaction. `Some(None)` if the transaction is invalid.
+pub fn sender(method: &str, params: Option<&str>) -> Option<Option<Address>> {
+    let recover: fn(Bytes) -> Option<Address> = match method {
+        "eth_sendRawTransaction" | SEND_SYNC => |raw| Some(recover(raw).ok()?.sender),
+        super::privacy::SEND => |raw| PrivateTransaction::decode(&raw).ok()?.sender().ok(),
+        super::quorum::SEND => |raw| quorum::sender(&raw).ok(),
+        _ => return None,
+    };
+    let raw = Params::parse(params).and_then(|params| params.required(0));
+    Some(raw.ok().and_then(|RawTransaction(raw)| recover(raw.0)))
 }
 
 /// EIP-7966: returns the receipt. Since every response arrives after the commit, the timeout parameter is ignored.

@@ -23,15 +23,17 @@ use crate::hex;
 use crate::privacy::group::{Group, GroupId, Groups, MEMBERS_MAX, TEXT_BYTES_MAX};
 use crate::privacy::party::{self, PartyKey};
 use crate::privacy::transaction::{PrivateTransaction, RESTRICTED, Recipients};
-use crate::privacy::{MARKER_ADDRESS, PrivacyRefused};
+use crate::privacy::{MARKER_ADDRESS, Name, PrivacyRefused};
 use crate::refusal::TxRefused;
+use crate::store::StoredTransaction;
+
+/// The method that sends a transaction.
+pub(super) const SEND: &str = "eea_sendRawTransaction";
 
 /// The call that a method needs, if it changes something.
 pub(super) fn plan_call(method: &str, params: Option<&str>) -> Result<Option<Action>, RpcError> {
     let action = match method {
-        "eea_sendRawTransaction" => {
-            Params::parse(params)?.required(0).map(private_transaction).map_err(with_besu_prefix)??
-        }
+        SEND => Params::parse(params)?.required(0).map(private_transaction).map_err(with_besu_prefix)??,
         "priv_createPrivacyGroup" => Params::parse(params)?.required(0).map(new_group).map_err(with_besu_prefix)??,
         "priv_deletePrivacyGroup" => Action::DeleteGroup(Params::parse(params)?.required(0).map_err(with_besu_prefix)?),
         _ => return Ok(None),
@@ -49,7 +51,7 @@ fn with_besu_prefix(error: RpcError) -> RpcError {
 }
 
 /// Data with or without `0x`.
-struct RawTransaction(Bytes);
+pub(super) struct RawTransaction(pub(super) Bytes);
 
 impl<'de> Deserialize<'de> for RawTransaction {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
@@ -129,7 +131,9 @@ impl<L: Lookup> Private<'_, '_, L> {
                 simulate::call(group, params.required(1)?, block(2)?, overrides.0, &overrides.1)
             })?),
             "priv_getLogs" => {
-                self.within(params.required(0)?, |group| logs::get_group_logs(group, json, params.required(1)?))?;
+                self.within(params.required(0)?, |group| {
+                    logs::get_group_logs(group, json, params.required(1)?, BlockId::Earliest)
+                })?;
             }
             "priv_getTransactionReceipt" => match self.find(params.required(0)?)? {
                 Some(found) => self.receipt(&found, json)?,
@@ -172,16 +176,11 @@ impl<L: Lookup> Private<'_, '_, L> {
     /// The private transaction with this marker, if the actor may read it.
     fn find(&self, Word(marker): Word) -> Result<Option<Found>, RpcError> {
         // A miss may read the entries of other parties from disk, or find them in a cache.
-        let lookup = || Ok(self.groups.find_marker(self.reader.store.view, self.reader.actor.id, marker)?);
+        let lookup = || Ok(self.groups.find(self.reader.store.view, self.reader.actor.id, Name::Marker(marker))?);
         let Some((id, at)) = self.reader.padded(lookup, Option::is_some)? else { return Ok(None) };
         self.within(id, |group| {
-            let damaged = StateError::Damaged("private transaction");
-            let (block, receipt) = (group.block_at(at.block)?.ok_or(damaged)?, group.receipt(at)?);
-            let stored = group.store.transaction(at)?.ok_or(damaged)?;
-            group.count_read(stored.raw.len())?;
-            let transaction = PrivateTransaction::decode(&stored.raw).map_err(|_| damaged)?;
-            let log_indexes = (receipt.first_log..receipt.next_log()).collect();
-            let receipt = VisibleReceipt { block, index: at.index, receipt, log_indexes, stored: None };
+            let (receipt, stored) = load(group, at)?;
+            let transaction = PrivateTransaction::decode(&stored.raw).map_err(|_| DAMAGED)?;
             let signed = SignedTransaction { sender: stored.sender, raw: stored.raw.0 };
             Ok(Some(Found { group: id, transaction, signed, receipt }))
         })
@@ -212,6 +211,20 @@ impl<L: Lookup> Private<'_, '_, L> {
         Ok(())
     }
 }
+
+/// The receipt and the transaction at `at` in `group`.
+pub(super) fn load<L: Lookup>(
+    group: &Reader<'_, L>,
+    at: Position,
+) -> Result<(VisibleReceipt, StoredTransaction), RpcError> {
+    let (block, receipt) = (group.block_at(at.block)?.ok_or(DAMAGED)?, group.receipt(at)?);
+    let stored = group.store.transaction(at)?.ok_or(DAMAGED)?;
+    group.count_read(stored.raw.len())?;
+    let log_indexes = (receipt.first_log..receipt.next_log()).collect();
+    Ok((VisibleReceipt { block, index: at.index, receipt, log_indexes, stored: None }, stored))
+}
+
+const DAMAGED: StateError = StateError::Damaged("private transaction");
 
 fn group_object((id, Group { members, name, description, creator }): (GroupId, Group)) -> serde_json::Value {
     serde_json::json!({

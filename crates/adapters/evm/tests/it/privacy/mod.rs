@@ -2,6 +2,7 @@
 
 mod groups;
 mod properties;
+mod quorum;
 mod transactions;
 
 use alloy_primitives::{Address, Bytes, TxKind, U256, hex, keccak256};

@@ -19,6 +19,21 @@ struct Secret {
     input: Option<Vec<u8>>,
 }
 
+/// The part of a step that others may learn.
+#[derive(Clone, Copy, Debug)]
+enum Step {
+    CreateGroup,
+    Besu,
+    /// The account shows in its nonce.
+    Quorum {
+        from: u8,
+    },
+}
+
+fn step() -> impl Strategy<Value = Step> {
+    prop_oneof![1 => Just(Step::CreateGroup), 3 => Just(Step::Besu), 3 => (1..OUTSIDER).prop_map(|from| Step::Quorum { from })]
+}
+
 fn secret() -> impl Strategy<Value = Secret> {
     let input = prop_oneof![Just(None), Just(Some(vec![1])), prop::collection::vec(any::<u8>(), 2..300).prop_map(Some)];
     (1..OUTSIDER, prop::collection::vec(1..OUTSIDER, 0..3), any::<bool>(), input)
@@ -33,12 +48,23 @@ struct Names {
     contracts: Vec<Address>,
 }
 
-/// Runs the steps. Those with `true` create a group, and the others send a transaction.
-fn run<'a>(policy: &str, steps: impl Iterator<Item = (bool, &'a Secret)>, names: &mut Names) -> Network {
+fn run<'a>(policy: &str, steps: impl Iterator<Item = (Step, &'a Secret)>, names: &mut Names) -> Network {
     let mut network = Network::new(&settings(policy));
-    let (mut created, mut cells) = (Vec::new(), Vec::new());
-    for (creates_group, Secret { from, others, uses_created_group, input }) in steps {
-        if creates_group {
+    let (mut created, mut cells, mut private) = (Vec::new(), Vec::new(), Vec::new());
+    for (step, Secret { from, others, uses_created_group, input }) in steps {
+        if let Step::Quorum { from } = step {
+            let own = private.iter().rfind(|(creator, _, _)| *creator == from).copied();
+            let receipt = match own.zip(input.as_ref()) {
+                Some(((_, others, cell), input)) => network.send_quorum(from, others, TxKind::Call(cell), input),
+                None => network.send_quorum(from, others, TxKind::Create, &hex::decode(CELL).unwrap()),
+            };
+            let cell: Option<Address> = serde_json::from_value(receipt["contractAddress"].clone()).unwrap();
+            private.extend(cell.map(|cell| (from, &others[..], cell)));
+            names.contracts.extend(cell);
+            names.hashes.push(receipt["transactionHash"].clone());
+            continue;
+        }
+        if let Step::CreateGroup = step {
             created.push((*from, network.create_group(*from, others)));
             continue;
         }
@@ -82,6 +108,9 @@ fn requests(names: &Names, party: u8, blocks: usize) -> Vec<(&'static str, Value
             ["eth_getCode", "eth_getBalance", "eth_getTransactionCount"].map(|method| (method, json!([address]))),
         );
         all.extend([("eth_getStorageAt", json!([address, "0x0"])), ("eth_call", json!([{"to": address}]))]);
+        all.push(("eth_estimateGas", json!([{"to": address, "data": "0x01"}])));
+        all.push(("eth_getLogs", json!([{"address": [address, Address::ZERO], "fromBlock": "earliest"}])));
+        all.push(("eth_sendRawPrivateTransaction", quorum::params(party, &[1], 0, (*address).into(), &[])));
     }
     for bits in 1..8 {
         let members: Vec<_> = (1..OUTSIDER).filter(|party| bits >> (party - 1) & 1 == 1).collect();
@@ -114,7 +143,7 @@ proptest! {
     #[test]
     fn outsiders_learn_only_the_markers(
         policy in prop::sample::select(&["transparent", "confidential"][..]),
-        steps in prop::collection::vec((prop::bool::weighted(0.2), [secret(), secret()]), 1..10),
+        steps in prop::collection::vec((step(), [secret(), secret()]), 1..10),
     ) {
         let mut names = Names::default();
         let mut worlds = [0, 1].map(|world| run(policy, steps.iter().map(|(kind, both)| (*kind, &both[world])), &mut names));
@@ -123,6 +152,7 @@ proptest! {
             prop_assert_eq!(first, second);
         }
         // The same requests do show something to a member.
-        prop_assert_ne!(look(&mut worlds[0], steps[0].1[0].from, &names, steps.len()), first);
+        let member = if let Step::Quorum { from } = steps[0].0 { from } else { steps[0].1[0].from };
+        prop_assert_ne!(look(&mut worlds[0], member, &names, steps.len()), first);
     }
 }
