@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use synod_types::NodeId;
 
 use crate::LinkError;
+use crate::pkcs11::DeviceError;
 
 /// The reason why a client cannot be created, or a request has no response.
 #[derive(Debug, thiserror::Error)]
@@ -36,6 +37,9 @@ pub enum ClientError {
     /// The private key does not support the required signatures.
     #[error("the private key cannot sign")]
     KeyRefused(#[source] rustls::Error),
+    /// The key is in an HSM, and not usable.
+    #[error(transparent)]
+    Device(#[from] DeviceError),
     /// The network file lists no nodes.
     #[error("the network file lists no node")]
     NoNodes,
@@ -92,6 +96,7 @@ impl ClientError {
                 "check that certificate and key match: those of --identity, or of the network file"
             }
             Self::KeyRefused(_) => "use a key on P-256 or P-384, or an Ed25519 key",
+            Self::Device(error) => error.hint,
             Self::NoNodes => "list at least one node in the network file",
             Self::NoNodeAnswered { .. } => {
                 "see which nodes are running with synod node status; start them with synod sandbox --dir"

@@ -2,33 +2,47 @@
 
 use std::fmt;
 use std::path::Path;
+use std::sync::{Arc, OnceLock};
 
 use rustls::SignatureScheme;
 use rustls::crypto::aws_lc_rs::sign::any_supported_type;
+use rustls::sign::{CertifiedKey, SigningKey};
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
+use zeroize::Zeroizing;
 
 use crate::ClientError;
+use crate::pkcs11::{self, DeviceKey, Uri};
 
 /// An actor's certificate chain and private key. `Debug` prints neither.
+#[derive(Clone)]
 pub struct Identity {
     pub(crate) certificates: Vec<CertificateDer<'static>>,
-    pub(crate) key: PrivateKeyDer<'static>,
+    key: Arc<Key>,
+}
+
+enum Key {
+    Memory(PrivateKeyDer<'static>),
+    /// Opened when it is first needed: programs read their identity again and again, to notice a new one.
+    Device(Uri, OnceLock<DeviceKey>),
 }
 
 impl Identity {
     /// Creates an identity from DER data; the leaf certificate comes first.
-    pub const fn new(certificates: Vec<CertificateDer<'static>>, key: PrivateKeyDer<'static>) -> Self {
-        Self { certificates, key }
+    pub fn new(certificates: Vec<CertificateDer<'static>>, key: PrivateKeyDer<'static>) -> Self {
+        Self { certificates, key: Arc::new(Key::Memory(key)) }
     }
 
-    /// Reads certificate and key from PEM files.
+    /// Reads certificate and key from PEM files. For a key in an HSM, the file `key` contains its [URI](Uri::parse).
     ///
     /// # Errors
     /// If a file is unreadable or contains no matching PEM data.
     pub fn load(certificate: &Path, key: &Path) -> Result<Self, ClientError> {
         let certificates = read_certificates("certificate", certificate)?;
-        let text = read("key", key)?;
+        let text = Zeroizing::new(read("key", key)?);
+        if let Some(uri) = str::from_utf8(&text).ok().map(str::trim).filter(|text| pkcs11::is_uri(text)) {
+            return Ok(Self { certificates, key: Arc::new(Key::Device(Uri::parse(uri)?, OnceLock::new())) });
+        }
         let key = PrivateKeyDer::from_pem_slice(&text).map_err(|error| ClientError::FileNotValid {
             what: "key",
             path: key.into(),
@@ -37,11 +51,9 @@ impl Identity {
                 false => error.to_string(),
             },
         })?;
-        Ok(Self { certificates, key })
+        Ok(Self::new(certificates, key))
     }
-}
 
-impl Identity {
     /// The certificates in DER, leaf first.
     pub fn certificates(&self) -> &[CertificateDer<'static>] {
         &self.certificates
@@ -72,16 +84,30 @@ impl Identity {
     pub fn sign(&self, message: &[u8]) -> Result<Vec<u8>, ClientError> {
         let schemes =
             [SignatureScheme::ECDSA_NISTP256_SHA256, SignatureScheme::ECDSA_NISTP384_SHA384, SignatureScheme::ED25519];
-        let key = any_supported_type(&self.key).map_err(ClientError::KeyRefused)?;
+        let key = self.signing_key()?;
         let other = || ClientError::KeyRefused(rustls::Error::General("the key type is not supported".into()));
         let signer = key.choose_scheme(&schemes).ok_or_else(other)?;
         signer.sign(message).map_err(ClientError::KeyRefused)
     }
-}
 
-impl Clone for Identity {
-    fn clone(&self) -> Self {
-        Self { certificates: self.certificates.clone(), key: self.key.clone_key() }
+    /// The certificates and the key, for TLS.
+    ///
+    /// # Errors
+    /// If the key is not usable, or does not match the certificate.
+    pub fn certified_key(&self) -> Result<CertifiedKey, ClientError> {
+        let certified = CertifiedKey::new(self.certificates.clone(), self.signing_key()?);
+        certified.keys_match().map_err(ClientError::CertificatesRefused)?;
+        Ok(certified)
+    }
+
+    fn signing_key(&self) -> Result<Arc<dyn SigningKey>, ClientError> {
+        match &*self.key {
+            Key::Memory(key) => any_supported_type(key).map_err(ClientError::KeyRefused),
+            Key::Device(uri, opened) => {
+                let key = opened.get().cloned().map_or_else(|| DeviceKey::open(uri), Ok)?;
+                Ok(Arc::new(opened.get_or_init(|| key).clone()))
+            }
+        }
     }
 }
 

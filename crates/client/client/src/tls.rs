@@ -10,6 +10,7 @@ use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, Server
 use rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor};
 use rustls::crypto::{CryptoProvider, aws_lc_rs, verify_tls13_signature};
 use rustls::server::ParsedCertificate;
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme, version};
 use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 
@@ -20,17 +21,17 @@ use crate::{ClientError, Identity};
 /// # Errors
 /// If the service's certificate is not a valid trust anchor, or the identity's key does not match its certificate.
 pub fn tls_config(service: &CertificateDer<'_>, identity: &Identity) -> Result<Arc<ClientConfig>, ClientError> {
-    build(service, identity).map(Arc::new).map_err(ClientError::CertificatesRefused)
+    build(service, identity.certified_key()?).map(Arc::new).map_err(ClientError::CertificatesRefused)
 }
 
-fn build(service: &CertificateDer<'_>, identity: &Identity) -> Result<ClientConfig, Error> {
+fn build(service: &CertificateDer<'_>, key: CertifiedKey) -> Result<ClientConfig, Error> {
     let provider = Arc::new(aws_lc_rs::default_provider());
     let verifier = ServicePin::new(service, Arc::clone(&provider))?;
     let mut config = ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&version::TLS13])?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier))
-        .with_client_auth_cert(identity.certificates.clone(), identity.key.clone_key())?;
+        .with_client_cert_resolver(Arc::new(SingleCertAndKey::from(key)));
     config.alpn_protocols = vec![b"http/1.1".to_vec()];
     config.resumption = Resumption::disabled();
     Ok(config)

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 
 use synod_client::ClientError;
 
@@ -11,6 +12,20 @@ pub enum GatewayError {
     /// The certificates or the key cannot be used to connect to the network.
     #[error(transparent)]
     Client(#[from] ClientError),
+    /// The certificate for the gateway's own ports is not usable.
+    #[error("the certificate for TLS is not usable: {0}")]
+    Tls(ClientError),
+    /// The file with the rules for users is not usable.
+    #[error("the file of users {} is not usable: {reason}", path.display())]
+    UsersNotValid {
+        /// The file.
+        path: PathBuf,
+        /// The reason.
+        reason: String,
+    },
+    /// The OpenID provider does not send its keys.
+    #[error("cannot get the keys of the OpenID provider: {0}")]
+    Provider(String),
     /// Another program listens on the port.
     #[error("port {} of {} is in use by another program", .0.port(), .0.ip())]
     PortInUse(SocketAddr),

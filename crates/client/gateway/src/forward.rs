@@ -84,4 +84,4 @@ pub(crate) const LIMIT_EXCEEDED: i32 = -32_005;
 const INVALID_REQUEST: i32 = -32_600;
 
 /// Access denied; not an EIP-1474 code.
-const UNAUTHORIZED: i32 = -32_001;
+pub(crate) const UNAUTHORIZED: i32 = -32_001;

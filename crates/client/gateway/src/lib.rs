@@ -11,7 +11,8 @@
 //! - **Filters** (`eth_newFilter`), which the stateless nodes do not support.
 //!
 //! The gateway runs outside the enclaves. Its operator can read all requests and responses, so run it next to its
-//! clients. Every program that can use it acts as its participant; [`Access`] limits which ones can.
+//! clients. Every program that can use it acts as its participant; [`Access`] limits which ones can, and
+//! [`Users`] makes them log in.
 //!
 //! ```no_run
 //! use synod_client::Network;
@@ -35,12 +36,16 @@ mod forward;
 mod idle;
 mod item;
 mod pool;
+mod reload;
 mod retry;
 mod sender;
 mod server;
+mod tessera;
 #[cfg(test)]
 #[path = "../../client/tests/it/common/mod.rs"]
 mod test_server;
+mod tls;
+mod users;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -51,11 +56,24 @@ use std::time::Duration;
 use synod_client::attestation::Requirement;
 use synod_client::{Client, ClientOptions, Network};
 use tokio::net::TcpListener;
+use tokio::task::JoinSet;
+use tokio_rustls::TlsAcceptor;
 
 pub use access::{Access, Origins, Token};
 pub use error::GatewayError;
 use filters::Filters;
 use pool::Pool;
+pub use tls::ServerCertificate;
+pub use users::Users;
+
+/// What a port of the gateway speaks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Protocol {
+    /// Ethereum's JSON-RPC.
+    Ethereum,
+    /// Tessera's API for clients of GoQuorum.
+    Tessera,
+}
 
 /// An open port, for a gateway whose network does not exist yet.
 pub struct Port {
@@ -76,9 +94,12 @@ impl Port {
     }
 }
 
-/// A gateway with an open port.
+/// A gateway with open ports.
 pub struct Gateway {
-    port: Port,
+    /// The first one speaks Ethereum's JSON-RPC.
+    ports: Vec<(Protocol, Port)>,
+    users: Option<Users>,
+    certificate: Option<Arc<ServerCertificate>>,
     client: Client,
     access: Access,
     /// The network file to follow for new nodes.
@@ -103,7 +124,27 @@ impl Gateway {
     pub fn on(port: Port, network: Network, access: Access) -> Result<Self, GatewayError> {
         let options = ClientOptions { connections: UPSTREAM_CONNECTIONS, ..ClientOptions::default() };
         let client = Client::with_options(network, options)?;
-        Ok(Self { port, client, access, network_file: None, identity: None })
+        let ports = vec![(Protocol::Ethereum, port)];
+        Ok(Self { ports, users: None, certificate: None, client, access, network_file: None, identity: None })
+    }
+
+    /// Serves another port too.
+    #[must_use]
+    pub fn with_port(mut self, protocol: Protocol, port: Port) -> Self {
+        self.ports.push((protocol, port));
+        self
+    }
+
+    /// Serves only these users, if given.
+    #[must_use]
+    pub fn with_users(self, users: Option<Users>) -> Self {
+        Self { users, ..self }
+    }
+
+    /// Uses TLS on all ports, if there is a certificate.
+    #[must_use]
+    pub fn with_tls(self, certificate: Option<ServerCertificate>) -> Self {
+        Self { certificate: certificate.map(Arc::new), ..self }
     }
 
     /// Follows changes of the nodes in the network file at `path`.
@@ -125,29 +166,48 @@ impl Gateway {
         self
     }
 
-    /// The URL for tools.
+    /// The URL for Ethereum's tools.
     pub fn url(&self) -> String {
-        match &self.access.token {
-            None => format!("http://{}", self.port.address),
-            Some(token) => format!("http://{}/{}", self.port.address, token.expose_secret()),
-        }
+        self.url_of(Protocol::Ethereum).expect("every gateway has this port")
+    }
+
+    /// The URL of a protocol, if the gateway has a port for it.
+    pub fn url_of(&self, protocol: Protocol) -> Option<String> {
+        let (_, port) = self.ports.iter().find(|(spoken, _)| *spoken == protocol)?;
+        let scheme = if self.certificate.is_some() { "https" } else { "http" };
+        let token = self.access.token.as_ref().map(|token| format!("/{}", token.expose_secret()));
+        Some(format!("{scheme}://{}{}", port.address, token.unwrap_or_default()))
     }
 
     /// Serves until the task is dropped.
     pub async fn serve(self) {
-        let state = Arc::new(GatewayState::new(self.client, self.access));
+        let tls = self.certificate.clone().map(ServerCertificate::acceptor);
+        let state = Arc::new(GatewayState { users: self.users, tls, ..GatewayState::new(self.client, self.access) });
+        let serve = |(protocol, port): (_, Port)| server::serve(port.listener, protocol, Arc::clone(&state));
+        let _servers: JoinSet<()> = self.ports.into_iter().map(serve).collect();
+        let follow_the_users = async {
+            if let Some(users) = &state.users {
+                tokio::join!(reload::forever(|| users.reload()), reload::forever(|| users.refresh()));
+            }
+        };
+        let follow_the_certificate = async {
+            if let Some(certificate) = &self.certificate {
+                reload::forever(|| async { certificate.reload() }).await;
+            }
+        };
         let follow_the_file = async {
             if let Some(path) = self.network_file {
                 state
                     .client
                     .follow(&path, self.identity.as_deref(), |error| {
-                        eprintln!("warning: {error}; keeping the current list of nodes")
+                        eprintln!("warning: {error}; keeping the current nodes and identity")
                     })
                     .await;
             }
         };
         tokio::join!(
-            server::serve(self.port.listener, Arc::clone(&state)),
+            follow_the_users,
+            follow_the_certificate,
             follow_the_leader(&state),
             follow_the_constitution(&state.client),
             follow_the_file,
@@ -184,6 +244,9 @@ async fn follow_the_constitution(client: &Client) {
 struct GatewayState {
     client: Client,
     access: Access,
+    users: Option<Users>,
+    tls: Option<TlsAcceptor>,
+    payloads: tessera::Payloads,
     filters: Filters,
     /// Transactions that wait for earlier ones.
     pool: Pool,
@@ -193,7 +256,16 @@ struct GatewayState {
 
 impl GatewayState {
     fn new(client: Client, access: Access) -> Self {
-        Self { client, access, filters: Filters::default(), pool: Pool::new(), requests: AtomicU64::new(0) }
+        Self {
+            client,
+            access,
+            users: None,
+            tls: None,
+            payloads: tessera::Payloads::default(),
+            filters: Filters::default(),
+            pool: Pool::new(),
+            requests: AtomicU64::new(0),
+        }
     }
 }
 

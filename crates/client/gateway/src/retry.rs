@@ -24,7 +24,7 @@ use crate::sender::sender;
 
 /// Like [`forward`], but retries early transactions and those that did not fit into a block.
 pub(crate) async fn forward_with_retry(client: &Client, pool: &Pool, endpoint: &str, body: Bytes) -> ForwardedResponse {
-    let is_sending = mentions(&body, &SENDING) || mentions(&body, &[SENDING_PRIVATELY]);
+    let is_sending = mentions(&body, &SENDING) || mentions(&body, &SENDING_PRIVATELY);
     if is_sending {
         pool.record_arrival();
     }
@@ -181,8 +181,8 @@ pub(crate) fn raw(body: &[u8]) -> Option<Box<RawValue>> {
 /// The methods that send signed transactions.
 pub(crate) const SENDING: [&str; 2] = ["eth_sendRawTransaction", "eth_sendRawTransactionSync"];
 
-/// Private transactions are retried if a block is full. They are not queued, because each group has its own nonces.
-const SENDING_PRIVATELY: &str = "eea_sendRawTransaction";
+/// Private transactions are retried if a block is full. They are not queued.
+const SENDING_PRIVATELY: [&str; 2] = ["eea_sendRawTransaction", crate::tessera::SEND];
 
 /// A member of every successful response.
 const RESULT: &str = r#""result":"#;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Incoming;
-use hyper::header::{self, HeaderName, HeaderValue};
+use hyper::header::{self, HeaderMap, HeaderName, HeaderValue};
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -18,14 +18,15 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, Semaphore};
 
 use crate::endpoint::endpoint;
-use crate::forward::{ForwardedResponse, LIMIT_EXCEEDED, SERVER_ERROR, error_answer};
+use crate::forward::{ForwardedResponse, LIMIT_EXCEEDED, SERVER_ERROR, UNAUTHORIZED, error_answer};
 use crate::idle::{Idle, IdleConnections};
-use crate::{GatewayState, batch};
+use crate::users::{Refused, User};
+use crate::{GatewayState, Protocol, batch, tessera};
 
 type Answer = Response<Full<Bytes>>;
 
 /// Accepts connections until the task is dropped.
-pub(crate) async fn serve(listener: TcpListener, state: Arc<GatewayState>) {
+pub(crate) async fn serve(listener: TcpListener, protocol: Protocol, state: Arc<GatewayState>) {
     let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     let idle = Arc::<IdleConnections>::default();
     loop {
@@ -37,7 +38,7 @@ pub(crate) async fn serve(listener: TcpListener, state: Arc<GatewayState>) {
                 let permit = Arc::clone(&permits).acquire_owned().await.expect("the semaphore is never closed");
                 let (state, idle) = (Arc::clone(&state), Arc::clone(&idle));
                 tokio::spawn(async move {
-                    converse(stream, &state, &idle).await;
+                    converse(stream, protocol, &state, &idle).await;
                     drop(permit);
                 });
             }
@@ -47,7 +48,7 @@ pub(crate) async fn serve(listener: TcpListener, state: Arc<GatewayState>) {
     }
 }
 
-async fn converse(stream: TcpStream, state: &GatewayState, idle: &IdleConnections) {
+async fn converse(stream: TcpStream, protocol: Protocol, state: &GatewayState, idle: &IdleConnections) {
     // Responses are written as a whole, so delaying packets has no benefit.
     let _ = stream.set_nodelay(true);
     let close = Arc::new(Notify::new());
@@ -57,15 +58,22 @@ async fn converse(stream: TcpStream, state: &GatewayState, idle: &IdleConnection
         let close = &close;
         async move {
             set(waiting, None);
-            let answer = answer(request, state).await;
+            let answer = answer(request, protocol, state).await;
             set(waiting, Some(idle.enter(close)));
             Ok::<_, Infallible>(answer)
         }
     });
-    let connection = hyper::server::conn::http1::Builder::new()
-        .timer(TokioTimer::new())
-        .header_read_timeout(HEADER_WITHIN)
-        .serve_connection(TokioIo::new(stream), service);
+    let connection = async {
+        let mut http = hyper::server::conn::http1::Builder::new();
+        http.timer(TokioTimer::new()).header_read_timeout(HEADER_WITHIN);
+        match &state.tls {
+            Some(tls) => {
+                let stream = tokio::time::timeout(HEADER_WITHIN, tls.accept(stream)).await.ok()?.ok()?;
+                http.serve_connection(TokioIo::new(stream), service).await.ok()
+            }
+            None => http.serve_connection(TokioIo::new(stream), service).await.ok(),
+        }
+    };
     tokio::select! {
         // Connection errors only affect that client.
         _ = connection => {}
@@ -77,42 +85,86 @@ fn set<'c>(waiting: &Mutex<Option<Idle<'c>>>, idle: Option<Idle<'c>>) {
     *waiting.lock().unwrap_or_else(PoisonError::into_inner) = idle;
 }
 
-async fn answer(request: Request<Incoming>, state: &GatewayState) -> Answer {
-    let (allowed, path) = match state.access.check(request.headers(), request.uri().path()) {
-        Ok((allowed, path)) => (allowed, path.to_owned()),
+async fn answer(request: Request<Incoming>, protocol: Protocol, state: &GatewayState) -> Answer {
+    let (head, body) = request.into_parts();
+    let (allowed, path) = match state.access.check(&head.headers, head.uri.path()) {
+        Ok(checked) => checked,
         Err(denied) => return text(StatusCode::FORBIDDEN, denied),
     };
-    let answer = match *request.method() {
-        Method::OPTIONS => text(StatusCode::NO_CONTENT, ""),
-        Method::GET => text(StatusCode::OK, "Synod gateway: send Ethereum JSON-RPC by POST\n"),
-        Method::POST => {
-            state.requests.fetch_add(1, Ordering::Relaxed);
-            post(request, &path, state).await
-        }
-        _ => text(StatusCode::METHOD_NOT_ALLOWED, "send Ethereum JSON-RPC by POST\n"),
+    let answer = match (protocol, &head.method) {
+        (_, &Method::OPTIONS) => text(StatusCode::NO_CONTENT, ""),
+        (_, &Method::POST) => post(protocol, (path, &head.headers), body, state).await.unwrap_or_else(refusal),
+        (Protocol::Ethereum, &Method::GET) => text(StatusCode::OK, "Synod gateway: send Ethereum JSON-RPC by POST\n"),
+        (Protocol::Ethereum, _) => text(StatusCode::METHOD_NOT_ALLOWED, "send Ethereum JSON-RPC by POST\n"),
+        (Protocol::Tessera, &Method::GET) if path.ends_with("/upcheck") => text(StatusCode::OK, "I'm up!"),
+        (Protocol::Tessera, _) => text(StatusCode::NOT_FOUND, TESSERA_PATHS),
     };
     with_cors(answer, allowed)
 }
 
-async fn post(request: Request<Incoming>, path: &str, state: &GatewayState) -> Answer {
-    let Some(endpoint) = endpoint(path, request.headers()) else {
-        return text(
-            StatusCode::NOT_FOUND,
-            "the path must be /, /INSTANCE, /t/TOKEN, /INSTANCE/t/TOKEN or /INSTANCE/audit\n",
-        );
+/// Authenticates the user before it reads the body.
+async fn post(
+    protocol: Protocol,
+    (path, headers): (&str, &HeaderMap),
+    body: Incoming,
+    state: &GatewayState,
+) -> Result<Answer, Refused> {
+    let (user, path) = match &state.users {
+        Some(users) => users.authenticate(headers, path).await.map(|(user, path)| (Some(user), path))?,
+        None => (None, path),
     };
-    match Limited::new(request.into_body(), REQUEST_BODY_BYTES_MAX).collect().await {
-        Ok(body) => {
-            let ForwardedResponse { body, txid } = batch::answer(state, &endpoint, body.to_bytes()).await;
-            with_txid(json(StatusCode::OK, body), txid)
+    let body = match Limited::new(body, REQUEST_BODY_BYTES_MAX).collect().await {
+        Ok(body) => body.to_bytes(),
+        Err(error) if error.is::<http_body_util::LengthLimitError>() => return Ok(too_large()),
+        Err(_) => {
+            return Ok(json(StatusCode::BAD_REQUEST, error_answer(b"", SERVER_ERROR, "the request is incomplete")));
         }
-        Err(error) if error.is::<http_body_util::LengthLimitError>() => {
-            let message = format!("the request is larger than {REQUEST_BODY_BYTES_MAX} bytes");
-            json(StatusCode::PAYLOAD_TOO_LARGE, error_answer(b"", LIMIT_EXCEEDED, &message))
+    };
+    match protocol {
+        Protocol::Ethereum => json_rpc(user, endpoint(path, headers), body, state).await,
+        Protocol::Tessera if path == "/storeraw" => {
+            user.map_or(Ok(()), |user| user.check_method(tessera::SEND))?;
+            let stored = state.payloads.store(&body).map(|key| json(StatusCode::OK, key.to_string().into()));
+            Ok(stored.unwrap_or_else(|reason| text(StatusCode::BAD_REQUEST, reason)))
         }
-        Err(_) => json(StatusCode::BAD_REQUEST, error_answer(b"", SERVER_ERROR, "the request is incomplete")),
+        Protocol::Tessera => Ok(text(StatusCode::NOT_FOUND, TESSERA_PATHS)),
     }
 }
+
+async fn json_rpc(
+    user: Option<User>,
+    endpoint: Option<String>,
+    body: Bytes,
+    state: &GatewayState,
+) -> Result<Answer, Refused> {
+    let Some(endpoint) = endpoint else {
+        let paths = "the path must be /, /INSTANCE, /t/TOKEN, /INSTANCE/t/TOKEN or /INSTANCE/audit\n";
+        return Ok(text(StatusCode::NOT_FOUND, paths));
+    };
+    user.map_or(Ok(()), |user| user.check(&endpoint, &body))?;
+    let Some(body) = state.payloads.attach(body) else { return Ok(too_large()) };
+    state.requests.fetch_add(1, Ordering::Relaxed);
+    let ForwardedResponse { body, txid } = batch::answer(state, &endpoint, body).await;
+    Ok(with_txid(json(StatusCode::OK, body), txid))
+}
+
+fn too_large() -> Answer {
+    let message = format!("the request is larger than {REQUEST_BODY_BYTES_MAX} bytes");
+    json(StatusCode::PAYLOAD_TOO_LARGE, error_answer(b"", LIMIT_EXCEEDED, &message))
+}
+
+/// RFC 6750, section 3.1.
+fn refusal(refused: Refused) -> Answer {
+    let (status, challenge, message) = match refused {
+        Refused::Token(message) => (StatusCode::UNAUTHORIZED, r#"Bearer error="invalid_token""#, message),
+        Refused::Forbidden(message) => (StatusCode::FORBIDDEN, r#"Bearer error="insufficient_scope""#, message),
+    };
+    let mut answer = json(status, error_answer(b"", UNAUTHORIZED, &message));
+    answer.headers_mut().insert(header::WWW_AUTHENTICATE, HeaderValue::from_static(challenge));
+    answer
+}
+
+const TESSERA_PATHS: &str = "this port serves POST /storeraw and GET /upcheck\n";
 
 fn text(status: StatusCode, text: &'static str) -> Answer {
     build(status, "text/plain; charset=utf-8", Bytes::from_static(text.as_bytes()))

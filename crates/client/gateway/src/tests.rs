@@ -29,7 +29,7 @@ const ANY_PORT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0)
 pub(super) async fn start(network: Network) -> SocketAddr {
     let access = Access { origins: Origins::Any, ..Access::default() };
     let gateway = Gateway::bind(ANY_PORT, network, access).await.unwrap();
-    let address = gateway.port.address;
+    let address = gateway.ports[0].1.address;
     tokio::spawn(gateway.serve());
     address
 }
@@ -246,7 +246,7 @@ async fn new_nodes_in_the_network_file_are_used_without_a_restart() {
     };
     list(&[line(&lost, 1)]);
     let gateway = Gateway::bind(ANY_PORT, network, Access::default()).await.unwrap().following(file.clone());
-    let address = gateway.port.address;
+    let address = gateway.ports[0].1.address;
     tokio::spawn(gateway.serve());
     let asked = tokio::spawn(async move {
         let mut stream = TcpStream::connect(address).await.unwrap();

@@ -58,7 +58,9 @@ pub enum Command {
     /// Build and run virtual machines that contain a node and nothing else.
     #[command(subcommand)]
     Image(ImageCommand),
-    /// Serve a network's Ethereum instance as plain HTTP JSON-RPC on this machine.
+    /// Serve Ethereum's JSON-RPC to the tools and users of one organisation.
+    ///
+    /// The gateway verifies what a node runs before it sends requests to it. With --json: {"url", "tessera_url"}.
     Gateway(GatewayArgs),
     /// Write and read messages by key, for all actors or for chosen readers.
     #[command(subcommand)]
@@ -475,7 +477,10 @@ pub struct GatewayArgs {
     /// The port; 0 selects a free one.
     #[arg(long, default_value_t = 8545, value_name = "PORT")]
     pub rpc_port: u16,
-    /// The address to listen on. Addresses other than loopback need --token-file.
+    /// Also serve /storeraw and /upcheck of Tessera on this port, for clients of GoQuorum; 0 selects a free one.
+    #[arg(long, value_name = "PORT")]
+    pub tessera_port: Option<u16>,
+    /// The address to listen on. Addresses other than loopback need --token-file or --users.
     #[arg(long, default_value = "127.0.0.1", value_name = "ADDRESS")]
     pub listen: IpAddr,
     /// Allow web pages of this origin, such as https://wallet.example; * allows all. Default: none, because any page
@@ -490,6 +495,15 @@ pub struct GatewayArgs {
     /// exist. Without a token, every user and program on this machine can act with this identity.
     #[arg(long, value_name = "FILE")]
     pub token_file: Option<PathBuf>,
+    /// Serve only users with an access token from an OpenID provider. The file maps their claims to methods and accounts:
+    ///
+    /// issuer = URL, audience = NAME, and for each [[rule]]: claims = {NAME = VALUE}, methods = ["eth_*"], and optionally
+    /// accounts = [ADDRESS or "*"], accounts_claim = NAME, audit = true. Changes apply without a restart.
+    #[arg(long, value_name = "FILE")]
+    pub users: Option<PathBuf>,
+    /// Serve HTTPS with the certificates PATH.crt and the key PATH.key. Changes apply without a restart.
+    #[arg(long, value_name = "PATH")]
+    pub tls: Option<PathBuf>,
     #[command(flatten)]
     pub trust: TrustArgs,
 }

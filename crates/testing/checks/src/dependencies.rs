@@ -55,7 +55,7 @@ const MAY_NAME: &[(&str, &[&str])] = &[
     ),
     ("synod-host", &["synod-types"]),
     ("synod-client", &["synod-types", "synod-crypto", "synod-attest", "synod-ledger", "synod-governance"]),
-    ("synod-gateway", &["synod-types", "synod-crypto", "synod-client"]),
+    ("synod-gateway", &["synod-types", "synod-crypto", "synod-evm", "synod-client"]),
     (
         "synod",
         &[

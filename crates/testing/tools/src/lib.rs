@@ -51,13 +51,21 @@ pub fn npm() -> &'static Path {
     })
 }
 
-/// The folder whose `node_modules` holds the clients of Besu's privacy methods, with their own tests.
+/// The folder whose `node_modules` holds the clients of Besu and GoQuorum, with their own tests.
 ///
 /// # Panics
 /// If npm is missing or cannot install them.
 pub fn quorum() -> &'static Path {
     static FOLDER: OnceLock<PathBuf> = OnceLock::new();
     FOLDER.get_or_init(|| install("quorum", QUORUM_INPUTS, |folder| vec![npm_ci(folder)]))
+}
+
+/// The folder whose `node_modules` holds an OpenID provider.
+///
+/// # Panics
+/// If npm is missing or cannot install it.
+pub fn openid() -> PathBuf {
+    install("openid", &["package.json", "package-lock.json", "logins.test.mjs"], |folder| vec![npm_ci(folder)])
 }
 
 fn npm_ci(folder: &Path) -> Command {
@@ -152,6 +160,6 @@ const NPM_INPUTS: &[&str] = &[
     "contracts/Vault.sol",
 ];
 
-const QUORUM_INPUTS: &[&str] = &["package.json", "package-lock.json", "besu.test.mjs", "redirect.cjs"];
+const QUORUM_INPUTS: &[&str] = &["package.json", "package-lock.json", "clients.test.mjs", "redirect.cjs"];
 
 const PYTHON_INPUTS: &[&str] = &["requirements.txt", "verify-receipt.py"];

@@ -5,10 +5,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use serde_json::{Map, Value};
-use synod_client::RequestIds;
+use synod_crypto::random_bytes;
 use tokio::sync::Mutex as AsyncMutex;
 
-/// All filters of a gateway. All clients of an endpoint have the same permissions, so filter ids need not be secret.
+/// All filters of a gateway. Their IDs are random, so that users cannot poll or remove the filters of others.
 #[derive(Default)]
 pub(crate) struct Filters {
     table: Mutex<Table>,
@@ -49,7 +49,6 @@ pub(crate) struct Criteria {
 
 #[derive(Default)]
 struct Table {
-    names: RequestIds,
     filters: HashMap<String, Entry>,
 }
 
@@ -81,7 +80,7 @@ impl Filters {
         if table.filters.len() >= FILTERS_MAX || taken + size > FILTERS_BYTES_MAX {
             return Err(TableFull);
         }
-        let name = format!("0x{}", alloy_primitives::hex::encode(table.names.next_id().0));
+        let name = format!("0x{}", alloy_primitives::hex::encode(random_bytes::<16>()));
         table.filters.insert(name.clone(), Entry { filter: Arc::new(filter), size, used: now });
         Ok(name)
     }

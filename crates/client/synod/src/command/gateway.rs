@@ -5,10 +5,10 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use serde_json::json;
-use synod_gateway::{Access, Gateway, GatewayError, Origins, Token};
+use synod_gateway::{Access, Gateway, GatewayError, Origins, Port, Protocol, ServerCertificate, Token, Users};
 
 use crate::cli::GatewayArgs;
-use crate::failure::{Failure, unreadable};
+use crate::failure::{Failure, Hint, unreadable};
 use crate::{output, sandbox, signals};
 
 /// Serves until the process is stopped.
@@ -22,26 +22,37 @@ pub async fn gateway(args: GatewayArgs, json: bool) -> Result<(), Failure> {
         Some(origin) => Origins::One(origin),
     };
     let token = args.token_file.as_deref().map(load_token).transpose()?;
-    if token.is_none() && !args.listen.is_loopback() {
+    if token.is_none() && args.users.is_none() && !args.listen.is_loopback() {
         let message =
             format!("on {}, everyone with network access to this machine could act with this identity", args.listen);
-        return Err(Failure::new(message, "add --token-file FILE: the URL then contains a secret token"));
+        return Err(Failure::new(
+            message,
+            "add --token-file FILE for a secret token in the URL, or --users FILE for logins",
+        ));
     }
     let access = Access { origins, hosts: args.allow_host, token };
-    let address = (args.listen, args.rpc_port).into();
-    let network = args.network.load()?;
-    let requirement = args.trust.requirement(&network).await?;
-    let gateway = Gateway::bind(address, network, access).await?;
-    let gateway = match requirement {
-        Some(requirement) => gateway.requiring(requirement),
-        None => gateway,
+    if args.users.is_some() && args.tls.is_none() && !args.listen.is_loopback() {
+        eprintln!("warning: access tokens arrive unencrypted; add --tls, unless a proxy protects them");
+    }
+    let certificate = args.tls.map(ServerCertificate::load).transpose()?;
+    let users = match args.users {
+        Some(path) => Some(Users::load(path).await?),
+        None => None,
     };
+    let network = args.network.load()?;
+    let mut gateway = Gateway::bind((args.listen, args.rpc_port).into(), network.clone(), access).await?;
+    if let Some(port) = args.tessera_port {
+        let port = Port::open((args.listen, port).into()).await.hint("choose another --tessera-port")?;
+        gateway = gateway.with_port(Protocol::Tessera, port);
+    }
+    let gateway = gateway.requiring(args.trust.requirement(&network).await?).with_users(users).with_tls(certificate);
     let gateway = gateway.following(args.network.network).acting_as(args.network.identity);
-    let url = gateway.url();
+    let (url, tessera_url) = (gateway.url(), gateway.url_of(Protocol::Tessera));
     if json {
-        output::json(&json!({"url": url}))?;
+        output::json(&json!({"url": url, "tessera_url": tessera_url}))?;
     } else {
-        output::text(&format!("Ethereum JSON-RPC at {url}\n"))?;
+        let tessera = tessera_url.map(|url| format!("Tessera's API at {url}\n")).unwrap_or_default();
+        output::text(&format!("Ethereum JSON-RPC at {url}\n{tessera}"))?;
         eprintln!("press Ctrl-C to stop");
     }
     tokio::select! {
@@ -79,6 +90,11 @@ impl From<GatewayError> for Failure {
     fn from(error: GatewayError) -> Self {
         let hint = match &error {
             GatewayError::Client(error) => error.hint().to_owned(),
+            GatewayError::Tls(_) => "use --tls PATH with a matching PATH.crt and PATH.key in PEM".to_owned(),
+            GatewayError::UsersNotValid { .. } => "synod gateway --help shows the form of the file".to_owned(),
+            GatewayError::Provider(_) => {
+                "check `issuer` in the file of users; for a private authority, set SSL_CERT_FILE".to_owned()
+            }
             GatewayError::PortInUse(address) => {
                 let next = address.port().saturating_add(1);
                 format!("choose another port, such as --rpc-port {next}, or --rpc-port 0 for a free one")

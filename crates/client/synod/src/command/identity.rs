@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use rustls_pki_types::pem::PemObject;
 use serde_json::json;
+use synod_client::pkcs11::{Uri, Usage};
 use synod_crypto::x509::{
     RenewalRefused, Validity, actor_certificate, issued_actor_certificate, organisation_certificate,
     renewed_certificate,
@@ -45,14 +46,19 @@ fn new(args: &IdentityNewArgs, json: bool) -> Result<(), Failure> {
     let chain = match &args.issuer {
         Some(issuer) => {
             let (issuer, issuer_key, name) = authority(issuer)?;
-            let leaf = issued_actor_certificate((&issuer_key, &name), key.verifying_key(), &args.name, validity);
+            let public = match &args.hsm {
+                Some(uri) => Uri::parse(uri)?.create(Usage::Sign)?.public,
+                None => key.verifying_key().clone(),
+            };
+            let leaf = issued_actor_certificate((&issuer_key, &name), &public, &args.name, validity);
             vec![leaf, issuer]
         }
         None if args.ca => vec![organisation_certificate(&key, &args.name, validity)],
         None => vec![actor_certificate(&key, &args.name, validity)],
     };
     let pem: String = chain.iter().map(Certificate::to_pem).collect();
-    write_new(&with(&args.out, ".key"), key.expose_pem().as_bytes(), 0o600)?;
+    let key = args.hsm.as_ref().map_or_else(|| key.expose_pem(), |uri| format!("{uri}\n").into());
+    write_new(&with(&args.out, ".key"), key.as_bytes(), 0o600)?;
     write_new(&with(&args.out, ".crt"), pem.as_bytes(), 0o644)?;
     print(&chain, json)
 }

@@ -255,21 +255,18 @@ impl TrustArgs {
         Ok(Trusted { network, constitution, reported: view.toml })
     }
 
-    /// What nodes must prove to a client of `network`, if the user requires anything.
+    /// What nodes must prove to a client of `network`.
     ///
     /// # Errors
     /// If a file is unreadable or malformed, or no node responds.
-    pub async fn requirement(&self, network: &Network) -> Result<Option<Requirement>, Failure> {
-        if self.constitution.is_none() && self.assurance.is_none() {
-            return Ok(None);
-        }
+    pub async fn requirement(&self, network: &Network) -> Result<Requirement, Failure> {
         let client = Client::with_options(network.clone(), output::client_options())?;
         let Trusted { network, constitution, .. } = self.constitution_for(&client).await?;
         let requirement = Requirement { network, constitution, assurance: self.assurance.unwrap_or_default() };
         client.require(requirement.clone());
         let mut answers = client.statuses().await.into_iter().map(|(_, answer)| answer);
         match answers.find(|answer| !matches!(answer, Err(LinkError::Refused { .. }))) {
-            Some(_) => Ok(Some(requirement)),
+            Some(_) => Ok(requirement),
             None => Err("no node meets the requirement").hint("synod verify node shows what each node proves"),
         }
     }

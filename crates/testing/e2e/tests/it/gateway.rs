@@ -6,7 +6,10 @@ use std::net::TcpStream;
 use std::process::{Child, Command, Stdio};
 
 use serde_json::{Value, json};
-use synod_e2e::{Sandbox, synod};
+use synod_e2e::{Sandbox, decide, synod, wait_until};
+
+use crate::confidential::quoted;
+use crate::share_keys::{hsm_uri, softhsm};
 
 #[test]
 fn a_gateway_serves_its_token_and_hosts_only() {
@@ -43,6 +46,49 @@ fn a_gateway_sends_requests_to_proven_nodes_only() {
     assert!(answer.contains(r#""result":"0x"#), "{answer}");
 }
 
+#[test]
+fn users_log_in_with_openid_connect() {
+    let tools = quoted(&synod_tools::openid());
+    Sandbox::start().shell(&format!("cd {tools} && node --test-reporter spec logins.test.mjs")).succeeded();
+}
+
+#[test]
+fn a_gateway_uses_a_key_in_an_hsm_and_then_the_next_one() {
+    let sandbox = Sandbox::start();
+    let shell = |line: &str| sandbox.shell(&format!("cd $SYNOD_DIR && {} && {line}", softhsm(&sandbox)));
+    let new_key = |name: &str| {
+        let uri = hsm_uri(&sandbox, name);
+        shell(&format!("synod identity new --name {name} --issuer bank --hsm '{uri}' --out {name}")).succeeded();
+    };
+    shell("synod identity new --name bank --ca --out bank").succeeded();
+    let proposal = sandbox.dir.join("bank.toml");
+    fs::write(&proposal, "[[action]]\naction = 'add_participant'\nname = 'bank'\ncertificate_file = 'bank.crt'")
+        .unwrap();
+    decide(&sandbox.dir, &proposal);
+    new_key("first");
+    assert!(fs::read_to_string(sandbox.dir.join("first.key")).unwrap().starts_with("pkcs11:"));
+
+    // The gateway begins with another actor, so that the change shows.
+    shell("for end in crt key; do cp participants/participant-1.$end gateway.$end; done").succeeded();
+    let (_gateway, url) = Gateway::start(&sandbox, &["--identity", &sandbox.dir.join("gateway").display().to_string()]);
+    let address = url.trim_start_matches("http://");
+    let switch = |name: &str, expected: &str| {
+        shell(&format!("for end in crt key; do cp {name}.$end gateway.$end; done")).succeeded();
+        wait_until(expected, || ask(address, "/", address).contains(expected).then_some(()));
+    };
+    shell("synod identity new --name unknown --out unknown").succeeded();
+    switch("unknown", "NotAuthorized");
+    switch("first", r#""result":"0x"#);
+    new_key("second");
+    switch("unknown", "NotAuthorized");
+    switch("second", r#""result":"0x"#);
+
+    let other_key = shell("cp second.key first.key && synod log get --key 1 --identity first");
+    assert!(other_key.stderr.contains("certificate and key match"), "{}", other_key.stderr);
+    let wrong_pin = shell("echo 0000 > pin && synod log get --key 1 --identity second");
+    assert!(wrong_pin.stderr.contains("refuses the PIN"), "{}", wrong_pin.stderr);
+}
+
 /// The answer to a request as any Ethereum tool makes it.
 fn ask(address: &str, path: &str, host: &str) -> String {
     let body = json!({"jsonrpc": "2.0", "id": 1, "method": "eth_chainId", "params": []}).to_string();
@@ -61,6 +107,7 @@ impl Gateway {
     fn start(sandbox: &Sandbox, options: &[&str]) -> (Self, String) {
         let mut gateway = Command::new(synod());
         gateway.args(["gateway", "--json", "--rpc-port", "0"]).args(options);
+        gateway.env("SOFTHSM2_CONF", sandbox.dir.join("softhsm.conf"));
         gateway.env("SYNOD_NODES", &sandbox.network_file).stdout(Stdio::piped());
         let mut gateway = Self(gateway.spawn().unwrap());
         let mut line = String::new();

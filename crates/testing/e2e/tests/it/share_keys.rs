@@ -8,22 +8,37 @@ use synod_e2e::{Sandbox, decide, run};
 /// Debian's place for the module.
 const MODULE: &str = "/usr/lib/softhsm/libsofthsm2.so";
 
+/// Creates the token `bank` once, and returns the line of shell that selects it.
+pub fn softhsm(sandbox: &Sandbox) -> String {
+    assert!(Path::new(MODULE).exists(), "install softhsm2, or run ./test.sh");
+    let path = |name: &str| sandbox.dir.join(name).display().to_string();
+    let export = "export SOFTHSM2_CONF=$SYNOD_DIR/softhsm.conf";
+    if fs::create_dir(path("tokens")).is_ok() {
+        fs::write(path("softhsm.conf"), format!("directories.tokendir = {}\n", path("tokens")))
+            .expect("it can be written");
+        fs::write(path("pin"), "1234\n").expect("a file can be written");
+        sandbox
+            .shell(&format!("{export} && softhsm2-util --init-token --free --label bank --pin 1234 --so-pin 4321"))
+            .succeeded();
+    }
+    export.into()
+}
+
+/// The URI of a key in that token.
+pub fn hsm_uri(sandbox: &Sandbox, object: &str) -> String {
+    format!("pkcs11:token=bank;object={object}?module-path={MODULE}&pin-source={}", sandbox.dir.join("pin").display())
+}
+
 #[test]
 fn a_key_in_an_hsm_opens_the_share_of_its_organisation() {
-    assert!(Path::new(MODULE).exists(), "install softhsm2, or run ./test.sh");
     let sandbox = Sandbox::start();
     let path = |name: &str| sandbox.dir.join(name).display().to_string();
-    fs::create_dir(path("tokens")).expect("a directory can be made");
-    fs::write(path("softhsm.conf"), format!("directories.tokendir = {}\n", path("tokens"))).expect("it can be written");
-    fs::write(path("pin"), "1234\n").expect("a file can be written");
-    let uri = format!("pkcs11:token=bank;object=share?module-path={MODULE}&pin-source={}", path("pin"));
+    let (export, uri) = (softhsm(&sandbox), hsm_uri(&sandbox, "share"));
     let shell = |line: &str| {
-        let finished =
-            sandbox.shell(&format!("cd $SYNOD_DIR && export SOFTHSM2_CONF=$PWD/softhsm.conf URI='{uri}' && {line}"));
+        let finished = sandbox.shell(&format!("cd $SYNOD_DIR && {export} URI='{uri}' && {line}"));
         assert_eq!(finished.status, 0, "{line}: {}\n{}", finished.stdout, finished.stderr);
         finished.stdout
     };
-    shell("softhsm2-util --init-token --free --label bank --pin 1234 --so-pin 4321");
     shell("synod share new --owner members/member-1.crt --out \"$URI\" > share-key.toml");
     decide(&sandbox.dir, &sandbox.dir.join("share-key.toml"));
     // The next epoch begins with shares for this key.

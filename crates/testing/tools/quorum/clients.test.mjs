@@ -23,7 +23,7 @@ const identity = (role, number) => `${process.env.SYNOD_DIR}/${role}s/${role}-${
 function assignParties(keys) {
   const id = (number) => JSON.parse(synod("identity", "show", "--json", identity("participant", number))).certificates[0].id;
   const settings = JSON.parse(synod("constitution", "show", "--adapter", "evm"));
-  settings.parties = Object.fromEntries(keys.map((key, index) => [key, id(index + 1)]));
+  settings.parties = Object.fromEntries(keys.map((key, index) => [key, id((index % 3) + 1)]));
   writeFileSync(`${project}/evm.json`, JSON.stringify(settings));
   writeFileSync(`${project}/proposal.toml`, 'action = [{ action = "set_adapter", name = "evm", settings_file = "evm.json" }]');
   synod("proposal", "submit", `${project}/proposal.toml`, "--identity", identity("member", 1));
@@ -31,22 +31,26 @@ function assignParties(keys) {
 }
 
 async function startGateway(number) {
-  const args = ["gateway", "--json", "--rpc-port", "0", "--identity", identity("participant", number)];
+  const args = ["gateway", "--json", "--rpc-port", "0", "--tessera-port", "0", "--identity", identity("participant", number)];
   const gateway = spawn("synod", args, { stdio: ["ignore", "pipe", "inherit"] });
   process.on("exit", () => gateway.kill());
   gateway.unref();
   let output = "";
   for await (const chunk of gateway.stdout) {
     output += chunk;
-    if (output.endsWith("}\n")) return Number(new URL(JSON.parse(output).url).port);
+    if (output.endsWith("}\n")) return JSON.parse(output);
   }
   throw new Error(`the gateway of participant ${number} did not start`);
 }
 
-const { enclave, network } = createRequire(import.meta.url)(`${project}/client/integration-tests/support/keys.js`);
-assignParties(Object.values(enclave).map(({ publicKey }) => publicKey));
-const ports = {};
-for (const [index, { url }] of Object.values(network).entries()) ports[new URL(url).port] = await startGateway(index + 1);
+const require = createRequire(import.meta.url);
+const { enclave, network } = require(`${project}/client/integration-tests/support/keys.js`);
+const { fromPublicKey, toPublicKey } = require(`${project}/client/integration-tests/quorum-privacy/helpers/httpConfig.js`);
+assignParties([...Object.values(enclave).map(({ publicKey }) => publicKey), fromPublicKey, toPublicKey]);
+const gateways = await Promise.all([1, 2, 3].map(startGateway));
+const port = (url) => Number(new URL(url).port);
+const ports = { 22000: port(gateways[0].url), 9081: port(gateways[0].tessera_url) };
+Object.values(network).forEach(({ url }, index) => (ports[port(url)] = port(gateways[index].url)));
 
 function node(directory, ...args) {
   const env = { ...process.env, REDIRECTED_PORTS: JSON.stringify(ports) };
@@ -54,10 +58,18 @@ function node(directory, ...args) {
   return promisify(execFile)("node", ["--require", resolve("redirect.cjs"), ...args], options);
 }
 
-test("web3js-quorum passes its tests for Besu", async () => {
+async function jest(files) {
   const jest = [resolve("node_modules/jest/bin/jest.js"), "--runInBand", "--silent", "--coverage=false", "--json"];
-  const { numPassedTests, numTotalTests } = JSON.parse((await node("client", ...jest, "integration-tests/[^/]*$")).stdout);
-  assert.deepEqual([numPassedTests, numTotalTests], [22, 22]);
+  const { numPassedTests, numTotalTests } = JSON.parse((await node("client", ...jest, files)).stdout);
+  return [numPassedTests, numTotalTests];
+}
+
+test("web3js-quorum passes its tests for Besu", async () => {
+  assert.deepEqual(await jest("integration-tests/[^/]*$"), [22, 22]);
+});
+
+test("web3js-quorum passes its tests for GoQuorum", async () => {
+  assert.deepEqual(await jest("integration-tests/quorum-privacy/"), [8, 8]);
 });
 
 // The scripts print errors and exit with 0, so their output is checked.

@@ -1,0 +1,171 @@
+//! The part of Tessera's API that clients of GoQuorum need for signed transactions: `POST /storeraw` and `GET /upcheck`.
+//!
+//! The gateway keeps a payload in memory. When the transaction with its key arrives, both go to the nodes in one request.
+
+use std::collections::{HashMap, VecDeque};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use alloy_consensus::{Transaction as _, TxEnvelope};
+use alloy_eips::eip2718::Decodable2718 as _;
+use alloy_primitives::hex;
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use bytes::Bytes;
+use serde::Deserialize;
+use serde_json::value::RawValue;
+use serde_json::{Map, Value, json};
+use synod_crypto::random_bytes;
+use synod_types::limits::REQUEST_BODY_BYTES_MAX;
+
+use crate::item::{Body, Item, mentions, split};
+
+/// The method that sends a transaction with the key of a payload.
+pub(crate) const SEND: &str = "eth_sendRawPrivateTransaction";
+
+/// The stored payloads. They stay after their transaction, because the client may send it again.
+#[derive(Default)]
+pub(crate) struct Payloads(Mutex<Stored>);
+
+#[derive(Default)]
+struct Stored {
+    by_key: HashMap<[u8; 64], Payload>,
+    /// Oldest first.
+    keys: VecDeque<[u8; 64]>,
+    bytes: usize,
+}
+
+#[derive(Clone)]
+struct Payload {
+    from: [u8; 32],
+    data: Bytes,
+}
+
+impl Payloads {
+    /// Answers `/storeraw`.
+    pub(crate) fn store(&self, body: &[u8]) -> Result<Value, &'static str> {
+        #[derive(Deserialize)]
+        struct Request {
+            payload: String,
+            from: String,
+        }
+        let Request { payload, from } =
+            serde_json::from_slice(body).map_err(|_| "send {\"payload\": BASE64, \"from\": PARTY KEY}\n")?;
+        let data = Bytes::from(BASE64_STANDARD.decode(payload).map_err(|_| "the payload is not base64\n")?);
+        let from = BASE64_STANDARD.decode(from).ok().and_then(|from| from.try_into().ok());
+        let from = from.ok_or("`from` is not a party key: 32 bytes in base64\n")?;
+        let key = synod_evm::payload_key(random_bytes(), &from, &data);
+        self.stored().insert(key, Payload { from, data });
+        Ok(json!({"key": BASE64_STANDARD.encode(key)}))
+    }
+
+    /// Adds the payloads to the private transactions in a JSON-RPC body. `None` if it would exceed what nodes accept.
+    pub(crate) fn attach(&self, body: Bytes) -> Option<Bytes> {
+        let Some(Body { items, is_batch }) = mentions(&body, &[SEND]).then(|| split(&body)).flatten() else {
+            return Some(body);
+        };
+        let (mut requests, mut size) = (Vec::new(), 0);
+        for item in items {
+            // Nodes explain what is wrong with the others.
+            let request = self.with_payload(item).unwrap_or_else(|| item.get().to_owned());
+            size += request.len();
+            if size > REQUEST_BODY_BYTES_MAX {
+                return None;
+            }
+            requests.push(request);
+        }
+        Some(if is_batch { format!("[{}]", requests.join(",")) } else { requests.concat() }.into())
+    }
+
+    fn with_payload(&self, request: &RawValue) -> Option<String> {
+        let item = Item::read(request);
+        let Item::Call { id, params: Some(params), .. } = item.is_one_of(&[SEND]).then_some(item)? else { return None };
+        let (raw, mut options): (alloy_primitives::Bytes, Map<String, Value>) =
+            serde_json::from_str(params.get()).ok()?;
+        let key: [u8; 64] = TxEnvelope::decode_2718_exact(&raw).ok()?.input()[..].try_into().ok()?;
+        let Payload { from, data } = self.stored().by_key.get(&key)?.clone();
+        if options.get("privateFrom").is_none_or(Value::is_null) {
+            options.insert("privateFrom".into(), BASE64_STANDARD.encode(from).into());
+        }
+        options.insert("payload".into(), hex::encode_prefixed(data).into());
+        let id = id.map(|id| format!(r#""id":{id},"#)).unwrap_or_default();
+        Some(format!(r#"{{"jsonrpc":"2.0",{id}"method":"{SEND}","params":{}}}"#, json!([raw, options])))
+    }
+
+    fn stored(&self) -> MutexGuard<'_, Stored> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Stored {
+    fn insert(&mut self, key: [u8; 64], payload: Payload) {
+        self.bytes += payload.size();
+        self.by_key.insert(key, payload);
+        self.keys.push_back(key);
+        while self.bytes > PAYLOADS_BYTES_MAX
+            && let Some(oldest) = self.keys.pop_front()
+        {
+            self.bytes -= self.by_key.remove(&oldest).map_or(0, |payload| payload.size());
+        }
+    }
+}
+
+impl Payload {
+    /// With its keys and its entry.
+    const fn size(&self) -> usize {
+        self.data.len() + 256
+    }
+}
+
+/// The payloads of GoQuorum's transactions in a gateway's memory, in bytes: thousands of deployments. Beyond it, the oldest are dropped.
+const PAYLOADS_BYTES_MAX: usize = 128 << 20;
+
+#[cfg(test)]
+mod tests {
+    use alloy_consensus::{SignableTransaction as _, TxLegacy};
+    use alloy_eips::eip2718::Encodable2718 as _;
+    use alloy_primitives::{Signature, U256};
+
+    use super::*;
+
+    /// Stores `payload`, and returns a request with its key.
+    fn stored(payloads: &Payloads, payload: &[u8]) -> Value {
+        let body = json!({"payload": BASE64_STANDARD.encode(payload), "from": BASE64_STANDARD.encode([1; 32])});
+        let key = payloads.store(body.to_string().as_bytes()).unwrap();
+        let input = BASE64_STANDARD.decode(key["key"].as_str().unwrap()).unwrap().into();
+        let signed = TxLegacy { chain_id: Some(1), input, ..TxLegacy::default() }.into_signed(Signature::new(
+            U256::ONE,
+            U256::ONE,
+            false,
+        ));
+        let raw = hex::encode_prefixed(TxEnvelope::from(signed).encoded_2718());
+        json!({"jsonrpc": "2.0", "id": "a", "method": SEND, "params": [raw, {"privateFor": []}]})
+    }
+
+    fn attach(payloads: &Payloads, body: &Value) -> Option<Value> {
+        payloads.attach(body.to_string().into()).map(|body| serde_json::from_slice(&body).unwrap())
+    }
+
+    #[test]
+    fn transactions_get_their_own_payload() {
+        let payloads = Payloads::default();
+        let (request, unknown) = (stored(&payloads, b"\x2a"), stored(&Payloads::default(), b"\x2a"));
+        let mut expected = request.clone();
+        expected["params"][1] =
+            json!({"privateFor": [], "privateFrom": BASE64_STANDARD.encode([1; 32]), "payload": "0x2a"});
+        assert_eq!(attach(&payloads, &request).as_ref(), Some(&expected));
+        assert_eq!(attach(&payloads, &json!([unknown, request, 7])), Some(json!([unknown, expected, 7])));
+    }
+
+    #[test]
+    fn a_batch_cannot_multiply_a_payload() {
+        let payloads = Payloads::default();
+        let request = stored(&payloads, &vec![0; 1 << 20]);
+        assert_eq!(attach(&payloads, &json!(vec![request; 1_000])), None);
+    }
+
+    #[test]
+    fn the_oldest_payloads_are_dropped() {
+        let (mut stored, data) = (Stored::default(), Bytes::from(vec![0; PAYLOADS_BYTES_MAX / 3]));
+        (1..=4).for_each(|key| stored.insert([key; 64], Payload { from: [0; 32], data: data.clone() }));
+        assert_eq!((stored.keys, stored.by_key.len()), ([[3; 64], [4; 64]].into(), 2));
+    }
+}

@@ -1,0 +1,129 @@
+//! The organisation's users. They log in at its OpenID provider, and send the access token with each request (RFC 6750, RFC 9068).
+//!
+//! ```toml
+//! issuer = "https://login.bank.example"
+//! audience = "synod-gateway"
+//!
+//! [[rule]]
+//! claims = { groups = "traders" }
+//! methods = ["eth_*", "net_version"]
+//! accounts_claim = "eth_accounts"
+//! ```
+//! The network knows nothing of users: to the nodes, all requests come from the gateway's actor.
+
+mod provider;
+mod rule;
+
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, PoisonError, RwLock};
+
+use hyper::header::{AUTHORIZATION, HeaderMap};
+use serde::Deserialize;
+
+use self::provider::Provider;
+use self::rule::Rule;
+pub(crate) use self::rule::User;
+use crate::GatewayError;
+
+/// Who may use a gateway. The gateway follows changes of the file.
+pub struct Users {
+    path: PathBuf,
+    current: RwLock<(Arc<Settings>, Arc<Provider>)>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Settings {
+    issuer: String,
+    audience: String,
+    #[serde(default, rename = "rule")]
+    rules: Vec<Rule>,
+}
+
+/// Why a request is refused.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Refused {
+    /// There is no valid token: status 401.
+    Token(String),
+    /// The rules do not allow the request: status 403.
+    Forbidden(String),
+}
+
+impl Users {
+    /// Reads the file, and fetches the provider's keys.
+    ///
+    /// # Errors
+    /// If the file is not valid, or the provider does not respond.
+    pub async fn load(path: PathBuf) -> Result<Self, GatewayError> {
+        let settings = Settings::read(&path)?;
+        let provider = Provider::discover(&settings.issuer).await?;
+        Ok(Self { path, current: RwLock::new((settings.into(), provider.into())) })
+    }
+
+    /// Reads the file again.
+    pub(crate) async fn reload(&self) -> Result<(), GatewayError> {
+        let (settings, (old, mut provider)) = (Settings::read(&self.path)?, self.current());
+        if settings.issuer != old.issuer {
+            provider = Provider::discover(&settings.issuer).await?.into();
+        }
+        *self.current.write().unwrap_or_else(PoisonError::into_inner) = (settings.into(), provider);
+        Ok(())
+    }
+
+    /// Fetches the provider's keys again if they are old, so that withdrawn keys stop working.
+    pub(crate) async fn refresh(&self) -> Result<(), GatewayError> {
+        self.current().1.refresh().await
+    }
+
+    /// The user who has sent a request, and its path without the token.
+    pub(crate) async fn authenticate<'p>(
+        &self,
+        headers: &HeaderMap,
+        path: &'p str,
+    ) -> Result<(User, &'p str), Refused> {
+        let missing = || Refused::Token("log in, and send the access token as Authorization: Bearer TOKEN".into());
+        let (token, path) = token(headers, path).ok_or_else(missing)?;
+        let (settings, provider) = self.current();
+        let claims = provider.verify(token, &settings.audience).await.map_err(Refused::Token)?;
+        Ok((User::new(&settings.rules, &claims)?, path))
+    }
+
+    fn current(&self) -> (Arc<Settings>, Arc<Provider>) {
+        self.current.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+}
+
+impl Settings {
+    fn read(path: &Path) -> Result<Self, GatewayError> {
+        let text = std::fs::read_to_string(path).map_err(|error| error.to_string());
+        let settings = text.and_then(|text| toml::from_str(&text).map_err(|error| error.to_string()));
+        settings.map_err(|reason| GatewayError::UsersNotValid { path: path.into(), reason: reason.trim_end().into() })
+    }
+}
+
+/// The token in the first segment of the path, or else in the headers. Wallets accept a URL, but no headers.
+fn token<'h, 'p: 'h>(headers: &'h HeaderMap, path: &'p str) -> Option<(&'h str, &'p str)> {
+    let rest = path.strip_prefix('/')?;
+    let (first, rest) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+    // Names of instances have no dots.
+    if first.contains('.') {
+        return Some((first, if rest.is_empty() { "/" } else { rest }));
+    }
+    let (scheme, token) = headers.get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
+    scheme.eq_ignore_ascii_case("bearer").then_some((token, path))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tokens_are_in_the_path_or_in_a_header() {
+        let with = |value: &str| HeaderMap::from_iter([(AUTHORIZATION, value.parse().unwrap())]);
+        assert_eq!(token(&HeaderMap::new(), "/a.b.c"), Some(("a.b.c", "/")));
+        assert_eq!(token(&with("Bearer login"), "/a.b.c/second"), Some(("a.b.c", "/second")));
+        assert_eq!(token(&with("bearer a.b.c"), "/second/t/x"), Some(("a.b.c", "/second/t/x")));
+        assert_eq!(token(&with("Basic a.b.c"), "/"), None);
+        assert_eq!(token(&HeaderMap::new(), "/second"), None);
+    }
+}

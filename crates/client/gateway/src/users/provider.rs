@@ -1,0 +1,170 @@
+//! The keys of an OpenID provider, and the tokens that they sign.
+
+use std::net::IpAddr;
+use std::sync::{Arc, PoisonError, RwLock};
+use std::time::{Duration, Instant};
+
+use hyper::Uri;
+use jsonwebtoken::errors::ErrorKind;
+use jsonwebtoken::jwk::{Jwk, PublicKeyUse};
+use jsonwebtoken::{AlgorithmFamily, DecodingKey, Validation};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use tokio::sync::Mutex;
+use tokio::time::timeout;
+
+use crate::GatewayError;
+
+/// A provider with its current keys.
+pub(super) struct Provider {
+    issuer: String,
+    keys: RwLock<Arc<[Key]>>,
+    /// When the keys were last requested, and the result. Locked during a request.
+    fetched: Mutex<(Instant, Result<(), String>)>,
+}
+
+struct Key {
+    id: Option<String>,
+    key: DecodingKey,
+}
+
+impl Provider {
+    /// Fetches the keys of `issuer`.
+    pub(super) async fn discover(issuer: &str) -> Result<Self, GatewayError> {
+        let keys = fetch_keys(issuer).await.map_err(GatewayError::Provider)?;
+        Ok(Self { issuer: issuer.into(), keys: RwLock::new(keys), fetched: Mutex::new((Instant::now(), Ok(()))) })
+    }
+
+    /// Fetches the keys if they are old.
+    pub(super) async fn refresh(&self) -> Result<(), GatewayError> {
+        self.fetch_after(KEYS_AGE_MAX).await.map_err(GatewayError::Provider)
+    }
+
+    /// The claims of `token`, if the provider has signed it for `audience` and it is valid now. Errors never contain the token.
+    pub(super) async fn verify(&self, token: &str, audience: &str) -> Result<Value, String> {
+        let id = jsonwebtoken::decode_header(token).map_err(|_| "the access token is not a JWT")?.kid;
+        if self.key(id.as_deref()).is_none() {
+            // The provider may have a new key. `refresh` reports a failure.
+            let _ = self.fetch_after(FETCH_PAUSE).await;
+        }
+        let key = self.key(id.as_deref()).ok_or("the provider does not have the key of the access token")?;
+        // The key decides the kind of algorithm, not the token (RFC 8725, section 3.1).
+        let mut validation = Validation::new_for_family(key.family());
+        validation.set_required_spec_claims(&["exp", "iss", "aud"]);
+        validation.set_issuer(&[&self.issuer]);
+        validation.set_audience(&[audience]);
+        (validation.validate_nbf, validation.leeway) = (true, CLOCK_SKEW_MAX.as_secs());
+        let reason = match jsonwebtoken::decode(token, &key, &validation).map_err(|error| error.into_kind()) {
+            Ok(token) => return Ok(token.claims),
+            Err(ErrorKind::ExpiredSignature) => "has expired",
+            Err(ErrorKind::ImmatureSignature) => "is not valid yet",
+            Err(ErrorKind::InvalidAudience) => "is for another audience",
+            Err(ErrorKind::InvalidIssuer) => "is from another issuer",
+            Err(ErrorKind::MissingRequiredClaim(_)) => "lacks one of the claims exp, iss and aud",
+            Err(_) => "is malformed, or its signature is invalid",
+        };
+        Err(format!("the access token {reason}"))
+    }
+
+    /// Tokens need to name a key only if there are several.
+    fn key(&self, id: Option<&str>) -> Option<DecodingKey> {
+        let keys = self.keys.read().unwrap_or_else(PoisonError::into_inner);
+        keys.iter().find(|key| key.id.as_deref() == id || id.is_none() && keys.len() == 1).map(|key| key.key.clone())
+    }
+
+    /// Fetches the keys, unless the last attempt is younger than `age`. After a failure, the old keys stay.
+    async fn fetch_after(&self, age: Duration) -> Result<(), String> {
+        let mut fetched = self.fetched.lock().await;
+        if fetched.0.elapsed() >= age {
+            // Also counts if the caller goes away.
+            fetched.0 = Instant::now();
+            let keys = fetch_keys(&self.issuer).await;
+            *fetched =
+                (Instant::now(), keys.map(|keys| *self.keys.write().unwrap_or_else(PoisonError::into_inner) = keys));
+        }
+        fetched.1.clone()
+    }
+}
+
+/// OpenID Connect Discovery 1.0, section 4.
+async fn fetch_keys(issuer: &str) -> Result<Arc<[Key]>, String> {
+    #[derive(Deserialize)]
+    struct Metadata {
+        issuer: String,
+        jwks_uri: String,
+    }
+    #[derive(Deserialize)]
+    struct KeySet {
+        keys: Vec<Value>,
+    }
+    let metadata: Metadata =
+        fetch(&format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/'))).await?;
+    if metadata.issuer != issuer {
+        return Err(format!("it calls itself {:?}, not {issuer:?}", metadata.issuer));
+    }
+    let KeySet { keys } = fetch(&metadata.jwks_uri).await?;
+    Ok(keys.into_iter().filter_map(signing_key).collect())
+}
+
+/// `None` for keys of unknown types (RFC 7517, section 5), for encryption, or for MACs: those would be public secrets.
+fn signing_key(json: Value) -> Option<Key> {
+    let jwk: Jwk = serde_json::from_value(json).ok()?;
+    let key = DecodingKey::from_jwk(&jwk).ok().filter(|key| key.family() != AlgorithmFamily::Hmac)?;
+    let signs = matches!(jwk.common.public_key_use, None | Some(PublicKeyUse::Signature));
+    signs.then_some(Key { id: jwk.common.key_id, key })
+}
+
+async fn fetch<T: DeserializeOwned>(url: &str) -> Result<T, String> {
+    let uri = url.parse().ok().filter(is_protected);
+    let uri = uri.ok_or_else(|| format!("{url:?} must be a URL with https://, or on this machine"))?;
+    let body = timeout(FETCH_TIME_MAX, synod_client::https::get(uri)).await.unwrap_or(Err("timed out".into()));
+    let document = body.and_then(|body| serde_json::from_slice(&body).map_err(|error| error.to_string()));
+    document.map_err(|reason| format!("{url}: {reason}"))
+}
+
+fn is_protected(url: &Uri) -> bool {
+    let host = url.host().unwrap_or_default().trim_matches(['[', ']']);
+    url.scheme_str() == Some("https") || host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
+}
+
+/// How long a key works after the provider has withdrawn it.
+const KEYS_AGE_MAX: Duration = Duration::from_secs(60);
+
+/// The shortest time between two requests for keys: any client can cause one.
+const FETCH_PAUSE: Duration = Duration::from_secs(5);
+
+/// How long the provider may take for a document.
+const FETCH_TIME_MAX: Duration = Duration::from_secs(10);
+
+/// By how much the clocks of provider and gateway may differ.
+const CLOCK_SKEW_MAX: Duration = Duration::from_secs(5);
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_public_signing_keys_are_used() {
+        let with = |usage: &str| json!({"kty": "RSA", "n": "AQAB", "e": "AQAB", "use": usage});
+        assert!(signing_key(with("sig")).is_some());
+        for other in [with("enc"), json!({"kty": "oct", "k": "AQAB"}), json!({"kty": "new"})] {
+            assert!(signing_key(other.clone()).is_none(), "{other}");
+        }
+    }
+
+    #[test]
+    fn keys_come_over_tls_or_from_this_machine() {
+        for (url, expected) in [
+            ("https://login.example/x", true),
+            ("http://localhost:8080", true),
+            ("http://[::1]", true),
+            ("http://login.example", false),
+            ("http://localhost@login.example", false),
+        ] {
+            assert_eq!(is_protected(&url.parse().unwrap()), expected, "{url}");
+        }
+    }
+}

@@ -1,0 +1,196 @@
+//! Rules map the claims of a token to methods and accounts. A request needs one rule that allows all of it.
+
+use std::collections::BTreeMap;
+
+use alloy_primitives::Address;
+use serde::Deserialize;
+use serde_json::Value;
+use serde_json::value::RawValue;
+use synod_types::limits::REQUEST_CALLS_MAX;
+
+use super::Refused;
+use crate::item::{Item, split};
+
+/// What the users with certain claims may do.
+#[derive(Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Rule {
+    /// Names of claims, each with a value that it must have or list. A name that begins with a slash is a JSON pointer (RFC 6901).
+    claims: BTreeMap<String, String>,
+    /// Names of methods. One that ends with `*` is a prefix.
+    methods: Vec<String>,
+    /// The accounts whose transactions they may send.
+    #[serde(default)]
+    accounts: Vec<Accounts>,
+    /// A claim that lists further accounts.
+    accounts_claim: Option<String>,
+    /// Whether they may use the organisation's rights as an auditor.
+    #[serde(default)]
+    audit: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(try_from = "String")]
+enum Accounts {
+    /// `*`.
+    All,
+    One(Address),
+}
+
+impl TryFrom<String> for Accounts {
+    type Error = &'static str;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        if text == "*" {
+            Ok(Self::All)
+        } else {
+            text.parse().map(Self::One).map_err(|_| "expected an address, or \"*\"")
+        }
+    }
+}
+
+/// A user with a valid token: the rules that apply, with the accounts from its claims.
+pub(crate) struct User(Vec<Rule>);
+
+impl User {
+    pub(super) fn new(rules: &[Rule], claims: &Value) -> Result<Self, Refused> {
+        let applies = |rule: &&Rule| rule.claims.iter().all(|(name, value)| values(claims, name).contains(&&**value));
+        let with_accounts = |rule: &Rule| {
+            let listed = rule.accounts_claim.iter().flat_map(|name| values(claims, name));
+            let own = listed.filter_map(|text| text.parse().ok().map(Accounts::One));
+            Rule { accounts: rule.accounts.iter().copied().chain(own).collect(), ..rule.clone() }
+        };
+        let rules: Vec<_> = rules.iter().filter(applies).map(with_accounts).collect();
+        if rules.is_empty() {
+            return Err(Refused::Forbidden("no rule of the gateway applies to this user".into()));
+        }
+        Ok(Self(rules))
+    }
+
+    /// Checks that the user may call `method`, for some account.
+    pub(crate) fn check_method(&self, method: &str) -> Result<(), Refused> {
+        self.rules_for(method, false).map(drop)
+    }
+
+    /// Checks all requests in a JSON-RPC body for `endpoint`.
+    pub(crate) fn check(&self, endpoint: &str, body: &[u8]) -> Result<(), Refused> {
+        let malformed =
+            || Refused::Forbidden(format!("the body is not JSON-RPC with at most {REQUEST_CALLS_MAX} requests"));
+        let body =
+            split(body).filter(|body| (1..=REQUEST_CALLS_MAX).contains(&body.items.len())).ok_or_else(malformed)?;
+        body.items.into_iter().try_for_each(|item| match Item::read(item) {
+            Item::Call { method, params, .. } => self.check_call(&method, params, endpoint.ends_with("/audit")),
+            Item::Refused => Err(malformed()),
+        })
+    }
+
+    fn check_call(&self, method: &str, params: Option<&RawValue>, is_audit: bool) -> Result<(), Refused> {
+        let rules = self.rules_for(method, is_audit)?;
+        let allows = |accounts| rules.iter().any(|rule| rule.accounts.contains(&accounts));
+        if allows(Accounts::All) {
+            return Ok(());
+        }
+        match synod_evm::sender(method, params.map(RawValue::get)) {
+            Some(Some(sender)) if !allows(Accounts::One(sender)) => {
+                Err(Refused::Forbidden(format!("this user may not send transactions of {sender}")))
+            }
+            Some(None) => Err(Refused::Forbidden("the transaction or its signature is not valid".into())),
+            _ => Ok(()),
+        }
+    }
+
+    /// The rules that allow `method`: at least one.
+    fn rules_for(&self, method: &str, is_audit: bool) -> Result<Vec<&Rule>, Refused> {
+        let matches =
+            |name: &String| name.strip_suffix('*').map_or(name == method, |prefix| method.starts_with(prefix));
+        let allows = |rule: &&Rule| (rule.audit || !is_audit) && rule.methods.iter().any(matches);
+        let rules: Vec<_> = self.0.iter().filter(allows).collect();
+        let role = if is_audit { " as an auditor" } else { "" };
+        if rules.is_empty() {
+            Err(Refused::Forbidden(format!("this user may not call {method:.64}{role}")))
+        } else {
+            Ok(rules)
+        }
+    }
+}
+
+/// The texts in a claim. `scope` lists them with spaces (RFC 8693, section 4.2).
+fn values<'c>(claims: &'c Value, name: &str) -> Vec<&'c str> {
+    match if name.starts_with('/') { claims.pointer(name) } else { claims.get(name) } {
+        Some(Value::String(words)) if name == "scope" => words.split(' ').collect(),
+        Some(Value::String(text)) => vec![text],
+        Some(Value::Array(all)) => all.iter().filter_map(Value::as_str).collect(),
+        _ => Vec::new(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::super::Settings;
+    use super::*;
+    use crate::sender::tests::{SENDER, SIGNED};
+
+    const RULES: &str = r#"
+        issuer = ""
+        audience = ""
+        rule = [
+            { claims = { groups = "readers" }, methods = ["eth_get*"], accounts = ["*"] },
+            { claims = { groups = "traders", scope = "send" }, methods = ["eth_*"], accounts_claim = "accounts" },
+            { claims = { "/realm/roles" = "auditors" }, methods = ["eth_getLogs"], audit = true },
+        ]"#;
+
+    fn allows(claims: &Value, endpoint: &str, body: &str) -> bool {
+        let settings: Settings = toml::from_str(RULES).unwrap();
+        User::new(&settings.rules, claims).and_then(|user| user.check(endpoint, body.as_bytes())).is_ok()
+    }
+
+    fn call(method: &str) -> String {
+        format!(r#"{{"id":1,"method":"{method}","params":["{}"]}}"#, SIGNED[0])
+    }
+
+    #[test]
+    fn a_rule_needs_all_its_claims() {
+        for (claims, expected) in [
+            (json!({"groups": ["x", "traders"], "scope": "openid send"}), true),
+            (json!({"groups": "traders", "scope": "send"}), true),
+            (json!({"groups": "traders"}), false),
+            (json!({"groups": "former traders", "scope": "send"}), false),
+            (json!({"groups": {"traders": "traders"}, "scope": "send"}), false),
+        ] {
+            assert_eq!(allows(&claims, "main", &call("eth_call")), expected, "{claims}");
+        }
+    }
+
+    #[test]
+    fn one_rule_must_allow_the_method_and_the_account() {
+        let trader = |accounts: Value| json!({"groups": ["readers", "traders"], "scope": "send", "accounts": accounts});
+        for method in ["eth_sendRawTransaction", "eth_sendRawTransactionSync", r"eth_\u0073endRawTransaction"] {
+            assert!(allows(&trader(json!([SENDER])), "main", &call(method)));
+            assert!(!allows(&trader(json!([Address::ZERO, "*"])), "main", &call(method)));
+        }
+    }
+
+    #[test]
+    fn auditing_needs_a_rule_of_its_own() {
+        assert!(!allows(&json!({"groups": "readers"}), "main/audit", &call("eth_getLogs")));
+        assert!(allows(&json!({"realm": {"roles": ["auditors"]}}), "main/audit", &call("eth_getLogs")));
+    }
+
+    #[test]
+    fn every_request_of_a_body_is_checked() {
+        let (reader, read) = (json!({"groups": "readers"}), call("eth_getLogs"));
+        assert!(allows(&reader, "main", &format!("[{read},{read}]")));
+        for body in [
+            format!("[{read},{}]", call("eth_call")),
+            format!(r#"[{read},{{"method":"eth_call"}}]"#),
+            format!(r#"[{read},[1,"eth_call",[]]]"#),
+            r#"{"id":1,"method":"eth_getLogs","method":"eth_call"}"#.into(),
+            format!("{read}{read}"),
+            "[]".into(),
+        ] {
+            assert!(!allows(&reader, "main", &body), "{body}");
+        }
+    }
+}
