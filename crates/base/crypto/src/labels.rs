@@ -25,6 +25,8 @@ pub const SEAL_VOTE: &str = "synod seal vote v1";
 pub const SEAL_COPY: &str = "synod seal copy v1";
 /// The key that seals data to a platform and a build. Context: the build, and a salt.
 pub const SEAL_PLATFORM: &str = "synod seal platform v1";
+/// The key that seals encapsulated requests and their responses, from the secret of one exchange. No context.
+pub const SEAL_EXCHANGE: &str = "synod seal exchange v1";
 /// The key for commit evidence. No context.
 pub const EVIDENCE: &str = "synod commit evidence v1";
 /// The check value of the application key. No context.
@@ -48,3 +50,7 @@ pub const SIGN_HEADER: &str = "synod block header v1";
 pub const SIGN_SERVICE_HISTORY: &str = "synod service history v1";
 /// The prefix of the evidence that a node signs for its entry in the node list.
 pub const SIGN_ADMISSION: &str = "synod node admission v1";
+/// The prefix of the HPKE key that a node signs for encapsulated requests.
+pub const SIGN_KEY_CONFIG: &str = "synod key configuration v1";
+/// The prefix of the hello that an actor signs for encapsulated requests.
+pub const SIGN_HELLO: &str = "synod encapsulated hello v1";

@@ -69,6 +69,11 @@ impl SealingKey {
         Self::new(&Zeroizing::new(derive(&*key.expose_scalar(), labels::SEAL_COPY, &[exporter])))
     }
 
+    /// The key for encapsulated requests and their responses. `secret` must be random, and used for one exchange.
+    pub fn exchange(secret: &[u8; 32]) -> Self {
+        Self::new(&Zeroizing::new(derive(secret, labels::SEAL_EXCHANGE, &[])))
+    }
+
     /// The key for data that only `build` may open, on the platform with `key`. `salt` must be random.
     pub fn platform(key: &PlatformKey, build: &[u8; 48], salt: &[u8; SALT_SIZE]) -> Self {
         Self::new(&Zeroizing::new(derive(&*key.expose_scalar(), labels::SEAL_PLATFORM, &[build, salt])))

@@ -8,6 +8,7 @@ use synod_types::{Decode, Digest, NodeId, Time};
 use tokio::time::timeout_at;
 
 use crate::governance::Governance;
+use crate::link::Channel;
 use crate::{Client, Link, LinkError, NodeEntry, Request, now};
 
 /// A node's evidence, and the binding that its report must contain.
@@ -30,25 +31,19 @@ impl Client {
     }
 
     async fn request_evidence(&self, node: &NodeEntry, network: Digest) -> Result<NodeEvidence, LinkError> {
-        Link::connect(node.address, &self.tls()).await?.evidence(network).await
+        self.connect_unchecked(node, crate::Purpose::Application).await?.evidence(network).await
     }
 }
 
 impl Link {
     /// Requests evidence that is bound to this connection.
     async fn evidence(&mut self, network: Digest) -> Result<NodeEvidence, LinkError> {
-        let (certificate, exporter) = self.channel()?;
+        let Channel { certificate, exporter } = self.channel.clone().ok_or(LinkError::Closed)?;
         let key = Certificate::from_der(certificate)
             .map_err(|_| LinkError::MalformedResponse("a malformed certificate"))?
             .spki_digest();
         let nonce = random_bytes();
-        self.push(&Request::get(format!("/node/attestation/{}", Digest(nonce).to_hex())));
-        let response = loop {
-            self.exchange().await?;
-            if let Some(response) = self.next_response()? {
-                break response;
-            }
-        };
+        let response = self.ask(&Request::get(format!("/node/attestation/{}", Digest(nonce).to_hex()))).await?;
         if !response.is_success() {
             let hint = response.error().and_then(|error| error.hint);
             return Err(LinkError::Refused { message: response.summary(), hint });

@@ -18,8 +18,8 @@ use crate::attestation::Requirement;
 use crate::hedge::{Failed, HEDGES_MAX};
 use crate::nodes::{Node, Nodes};
 use crate::{
-    ClientError, Identity, LinkError, Method, Network, NodeEntry, NodeStatus, Outcome, Purpose, Request, RequestIds,
-    Response, StateUsage, tls_config,
+    ClientError, Identity, Link, LinkError, Method, Network, NodeEntry, NodeStatus, Outcome, Purpose, Request,
+    RequestIds, Response, StateUsage, encapsulated, tls_config,
 };
 
 /// The behaviour of a client.
@@ -214,9 +214,25 @@ impl Client {
         *self.inner.requirement.write().unwrap_or_else(PoisonError::into_inner) = requirement;
     }
 
-    /// The TLS settings, for use with [`crate::Link`].
-    pub fn tls(&self) -> Arc<rustls::ClientConfig> {
-        Arc::clone(&self.inner.credentials.read().unwrap_or_else(PoisonError::into_inner).tls)
+    /// Opens a link of its own to `node`, which must meet the [requirement](Self::require).
+    ///
+    /// # Errors
+    /// If the node is unreachable, is not part of the service, or does not meet it.
+    pub async fn connect(&self, node: &NodeEntry, purpose: Purpose) -> Result<Link, LinkError> {
+        let mut link = self.connect_unchecked(node, purpose).await?;
+        if let Some(requirement) = self.requirement() {
+            requirement.check(&mut link).await?;
+        }
+        Ok(link)
+    }
+
+    pub(crate) async fn connect_unchecked(&self, node: &NodeEntry, purpose: Purpose) -> Result<Link, LinkError> {
+        let Credentials { identity, tls } = self.credentials();
+        if !node.is_encapsulated {
+            return Link::connect_for(purpose, node.address, &tls).await;
+        }
+        let (pipe, channel) = encapsulated::connect(&node.url, purpose, &self.inner.service, identity).await?;
+        Ok(Link::over(pipe, channel))
     }
 
     fn credentials(&self) -> Credentials {

@@ -9,9 +9,11 @@ use rustls::crypto::aws_lc_rs::sign::any_supported_type;
 use rustls::sign::{CertifiedKey, SigningKey};
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
+use synod_crypto::{Algorithm, Certificate};
 use zeroize::Zeroizing;
 
 use crate::ClientError;
+use crate::governance::statement::fixed_size;
 use crate::pkcs11::{self, DeviceKey, Uri};
 
 /// An actor's certificate chain and private key. `Debug` prints neither.
@@ -88,6 +90,13 @@ impl Identity {
         let other = || ClientError::KeyRefused(rustls::Error::General("the key type is not supported".into()));
         let signer = key.choose_scheme(&schemes).ok_or_else(other)?;
         signer.sign(message).map_err(ClientError::KeyRefused)
+    }
+
+    /// Like [`Self::sign`], with ECDSA signatures as `r || s`.
+    pub(crate) fn sign_fixed(&self, message: &[u8]) -> Result<Vec<u8>, ClientError> {
+        let leaf = self.certificates.first().and_then(|der| Certificate::from_der(der.to_vec()).ok());
+        let (algorithm, signature) = (leaf.and_then(|leaf| Algorithm::of_spki(leaf.spki_der())), self.sign(message)?);
+        Ok(algorithm.and_then(|algorithm| fixed_size(algorithm, &signature)).unwrap_or(signature))
     }
 
     /// The certificates and the key, for TLS.

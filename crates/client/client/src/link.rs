@@ -17,7 +17,6 @@ use synod_types::{GOVERNANCE_NAME, NodeId};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
-use tokio_rustls::client::TlsStream;
 
 use crate::{Request, Response, response};
 
@@ -31,6 +30,14 @@ pub enum LinkError {
         address: SocketAddr,
         /// The error.
         source: Arc<io::Error>,
+    },
+    /// The node's key could not be fetched through its proxy.
+    #[error("cannot reach a node through {url}: {reason}")]
+    Proxy {
+        /// The node's URL.
+        url: String,
+        /// The reason.
+        reason: String,
     },
     /// The connection failed.
     #[error("the connection failed")]
@@ -65,12 +72,28 @@ pub enum LinkError {
 
 /// A connection with requests in flight.
 #[derive(Debug)]
-pub struct Link<S = TlsStream<TcpStream>> {
+pub struct Link<S = Box<dyn Transport>> {
     stream: S,
+    /// `None` over a stream of the caller.
+    pub(crate) channel: Option<Channel>,
     output: BytesMut,
     flushed: bool,
     input: BytesMut,
     in_flight: usize,
+}
+
+/// The stream of a link: TLS, or encapsulated messages.
+pub trait Transport: AsyncRead + AsyncWrite + Unpin + Send + std::fmt::Debug {}
+
+impl<S: AsyncRead + AsyncWrite + Unpin + Send + std::fmt::Debug> Transport for S {}
+
+/// What a node's evidence is bound to.
+#[derive(Clone, Debug)]
+pub(crate) struct Channel {
+    /// The node's certificate, DER.
+    pub certificate: Vec<u8>,
+    /// The `tls-exporter` value (RFC 9266), or what stands for it.
+    pub exporter: [u8; 32],
 }
 
 /// The endpoint of a connection. Nodes reserve capacity for governance, and serve the paths of each endpoint only on
@@ -112,35 +135,43 @@ impl Link {
         address: SocketAddr,
         tls: &Arc<rustls::ClientConfig>,
     ) -> Result<Self, LinkError> {
-        connect(purpose, address, tls).await.map(Self::new)
-    }
-
-    /// The node's certificate, DER, and the connection's `tls-exporter` value (RFC 9266).
-    pub(crate) fn channel(&self) -> Result<(Vec<u8>, [u8; 32]), LinkError> {
-        let connection = self.stream.get_ref().1;
+        let failed = |source: io::Error| LinkError::NotConnected { address, source: Arc::new(source) };
+        let stream = TcpStream::connect(address).await.map_err(failed)?;
+        stream.set_nodelay(true).map_err(failed)?;
+        let stream =
+            TlsConnector::from(Arc::clone(tls)).connect(purpose.server_name(address), stream).await.map_err(failed)?;
+        let connection = stream.get_ref().1;
         let certificate = connection.peer_certificates().and_then(<[_]>::first).map(|der| der.to_vec());
         let exporter = connection.export_keying_material([0; 32], synod_attest::TLS_EXPORTER_LABEL, None);
-        certificate.zip(exporter.ok()).ok_or(LinkError::Closed)
+        let (certificate, exporter) = certificate.zip(exporter.ok()).ok_or(LinkError::Closed)?;
+        Ok(Self::over(stream, Channel { certificate, exporter }))
     }
-}
 
-/// Connects to a node with mutual TLS.
-pub(crate) async fn connect(
-    purpose: Purpose,
-    address: SocketAddr,
-    tls: &Arc<rustls::ClientConfig>,
-) -> Result<TlsStream<TcpStream>, LinkError> {
-    let failed = |source: io::Error| LinkError::NotConnected { address, source: Arc::new(source) };
-    let stream = TcpStream::connect(address).await.map_err(failed)?;
-    stream.set_nodelay(true).map_err(failed)?;
-    let name = purpose.server_name(address);
-    TlsConnector::from(Arc::clone(tls)).connect(name, stream).await.map_err(failed)
+    pub(crate) fn over(stream: impl Transport + 'static, channel: Channel) -> Self {
+        Self { channel: Some(channel), ..Self::new(Box::new(stream)) }
+    }
+
+    /// The stream of a link without requests in flight.
+    pub(crate) fn into_stream(self) -> Box<dyn Transport> {
+        self.stream
+    }
+
+    /// Sends the only request in flight, and waits for its response.
+    pub(crate) async fn ask(&mut self, request: &Request) -> Result<Response, LinkError> {
+        self.push(request);
+        loop {
+            self.exchange().await?;
+            if let Some(response) = self.next_response()? {
+                return Ok(response);
+            }
+        }
+    }
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Link<S> {
     /// Creates a link over an established stream.
     pub fn new(stream: S) -> Self {
-        Self { stream, output: BytesMut::new(), flushed: true, input: BytesMut::new(), in_flight: 0 }
+        Self { stream, channel: None, output: BytesMut::new(), flushed: true, input: BytesMut::new(), in_flight: 0 }
     }
 
     /// Queues a request; [`Link::exchange`] sends it.
@@ -216,6 +247,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Link<S> {
         while size < READ_ROUND_BYTES {
             let mut buffer = ReadBuf::uninit(&mut chunk);
             match Pin::new(&mut self.stream).poll_read(cx, &mut buffer) {
+                // The responses before it count. The stream reports its end again.
+                Poll::Ready(Err(_)) if size > 0 => break,
                 Poll::Ready(Err(error)) => return Poll::Ready(Err(broken(error))),
                 Poll::Ready(Ok(())) if buffer.filled().is_empty() && size == 0 => {
                     return Poll::Ready(Err(LinkError::Closed));

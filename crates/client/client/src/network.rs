@@ -11,6 +11,9 @@
 //! ```
 //!
 //! Paths are relative to the file. `dir` is set for nodes on this machine.
+//!
+//! With `"encapsulate": true`, the URLs are those of proxies that end TLS, such as `https://proxy.example/node-1`. The client then
+//! encrypts and signs its requests for the enclaves.
 
 use std::io::ErrorKind;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs};
@@ -41,8 +44,10 @@ pub struct NodeEntry {
     pub id: NodeId,
     /// The node's URL as written in the network file.
     pub url: String,
-    /// The node's address. With port 0 if its host name has none.
+    /// The node's address. With port 0 if its host name has none, or if it is behind a proxy.
     pub address: SocketAddr,
+    /// Whether requests are [encapsulated](synod_encapsulation), and sent to the URL.
+    pub is_encapsulated: bool,
     /// Its directory, if it runs on this machine.
     pub dir: Option<PathBuf>,
 }
@@ -70,9 +75,9 @@ impl Network {
     /// As [`Network::load`].
     pub fn load_as(path: impl AsRef<Path>, identity: Option<&Path>) -> Result<Self, ClientError> {
         let (file, base) = read_file(path.as_ref())?;
-        let NetworkFile { service_certificate, identity: own, nodes } = file;
+        let NetworkFile { service_certificate, identity: own, nodes, encapsulate } = file;
         // Report errors in the file itself before errors in the files that it refers to.
-        let nodes = resolve(nodes, path.as_ref(), &base)?;
+        let nodes = resolve(nodes, encapsulate, path.as_ref(), &base)?;
         Ok(Self {
             service: read_certificates("service certificate", &base.join(service_certificate))?.swap_remove(0),
             identity: match identity {
@@ -95,10 +100,10 @@ fn read_file(path: &Path) -> Result<(NetworkFile, PathBuf), ClientError> {
     Ok((file, path.parent().unwrap_or(Path::new(".")).to_path_buf()))
 }
 
-fn resolve(nodes: Vec<NodeLine>, path: &Path, base: &Path) -> Result<Vec<NodeEntry>, ClientError> {
-    let nodes: Result<Vec<_>, _> = nodes.into_iter().map(|node| node.resolve(base)).collect();
+fn resolve(nodes: Vec<NodeLine>, encapsulate: bool, path: &Path, base: &Path) -> Result<Vec<NodeEntry>, ClientError> {
+    let nodes: Result<Vec<_>, _> = nodes.into_iter().map(|node| node.resolve(encapsulate, base)).collect();
     let nodes = nodes.map_err(|reason| not_valid(path, reason))?;
-    match nodes.iter().all(|node| node.address == NO_ADDRESS) {
+    match nodes.iter().all(|node| node.address == NO_ADDRESS && !node.is_encapsulated) {
         true => Err(not_valid(path, "no host name in it has an address".into())),
         false => Ok(nodes),
     }
@@ -135,6 +140,9 @@ pub struct NetworkFile {
     pub identity: IdentityFiles,
     /// The nodes.
     pub nodes: Vec<NodeLine>,
+    /// Whether the nodes are behind proxies that end TLS.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub encapsulate: bool,
 }
 
 /// The paths of a client's certificate and key.
@@ -161,18 +169,36 @@ pub struct NodeLine {
 }
 
 impl NodeLine {
-    fn resolve(self, base: &Path) -> Result<NodeEntry, String> {
+    fn resolve(self, is_encapsulated: bool, base: &Path) -> Result<NodeEntry, String> {
+        let address = if is_encapsulated { self.check_proxy().map(|()| NO_ADDRESS) } else { self.address() }?;
+        Ok(NodeEntry {
+            id: NodeId(self.id),
+            url: self.url,
+            address,
+            is_encapsulated,
+            dir: self.dir.map(|dir| base.join(dir)),
+        })
+    }
+
+    fn address(&self) -> Result<SocketAddr, String> {
         let place = self.url.strip_prefix("https://").ok_or(format!("{} does not begin with https://", self.url))?;
-        let address = match place.trim_end_matches('/').to_socket_addrs() {
-            Ok(mut addresses) => addresses.next(),
+        match place.trim_end_matches('/').to_socket_addrs() {
+            Ok(mut addresses) => Ok(addresses.next().unwrap_or(NO_ADDRESS)),
             Err(error) if error.kind() == ErrorKind::InvalidInput => {
-                return Err(format!("{} names no address: {error}", self.url));
+                Err(format!("{} names no address: {error}", self.url))
             }
             // One unknown host name must not keep clients from the other nodes.
-            Err(_) => None,
-        };
-        let address = address.unwrap_or(NO_ADDRESS);
-        Ok(NodeEntry { id: NodeId(self.id), url: self.url, address, dir: self.dir.map(|dir| base.join(dir)) })
+            Err(_) => Ok(NO_ADDRESS),
+        }
+    }
+
+    fn check_proxy(&self) -> Result<(), String> {
+        let is_valid = |url: hyper::Uri| matches!(url.scheme_str(), Some("http" | "https")) && url.query().is_none();
+        self.url
+            .parse()
+            .is_ok_and(is_valid)
+            .then_some(())
+            .ok_or_else(|| format!("{} is not the URL of a proxy", self.url))
     }
 }
 
@@ -187,7 +213,7 @@ mod tests {
     fn an_unknown_host_name_disables_only_its_node() {
         let nodes = |urls: &[&str]| {
             let line = |(id, url): (u64, &&str)| NodeLine { id, url: (*url).to_owned(), dir: None };
-            resolve((1..).zip(urls).map(line).collect(), Path::new("n"), Path::new(""))
+            resolve((1..).zip(urls).map(line).collect(), false, Path::new("n"), Path::new(""))
         };
         // No resolver looks for a name with an empty part.
         let found = nodes(&["https://a..b:7", "https://127.0.0.1:7"]).unwrap();
@@ -229,7 +255,7 @@ mod tests {
     fn only_running_local_nodes_have_a_process_id() {
         let dir = tempfile::tempdir().unwrap();
         let (id, url, address) = (NodeId(1), "https://127.0.0.1:1".to_owned(), ([127, 0, 0, 1], 1).into());
-        let remote = NodeEntry { id, url, address, dir: None };
+        let remote = NodeEntry { id, url, address, is_encapsulated: false, dir: None };
         assert_eq!(remote.pid(), None);
         let local = NodeEntry { dir: Some(dir.path().into()), ..remote };
         assert_eq!(local.pid(), None);

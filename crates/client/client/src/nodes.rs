@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::{Client, Connection, Link, LinkError, NodeEntry};
+use crate::{Client, Connection, LinkError, NodeEntry};
 
 /// The nodes of a client, at least one.
 #[derive(Debug)]
@@ -36,7 +36,7 @@ impl Nodes {
     pub fn new(entries: Vec<NodeEntry>, before: Option<&Self>) -> Self {
         let same = |entry: &NodeEntry| {
             let known = before.into_iter().flat_map(|before| &before.0);
-            known.into_iter().find(|node| (node.entry.id, node.entry.address) == (entry.id, entry.address))
+            known.into_iter().find(|node| node.entry == *entry)
         };
         let node = |entry: NodeEntry| {
             let health = same(&entry).map_or_else(Arc::default, |node| Arc::clone(&node.health));
@@ -110,11 +110,7 @@ impl Node {
                 return Ok(best.clone());
             }
         }
-        let mut link = Link::connect_for(options.purpose, self.entry.address, &client.tls()).await?;
-        if let Some(requirement) = client.requirement() {
-            requirement.check(&mut link).await?;
-        }
-        let fresh = Connection::drive(link);
+        let fresh = Connection::drive(client.connect(&self.entry, options.purpose).await?);
         let connections = &mut self.lock().connections;
         if connections.len() < options.connections {
             connections.push(fresh.clone());
@@ -148,8 +144,13 @@ mod tests {
     use super::*;
 
     fn nodes(count: u64) -> Nodes {
-        let entry =
-            |id| NodeEntry { id: NodeId(id), url: String::new(), address: ([127, 0, 0, 1], 7).into(), dir: None };
+        let entry = |id| NodeEntry {
+            id: NodeId(id),
+            url: String::new(),
+            address: ([127, 0, 0, 1], 7).into(),
+            is_encapsulated: false,
+            dir: None,
+        };
         Nodes::new((1..=count).map(entry).collect(), None)
     }
 

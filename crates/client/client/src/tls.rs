@@ -37,6 +37,13 @@ fn build(service: &CertificateDer<'_>, key: CertifiedKey) -> Result<ClientConfig
     Ok(config)
 }
 
+/// Checks that `service` has issued a node's `certificates`, as in a handshake.
+pub(crate) fn verify_node(service: &CertificateDer<'_>, certificates: &[bytes::Bytes]) -> Result<(), Error> {
+    let certificates: Vec<_> = certificates.iter().map(|der| CertificateDer::from_slice(der)).collect();
+    let (own, between) = certificates.split_first().ok_or(Error::NoCertificatesPresented)?;
+    ServicePin::new(service, Arc::new(aws_lc_rs::default_provider()))?.verify(own, between, UnixTime::now())
+}
+
 /// Accepts certificates that the service signed, with any server name.
 #[derive(Debug)]
 struct ServicePin {
@@ -50,6 +57,17 @@ impl ServicePin {
         roots.add(service.clone().into_owned())?;
         Ok(Self { roots, provider })
     }
+
+    fn verify(&self, node: &CertificateDer<'_>, between: &[CertificateDer<'_>], now: UnixTime) -> Result<(), Error> {
+        let algorithms = self.provider.signature_verification_algorithms.all;
+        verify_server_cert_signed_by_trust_anchor(
+            &ParsedCertificate::try_from(node)?,
+            &self.roots,
+            between,
+            now,
+            algorithms,
+        )
+    }
 }
 
 impl ServerCertVerifier for ServicePin {
@@ -61,10 +79,7 @@ impl ServerCertVerifier for ServicePin {
         _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let algorithms = self.provider.signature_verification_algorithms.all;
-        let node = ParsedCertificate::try_from(end_entity)?;
-        verify_server_cert_signed_by_trust_anchor(&node, &self.roots, intermediates, now, algorithms)?;
-        Ok(ServerCertVerified::assertion())
+        self.verify(end_entity, intermediates, now).map(|()| ServerCertVerified::assertion())
     }
 
     fn verify_tls12_signature(

@@ -22,6 +22,7 @@ use tokio::sync::mpsc::unbounded_channel;
 use zeroize::Zeroizing;
 
 use crate::client::attestation::Attester;
+use crate::client::encapsulated::Encapsulation;
 use crate::client::expiry;
 use crate::client::governance::GovernanceApi;
 use crate::client::governance::log::{Contents, LOG_BYTES_MAX};
@@ -200,6 +201,7 @@ impl Enclave {
             handshakes,
             client_tls: tls::client_tls(&credentials)?,
             peer_tls: tls::peer_tls(&credentials, Arc::clone(&nodes), service.calendar.clone())?,
+            encapsulation: Encapsulation::new(keys.own.clone(), credentials.clone()),
             dialler: Dialler::new(credentials, Arc::clone(&nodes), service.calendar.clone())?,
             nodes: Arc::clone(&nodes),
             keys: Arc::clone(&keys),

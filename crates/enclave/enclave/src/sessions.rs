@@ -19,6 +19,7 @@ use tokio::time::{MissedTickBehavior, interval};
 use tokio_rustls::TlsAcceptor;
 
 use crate::client::calls::Submitted;
+use crate::client::encapsulated::{self, Encapsulation};
 use crate::client::identity::Identity;
 use crate::client::purpose::Purpose;
 use crate::client::service::Service;
@@ -80,6 +81,8 @@ pub struct Context {
     pub dialler: Dialler,
     /// What other nodes need to start.
     pub keys: Arc<KeyProvider>,
+    /// The keys for requests that arrive through a proxy.
+    pub encapsulation: Encapsulation,
     /// This node.
     pub own: Peer,
     /// This node's clock.
@@ -153,7 +156,10 @@ impl Sessions {
                         return;
                     }
                 }
-                _ = tick.tick() => self.context.service.waits.expire(Instant::now()),
+                _ = tick.tick() => {
+                    self.context.service.waits.expire(Instant::now());
+                    self.context.encapsulation.keys.expire(Instant::now());
+                }
             }
         }
     }
@@ -259,19 +265,32 @@ impl Sessions {
         let accepted = self.context.handshakes.run(async move {
             let tls = accepting.await?;
             let connection = tls.get_ref().1;
-            let presented = connection.peer_certificates().unwrap_or_default().iter().map(|der| der.to_vec()).collect();
             let is_h2 = connection.alpn_protocol() == Some(b"h2");
+            let identity = match connection.peer_certificates() {
+                Some(presented) => {
+                    let presented = presented.iter().map(|der| der.to_vec()).collect();
+                    Identity::authenticate(&service, presented, exporter(connection)?)
+                }
+                None if is_h2 => Err(encapsulated::certificate_required()),
+                None => return Ok((tls, None)),
+            };
             let protocol = if is_h2 { Protocol::Http2 } else { Protocol::Http1 };
             let purpose = Purpose::of(connection.server_name());
-            let identity = Identity::authenticate(&service, presented, exporter(connection)?);
-            Ok((tls, Handshake { identity, purpose, protocol }))
+            Ok((tls, Some(Handshake { identity, purpose, protocol })))
         });
         let metrics = &self.context.service.metrics;
         let (tls, handshake) = accepted.await.inspect_err(|_| metrics.handshakes_failed.count())?;
         metrics.connections.count();
+        let serve = async {
+            match handshake {
+                Some(handshake) => client::serve(tls, Arc::clone(&self.context.service), handshake).await,
+                // Other connections need not reserve its memory.
+                None => Box::pin(encapsulated::serve(tls, &self.context)).await,
+            }
+        };
         tokio::select! {
             biased;
-            result = client::serve(tls, Arc::clone(&self.context.service), handshake) => result,
+            result = serve => result,
             // Its reads must not delay those of others.
             () = closed => Err(io::ErrorKind::ConnectionReset.into()),
         }

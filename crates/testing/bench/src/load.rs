@@ -124,8 +124,7 @@ impl<W: Workload> LoadConnection<W> {
         let give_up_at = Instant::now() + RECONNECT_FOR;
         let mut place = self.home;
         loop {
-            let tls = self.shared.client.tls();
-            let attempt = Link::connect(nodes[place % nodes.len()].address, &tls);
+            let attempt = self.shared.client.connect(&nodes[place % nodes.len()], synod_client::Purpose::Application);
             let error = match timeout(CONNECT_WITHIN, attempt).await {
                 Ok(Ok(link)) => return Ok(link),
                 Ok(Err(error)) => error,

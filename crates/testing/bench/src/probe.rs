@@ -8,7 +8,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use synod_client::{Client, Connection, LinkError, Request};
+use synod_client::{Client, Connection, LinkError, Purpose, Request};
 use synod_types::TxId;
 use tokio::task::JoinSet;
 
@@ -32,7 +32,7 @@ impl Prober {
     pub(crate) async fn new(client: Client, tally: Rc<RefCell<Tally>>) -> Rc<Self> {
         let mut connections = Vec::new();
         for node in client.nodes() {
-            connections.push(Connection::open(node.address, &client.tls()).await.ok());
+            connections.push(client.connect(&node, Purpose::Application).await.ok().map(Connection::drive));
         }
         let state = RefCell::new(State { next_at: Instant::now(), in_flight: 0 });
         Rc::new(Self { client, connections: RefCell::new(connections), state, tally })
@@ -67,12 +67,12 @@ impl Prober {
     async fn all_have(&self, txid: TxId) -> bool {
         let mut asked = JoinSet::new();
         for (place, connection) in self.connections.borrow().iter().enumerate() {
-            let (connection, address) = (connection.clone(), self.client.nodes()[place].address);
-            let tls = self.client.tls();
+            let (connection, client, node) =
+                (connection.clone(), self.client.clone(), self.client.nodes().swap_remove(place));
             asked.spawn_local(async move {
                 let connection = match connection.filter(Connection::is_open) {
                     Some(connection) => connection,
-                    None => Connection::open(address, &tls).await?,
+                    None => Connection::drive(client.connect(&node, Purpose::Application).await?),
                 };
                 let answer = connection.send(Request::get(PROBE_PATH).at_least(txid)).await?;
                 Ok::<_, LinkError>((place, connection, answer))

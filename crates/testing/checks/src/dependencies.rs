@@ -37,6 +37,7 @@ const MAY_NAME: &[(&str, &[&str])] = &[
     ("synod-log", &["synod-types", "synod-crypto", "synod-kv", "synod-worker"]),
     ("synod-evm", &["synod-types", "synod-crypto", "synod-kv", "synod-worker"]),
     ("synod-tee", &["synod-types", "synod-crypto", "synod-attest"]),
+    ("synod-encapsulation", &["synod-types", "synod-crypto"]),
     (
         "synod-enclave",
         &[
@@ -50,11 +51,15 @@ const MAY_NAME: &[(&str, &[&str])] = &[
             "synod-node",
             "synod-attest",
             "synod-tee",
+            "synod-encapsulation",
             "synod-threshold",
         ],
     ),
     ("synod-host", &["synod-types"]),
-    ("synod-client", &["synod-types", "synod-crypto", "synod-attest", "synod-ledger", "synod-governance"]),
+    (
+        "synod-client",
+        &["synod-types", "synod-crypto", "synod-attest", "synod-ledger", "synod-governance", "synod-encapsulation"],
+    ),
     ("synod-gateway", &["synod-types", "synod-crypto", "synod-evm", "synod-client"]),
     (
         "synod",

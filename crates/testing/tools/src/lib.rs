@@ -68,6 +68,11 @@ pub fn openid() -> PathBuf {
     install("openid", &["package.json", "package-lock.json", "logins.test.mjs"], |folder| vec![npm_ci(folder)])
 }
 
+/// The script of a proxy that ends TLS, for `node`.
+pub fn proxy() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("proxy.mjs")
+}
+
 fn npm_ci(folder: &Path) -> Command {
     let mut npm = command("npm");
     npm.args(["ci", "--ignore-scripts", "--no-audit", "--no-fund", "--loglevel", "error"]).current_dir(folder);

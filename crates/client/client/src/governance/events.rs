@@ -8,14 +8,12 @@ use std::time::Duration;
 
 use bytes::{Buf, BytesMut};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
-use tokio_rustls::client::TlsStream;
 
 use super::sse::{Parser, ServerEvent};
 use super::{GovernanceError, Refusal};
 use crate::response::{Head, read_head};
-use crate::{Client, LinkError, Purpose, Response, link};
+use crate::{Client, LinkError, Purpose, Response, Transport};
 
 /// An endless stream of governance events.
 #[derive(Debug)]
@@ -66,11 +64,9 @@ impl EventStream {
             Some(open) => open,
             None => {
                 let nodes = self.client.nodes();
-                let address = nodes[self.place % nodes.len()].address;
                 let begin = async {
-                    let tls = self.client.tls();
-                    let stream = link::connect(Purpose::Governance, address, &tls);
-                    OpenStream::begin(stream.await.map_err(GovernanceError::Events)?, self.after.as_deref()).await
+                    let link = self.client.connect(&nodes[self.place % nodes.len()], Purpose::Governance).await;
+                    OpenStream::begin(link.map_err(GovernanceError::Events)?.into_stream(), self.after.as_deref()).await
                 };
                 let silent = |_| GovernanceError::Events(LinkError::TimedOut);
                 let mut open = timeout(BEGUN_WITHIN, begin).await.map_err(silent)??;
@@ -90,7 +86,7 @@ impl EventStream {
 /// A streaming response.
 #[derive(Debug)]
 struct OpenStream {
-    stream: TlsStream<TcpStream>,
+    stream: Box<dyn Transport>,
     /// The transaction at which the stream started.
     began: Option<String>,
     input: BytesMut,
@@ -98,7 +94,7 @@ struct OpenStream {
 }
 
 impl OpenStream {
-    async fn begin(mut stream: TlsStream<TcpStream>, after: Option<&str>) -> Result<Self, GovernanceError> {
+    async fn begin(mut stream: Box<dyn Transport>, after: Option<&str>) -> Result<Self, GovernanceError> {
         let last = after.map(|id| format!("last-event-id: {id}\r\n")).unwrap_or_default();
         let request = format!("GET /gov/events HTTP/1.1\r\nhost: synod\r\naccept: text/event-stream\r\n{last}\r\n");
         stream.write_all(request.as_bytes()).await.map_err(broken)?;
@@ -113,7 +109,7 @@ impl OpenStream {
         }
     }
 
-    async fn begun(mut stream: TlsStream<TcpStream>, mut input: BytesMut, head: Head) -> Result<Self, GovernanceError> {
+    async fn begun(mut stream: Box<dyn Transport>, mut input: BytesMut, head: Head) -> Result<Self, GovernanceError> {
         if head.status == 200 {
             return Ok(Self {
                 stream,
@@ -146,7 +142,7 @@ impl OpenStream {
     }
 }
 
-async fn read(stream: &mut TlsStream<TcpStream>, input: &mut BytesMut) -> Result<(), GovernanceError> {
+async fn read(stream: &mut Box<dyn Transport>, input: &mut BytesMut) -> Result<(), GovernanceError> {
     // Nodes send at least a comment every fifteen seconds.
     match timeout(SILENCE_MAX, stream.read_buf(input)).await {
         Err(_) => Err(GovernanceError::Events(LinkError::TimedOut)),

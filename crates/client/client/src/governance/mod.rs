@@ -10,7 +10,7 @@
 mod events;
 mod refusal;
 mod sse;
-mod statement;
+pub(crate) mod statement;
 
 pub use events::EventStream;
 pub use refusal::{GovernanceError, Refusal};

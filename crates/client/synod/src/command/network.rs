@@ -63,6 +63,7 @@ pub fn new(args: &NetworkNewArgs, json: bool) -> Result<(), Failure> {
     write(&args.out.join(GENESIS), to_toml(&genesis.constitution).as_bytes(), Access::Public)?;
     let identity = std::path::absolute(&args.identity).hint("choose another file with --identity")?;
     let clients = NetworkFile {
+        encapsulate: false,
         service_certificate: SERVICE_CERTIFICATE.into(),
         identity: IdentityFiles { certificate: identity.with_extension("crt"), key: identity.with_extension("key") },
         nodes: genesis

@@ -348,6 +348,7 @@ mod tests {
 
     fn line(role: Option<&str>) -> NodeLine {
         let entry = NodeEntry {
+            is_encapsulated: false,
             id: NodeId(2),
             url: "https://127.0.0.1:7".into(),
             address: "127.0.0.1:7".parse().unwrap(),

@@ -146,7 +146,8 @@ impl NetworkDir {
         let mut lines: Vec<_> = lines.collect();
         lines.extend(self.remote_lines(nodes));
         let identity = identity.or_else(|| Some(self.earlier()?.identity)).unwrap_or_else(|| self.made_identity());
-        let file = NetworkFile { service_certificate: SERVICE_CERTIFICATE.into(), identity, nodes: lines };
+        let file =
+            NetworkFile { service_certificate: SERVICE_CERTIFICATE.into(), identity, nodes: lines, encapsulate: false };
         let text = serde_json::to_string_pretty(&file).expect("paths of ours are text");
         write(&self.network_file(), text.as_bytes(), Access::Public)
     }

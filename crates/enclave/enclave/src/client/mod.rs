@@ -5,6 +5,7 @@ pub mod actors;
 pub mod attestation;
 pub mod calls;
 pub mod connection;
+pub mod encapsulated;
 pub mod expiry;
 pub mod governance;
 pub mod governance_tables;

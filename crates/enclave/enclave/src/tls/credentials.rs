@@ -43,6 +43,11 @@ impl Credentials {
         *shown = Arc::new(CertifiedKey::new(certificates, Arc::clone(&shown.key)));
     }
 
+    /// The current certificates.
+    pub fn certificates(&self) -> Vec<CertificateDer<'static>> {
+        self.0.now().cert.clone()
+    }
+
     /// The resolver for listeners.
     pub fn server(&self) -> Arc<dyn ResolvesServerCert> {
         Arc::<Shown>::clone(&self.0)

@@ -183,6 +183,11 @@ struct AnyKey {
 }
 
 impl ClientCertVerifier for AnyKey {
+    /// Proxies have none: see [`crate::client::encapsulated`].
+    fn client_auth_mandatory(&self) -> bool {
+        false
+    }
+
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &[]
     }

@@ -94,14 +94,6 @@ async fn any_proven_key_completes_the_handshake() {
     assert_eq!(key_id(shown).unwrap(), certificate.actor_id());
 }
 
-#[tokio::test]
-async fn clients_without_a_certificate_are_rejected() {
-    let service = ServiceKey::generate();
-    let (credentials, ..) = node(&service, 1);
-    let client = client_builder(&service).with_no_client_auth();
-    assert_eq!(refused(Arc::new(client), client_tls(&credentials).unwrap()).await, Error::NoCertificatesPresented);
-}
-
 /// Presents a certificate without having its key.
 #[derive(Debug)]
 struct Thief(Arc<CertifiedKey>);

@@ -127,12 +127,16 @@ fn unknown_certificates_and_malformed_tls_are_rejected() {
             assert_closed(door, bytes);
         }
     }
-    let anonymous = Tls::connect(&sandbox.nodes[0].address, None, &[b"http/1.1"]).and_then(|mut tls| {
-        tls.write_all(b"GET /node/status HTTP/1.1\r\nhost: a\r\n\r\n")?;
-        let mut answer = [0; 1];
-        tls.read_exact(&mut answer)
-    });
-    assert!(anonymous.is_err(), "a client without a certificate is not served");
+    let garbage = [&b"POST /encapsulated HTTP/1.1\r\nhost: a\r\ncontent-length: 4096\r\n\r\n"[..], &noise].concat();
+    for (request, code) in [
+        (&b"GET /node/status HTTP/1.1\r\nhost: a\r\n\r\n"[..], "CertificateRequired"),
+        (&garbage, "EncapsulationNotValid"),
+    ] {
+        let mut anonymous = Tls::connect(&sandbox.nodes[0].address, None, &[b"http/1.1"]).unwrap();
+        anonymous.write_all(request).unwrap();
+        let answer = String::from_utf8(anonymous.read_rest()).unwrap();
+        assert!(answer.starts_with("HTTP/1.1 40") && answer.contains(code), "{answer}");
+    }
     let participant = Tls::connect(&peer_door, Some(&sandbox.identity), &[b"synod-peer/5"]).and_then(|mut tls| {
         tls.write_all(&noise)?;
         let mut answer = [0; 1];

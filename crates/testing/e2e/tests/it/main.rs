@@ -20,6 +20,7 @@ mod membership;
 mod pause;
 mod privacy_groups;
 mod provisioning;
+mod proxy;
 mod readers;
 mod receipts;
 mod recovery;

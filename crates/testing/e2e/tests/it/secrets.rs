@@ -1,6 +1,7 @@
 //! The host never sees private data in plain text.
 
 use std::fs;
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -154,13 +155,32 @@ pub struct Haystack {
 }
 
 impl Haystack {
-    fn read(file: &Path) -> Self {
+    pub fn read(file: &Path) -> Self {
         Self::new(fs::read(file).unwrap_or_else(|error| panic!("{}: {error}", file.display())))
     }
 
     pub fn new(bytes: Vec<u8>) -> Self {
         let joined = bytes.iter().copied().filter(|byte| !b"\r\n".contains(byte)).collect();
         Self { bytes, joined }
+    }
+
+    /// All memory that a process can write. `None`, with a note, if this user may not read it: nodes let only root do so.
+    pub fn memory_of(pid: u32) -> Option<Self> {
+        let opened = fs::File::open(format!("/proc/{pid}/mem"));
+        let memory = opened.inspect_err(|error| eprintln!("skipped: the memory of a process: {error}")).ok()?;
+        let (mut bytes, mut page) = (Vec::new(), [0; 4096]);
+        for line in fs::read_to_string(format!("/proc/{pid}/maps")).unwrap().lines().filter(|line| line.contains(" rw"))
+        {
+            let (start, end) = line.split_once(' ').and_then(|(range, _)| range.split_once('-')).unwrap();
+            let [start, end] = [start, end].map(|address| u64::from_str_radix(address, 16).unwrap());
+            for address in (start..end).step_by(page.len()) {
+                // The process may have unmapped it meanwhile.
+                if memory.read_exact_at(&mut page, address).is_ok() && page != [0; 4096] {
+                    bytes.extend_from_slice(&page);
+                }
+            }
+        }
+        Some(Self { joined: bytes.clone(), bytes })
     }
 
     /// The form in which a marker is there, if it is.
@@ -204,14 +224,14 @@ fn base64_is_recognised_wherever_a_marker_begins() {
 }
 
 fn contains(bytes: &[u8], needle: &[u8]) -> bool {
-    bytes.windows(needle.len()).any(|window| window == needle)
+    memchr::memmem::find(bytes, needle).is_some()
 }
 
 fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-fn files_below(folder: &Path) -> Vec<PathBuf> {
+pub fn files_below(folder: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
     let mut to_visit = vec![folder.to_path_buf()];
     while let Some(folder) = to_visit.pop() {

@@ -104,6 +104,7 @@ impl World {
             id: NodeId(id),
             url: format!("https://{}", server.address),
             address: server.address,
+            is_encapsulated: false,
             dir: None,
         });
         Network {

@@ -90,6 +90,18 @@ impl ReadOptions {
 /// # Errors
 /// If the next request cannot be located: respond, then close.
 pub fn parse(input: &[u8]) -> Result<Option<Head<'_>>, Failure> {
+    match parse_any_size(input)? {
+        Some(head) if head.facts.body_size > limits::REQUEST_BODY_BYTES_MAX => Err(body_too_large()),
+        head => Ok(head),
+    }
+}
+
+/// Like [`parse`], for a body that is never in memory as a whole.
+///
+/// # Errors
+/// As [`parse`].
+#[inline]
+pub fn parse_any_size(input: &[u8]) -> Result<Option<Head<'_>>, Failure> {
     let mut headers = [const { std::mem::MaybeUninit::uninit() }; HEADERS_MAX];
     let mut request = httparse::Request::new(&mut []);
     let size = match request.parse_with_uninit_headers(input, &mut headers) {
@@ -182,9 +194,6 @@ fn read_framing(http11: bool, headers: &[httparse::Header<'_>]) -> Result<ReadFr
     }
     if hosts > 1 || (http11 && hosts == 0) {
         return Err(malformed("the request has no host header, or two"));
-    }
-    if body_size > limits::REQUEST_BODY_BYTES_MAX {
-        return Err(body_too_large());
     }
     Ok(ReadFraming { body_size, keep_alive, expects_continue })
 }

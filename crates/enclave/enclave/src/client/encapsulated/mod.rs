@@ -1,0 +1,238 @@
+//! Serves connections without a client certificate: those of proxies, which carry [encapsulated requests](synod_encapsulation).
+//!
+//! Each message is a short session of its actor, over a pipe. So it has the same authentication, quotas and backpressure as a TLS
+//! connection. The proxy's connection stays open only after an authenticated message: each attempt without an actor costs a TLS
+//! handshake, which the host limits.
+
+mod keys;
+
+use std::io::{self, ErrorKind};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::{Bytes, BytesMut};
+use synod_crypto::NodeKey;
+use synod_encapsulation::{CHUNK_BYTES_MAX, Chunks, Exchange, KEY_PATH, PATH, PublicKey, Refused, frame_size};
+use synod_types::Encode;
+use synod_worker::{ContentType, Method, Reply};
+use tokio::io::{
+    AsyncBufRead, AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader, duplex, split,
+};
+use tokio::sync::Semaphore;
+use tokio::time::timeout;
+
+use self::keys::Keys;
+use crate::client::http::error::Failure;
+use crate::client::http::head::{Facts, parse_any_size};
+use crate::client::http::response::Response;
+use crate::client::identity::Identity;
+use crate::client::purpose::Purpose;
+use crate::client::{self, Handshake, Protocol, REJECTION_TIME_MAX};
+use crate::sessions::Context;
+use crate::tls::credentials::Credentials;
+
+/// What a node needs for encapsulated requests.
+pub struct Encapsulation {
+    /// The HPKE keys.
+    pub keys: Arc<Keys>,
+    credentials: Credentials,
+    /// One hello at a time waits for the thread of handshakes, so that they cannot delay those of TLS.
+    turn: Semaphore,
+}
+
+impl Encapsulation {
+    /// For the node with this key and these certificates.
+    pub fn new(node: NodeKey, credentials: Credentials) -> Self {
+        Self { keys: Arc::new(Keys::new(node)), credentials, turn: Semaphore::new(1) }
+    }
+}
+
+/// The response to a client without a certificate, on other paths.
+pub fn certificate_required() -> Failure {
+    let hint = "send an actor's certificate; behind a proxy, set \"encapsulate\" in the network file, and let the proxy use HTTP/1.1";
+    Failure::new(403, "CertificateRequired", "the client has sent no certificate", hint)
+}
+
+/// Serves a proxy until the connection closes.
+///
+/// # Errors
+/// If the connection breaks, or is idle for too long.
+pub async fn serve<S: AsyncRead + AsyncWrite>(io: S, context: &Context) -> io::Result<()> {
+    let (reader, mut writer) = split(io);
+    let (mut reader, mut time_max) = (BufReader::new(reader), REJECTION_TIME_MAX);
+    loop {
+        let Accepted { handshake, exchange, facts } = match timeout(time_max, accept(&mut reader, context)).await?? {
+            Ok(accepted) => accepted,
+            Err(reply) => {
+                let mut output = BytesMut::new();
+                Response { reply, txid: None }.write(true, &mut output);
+                writer.write_all(&output).await?;
+                return writer.shutdown().await;
+            }
+        };
+        let keep_alive = facts.keep_alive && handshake.identity.is_ok();
+        let (outside, inside) = duplex(PIPE_BYTES);
+        let (from_session, to_session) = split(outside);
+        // Whatever ends it, the responses so far are sent.
+        let session = async { Ok(client::serve(inside, Arc::clone(&context.service), handshake).await) };
+        let body = (&mut reader).take(facts.body_size as u64);
+        let requests = async { Ok(open_requests(body, exchange.requests, to_session).await) };
+        let next_key = context.encapsulation.keys.current(Instant::now()).public;
+        let responses = seal_responses(from_session, (exchange.responses, next_key), keep_alive, &mut writer);
+        let (_, requests, ()) = tokio::try_join!(session, requests, responses)?;
+        if !keep_alive || requests.is_err() {
+            return writer.shutdown().await;
+        }
+        time_max = IDLE_TIME_MAX;
+    }
+}
+
+/// A message with a valid hello.
+struct Accepted {
+    handshake: Handshake,
+    exchange: Exchange,
+    /// With the size of the body after the hello.
+    facts: Facts,
+}
+
+/// Reads a request up to the end of its hello. Other requests get a reply in plaintext.
+async fn accept(reader: &mut (impl AsyncBufRead + Unpin), context: &Context) -> io::Result<Result<Accepted, Reply>> {
+    let Encapsulation { keys, credentials, turn } = &context.encapsulation;
+    let refuse = |failure: Failure| {
+        context.service.metrics.failures.count();
+        Ok(Err(failure.reply()))
+    };
+    let (target, facts) = match read_head(reader).await? {
+        Ok(head) => head,
+        Err(failure) => return refuse(failure),
+    };
+    match (facts.method, target.as_str()) {
+        (Some(Method::Post), PATH) => {}
+        (Some(Method::Get), KEY_PATH) => {
+            let certificates = credentials.certificates().iter().map(|der| Bytes::copy_from_slice(der)).collect();
+            let config = keys.current(Instant::now()).config(certificates);
+            return Ok(Err(Reply::new(200, ContentType::Binary, config.to_bytes().into())));
+        }
+        _ => return refuse(certificate_required()),
+    }
+    let mut body = reader.take(facts.body_size as u64);
+    let Ok(frame) = read_frame(&mut body).await else { return refuse(invalid(Refused::Malformed)) };
+    let facts = Facts { body_size: body.limit() as usize, ..facts };
+
+    let _turn = turn.acquire().await.expect("the semaphore is never closed");
+    let (keys, service) = (Arc::clone(keys), Arc::clone(&context.service));
+    let open = move || {
+        let pair = PublicKey::of_hello(&frame).and_then(|key| keys.find(key)).ok_or_else(key_unknown)?;
+        let hello = pair.open(&frame).map_err(invalid)?;
+        if !keys.accept(pair.public, hello.id) {
+            let hint = "encapsulate each request separately, also a retry";
+            return Err(Failure::new(409, "Replayed", "this encapsulated message has arrived before", hint));
+        }
+        let presented = hello.certificates.iter().map(|der| der.to_vec()).collect();
+        let identity = Identity::authenticate(&service, presented, pair.public.channel_binding());
+        let purpose = if hello.is_governance { Purpose::Governance } else { Purpose::Applications };
+        Ok(Accepted {
+            handshake: Handshake { identity, purpose, protocol: Protocol::Http1 },
+            exchange: hello.exchange,
+            facts,
+        })
+    };
+    context.handshakes.run(async move { Ok(open()) }).await?.map_or_else(refuse, |accepted| Ok(Ok(accepted)))
+}
+
+/// Reads a head, and nothing after it. Returns the target too.
+async fn read_head(reader: &mut (impl AsyncBufRead + Unpin)) -> io::Result<Result<(String, Facts), Failure>> {
+    let mut input = Vec::new();
+    loop {
+        let (before, received) = (input.len(), reader.fill_buf().await?);
+        if received.is_empty() {
+            return Err(ErrorKind::UnexpectedEof.into());
+        }
+        input.extend_from_slice(received);
+        match parse_any_size(&input) {
+            Ok(None) => reader.consume(input.len() - before),
+            Ok(Some(head)) => {
+                reader.consume(head.size - before);
+                return Ok(Ok((head.target.to_owned(), head.facts)));
+            }
+            Err(failure) => return Ok(Err(failure)),
+        }
+    }
+}
+
+async fn read_frame(body: &mut (impl AsyncRead + Unpin)) -> io::Result<Vec<u8>> {
+    let mut prefix = [0; 4];
+    body.read_exact(&mut prefix).await?;
+    let mut frame = vec![0; frame_size(prefix).map_err(io::Error::other)?];
+    body.read_exact(&mut frame).await?;
+    Ok(frame)
+}
+
+/// Passes the chunks in `body` to the session. After an error, it still answers the complete requests before it.
+async fn open_requests(
+    mut body: tokio::io::Take<impl AsyncRead + Unpin>,
+    mut chunks: Chunks,
+    mut session: impl AsyncWrite + Unpin,
+) -> io::Result<()> {
+    let all = async {
+        while body.limit() > 0 {
+            let chunk = chunks.open(&read_frame(&mut body).await?).map_err(io::Error::other)?;
+            session.write_all(&chunk).await?;
+        }
+        Ok(())
+    };
+    let opened = timeout(BODY_TIME_MAX, all).await;
+    session.shutdown().await?;
+    opened?
+}
+
+/// Sends the node's next key and what the session writes. Without `keep_alive`, the end of the connection ends the body.
+async fn seal_responses(
+    mut session: impl AsyncRead + Unpin,
+    (mut chunks, next_key): (Chunks, PublicKey),
+    keep_alive: bool,
+    writer: &mut (impl AsyncWrite + Unpin),
+) -> io::Result<()> {
+    let framing = if keep_alive { "transfer-encoding: chunked" } else { "connection: close" };
+    // nginx would hold back governance events otherwise.
+    let head = format!(
+        "HTTP/1.1 200 OK\r\ncontent-type: application/octet-stream\r\nx-accel-buffering: no\r\n{framing}\r\n\r\n"
+    );
+    let (mut output, mut sealed, mut plaintext) = (head.into_bytes(), Vec::new(), Vec::with_capacity(CHUNK_BYTES_MAX));
+    chunks.seal(&next_key.0, &mut sealed);
+    while session.read_buf(&mut plaintext).await? > 0 {
+        chunks.seal(&plaintext, &mut sealed);
+        if keep_alive {
+            output.extend_from_slice(format!("{:x}\r\n", sealed.len()).as_bytes());
+            sealed.extend_from_slice(b"\r\n");
+        }
+        output.append(&mut sealed);
+        writer.write_all(&output).await?;
+        writer.flush().await?;
+        output.clear();
+        plaintext.clear();
+    }
+    if keep_alive {
+        output.extend_from_slice(b"0\r\n\r\n");
+    }
+    writer.write_all(&output).await?;
+    writer.flush().await
+}
+
+fn invalid(refused: Refused) -> Failure {
+    Failure::new(400, "EncapsulationNotValid", refused.to_string(), "check that the proxy passes bodies unchanged")
+}
+
+fn key_unknown() -> Failure {
+    let hint = "fetch the key again; each URL at the proxy must lead to one node";
+    Failure::new(409, "KeyUnknown", "the message is encapsulated for a key that this node does not have", hint)
+}
+
+/// The buffer between a proxy's connection and a session, in each direction.
+const PIPE_BYTES: usize = 4 * CHUNK_BYTES_MAX;
+
+/// How long the requests of one encapsulated message may take to arrive.
+const BODY_TIME_MAX: Duration = Duration::from_secs(60);
+
+/// How long a proxy's connection may be idle after an authenticated message: longer than proxies keep it by default.
+const IDLE_TIME_MAX: Duration = Duration::from_secs(120);
