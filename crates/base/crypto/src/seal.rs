@@ -63,6 +63,11 @@ impl SealingKey {
         Self::new(secret)
     }
 
+    /// The key for the files with one payload. `secret` must be random. It is in the state.
+    pub fn payload(secret: &[u8; 32]) -> Self {
+        Self::new(secret)
+    }
+
     /// The key for session keys that a node sends on the connection with this `tls-exporter` value. It shows that the sender has the first
     /// key of the service.
     pub fn copy(key: &ServiceKey, exporter: &[u8; 32]) -> Self {

@@ -398,9 +398,7 @@ impl Client {
                 return Ok(found.body);
             }
         }
-        let node = self.preferred();
-        let hint = response.error().and_then(|error| error.hint);
-        Err(ClientError::Refused { node, status: response.status, message: response.summary(), hint })
+        Err(ClientError::refused(self.preferred(), &response))
     }
 
     /// Finds the leader and prefers it from now on. `None` if no node is the leader.

@@ -76,6 +76,12 @@ pub enum ClientError {
 }
 
 impl ClientError {
+    /// The refusal in a node's response.
+    pub(crate) fn refused(node: NodeId, response: &crate::Response) -> Self {
+        let hint = response.error().and_then(|error| error.hint);
+        Self::Refused { node, status: response.status, message: response.summary(), hint }
+    }
+
     /// The recommended next step, to be printed after `hint:`.
     pub fn hint(&self) -> &str {
         match self {

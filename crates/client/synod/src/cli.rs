@@ -24,12 +24,14 @@ mod image;
 mod init;
 mod join;
 mod log;
+mod payload;
 mod recover;
 
 pub use image::*;
 pub use init::{NetworkNewArgs, NodeInitArgs};
 pub use join::{NewNodeArgs, NodeJoinArgs};
 pub use log::*;
+pub use payload::*;
 pub use recover::*;
 
 /// Confidential consortium networks: run one, talk to one, check its ledger.
@@ -65,6 +67,9 @@ pub enum Command {
     /// Write and read messages by key, for all actors or for chosen readers.
     #[command(subcommand)]
     Log(LogCommand),
+    /// Store files on the nodes of chosen organisations only, with their digests in the ledger.
+    #[command(subcommand)]
+    Payload(PayloadCommand),
     /// Show the constitution, compare it with a file, or check a new one.
     #[command(subcommand)]
     Constitution(ConstitutionCommand),

@@ -14,7 +14,7 @@ use synod_node::{
     Action, Config, Event, GenesisRefused, Node, Opening, RestoredHistory, Start, StartError, Times, adapters_named,
 };
 use synod_tee::{Platform, UnsealError};
-use synod_types::boundary::{LogRecord, Restart, ToEnclave, ToHost};
+use synod_types::boundary::{LogRecord, Restart, SealedFiles, ToEnclave, ToHost};
 use synod_types::{Decode, Digest, LogIndex, NodeId, Seqno, TxId, Untrusted};
 use synod_worker::{AdapterKit, Worker};
 use tokio::runtime::Builder;
@@ -32,6 +32,7 @@ use crate::clock::{Calendar, Clock};
 use crate::history::{self, Flusher, MEMTABLE_BYTES};
 use crate::manager::Manager;
 use crate::manager_port::ManagerPort;
+use crate::payloads::{Payloads, repair};
 use crate::peer::Peers;
 use crate::peer::copy::CopySource;
 use crate::peer::epoch_keys::EpochKeys;
@@ -68,6 +69,8 @@ pub struct Setup {
     pub ledger: StoredLedger,
     /// How the node takes snapshots; `None` if it takes none.
     pub snapshots: Option<SnapshotSettings>,
+    /// The files with payloads; `None` if the node cannot store any.
+    pub payloads: Option<Arc<dyn SealedFiles>>,
     /// The vote record on disk.
     pub vote: Option<Untrusted<Bytes>>,
     /// Election timeouts; `None` for defaults that suit a local network.
@@ -174,7 +177,7 @@ impl Enclave {
         let (to_manager, manager_inbox) = channel();
         let manager = ManagerPort::new(to_manager);
         let clock = Clock::start();
-        let stored_snapshots = setup.ledger.snapshots.clone();
+        let (stored_snapshots, payload_files) = (setup.ledger.snapshots.clone(), setup.payloads.clone());
         let kept = setup.snapshots.as_ref().map_or(0, |settings| settings.kept);
         let mut copied = None;
         let resumed = match (resume(setup.clone(), &manager, clock, &mut copied), copied) {
@@ -208,6 +211,11 @@ impl Enclave {
             own,
             clock,
         });
+        if let Some(files) = payload_files.filter(|_| service.reader.find(synod_payloads::NAME).is_some()) {
+            let payloads = Arc::new(Payloads::new(Arc::clone(&connections), files));
+            service.set_payloads(&payloads);
+            connections.context.channels.spawn(repair::run(payloads));
+        }
         let (to_sessions, sessions_inbox) = unbounded_channel();
         let (to_worker, worker_inbox) = channel();
         let port = EnclavePort { manager, connections: Arc::clone(&connections) };

@@ -21,6 +21,7 @@ mod history;
 mod lock;
 mod manager;
 mod manager_port;
+mod payloads;
 mod peer;
 mod pool;
 mod scratch;

@@ -34,7 +34,7 @@ use crate::peer::{Claim, Peers};
 use crate::slot::log_join_status;
 use crate::stream::{Feed, HostSink, Stream, stream};
 use crate::tasks::TaskThread;
-use crate::tls::{Dialler, KEYS_PROTOCOL, key_id};
+use crate::tls::{Dialler, KEYS_PROTOCOL, PAYLOADS_PROTOCOL, key_id};
 use crate::upkeep;
 
 /// Messages to the sessions thread from the manager and the worker.
@@ -301,6 +301,11 @@ impl Sessions {
         let tls = self.context.handshakes.run(accepting).await?;
         let peer = self.peer(tls.get_ref().1.peer_certificates())?;
         let exporter = exporter(tls.get_ref().1)?;
+        if tls.get_ref().1.alpn_protocol() == Some(PAYLOADS_PROTOCOL) {
+            let payloads =
+                self.context.service.payloads().ok_or_else(|| io::Error::other("this node stores no payloads"))?;
+            return payloads.serve(peer, self.attest(peer, exporter, tls).await?).await;
+        }
         // A removed node learns of its removal when it connects again: see [`NodeKeys`].
         let status = self.context.nodes.begin(peer, self.context.clock.now());
         if tls.get_ref().1.alpn_protocol() == Some(KEYS_PROTOCOL) {

@@ -23,6 +23,7 @@ use crate::network::{self, Network, Sink};
 use crate::peer_addresses::PeerAddresses;
 use crate::record::Recorder;
 use crate::sealed::Kind;
+use crate::sealed::payloads::PayloadDirectory;
 use crate::{HostError, NodeConfig, quarantine};
 
 /// A host that has locked its directory and bound its ports. The enclave is not yet running.
@@ -146,6 +147,13 @@ impl Host {
     /// The files with older entries of the state. Only for nodes that take snapshots, which list these files.
     pub fn history(&self) -> Arc<dyn SealedFiles> {
         Arc::clone(&self.history)
+    }
+
+    /// The files with payloads; `None` on a device, where each would take a whole slot.
+    pub fn payloads(&self) -> Option<Arc<dyn SealedFiles>> {
+        let NodeConfig { directory, disk_reserve_mib, .. } = &self.config;
+        let open = || Arc::new(PayloadDirectory::open(directory, self.config.fsync(), *disk_reserve_mib)) as _;
+        (!is_device(directory)).then(open)
     }
 
     /// After how many bytes of new records the node takes a snapshot; `None` if it takes none.

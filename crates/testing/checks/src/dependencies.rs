@@ -36,6 +36,7 @@ const MAY_NAME: &[(&str, &[&str])] = &[
     ),
     ("synod-log", &["synod-types", "synod-crypto", "synod-kv", "synod-worker"]),
     ("synod-evm", &["synod-types", "synod-crypto", "synod-kv", "synod-worker"]),
+    ("synod-payloads", &["synod-types", "synod-crypto", "synod-kv", "synod-worker"]),
     ("synod-tee", &["synod-types", "synod-crypto", "synod-attest"]),
     ("synod-encapsulation", &["synod-types", "synod-crypto"]),
     (
@@ -52,6 +53,7 @@ const MAY_NAME: &[(&str, &[&str])] = &[
             "synod-attest",
             "synod-tee",
             "synod-encapsulation",
+            "synod-payloads",
             "synod-threshold",
         ],
     ),
@@ -74,6 +76,7 @@ const MAY_NAME: &[(&str, &[&str])] = &[
             "synod-node",
             "synod-log",
             "synod-evm",
+            "synod-payloads",
             "synod-attest",
             "synod-tee",
             "synod-enclave",
@@ -121,6 +124,7 @@ const CORE: &[&str] = &[
     "synod-node",
     "synod-log",
     "synod-evm",
+    "synod-payloads",
 ];
 
 /// Crates that the core must not use: runtimes, sockets, clocks, entropy.

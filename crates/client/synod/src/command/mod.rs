@@ -15,6 +15,7 @@ pub mod ledger_copy;
 pub mod log;
 pub mod network;
 pub mod node;
+pub mod payload;
 pub mod receipt;
 pub mod recover;
 pub mod renew;

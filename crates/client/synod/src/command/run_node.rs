@@ -74,6 +74,7 @@ pub fn run(args: &NodeRunArgs) -> Result<ExitCode, Failure> {
             kept: host.snapshots_kept(),
             history: host.history(),
         }),
+        payloads: host.payloads(),
         vote,
         times: None,
         removed_grace: None,

@@ -74,6 +74,7 @@ pub fn create(dir: &NetworkDir, plan: &Plan) -> Result<(), Failure> {
     genesis.constitution.nodes.values_mut().for_each(|node| node.claims = Some(claims.clone()));
     genesis.add_adapter(synod_log::NAME, "").hint(MISTAKE)?;
     genesis.add_adapter(synod_evm::NAME, &evm_settings(plan.policy)).hint(MISTAKE)?;
+    genesis.add_adapter(synod_payloads::NAME, r#"{"quota_mib": 1024}"#).hint(MISTAKE)?;
     found(dir, &Founding { genesis, keys }, MISTAKE)?;
     write(&dir.path().join(ACCOUNTS), accounts().as_bytes(), Access::Secret)
 }

@@ -31,19 +31,19 @@ impl Purpose {
     /// # Errors
     /// If the path belongs to the other purpose.
     pub fn check(self, target: &str) -> Result<(), Failure> {
-        let (wrong, message, hint) = match self {
+        let (is_wrong, message, hint) = match self {
             Self::Applications => (
-                "/gov/",
+                target.starts_with("/gov/"),
                 "governance requests need a governance connection",
                 "connect with the server name governance.synod.internal",
             ),
             Self::Governance => (
-                "/app/",
+                target.starts_with("/app/") || target.starts_with("/node/payloads/"),
                 "this connection serves governance only",
                 "connect with a server name other than governance.synod.internal",
             ),
         };
-        if target.starts_with(wrong) { Err(Failure::new(421, "MisdirectedRequest", message, hint)) } else { Ok(()) }
+        if is_wrong { Err(Failure::new(421, "MisdirectedRequest", message, hint)) } else { Ok(()) }
     }
 }
 

@@ -15,8 +15,9 @@ use bytes::Bytes;
 use synod_governance::statement::may_propose;
 use synod_kv::ReadBudget;
 use synod_node::{Answer, ClientRequest, Proof, Query, Refusal};
+use synod_payloads::Refusal as PayloadRefusal;
 use synod_types::{AdapterId, Digest, RequestId, Seqno, TxId};
-use synod_worker::{ActorFacts, Method, Plan, Reply, Request, Then};
+use synod_worker::{ActorFacts, ContentType, Method, Plan, Reply, Request, Then};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::client::calls::{Call, Kept, Submitted};
@@ -29,7 +30,7 @@ use crate::client::http::error::Failure;
 use crate::client::http::head::ReadOptions;
 use crate::client::http::response::Response;
 use crate::client::quota::Permit;
-use crate::client::router::{Route, route};
+use crate::client::router::{PayloadRoute, Route, route};
 use crate::client::service::Service;
 use crate::client::waits::Expired;
 use crate::client::{queries, usage};
@@ -139,6 +140,11 @@ fn process(connection: &Arc<Connection>, incoming: IncomingRequest<'_>) -> Resul
         Route::Receipt(txid) => later(async move { exchange.query(Query::Receipt(txid, actor.id)).await }),
         Route::Service => later(async move { exchange.read_certificates().await }),
         Route::Attestation(nonce) => later(async move { exchange.attest(nonce).await }),
+        Route::Payload(id, route) => {
+            service.serving.application_refusal().map_or(Ok(()), Err)?;
+            let body = Bytes::copy_from_slice(body);
+            later(async move { exchange.payload(id, route, body).await })
+        }
         Route::Commit => {
             let txid = service.snapshot().1;
             now(queries::committed(&txid), Some(txid))
@@ -422,6 +428,35 @@ impl Exchange {
         let exporter = self.connection.client.exporter();
         let read = move |service: &Service| (service.attester.respond(nonce.0, exporter), service.snapshot().1);
         self.read_in(&self.connection.service.pools.reports, None, read).await
+    }
+
+    /// Reads or stores the content of a payload.
+    async fn payload(&self, id: u64, route: PayloadRoute, body: Bytes) -> Result<Response, Failed> {
+        let (service, actor) = (&self.connection.service, self.actor.id);
+        let _body = self.charge_waiting(&body)?;
+        self.wait_for_snapshot().await?;
+        let respond = |reply| Ok(Response { reply, txid: Some(service.snapshot().1) });
+        let payloads = service.payloads().ok_or(PayloadRefusal::PayloadsNotSupported);
+        let (record, payloads) = match payloads.and_then(|payloads| Ok((payloads.held(actor, id)?, payloads))) {
+            Ok(held) => held,
+            Err(refusal) => return respond(refusal.reply()),
+        };
+        let with = |content| Reply::new(200, ContentType::Binary, content);
+        match route {
+            PayloadRoute::Holder => respond(with(Bytes::new())),
+            PayloadRoute::Read => {
+                let read = move |service: &Service| {
+                    let content = payloads.read(id, &record);
+                    (content.map_or_else(|| PayloadRefusal::ContentMissing.reply(), with), service.snapshot().1)
+                };
+                self.read_in(&service.pools.payloads, None, read).await
+            }
+            PayloadRoute::Write => {
+                let _turn = payloads.writes.take(actor, 1).ok_or(Refusal::TooManyPending)?;
+                let written = payloads.write(actor, id, record, body).await;
+                respond(written.map_or_else(PayloadRefusal::reply, |()| with(Bytes::new())))
+            }
+        }
     }
 
     /// Reads the service certificates.

@@ -38,6 +38,19 @@ pub enum Route<'a> {
     Receipt(TxId),
     /// `GET /node/attestation/<nonce>`, with a nonce of 64 hexadecimal digits
     Attestation(Digest),
+    /// `/node/payloads/<id>…`
+    Payload(u64, PayloadRoute),
+}
+
+/// A request for the content of a payload.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PayloadRoute {
+    /// `GET`
+    Read,
+    /// `PUT`
+    Write,
+    /// `GET …/holder`: whether the content may be sent to this node.
+    Holder,
 }
 
 impl Route<'_> {
@@ -45,7 +58,7 @@ impl Route<'_> {
     /// serves these routes. It does not serve the service certificates or the usage, which change with later
     /// transactions.
     pub const fn is_about_the_node(&self) -> bool {
-        !matches!(self, Self::App { .. } | Self::Governance(_) | Self::Service | Self::Usage)
+        !matches!(self, Self::App { .. } | Self::Governance(_) | Self::Service | Self::Usage | Self::Payload(..))
     }
 }
 
@@ -67,6 +80,9 @@ pub fn route<'a>(
     if let Some(path) = path.strip_prefix("/gov/") {
         return gov_route(method, path, query).map(Route::Governance);
     }
+    if let Some(path) = path.strip_prefix("/node/payloads/") {
+        return payload_route(method, path);
+    }
     let route = match path.strip_prefix("/node/").ok_or_else(no_such_path)? {
         "status" => Route::Status,
         "commit" => Route::Commit,
@@ -87,6 +103,19 @@ pub fn route<'a>(
     }
 }
 
+fn payload_route<'a>(method: Method, path: &str) -> Result<Route<'a>, Failure> {
+    let (id, route) = match (method, path.strip_suffix("/holder")) {
+        (Method::Get, Some(id)) => (id, PayloadRoute::Holder),
+        (Method::Get, None) => (path, PayloadRoute::Read),
+        (Method::Put, None) => (path, PayloadRoute::Write),
+        _ => {
+            let hint = "GET or PUT the content here, and DELETE /app/payloads/<id>";
+            return Err(Failure::new(405, "MethodNotAllowed", "the path does not support this method", hint));
+        }
+    };
+    Ok(Route::Payload(id.parse().map_err(|_| no_such_path())?, route))
+}
+
 fn parse_txid(text: &str) -> Result<TxId, Failure> {
     text.parse().map_err(|_| {
         let hint = "use the value of a response's synod-txid header";
@@ -103,7 +132,7 @@ fn parse_nonce(text: &str) -> Result<Digest, Failure> {
 
 fn no_such_path() -> Failure {
     let hint = "paths are /app/<adapter>/…, /gov/… and \
-                /node/{status,commit,metrics,service,usage,tx/<txid>,receipt/<txid>,attestation/<nonce>}";
+                /node/{status,commit,metrics,service,usage,tx/<txid>,receipt/<txid>,attestation/<nonce>,payloads/<id>}";
     Failure::new(404, "NoSuchPath", "no such path", hint)
 }
 
@@ -138,6 +167,10 @@ mod tests {
         check(Post, "/node/status", Err(405));
         check(Get, &format!("/node/attestation/{}", "0a".repeat(32)), Ok(Route::Attestation(Digest([10; 32]))));
         check(Get, "/node/attestation/0a", Err(400));
+        check(Put, "/node/payloads/7", Ok(Route::Payload(7, PayloadRoute::Write)));
+        check(Get, "/node/payloads/7/holder", Ok(Route::Payload(7, PayloadRoute::Holder)));
+        check(Put, "/node/payloads/7/holder", Err(405));
+        check(Get, "/node/payloads/", Err(404));
         check(Get, "/node/tx/2", Err(400));
         check(Get, "/node/tx", Err(404));
         check(Get, "/node/", Err(404));

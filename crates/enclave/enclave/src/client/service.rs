@@ -1,7 +1,7 @@
 //! Shared state of all client sessions.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
 
 use synod_governance::{Tables, UnchangedTables};
 use synod_node::governance_tables::kind;
@@ -27,6 +27,7 @@ use crate::client::waits::{Expired, Waits};
 use crate::clock::Calendar;
 use crate::lock::Lock;
 use crate::manager_port::ManagerPort;
+use crate::payloads::Payloads;
 use crate::pool::Pools;
 use crate::serving::Serving;
 use crate::tls::rotation::ServiceCertificates;
@@ -73,6 +74,8 @@ pub struct Service {
     governance_reads: Arc<Quota>,
     /// Thread pools for long plans and reads.
     pub pools: Pools,
+    /// Weak, because they refer to this. Their repair task owns them.
+    payloads: OnceLock<Weak<Payloads>>,
     read_indexes: Lock<ReadIndexes>,
     leads: AtomicBool,
 }
@@ -137,6 +140,7 @@ impl Service {
             governance_sessions: Quotas::new(GOVERNANCE_BODIES_BYTES_MAX, GOVERNANCE_BODIES_BYTES_PER_ACTOR_MAX),
             governance_reads: Quota::new(GOVERNANCE_READS_MAX, GOVERNANCE_READS_PER_ACTOR_MAX),
             pools,
+            payloads: OnceLock::new(),
             read_indexes: Lock::default(),
             leads: AtomicBool::new(false),
         }
@@ -175,6 +179,16 @@ impl Service {
     pub fn committed(&self, txid: TxId, time: Time) {
         self.views.committed(txid);
         self.calendar.note(time);
+    }
+
+    /// The payloads, if this node stores any.
+    pub fn payloads(&self) -> Option<Arc<Payloads>> {
+        self.payloads.get()?.upgrade()
+    }
+
+    /// Sets them, once.
+    pub fn set_payloads(&self, payloads: &Arc<Payloads>) {
+        self.payloads.get_or_init(|| Arc::downgrade(payloads));
     }
 
     /// Whether this node believes that it is the leader.

@@ -18,27 +18,37 @@ use tokio_rustls::client::TlsStream;
 
 use crate::peer::attestation::{RefusedByPeer, exporter};
 use crate::peer::nodes::Peer;
-use crate::sessions::Sessions;
+use crate::sessions::{Guard, Sessions};
 use crate::stream::Stream;
 use crate::tasks::HANDSHAKE_TIME_MAX;
 use crate::tls::dial_name;
 
 impl Sessions {
-    /// Connects to `node` once and exchanges messages until the channel closes.
-    async fn dial_once(self: &Arc<Self>, node: NodeId, config: &Arc<ClientConfig>) -> Dialled {
+    /// Connects to `node` with TLS. The connection exists until the guard is dropped.
+    ///
+    /// # Errors
+    /// If the node is unreachable, or the handshake fails.
+    pub async fn connect(
+        self: &Arc<Self>,
+        node: NodeId,
+        config: Arc<ClientConfig>,
+    ) -> io::Result<(TlsStream<Stream>, Guard)> {
         let connection = ConnectionId(2 * self.connections.last_dialled.fetch_add(1, Ordering::Relaxed) + 1);
         let (sender, connected) = oneshot::channel();
-        let (stream, _guard) = self.open(connection, Some(sender));
+        let (stream, guard) = self.open(connection, Some(sender));
         (self.context.host)(ToHost::Connect { connection, node });
         // The host has its own connect timeout. It drops the sender if it cannot connect.
-        if !matches!(timeout(HANDSHAKE_TIME_MAX, connected).await, Ok(Ok(()))) {
-            return Dialled::Failed;
-        }
-        let connecting = TlsConnector::from(Arc::clone(config)).connect(dial_name(), stream);
-        let Ok(handshake) = timeout(HANDSHAKE_TIME_MAX, connecting).await else { return Dialled::Failed };
+        timeout(HANDSHAKE_TIME_MAX, connected).await?.map_err(|_| io::ErrorKind::NotConnected)?;
+        let connecting = TlsConnector::from(config).connect(dial_name(), stream);
+        Ok((timeout(HANDSHAKE_TIME_MAX, connecting).await??, guard))
+    }
+
+    /// Connects to `node` once and exchanges messages until the channel closes.
+    async fn dial_once(self: &Arc<Self>, node: NodeId, config: &Arc<ClientConfig>) -> Dialled {
+        let connected = self.connect(node, Arc::clone(config)).await;
         let since = Instant::now();
-        let ended = match handshake {
-            Ok(tls) => match self.peer(tls.get_ref().1.peer_certificates()) {
+        let ended = match connected {
+            Ok((tls, _guard)) => match self.peer(tls.get_ref().1.peer_certificates()) {
                 Ok(peer) => self.open_channel(peer, tls).await,
                 Err(error) => Err(error),
             },

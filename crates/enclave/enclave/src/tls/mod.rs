@@ -62,7 +62,7 @@ pub fn peer_tls(
     server(
         credentials,
         Arc::new(NodeKey { provider: provider(), nodes, calendar, only: None }),
-        &[PEER_PROTOCOL, KEYS_PROTOCOL],
+        &[PEER_PROTOCOL, KEYS_PROTOCOL, PAYLOADS_PROTOCOL],
     )
 }
 
@@ -103,7 +103,14 @@ impl Dialler {
 
     /// The TLS configuration for dialling `node`. It rejects every other node.
     pub fn to(&self, node: NodeId) -> Arc<ClientConfig> {
-        Arc::new(self.config(node).expect("`new` has built the same configuration"))
+        self.with_protocol(node, PEER_PROTOCOL)
+    }
+
+    /// Like [`Self::to`], for another ALPN protocol.
+    pub fn with_protocol(&self, node: NodeId, protocol: &[u8]) -> Arc<ClientConfig> {
+        let mut config = self.config(node).expect("`new` has built the same configuration");
+        config.alpn_protocols = vec![protocol.to_vec()];
+        Arc::new(config)
     }
 
     fn config(&self, node: NodeId) -> Result<ClientConfig, TlsSetupError> {
@@ -115,7 +122,6 @@ impl Dialler {
             .with_custom_certificate_verifier(Arc::new(verifier))
             .with_client_cert_resolver(self.credentials.client());
         config.resumption = Resumption::disabled();
-        config.alpn_protocols = vec![PEER_PROTOCOL.to_vec()];
         Ok(config)
     }
 }
@@ -301,6 +307,9 @@ const PEER_PROTOCOL: &[u8] = b"synod-peer/5";
 
 /// The ALPN protocol with which new nodes request the network's keys.
 pub const KEYS_PROTOCOL: &[u8] = b"synod-keys/5";
+
+/// The ALPN protocol with which nodes exchange payloads.
+pub const PAYLOADS_PROTOCOL: &[u8] = b"synod-payloads/1";
 
 #[cfg(test)]
 mod tests;

@@ -138,6 +138,7 @@ impl Network {
             adapters: vec![synod_log::kit()],
             ledger: stored(vec![self.genesis.clone()]),
             snapshots: None,
+            payloads: None,
             vote: None,
             times: None,
             removed_grace: self.removed_grace,

@@ -109,7 +109,7 @@ impl SealedFiles for SealedDirectory {
     }
 }
 
-fn remove(path: &Path) {
+pub(super) fn remove(path: &Path) {
     if let Err(error) = fs::remove_file(path)
         && error.kind() != ErrorKind::NotFound
     {

@@ -8,6 +8,7 @@
 
 pub mod device;
 pub mod directory;
+pub mod payloads;
 
 use std::collections::BTreeSet;
 use std::io;

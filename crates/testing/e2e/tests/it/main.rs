@@ -18,6 +18,7 @@ mod governance_load;
 mod machines;
 mod membership;
 mod pause;
+mod payloads;
 mod privacy_groups;
 mod provisioning;
 mod proxy;

@@ -1,0 +1,110 @@
+//! The stateless part, and its calls.
+
+use std::collections::BTreeSet;
+use std::ops::Bound;
+
+use serde::Deserialize;
+use serde_json::json;
+use synod_kv::State;
+use synod_types::{ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder};
+use synod_worker::{ActorFacts, Frontend, Method, Plan, Reply, Request, Then};
+
+use crate::{Content, HOLDERS_MAX, PAYLOAD_BYTES_MAX, READERS, Refusal, record, record_for};
+
+pub struct PayloadFrontend;
+
+/// A call of the ordered part.
+pub enum Call {
+    Create(Content),
+    Delete(u64),
+}
+
+impl Frontend for PayloadFrontend {
+    fn plan(&self, _actor: &ActorFacts, request: &Request<'_>) -> Plan {
+        plan(request).unwrap_or_else(|refusal| Plan::Answer(refusal.reply()))
+    }
+
+    /// A query is an ID, and whether to list the payloads after it.
+    fn read(&self, state: &State, actor: &ActorFacts, query: &[u8]) -> Reply {
+        let mut input = Decoder::new(query);
+        match (u64::decode(&mut input), bool::decode(&mut input)) {
+            (Ok(id), Ok(false)) => {
+                record_for(state, actor.id, id).map_or_else(Refusal::reply, |record| record.reply(id))
+            }
+            (Ok(after), Ok(true)) => {
+                let own =
+                    READERS.range(state, (Bound::Excluded((actor.id, after)), Bound::Included((actor.id, u64::MAX))));
+                let page = own.flatten().filter_map(|((_, id), _)| Some(record(state, id)?.json(id))).take(LISTED_MAX);
+                Reply::json(200, json!({"payloads": page.collect::<Vec<_>>()}).to_string())
+            }
+            _ => Refusal::RequestNotValid.reply(),
+        }
+    }
+
+    fn takes_long(&self, query: &[u8]) -> bool {
+        query.last() == Some(&1)
+    }
+}
+
+fn plan(request: &Request<'_>) -> Result<Plan, Refusal> {
+    let id = |text: &str| text.parse::<u64>().map_err(|_| Refusal::RequestNotValid);
+    let read = |id: u64, is_list: bool| Plan::Read([id.to_bytes(), is_list.to_bytes()].concat().into());
+    let execute = |call: Call| Plan::Execute { calls: vec![call.to_bytes().into()], then: Then::Reply };
+    match (request.method, request.path, request.query) {
+        (Method::Post, "", "") => Ok(execute(Call::Create(content(request.body)?))),
+        (Method::Get, "", "") => Ok(read(0, true)),
+        (Method::Get, "", query) => Ok(read(id(query.strip_prefix("after=").unwrap_or_default())?, true)),
+        (Method::Get, path, "") => Ok(read(id(path)?, false)),
+        (Method::Delete, path, "") => Ok(execute(Call::Delete(id(path)?))),
+        _ => Err(Refusal::RequestNotValid),
+    }
+}
+
+fn content(body: &[u8]) -> Result<Content, Refusal> {
+    #[derive(Deserialize)]
+    #[serde(deny_unknown_fields)]
+    struct Body {
+        digest: String,
+        size: u64,
+        holders: Vec<String>,
+    }
+    let body =
+        Some(body).filter(|body| body.len() <= BODY_BYTES_MAX).and_then(|body| serde_json::from_slice(body).ok());
+    let Body { digest, size, holders } = body.ok_or(Refusal::RequestNotValid)?;
+    let holders: Option<BTreeSet<_>> = holders.iter().map(|holder| ActorId::from_hex(holder)).collect();
+    Ok(Content {
+        digest: Digest::from_hex(&digest).ok_or(Refusal::RequestNotValid)?,
+        size: u32::try_from(size)
+            .ok()
+            .filter(|size| *size as usize <= PAYLOAD_BYTES_MAX)
+            .ok_or(Refusal::PayloadTooLarge)?,
+        holders: holders
+            .filter(|holders| (1..=HOLDERS_MAX).contains(&holders.len()))
+            .ok_or(Refusal::HoldersNotValid)?,
+    })
+}
+
+impl Encode for Call {
+    fn encode(&self, out: &mut Encoder) {
+        matches!(self, Self::Delete(_)).encode(out);
+        match self {
+            Self::Create(content) => content.encode(out),
+            Self::Delete(id) => id.encode(out),
+        }
+    }
+}
+
+impl Decode for Call {
+    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
+        match bool::decode(input.reading("call"))? {
+            false => Content::decode(input).map(Self::Create),
+            true => u64::decode(input).map(Self::Delete),
+        }
+    }
+}
+
+/// The most payloads in one response: a few milliseconds of work.
+const LISTED_MAX: usize = 100;
+
+/// The largest request for a new payload, in bytes: all holders take 5,000.
+const BODY_BYTES_MAX: usize = 16 << 10;

@@ -1,0 +1,159 @@
+//! Payloads: data that only the nodes of named organisations store. This adapter keeps the ledger's part: a [`Record`] with the digest.
+//! The content never passes through it; the enclaves of the *holders* store and exchange it.
+//!
+//! | request | answer |
+//! |---|---|
+//! | `POST /app/payloads`, `{"digest", "size", "holders"}` | 200, the record with its `id` |
+//! | `GET /app/payloads/<id>` | 200, the record; 404 if there is none that the actor may read |
+//! | `GET /app/payloads?after=<id>` | 200, `{"payloads": [record]}`: the next ones that the actor may read |
+//! | `DELETE /app/payloads/<id>` | 200, the record. The holders remove the content, and the digest stays |
+//!
+//! The author and the holders may read and delete a payload. Every lookup begins at an entry under the actor's own ID, so others
+//! never load a hidden record.
+//!
+//! Settings: `{"quota_mib": 1024}`, the content that each author may have at a time.
+
+mod frontend;
+mod record;
+mod refusal;
+
+use std::sync::Arc;
+
+use serde::Deserialize;
+use synod_crypto::sha256;
+use synod_kv::{Lookup, Map, Tx};
+use synod_types::{ActorId, Decode, Digest};
+use synod_worker::{Adapter, AdapterKit, CallContext, Reply, SetupError};
+
+use crate::frontend::{Call, PayloadFrontend};
+pub use crate::record::{Content, Record};
+pub use crate::refusal::Refusal;
+
+/// The adapter's name in paths and in the constitution.
+pub const NAME: &str = "payloads";
+
+/// The largest payload, in bytes: it is the body of one request.
+pub const PAYLOAD_BYTES_MAX: usize = synod_types::limits::REQUEST_BODY_BYTES_MAX;
+
+/// The most holders of a payload: each needs a node.
+const HOLDERS_MAX: usize = synod_types::limits::NODES_MAX;
+
+/// What a payload counts at least towards its author's quota, in bytes. So the quota also limits the number of files.
+const CHARGED_BYTES_MIN: u64 = 16 << 10;
+
+/// The adapter, for a worker.
+pub fn kit() -> AdapterKit {
+    AdapterKit { name: NAME, adapter: || Box::new(Payloads), frontend: Arc::new(PayloadFrontend) }
+}
+
+/// The digest in the receipt of a new payload: SHA-256(`synod payload v1` || author, 32 B || digest, 32 B || holders, 32 B each, ascending).
+pub fn claims(author: ActorId, content: &Content) -> Digest {
+    let holders: Vec<u8> = content.holders.iter().flat_map(|holder| holder.0).collect();
+    sha256(&[b"synod payload v1", &author.0, &content.digest.0, &holders])
+}
+
+/// The record with this ID, whatever its readers. For nodes.
+pub fn record(view: &impl Lookup, id: u64) -> Option<Record> {
+    // Only this adapter writes the map.
+    RECORDS.get(view, &id).ok().flatten()
+}
+
+/// The record with this ID, if `actor` may read it.
+///
+/// # Errors
+/// If it is absent or hidden.
+pub fn record_for(view: &impl Lookup, actor: ActorId, id: u64) -> Result<Record, Refusal> {
+    READERS.has(view, &(actor, id)).then(|| record(view, id)).flatten().ok_or(Refusal::PayloadNotFound)
+}
+
+/// The IDs of the payloads that the nodes of `holder` must store, ascending.
+pub fn held_by(view: &impl Lookup, holder: ActorId) -> impl Iterator<Item = u64> {
+    READERS
+        .range(view, (holder, 0)..=(holder, u64::MAX))
+        .flatten()
+        .filter(|(_, is_held)| *is_held)
+        .map(|((_, id), _)| id)
+}
+
+/// By ID, which is the seqno of the transaction that has created it.
+static RECORDS: Map<u64, Record> = Map::from_static("payloads.records");
+
+/// Reader and ID to whether the reader's nodes must store the content.
+static READERS: Map<(ActorId, u64), bool> = Map::from_static("payloads.readers");
+
+/// Author to the bytes that count towards its quota.
+static USED: Map<ActorId, u64> = Map::from_static("payloads.used");
+
+/// The quota of each author, in bytes.
+static QUOTA: Map<(), u64> = Map::from_static("payloads.quota");
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Settings {
+    quota_mib: u32,
+}
+
+/// The ordered part.
+struct Payloads;
+
+impl Adapter for Payloads {
+    fn genesis(&mut self, tx: &mut Tx<'_>, settings: &[u8]) -> Result<(), SetupError> {
+        let Settings { quota_mib } = serde_json::from_slice(settings).map_err(|error| SetupError {
+            adapter: NAME,
+            reason: format!("{error}; the settings have the form {{\"quota_mib\": 1024}}"),
+        })?;
+        QUOTA.put(tx, &(), &(u64::from(quota_mib) << 20));
+        Ok(())
+    }
+
+    fn configure(&mut self, tx: &mut Tx<'_>, _old: &[u8], new: &[u8]) -> Result<(), SetupError> {
+        self.genesis(tx, new)
+    }
+
+    fn execute(&mut self, tx: &mut Tx<'_>, context: &CallContext<'_>, input: &[u8]) -> Reply {
+        let reply = match Call::from_bytes(input) {
+            Ok(Call::Create(content)) => create(tx, context, content),
+            Ok(Call::Delete(id)) => delete(tx, context.actor.id, id),
+            Err(_) => Err(Refusal::RequestNotValid),
+        };
+        reply.unwrap_or_else(Refusal::reply)
+    }
+}
+
+fn create(tx: &mut Tx<'_>, context: &CallContext<'_>, content: Content) -> Result<Reply, Refusal> {
+    let (author, id) = (context.actor.id, context.seqno.0);
+    let used = used(tx, author).saturating_add(charge(&content));
+    if used > QUOTA.get(tx, &()).ok().flatten().unwrap_or_default() {
+        return Err(Refusal::PayloadQuotaUsedUp);
+    }
+    USED.put(tx, &author, &used);
+    READERS.put(tx, &(author, id), &false);
+    content.holders.iter().for_each(|holder| READERS.put(tx, &(*holder, id), &true));
+    let secret = sha256(&[b"synod payload secret v1", &context.block.seed, &id.to_le_bytes()]);
+    let record = Record { author, content, secret, deleted_by: None };
+    RECORDS.put(tx, &id, &record);
+    Ok(record.reply(id).with_writes().private().with_claims(claims(author, &record.content)))
+}
+
+fn delete(tx: &mut Tx<'_>, actor: ActorId, id: u64) -> Result<Reply, Refusal> {
+    let record = record_for(tx, actor, id)?;
+    if record.deleted_by.is_some() {
+        return Ok(record.reply(id));
+    }
+    let record = Record { secret: Digest::default(), deleted_by: Some(actor), ..record };
+    USED.put(tx, &record.author, &used(tx, record.author).saturating_sub(charge(&record.content)));
+    record.content.holders.iter().for_each(|holder| READERS.put(tx, &(*holder, id), &false));
+    RECORDS.put(tx, &id, &record);
+    Ok(record.reply(id).with_writes().private())
+}
+
+fn used(view: &impl Lookup, author: ActorId) -> u64 {
+    USED.get(view, &author).ok().flatten().unwrap_or_default()
+}
+
+fn charge(content: &Content) -> u64 {
+    u64::from(content.size).max(CHARGED_BYTES_MIN)
+}
+
+#[cfg(test)]
+mod tests;

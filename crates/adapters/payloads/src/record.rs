@@ -1,0 +1,90 @@
+//! What the ledger contains of a payload.
+
+use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
+use synod_crypto::{SEAL_OVERHEAD, SealingKey, sha256};
+use synod_types::{ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, encode_fields};
+use synod_worker::Reply;
+
+use crate::HOLDERS_MAX;
+
+/// What an author states about a payload.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Content {
+    /// Its SHA-256. Authors should include random bytes in the payload, or the digest confirms a guess of it.
+    pub digest: Digest,
+    /// Its size in bytes.
+    pub size: u32,
+    /// The actors whose nodes store it; at least one.
+    pub holders: BTreeSet<ActorId>,
+}
+
+/// A payload in the state.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Record {
+    /// The actor that has created it.
+    pub author: ActorId,
+    /// What the author has stated.
+    pub content: Content,
+    /// The key of the holders' files; zero after the deletion. It is in the state, so that files stay readable when a node gets a new
+    /// key, or the network is recovered.
+    pub(crate) secret: Digest,
+    /// The actor that has deleted it.
+    pub deleted_by: Option<ActorId>,
+}
+
+encode_fields! { Record as "record of a payload" { author, content, secret, deleted_by } }
+
+impl Record {
+    /// Encrypts the content for a file. `None` if the bytes are not this payload, or it is deleted.
+    pub fn seal(&self, content: &[u8]) -> Option<Vec<u8>> {
+        let is_content = content.len() == self.content.size as usize && sha256(&[content]) == self.content.digest;
+        (is_content && self.deleted_by.is_none()).then(|| self.key().seal(0, 0, &[], content.to_vec()))
+    }
+
+    /// The size of the file, in bytes.
+    pub const fn sealed_size(&self) -> usize {
+        self.content.size as usize + SEAL_OVERHEAD
+    }
+
+    /// Decrypts a file. `None` if it is damaged or belongs to another payload, or the payload is deleted.
+    pub fn open(&self, sealed: &[u8]) -> Option<Vec<u8>> {
+        self.key().open(0, 0, &[], sealed).ok().filter(|_| self.deleted_by.is_none())
+    }
+
+    fn key(&self) -> SealingKey {
+        SealingKey::payload(&self.secret.0)
+    }
+
+    pub(crate) fn json(&self, id: u64) -> Value {
+        let Content { digest, size, holders } = &self.content;
+        json!({
+            "id": id,
+            "author": self.author.to_hex(),
+            "digest": digest.to_hex(),
+            "size": size,
+            "holders": holders.iter().map(ActorId::to_hex).collect::<Vec<_>>(),
+            "deleted_by": self.deleted_by.map(|actor| actor.to_hex()),
+        })
+    }
+
+    pub(crate) fn reply(&self, id: u64) -> Reply {
+        Reply::json(200, self.json(id).to_string())
+    }
+}
+
+impl Encode for Content {
+    fn encode(&self, out: &mut Encoder) {
+        self.digest.encode(out);
+        self.size.encode(out);
+        out.list(&self.holders.iter().copied().collect::<Vec<_>>());
+    }
+}
+
+impl Decode for Content {
+    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
+        let (digest, size) = (Digest::decode(input.reading("content of a payload"))?, u32::decode(input)?);
+        Ok(Self { digest, size, holders: input.list(HOLDERS_MAX)?.into_iter().collect() })
+    }
+}

@@ -1,0 +1,126 @@
+//! The adapter on a state of its own. Actors have the number of their ID's bytes.
+
+use serde_json::{Value, json};
+use synod_kv::State;
+use synod_types::{Seqno, Time, View};
+use synod_worker::{ActorFacts, ActorKind, BlockEnv, Frontend as _, Method, Plan, Request};
+
+use super::*;
+
+#[derive(Default)]
+struct World {
+    state: State,
+    seqno: u64,
+}
+
+fn actor(number: u8) -> ActorId {
+    ActorId([number; 32])
+}
+
+impl World {
+    fn new() -> Self {
+        let mut world = Self::default();
+        world.write(|tx| Payloads.genesis(tx, br#"{"quota_mib": 1}"#).is_ok());
+        world
+    }
+
+    fn write(&mut self, keep: impl FnOnce(&mut Tx<'_>) -> bool) {
+        let mut tx = Tx::new(&self.state);
+        if keep(&mut tx) {
+            let writes = tx.into_write_set();
+            self.seqno += 1;
+            self.state.apply(&writes, Seqno(self.seqno));
+        }
+    }
+
+    fn send(&mut self, number: u8, method: Method, target: &str, body: &Value) -> Value {
+        let actor = &ActorFacts { id: actor(number), kind: ActorKind::Participant };
+        let ((path, query), body) = (target.split_once('?').unwrap_or((target, "")), body.to_string());
+        let reply =
+            match PayloadFrontend.plan(actor, &Request { method, path, query, body: body.as_bytes(), now: Time(0) }) {
+                Plan::Answer(reply) => reply,
+                Plan::Read(query) => PayloadFrontend.read(&self.state, actor, &query),
+                Plan::Execute { calls, .. } => {
+                    let (seqno, mut reply) = (Seqno(self.seqno + 1), None);
+                    let block = &BlockEnv { view: View(1), first_seqno: seqno, time: Time(0), seed: [7; 32] };
+                    let context = CallContext { block, seqno, actor, request_gas: 0 };
+                    self.write(|tx| reply.insert(Payloads.execute(tx, &context, &calls[0])).writes);
+                    reply.filter(|reply| reply.is_private == reply.writes).expect("others get no receipt")
+                }
+            };
+        serde_json::from_slice(&reply.body).unwrap()
+    }
+
+    fn create(&mut self, author: u8, holders: &[u8], content: &[u8]) -> Value {
+        let holders: Vec<_> = holders.iter().map(|holder| actor(*holder).to_hex()).collect();
+        let body = json!({"digest": sha256(&[content]).to_hex(), "size": content.len(), "holders": holders});
+        self.send(author, Method::Post, "", &body)
+    }
+
+    fn ask(&mut self, number: u8, method: Method, target: &str) -> Value {
+        self.send(number, method, target, &Value::Null)
+    }
+
+    fn held_by(&self, holder: u8) -> Vec<u64> {
+        held_by(&self.state, actor(holder)).collect()
+    }
+}
+
+#[test]
+fn hidden_payloads_look_like_absent_ones() {
+    let mut world = World::new();
+    let created = world.create(1, &[2], b"content");
+    for reader in [1, 2] {
+        assert_eq!(world.ask(reader, Method::Get, "2"), created);
+        assert_eq!(world.ask(reader, Method::Get, "")["payloads"], json!([created]));
+    }
+    for (method, target) in [(Method::Get, "2"), (Method::Delete, "2"), (Method::Get, ""), (Method::Get, "?after=1")] {
+        assert_eq!(world.ask(3, method, target), World::new().ask(3, method, target));
+    }
+    for after in [2, u64::MAX] {
+        assert_eq!(world.ask(1, Method::Get, &format!("?after={after}"))["payloads"], json!([]));
+    }
+    assert_eq!([1, 2, 3].map(|holder| world.held_by(holder)), [vec![], vec![2], vec![]]);
+}
+
+#[test]
+fn a_deletion_leaves_the_digest_and_frees_the_quota() {
+    let (mut world, large) = (World::new(), vec![0; 1 << 20]);
+    let mut expected = world.create(1, &[1, 2], &large);
+    assert_eq!(world.create(1, &[2], b"")["error"]["code"], "PayloadQuotaUsedUp");
+    let sealed = record(&world.state, 2).unwrap().seal(&large).unwrap();
+    expected["deleted_by"] = actor(2).to_hex().into();
+    for reader in [2, 1] {
+        assert_eq!(world.ask(reader, Method::Delete, "2"), expected);
+    }
+    assert!(world.held_by(1).is_empty() && record(&world.state, 2).unwrap().open(&sealed).is_none());
+    let small = (0..).take_while(|_| world.create(1, &[2], b"").get("id").is_some()).count();
+    assert_eq!(small as u64, (1 << 20) / CHARGED_BYTES_MIN);
+}
+
+#[test]
+fn files_belong_to_one_payload() {
+    let mut world = World::new();
+    let [first, second] = [2, 3].map(|id| (world.create(1, &[1], b"same"), record(&world.state, id).unwrap()).1);
+    let sealed = first.seal(b"same").unwrap();
+    assert_eq!((first.open(&sealed), sealed.len()), (Some(b"same".to_vec()), first.sealed_size()));
+    assert!(second.open(&sealed).is_none() && first.seal(b"else").is_none());
+}
+
+#[test]
+fn invalid_requests_are_refused() {
+    let mut world = World::new();
+    let (digest, holders) = (Digest::default().to_hex(), [actor(1).to_hex()]);
+    for (body, code) in [
+        (json!({"digest": digest, "size": 1, "holders": []}), "HoldersNotValid"),
+        (json!({"digest": digest, "size": 1, "holders": ["bank"]}), "HoldersNotValid"),
+        (json!({"digest": digest, "size": u64::MAX, "holders": holders}), "PayloadTooLarge"),
+        (json!({"digest": "", "size": 1, "holders": holders}), "RequestNotValid"),
+        (json!({"digest": digest, "size": 1, "holders": holders, "content": ""}), "RequestNotValid"),
+    ] {
+        assert_eq!(world.send(1, Method::Post, "", &body)["error"]["code"], code, "{body}");
+    }
+    for (method, target) in [(Method::Put, "2"), (Method::Get, "x"), (Method::Get, "?x"), (Method::Delete, "")] {
+        assert_eq!(world.ask(1, method, target)["error"]["code"], "RequestNotValid");
+    }
+}

@@ -1,0 +1,58 @@
+//! The options of `synod payload`.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+
+use super::NetworkArgs;
+
+/// The commands for payloads.
+#[derive(Debug, Subcommand)]
+pub enum PayloadCommand {
+    /// Store a file on the nodes of its holders, and its digest in the ledger; print its ID.
+    ///
+    /// Returns when one node of each holder has synced it. The digest covers 32 random bytes before the file, so that it does not
+    /// confirm a guess. With --json: {"id", "author", "digest", "size", "holders", "deleted_by", "txid"}.
+    Put(PayloadPutArgs),
+    /// Write the file of a payload to standard output.
+    Get(PayloadGetArgs),
+    /// List the payloads of which you are the author or a holder.
+    ///
+    /// With --json: {"payloads": [{"id", "author", "digest", "size", "holders", "deleted_by"}]}.
+    List(NetworkArgs),
+    /// Remove a payload from all nodes. Its digest stays in the ledger. The author and each holder may do this.
+    Delete(PayloadArgs),
+}
+
+/// The payload to store.
+#[derive(Debug, Args)]
+pub struct PayloadPutArgs {
+    /// The network.
+    #[command(flatten)]
+    pub network: NetworkArgs,
+    /// The file, smaller than 8 MiB.
+    pub file: PathBuf,
+    /// An actor whose nodes store it, and that may read it: a name or an ID. May be repeated.
+    #[arg(long, value_name = "ACTOR", required = true)]
+    pub holder: Vec<String>,
+}
+
+/// The payload to read.
+#[derive(Debug, Args)]
+pub struct PayloadGetArgs {
+    #[command(flatten)]
+    pub payload: PayloadArgs,
+    /// Keep the first 32 bytes: the SHA-256 of this output is the digest in the ledger.
+    #[arg(long)]
+    pub raw: bool,
+}
+
+/// A payload.
+#[derive(Debug, Args)]
+pub struct PayloadArgs {
+    /// The network.
+    #[command(flatten)]
+    pub network: NetworkArgs,
+    /// Its ID.
+    pub id: u64,
+}

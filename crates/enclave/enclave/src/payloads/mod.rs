@@ -1,0 +1,131 @@
+//! The content of [payloads](synod_payloads), which only the nodes of their holders store.
+//!
+//! 1. The author commits the record, through any node.
+//! 2. It sends the content to a node of a holder. That node checks the digest, and syncs the content to its disk.
+//! 3. The node [sends](transfer) it to one node of each other holder, and responds when these have synced it.
+//! 4. Each node [compares](repair) its files with the records: it fetches what is missing, and removes what is deleted.
+//!
+//! Neither consensus nor the leader sees the content. A node decides with its committed state to which nodes it sends any.
+
+pub mod repair;
+mod store;
+mod transfer;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use synod_crypto::sha256;
+use synod_governance::Tables;
+use synod_payloads::{Record, Refusal};
+use synod_types::boundary::SealedFiles;
+use synod_types::{ActorId, NodeId};
+use tokio::task::JoinSet;
+
+use self::store::Store;
+use crate::client::quota::Quota;
+use crate::lock::Lock;
+use crate::peer::nodes::Peer;
+use crate::sessions::Sessions;
+
+/// The payloads of a node.
+pub struct Payloads {
+    sessions: Arc<Sessions>,
+    store: Store,
+    /// To other nodes.
+    connections: Lock<BTreeMap<NodeId, transfer::Slot>>,
+    /// Limits the contents that are being stored.
+    pub writes: Arc<Quota>,
+}
+
+impl Payloads {
+    /// Keeps the payloads in `files`.
+    pub fn new(sessions: Arc<Sessions>, files: Arc<dyn SealedFiles>) -> Self {
+        let (connections, writes) = (Lock::default(), Quota::new(usize::MAX, WRITES_PER_ACTOR_MAX));
+        Self { sessions, store: Store::new(files), connections, writes }
+    }
+
+    /// The record of a payload, if `actor` may read it and this node must store it.
+    ///
+    /// # Errors
+    /// Otherwise.
+    pub fn held(&self, actor: ActorId, id: u64) -> Result<Record, Refusal> {
+        let record = synod_payloads::record_for(&self.sessions.context.service.reader.latest().state, actor, id)?;
+        match self.owner(self.sessions.context.own) {
+            _ if record.deleted_by.is_some() => Err(Refusal::PayloadDeleted),
+            Some(owner) if record.content.holders.contains(&owner) => Ok(record),
+            _ => Err(Refusal::NotAHolder),
+        }
+    }
+
+    /// Reads the content. Blocks.
+    pub fn read(&self, id: u64, record: &Record) -> Option<Bytes> {
+        self.store.read(id, record)
+    }
+
+    /// Stores the content on this node, and on one node of each other holder. `actor` has sent it.
+    ///
+    /// # Errors
+    /// If it is not the payload's, or a holder does not store it. Some nodes may have it then.
+    pub async fn write(
+        self: &Arc<Self>,
+        actor: ActorId,
+        id: u64,
+        record: Record,
+        content: Bytes,
+    ) -> Result<(), Refusal> {
+        let (nodes, own) = (self.nodes(), self.owner(self.sessions.context.own));
+        let of = |holder: &ActorId| nodes.iter().filter(|(_, owner)| owner == holder).map(|(peer, _)| *peer).collect();
+        let others: Vec<Vec<Peer>> =
+            record.content.holders.iter().filter(|holder| Some(**holder) != own).map(of).collect();
+        if others.iter().any(Vec::is_empty) {
+            return Err(Refusal::HolderWithoutNode);
+        }
+        self.write_here(actor, id, record, content.clone()).await?;
+        let mut sending = JoinSet::new();
+        for peers in others {
+            sending.spawn(Arc::clone(self).send_to_one(peers, id, content.clone()));
+        }
+        sending.join_all().await.into_iter().collect()
+    }
+
+    async fn write_here(
+        self: &Arc<Self>,
+        actor: ActorId,
+        id: u64,
+        record: Record,
+        content: Bytes,
+    ) -> Result<(), Refusal> {
+        let written = self.on_disk(actor, move |payloads| payloads.store.write(id, &record, &content)).await;
+        written.unwrap_or(Err(Refusal::ContentNotStored))
+    }
+
+    /// Runs `job` in the turn of `actor`; `None` if it panics. One thread does all work on the files, so no two jobs overlap.
+    async fn on_disk<T: Send + 'static>(
+        self: &Arc<Self>,
+        actor: ActorId,
+        job: impl FnOnce(&Self) -> T + Send + 'static,
+    ) -> Option<T> {
+        let payloads = Arc::clone(self);
+        self.sessions.context.service.pools.payloads.run(actor, (), move || job(&payloads)).await
+    }
+
+    /// The listed nodes with their owners.
+    fn nodes(&self) -> Vec<(Peer, ActorId)> {
+        let nodes = Tables::new(&self.sessions.context.nodes.tables()).nodes().expect("the node has read these tables");
+        nodes
+            .into_iter()
+            .map(|(node, entry)| (Peer { node, key: ActorId(sha256(&[&entry.public_key]).0) }, entry.owner))
+            .collect()
+    }
+
+    /// The owner of `peer`, if the node list has it with this key.
+    fn owner(&self, peer: Peer) -> Option<ActorId> {
+        let entry =
+            Tables::new(&self.sessions.context.nodes.tables()).node(peer.node).expect("the node has read these tables");
+        entry.filter(|entry| sha256(&[&entry.public_key]).0 == peer.key.0).map(|entry| entry.owner)
+    }
+}
+
+/// The contents that a node stores for one actor at a time. They share the connections to other nodes with those of all actors.
+const WRITES_PER_ACTOR_MAX: usize = 4;

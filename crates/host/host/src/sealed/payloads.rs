@@ -1,0 +1,112 @@
+//! The files with payloads: `payloads/<ID>.sealed` in the ledger's directory.
+//!
+//! There may be many, so they have a directory of their own, and none stays open.
+
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, ErrorKind, Write};
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+
+use bytes::Bytes;
+use synod_types::Untrusted;
+use synod_types::boundary::SealedFiles;
+
+use super::directory::remove;
+use super::{INCOMPLETE, SUFFIX};
+use crate::disk_space::has_room;
+use crate::ledger::file_system_space;
+use crate::sync::{self, Fsync};
+
+/// The payloads of one node.
+#[derive(Debug)]
+pub struct PayloadDirectory {
+    ledger: PathBuf,
+    directory: PathBuf,
+    fsync: Fsync,
+    /// The reserve of disk space, in MiB.
+    reserve_mib: Option<u64>,
+}
+
+impl PayloadDirectory {
+    /// The payloads beside the ledger in the directory `ledger`. Removes incomplete files that a crash has left.
+    pub fn open(ledger: &Path, fsync: Fsync, reserve_mib: Option<u64>) -> Self {
+        let directory = ledger.join("payloads");
+        let paths = fs::read_dir(&directory).into_iter().flatten().flatten().map(|entry| entry.path());
+        paths.filter(|path| path.extension().is_some_and(|end| end == INCOMPLETE)).for_each(|path| remove(&path));
+        Self { ledger: ledger.into(), directory, fsync, reserve_mib }
+    }
+
+    fn path(&self, id: u64) -> PathBuf {
+        self.directory.join(format!("{id}{SUFFIX}"))
+    }
+
+    fn incomplete(&self, id: u64) -> PathBuf {
+        self.path(id).with_added_extension(INCOMPLETE)
+    }
+}
+
+impl SealedFiles for PayloadDirectory {
+    fn list(&self) -> io::Result<Untrusted<Vec<u64>>> {
+        let entries: Vec<_> = match fs::read_dir(&self.directory) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
+            entries => entries?.collect::<io::Result<_>>()?,
+        };
+        let id = |entry: &fs::DirEntry| entry.file_name().to_str()?.strip_suffix(SUFFIX)?.parse().ok();
+        Ok(Untrusted::new(entries.iter().filter_map(id).collect()))
+    }
+
+    fn append(&self, id: u64, bytes: &[u8]) -> io::Result<()> {
+        // Payloads stop before snapshots do, and those before the ledger.
+        let space = file_system_space(&self.ledger)?;
+        if !has_room(crate::ledger::Space { free: space.free / 2, ..space }, self.reserve_mib) {
+            return Err(ErrorKind::StorageFull.into());
+        }
+        if !self.directory.try_exists()? {
+            fs::create_dir(&self.directory)?;
+            sync::directory(&self.ledger, self.fsync).map_err(io::Error::other)?;
+        }
+        OpenOptions::new().create(true).append(true).open(self.incomplete(id))?.write_all(bytes)
+    }
+
+    fn complete(&self, id: u64) -> io::Result<()> {
+        let path = self.incomplete(id);
+        sync::file(&File::open(&path)?, &path, self.fsync).map_err(io::Error::other)?;
+        fs::rename(path, self.path(id))?;
+        sync::directory(&self.directory, self.fsync).map_err(io::Error::other)
+    }
+
+    fn read(&self, id: u64, offset: u64, size: usize) -> io::Result<Untrusted<Bytes>> {
+        let (file, mut bytes) = (File::open(self.path(id))?, vec![0; size]);
+        file.read_exact_at(&mut bytes, offset)?;
+        Ok(Untrusted::new(bytes.into()))
+    }
+
+    fn remove(&self, id: u64) {
+        remove(&self.path(id));
+        remove(&self.incomplete(id));
+    }
+
+    fn discard(&self, id: u64) {
+        tracing::warn!(file = %self.path(id).display(), "a payload is damaged; fetching it from another holder");
+        self.remove(id);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_complete_files_survive_a_power_loss() {
+        let ledger = tempfile::tempdir().unwrap();
+        let open = || PayloadDirectory::open(ledger.path(), Fsync::Always, Some(0));
+        let (files, list) = (open(), || open().list().unwrap().check(Ok::<_, io::Error>).unwrap());
+        assert_eq!(list(), []);
+        files.append(8, b"incomplete").unwrap();
+        files.append(7, b"complete").unwrap();
+        files.complete(7).unwrap();
+        sync::safe::lose_power(&files.directory);
+        assert_eq!((list(), fs::read_dir(&files.directory).unwrap().count()), (vec![7], 1));
+        assert_eq!(files.read(7, 0, 8).unwrap().check(Ok::<_, io::Error>).unwrap(), "complete");
+    }
+}

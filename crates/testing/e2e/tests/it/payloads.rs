@@ -1,0 +1,127 @@
+//! Payloads are only on the nodes of their holders. In a sandbox, node N belongs to member N.
+
+use std::fs;
+use std::path::PathBuf;
+
+use serde_json::json;
+use synod_crypto::sha256;
+use synod_e2e::{Finished, Node, Sandbox, leader, wait_until};
+
+use crate::secrets::{Haystack, files_below};
+
+const MARKER: &str = "planted-payload-83d1a6f2";
+
+fn shell(sandbox: &Sandbox, line: &str) -> Finished {
+    sandbox.shell(&format!("cd $SYNOD_DIR && {line}"))
+}
+
+/// Stores `content` for the owners of `holders`, and returns its ID.
+fn put(sandbox: &Sandbox, holders: &[&Node], content: &[u8]) -> u64 {
+    fs::write(sandbox.dir.join("file"), content).unwrap();
+    let holders: String = holders.iter().map(|node| format!(" --holder member-{}", node.id)).collect();
+    shell(sandbox, &format!("synod payload put file --json {holders}")).succeeded().json()["id"].as_u64().unwrap()
+}
+
+fn file(node: &Node, id: u64) -> PathBuf {
+    node.dir.join(format!("ledger/payloads/{id}.sealed"))
+}
+
+fn memory(node: &Node) -> Option<Haystack> {
+    Haystack::memory_of(fs::read_to_string(node.dir.join("pid")).unwrap().trim().parse().unwrap())
+}
+
+#[test]
+fn the_leader_of_another_organisation_never_has_the_payload() {
+    let stopped = Sandbox::start().stop();
+    for node in &stopped.nodes {
+        node.configure([("snapshot_interval_mib", 1.into()), ("record_boundary", "boundary".into())]);
+    }
+    let sandbox = stopped.resume();
+    let leading = leader(&sandbox).id;
+    let (others, holders): (Vec<_>, Vec<_>) = sandbox.nodes.iter().partition(|node| node.id == leading);
+    let (other, content) = (others[0], MARKER.repeat(40_000));
+    let id = put(&sandbox, &holders, content.as_bytes());
+    let sealed = fs::read(file(holders[0], id)).unwrap();
+    assert!(file(holders[1], id).exists(), "each holder has it when the write is answered");
+
+    let get = |actor: &str| shell(&sandbox, &format!("synod payload get {id} --identity {actor}"));
+    for reader in ["participants/participant-1", &format!("members/member-{}", holders[1].id)] {
+        assert!(get(reader).succeeded().stdout == content);
+    }
+    assert!(get(&format!("members/member-{leading}")).stderr.contains("PayloadNotFound"));
+    let misdirected = sandbox.client(leading as usize - 1).get(&format!("/node/payloads/{id}")).unwrap();
+    assert_eq!(misdirected.status, 421, "{}", misdirected.text());
+
+    // What every node stores is found in the same way.
+    sandbox.synod(&["log", "put", "--key", "1", "--message", "planted-for-all-nodes"]).succeeded();
+    if let Some(held) = memory(other) {
+        assert_eq!([MARKER, "planted-for-all-nodes"].map(|it| held.form_of(it.as_bytes()).is_some()), [false, true]);
+    }
+    wait_until("the leader has a snapshot with the record", || {
+        sandbox.synod(&["bench", "log", "--transactions", "3000"]).succeeded();
+        files_below(&other.dir).iter().any(|file| file.to_string_lossy().contains("/snapshot_")).then_some(())
+    });
+    let (other, stopped) = (other.id, sandbox.stop());
+    for node in &stopped.nodes {
+        assert!(node.dir.join("boundary").exists());
+        for path in files_below(&node.dir) {
+            let held = Haystack::read(&path);
+            assert_eq!(held.form_of(MARKER.as_bytes()), None, "{}", path.display());
+            let is_holder = node.id != other && path == file(node, id);
+            assert_eq!(held.form_of(&sealed[..32]).is_some(), is_holder, "{} and the ciphertext", path.display());
+        }
+    }
+}
+
+#[test]
+fn holders_repair_their_files_until_the_deletion() {
+    let sandbox = Sandbox::start();
+    let [first, second] = [0, 2].map(|place| sandbox.nodes[place].clone());
+    let largest: Vec<u8> = (0..(8 << 20) - 32).map(|at| b'a' + (at % 23) as u8).collect();
+    let [lost, damaged] = [&largest[..], b"small"].map(|content| put(&sandbox, &[&first, &second], content));
+    let sealed = [lost, damaged].map(|id| fs::read(file(&first, id)).unwrap());
+
+    let stopped = sandbox.stop();
+    fs::remove_file(file(&first, lost)).unwrap();
+    fs::write(file(&first, damaged), vec![0; sealed[1].len()]).unwrap();
+    let sandbox = stopped.resume();
+    assert_eq!(shell(&sandbox, &format!("synod payload get {damaged}")).succeeded().stdout, "small");
+    // That node may not have been ready for the command.
+    wait_until("the first node has both files again", || {
+        sandbox.client(0).get(&format!("/node/payloads/{damaged}")).ok()?;
+        ([lost, damaged].map(|id| fs::read(file(&first, id)).unwrap_or_default()) == sealed).then_some(())
+    });
+    assert!(shell(&sandbox, &format!("synod payload get {lost}")).succeeded().stdout.as_bytes() == largest);
+
+    let digest = shell(&sandbox, &format!("synod payload get {lost} --raw | sha256sum")).succeeded().stdout;
+    shell(&sandbox, &format!("synod payload delete {lost} --identity members/member-3")).succeeded();
+    wait_until("the files are gone", || [&first, &second].iter().all(|node| !file(node, lost).exists()).then_some(()));
+    assert!(shell(&sandbox, &format!("synod payload get {lost}")).stderr.contains("PayloadDeleted"));
+    let listed = shell(&sandbox, "synod payload list").succeeded().stdout;
+    assert!(listed.starts_with(&format!("{lost}  {}  deleted\n{damaged}  ", &digest[..64])), "{listed}");
+    assert!(file(&second, damaged).exists() && !sandbox.nodes[1].dir.join("ledger/payloads").exists());
+}
+
+#[test]
+fn a_write_is_answered_only_if_each_holder_has_synced_it() {
+    let sandbox = Sandbox::start();
+    fs::write(sandbox.dir.join("file"), "").unwrap();
+    let without_node = shell(&sandbox, "synod payload put file --holder member-1 --holder participant-1");
+    assert!(without_node.stderr.contains("HolderWithoutNode"), "{}", without_node.stderr);
+
+    let id_of =
+        |member: u8| shell(&sandbox, &format!("synod identity show members/member-{member}")).stdout[..64].to_owned();
+    let record = json!({"digest": sha256(&[b"content"]).to_hex(), "size": 7, "holders": [id_of(1), id_of(2)]});
+    let mut client = sandbox.client(0);
+    let id = client.post("/app/payloads", record.to_string()).unwrap().json()["id"].as_u64().unwrap();
+    let path = format!("/node/payloads/{id}");
+    assert_eq!([client.put(&path, "contend"), client.get(&path)].map(|answer| answer.unwrap().status), [400, 503]);
+
+    // The second holder cannot write its files.
+    let obstacle = sandbox.nodes[1].dir.join("ledger/payloads");
+    fs::write(&obstacle, "").unwrap();
+    assert!(client.put(&path, "content").unwrap().text().contains("ContentNotStored"));
+    fs::remove_file(obstacle).unwrap();
+    assert_eq!(client.put(&path, "content").unwrap().status, 200);
+    assert!(file(&sandbox.nodes[1], id).exists());
+}
