@@ -130,13 +130,28 @@ impl Host {
         self.ledger.next_index() == Some(LogIndex(2))
     }
 
-    /// Writes records that another node has sent, before the enclave runs. They are on disk when the next call returns, so the last
-    /// call must have no records.
+    /// Writes to the ledger before the enclave runs. All of it is on disk when this returns.
+    ///
+    /// # Errors
+    /// If the disk fails, or the records do not continue the ledger.
+    pub fn write(&mut self, append: &Append) -> Result<(), HostError> {
+        Ok(self.ledger.write(std::slice::from_ref(append))?)
+    }
+
+    /// Like [`Self::write`] for a copy from another node. Records are on disk when the next call returns, or [`Self::sync`].
     ///
     /// # Errors
     /// If the disk fails, or they do not continue the ledger.
-    pub fn write(&mut self, append: &Append) -> Result<(), HostError> {
+    pub fn write_behind(&mut self, append: &Append) -> Result<(), HostError> {
         Ok(self.ledger.write_behind(append)?)
+    }
+
+    /// Syncs the records of [`Self::write_behind`].
+    ///
+    /// # Errors
+    /// If the disk fails.
+    pub fn sync(&mut self) -> Result<(), HostError> {
+        Ok(self.ledger.sync()?)
     }
 
     /// The snapshots on disk.

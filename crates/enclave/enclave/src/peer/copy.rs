@@ -237,7 +237,8 @@ pub struct CopyTarget<'h> {
     pub snapshots: StoredSnapshots,
     /// The files with older entries of append-only maps.
     pub history: Arc<dyn SealedFiles>,
-    /// Writes to the ledger, which has only the genesis block. Records must be on disk before anything of the next call. The last call has none.
+    /// Writes to the ledger, which has only the genesis block. Records must be on disk before anything of the next call. A call without
+    /// records precedes the history, so the ledger is on disk before the snapshot is.
     pub append: &'h mut dyn FnMut(Append) -> io::Result<()>,
 }
 

@@ -293,7 +293,11 @@ impl Ledger {
         Ok(())
     }
 
-    fn sync(&mut self) -> Result<(), LedgerError> {
+    /// Syncs what was written to the last file.
+    ///
+    /// # Errors
+    /// If the disk fails.
+    pub fn sync(&mut self) -> Result<(), LedgerError> {
         let (Some(current), Some(file)) = (&self.current, self.files.last()) else { return Ok(()) };
         if let Storage::Device(device) = &mut self.storage {
             device.write_state()?;

@@ -204,7 +204,10 @@ impl Records {
         let scan = file.size().and_then(|size| {
             bytes.resize(size as usize, 0);
             file.place.read_exact_at(&mut bytes, 0)?;
-            file.place.leave_cache(size);
+            // Followers and clients soon ask for the newest records.
+            if self.files.len() >= 2 {
+                file.place.leave_cache(size);
+            }
             self.buffer = bytes.freeze();
             Scan::new(self.buffer.clone()).map_err(|damage| file.damaged(damage))
         });

@@ -407,3 +407,15 @@ fn the_simulated_power_loss_drops_unsynced_data() {
     world.reopen().unwrap();
     assert_eq!(world.all(), records(1..=5, 1).records);
 }
+
+#[test]
+fn a_copy_syncs_its_records_before_the_next_vote() {
+    let mut world = World::new();
+    for append in [records(1..=20, 1), Append { vote: Some("all are committed".into()), ..Append::default() }] {
+        world.ledger().write_behind(&append).unwrap();
+    }
+    sync::safe::lose_power(world.directory.path());
+    world.reopen().unwrap();
+    assert_eq!(world.ledger().vote().unwrap().unwrap(), "all are committed");
+    assert_eq!(world.ledger().next_index(), Some(LogIndex(21)));
+}
