@@ -62,7 +62,7 @@ use synod_worker::AdapterKit;
 pub use crate::access::siwe::LOGIN_STATEMENT;
 pub use crate::claims::{Origin, claims};
 pub use crate::privacy::quorum::payload_key;
-pub use crate::rpc::sender;
+pub use crate::rpc::{Sender, sender};
 
 /// The adapter's name in paths, genesis documents and names of maps.
 pub const NAME: &str = "evm";

@@ -70,6 +70,8 @@ pub(crate) struct Groups {
     pub(super) positions: AppendOnly,
     /// Party key and address to group ID, for each party to a [private contract](super::quorum).
     pub(super) contracts: MapName,
+    /// For the groups of such contracts: group ID to all party keys, and party key and group ID to nothing.
+    pub(super) parties: MapName,
     /// Position to return data.
     pub(super) outputs: AppendOnly,
 }
@@ -85,6 +87,7 @@ impl Groups {
             by_members: map("groups_by_members"),
             positions: AppendOnly::new(map("_markers")),
             contracts: map("private_contracts"),
+            parties: map("private_parties"),
             outputs: AppendOnly::new(map("_outputs")),
         }
     }

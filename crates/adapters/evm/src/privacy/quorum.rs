@@ -29,6 +29,7 @@ use crate::meter;
 use crate::refusal::TxRefused;
 use crate::settle::put_account;
 use crate::signed::{self, Envelope, SignedRefused, TRANSACTION_BYTES_MAX};
+use crate::store::between;
 
 /// The key for `payload` of the party `from`, as `/storeraw` returns it. The signature of a transaction covers its payload through this key.
 ///
@@ -139,11 +140,32 @@ impl Chain {
         for (address, party) in created.iter().flat_map(|address| parties.iter().map(move |party| (address, party))) {
             tx.put(&groups.contracts, contract_key(*party, *address).as_slice(), group.0.as_slice());
         }
+        groups.note_parties(tx, group, parties);
         Ok(accepted)
     }
 }
 
 impl Groups {
+    fn note_parties(&self, tx: &mut Tx<'_>, group: GroupId, parties: &BTreeSet<PartyKey>) {
+        if !tx.has(&self.parties, &group.0) {
+            meter::spend_each(parties.len(), meter::WRITE_GAS);
+            tx.put(&self.parties, group.0.as_slice(), parties.iter().flat_map(|party| party.0).collect::<Vec<_>>());
+            parties.iter().for_each(|party| tx.put(&self.parties, [party.0, group.0].concat().as_slice(), Vec::new()));
+        }
+    }
+
+    /// The parties of a group that [`Self::contract`] has returned.
+    pub(crate) fn parties_of(&self, view: &impl Lookup, group: GroupId) -> Vec<PartyKey> {
+        let keys = view.get(&self.parties, &group.0).map_or(&[][..], |keys| keys.as_slice());
+        keys.as_chunks().0.iter().copied().map(PartyKey).collect()
+    }
+
+    /// Whether `key` was a party to any such transaction.
+    pub(crate) fn is_party(&self, view: &impl Lookup, key: PartyKey) -> bool {
+        let [from, to] = [0, u8::MAX].map(|byte| [key.0, [byte; 32]].concat());
+        view.range(&self.parties, between(&from, &to)).next().is_some()
+    }
+
     /// The group of the private contract at `address`, if one of `keys` is a party to it.
     pub(crate) fn contract(&self, view: &impl Lookup, keys: &[PartyKey], address: Address) -> Option<GroupId> {
         let found = keys.iter().find_map(|key| view.get(&self.contracts, &contract_key(*key, address)))?;

@@ -26,7 +26,7 @@ mod visible;
 
 pub(crate) use json::Json;
 pub(crate) use plan::plan;
-pub use plan::sender;
+pub use plan::{Sender, sender};
 
 use alloy_primitives::{B256, hex as digits};
 use synod_kv::Lookup;

@@ -23,6 +23,11 @@ impl<'a> Params<'a> {
         }
     }
 
+    /// The size of all parameters as JSON, in bytes.
+    pub(crate) fn size(&self) -> usize {
+        self.0.iter().map(|json| json.get().len()).sum()
+    }
+
     /// The parameter at `place`.
     pub(crate) fn required<T: Deserialize<'a>>(&self, place: usize) -> Result<T, RpcError> {
         self.optional(place)?

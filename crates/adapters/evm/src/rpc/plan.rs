@@ -110,7 +110,7 @@ fn plan_request(actor: ActorId, credential: &Credential, json: &str) -> Planned 
     }
 }
 
-/// The call that a method needs, if it needs one.
+/// The call that a method needs, if it needs one. Methods that send transactions must also be in [`sender`].
 fn plan_call(
     actor: ActorId,
     credential: &Credential,
@@ -145,18 +145,27 @@ fn plan_call(
     }
 }
 
-/// The account that has signed the transaction in a JSON-RPC request, as a node recovers it. `params` is JSON.
-///
-/// `None` if the method sends no transaction. `Some(None)` if the transaction is invalid.
-pub fn sender(method: &str, params: Option<&str>) -> Option<Option<Address>> {
+/// Who sends the transaction in a JSON-RPC request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Sender {
+    /// The method sends no transaction.
+    NoTransaction,
+    /// The transaction or its signature is invalid.
+    Invalid,
+    /// This account has signed it.
+    Account(Address),
+}
+
+/// Recovers the sender as a node does. `params` is JSON. Gateways rely on this to list all methods that send transactions.
+pub fn sender(method: &str, params: Option<&str>) -> Sender {
     let recover: fn(Bytes) -> Option<Address> = match method {
         "eth_sendRawTransaction" | SEND_SYNC => |raw| Some(recover(raw).ok()?.sender),
         super::privacy::SEND => |raw| PrivateTransaction::decode(&raw).ok()?.sender().ok(),
         super::quorum::SEND => |raw| quorum::sender(&raw).ok(),
-        _ => return None,
+        _ => return Sender::NoTransaction,
     };
     let raw = Params::parse(params).and_then(|params| params.required(0));
-    Some(raw.ok().and_then(|RawTransaction(raw)| recover(raw.0)))
+    raw.ok().and_then(|RawTransaction(raw)| recover(raw.0)).map_or(Sender::Invalid, Sender::Account)
 }
 
 /// EIP-7966: returns the receipt. Since every response arrives after the commit, the timeout parameter is ignored.

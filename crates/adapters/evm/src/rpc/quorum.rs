@@ -6,11 +6,12 @@ use std::collections::BTreeSet;
 
 use alloy_primitives::{Address, B256};
 use serde::Deserialize;
+use serde_json::value::RawValue;
 use synod_kv::Lookup;
 
 use super::error::RpcError;
 use super::json::Json;
-use super::params::{AddressParam, BlockId, Params};
+use super::params::{AddressParam, BlockId, Params, Quantity64};
 use super::reader::Reader;
 use super::visible::VisibleReceipt;
 use super::{logs, methods, privacy};
@@ -53,11 +54,55 @@ pub(super) fn answer<L: Lookup>(
     params: &Params<'_>,
     json: &mut Json,
 ) -> Result<(), RpcError> {
-    let Some(id) = named_group(reader, method, params)? else { return methods::answer(reader, method, params, json) };
-    within(reader, id, |group| match method {
-        "eth_getLogs" => logs::get_group_logs(group, json, params.required(0)?, BlockId::Latest),
-        _ => methods::answer(group, method, params, json),
-    })
+    let (groups, has_public) = named_groups(reader, method, params)?;
+    match (method, groups.first()) {
+        (METADATA, None) => json.null(),
+        (METADATA, Some(id)) => {
+            let parties = Groups::of(reader.name).parties_of(reader.store.view, *id);
+            let parties: Vec<_> = parties.iter().map(PartyKey::to_string).collect();
+            json.raw(&serde_json::json!({"privacyFlag": 3, "mandatoryFor": parties}).to_string());
+        }
+        (_, None) => methods::answer(reader, method, params, json)?,
+        ("eth_getLogs", Some(_)) => get_logs(reader, &groups, has_public, params, json)?,
+        (_, Some(id)) => within(reader, *id, |group| methods::answer(group, method, params, json))?,
+    }
+    Ok(())
+}
+
+/// Shows whether a contract is private, and to whom. Any party can create one for others.
+const METADATA: &str = "eth_getContractPrivacyMetadata";
+
+/// The logs of several groups and of public contracts, in their common order.
+fn get_logs<L: Lookup>(
+    reader: &Reader<'_, L>,
+    groups: &BTreeSet<GroupId>,
+    has_public: bool,
+    params: &Params<'_>,
+    json: &mut Json,
+) -> Result<(), RpcError> {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Place {
+        block_number: Quantity64,
+        transaction_index: Quantity64,
+    }
+    let mut lists = Vec::new();
+    for group in groups.iter().map(Some).chain(has_public.then_some(None)) {
+        // Each reads the filter again.
+        reader.count_read(params.size())?;
+        let filter = params.required(0)?;
+        lists.push(super::write(reader, |json| match group {
+            Some(id) => within(reader, *id, |group| logs::get_group_logs(group, json, filter, BlockId::Latest)),
+            None => logs::get_logs(reader, json, filter),
+        })?);
+    }
+    let mut all: Vec<&RawValue> =
+        lists.iter().flat_map(|list| serde_json::from_str::<Vec<_>>(list).unwrap_or_default()).collect();
+    let place =
+        |log: &&RawValue| serde_json::from_str(log.get()).ok().map(|it: Place| (it.block_number, it.transaction_index));
+    all.sort_by_cached_key(place);
+    json.array(all, |json, log| json.raw(log.get()));
+    Ok(())
 }
 
 /// The private transaction with this hash and its receipt, if the actor is a party to it.
@@ -73,23 +118,26 @@ pub(super) fn find<L: Lookup>(
     found.map(|(id, at)| within(reader, id, |group| privacy::load(group, at))).transpose()
 }
 
+/// The actor's party keys that private contracts concern. Without any, its reads take no longer.
 fn keys<L: Lookup>(reader: &Reader<'_, L>) -> Vec<PartyKey> {
-    if reader.instance.is_live() { party::keys_of(reader.store.view, reader.actor.id) } else { Vec::new() }
+    let mut keys = party::keys_of(reader.store.view, reader.actor.id);
+    keys.retain(|key| reader.instance.is_live() && Groups::of(reader.name).is_party(reader.store.view, *key));
+    keys
 }
 
 fn within<L: Lookup, T>(reader: &Reader<'_, L>, id: GroupId, read: impl FnOnce(&Reader<'_, L>) -> T) -> T {
     reader.in_group(&reader.store.maps.of_group(Some(Groups::of(reader.name).prefix(id))), read)
 }
 
-/// The group of the private contracts that a request names, if it names any.
-fn named_group<L: Lookup>(
+/// The groups of the private contracts that a request names, and whether it also names other addresses.
+fn named_groups<L: Lookup>(
     reader: &Reader<'_, L>,
     method: &str,
     params: &Params<'_>,
-) -> Result<Option<GroupId>, RpcError> {
+) -> Result<(BTreeSet<GroupId>, bool), RpcError> {
     let keys = keys(reader);
     if keys.is_empty() {
-        return Ok(None);
+        return Ok((BTreeSet::new(), true));
     }
     let (groups, mut named) = (Groups::of(reader.name), BTreeSet::new());
     // The method itself reports invalid parameters.
@@ -100,10 +148,8 @@ fn named_group<L: Lookup>(
         let is_public = group.is_some() && reader.store.account(address)?.is_some_and(|it| it.code_hash.is_some());
         named.insert(group.filter(|_| !is_public));
     }
-    if named.len() > 1 {
-        return Err(RpcError::invalid_params("the contracts of a filter must all be public, or have the same parties"));
-    }
-    Ok(named.pop_first().flatten())
+    let has_public = named.contains(&None);
+    Ok((named.into_iter().flatten().collect(), has_public))
 }
 
 /// The contracts whose code, storage or logs a request reads.
@@ -114,7 +160,7 @@ fn addresses(method: &str, params: &Params<'_>) -> Result<Vec<Address>, RpcError
     }
     match method {
         "eth_call" | "eth_estimateGas" => Ok(vec![params.required::<Call>(0)?.to.0]),
-        "eth_getCode" | "eth_getStorageAt" => Ok(vec![params.required::<AddressParam>(0)?.0]),
+        "eth_getCode" | "eth_getStorageAt" | METADATA => Ok(vec![params.required::<AddressParam>(0)?.0]),
         "eth_getLogs" => params.required::<logs::Filter>(0)?.into_addresses(),
         _ => Ok(Vec::new()),
     }

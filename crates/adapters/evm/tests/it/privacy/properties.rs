@@ -105,7 +105,8 @@ fn requests(names: &Names, party: u8, blocks: usize) -> Vec<(&'static str, Value
     }
     for address in &accounts {
         all.extend(
-            ["eth_getCode", "eth_getBalance", "eth_getTransactionCount"].map(|method| (method, json!([address]))),
+            ["eth_getCode", "eth_getContractPrivacyMetadata", "eth_getBalance", "eth_getTransactionCount"]
+                .map(|method| (method, json!([address]))),
         );
         all.extend([("eth_getStorageAt", json!([address, "0x0"])), ("eth_call", json!([{"to": address}]))]);
         all.push(("eth_estimateGas", json!([{"to": address, "data": "0x01"}])));

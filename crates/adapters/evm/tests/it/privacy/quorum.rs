@@ -3,6 +3,8 @@
 use alloy_consensus::{SignableTransaction as _, TxEnvelope, TxLegacy};
 use alloy_eips::eip2718::Encodable2718 as _;
 
+use synod_evm::Sender;
+
 use super::*;
 use crate::common::wallet::legacy;
 
@@ -47,6 +49,12 @@ fn parties_read_with_the_ordinary_methods() {
             ("eth_getStorageAt", json!([cell, "0x0"]), json!(word(8)), json!(word(0))),
             ("eth_getCode", json!([cell]), json!(format!("0x{}", &CELL[22..])), json!("0x")),
             ("eth_getLogs", json!([{"address": cell, "fromBlock": "0x0"}]), receipt["logs"].clone(), json!([])),
+            (
+                "eth_getContractPrivacyMetadata",
+                json!([cell]),
+                json!({"privacyFlag": 3, "mandatoryFor": keys(&[1, 2])}),
+                json!(null),
+            ),
             ("eth_getTransactionReceipt", hash.clone(), receipt.clone(), json!(null)),
             ("priv_getTransactionReceipt", hash.clone(), json!(null), json!(null)),
         ] {
@@ -89,7 +97,7 @@ fn contracts_of_contracts_are_private_too() {
 #[test]
 fn invalid_transactions_are_refused() {
     let mut network = Network::of_parties();
-    let (cell, other) = (network.deploy_private_cell(1, &[2]), network.deploy_private_cell(1, &[3]));
+    let cell = network.deploy_private_cell(1, &[2]);
     let call = |from, others: &[u8], to: Address| params(from, others, 0, to.into(), &word(1));
     let with = |name: &str, value: Value| {
         let mut params = call(2, &[1], cell);
@@ -112,8 +120,26 @@ fn invalid_transactions_are_refused() {
         let (_, message) = network.as_party(party).error(SEND, params);
         assert!(message.contains(why), "{why}: {message}");
     }
-    let (_, message) = network.as_party(1).error("eth_getLogs", json!([{"address": [cell, other]}]));
-    assert!(message.contains("the same parties"), "{message}");
+}
+
+#[test]
+fn filters_may_mix_private_and_public_contracts() {
+    let mut network = Network::of_parties();
+    let (first, second) = (network.deploy_private_cell(1, &[2]), network.deploy_private_cell(1, &[3]));
+    let (wallet, public) = (Wallet::new(4), account(4).create(0));
+    network.result("eth_sendRawTransaction", json!([wallet.send(0, TxKind::Create, 0, hex::decode(CELL).unwrap())]));
+    for round in 0..2 {
+        network.send_quorum(1, &[3], second.into(), &word(3 * round + 1));
+        network.result("eth_sendRawTransaction", json!([wallet.send(round + 1, public, 0, word(3 * round + 2))]));
+        network.send_quorum(1, &[2], first.into(), &word(3 * round + 3));
+    }
+    for (party, expected) in [(1, &[1, 2, 3, 4, 5, 6][..]), (2, &[2, 3, 5, 6]), (4, &[2, 5])] {
+        let logs = network
+            .as_party(party)
+            .result("eth_getLogs", json!([{"address": [first, second, public], "fromBlock": "0x0"}]));
+        let data: Vec<_> = logs.as_array().unwrap().iter().map(|log| log["data"].clone()).collect();
+        assert_eq!(data, expected.iter().map(|number| json!(word(*number))).collect::<Vec<_>>());
+    }
 }
 
 #[test]
@@ -121,12 +147,12 @@ fn gateways_recover_the_same_sender_as_nodes() {
     let besu = Private::new(2, &To::Parties(vec![1]), 0, TxKind::Create, Bytes::new()).signed();
     let public = json!([Wallet::new(2).send(0, account(1), 0, [])]);
     for (method, params, expected) in [
-        (SEND, params(2, &[1], 0, TxKind::Create, &[]), Some(Some(account(2)))),
-        ("eea_sendRawTransaction", json!([besu]), Some(Some(account(2)))),
-        ("eth_sendRawTransaction", public.clone(), Some(Some(account(2)))),
-        ("eth_sendRawTransactionSync", public.clone(), Some(Some(account(2)))),
-        (SEND, public.clone(), Some(None)),
-        ("eth_call", public, None),
+        (SEND, params(2, &[1], 0, TxKind::Create, &[]), Sender::Account(account(2))),
+        ("eea_sendRawTransaction", json!([besu]), Sender::Account(account(2))),
+        ("eth_sendRawTransaction", public.clone(), Sender::Account(account(2))),
+        ("eth_sendRawTransactionSync", public.clone(), Sender::Account(account(2))),
+        (SEND, public.clone(), Sender::Invalid),
+        ("eth_call", public, Sender::NoTransaction),
     ] {
         assert_eq!(synod_evm::sender(method, Some(&params.to_string())), expected, "{method}");
     }
