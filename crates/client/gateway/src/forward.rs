@@ -24,7 +24,10 @@ pub(crate) async fn forward(client: &Client, endpoint: &str, body: Bytes) -> For
     match client.send(request).await {
         Ok(response) if response.is_success() => ForwardedResponse { body: response.body, txid: response.txid },
         Ok(response) => ForwardedResponse { body: refusal(&body, &response), txid: None },
-        Err(error) => ForwardedResponse { body: error_answer(&body, SERVER_ERROR, &no_answer(&error)), txid: None },
+        Err(error) => {
+            let code = if matches!(error, ClientError::Refused { .. }) { UNAUTHORIZED } else { SERVER_ERROR };
+            ForwardedResponse { body: error_answer(&body, code, &no_answer(&error)), txid: None }
+        }
     }
 }
 

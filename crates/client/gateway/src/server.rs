@@ -109,11 +109,13 @@ async fn post(
     body: Incoming,
     state: &GatewayState,
 ) -> Result<Answer, Refused> {
-    let (user, path) = match &state.users {
-        Some(users) => users.authenticate(headers, path).await.map(|(user, path)| (Some(user), path))?,
-        None => (None, path),
-    };
-    let body = match Limited::new(body, REQUEST_BODY_BYTES_MAX).collect().await {
+    let (user, _in_flight, path) =
+        match state.users.as_ref().map(|users| users.authenticate(headers, path)).transpose()? {
+            Some((user, in_flight, path)) => (Some(user), Some(in_flight), path),
+            None => (None, None, path),
+        };
+    let reading = tokio::time::timeout(BODY_TIME_MAX, Limited::new(body, REQUEST_BODY_BYTES_MAX).collect());
+    let body = match reading.await.unwrap_or_else(|elapsed| Err(elapsed.into())) {
         Ok(body) => body.to_bytes(),
         Err(error) if error.is::<http_body_util::LengthLimitError>() => return Ok(too_large()),
         Err(_) => {
@@ -123,8 +125,11 @@ async fn post(
     match protocol {
         Protocol::Ethereum => json_rpc(user, endpoint(path, headers), body, state).await,
         Protocol::Tessera if path == "/storeraw" => {
-            user.map_or(Ok(()), |user| user.check_method(tessera::SEND))?;
-            let stored = state.payloads.store(&body).map(|key| json(StatusCode::OK, key.to_string().into()));
+            user.as_ref().map_or(Ok(()), |user| user.check_method(tessera::SEND))?;
+            let stored = state
+                .payloads
+                .store(&user.map(|user| user.subject).unwrap_or_default(), &body)
+                .map(|key| json(StatusCode::OK, key.to_string().into()));
             Ok(stored.unwrap_or_else(|reason| text(StatusCode::BAD_REQUEST, reason)))
         }
         Protocol::Tessera => Ok(text(StatusCode::NOT_FOUND, TESSERA_PATHS)),
@@ -156,6 +161,10 @@ fn too_large() -> Answer {
 /// RFC 6750, section 3.1.
 fn refusal(refused: Refused) -> Answer {
     let (status, challenge, message) = match refused {
+        Refused::TooManyRequests => {
+            let message = "this user has too many requests in flight; send batches instead";
+            return json(StatusCode::TOO_MANY_REQUESTS, error_answer(b"", LIMIT_EXCEEDED, message));
+        }
         Refused::Token(message) => (StatusCode::UNAUTHORIZED, r#"Bearer error="invalid_token""#, message),
         Refused::Forbidden(message) => (StatusCode::FORBIDDEN, r#"Bearer error="insufficient_scope""#, message),
     };
@@ -210,6 +219,9 @@ const CORS: [(HeaderName, &str); 5] = [
 
 /// The maximum number of connections. If there are more, the one that has waited longest for a request is closed.
 pub const CONNECTIONS_MAX: usize = 1_024;
+
+/// How long the body of a request to a gateway may take. So a request cannot outlive its access token by much.
+const BODY_TIME_MAX: Duration = Duration::from_secs(30);
 
 /// The pause after a failed accept.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);

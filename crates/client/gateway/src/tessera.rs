@@ -28,6 +28,12 @@ pub(crate) struct Payloads(Mutex<Stored>);
 #[derive(Default)]
 struct Stored {
     by_key: HashMap<[u8; 64], Payload>,
+    by_user: HashMap<String, OfUser>,
+    bytes: usize,
+}
+
+#[derive(Default)]
+struct OfUser {
     /// Oldest first.
     keys: VecDeque<[u8; 64]>,
     bytes: usize,
@@ -40,8 +46,8 @@ struct Payload {
 }
 
 impl Payloads {
-    /// Answers `/storeraw`.
-    pub(crate) fn store(&self, body: &[u8]) -> Result<Value, &'static str> {
+    /// Answers `/storeraw` for the user with this subject.
+    pub(crate) fn store(&self, user: &str, body: &[u8]) -> Result<Value, &'static str> {
         #[derive(Deserialize)]
         struct Request {
             payload: String,
@@ -53,7 +59,7 @@ impl Payloads {
         let from = BASE64_STANDARD.decode(from).ok().and_then(|from| from.try_into().ok());
         let from = from.ok_or("`from` is not a party key: 32 bytes in base64\n")?;
         let key = synod_evm::payload_key(random_bytes(), &from, &data);
-        self.stored().insert(key, Payload { from, data });
+        self.stored().insert(user, key, Payload { from, data });
         Ok(json!({"key": BASE64_STANDARD.encode(key)}))
     }
 
@@ -96,14 +102,20 @@ impl Payloads {
 }
 
 impl Stored {
-    fn insert(&mut self, key: [u8; 64], payload: Payload) {
+    /// Makes room at the expense of the user who has most.
+    fn insert(&mut self, user: &str, key: [u8; 64], payload: Payload) {
+        let own = self.by_user.entry(user.into()).or_default();
+        own.keys.push_back(key);
+        own.bytes += payload.size();
         self.bytes += payload.size();
         self.by_key.insert(key, payload);
-        self.keys.push_back(key);
         while self.bytes > PAYLOADS_BYTES_MAX
-            && let Some(oldest) = self.keys.pop_front()
+            && let Some(most) = self.by_user.values_mut().max_by_key(|user| user.bytes)
+            && let Some(oldest) = most.keys.pop_front().and_then(|key| self.by_key.remove(&key))
         {
-            self.bytes -= self.by_key.remove(&oldest).map_or(0, |payload| payload.size());
+            most.bytes -= oldest.size();
+            self.bytes -= oldest.size();
+            self.by_user.retain(|_, user| user.bytes > 0);
         }
     }
 }
@@ -115,7 +127,7 @@ impl Payload {
     }
 }
 
-/// The payloads of GoQuorum's transactions in a gateway's memory, in bytes: thousands of deployments. Beyond it, the oldest are dropped.
+/// The payloads of GoQuorum's transactions in a gateway's memory, in bytes: thousands of deployments. Beyond it, the user with most loses the oldest.
 const PAYLOADS_BYTES_MAX: usize = 128 << 20;
 
 #[cfg(test)]
@@ -129,7 +141,7 @@ mod tests {
     /// Stores `payload`, and returns a request with its key.
     fn stored(payloads: &Payloads, payload: &[u8]) -> Value {
         let body = json!({"payload": BASE64_STANDARD.encode(payload), "from": BASE64_STANDARD.encode([1; 32])});
-        let key = payloads.store(body.to_string().as_bytes()).unwrap();
+        let key = payloads.store("", body.to_string().as_bytes()).unwrap();
         let input = BASE64_STANDARD.decode(key["key"].as_str().unwrap()).unwrap().into();
         let signed = TxLegacy { chain_id: Some(1), input, ..TxLegacy::default() }.into_signed(Signature::new(
             U256::ONE,
@@ -163,9 +175,11 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_payloads_are_dropped() {
+    fn a_user_displaces_only_own_payloads() {
         let (mut stored, data) = (Stored::default(), Bytes::from(vec![0; PAYLOADS_BYTES_MAX / 3]));
-        (1..=4).for_each(|key| stored.insert([key; 64], Payload { from: [0; 32], data: data.clone() }));
-        assert_eq!((stored.keys, stored.by_key.len()), ([[3; 64], [4; 64]].into(), 2));
+        stored.insert("modest", [0; 64], Payload { from: [0; 32], data: Bytes::new() });
+        (1..=4).for_each(|key| stored.insert("greedy", [key; 64], Payload { from: [0; 32], data: data.clone() }));
+        let kept: Vec<_> = (0..=4).filter(|key| stored.by_key.contains_key(&[*key; 64])).collect();
+        assert_eq!(kept, [0, 3, 4]);
     }
 }

@@ -1,13 +1,13 @@
 //! TLS between the gateway and its users.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, PoisonError, RwLock};
 
 use rustls::ServerConfig;
 use rustls::crypto::aws_lc_rs;
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
-use synod_client::Identity;
+use synod_client::{ClientError, Identity};
 use tokio_rustls::TlsAcceptor;
 
 use crate::GatewayError;
@@ -25,18 +25,23 @@ impl ServerCertificate {
     /// # Errors
     /// If they are not usable.
     pub fn load(path: PathBuf) -> Result<Self, GatewayError> {
-        let key =
-            Identity::load_pair(&path).and_then(|identity| identity.certified_key()).map_err(GatewayError::Tls)?;
+        let key = Self::read(&path)?;
         Ok(Self { path, current: RwLock::new(Arc::new(key)) })
     }
 
     pub(crate) fn reload(&self) -> Result<(), GatewayError> {
-        let identity = Identity::load_pair(&self.path).map_err(GatewayError::Tls)?;
-        if identity.certificates() != self.current().cert {
-            let key = identity.certified_key().map_err(GatewayError::Tls)?;
-            *self.current.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(key);
-        }
+        *self.current.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(Self::read(&self.path)?);
         Ok(())
+    }
+
+    fn read(path: &Path) -> Result<CertifiedKey, GatewayError> {
+        let identity = Identity::load_pair(path).map_err(GatewayError::Tls)?;
+        if identity.is_in_hsm() {
+            // Anyone could then keep the gateway's thread waiting for the device.
+            let reason = "the key for users' connections cannot be in an HSM".into();
+            return Err(GatewayError::Tls(ClientError::FileNotValid { what: "key", path: path.into(), reason }));
+        }
+        identity.certified_key().map_err(GatewayError::Tls)
     }
 
     pub(crate) fn acceptor(self: Arc<Self>) -> TlsAcceptor {
@@ -44,14 +49,10 @@ impl ServerCertificate {
         let builder = builder.with_safe_default_protocol_versions().expect("the default provider supports them");
         Arc::new(builder.with_no_client_auth().with_cert_resolver(self)).into()
     }
-
-    fn current(&self) -> Arc<CertifiedKey> {
-        Arc::clone(&self.current.read().unwrap_or_else(PoisonError::into_inner))
-    }
 }
 
 impl ResolvesServerCert for ServerCertificate {
     fn resolve(&self, _: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        Some(self.current())
+        Some(Arc::clone(&self.current.read().unwrap_or_else(PoisonError::into_inner)))
     }
 }

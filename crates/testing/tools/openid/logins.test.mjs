@@ -3,7 +3,7 @@
 // Needs a sandbox, and the folder of `synod_tools::openid` as the working directory.
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
-import { generateKeyPairSync } from "node:crypto";
+import { createHmac, generateKeyPairSync } from "node:crypto";
 import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
 import { createServer, request } from "node:https";
@@ -26,6 +26,9 @@ const USERS = {
   reader: { groups: ["readers"] },
   guest: { groups: ["guests"] },
   late: { groups: ["traders"], exp: Math.floor(Date.now() / 1000) - 60 },
+  early: { groups: ["traders"], nbf: Math.floor(Date.now() / 1000) + 600 },
+  endless: { groups: ["traders"], exp: undefined },
+  bound: { groups: ["traders"], cnf: { jkt: "a" } },
   foreign: { groups: ["traders"], iss: "https://other.example" },
 };
 
@@ -42,18 +45,19 @@ async function post(url, ca, headers, body) {
 }
 
 const providerTls = newCertificate("provider");
-let handler;
+let handler, providerKey;
 const server = createServer(providerTls, (...exchange) => handler(...exchange)).listen(0, "127.0.0.1").unref();
 await once(server, "listening");
 const issuer = `https://127.0.0.1:${server.address().port}`;
 
 // Starts the provider again with a new key.
 function newProviderKey() {
-  const key = generateKeyPairSync("rsa", { modulusLength: 2048 }).privateKey.export({ format: "jwk" });
+  const { publicKey, privateKey } = generateKeyPairSync("rsa", { modulusLength: 2048 });
+  providerKey = publicKey;
   const client = { client_secret: "secret", grant_types: ["client_credentials"], redirect_uris: [], response_types: [] };
   const getResourceServerInfo = (_, audience) => ({ audience, scope: "", accessTokenFormat: "jwt" });
   handler = new Provider(issuer, {
-    jwks: { keys: [key] },
+    jwks: { keys: [privateKey.export({ format: "jwk" })] },
     clients: Object.keys(USERS).map((client_id) => ({ client_id, ...client })),
     features: { clientCredentials: { enabled: true }, resourceIndicators: { getResourceServerInfo }, devInteractions: { enabled: false } },
     formats: { customizers: { jwt: (_, token, jwt) => Object.assign(jwt.payload, USERS[token.clientId]) } },
@@ -104,16 +108,20 @@ test("only valid tokens of a listed group are accepted", async () => {
   const encode = (value) => Buffer.from(JSON.stringify(value)).toString("base64url");
   const changed = (part, change) => encode({ ...JSON.parse(Buffer.from(part, "base64url")), ...change });
   const promoted = changed(claims, { groups: ["traders"] });
+  const symmetric = `${changed(header, { alg: "HS256" })}.${promoted}`;
   for (const [token, expected] of [
     [await logIn("trader"), /^200 0x/],
     [undefined, /^401 log in/],
     [await logIn("late"), /^401 .* has expired/],
     [await logIn("trader", "urn:other"), /^401 .* another audience/],
     [await logIn("foreign"), /^401 .* another issuer/],
+    [await logIn("early"), /^401 .* not valid yet/],
+    [await logIn("endless"), /^401 .* lacks one of the claims/],
+    [await logIn("bound"), /^401 .* bound to a key/],
     [await logIn("guest"), /^403 no rule/],
     [`${header}.${promoted}.${signature}`, /^401 .* signature is invalid/],
     [`${changed(header, { alg: "none" })}.${promoted}.`, /^401 /],
-    [`${changed(header, { alg: "HS256" })}.${promoted}.${signature}`, /^401 /],
+    [`${symmetric}.${createHmac("sha256", providerKey.export({ type: "spki", format: "pem" })).update(symmetric).digest("base64url")}`, /^401 /],
   ]) {
     assert.match(await call(token), expected);
   }
@@ -137,5 +145,5 @@ test("rules, keys and certificates change without a restart", async () => {
   ca = newCertificate("gateway").cert;
   await eventually(/^200 0x/, async () => call(await logIn("guest")));
   assert.match(await call(await logIn("reader")), /^403 no rule/);
-  assert.match(await call(old), /^401 the provider does not have the key/);
+  assert.match(await call(old), /^401 the key of the access token is unknown/);
 });

@@ -1,4 +1,4 @@
-//! The organisation's users. They log in at its OpenID provider, and send the access token with each request (RFC 6750, RFC 9068).
+//! The organisation's users. They log in at its OpenID provider, and send the access token with each request (RFC 6750).
 //!
 //! ```toml
 //! issuer = "https://login.bank.example"
@@ -12,6 +12,7 @@
 //! The network knows nothing of users: to the nodes, all requests come from the gateway's actor.
 
 mod provider;
+mod requests;
 mod rule;
 
 use std::path::{Path, PathBuf};
@@ -21,6 +22,7 @@ use hyper::header::{AUTHORIZATION, HeaderMap};
 use serde::Deserialize;
 
 use self::provider::Provider;
+use self::requests::{InFlight, Requests};
 use self::rule::Rule;
 pub(crate) use self::rule::User;
 use crate::GatewayError;
@@ -29,6 +31,7 @@ use crate::GatewayError;
 pub struct Users {
     path: PathBuf,
     current: RwLock<(Arc<Settings>, Arc<Provider>)>,
+    requests: Requests,
 }
 
 #[derive(Deserialize)]
@@ -47,6 +50,8 @@ pub(crate) enum Refused {
     Token(String),
     /// The rules do not allow the request: status 403.
     Forbidden(String),
+    /// The user has too many requests in flight: status 429.
+    TooManyRequests,
 }
 
 impl Users {
@@ -57,7 +62,7 @@ impl Users {
     pub async fn load(path: PathBuf) -> Result<Self, GatewayError> {
         let settings = Settings::read(&path)?;
         let provider = Provider::discover(&settings.issuer).await?;
-        Ok(Self { path, current: RwLock::new((settings.into(), provider.into())) })
+        Ok(Self { path, current: RwLock::new((settings.into(), provider.into())), requests: Requests::default() })
     }
 
     /// Reads the file again.
@@ -75,17 +80,18 @@ impl Users {
         self.current().1.refresh().await
     }
 
-    /// The user who has sent a request, and its path without the token.
-    pub(crate) async fn authenticate<'p>(
+    /// The user who has sent a request, its place among the requests of that user, and its path without the token.
+    pub(crate) fn authenticate<'p>(
         &self,
         headers: &HeaderMap,
         path: &'p str,
-    ) -> Result<(User, &'p str), Refused> {
+    ) -> Result<(User, InFlight<'_>, &'p str), Refused> {
         let missing = || Refused::Token("log in, and send the access token as Authorization: Bearer TOKEN".into());
         let (token, path) = token(headers, path).ok_or_else(missing)?;
         let (settings, provider) = self.current();
-        let claims = provider.verify(token, &settings.audience).await.map_err(Refused::Token)?;
-        Ok((User::new(&settings.rules, &claims)?, path))
+        let user = User::new(&settings.rules, &provider.verify(token, &settings.audience).map_err(Refused::Token)?)?;
+        let in_flight = self.requests.begin(&user.subject).ok_or(Refused::TooManyRequests)?;
+        Ok((user, in_flight, path))
     }
 
     fn current(&self) -> (Arc<Settings>, Arc<Provider>) {

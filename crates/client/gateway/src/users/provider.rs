@@ -1,6 +1,7 @@
 //! The keys of an OpenID provider, and the tokens that they sign.
 
 use std::net::IpAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
@@ -20,8 +21,10 @@ use crate::GatewayError;
 pub(super) struct Provider {
     issuer: String,
     keys: RwLock<Arc<[Key]>>,
-    /// When the keys were last requested, and the result. Locked during a request.
+    /// When the keys were last requested, and the result.
     fetched: Mutex<(Instant, Result<(), String>)>,
+    /// Whether a token has named an unknown key since then. Clients only set this, and cannot delay or cancel a request for keys.
+    is_key_missing: AtomicBool,
 }
 
 struct Key {
@@ -33,29 +36,41 @@ impl Provider {
     /// Fetches the keys of `issuer`.
     pub(super) async fn discover(issuer: &str) -> Result<Self, GatewayError> {
         let keys = fetch_keys(issuer).await.map_err(GatewayError::Provider)?;
-        Ok(Self { issuer: issuer.into(), keys: RwLock::new(keys), fetched: Mutex::new((Instant::now(), Ok(()))) })
+        Ok(Self {
+            issuer: issuer.into(),
+            keys: RwLock::new(keys),
+            fetched: Mutex::new((Instant::now(), Ok(()))),
+            is_key_missing: false.into(),
+        })
     }
 
-    /// Fetches the keys if they are old.
+    /// Fetches the keys if they are old, or one is missing. After a failure, the old keys stay.
     pub(super) async fn refresh(&self) -> Result<(), GatewayError> {
-        self.fetch_after(KEYS_AGE_MAX).await.map_err(GatewayError::Provider)
+        let mut fetched = self.fetched.lock().await;
+        if fetched.0.elapsed() >= KEYS_AGE_MAX || self.is_key_missing.swap(false, Ordering::Relaxed) {
+            let keys = fetch_keys(&self.issuer).await;
+            *fetched =
+                (Instant::now(), keys.map(|keys| *self.keys.write().unwrap_or_else(PoisonError::into_inner) = keys));
+        }
+        fetched.1.clone().map_err(GatewayError::Provider)
     }
 
     /// The claims of `token`, if the provider has signed it for `audience` and it is valid now. Errors never contain the token.
-    pub(super) async fn verify(&self, token: &str, audience: &str) -> Result<Value, String> {
+    pub(super) fn verify(&self, token: &str, audience: &str) -> Result<Value, String> {
         let id = jsonwebtoken::decode_header(token).map_err(|_| "the access token is not a JWT")?.kid;
-        if self.key(id.as_deref()).is_none() {
-            // The provider may have a new key. `refresh` reports a failure.
-            let _ = self.fetch_after(FETCH_PAUSE).await;
-        }
-        let key = self.key(id.as_deref()).ok_or("the provider does not have the key of the access token")?;
+        let Some(key) = self.key(id.as_deref()) else {
+            self.is_key_missing.store(true, Ordering::Relaxed);
+            return Err("the key of the access token is unknown; if it is new, try again in some seconds".into());
+        };
         // The key decides the kind of algorithm, not the token (RFC 8725, section 3.1).
         let mut validation = Validation::new_for_family(key.family());
         validation.set_required_spec_claims(&["exp", "iss", "aud"]);
         validation.set_issuer(&[&self.issuer]);
         validation.set_audience(&[audience]);
         (validation.validate_nbf, validation.leeway) = (true, CLOCK_SKEW_MAX.as_secs());
-        let reason = match jsonwebtoken::decode(token, &key, &validation).map_err(|error| error.into_kind()) {
+        let reason = match jsonwebtoken::decode::<Value>(token, &key, &validation).map_err(|error| error.into_kind()) {
+            // RFC 7800: the sender would have to prove a key.
+            Ok(token) if token.claims.get("cnf").is_some() => "is bound to a key, which the gateway cannot check",
             Ok(token) => return Ok(token.claims),
             Err(ErrorKind::ExpiredSignature) => "has expired",
             Err(ErrorKind::ImmatureSignature) => "is not valid yet",
@@ -71,19 +86,6 @@ impl Provider {
     fn key(&self, id: Option<&str>) -> Option<DecodingKey> {
         let keys = self.keys.read().unwrap_or_else(PoisonError::into_inner);
         keys.iter().find(|key| key.id.as_deref() == id || id.is_none() && keys.len() == 1).map(|key| key.key.clone())
-    }
-
-    /// Fetches the keys, unless the last attempt is younger than `age`. After a failure, the old keys stay.
-    async fn fetch_after(&self, age: Duration) -> Result<(), String> {
-        let mut fetched = self.fetched.lock().await;
-        if fetched.0.elapsed() >= age {
-            // Also counts if the caller goes away.
-            fetched.0 = Instant::now();
-            let keys = fetch_keys(&self.issuer).await;
-            *fetched =
-                (Instant::now(), keys.map(|keys| *self.keys.write().unwrap_or_else(PoisonError::into_inner) = keys));
-        }
-        fetched.1.clone()
     }
 }
 
@@ -131,9 +133,6 @@ fn is_protected(url: &Uri) -> bool {
 /// How long a key works after the provider has withdrawn it.
 const KEYS_AGE_MAX: Duration = Duration::from_secs(60);
 
-/// The shortest time between two requests for keys: any client can cause one.
-const FETCH_PAUSE: Duration = Duration::from_secs(5);
-
 /// How long the provider may take for a document.
 const FETCH_TIME_MAX: Duration = Duration::from_secs(10);
 
@@ -153,6 +152,18 @@ mod tests {
         for other in [with("enc"), json!({"kty": "oct", "k": "AQAB"}), json!({"kty": "new"})] {
             assert!(signing_key(other.clone()).is_none(), "{other}");
         }
+    }
+
+    #[tokio::test]
+    async fn old_keys_are_fetched_again() {
+        let provider = |age| Provider {
+            issuer: "unusable".into(),
+            keys: RwLock::new([].into()),
+            fetched: Mutex::new((Instant::now() - age, Ok(()))),
+            is_key_missing: false.into(),
+        };
+        assert!(provider(Duration::ZERO).refresh().await.is_ok(), "it has not tried");
+        assert!(provider(KEYS_AGE_MAX).refresh().await.is_err(), "it has tried");
     }
 
     #[test]

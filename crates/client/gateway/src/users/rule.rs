@@ -6,6 +6,7 @@ use alloy_primitives::Address;
 use serde::Deserialize;
 use serde_json::Value;
 use serde_json::value::RawValue;
+use synod_evm::Sender;
 use synod_types::limits::REQUEST_CALLS_MAX;
 
 use super::Refused;
@@ -49,8 +50,13 @@ impl TryFrom<String> for Accounts {
     }
 }
 
-/// A user with a valid token: the rules that apply, with the accounts from its claims.
-pub(crate) struct User(Vec<Rule>);
+/// A user with a valid token.
+pub(crate) struct User {
+    /// The claim `sub`. Tokens without it count as one user.
+    pub(crate) subject: String,
+    /// The rules that apply, with the accounts from its claims.
+    rules: Vec<Rule>,
+}
 
 impl User {
     pub(super) fn new(rules: &[Rule], claims: &Value) -> Result<Self, Refused> {
@@ -64,7 +70,7 @@ impl User {
         if rules.is_empty() {
             return Err(Refused::Forbidden("no rule of the gateway applies to this user".into()));
         }
-        Ok(Self(rules))
+        Ok(Self { subject: claims["sub"].as_str().unwrap_or_default().into(), rules })
     }
 
     /// Checks that the user may call `method`, for some account.
@@ -91,11 +97,11 @@ impl User {
             return Ok(());
         }
         match synod_evm::sender(method, params.map(RawValue::get)) {
-            Some(Some(sender)) if !allows(Accounts::One(sender)) => {
+            Sender::Account(sender) if !allows(Accounts::One(sender)) => {
                 Err(Refused::Forbidden(format!("this user may not send transactions of {sender}")))
             }
-            Some(None) => Err(Refused::Forbidden("the transaction or its signature is not valid".into())),
-            _ => Ok(()),
+            Sender::Invalid => Err(Refused::Forbidden("the transaction or its signature is not valid".into())),
+            Sender::Account(_) | Sender::NoTransaction => Ok(()),
         }
     }
 
@@ -104,7 +110,7 @@ impl User {
         let matches =
             |name: &String| name.strip_suffix('*').map_or(name == method, |prefix| method.starts_with(prefix));
         let allows = |rule: &&Rule| (rule.audit || !is_audit) && rule.methods.iter().any(matches);
-        let rules: Vec<_> = self.0.iter().filter(allows).collect();
+        let rules: Vec<_> = self.rules.iter().filter(allows).collect();
         let role = if is_audit { " as an auditor" } else { "" };
         if rules.is_empty() {
             Err(Refused::Forbidden(format!("this user may not call {method:.64}{role}")))
