@@ -9,6 +9,7 @@ import { buffer } from "node:stream/consumers";
 
 const [dir, ...nodes] = process.argv.slice(2);
 const tls = { cert: readFileSync(`${dir}/proxy.crt`), key: readFileSync(`${dir}/proxy.key`) };
+const ca = readFileSync(`${dir}/service.crt`);
 // It also stays in memory.
 const seen = [];
 const log = (bytes) => (seen.push(bytes), appendFileSync(`${dir}/proxy.log`, bytes));
@@ -22,7 +23,7 @@ createServer(tls, async (incoming, response) => {
   const message = node ? { url: `https://${nodes[node - 1]}${path}`, method: incoming.method, body } : last;
   if (message.method === "POST") last = message;
   const attack = message.method === "POST" && existsSync(`${dir}/attack`) && readFileSync(`${dir}/attack`, "utf8").trim();
-  const forwarded = request(message.url, { method: message.method, ca: readFileSync(`${dir}/service.crt`) }, (answer) => {
+  const forwarded = request(message.url, { method: message.method, ca }, (answer) => {
     response.writeHead(answer.statusCode);
     answer.on("data", (bytes) => {
       log(bytes);

@@ -41,6 +41,9 @@ pub enum Refusal {
     /// No node can store it for one of the holders.
     #[error("a holder of the payload owns no node")]
     HolderWithoutNode,
+    /// The node is storing other contents of this actor, or those of many actors.
+    #[error("this node is storing too many payloads at once")]
+    TooManyPayloads,
     /// A node is off, or its disk is full.
     #[error("the content is not yet on a node of each holder")]
     ContentNotStored,
@@ -69,6 +72,7 @@ impl Refusal {
             Self::HolderWithoutNode => {
                 (409, "name only actors that own a node; synod constitution show lists the owners")
             }
+            Self::TooManyPayloads => (503, "wait for the earlier ones, and send it again"),
             Self::ContentNotStored => (503, "send it again when each holder has a running node with free disk space"),
         };
         let error = json!({"code": format!("{self:?}"), "message": self.to_string(), "hint": hint});

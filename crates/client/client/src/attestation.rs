@@ -1,14 +1,13 @@
 //! Evidence of the code that a node runs.
 
 use synod_attest::{Assurance, Binding, Claims, Evidence, EvidenceRefused, Purpose, Reason};
-use synod_crypto::{Certificate, random_bytes, sha256};
+use synod_crypto::{random_bytes, sha256};
 use synod_governance::Constitution;
 use synod_governance::document::Document;
 use synod_types::{Decode, Digest, NodeId, Time};
 use tokio::time::timeout_at;
 
 use crate::governance::Governance;
-use crate::link::Channel;
 use crate::{Client, Link, LinkError, NodeEntry, Request, now};
 
 /// A node's evidence, and the binding that its report must contain.
@@ -38,12 +37,12 @@ impl Client {
 impl Link {
     /// Requests evidence that is bound to this connection.
     async fn evidence(&mut self, network: Digest) -> Result<NodeEvidence, LinkError> {
-        let Channel { certificate, exporter } = self.channel.clone().ok_or(LinkError::Closed)?;
-        let key = Certificate::from_der(certificate)
-            .map_err(|_| LinkError::MalformedResponse("a malformed certificate"))?
-            .spki_digest();
+        let (key, exporter) = (self.node_key()?, self.channel.as_ref().ok_or(LinkError::Closed)?.exporter);
         let nonce = random_bytes();
         let response = self.ask(&Request::get(format!("/node/attestation/{}", Digest(nonce).to_hex()))).await?;
+        if crate::client::is_unavailable(&response) {
+            return Err(LinkError::Busy(response.summary()));
+        }
         if !response.is_success() {
             let hint = response.error().and_then(|error| error.hint);
             return Err(LinkError::Refused { message: response.summary(), hint });

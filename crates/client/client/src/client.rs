@@ -1,5 +1,6 @@
 //! A client of a whole network: selects a node, retries at others, and reads its own writes.
 
+use std::collections::BTreeSet;
 use std::pin::pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
@@ -8,6 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use rustls_pki_types::CertificateDer;
 use serde::Deserialize;
+use synod_encapsulation::ENCAPSULATED_RETRY_TIME_MAX;
 use synod_types::limits::RETRY_TIME_MAX;
 use synod_types::{NodeId, TxId};
 use tokio::sync::Semaphore;
@@ -256,12 +258,12 @@ impl Client {
     /// Refusals are returned as responses, except for those that allow a retry (status 429 and 503).
     ///
     /// # Errors
-    /// If no node responds in time.
+    /// If no node responds in time, or no node passes [attestation](Self::require).
     pub async fn send(&self, mut request: Request) -> Result<Response, ClientError> {
         if request.id.is_none() && request.method != Method::Get {
             request.id = Some(lock(&self.inner.ids).next_id());
         }
-        let ClientOptions { retry_for, still_waiting, .. } = self.inner.options;
+        let (retry_for, still_waiting) = (self.retry_for(), self.inner.options.still_waiting);
         let answer = self.send_until(request, Instant::now() + retry_for);
         let Some(still_waiting) = still_waiting else { return answer.await };
         let mut answer = pin!(answer);
@@ -274,8 +276,13 @@ impl Client {
         }
     }
 
+    fn retry_for(&self) -> Duration {
+        let is_encapsulated = self.known().0.all().iter().any(|node| node.entry.is_encapsulated);
+        self.inner.options.retry_for.min(if is_encapsulated { ENCAPSULATED_RETRY_TIME_MAX } else { Duration::MAX })
+    }
+
     async fn send_until(&self, mut request: Request, give_up_at: Instant) -> Result<Response, ClientError> {
-        let mut pause = PAUSE_FIRST;
+        let (mut pause, mut refusing) = (PAUSE_FIRST, BTreeSet::new());
         loop {
             if self.inner.options.reads_own_writes {
                 request.at_least = request.at_least.max(self.mark());
@@ -288,9 +295,20 @@ impl Client {
                 Err(failed) => failed,
             };
             self.switch_node(place);
+            if let LinkError::Refused { message, hint } = &error {
+                refusing.insert(node);
+                if self.known().0.all().iter().all(|known| refusing.contains(&known.entry.id)) {
+                    return Err(ClientError::Refused {
+                        node,
+                        status: 403,
+                        message: message.clone(),
+                        hint: hint.clone(),
+                    });
+                }
+            }
             let again_at = Instant::now() + pause;
             if again_at >= give_up_at {
-                let within = self.inner.options.retry_for;
+                let within = self.retry_for();
                 return Err(ClientError::NoNodeAnswered { within, node, source: error });
             }
             sleep_until(again_at).await;

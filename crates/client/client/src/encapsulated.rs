@@ -12,9 +12,9 @@ use bytes::{Buf, Bytes, BytesMut};
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::Incoming;
 use rustls_pki_types::CertificateDer;
-use synod_encapsulation::{Chunks, KEY_PATH, KeyConfig, PATH, PublicKey, UnsignedHello, frame_size};
+use synod_encapsulation::{Chunks, KEY_PATH, KEY_PERIOD, KeyConfig, PATH, PublicKey, UnsignedHello, frame_size};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, DuplexStream, ReadBuf, duplex};
-use tokio::task::JoinHandle;
+use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{Instant, timeout_at};
 
 use crate::link::Channel;
@@ -26,7 +26,7 @@ use crate::{Identity, LinkError, Purpose, Response, https, tls};
 pub(crate) struct Pipe {
     stream: DuplexStream,
     /// `None` after its result was read.
-    task: Option<JoinHandle<Result<(), String>>>,
+    task: Option<JoinHandle<Result<(), LinkError>>>,
 }
 
 /// Fetches the key of the node behind `url`, and checks that it belongs to `service`.
@@ -49,7 +49,9 @@ pub(crate) async fn connect(
     let (stream, pipe) = duplex(MESSAGE_BYTES);
     let sender = Sender { proxy, pipe, identity, purpose, key, key_used_until: asked_at + KEY_AGE_MAX };
     let channel = Channel { certificate: certificates[0].to_vec(), exporter: key.channel_binding() };
-    Ok((Pipe { stream, task: Some(tokio::spawn(sender.run())) }, channel))
+    let url = url.to_owned();
+    let task = tokio::spawn(async { sender.run().await.map_err(|reason| LinkError::Proxy { url, reason }) });
+    Ok((Pipe { stream, task: Some(task) }, channel))
 }
 
 struct Proxy {
@@ -107,7 +109,14 @@ impl Sender {
     /// Sends `count` requests in one message, and passes on exactly as many responses.
     async fn exchange(&mut self, requests: &[u8], count: usize) -> Result<(), String> {
         let hello = UnsignedHello::new(self.key, self.purpose == Purpose::Governance);
-        let signature = self.identity.sign_fixed(&hello.to_be_signed()).map_err(|error| https::with_causes(&error))?;
+        let (identity, to_be_signed) = (self.identity.clone(), hello.to_be_signed());
+        let sign = move || identity.sign_fixed(&to_be_signed).map_err(|error| https::with_causes(&error));
+        // An HSM may take many milliseconds.
+        let signature = if self.identity.is_in_hsm() {
+            spawn_blocking(sign).await.map_err(|error| error.to_string())?
+        } else {
+            sign()
+        }?;
         let certificates: Vec<_> = self.identity.certificates().iter().map(|der| Bytes::copy_from_slice(der)).collect();
         let mut message = Vec::new();
         let mut exchange = hello.seal(&certificates, &signature, &mut message).map_err(|error| error.to_string())?;
@@ -195,7 +204,7 @@ fn complete_requests(written: &[u8]) -> Result<(usize, usize), &'static str> {
         };
         let length = request.headers.iter().find(|header| header.name == "content-length");
         let body = length.and_then(|header| str::from_utf8(header.value).ok()?.parse().ok()).unwrap_or(0);
-        if size + head + body > written.len() {
+        if size + head + body > if count == 0 { written.len() } else { written.len().min(MESSAGE_BYTES) } {
             break;
         }
         (count, size) = (count + 1, size + head + body);
@@ -237,11 +246,12 @@ impl Drop for Pipe {
     }
 }
 
-/// The size from which no further request joins a message. Proxies send all of it before they read, so it must fit into buffers.
+/// The largest encapsulated message with several requests, in bytes. Proxies send all of it before they read responses, so it must fit
+/// into buffers.
 const MESSAGE_BYTES: usize = 128 << 10;
 
 /// How long a client uses a node's HPKE key after it has asked for it: half of the time for which the node keeps it at least.
-const KEY_AGE_MAX: Duration = Duration::from_secs(10);
+const KEY_AGE_MAX: Duration = Duration::from_secs(KEY_PERIOD.as_secs() / 2);
 
 #[cfg(test)]
 mod tests {
@@ -268,9 +278,16 @@ mod tests {
         let first = written.len();
         Request::put("/b", vec![0; MESSAGE_BYTES]).encode(&mut written);
         let second = written.len();
-        Request::get("/c").encode(&mut written);
-        for (size, expected) in [(first - 1, (0, 0)), (second - 1, (1, first)), (written.len(), (2, second))] {
-            assert_eq!(complete_requests(&written[..size]), Ok(expected));
+        ["/c", "/d"].iter().for_each(|path| Request::get(*path).encode(&mut written));
+        let end = written.len();
+        for (range, expected) in [
+            (0..first - 1, (0, 0)),
+            (0..end, (1, first)),
+            (first..second - 1, (0, 0)),
+            (first..end, (1, second - first)),
+            (second..end, (2, end - second)),
+        ] {
+            assert_eq!(complete_requests(&written[range]), Ok(expected));
         }
     }
 }

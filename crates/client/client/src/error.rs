@@ -43,6 +43,12 @@ pub enum ClientError {
     /// The network file lists no nodes.
     #[error("the network file lists no node")]
     NoNodes,
+    /// The nodes that may get a payload are not known.
+    #[error("the nodes do not respond, or disagree on the node list")]
+    NodeListUnknown,
+    /// The client knows no node that may get a payload.
+    #[error("the network file lists no node of the payload's holders")]
+    NoHolderListed,
     /// No node responded before the retries ended.
     #[error("no node responded within {within:?}; the last one tried was node {node}")]
     NoNodeAnswered {
@@ -104,6 +110,8 @@ impl ClientError {
             Self::KeyRefused(_) => "use a key on P-256 or P-384, or an Ed25519 key",
             Self::Device(error) => error.hint,
             Self::NoNodes => "list at least one node in the network file",
+            Self::NodeListUnknown => "synod constitution show reports what the nodes say",
+            Self::NoHolderListed => "each holder must own a node; synod constitution show lists the owners",
             Self::NoNodeAnswered { .. } => {
                 "see which nodes are running with synod node status; start them with synod sandbox --dir"
             }

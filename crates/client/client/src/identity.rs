@@ -92,6 +92,11 @@ impl Identity {
         signer.sign(message).map_err(ClientError::KeyRefused)
     }
 
+    /// Whether the key is in an HSM. Signing then blocks until the device responds.
+    pub fn is_in_hsm(&self) -> bool {
+        matches!(*self.key, Key::Device(..))
+    }
+
     /// Like [`Self::sign`], with ECDSA signatures as `r || s`.
     pub(crate) fn sign_fixed(&self, message: &[u8]) -> Result<Vec<u8>, ClientError> {
         let leaf = self.certificates.first().and_then(|der| Certificate::from_der(der.to_vec()).ok());

@@ -13,7 +13,8 @@ use std::task::{Context, Poll, ready};
 
 use bytes::{Buf, BytesMut};
 use rustls_pki_types::ServerName;
-use synod_types::{GOVERNANCE_NAME, NodeId};
+use synod_crypto::Certificate;
+use synod_types::{Digest, GOVERNANCE_NAME, NodeId};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
@@ -31,7 +32,7 @@ pub enum LinkError {
         /// The error.
         source: Arc<io::Error>,
     },
-    /// The node's key could not be fetched through its proxy.
+    /// An encapsulated exchange has failed.
     #[error("cannot reach a node through {url}: {reason}")]
     Proxy {
         /// The node's URL.
@@ -151,6 +152,12 @@ impl Link {
         Self { channel: Some(channel), ..Self::new(Box::new(stream)) }
     }
 
+    /// The digest of the key that the node has proved.
+    pub(crate) fn node_key(&self) -> Result<Digest, LinkError> {
+        let certificate = Certificate::from_der(self.channel.as_ref().ok_or(LinkError::Closed)?.certificate.clone());
+        Ok(certificate.map_err(|_| LinkError::MalformedResponse("a malformed certificate"))?.spki_digest())
+    }
+
     /// The stream of a link without requests in flight.
     pub(crate) fn into_stream(self) -> Box<dyn Transport> {
         self.stream
@@ -247,7 +254,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Link<S> {
         while size < READ_ROUND_BYTES {
             let mut buffer = ReadBuf::uninit(&mut chunk);
             match Pin::new(&mut self.stream).poll_read(cx, &mut buffer) {
-                // The responses before it count. The stream reports its end again.
+                // The responses before it count. The next read reports the end of the stream.
                 Poll::Ready(Err(_)) if size > 0 => break,
                 Poll::Ready(Err(error)) => return Poll::Ready(Err(broken(error))),
                 Poll::Ready(Ok(())) if buffer.filled().is_empty() && size == 0 => {
@@ -267,7 +274,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Link<S> {
 }
 
 fn broken(error: io::Error) -> LinkError {
-    LinkError::Broken(Arc::new(error))
+    error.downcast().unwrap_or_else(|error| LinkError::Broken(Arc::new(error)))
 }
 
 /// One TLS record of plaintext.

@@ -1,16 +1,19 @@
 //! Payloads: data that only the nodes of named organisations store. The ledger contains its digest.
 //!
-//! The content goes only to a node that has said, on the same link, that it belongs to a holder.
+//! The content goes only to a node that proves its key in the node list, and whose owner there is a holder. What the node says about
+//! itself does not count.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
+use synod_attest::Assurance;
 use synod_crypto::sha256;
-use synod_types::{ActorId, TxId};
-use tokio::time::{Instant, sleep, timeout_at};
+use synod_types::{ActorId, Digest, TxId};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
+use crate::attestation::Requirement;
 use crate::client::is_unavailable;
 use crate::{Client, ClientError, LinkError, NodeEntry, Purpose, Request, Response};
 
@@ -46,22 +49,23 @@ impl Client {
         self.send_json(Request::post("/app/payloads", body.to_string())).await
     }
 
-    /// Sends the content of a payload. When this returns, one node of each holder has it on disk.
+    /// Sends the content of a payload to a node of one of its `holders`. When this returns, one node of each has it on disk.
     ///
     /// # Errors
     /// If that does not happen in time. Some nodes may have it then, and it can be sent again.
-    pub async fn write_payload(&self, id: u64, content: Bytes) -> Result<(), ClientError> {
-        self.send_to_holder(id, Request::put(format!("/node/payloads/{id}"), content)).await.map(drop)
+    pub async fn write_payload(&self, id: u64, holders: &[ActorId], content: Bytes) -> Result<(), ClientError> {
+        self.send_to_holder(holders, Request::put(format!("/node/payloads/{id}"), content), |_| true).await.map(drop)
     }
 
-    /// Reads the content of a payload.
+    /// Reads the content of a payload, and compares it with the digest in its record.
     ///
     /// # Errors
     /// If the payload is absent, hidden or deleted, or no holder's node sends it in time.
     pub async fn read_payload(&self, id: u64) -> Result<Bytes, ClientError> {
-        // This reports a missing record at once, and later requests wait for the same state.
-        self.payload(id).await?;
-        self.send_to_holder(id, Request::get(format!("/node/payloads/{id}"))).await
+        let PayloadRecord { digest, holders, .. } = self.payload(id).await?;
+        let holders: Vec<_> = holders.iter().filter_map(|holder| ActorId::from_hex(holder)).collect();
+        let is_content = |content: &[u8]| sha256(&[content]).to_hex() == digest;
+        self.send_to_holder(&holders, Request::get(format!("/node/payloads/{id}")), is_content).await
     }
 
     /// The record of a payload.
@@ -105,46 +109,71 @@ impl Client {
         Ok((value.map_err(|error| ClientError::InvalidResponse { node, what: error.to_string() })?, response.txid))
     }
 
-    /// Tries the nodes in turn, and again while one of them may still succeed.
-    async fn send_to_holder(&self, id: u64, request: Request) -> Result<Bytes, ClientError> {
-        let within = self.options().retry_for;
-        let give_up_at = Instant::now() + within;
+    /// Tries the nodes of `holders` in turn, and again while one of them may still succeed.
+    async fn send_to_holder(
+        &self,
+        holders: &[ActorId],
+        request: Request,
+        is_valid: impl Fn(&[u8]) -> bool,
+    ) -> Result<Bytes, ClientError> {
+        let (nodes, within) = (self.nodes_of(holders).await?, self.options().retry_for);
+        let (request, give_up_at) = (Request { at_least: self.mark(), ..request }, Instant::now() + within);
         loop {
-            // What a holder has said is the better reason.
-            let (mut of_holder, mut unreachable, mut of_other) = (None, None, None);
-            for node in self.nodes() {
-                let asked = timeout_at(self.answer_until(), self.ask_holder(&node, id, &request)).await;
-                let response = match asked.unwrap_or(Err(LinkError::TimedOut)) {
-                    Ok(response) if response.is_success() => return Ok(response.body),
-                    Ok(response) => response,
-                    Err(source) => {
-                        unreachable = Some(ClientError::NoNodeAnswered { within, node: node.id, source });
-                        continue;
+            let (mut temporary, mut permanent) = (None, ClientError::NoHolderListed);
+            for (entry, key) in &nodes {
+                let node = entry.id;
+                match self.ask_holder(entry, *key, &request).await {
+                    Ok(response) if response.is_success() && is_valid(&response.body) => return Ok(response.body),
+                    Ok(response) if response.is_success() => {
+                        permanent = ClientError::InvalidResponse { node, what: "content with another digest".into() };
                     }
-                };
-                let refused = ClientError::refused(node.id, &response);
-                match response.status {
-                    _ if is_unavailable(&response) => of_holder = Some(refused),
-                    // A node that cannot store payloads may be that of a holder.
-                    501 => of_other = Some(refused),
-                    421 => of_other = of_other.or(Some(refused)),
-                    _ => return Err(refused),
+                    Ok(response) if is_unavailable(&response) => {
+                        temporary = Some(ClientError::refused(node, &response))
+                    }
+                    // Others may store payloads, and may have the same owner.
+                    Ok(response) if matches!(response.status, 421 | 501) => {
+                        permanent = ClientError::refused(node, &response)
+                    }
+                    Ok(response) => return Err(ClientError::refused(node, &response)),
+                    // What a node has said is the better reason.
+                    Err(source) => temporary = temporary.or(Some(ClientError::NoNodeAnswered { within, node, source })),
                 }
             }
-            match of_holder.or(unreachable) {
+            match temporary {
                 Some(_) if Instant::now() + RETRY_PAUSE < give_up_at => sleep(RETRY_PAUSE).await,
-                error => return Err(error.or(of_other).unwrap_or(ClientError::NoNodes)),
+                error => return Err(error.unwrap_or(permanent)),
             }
         }
     }
 
-    async fn ask_holder(&self, node: &NodeEntry, id: u64, request: &Request) -> Result<Response, LinkError> {
-        let mut link = self.connect(node, Purpose::Application).await?;
-        let holder =
-            link.ask(&Request { at_least: self.mark(), ..Request::get(format!("/node/payloads/{id}/holder")) }).await?;
-        if holder.is_success() { link.ask(request).await } else { Ok(holder) }
+    /// This client's nodes that belong to `holders`, each with the digest of its key. The trusted constitution decides, or else
+    /// the one on which the nodes agree.
+    async fn nodes_of(&self, holders: &[ActorId]) -> Result<Vec<(NodeEntry, Digest)>, ClientError> {
+        let requirement = match self.requirement() {
+            Some(requirement) => requirement,
+            None => Requirement::agreed(self, Assurance::None).await.ok_or(ClientError::NodeListUnknown)?.into(),
+        };
+        let with_key = |node: NodeEntry| {
+            let listed =
+                requirement.constitution.nodes.get(&node.id).filter(|listed| holders.contains(&listed.owner))?;
+            Some((node, sha256(&[&listed.public_key])))
+        };
+        Ok(self.nodes().into_iter().filter_map(with_key).collect())
+    }
+
+    async fn ask_holder(&self, node: &NodeEntry, key: Digest, request: &Request) -> Result<Response, LinkError> {
+        let connected = timeout_at(self.answer_until(), self.connect(node, Purpose::Application)).await;
+        let mut link = connected.unwrap_or(Err(LinkError::TimedOut))?;
+        if link.node_key()? != key {
+            let message = format!("the server at {} does not have the key of node {}", node.url, node.id);
+            return Err(LinkError::Refused { message, hint: Some("correct the network file".into()) });
+        }
+        timeout(CONTENT_TIME_MAX, link.ask(request)).await.unwrap_or(Err(LinkError::TimedOut))
     }
 }
 
-/// The pause before the nodes are tried again: they fetch missing payloads every second.
-const RETRY_PAUSE: Duration = Duration::from_millis(500);
+/// The pause before the holders' nodes are tried again.
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
+
+/// How long a node may take for the content of a payload: to receive it, and to pass it on.
+const CONTENT_TIME_MAX: Duration = Duration::from_secs(60);

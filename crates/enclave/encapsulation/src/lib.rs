@@ -16,6 +16,8 @@
 //! sender is authenticated, and the content is HTTP/1.1 in chunks. A node then knows the actor before it reads a body, and applies the
 //! same quotas as on a TLS connection. Clients of Oblivious HTTP cannot use it.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use rustls::crypto::aws_lc_rs::hpke::DH_KEM_X25519_HKDF_SHA256_AES_256 as SUITE;
 use rustls::crypto::hpke::{EncapsulatedSecret, Hpke as _, HpkePrivateKey, HpkePublicKey};
@@ -38,6 +40,13 @@ pub const CHUNK_BYTES_MAX: usize = 16 << 10;
 pub const FRAME_BYTES_MAX: usize = 32 << 10;
 
 const _: () = assert!(CHUNK_BYTES_MAX + SEAL_OVERHEAD <= FRAME_BYTES_MAX);
+
+/// How long a node hands out one HPKE key. It erases the key after twice this time, and a message must have arrived completely by then.
+pub const KEY_PERIOD: Duration = Duration::from_secs(15);
+
+/// How long a client retries an encapsulated write. A proxy can hold the last retry back until its key is erased, and nodes must still
+/// recognise its request ID then.
+pub const ENCAPSULATED_RETRY_TIME_MAX: Duration = Duration::from_secs(20);
 
 /// The most certificates in a hello or a key configuration: more than any accepted chain has.
 const CERTIFICATES_MAX: usize = 64;

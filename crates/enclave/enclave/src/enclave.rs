@@ -201,6 +201,7 @@ impl Enclave {
             peers: Arc::clone(&peers),
             client_runtime: runtime.handle().clone(),
             channels: start("channels")?,
+            payloads: start("transfers")?,
             handshakes,
             client_tls: tls::client_tls(&credentials)?,
             peer_tls: tls::peer_tls(&credentials, Arc::clone(&nodes), service.calendar.clone())?,
@@ -214,7 +215,7 @@ impl Enclave {
         if let Some(files) = payload_files.filter(|_| service.reader.find(synod_payloads::NAME).is_some()) {
             let payloads = Arc::new(Payloads::new(Arc::clone(&connections), files));
             service.set_payloads(&payloads);
-            connections.context.channels.spawn(repair::run(payloads));
+            connections.context.payloads.spawn(repair::run(payloads));
         }
         let (to_sessions, sessions_inbox) = unbounded_channel();
         let (to_worker, worker_inbox) = channel();

@@ -24,6 +24,8 @@ pub struct Pools {
     /// The pool for evidence that clients request. A processor makes one report at a time, which may take seconds, and peers need
     /// reports too. With one thread, clients delay a peer by one report at most.
     pub reports: Pool,
+    /// The thread that authenticates encapsulated messages.
+    pub hellos: Pool,
     /// The thread for the files of payloads.
     pub payloads: Pool,
 }
@@ -39,6 +41,7 @@ impl Pools {
             reads: Pool::start("read", READ_THREADS)?,
             governance: Pool::start("governance", GOVERNANCE_THREADS)?,
             reports: Pool::start("report", 1)?,
+            hellos: Pool::start("hellos", 1)?,
             payloads: Pool::start("payloads", 1)?,
         })
     }

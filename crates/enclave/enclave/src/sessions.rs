@@ -73,6 +73,8 @@ pub struct Context {
     pub channels: TaskThread,
     /// The thread of TLS handshakes.
     pub handshakes: TaskThread,
+    /// The thread that transfers payloads.
+    pub payloads: TaskThread,
     /// TLS settings of the client listener.
     pub client_tls: Arc<ServerConfig>,
     /// TLS settings of the peer listener.
@@ -195,6 +197,7 @@ impl Sessions {
         };
         let _ = self.context.channels.run(written).await;
         self.context.channels.stop();
+        self.context.payloads.stop();
         self.context.handshakes.stop();
     }
 
@@ -304,7 +307,7 @@ impl Sessions {
         if tls.get_ref().1.alpn_protocol() == Some(PAYLOADS_PROTOCOL) {
             let payloads =
                 self.context.service.payloads().ok_or_else(|| io::Error::other("this node stores no payloads"))?;
-            return payloads.serve(peer, self.attest(peer, exporter, tls).await?).await;
+            return self.context.payloads.run_to_end(payloads.serve(peer, exporter, tls)).await;
         }
         // A removed node learns of its removal when it connects again: see [`NodeKeys`].
         let status = self.context.nodes.begin(peer, self.context.clock.now());

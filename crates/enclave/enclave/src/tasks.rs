@@ -1,4 +1,4 @@
-//! Threads for async tasks: client sessions, peer channels and TLS handshakes have one each.
+//! Threads for async tasks: client sessions, peer channels, transfers of payloads and TLS handshakes have one each.
 //!
 //! Peer channels carry heartbeats, which client load must not delay. A TLS handshake and the verification of a
 //! client's certificates take some hundred microseconds of CPU time, and unauthenticated clients can start them. A
@@ -60,12 +60,22 @@ impl TaskThread {
         &self,
         work: impl Future<Output = io::Result<T>> + Send + 'static,
     ) -> io::Result<T> {
+        self.run_to_end(async { timeout(HANDSHAKE_TIME_MAX, work).await? }).await
+    }
+
+    /// Like [`Self::run`], without a time limit.
+    ///
+    /// # Errors
+    /// If the work fails.
+    pub async fn run_to_end<T: Send + 'static>(
+        &self,
+        work: impl Future<Output = io::Result<T>> + Send + 'static,
+    ) -> io::Result<T> {
         // A `JoinSet` aborts its tasks when it is dropped.
         let mut tasks = JoinSet::new();
-        tasks.spawn_on(async { timeout(HANDSHAKE_TIME_MAX, work).await }, &self.runtime);
+        tasks.spawn_on(work, &self.runtime);
         match tasks.join_next().await {
-            Some(Ok(Ok(result))) => result,
-            Some(Ok(Err(_))) => Err(io::ErrorKind::TimedOut.into()),
+            Some(Ok(result)) => result,
             _ => Err(io::Error::other("the task panicked, or the node is stopping")),
         }
     }

@@ -39,6 +39,10 @@ pub fn identity(command: &IdentityCommand, json: bool) -> Result<(), Failure> {
 
 fn new(args: &IdentityNewArgs, json: bool) -> Result<(), Failure> {
     Name::new(args.name.clone()).hint("choose another name with --name")?;
+    // Before a key is created in an HSM.
+    if let Some(file) = [".key", ".crt"].map(|extension| with(&args.out, extension)).iter().find(|file| file.exists()) {
+        return Err(Failure::new(format!("cannot write {}: it exists", file.display()), "choose another --out"));
+    }
     let key = ActorKey::generate();
     // Certificates without an issuer are registered with the network, so renewing one needs a vote.
     let days = args.days.unwrap_or(if args.issuer.is_some() { LEAF_DAYS } else { VALID_DAYS });

@@ -44,7 +44,7 @@ async fn put(args: PayloadPutArgs, json: bool) -> Result<(), Failure> {
     let client = client(&args.network)?;
     let holders = actor_ids(&Governance::new(&client), &args.holder).await?;
     let (record, txid) = client.create_payload(&holders, &content).await?;
-    if let Err(error) = client.write_payload(record.id, content.into()).await {
+    if let Err(error) = client.write_payload(record.id, &holders, content.into()).await {
         // The next attempt has another salt, so this record would only use the quota.
         if client.delete_payload(record.id).await.is_err() {
             eprintln!("warning: an incomplete payload is left; remove it with synod payload delete {}", record.id);

@@ -133,7 +133,7 @@ impl<'a> KeyRequests<'a> {
         let (snapshots, history) = (StoredSnapshots::new(host.snapshots()), host.history());
         let mut written = Ok(());
         let mut append = |append: Append| {
-            written = host.write(&append);
+            written = host.write_behind(&append);
             written.as_ref().map_err(|error| io::Error::other(error.to_string())).copied()
         };
         let target = CopyTarget { snapshots, history, append: &mut append };
@@ -144,7 +144,7 @@ impl<'a> KeyRequests<'a> {
         if let Err(error) = copying.await {
             tracing::warn!(%peer, %error, "cannot copy the state of this node; applying the whole ledger instead");
         }
-        written.hint("check the ledger's directory")?;
+        written.and_then(|()| host.sync()).hint("check the ledger's directory")?;
         Ok(!host.is_new())
     }
 

@@ -443,7 +443,6 @@ impl Exchange {
         };
         let with = |content| Reply::new(200, ContentType::Binary, content);
         match route {
-            PayloadRoute::Holder => respond(with(Bytes::new())),
             PayloadRoute::Read => {
                 let read = move |service: &Service| {
                     let content = payloads.read(id, &record);
@@ -452,7 +451,6 @@ impl Exchange {
                 self.read_in(&service.pools.payloads, None, read).await
             }
             PayloadRoute::Write => {
-                let _turn = payloads.writes.take(actor, 1).ok_or(Refusal::TooManyPending)?;
                 let written = payloads.write(actor, id, record, body).await;
                 respond(written.map_or_else(PayloadRefusal::reply, |()| with(Bytes::new())))
             }

@@ -38,7 +38,7 @@ pub enum Route<'a> {
     Receipt(TxId),
     /// `GET /node/attestation/<nonce>`, with a nonce of 64 hexadecimal digits
     Attestation(Digest),
-    /// `/node/payloads/<id>…`
+    /// `/node/payloads/<id>`
     Payload(u64, PayloadRoute),
 }
 
@@ -49,8 +49,6 @@ pub enum PayloadRoute {
     Read,
     /// `PUT`
     Write,
-    /// `GET …/holder`: whether the content may be sent to this node.
-    Holder,
 }
 
 impl Route<'_> {
@@ -103,11 +101,10 @@ pub fn route<'a>(
     }
 }
 
-fn payload_route<'a>(method: Method, path: &str) -> Result<Route<'a>, Failure> {
-    let (id, route) = match (method, path.strip_suffix("/holder")) {
-        (Method::Get, Some(id)) => (id, PayloadRoute::Holder),
-        (Method::Get, None) => (path, PayloadRoute::Read),
-        (Method::Put, None) => (path, PayloadRoute::Write),
+fn payload_route<'a>(method: Method, id: &str) -> Result<Route<'a>, Failure> {
+    let route = match method {
+        Method::Get => PayloadRoute::Read,
+        Method::Put => PayloadRoute::Write,
         _ => {
             let hint = "GET or PUT the content here, and DELETE /app/payloads/<id>";
             return Err(Failure::new(405, "MethodNotAllowed", "the path does not support this method", hint));
@@ -168,8 +165,7 @@ mod tests {
         check(Get, &format!("/node/attestation/{}", "0a".repeat(32)), Ok(Route::Attestation(Digest([10; 32]))));
         check(Get, "/node/attestation/0a", Err(400));
         check(Put, "/node/payloads/7", Ok(Route::Payload(7, PayloadRoute::Write)));
-        check(Get, "/node/payloads/7/holder", Ok(Route::Payload(7, PayloadRoute::Holder)));
-        check(Put, "/node/payloads/7/holder", Err(405));
+        check(Post, "/node/payloads/7", Err(405));
         check(Get, "/node/payloads/", Err(404));
         check(Get, "/node/tx/2", Err(400));
         check(Get, "/node/tx", Err(404));

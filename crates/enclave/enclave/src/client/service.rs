@@ -186,7 +186,7 @@ impl Service {
         self.payloads.get()?.upgrade()
     }
 
-    /// Sets them, once.
+    /// Sets the payloads. Later calls have no effect.
     pub fn set_payloads(&self, payloads: &Arc<Payloads>) {
         self.payloads.get_or_init(|| Arc::downgrade(payloads));
     }

@@ -5,7 +5,7 @@
 //! 3. The node [sends](transfer) it to one node of each other holder, and responds when these have synced it.
 //! 4. Each node [compares](repair) its files with the records: it fetches what is missing, and removes what is deleted.
 //!
-//! Neither consensus nor the leader sees the content. A node decides with its committed state to which nodes it sends any.
+//! Neither consensus nor the leader sees the content. Transfers have a thread of their own, and so have the files. A node decides with its committed state to which nodes it sends any.
 
 pub mod repair;
 mod store;
@@ -20,6 +20,7 @@ use synod_governance::Tables;
 use synod_payloads::{Record, Refusal};
 use synod_types::boundary::SealedFiles;
 use synod_types::{ActorId, NodeId};
+use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
 use self::store::Store;
@@ -35,13 +36,13 @@ pub struct Payloads {
     /// To other nodes.
     connections: Lock<BTreeMap<NodeId, transfer::Slot>>,
     /// Limits the contents that are being stored.
-    pub writes: Arc<Quota>,
+    writes: Arc<Quota>,
 }
 
 impl Payloads {
     /// Keeps the payloads in `files`.
     pub fn new(sessions: Arc<Sessions>, files: Arc<dyn SealedFiles>) -> Self {
-        let (connections, writes) = (Lock::default(), Quota::new(usize::MAX, WRITES_PER_ACTOR_MAX));
+        let (connections, writes) = (Lock::default(), Quota::new(WRITES_MAX, WRITES_PER_ACTOR_MAX));
         Self { sessions, store: Store::new(files), connections, writes }
     }
 
@@ -68,6 +69,23 @@ impl Payloads {
     /// # Errors
     /// If it is not the payload's, or a holder does not store it. Some nodes may have it then.
     pub async fn write(
+        self: Arc<Self>,
+        actor: ActorId,
+        id: u64,
+        record: Record,
+        content: Bytes,
+    ) -> Result<(), Refusal> {
+        let permit = self.writes.take(actor, 1).ok_or(Refusal::TooManyPayloads)?;
+        let ((done, result), sessions) = (oneshot::channel(), Arc::clone(&self.sessions));
+        // It continues if the client goes away: a cancelled transfer would close a connection that all actors share.
+        sessions.context.payloads.spawn(async move {
+            let _permit = permit;
+            let _ = done.send(self.write_everywhere(actor, id, record, content).await);
+        });
+        result.await.unwrap_or(Err(Refusal::ContentNotStored))
+    }
+
+    async fn write_everywhere(
         self: &Arc<Self>,
         actor: ActorId,
         id: u64,
@@ -81,10 +99,11 @@ impl Payloads {
         if others.iter().any(Vec::is_empty) {
             return Err(Refusal::HolderWithoutNode);
         }
-        self.write_here(actor, id, record, content.clone()).await?;
+        let request = transfer::put(id, &content);
+        self.write_here(actor, id, record, content).await?;
         let mut sending = JoinSet::new();
         for peers in others {
-            sending.spawn(Arc::clone(self).send_to_one(peers, id, content.clone()));
+            sending.spawn(Arc::clone(self).send_to_one(peers, request.clone()));
         }
         sending.join_all().await.into_iter().collect()
     }
@@ -128,4 +147,7 @@ impl Payloads {
 }
 
 /// The contents that a node stores for one actor at a time. They share the connections to other nodes with those of all actors.
-const WRITES_PER_ACTOR_MAX: usize = 4;
+const WRITES_PER_ACTOR_MAX: usize = 2;
+
+/// The contents that a node stores at a time: those of 32 actors.
+const WRITES_MAX: usize = 32 * WRITES_PER_ACTOR_MAX;

@@ -1,68 +1,102 @@
-//! Keeps a node's files equal to the records: it fetches missing payloads from other holders, and removes deleted ones.
+//! Keeps a node's files equal to the records: it removes deleted payloads, and fetches missing ones from other holders.
 
 use std::collections::BTreeSet;
+use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use synod_payloads::{held_by, record};
-use tokio::time::sleep;
+use synod_types::ActorId;
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
 
 use super::Payloads;
+use crate::peer::nodes::Peer;
 
-/// Runs until the task is dropped.
+/// The payloads that this node lacks.
+#[derive(Clone, Default, PartialEq, Eq)]
+struct Missing {
+    ids: BTreeSet<u64>,
+    /// The holders of any of them.
+    holders: BTreeSet<ActorId>,
+}
+
+/// Runs until the task is dropped. Comparing does not wait for fetching, which may take hours on a new node.
 pub async fn run(payloads: Arc<Payloads>) {
-    let own = payloads.sessions.context.own;
-    loop {
-        let compare = |payloads: &Payloads| {
-            let begun = Instant::now();
-            (payloads.compare(), begun.elapsed())
-        };
-        let (missing, took) = payloads.on_disk(own.key, compare).await.unwrap_or_default();
-        payloads.fetch_missing(missing).await;
-        sleep(COMPARE_PAUSE_MIN.max(PAUSE_FACTOR * took)).await;
-    }
+    let (found, mut missing) = watch::channel(Missing::default());
+    let compare = async {
+        loop {
+            let timed = |payloads: &Payloads| {
+                let begun = Instant::now();
+                (payloads.compare(), begun.elapsed())
+            };
+            let (now, took) = payloads.on_disk(payloads.sessions.context.own.key, timed).await.unwrap_or_default();
+            if *found.borrow() != now {
+                found.send_replace(now);
+            }
+            sleep(PAUSE_MIN.max(PAUSE_FACTOR * took)).await;
+        }
+    };
+    let fetch = async {
+        let mut pause = PAUSE_MIN;
+        loop {
+            let wanted = missing.borrow_and_update().clone();
+            payloads.fetch_missing(wanted).await;
+            // An author may never send a content.
+            pause = if timeout(pause, missing.changed()).await.is_ok() {
+                PAUSE_MIN
+            } else {
+                (2 * pause).min(FETCH_PAUSE_MAX)
+            };
+        }
+    };
+    tokio::join!(compare, fetch);
 }
 
 impl Payloads {
-    /// Removes the files of deleted payloads, and returns the IDs of missing ones. Blocks.
-    fn compare(&self) -> BTreeSet<u64> {
+    /// Removes the files of deleted payloads, and returns the missing ones. Blocks.
+    fn compare(&self) -> Missing {
         let (Some(owner), Ok(mut others)) = (self.owner(self.sessions.context.own), self.store.list()) else {
-            return BTreeSet::new();
+            return Missing::default();
         };
-        let latest = self.sessions.context.service.reader.latest();
-        let missing = held_by(&latest.state, owner).filter(|id| !others.remove(id)).collect();
+        let state = &self.sessions.context.service.reader.latest().state;
+        let ids: BTreeSet<_> = held_by(state, owner).filter(|id| !others.remove(id)).collect();
         // Only a deletion removes a file. The owner may have a new ID, and a node that has restarted may lack the record.
-        let is_deleted = |id: &u64| record(&latest.state, *id).is_some_and(|record| record.deleted_by.is_some());
+        let is_deleted = |id: &u64| record(state, *id).is_some_and(|record| record.deleted_by.is_some());
         others.into_iter().filter(is_deleted).for_each(|id| self.store.remove(id));
-        missing
+        let mut holders = BTreeSet::new();
+        holders.extend(ids.iter().filter_map(|id| record(state, *id)).flat_map(|record| record.content.holders));
+        Missing { ids, holders }
     }
 
-    async fn fetch_missing(self: &Arc<Self>, mut missing: BTreeSet<u64>) {
-        let context = &self.sessions.context;
-        let Some(owner) = self.owner(context.own) else { return };
-        let wanted = missing.len();
-        for (peer, _) in self.nodes().into_iter().filter(|(peer, _)| context.peers.is_connected(peer.node)) {
-            if missing.is_empty() {
-                break;
-            }
-            for id in &self.list_of(peer).await & &missing {
-                let Ok(record) = self.held(owner, id) else { continue };
-                // The next round continues.
-                let Some(content) = self.fetch(peer, id).await else { break };
-                if self.write_here(context.own.key, id, record, content).await.is_err() {
-                    break;
-                }
-                missing.remove(&id);
+    async fn fetch_missing(self: &Arc<Self>, Missing { mut ids, holders }: Missing) {
+        for (peer, owner) in self.nodes() {
+            if !ids.is_empty() && holders.contains(&owner) && self.sessions.context.peers.is_connected(peer.node) {
+                // The next peer or the next round continues.
+                let _ = self.fetch_from(peer, &mut ids).await;
             }
         }
-        if missing.len() < wanted {
-            tracing::debug!(count = wanted - missing.len(), "fetched payloads from other holders");
+    }
+
+    /// Fetches what `peer` has of `ids`, and removes these from the set.
+    async fn fetch_from(self: &Arc<Self>, peer: Peer, ids: &mut BTreeSet<u64>) -> io::Result<()> {
+        let own = self.sessions.context.own;
+        for id in &self.list_of(peer).await? & ids {
+            let Some(record) = self.owner(own).and_then(|owner| self.held(owner, id).ok()) else { continue };
+            let Some(content) = self.fetch(peer, id).await? else { continue };
+            if self.write_here(own.key, id, record, content).await.is_ok() {
+                ids.remove(&id);
+            }
         }
+        Ok(())
     }
 }
 
 /// The shortest time between two comparisons of payloads with their records. A deletion takes this long to reach the disks.
-const COMPARE_PAUSE_MIN: Duration = Duration::from_secs(1);
+const PAUSE_MIN: Duration = Duration::from_secs(1);
 
 /// With many payloads, comparing them takes at most a hundredth of a thread.
 const PAUSE_FACTOR: u32 = 100;
+
+/// The longest time between two attempts to fetch the same missing payloads.
+const FETCH_PAUSE_MAX: Duration = Duration::from_secs(60);

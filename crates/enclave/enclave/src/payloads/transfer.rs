@@ -42,39 +42,35 @@ pub struct Connection {
 }
 
 impl Payloads {
-    /// Sends the content to one of `peers`, which belong to a holder.
-    pub(super) async fn send_to_one(
-        self: Arc<Self>,
-        mut peers: Vec<Peer>,
-        id: u64,
-        content: Bytes,
-    ) -> Result<(), Refusal> {
+    /// Sends the request of [`put`] to one of `peers`, which belong to a holder.
+    pub(super) async fn send_to_one(self: Arc<Self>, mut peers: Vec<Peer>, request: Bytes) -> Result<(), Refusal> {
         peers.sort_by_key(|peer| !self.sessions.context.peers.is_connected(peer.node));
-        let request = request(PUT, id, &content);
         for peer in peers {
-            if self.ask(peer, &request).await.is_some() {
+            if let Ok(Some(_)) = self.ask(peer, &request).await {
                 return Ok(());
             }
         }
         Err(Refusal::ContentNotStored)
     }
 
-    /// The content from `peer`. It is not checked yet.
-    pub(super) async fn fetch(&self, peer: Peer, id: u64) -> Option<Bytes> {
+    /// The content, if `peer` has it. It is not checked yet.
+    pub(super) async fn fetch(&self, peer: Peer, id: u64) -> io::Result<Option<Bytes>> {
         self.ask(peer, &request(GET, id, &[])).await
     }
 
     /// What `peer` has of the payloads that this node must store.
-    pub(super) async fn list_of(&self, peer: Peer) -> BTreeSet<u64> {
-        let ids = self.ask(peer, &request(LIST, 0, &[])).await.unwrap_or_default();
-        ids.as_chunks().0.iter().copied().map(u64::from_le_bytes).collect()
+    pub(super) async fn list_of(&self, peer: Peer) -> io::Result<BTreeSet<u64>> {
+        let ids = self.ask(peer, &request(LIST, 0, &[])).await?.unwrap_or_default();
+        Ok(ids.as_chunks().0.iter().copied().map(u64::from_le_bytes).collect())
     }
 
-    async fn ask(&self, peer: Peer, request: &[u8]) -> Option<Bytes> {
+    /// `None` if the peer responds `false`.
+    async fn ask(&self, peer: Peer, request: &[u8]) -> io::Result<Option<Bytes>> {
         let slot = Arc::clone(self.connections.lock().entry(peer.node).or_default());
+        // Without a limit, requests to a silent node would wait for each other's timeouts.
+        let mut slot = timeout(TRANSFER_TIME_MAX, slot.lock()).await?;
         let ask = async {
-            let mut slot = slot.lock().await;
-            // Taken out, so that no later request gets the response to a cancelled one. The peer may have closed it.
+            // Taken out, so that no later request gets the response to one that has timed out. The peer may have closed it.
             if let Some(mut connection) = slot.take().filter(|connection| connection.peer == peer)
                 && let Ok(response) = connection.ask(request).await
             {
@@ -86,8 +82,8 @@ impl Payloads {
             *slot = Some(connection);
             Ok::<_, io::Error>(response)
         };
-        let response = timeout(TRANSFER_TIME_MAX, ask).await.ok()?.ok()?;
-        (response.first() == Some(&1)).then(|| response.slice(1..))
+        let response = timeout(TRANSFER_TIME_MAX, ask).await??;
+        Ok((response.first() == Some(&1)).then(|| response.slice(1..)))
     }
 
     async fn connect(&self, peer: Peer) -> io::Result<Connection> {
@@ -102,16 +98,23 @@ impl Payloads {
         Ok(Connection { peer, tls: sessions.attest(peer, exporter, tls).await?, _guard: guard })
     }
 
-    /// Answers the requests of an attested peer, until the connection closes or the peer is not listed.
+    /// Attests a peer and answers its requests, until the connection closes or is idle, or the peer is not listed.
     ///
     /// # Errors
-    /// In both cases.
-    pub async fn serve(self: &Arc<Self>, peer: Peer, mut tls: impl AsyncRead + AsyncWrite + Unpin) -> io::Result<()> {
+    /// In all these cases.
+    pub async fn serve<S>(self: Arc<Self>, peer: Peer, exporter: [u8; 32], tls: S) -> io::Result<()>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        let check_listed = || self.owner(peer).ok_or_else(|| io::Error::other("the peer is not in the node list"));
+        check_listed()?;
+        let mut tls = self.sessions.attest(peer, exporter, tls).await?;
         loop {
-            let request = Bytes::from_owner(read_frame(&mut tls, FRAME_BYTES_MAX).await?);
-            self.owner(peer).ok_or_else(|| io::Error::other("the peer is not in the node list"))?;
+            let request = Bytes::from_owner(timeout(IDLE_TIME_MAX, read_frame(&mut tls, FRAME_BYTES_MAX)).await??);
+            check_listed()?;
             let response = self.answer(peer, request).await;
-            write_frame(&mut tls, &[&[response.is_some().into()], &response.unwrap_or_default()[..]].concat()).await?;
+            let frame = [&[response.is_some().into()], &response.unwrap_or_default()[..]].concat();
+            timeout(TRANSFER_TIME_MAX, write_frame(&mut tls, &frame)).await??;
         }
     }
 
@@ -145,6 +148,11 @@ impl Connection {
     }
 }
 
+/// The request to store `content`.
+pub fn put(id: u64, content: &[u8]) -> Bytes {
+    request(PUT, id, content).into()
+}
+
 fn request(kind: u8, id: u64, content: &[u8]) -> Vec<u8> {
     [&[kind][..], &id.to_le_bytes(), content].concat()
 }
@@ -155,5 +163,8 @@ const HEAD_SIZE: usize = 9;
 /// The largest message about a payload between nodes, in bytes.
 const FRAME_BYTES_MAX: usize = HEAD_SIZE + PAYLOAD_BYTES_MAX;
 
-/// How long another node may take for a payload: the largest one at 10 Mbit/s, and less than a client waits.
-const TRANSFER_TIME_MAX: Duration = Duration::from_secs(8);
+/// How long a connection for payloads stays open without a request.
+const IDLE_TIME_MAX: Duration = Duration::from_secs(300);
+
+/// How long another node may take for a payload: the largest one at 4 Mbit/s.
+const TRANSFER_TIME_MAX: Duration = Duration::from_secs(20);

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use serde_json::json;
 use synod_crypto::sha256;
-use synod_e2e::{Finished, Node, Sandbox, leader, wait_until};
+use synod_e2e::{Finished, Node, Options, Sandbox, leader, wait_until};
 
 use crate::secrets::{Haystack, files_below};
 
@@ -33,14 +33,17 @@ fn memory(node: &Node) -> Option<Haystack> {
 #[test]
 fn the_leader_of_another_organisation_never_has_the_payload() {
     let stopped = Sandbox::start().stop();
-    for node in &stopped.nodes {
-        node.configure([("snapshot_interval_mib", 1.into()), ("record_boundary", "boundary".into())]);
-    }
-    let sandbox = stopped.resume();
+    stopped.nodes.iter().for_each(|node| node.configure([("snapshot_interval_mib", 1.into())]));
+    let sandbox =
+        Sandbox::with(Options { dir: Some(stopped.dir.clone()), arguments: vec!["--record-boundary".into()] });
     let leading = leader(&sandbox).id;
     let (others, holders): (Vec<_>, Vec<_>) = sandbox.nodes.iter().partition(|node| node.id == leading);
     let (other, content) = (others[0], MARKER.repeat(40_000));
+    // The URL of the first holder's node leads to the leader, which must not get the content that way.
+    let genuine = fs::read_to_string(&sandbox.network_file).unwrap();
+    fs::write(&sandbox.network_file, genuine.replace(&holders[0].address, &other.address)).unwrap();
     let id = put(&sandbox, &holders, content.as_bytes());
+    fs::write(&sandbox.network_file, genuine).unwrap();
     let sealed = fs::read(file(holders[0], id)).unwrap();
     assert!(file(holders[1], id).exists(), "each holder has it when the write is answered");
 

@@ -4,10 +4,10 @@
 
 use std::collections::HashSet;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use synod_crypto::NodeKey;
-use synod_encapsulation::{KeyPair, PublicKey};
+use synod_encapsulation::{ENCAPSULATED_RETRY_TIME_MAX, KEY_PERIOD, KeyPair, PublicKey};
 use synod_types::Digest;
 
 use crate::lock::Lock;
@@ -42,9 +42,9 @@ impl Keys {
         pair
     }
 
-    /// The pair of `public`, unless it is erased.
-    pub fn find(&self, public: PublicKey) -> Option<Arc<KeyPair>> {
-        self.keys.lock().iter().find(|key| key.pair.public == public).map(|key| Arc::clone(&key.pair))
+    /// The pair of `public` and the end of its life, unless it is erased.
+    pub fn find(&self, public: PublicKey) -> Option<(Arc<KeyPair>, Instant)> {
+        self.keys.lock().iter().find(|key| key.pair.public == public).map(|key| (Arc::clone(&key.pair), key.expires()))
     }
 
     /// Notes a hello for `public`. Returns whether it is the first with this ID, and the key still exists.
@@ -57,14 +57,22 @@ impl Keys {
 
     /// Erases old keys.
     pub fn expire(&self, now: Instant) {
-        self.keys.lock().retain(|key| now < key.created + 2 * KEY_PERIOD);
+        self.keys.lock().retain(|key| now < key.expires());
     }
 }
 
-/// How long a node hands out one HPKE key. It erases the key after twice this time, so a proxy cannot hold back a request for longer.
-const KEY_PERIOD: Duration = Duration::from_secs(20);
+impl Key {
+    fn expires(&self) -> Instant {
+        self.created + 2 * KEY_PERIOD
+    }
+}
 
-/// The most encapsulated messages for one key. A node opens fewer in the key's lifetime, unless its host stops the clock.
+const _: () = assert!(
+    ENCAPSULATED_RETRY_TIME_MAX.as_secs() + 2 * KEY_PERIOD.as_secs() < synod_node::REQUEST_ID_WINDOW.as_secs(),
+    "a retry that a proxy has held back is recognised"
+);
+
+/// The most encapsulated messages for one key: more than one thread opens in its lifetime. With more, the node erases the key early.
 const HELLOS_MAX: usize = 1 << 18;
 
 #[cfg(test)]

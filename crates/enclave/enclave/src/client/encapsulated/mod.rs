@@ -6,6 +6,8 @@
 
 mod keys;
 
+use std::convert::Infallible;
+use std::future::pending;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -13,13 +15,12 @@ use std::time::{Duration, Instant};
 use bytes::{Bytes, BytesMut};
 use synod_crypto::NodeKey;
 use synod_encapsulation::{CHUNK_BYTES_MAX, Chunks, Exchange, KEY_PATH, PATH, PublicKey, Refused, frame_size};
-use synod_types::Encode;
+use synod_types::{ActorId, Encode};
 use synod_worker::{ContentType, Method, Reply};
 use tokio::io::{
     AsyncBufRead, AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader, duplex, split,
 };
-use tokio::sync::Semaphore;
-use tokio::time::timeout;
+use tokio::time::{timeout, timeout_at};
 
 use self::keys::Keys;
 use crate::client::http::error::Failure;
@@ -27,6 +28,7 @@ use crate::client::http::head::{Facts, parse_any_size};
 use crate::client::http::response::Response;
 use crate::client::identity::Identity;
 use crate::client::purpose::Purpose;
+use crate::client::service::Service;
 use crate::client::{self, Handshake, Protocol, REJECTION_TIME_MAX};
 use crate::sessions::Context;
 use crate::tls::credentials::Credentials;
@@ -36,14 +38,12 @@ pub struct Encapsulation {
     /// The HPKE keys.
     pub keys: Arc<Keys>,
     credentials: Credentials,
-    /// One hello at a time waits for the thread of handshakes, so that they cannot delay those of TLS.
-    turn: Semaphore,
 }
 
 impl Encapsulation {
     /// For the node with this key and these certificates.
     pub fn new(node: NodeKey, credentials: Credentials) -> Self {
-        Self { keys: Arc::new(Keys::new(node)), credentials, turn: Semaphore::new(1) }
+        Self { keys: Arc::new(Keys::new(node)), credentials }
     }
 }
 
@@ -59,48 +59,78 @@ pub fn certificate_required() -> Failure {
 /// If the connection breaks, or is idle for too long.
 pub async fn serve<S: AsyncRead + AsyncWrite>(io: S, context: &Context) -> io::Result<()> {
     let (reader, mut writer) = split(io);
-    let (mut reader, mut time_max) = (BufReader::new(reader), REJECTION_TIME_MAX);
+    let (mut reader, mut last_actor) = (BufReader::new(reader), None);
     loop {
-        let Accepted { handshake, exchange, facts } = match timeout(time_max, accept(&mut reader, context)).await?? {
-            Ok(accepted) => accepted,
-            Err(reply) => {
-                let mut output = BytesMut::new();
-                Response { reply, txid: None }.write(true, &mut output);
-                writer.write_all(&output).await?;
-                return writer.shutdown().await;
+        let time_max = if last_actor.is_some() { IDLE_TIME_MAX } else { REJECTION_TIME_MAX };
+        let Message { handshake, exchange, facts, expires } =
+            match timeout(time_max, receive(&mut reader, last_actor, context)).await?? {
+                Received::Message(message) => *message,
+                Received::Other(reply) => {
+                    let mut output = BytesMut::new();
+                    Response { reply, txid: None }.write(true, &mut output);
+                    writer.write_all(&output).await?;
+                    return writer.shutdown().await;
+                }
+            };
+        last_actor = handshake.identity.as_ref().ok().map(|identity| identity.client().actor());
+        let keep_alive = facts.keep_alive && last_actor.is_some();
+        let (outside, inside) = duplex(PIPE_BYTES);
+        let (from_session, mut to_session) = split(outside);
+        let mut body = (&mut reader).take(facts.body_size as u64);
+        let session = async {
+            let requests = async {
+                // After an error, the session still answers the complete requests before it.
+                let _ = timeout_at(expires.into(), open_requests(&mut body, exchange.requests, &mut to_session)).await;
+                let _ = to_session.shutdown().await;
+                pending::<Infallible>().await
+            };
+            tokio::select! {
+                never = requests => match never {},
+                // If the session fails, the client notices that responses are missing.
+                _ = client::serve(inside, Arc::clone(&context.service), handshake) => Ok(()),
             }
         };
-        let keep_alive = facts.keep_alive && handshake.identity.is_ok();
-        let (outside, inside) = duplex(PIPE_BYTES);
-        let (from_session, to_session) = split(outside);
-        // Whatever ends it, the responses so far are sent.
-        let session = async { Ok(client::serve(inside, Arc::clone(&context.service), handshake).await) };
-        let body = (&mut reader).take(facts.body_size as u64);
-        let requests = async { Ok(open_requests(body, exchange.requests, to_session).await) };
         let next_key = context.encapsulation.keys.current(Instant::now()).public;
-        let responses = seal_responses(from_session, (exchange.responses, next_key), keep_alive, &mut writer);
-        let (_, requests, ()) = tokio::try_join!(session, requests, responses)?;
-        if !keep_alive || requests.is_err() {
+        tokio::try_join!(
+            session,
+            seal_responses(from_session, (exchange.responses, next_key), keep_alive, &mut writer)
+        )?;
+        if !keep_alive || body.limit() > 0 {
             return writer.shutdown().await;
         }
-        time_max = IDLE_TIME_MAX;
     }
 }
 
+/// A request of a proxy.
+enum Received {
+    Message(Box<Message>),
+    /// It gets this reply in plaintext, and the connection closes.
+    Other(Reply),
+}
+
 /// A message with a valid hello.
-struct Accepted {
+struct Message {
     handshake: Handshake,
     exchange: Exchange,
     /// With the size of the body after the hello.
     facts: Facts,
+    /// No more of the body is read afterwards.
+    expires: Instant,
 }
 
-/// Reads a request up to the end of its hello. Other requests get a reply in plaintext.
-async fn accept(reader: &mut (impl AsyncBufRead + Unpin), context: &Context) -> io::Result<Result<Accepted, Reply>> {
-    let Encapsulation { keys, credentials, turn } = &context.encapsulation;
+/// Reads a request up to the end of its hello.
+///
+/// The actor is unknown before the hello is opened. So this work counts as that of the connection's `last_actor`: an actor with many
+/// connections then delays only itself.
+async fn receive(
+    reader: &mut (impl AsyncBufRead + Unpin),
+    last_actor: Option<ActorId>,
+    context: &Context,
+) -> io::Result<Received> {
+    let Encapsulation { keys, credentials } = &context.encapsulation;
     let refuse = |failure: Failure| {
         context.service.metrics.failures.count();
-        Ok(Err(failure.reply()))
+        Ok(Received::Other(failure.reply()))
     };
     let (target, facts) = match read_head(reader).await? {
         Ok(head) => head,
@@ -111,33 +141,39 @@ async fn accept(reader: &mut (impl AsyncBufRead + Unpin), context: &Context) -> 
         (Some(Method::Get), KEY_PATH) => {
             let certificates = credentials.certificates().iter().map(|der| Bytes::copy_from_slice(der)).collect();
             let config = keys.current(Instant::now()).config(certificates);
-            return Ok(Err(Reply::new(200, ContentType::Binary, config.to_bytes().into())));
+            return Ok(Received::Other(Reply::new(200, ContentType::Binary, config.to_bytes().into())));
         }
         _ => return refuse(certificate_required()),
     }
     let mut body = reader.take(facts.body_size as u64);
     let Ok(frame) = read_frame(&mut body).await else { return refuse(invalid(Refused::Malformed)) };
     let facts = Facts { body_size: body.limit() as usize, ..facts };
-
-    let _turn = turn.acquire().await.expect("the semaphore is never closed");
     let (keys, service) = (Arc::clone(keys), Arc::clone(&context.service));
-    let open = move || {
-        let pair = PublicKey::of_hello(&frame).and_then(|key| keys.find(key)).ok_or_else(key_unknown)?;
-        let hello = pair.open(&frame).map_err(invalid)?;
-        if !keys.accept(pair.public, hello.id) {
-            let hint = "encapsulate each request separately, also a retry";
-            return Err(Failure::new(409, "Replayed", "this encapsulated message has arrived before", hint));
-        }
-        let presented = hello.certificates.iter().map(|der| der.to_vec()).collect();
-        let identity = Identity::authenticate(&service, presented, pair.public.channel_binding());
-        let purpose = if hello.is_governance { Purpose::Governance } else { Purpose::Applications };
-        Ok(Accepted {
-            handshake: Handshake { identity, purpose, protocol: Protocol::Http1 },
-            exchange: hello.exchange,
-            facts,
-        })
-    };
-    context.handshakes.run(async move { Ok(open()) }).await?.map_or_else(refuse, |accepted| Ok(Ok(accepted)))
+    let opening = context
+        .service
+        .pools
+        .hellos
+        .run(last_actor.unwrap_or_default(), (), move || open(&frame, facts, &keys, &service));
+    opening.await.ok_or(ErrorKind::InvalidData)?.map_or_else(refuse, |message| Ok(Received::Message(message.into())))
+}
+
+/// Opens a hello, and authenticates its actor. Takes as long as a TLS handshake.
+fn open(frame: &[u8], facts: Facts, keys: &Keys, service: &Service) -> Result<Message, Failure> {
+    let (pair, expires) = PublicKey::of_hello(frame).and_then(|key| keys.find(key)).ok_or_else(key_unknown)?;
+    let hello = pair.open(frame).map_err(invalid)?;
+    if !keys.accept(pair.public, hello.id) {
+        let hint = "encapsulate each request separately, also a retry";
+        return Err(Failure::new(409, "Replayed", "this encapsulated message has arrived before", hint));
+    }
+    let presented = hello.certificates.iter().map(|der| der.to_vec()).collect();
+    let identity = Identity::authenticate(service, presented, pair.public.channel_binding());
+    let purpose = if hello.is_governance { Purpose::Governance } else { Purpose::Applications };
+    Ok(Message {
+        handshake: Handshake { identity, purpose, protocol: Protocol::Http1 },
+        exchange: hello.exchange,
+        facts,
+        expires,
+    })
 }
 
 /// Reads a head, and nothing after it. Returns the target too.
@@ -168,22 +204,17 @@ async fn read_frame(body: &mut (impl AsyncRead + Unpin)) -> io::Result<Vec<u8>> 
     Ok(frame)
 }
 
-/// Passes the chunks in `body` to the session. After an error, it still answers the complete requests before it.
+/// Passes the chunks in `body` to the session.
 async fn open_requests(
-    mut body: tokio::io::Take<impl AsyncRead + Unpin>,
+    body: &mut tokio::io::Take<impl AsyncRead + Unpin>,
     mut chunks: Chunks,
-    mut session: impl AsyncWrite + Unpin,
+    session: &mut (impl AsyncWrite + Unpin),
 ) -> io::Result<()> {
-    let all = async {
-        while body.limit() > 0 {
-            let chunk = chunks.open(&read_frame(&mut body).await?).map_err(io::Error::other)?;
-            session.write_all(&chunk).await?;
-        }
-        Ok(())
-    };
-    let opened = timeout(BODY_TIME_MAX, all).await;
-    session.shutdown().await?;
-    opened?
+    while body.limit() > 0 {
+        let chunk = chunks.open(&read_frame(body).await?).map_err(io::Error::other)?;
+        session.write_all(&chunk).await?;
+    }
+    Ok(())
 }
 
 /// Sends the node's next key and what the session writes. Without `keep_alive`, the end of the connection ends the body.
@@ -230,9 +261,6 @@ fn key_unknown() -> Failure {
 
 /// The buffer between a proxy's connection and a session, in each direction.
 const PIPE_BYTES: usize = 4 * CHUNK_BYTES_MAX;
-
-/// How long the requests of one encapsulated message may take to arrive.
-const BODY_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// How long a proxy's connection may be idle after an authenticated message: longer than proxies keep it by default.
 const IDLE_TIME_MAX: Duration = Duration::from_secs(120);
