@@ -26,6 +26,7 @@ use synod_types::{ActorId, Decode, Digest};
 use synod_worker::{Adapter, AdapterKit, CallContext, Reply, SetupError};
 
 use crate::frontend::{Call, PayloadFrontend};
+use crate::record::Status;
 pub use crate::record::{Content, Record};
 pub use crate::refusal::Refusal;
 
@@ -68,18 +69,17 @@ pub fn record_for(view: &impl Lookup, actor: ActorId, id: u64) -> Result<Record,
 
 /// The IDs of the payloads that the nodes of `holder` must store, ascending.
 pub fn held_by(view: &impl Lookup, holder: ActorId) -> impl Iterator<Item = u64> {
-    READERS
-        .range(view, (holder, 0)..=(holder, u64::MAX))
-        .flatten()
-        .filter(|(_, is_held)| *is_held)
-        .map(|((_, id), _)| id)
+    HELD.range(view, (holder, 0)..=(holder, u64::MAX)).flatten().map(|((_, id), _)| id)
 }
 
 /// By ID, which is the seqno of the transaction that has created it.
 static RECORDS: Map<u64, Record> = Map::from_static("payloads.records");
 
-/// Reader and ID to whether the reader's nodes must store the content.
+/// Each reader with the IDs of its payloads.
 static READERS: Map<(ActorId, u64), bool> = Map::from_static("payloads.readers");
+
+/// Each holder with the IDs of the payloads that its nodes must store.
+static HELD: Map<(ActorId, u64), bool> = Map::from_static("payloads.held");
 
 /// Author to the bytes that count towards its quota.
 static USED: Map<ActorId, u64> = Map::from_static("payloads.used");
@@ -127,22 +127,25 @@ fn create(tx: &mut Tx<'_>, context: &CallContext<'_>, content: Content) -> Resul
         return Err(Refusal::PayloadQuotaUsedUp);
     }
     USED.put(tx, &author, &used);
-    READERS.put(tx, &(author, id), &false);
-    content.holders.iter().for_each(|holder| READERS.put(tx, &(*holder, id), &true));
+    READERS.put(tx, &(author, id), &true);
+    for holder in &content.holders {
+        READERS.put(tx, &(*holder, id), &true);
+        HELD.put(tx, &(*holder, id), &true);
+    }
     let secret = sha256(&[b"synod payload secret v1", &context.block.seed, &id.to_le_bytes()]);
-    let record = Record { author, content, secret, deleted_by: None };
+    let record = Record { author, content, status: Status::Stored(secret) };
     RECORDS.put(tx, &id, &record);
     Ok(record.reply(id).with_writes().private().with_claims(claims(author, &record.content)))
 }
 
 fn delete(tx: &mut Tx<'_>, actor: ActorId, id: u64) -> Result<Reply, Refusal> {
     let record = record_for(tx, actor, id)?;
-    if record.deleted_by.is_some() {
+    if record.deleted_by().is_some() {
         return Ok(record.reply(id));
     }
-    let record = Record { secret: Digest::default(), deleted_by: Some(actor), ..record };
+    let record = Record { status: Status::Deleted(actor), ..record };
     USED.put(tx, &record.author, &used(tx, record.author).saturating_sub(charge(&record.content)));
-    record.content.holders.iter().for_each(|holder| READERS.put(tx, &(*holder, id), &false));
+    record.content.holders.iter().for_each(|holder| HELD.remove(tx, &(*holder, id)));
     RECORDS.put(tx, &id, &record);
     Ok(record.reply(id).with_writes().private())
 }

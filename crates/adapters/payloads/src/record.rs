@@ -27,20 +27,31 @@ pub struct Record {
     pub author: ActorId,
     /// What the author has stated.
     pub content: Content,
-    /// The key of the holders' files; zero after the deletion. It is in the state, so that files stay readable when a node gets a new
-    /// key, or the network is recovered.
-    pub(crate) secret: Digest,
-    /// The actor that has deleted it.
-    pub deleted_by: Option<ActorId>,
+    pub(crate) status: Status,
 }
 
-encode_fields! { Record as "record of a payload" { author, content, secret, deleted_by } }
+/// Both have the same size. So a deletion succeeds at the state quota, and leaves the charge for the record with its author.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Status {
+    /// With the key of the holders' files. It is in the state, so that files stay readable when a node gets a new key, or the network is
+    /// recovered.
+    Stored(Digest),
+    /// By this actor.
+    Deleted(ActorId),
+}
+
+encode_fields! { Record as "record of a payload" { author, content, status } }
 
 impl Record {
+    /// The actor that has deleted it.
+    pub const fn deleted_by(&self) -> Option<ActorId> {
+        if let Status::Deleted(actor) = self.status { Some(actor) } else { None }
+    }
+
     /// Encrypts the content for a file. `None` if the bytes are not this payload, or it is deleted.
     pub fn seal(&self, content: &[u8]) -> Option<Vec<u8>> {
         let is_content = content.len() == self.content.size as usize && sha256(&[content]) == self.content.digest;
-        (is_content && self.deleted_by.is_none()).then(|| self.key().seal(0, 0, &[], content.to_vec()))
+        Some(self.key().filter(|_| is_content)?.seal(0, 0, &[], content.to_vec()))
     }
 
     /// The size of the file, in bytes.
@@ -50,11 +61,11 @@ impl Record {
 
     /// Decrypts a file. `None` if it is damaged or belongs to another payload, or the payload is deleted.
     pub fn open(&self, sealed: &[u8]) -> Option<Vec<u8>> {
-        self.key().open(0, 0, &[], sealed).ok().filter(|_| self.deleted_by.is_none())
+        self.key()?.open(0, 0, &[], sealed).ok()
     }
 
-    fn key(&self) -> SealingKey {
-        SealingKey::payload(&self.secret.0)
+    fn key(&self) -> Option<SealingKey> {
+        if let Status::Stored(secret) = self.status { Some(SealingKey::payload(&secret.0)) } else { None }
     }
 
     pub(crate) fn json(&self, id: u64) -> Value {
@@ -65,12 +76,27 @@ impl Record {
             "digest": digest.to_hex(),
             "size": size,
             "holders": holders.iter().map(ActorId::to_hex).collect::<Vec<_>>(),
-            "deleted_by": self.deleted_by.map(|actor| actor.to_hex()),
+            "deleted_by": self.deleted_by().map(|actor| actor.to_hex()),
         })
     }
 
     pub(crate) fn reply(&self, id: u64) -> Reply {
         Reply::json(200, self.json(id).to_string())
+    }
+}
+
+impl Encode for Status {
+    fn encode(&self, out: &mut Encoder) {
+        let (Self::Stored(Digest(bytes)) | Self::Deleted(ActorId(bytes))) = self;
+        matches!(self, Self::Deleted(_)).encode(out);
+        out.raw(bytes);
+    }
+}
+
+impl Decode for Status {
+    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
+        let (is_deleted, bytes) = (bool::decode(input)?, input.array()?);
+        Ok(if is_deleted { Self::Deleted(ActorId(bytes)) } else { Self::Stored(Digest(bytes)) })
     }
 }
 

@@ -68,7 +68,10 @@ impl Refusal {
             Self::PayloadsNotSupported => {
                 (501, "the network needs the adapter payloads, and the node must not run in a VM")
             }
-            Self::ContentMissing => (503, "try another holder's node, or wait until the author has sent the content"),
+            Self::ContentMissing => (
+                503,
+                "try another holder's node, or wait for the content; if its put was interrupted, delete it and store it again",
+            ),
             Self::HolderWithoutNode => {
                 (409, "name only actors that own a node; synod constitution show lists the owners")
             }

@@ -90,9 +90,12 @@ fn a_deletion_leaves_the_digest_and_frees_the_quota() {
     assert_eq!(world.create(1, &[2], b"")["error"]["code"], "PayloadQuotaUsedUp");
     let sealed = record(&world.state, 2).unwrap().seal(&large).unwrap();
     expected["deleted_by"] = actor(2).to_hex().into();
+    let size = |world: &World| synod_types::Encode::to_bytes(&record(&world.state, 2).unwrap()).len();
+    let before = size(&world);
     for reader in [2, 1] {
         assert_eq!(world.ask(reader, Method::Delete, "2"), expected);
     }
+    assert_eq!(size(&world), before, "a deletion needs no state quota");
     assert!(world.held_by(1).is_empty() && record(&world.state, 2).unwrap().open(&sealed).is_none());
     let small = (0..).take_while(|_| world.create(1, &[2], b"").get("id").is_some()).count();
     assert_eq!(small as u64, (1 << 20) / CHARGED_BYTES_MIN);

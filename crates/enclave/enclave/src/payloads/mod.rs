@@ -53,7 +53,7 @@ impl Payloads {
     pub fn held(&self, actor: ActorId, id: u64) -> Result<Record, Refusal> {
         let record = synod_payloads::record_for(&self.sessions.context.service.reader.latest().state, actor, id)?;
         match self.owner(self.sessions.context.own) {
-            _ if record.deleted_by.is_some() => Err(Refusal::PayloadDeleted),
+            _ if record.deleted_by().is_some() => Err(Refusal::PayloadDeleted),
             Some(owner) if record.content.holders.contains(&owner) => Ok(record),
             _ => Err(Refusal::NotAHolder),
         }

@@ -24,19 +24,13 @@ struct Missing {
 /// Runs until the task is dropped. Comparing does not wait for fetching, which may take hours on a new node.
 pub async fn run(payloads: Arc<Payloads>) {
     let (found, mut missing) = watch::channel(Missing::default());
-    let compare = async {
-        loop {
-            let timed = |payloads: &Payloads| {
-                let begun = Instant::now();
-                (payloads.compare(), begun.elapsed())
-            };
-            let (now, took) = payloads.on_disk(payloads.sessions.context.own.key, timed).await.unwrap_or_default();
-            if *found.borrow() != now {
-                found.send_replace(now);
-            }
-            sleep(PAUSE_MIN.max(PAUSE_FACTOR * took)).await;
+    // Records without content cost an author little, and must not delay deletions.
+    let remove = payloads.repeat(Payloads::remove_deleted, drop);
+    let compare = payloads.repeat(Payloads::missing, |now| {
+        if *found.borrow() != now {
+            found.send_replace(now);
         }
-    };
+    });
     let fetch = async {
         let mut pause = PAUSE_MIN;
         loop {
@@ -50,20 +44,36 @@ pub async fn run(payloads: Arc<Payloads>) {
             };
         }
     };
-    tokio::join!(compare, fetch);
+    tokio::join!(remove, compare, fetch);
 }
 
 impl Payloads {
-    /// Removes the files of deleted payloads, and returns the missing ones. Blocks.
-    fn compare(&self) -> Missing {
-        let (Some(owner), Ok(mut others)) = (self.owner(self.sessions.context.own), self.store.list()) else {
+    /// Runs `work` on the disk's thread again and again.
+    async fn repeat<T: Default + Send + 'static>(self: &Arc<Self>, work: fn(&Self) -> T, then: impl Fn(T)) {
+        loop {
+            let timed = move |payloads: &Self| {
+                let begun = Instant::now();
+                (work(payloads), begun.elapsed())
+            };
+            let (result, took) = self.on_disk(self.sessions.context.own.key, timed).await.unwrap_or_default();
+            then(result);
+            sleep(PAUSE_MIN.max(PAUSE_FACTOR * took)).await;
+        }
+    }
+
+    /// Only a deletion removes a file. The owner may have a new ID, and a node that has restarted may lack the record.
+    fn remove_deleted(&self) {
+        let state = &self.sessions.context.service.reader.latest().state;
+        let is_deleted = |id: &u64| record(state, *id).is_some_and(|record| record.deleted_by().is_some());
+        self.store.list().into_iter().flatten().filter(is_deleted).for_each(|id| self.store.remove(id));
+    }
+
+    fn missing(&self) -> Missing {
+        let (Some(owner), Ok(stored)) = (self.owner(self.sessions.context.own), self.store.list()) else {
             return Missing::default();
         };
         let state = &self.sessions.context.service.reader.latest().state;
-        let ids: BTreeSet<_> = held_by(state, owner).filter(|id| !others.remove(id)).collect();
-        // Only a deletion removes a file. The owner may have a new ID, and a node that has restarted may lack the record.
-        let is_deleted = |id: &u64| record(state, *id).is_some_and(|record| record.deleted_by.is_some());
-        others.into_iter().filter(is_deleted).for_each(|id| self.store.remove(id));
+        let ids: BTreeSet<_> = held_by(state, owner).filter(|id| !stored.contains(id)).collect();
         let mut holders = BTreeSet::new();
         holders.extend(ids.iter().filter_map(|id| record(state, *id)).flat_map(|record| record.content.holders));
         Missing { ids, holders }
@@ -95,7 +105,7 @@ impl Payloads {
 /// The shortest time between two comparisons of payloads with their records. A deletion takes this long to reach the disks.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 
-/// With many payloads, comparing them takes at most a hundredth of a thread.
+/// With many payloads, each comparison takes at most a hundredth of a thread.
 const PAUSE_FACTOR: u32 = 100;
 
 /// The longest time between two attempts to fetch the same missing payloads.
