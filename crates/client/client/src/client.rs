@@ -295,21 +295,17 @@ impl Client {
                 Err(failed) => failed,
             };
             self.switch_node(place);
-            if let LinkError::Refused { message, hint } = &error {
-                refusing.insert(node);
-                if self.known().0.all().iter().all(|known| refusing.contains(&known.entry.id)) {
-                    return Err(ClientError::Refused {
-                        node,
-                        status: 403,
-                        message: message.clone(),
-                        hint: hint.clone(),
-                    });
-                }
-            }
+            refusing.extend(error.is_lasting().then_some(node));
+            let is_hopeless = self.known().0.all().iter().all(|known| refusing.contains(&known.entry.id));
             let again_at = Instant::now() + pause;
-            if again_at >= give_up_at {
-                let within = self.retry_for();
-                return Err(ClientError::NoNodeAnswered { within, node, source: error });
+            match error {
+                LinkError::Refused { message, hint } if is_hopeless => {
+                    return Err(ClientError::Refused { node, status: 403, message, hint });
+                }
+                source if is_hopeless || again_at >= give_up_at => {
+                    return Err(ClientError::NoNodeAnswered { within: self.retry_for(), node, source });
+                }
+                _ => {}
             }
             sleep_until(again_at).await;
             pause = (pause * 2).min(PAUSE_MAX);

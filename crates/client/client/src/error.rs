@@ -111,10 +111,12 @@ impl ClientError {
             Self::Device(error) => error.hint,
             Self::NoNodes => "list at least one node in the network file",
             Self::NodeListUnknown => "synod constitution show reports what the nodes say",
-            Self::NoHolderListed => "each holder must own a node; synod constitution show lists the owners",
-            Self::NoNodeAnswered { .. } => {
-                "see which nodes are running with synod node status; start them with synod sandbox --dir"
+            Self::NoHolderListed => {
+                "name a holder that owns a node, and list that node in the network file; synod constitution show has the owners"
             }
+            Self::NoNodeAnswered { source, .. } => source
+                .proxy_hint()
+                .unwrap_or("see which nodes are running with synod node status; start them with synod sandbox --dir"),
             Self::Refused { hint, .. } => hint.as_deref().unwrap_or("see the message of the node"),
             Self::InvalidResponse { .. } => "check that client and nodes have the same version",
         }

@@ -71,6 +71,38 @@ pub enum LinkError {
     Busy(String),
 }
 
+impl LinkError {
+    /// The likely mistake in the configuration of a proxy, or of its client.
+    pub fn proxy_hint(&self) -> Option<&'static str> {
+        let Self::Proxy { reason, .. } = self else { return None };
+        PROXY_HINTS.iter().find(|(words, _)| reason.contains(words)).map(|(_, hint)| *hint)
+    }
+
+    /// Whether a retry at the same node is useless.
+    pub(crate) fn is_lasting(&self) -> bool {
+        match self {
+            Self::Refused { .. } => true,
+            Self::Proxy { reason, .. } => self.proxy_hint().is_some() && !reason.contains(BAD_GATEWAY),
+            _ => false,
+        }
+    }
+}
+
+const BAD_GATEWAY: &str = "status 502";
+
+/// The libraries for HTTP and TLS report these only as text.
+const PROXY_HINTS: [(&str, &str); 6] = [
+    (
+        "UnknownIssuer",
+        "set SSL_CERT_FILE to a readable file with the proxy's authority; for the URL of a node, remove \"encapsulate\"",
+    ),
+    ("CaUsedAsEndEntity", "give the proxy a certificate with CA:FALSE"),
+    ("CertificateRequired", "the proxy must remove the URL's prefix; in nginx, end proxy_pass with /"),
+    ("status 404", "add a route for this URL to the proxy"),
+    ("status 413", "raise the proxy's limit on bodies; in nginx, set client_max_body_size 9m"),
+    (BAD_GATEWAY, "check that the node runs, and that the proxy connects to it with https:// and TLS 1.3"),
+];
+
 /// A connection with requests in flight.
 #[derive(Debug)]
 pub struct Link<S = Box<dyn Transport>> {

@@ -184,9 +184,10 @@ impl NodeLine {
         let place = self.url.strip_prefix("https://").ok_or(format!("{} does not begin with https://", self.url))?;
         match place.trim_end_matches('/').to_socket_addrs() {
             Ok(mut addresses) => Ok(addresses.next().unwrap_or(NO_ADDRESS)),
-            Err(error) if error.kind() == ErrorKind::InvalidInput => {
-                Err(format!("{} names no address: {error}", self.url))
-            }
+            Err(error) if error.kind() == ErrorKind::InvalidInput => Err(format!(
+                "{} names no address as https://HOST:PORT; URLs at a proxy need \"encapsulate\": true",
+                self.url
+            )),
             // One unknown host name must not keep clients from the other nodes.
             Err(_) => Ok(NO_ADDRESS),
         }

@@ -135,6 +135,12 @@ impl Client {
                         permanent = ClientError::refused(node, &response)
                     }
                     Ok(response) => return Err(ClientError::refused(node, &response)),
+                    Err(LinkError::Refused { message, hint }) => {
+                        permanent = ClientError::Refused { node, status: 403, message, hint };
+                    }
+                    Err(source) if source.is_lasting() => {
+                        permanent = ClientError::NoNodeAnswered { within, node, source }
+                    }
                     // What a node has said is the better reason.
                     Err(source) => temporary = temporary.or(Some(ClientError::NoNodeAnswered { within, node, source })),
                 }
@@ -166,7 +172,10 @@ impl Client {
         let mut link = connected.unwrap_or(Err(LinkError::TimedOut))?;
         if link.node_key()? != key {
             let message = format!("the server at {} does not have the key of node {}", node.url, node.id);
-            return Err(LinkError::Refused { message, hint: Some("correct the network file".into()) });
+            return Err(LinkError::Refused {
+                message,
+                hint: Some("correct this URL in the network file, or its route at the proxy".into()),
+            });
         }
         timeout(CONTENT_TIME_MAX, link.ask(request)).await.unwrap_or(Err(LinkError::TimedOut))
     }

@@ -95,8 +95,9 @@ impl Uri {
         let session = self.session()?;
         let halves = self.find(&session, ObjectClass::PRIVATE_KEY)?.zip(self.find(&session, ObjectClass::PUBLIC_KEY)?);
         let missing = || format!("the token {:?} has no key pair {:?}", self.token, self.object);
-        let (private, public) =
-            halves.ok_or_else(missing).map_err(hint("create it first; a private key needs a PIN: add pin-source"))?;
+        let (private, public) = halves
+            .ok_or_else(missing)
+            .map_err(hint("check `object` in the URI; without `pin-source`, a private key is not visible"))?;
         KeyPair::new(session, private, public)
     }
 

@@ -381,7 +381,7 @@ pub struct IdentityNewArgs {
     #[arg(long, value_name = "PATH", conflicts_with = "ca")]
     pub issuer: Option<PathBuf>,
     /// Create the key in an HSM: pkcs11:token=NAME;object=NAME?module-path=FILE&pin-source=FILE. OUT.key then contains this URI.
-    #[arg(long, value_name = "URI", requires = "issuer")]
+    #[arg(long, value_name = "URI", requires = "issuer", conflicts_with = "ca")]
     pub hsm: Option<String>,
     /// Create a certificate authority, which issues leaves.
     #[arg(long)]

@@ -178,6 +178,9 @@ pub async fn ask(client: &Client) -> Nodes {
         Err(LinkError::Refused { message, hint }) => Some(Refusal { message: message.clone(), hint: hint.clone() }),
         _ => None,
     });
+    if let Some(hint) = statuses.iter().find_map(|(_, status)| status.as_ref().err()?.proxy_hint()) {
+        eprintln!("hint: {hint}");
+    }
     let latest = latest(&statuses);
     let certificates = latest.map(|status| status.certificates_expiring.clone()).unwrap_or_default();
     let pause = latest.and_then(|status| status.pause);

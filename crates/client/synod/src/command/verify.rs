@@ -267,7 +267,11 @@ impl TrustArgs {
         let mut answers = client.statuses().await.into_iter().map(|(_, answer)| answer);
         match answers.find(|answer| !matches!(answer, Err(LinkError::Refused { .. }))) {
             Some(_) => Ok(requirement),
-            None => Err("no node meets the requirement").hint("synod verify node shows what each node proves"),
+            None => Err(format!(
+                "no node meets the requirement, with an assurance of at least \"{}\"",
+                requirement.assurance
+            ))
+            .hint("synod verify node shows what each node proves"),
         }
     }
 }
