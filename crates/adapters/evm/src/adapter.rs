@@ -241,14 +241,15 @@ impl EvmAdapter {
                 return Err(HttpError::new(409, "TooManyInstances", message, hint));
             }
             let kind = Kind::Historic { importer: context.actor.id, complete: false };
-            let instance = Instance { chain_id, forks, limits: Limits::DEFAULT, kind };
+            let instance = Instance { chain_id, forks, limits: Limits::DEFAULT, kind, imported: None };
             return create(tx, name, instance, &alloc, &ancestors);
         }
         let chain = self.chain(tx, name)?.ok_or_else(|| HttpError::instance_unknown(name))?;
         check_importer(&chain.instance, context.actor.id)?;
         match action {
             Action::Import(transaction) => {
-                chain.import(tx, &self.codes, &transaction).map(|taken| accepted_reply(name, Origin::Imported, &taken))
+                let taken = chain.import(tx, &self.codes, context.seqno, &transaction)?;
+                Ok(accepted_reply(name, Origin::Imported, &taken))
             }
             Action::Allocate(alloc) => {
                 chain.allocate(tx, &alloc)?;
@@ -266,7 +267,8 @@ impl EvmAdapter {
             Action::Complete => {
                 let kind = Kind::Historic { importer: context.actor.id, complete: true };
                 put_instance(tx, name, &Instance { kind, ..chain.instance.clone() });
-                Ok(written(&json!({"instance": name, "complete": true})))
+                let verified = chain.verify(tx, &self.codes)?;
+                Ok(written(&json!({"instance": name, "complete": true, "verified": verified})))
             }
             Action::Create { .. }
             | Action::Transact(_)
@@ -367,8 +369,13 @@ mod tests {
         let mut import = |number: u8, most: usize| {
             let importer = ActorId([number; 32]);
             let kind = Kind::Historic { importer, complete: true };
-            let instance =
-                Instance { chain_id: 1, forks: Forks::always(SpecId::PRAGUE), limits: Limits::DEFAULT, kind };
+            let instance = Instance {
+                chain_id: 1,
+                forks: Forks::always(SpecId::PRAGUE),
+                limits: Limits::DEFAULT,
+                kind,
+                imported: None,
+            };
             (0..most).for_each(|place| put_instance(&mut tx, &format!("{number}-{place}"), &instance));
             may_create(&tx, importer)
         };

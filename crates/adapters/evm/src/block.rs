@@ -74,6 +74,25 @@ impl Block {
     }
 }
 
+/// A signed transaction in the encoding of a block: a legacy one is an RLP list, others are wrapped in a string (EIP-2718).
+pub(crate) struct BlockItem<'a>(pub(crate) &'a [u8]);
+
+impl BlockItem<'_> {
+    fn is_list(&self) -> bool {
+        self.0.first().is_some_and(|first| *first >= alloy_rlp::EMPTY_LIST_CODE)
+    }
+}
+
+impl Encodable for BlockItem<'_> {
+    fn encode(&self, out: &mut dyn alloy_rlp::BufMut) {
+        if self.is_list() { out.put_slice(self.0) } else { self.0.encode(out) }
+    }
+
+    fn length(&self) -> usize {
+        if self.is_list() { self.0.len() } else { self.0.length() }
+    }
+}
+
 /// What later blocks need to know of a block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Ancestor {

@@ -39,6 +39,8 @@ pub(crate) struct OpenBlock {
     /// See [`crate::block::Block`].
     pub(crate) begins: Seqno,
     pub(crate) progress: Progress,
+    /// The ledger transaction that is being executed.
+    pub(crate) seqno: Seqno,
     env: BlockEnv,
     cfg: CfgEnv,
 }
@@ -84,7 +86,7 @@ impl OpenBlock {
     pub(crate) fn new(instance: &Instance, header: Header, begins: Seqno) -> Self {
         let fork = instance.fork_at(header.number, header.timestamp);
         let (env, cfg) = (block_env(&header, fork), evm::rules(instance, fork, Purpose::Transaction));
-        Self { header, begins, progress: Progress::default(), env, cfg }
+        Self { header, begins, progress: Progress::default(), seqno: begins, env, cfg }
     }
 
     /// The rules in force in this block.
@@ -224,6 +226,8 @@ fn receipt(block: &OpenBlock, hash: B256, parties: Option<Parties>, result: Exec
         success,
         hash,
         parties,
+        seqno: Some(block.seqno),
+        randomness: block.env.prevrandao.filter(|_| evm::has_seen_randomness()),
         guarded: parties.map(|_| guarded::take()).unwrap_or_default(),
         gas_used,
         cumulative_gas_used: gas_before + gas_used,
@@ -234,7 +238,7 @@ fn receipt(block: &OpenBlock, hash: B256, parties: Option<Parties>, result: Exec
 
 /// The price that a transaction paid for each unit of gas.
 pub(crate) fn effective_gas_price(envelope: &signed::Envelope, header: &Header, instance: &Instance) -> u128 {
-    if instance.is_live() { 0 } else { envelope.effective_gas_price(header.base_fee_per_gas) }
+    if instance.is_live_at(header.number) { 0 } else { envelope.effective_gas_price(header.base_fee_per_gas) }
 }
 
 /// The price of blob gas in a block that has one.

@@ -10,7 +10,7 @@ use revm::primitives::BLOCK_HASH_HISTORY;
 use revm::primitives::hardfork::SpecId;
 use synod_kv::{Lookup, Tx};
 
-use crate::block::{Ancestor, Block, Position};
+use crate::block::{Ancestor, Block, BlockItem, Position};
 use crate::block_extras::BlockExtras;
 use crate::chain::{Chain, OpenBlock};
 use crate::code_cache::CodeCache;
@@ -87,15 +87,10 @@ impl Chain {
             let transaction = transaction.ok_or(StateError::Damaged("transaction"))?;
             let own_bloom = receipt.bloom();
             bloom |= own_bloom;
-            let tx_type = transaction.raw.first().copied().filter(|first| *first < 0xc0).unwrap_or_default();
-            let mut encoding = Vec::with_capacity(512);
-            receipt.encode_2718(tx_type, &own_bloom, &mut encoding);
-            receipts.push(encoding);
+            receipts.push(receipt.encode_2718(&transaction.raw, None, &own_bloom));
             transactions.push(transaction.raw);
         }
-        // A legacy transaction is an RLP list; other types are wrapped in an RLP string.
-        let is_list = |raw: &[u8]| raw.first().is_some_and(|first| *first >= alloy_rlp::EMPTY_LIST_CODE);
-        let size = transactions.iter().map(|raw| if is_list(raw) { raw.len() } else { raw.length() }).sum::<usize>();
+        let size = transactions.iter().map(|raw| BlockItem(raw).length()).sum::<usize>();
         meter::spend_each(transactions.len(), meter::CALL_GAS);
         let bytes = size + receipts.iter().map(Vec::len).sum::<usize>();
         meter::spend_each(bytes, meter::BYTE_GAS);

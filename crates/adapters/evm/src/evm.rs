@@ -6,18 +6,18 @@
 use std::cell::{Cell, RefCell};
 
 use alloy_primitives::{Address, Bytes, U256};
-use revm::bytecode::opcode::{CALLER, CREATE, CREATE2, KECCAK256, LOG0, ORIGIN};
+use revm::bytecode::opcode::{CALLER, CREATE, CREATE2, DIFFICULTY, KECCAK256, LOG0, ORIGIN};
 use revm::context::JournalTr as _;
 use revm::context::result::{EVMError, ExecutionResult, ResultAndState};
 use revm::context::{BlockEnv, CfgEnv, Context, Evm, FrameStack, LocalContext, TxEnv};
 use revm::handler::instructions::EthInstructions;
 use revm::handler::{EthFrame, ExecuteEvm, MainnetContext, SystemCallEvm};
-use revm::interpreter::instructions::{contract, system, tx_info};
+use revm::interpreter::instructions::{block_info, contract, system, tx_info};
 use revm::interpreter::interpreter::EthInterpreter;
 use revm::interpreter::{Host, Instruction, InstructionContext, InstructionResult};
 use revm::primitives::hardfork::SpecId;
 use revm::state::EvmState;
-use revm::{Database, Journal};
+use revm::{Database, InspectEvm, Inspector, Journal};
 
 use crate::access::guarded;
 use crate::error::StateError;
@@ -25,6 +25,7 @@ use crate::fork::blob_fraction;
 use crate::instance::Instance;
 use crate::meter;
 use crate::precompiles::Precompiles;
+use crate::protocol::SystemCall;
 
 /// The reason why a transaction or call could not start, or an error during its execution.
 pub(crate) type RunError = EVMError<StateError>;
@@ -80,7 +81,23 @@ pub(crate) fn run(
     precompiles: Precompiles,
     tx: TxEnv,
 ) -> Result<ResultAndState, RunError> {
-    let outcome = with_evm(database, cfg, block, precompiles, |evm| evm.transact(tx))?;
+    let outcome = with_evm(database, cfg, block, (precompiles, ()), |evm| evm.transact(tx))?;
+    meter::spend(outcome.result.gas().total_gas_spent());
+    Ok(outcome)
+}
+
+/// Like [`run`], with an inspector.
+pub(crate) fn inspect<D: Database<Error = StateError>>(
+    database: D,
+    cfg: CfgEnv,
+    block: BlockEnv,
+    extensions: (Precompiles, impl Inspector<MainnetContext<D>>),
+    tx: TxEnv,
+) -> Result<ResultAndState, RunError> {
+    let outcome = with_evm(database, cfg, block, extensions, |evm| {
+        let result = evm.inspect_one_tx(tx)?;
+        Ok(ResultAndState::new(result, evm.finalize()))
+    })?;
     meter::spend(outcome.result.gas().total_gas_spent());
     Ok(outcome)
 }
@@ -96,7 +113,7 @@ pub(crate) fn run_confidential(
     // The gas would show which of the listed slots a contract reads, and so confirm a guess of a secret key in a mapping.
     tx.access_list.0.clear();
     guarded::take();
-    let outcome = with_evm(database, cfg, block, precompiles, |evm| {
+    let outcome = with_evm(database, cfg, block, (precompiles, ()), |evm| {
         let logs = [
             guarded::log::<0, _>,
             guarded::log::<1, _>,
@@ -116,19 +133,22 @@ pub(crate) fn run_confidential(
 /// The part of the price of LOG that does not depend on its size (yellow paper, appendix G).
 const LOG_GAS: u16 = 375;
 
-/// Calls a system contract as the protocol does at the beginning or end of a block (EIP-4788 and others).
+/// Calls a system contract as the protocol does at the beginning or end of a block (EIP-4788 and others). Returns the
+/// changes and the output.
 pub(crate) fn run_system_call(
     database: impl Database<Error = StateError>,
     cfg: CfgEnv,
     block: BlockEnv,
-    contract: Address,
-    input: Bytes,
-) -> Result<EvmState, RunError> {
+    SystemCall { contract, input }: SystemCall,
+) -> Result<(EvmState, Bytes), RunError> {
     let precompiles = Precompiles::new(cfg.spec);
-    let outcome = with_evm(database, cfg, block, precompiles, |evm| evm.system_call(contract, input))?;
+    let outcome = with_evm(database, cfg, block, (precompiles, ()), |evm| evm.system_call(contract, input))?;
     meter::spend(outcome.result.gas().total_gas_spent());
     // A failed system call leaves the state unchanged. Whether such a block is valid is not checked here.
-    Ok(if matches!(outcome.result, ExecutionResult::Success { .. }) { outcome.state } else { EvmState::default() })
+    Ok(match outcome.result {
+        ExecutionResult::Success { output, .. } => (outcome.state, output.into_data()),
+        _ => Default::default(),
+    })
 }
 
 thread_local! {
@@ -139,16 +159,19 @@ thread_local! {
     static PERMUTATIONS_LEFT: Cell<u64> = const { Cell::new(0) };
     /// See [`has_seen_zero_sender`].
     static ZERO_SENDER_SEEN: Cell<bool> = const { Cell::new(false) };
+    /// See [`has_seen_randomness`].
+    static RANDOMNESS_SEEN: Cell<bool> = const { Cell::new(false) };
 }
 
 type Instructions<D> = EthInstructions<EthInterpreter, MainnetContext<D>>;
-type MeteredEvm<D> = Evm<MainnetContext<D>, (), Instructions<D>, Precompiles, EthFrame<EthInterpreter>>;
+type MeteredEvm<D, I> = Evm<MainnetContext<D>, I, Instructions<D>, Precompiles, EthFrame<EthInterpreter>>;
 
 fn instructions<D: Database<Error = StateError>>(fork: SpecId) -> Instructions<D> {
     let mut instructions = Instructions::<D>::new_mainnet_with_spec(fork);
     instructions.insert_instruction(KECCAK256, Instruction::new(keccak256), KECCAK256_GAS);
     instructions.insert_instruction(CALLER, Instruction::new(caller), BASE_GAS);
     instructions.insert_instruction(ORIGIN, Instruction::new(origin), BASE_GAS);
+    instructions.insert_instruction(DIFFICULTY, Instruction::new(prevrandao), BASE_GAS);
     if !fork.is_enabled_in(SpecId::SHANGHAI) {
         instructions.insert_instruction(CREATE, Instruction::new(create::<false, _>), 0);
         instructions.insert_instruction(CREATE2, Instruction::new(create::<true, _>), 0);
@@ -177,7 +200,17 @@ fn note_sender(sender: Address) {
     }
 }
 
-/// The price of CALLER and ORIGIN (yellow paper, appendix G).
+/// Whether a contract in this thread's last run has executed PREVRANDAO.
+pub(crate) fn has_seen_randomness() -> bool {
+    RANDOMNESS_SEEN.get()
+}
+
+fn prevrandao<H: Host + ?Sized>(context: InstructionContext<'_, H, EthInterpreter>) -> Result<(), InstructionResult> {
+    RANDOMNESS_SEEN.set(true);
+    block_info::difficulty(context)
+}
+
+/// The price of CALLER, ORIGIN and PREVRANDAO (yellow paper, appendix G).
 const BASE_GAS: u16 = 2;
 
 /// KECCAK256, which takes ten times as long as other instructions for the same gas: it counts by its time, and a run that
@@ -219,12 +252,12 @@ fn create<const IS_CREATE2: bool, H: Host + ?Sized>(
 /// The longest code that makes a contract before Shanghai, in bytes: as much as go-ethereum takes in a transaction.
 const CREATION_CODE_MAX: u64 = 128 << 10;
 
-fn with_evm<D: Database<Error = StateError>, T>(
+fn with_evm<D: Database<Error = StateError>, I, T>(
     database: D,
     cfg: CfgEnv,
     block: BlockEnv,
-    precompiles: Precompiles,
-    run: impl FnOnce(&mut MeteredEvm<D>) -> Result<T, RunError>,
+    (precompiles, inspector): (Precompiles, I),
+    run: impl FnOnce(&mut MeteredEvm<D, I>) -> Result<T, RunError>,
 ) -> Result<T, RunError> {
     let spec = cfg.spec;
     let context = Context {
@@ -237,9 +270,10 @@ fn with_evm<D: Database<Error = StateError>, T>(
         error: Ok(()),
     };
     let mut evm =
-        Evm { ctx: context, inspector: (), instruction: instructions(spec), precompiles, frame_stack: FRAMES.take() };
+        Evm { ctx: context, inspector, instruction: instructions(spec), precompiles, frame_stack: FRAMES.take() };
     PERMUTATIONS_LEFT.set(PERMUTATIONS_MAX);
     ZERO_SENDER_SEEN.set(false);
+    RANDOMNESS_SEEN.set(false);
     let outcome = run(&mut evm);
     evm.frame_stack.clear();
     FRAMES.set(evm.frame_stack);

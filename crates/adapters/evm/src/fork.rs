@@ -2,6 +2,7 @@
 
 use alloy_eips::eip4844::BLOB_GASPRICE_UPDATE_FRACTION as BLOB_FRACTION_CANCUN;
 use alloy_eips::eip7691::BLOB_GASPRICE_UPDATE_FRACTION_PECTRA as BLOB_FRACTION_PRAGUE;
+use alloy_eips::eip7840::BlobParams;
 use alloy_primitives::U256;
 use revm::primitives::hardfork::SpecId;
 use synod_types::codec::DecodeReason;
@@ -55,6 +56,11 @@ impl Forks {
         self
     }
 
+    /// Whether there is room for each fork of live instances.
+    pub(crate) const fn can_be_raised(&self) -> bool {
+        self.0.len() <= FORKS_MAX / 2
+    }
+
     /// Ethereum mainnet's forks.
     pub(crate) fn mainnet() -> Self {
         Self(MAINNET.to_vec())
@@ -64,6 +70,11 @@ impl Forks {
     pub(crate) fn listed(mut forks: Vec<(Activation, SpecId)>) -> Option<Self> {
         forks.sort_by_key(|(_, fork)| *fork);
         (!forks.is_empty() && forks.len() <= FORKS_MAX).then_some(Self(forks))
+    }
+
+    /// The forks, earliest first.
+    pub(crate) fn all(&self) -> &[(Activation, SpecId)] {
+        &self.0
     }
 
     /// The rules in force in the block with this number and time.
@@ -102,6 +113,11 @@ pub(crate) fn by_name(name: &str) -> Option<SpecId> {
 pub(crate) fn blob_fraction(fork: SpecId) -> u64 {
     let fraction = if fork.is_enabled_in(SpecId::PRAGUE) { BLOB_FRACTION_PRAGUE } else { BLOB_FRACTION_CANCUN };
     u64::try_from(fraction).expect("both fractions are constants below 2^23")
+}
+
+/// The target and the maximum of blobs in a block. Forks that change only these (EIP-7892) are unknown here.
+pub(crate) const fn blob_params(fork: SpecId) -> BlobParams {
+    if fork.is_enabled_in(SpecId::PRAGUE) { BlobParams::prague() } else { BlobParams::cancun() }
 }
 
 /// What the beneficiary of a block gets under proof of work (EIP-649, EIP-1234).

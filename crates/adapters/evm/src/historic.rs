@@ -2,15 +2,11 @@
 //!
 //! An import has several steps: create, allocate (repeatedly, if the state exceeds one request), then open,
 //! transactions and close for each block, and finally complete. Only the actor that created the instance may continue
-//! the import. Historic instances accept no new transactions, before or after their completion.
+//! the import. Historic instances accept no new transactions, before or after their completion, unless
+//! members [continue](crate::continuation) them.
 
 use alloy_consensus::Header;
-use alloy_eips::eip2935::HISTORY_STORAGE_ADDRESS;
-use alloy_eips::eip4788::BEACON_ROOTS_ADDRESS;
-use alloy_eips::eip7002::WITHDRAWAL_REQUEST_PREDEPLOY_ADDRESS;
-use alloy_eips::eip7251::CONSOLIDATION_REQUEST_PREDEPLOY_ADDRESS;
-use alloy_primitives::{Address, B256, Bytes, U256};
-use revm::primitives::hardfork::SpecId;
+use alloy_primitives::B256;
 use synod_kv::{Lookup, Tx};
 use synod_types::{ActorId, Encode, Seqno};
 use synod_worker::CALL_BYTES_MAX;
@@ -21,12 +17,13 @@ use crate::block_extras::{BlockExtras, GENERATIONS_MAX, UNCLES_MAX, Uncle, WITHD
 use crate::call::SignedTransaction;
 use crate::chain::{AcceptedTransaction, Chain, OpenBlock, Progress};
 use crate::code_cache::CodeCache;
+use crate::continuation::STATE_ROOT;
 use crate::error::{HttpError, StateError};
 use crate::evm;
-use crate::fork;
 use crate::instance::{Instance, Kind};
 use crate::maps::INSTANCES;
 use crate::meter;
+use crate::protocol::{self, SystemCall};
 use crate::refusal::TxRefused;
 use crate::settle::{add_balance, settle};
 use crate::store::{HEAD, OPEN, PROGRESS};
@@ -137,8 +134,11 @@ impl Chain {
         if self.store(&*tx, codes).head()?.is_some_and(|head| header.number <= head) {
             return Err(HttpError::new(409, "BlockNumberTaken", "blocks are imported in order", "open a later block"));
         }
+        self.note_gap(tx, codes, &header, &extras)?;
         let block = OpenBlock::new(&self.instance, without_results(header), begins);
-        self.begin(tx, codes, &block)?;
+        for call in protocol::opening_calls(&block.header, block.cfg().spec) {
+            self.system_call(tx, codes, &block, call)?;
+        }
         tx.put(&self.maps.meta, OPEN, Block::empty(block.header, begins, extras).encode());
         tx.put(&self.maps.meta, PROGRESS, Progress::default().encode());
         Ok(())
@@ -149,9 +149,11 @@ impl Chain {
         &self,
         tx: &mut Tx<'_>,
         codes: &CodeCache,
+        seqno: Seqno,
         transaction: &SignedTransaction,
     ) -> Result<AcceptedTransaction, HttpError> {
-        let (block, _) = self.open(tx)?;
+        let (mut block, _) = self.open(tx)?;
+        block.seqno = seqno;
         let taken = self.take(tx, codes, &block, transaction, None).map_err(refused)?;
         tx.put(&self.maps.meta, PROGRESS, taken.progress.encode());
         Ok(taken)
@@ -160,7 +162,13 @@ impl Chain {
     /// Pays rewards and withdrawals, and closes the open block.
     pub(crate) fn close_block(&self, tx: &mut Tx<'_>, codes: &CodeCache) -> Result<Block, HttpError> {
         let (block, extras) = self.open(tx)?;
-        self.end(tx, codes, &block, &extras)?;
+        for (account, wei) in protocol::payouts(&block.header, &extras, block.cfg().spec) {
+            add_balance(tx, &self.maps, account, wei)?;
+        }
+        for (_, call) in protocol::closing_calls(block.cfg().spec) {
+            self.system_call(tx, codes, &block, call)?;
+        }
+        tx.put(&self.maps.meta, STATE_ROOT, block.header.state_root.as_slice());
         tx.remove(&self.maps.meta, OPEN);
         tx.remove(&self.maps.meta, PROGRESS);
         Ok(self.close(tx, codes, block, extras)?)
@@ -177,55 +185,19 @@ impl Chain {
         Ok((block, extras))
     }
 
-    /// The protocol's steps before the first transaction: EIP-4788, EIP-2935.
-    fn begin(&self, tx: &mut Tx<'_>, codes: &CodeCache, block: &OpenBlock) -> Result<(), HttpError> {
-        let header = &block.header;
-        let fork = block.cfg().spec;
-        if let Some(root) = header.parent_beacon_block_root.filter(|_| fork.is_enabled_in(SpecId::CANCUN)) {
-            self.system_call(tx, codes, block, BEACON_ROOTS_ADDRESS, root.as_slice())?;
-        }
-        if fork.is_enabled_in(SpecId::PRAGUE) {
-            self.system_call(tx, codes, block, HISTORY_STORAGE_ADDRESS, header.parent_hash.as_slice())?;
-        }
-        Ok(())
-    }
-
-    /// The protocol's steps after the last transaction: rewards for block and uncles, withdrawals, EIP-7002, EIP-7251.
-    fn end(
-        &self,
-        tx: &mut Tx<'_>,
-        codes: &CodeCache,
-        block: &OpenBlock,
-        extras: &BlockExtras,
-    ) -> Result<(), HttpError> {
-        let fork = block.cfg().spec;
-        let (number, miner, reward) = (block.header.number, block.header.beneficiary, fork::block_reward(fork));
-        add_balance(tx, &self.maps, miner, reward)?;
-        for (account, reward) in extras.uncle_rewards(number, miner, reward) {
-            add_balance(tx, &self.maps, account, reward)?;
-        }
-        for withdrawal in extras.withdrawals.iter().flatten() {
-            let wei = U256::from(withdrawal.amount) * U256::from(1_000_000_000u64);
-            add_balance(tx, &self.maps, withdrawal.address, wei)?;
-        }
-        if fork.is_enabled_in(SpecId::PRAGUE) {
-            self.system_call(tx, codes, block, WITHDRAWAL_REQUEST_PREDEPLOY_ADDRESS, &[])?;
-            self.system_call(tx, codes, block, CONSOLIDATION_REQUEST_PREDEPLOY_ADDRESS, &[])?;
-        }
-        Ok(())
-    }
-
     fn system_call(
         &self,
         tx: &mut Tx<'_>,
         codes: &CodeCache,
         block: &OpenBlock,
-        contract: Address,
-        input: &[u8],
+        call: SystemCall,
     ) -> Result<(), HttpError> {
-        let input = Bytes::copy_from_slice(input);
+        // The state of the genesis block is its allocation.
+        if block.header.number == 0 {
+            return Ok(());
+        }
         let store = self.store(&*tx, codes);
-        let state = evm::run_system_call(store, block.cfg().clone(), block.env().clone(), contract, input)
+        let (state, _) = evm::run_system_call(store, block.cfg().clone(), block.env().clone(), call)
             .map_err(|error| refused(TxRefused::Broken(error.to_string())))?;
         settle(tx, &self.maps, &state);
         Ok(())

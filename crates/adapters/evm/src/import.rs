@@ -151,25 +151,32 @@ struct HeaderObject {
     gas_used: Option<Number<u64>>,
 }
 
-#[derive(Debug, Deserialize)]
+/// A withdrawal in the form of `eth_getBlockByNumber`.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct WithdrawalObject {
+pub(crate) struct WithdrawalObject {
     index: Number<u64>,
     validator_index: Number<u64>,
     address: Fixed<20>,
     amount: Number<u64>,
 }
 
+impl From<&WithdrawalObject> for Withdrawal {
+    fn from(object: &WithdrawalObject) -> Self {
+        Self {
+            index: object.index.0,
+            validator_index: object.validator_index.0,
+            address: Address::from(object.address.0),
+            amount: object.amount.0,
+        }
+    }
+}
+
 /// The call that opens a block.
 pub(crate) fn open_block(body: &[u8]) -> Result<Action, HttpError> {
     let object: HeaderObject = json(body)?;
-    let withdrawal = |object: &WithdrawalObject| Withdrawal {
-        index: object.index.0,
-        validator_index: object.validator_index.0,
-        address: Address::from(object.address.0),
-        amount: object.amount.0,
-    };
-    let withdrawals: Option<Vec<_>> = object.withdrawals.as_ref().map(|list| list.iter().map(withdrawal).collect());
+    let withdrawals: Option<Vec<_>> =
+        object.withdrawals.as_ref().map(|list| list.iter().map(Withdrawal::from).collect());
     let extras = BlockExtras { uncles: uncles(&object)?, withdrawals };
     let mut header = object.into_header();
     historic::check_header(&header, &extras)?;

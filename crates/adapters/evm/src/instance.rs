@@ -6,7 +6,6 @@ use synod_types::{ActorId, Decode, DecodeError, Decoder, Encode, Encoder};
 
 use crate::access::Policy;
 use crate::fork::Forks;
-use crate::trailing::EMPTY_BLOCKS_DEFAULT;
 
 /// The longest name of an instance: the names of its maps stay within 64 characters.
 pub(crate) const NAME_SIZE_MAX: usize = 32;
@@ -24,6 +23,8 @@ pub(crate) struct Instance {
     pub(crate) forks: Forks,
     pub(crate) limits: Limits,
     pub(crate) kind: Kind,
+    /// The last imported block of a live instance that [continues](crate::continuation) an import.
+    pub(crate) imported: Option<u64>,
 }
 
 /// The source of an instance's blocks.
@@ -36,7 +37,7 @@ pub(crate) enum Kind {
         /// What actors may read.
         policy: Policy,
     },
-    /// Imported from another chain, fees and all, by the actor who created it. Never becomes live.
+    /// Imported from another chain, fees and all, by the actor who created it.
     Historic {
         /// The only actor who may import.
         importer: ActorId,
@@ -70,6 +71,11 @@ impl Instance {
         matches!(self.kind, Kind::Live { .. })
     }
 
+    /// Whether the block `number` is live, and not imported.
+    pub(crate) fn is_live_at(&self, number: u64) -> bool {
+        self.is_live() && self.imported.is_none_or(|last| number > last)
+    }
+
     /// Whether reads are restricted. Historic instances contain public chains.
     pub(crate) const fn is_confidential(&self) -> bool {
         matches!(self.kind, Kind::Live { policy: Policy::Confidential, .. })
@@ -82,7 +88,7 @@ impl Instance {
 }
 
 /// The version of this record's form, and of the forms in all maps of the instance.
-const FORMAT: u8 = 1;
+const FORMAT: u8 = 2;
 
 impl Encode for Instance {
     fn encode(&self, out: &mut Encoder) {
@@ -106,6 +112,7 @@ impl Encode for Instance {
                 complete.encode(out);
             }
         }
+        self.imported.encode(out);
     }
 }
 
@@ -121,14 +128,12 @@ impl Decode for Instance {
             code_size_max: u64::decode(input)?,
         };
         let kind = match u8::decode(input)? {
-            // The format before instances closed empty blocks.
-            0 => Kind::Live { empty_blocks: EMPTY_BLOCKS_DEFAULT, policy: Policy::Transparent },
             1 => Kind::Historic { importer: ActorId::decode(input)?, complete: bool::decode(input)? },
             2 => Kind::Live { empty_blocks: u8::decode(input)?, policy: Policy::Transparent },
             3 => Kind::Live { empty_blocks: u8::decode(input)?, policy: Policy::Confidential },
             _ => return Err(refused),
         };
-        Ok(Self { chain_id, forks, limits, kind })
+        Ok(Self { chain_id, forks, limits, kind, imported: Option::decode(input)? })
     }
 }
 
@@ -141,14 +146,20 @@ mod tests {
     #[test]
     fn an_instance_reads_back_as_written() {
         let kind = Kind::Live { empty_blocks: 3, policy: Policy::Transparent };
-        let live = Instance { chain_id: 7, forks: Forks::always(SpecId::PRAGUE), limits: Limits::DEFAULT, kind };
+        let live = Instance {
+            chain_id: 7,
+            forks: Forks::always(SpecId::PRAGUE),
+            limits: Limits::DEFAULT,
+            kind,
+            imported: None,
+        };
         let historic = Instance {
             forks: Forks::mainnet(),
             kind: Kind::Historic { importer: ActorId([9; 32]), complete: true },
             ..live.clone()
         };
         let vector =
-            "010700000000000000010000000000000000000000000c80c3c90100000000ffffffffffff1f0000600000000000000203";
+            "020700000000000000010000000000000000000000000c80c3c90100000000ffffffffffff1f000060000000000000020300";
         assert_eq!(hex::encode(live.to_bytes()), vector);
         let confidential =
             Instance { kind: Kind::Live { empty_blocks: 3, policy: Policy::Confidential }, ..live.clone() };

@@ -79,6 +79,7 @@ impl LiveBlock {
         let (seed, seqno) = (&context.block.seed, context.seqno.0.to_be_bytes());
         let randomness = synod_crypto::sha256(&[b"synod evm randomness", seed, &seqno, &transaction.raw]);
         self.block.set_randomness(B256::new(randomness.0));
+        self.block.seqno = context.seqno;
         let actor = context.actor.id;
         let salt = || B256::new(synod_crypto::sha256(&[b"synod evm marker", seed, &seqno]).0);
         let taken = match submission {

@@ -224,22 +224,13 @@ mod tests {
     fn each_item_has_one_index_entry_per_block() {
         let topic = B256::repeat_byte(0xee);
         let log = Log { address: Address::repeat_byte(0xaa), data: LogData::new_unchecked(vec![topic], Bytes::new()) };
-        let receipt = Receipt {
-            parties: None,
-            guarded: Default::default(),
-            success: true,
-            hash: topic,
-            gas_used: 0,
-            cumulative_gas_used: 0,
-            first_log: 0,
-            logs: vec![log.clone(), log],
-        };
+        let receipt = Receipt { success: true, hash: topic, logs: vec![log.clone(), log], ..Receipt::default() };
         let mut index = BlockIndex::default();
         for place in [0, 1, 300] {
             index.add(place, &receipt);
         }
         let (forks, kind) = (Forks::always(SpecId::PRAGUE), Kind::Live { empty_blocks: 0, policy: Default::default() });
-        let live = Instance { chain_id: 1, forks, limits: Limits::DEFAULT, kind };
+        let live = Instance { chain_id: 1, forks, limits: Limits::DEFAULT, kind, imported: None };
         let (state, maps) = (State::default(), Maps::of("main", &live));
         let mut tx = Tx::new(&state);
         index.write(&mut tx, &maps, 5);

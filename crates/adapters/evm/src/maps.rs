@@ -47,7 +47,7 @@ pub(crate) struct Maps {
 impl Maps {
     /// The maps of the instance with this name, which [`crate::instance::is_name`] accepted.
     pub(crate) fn of(name: &str, instance: &Instance) -> Self {
-        let space = if instance.is_live() { "evm" } else { "evm.import" };
+        let space = if instance.is_live_at(0) { "evm" } else { "evm.import" };
         let map = |thing: &str| {
             MapName::new(&format!("{space}.{name}.{thing}")).expect("instance names have at most 32 allowed characters")
         };

@@ -16,6 +16,9 @@ static CREATE2_PROXY_CODE: Bytes = bytes!(
     "0x7fffffffffffffffffffffffffffffffffffffffffffffffffffffffffffffffe03601600081602082378035828234f58015156039578182fd5b8082525050506014600cf3"
 );
 
+/// The same code, at the address from which Safe deploys its contracts.
+const SAFE_SINGLETON_FACTORY: Address = address!("0x914d7Fec6aaC8cd542e72Bca78B30650d45643d7");
+
 /// Many calls in one.
 const MULTICALL3: Address = address!("0xcA11bde05977b3631167028862bE2a173976CA11");
 const MULTICALL3_JSON: &str = include_str!("../contracts/Multicall3.json");
@@ -28,6 +31,7 @@ const ERC1820_REGISTRY_HEX: &str = include_str!("../contracts/Erc1820Registry.he
 pub(crate) fn add(alloc: &mut Alloc) {
     let contracts = [
         (CREATE2_PROXY, CREATE2_PROXY_CODE.clone()),
+        (SAFE_SINGLETON_FACTORY, CREATE2_PROXY_CODE.clone()),
         (HISTORY_STORAGE_ADDRESS, HISTORY_STORAGE_CODE.clone()),
         (MULTICALL3, compiled(MULTICALL3_JSON)),
         (ERC1820_REGISTRY, hex::data(ERC1820_REGISTRY_HEX.trim()).expect("the file is hexadecimal, see the test")),
@@ -60,7 +64,7 @@ mod tests {
         let mut alloc = Alloc::default();
         add(&mut alloc);
         let code = |address| &alloc.0[&hex::Key(address)].code.0;
-        assert_eq!(alloc.len(), 4);
+        assert_eq!(alloc.len(), 5);
         // The code hash on Ethereum mainnet.
         let registry = b256!("0xf0aa940bb32e37c5f7268b53acc48c7cdd148cd0fc196f30faa00a4d66c0443a");
         assert_eq!(keccak256(code(ERC1820_REGISTRY)), registry);

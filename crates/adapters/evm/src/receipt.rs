@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use alloy_consensus::{Eip658Value, RlpEncodableReceipt};
 use alloy_primitives::{Address, B256, Bloom, Bytes, Log, LogData, logs_bloom};
+use synod_types::Seqno;
 
 use crate::access::Parties;
 use crate::error::StateError;
@@ -11,11 +12,11 @@ use crate::varint::{self, Fields};
 
 /// The result of a transaction.
 ///
-/// Stored as: one byte with flags; the transaction's hash; its parties, if it has them;
+/// Stored as: one byte with flags; the transaction's hash; its parties, seqno and randomness, if it has them;
 /// gas used, gas used in the block so far, number of earlier logs in the block,
 /// number of logs (each a varint); then each log: address, topics and data. Topics have no leading zero bytes, because
 /// three of four topics are addresses or small numbers in practice.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Receipt {
     /// Whether the transaction succeeded.
     pub(crate) success: bool,
@@ -23,6 +24,11 @@ pub(crate) struct Receipt {
     pub(crate) hash: B256,
     /// `None` if the transaction is public.
     pub(crate) parties: Option<Parties>,
+    /// The ledger transaction. With it, a trace finds the state before the execution. `None` for markers and
+    /// private transactions.
+    pub(crate) seqno: Option<Seqno>,
+    /// What PREVRANDAO has returned, if a contract has asked.
+    pub(crate) randomness: Option<B256>,
     /// The contracts whose logs need the consent of a rule: see [`crate::access::guarded`].
     pub(crate) guarded: BTreeSet<Address>,
     pub(crate) gas_used: u64,
@@ -39,6 +45,8 @@ const TOPICS_MAX: usize = 4;
 /// The bits of the first byte.
 const SUCCESS: u8 = 1;
 const HAS_PARTIES: u8 = 2;
+const HAS_SEQNO: u8 = 4;
+const HAS_RANDOMNESS: u8 = 8;
 
 /// Marks a guarded log, in the byte with the number of its topics.
 const GUARDED: u8 = 0x80;
@@ -47,11 +55,20 @@ impl Receipt {
     /// The stored form.
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(128 + self.logs.len() * 128);
-        out.push(u8::from(self.success) * SUCCESS + u8::from(self.parties.is_some()) * HAS_PARTIES);
+        out.push(
+            u8::from(self.success) * SUCCESS
+                + u8::from(self.parties.is_some()) * HAS_PARTIES
+                + u8::from(self.seqno.is_some()) * HAS_SEQNO
+                + u8::from(self.randomness.is_some()) * HAS_RANDOMNESS,
+        );
         out.extend_from_slice(self.hash.as_slice());
         if let Some(parties) = &self.parties {
             parties.encode(&mut out);
         }
+        if let Some(seqno) = self.seqno {
+            varint::put(&mut out, seqno.0);
+        }
+        out.extend(self.randomness.iter().flatten());
         for number in [self.gas_used, self.cumulative_gas_used, self.first_log, self.logs.len() as u64] {
             varint::put(&mut out, number);
         }
@@ -74,6 +91,8 @@ impl Receipt {
         let mut fields = Fields::new(record, "receipt");
         let (flags, hash) = (fields.byte()?, B256::new(fields.array()?));
         let parties = (flags & HAS_PARTIES != 0).then(|| Parties::decode(&mut fields)).transpose()?;
+        let seqno = (flags & HAS_SEQNO != 0).then(|| fields.number().map(Seqno)).transpose()?;
+        let randomness = (flags & HAS_RANDOMNESS != 0).then(|| fields.array().map(B256::new)).transpose()?;
         let (gas_used, cumulative_gas_used, first_log) = (fields.number()?, fields.number()?, fields.number()?);
         let count = fields.size()?;
         let mut guarded = BTreeSet::new();
@@ -82,6 +101,8 @@ impl Receipt {
             success: flags & SUCCESS != 0,
             hash,
             parties,
+            seqno,
+            randomness,
             guarded,
             gas_used,
             cumulative_gas_used,
@@ -100,17 +121,18 @@ impl Receipt {
         logs_bloom(&self.logs)
     }
 
-    /// Appends the receipt as the receipts trie holds it since Byzantium (EIP-658, EIP-2718).
-    pub(crate) fn encode_2718(&self, tx_type: u8, bloom: &Bloom, out: &mut Vec<u8>) {
-        if tx_type != 0 {
-            out.push(tx_type);
-        }
+    /// The entry of the receipts trie, for the signed transaction `raw` (EIP-2718). Before Byzantium, it has the state
+    /// `root` after the transaction in place of the status (EIP-658).
+    pub(crate) fn encode_2718(&self, raw: &[u8], root: Option<B256>, bloom: &Bloom) -> Vec<u8> {
+        let mut out = Vec::with_capacity(512);
+        out.extend(raw.first().filter(|first| **first < alloy_rlp::EMPTY_LIST_CODE));
         let receipt = alloy_consensus::Receipt {
-            status: Eip658Value::Eip658(self.success),
+            status: root.map_or(Eip658Value::Eip658(self.success), Eip658Value::PostState),
             cumulative_gas_used: self.cumulative_gas_used,
             logs: self.logs.iter().collect::<Vec<_>>(),
         };
-        receipt.rlp_encode_with_bloom(bloom, out);
+        receipt.rlp_encode_with_bloom(bloom, &mut out);
+        out
     }
 }
 
@@ -155,12 +177,11 @@ mod tests {
         Receipt {
             success: true,
             hash,
-            parties: None,
-            guarded: BTreeSet::new(),
             gas_used: 51_000,
             cumulative_gas_used: 102_000,
             first_log: 9,
             logs,
+            ..Receipt::default()
         }
     }
 
@@ -173,6 +194,14 @@ mod tests {
         assert_eq!((record[0], &record[33..109]), (3, &[&[1; 32][..], &[2; 20], &[3; 20], &[4; 4]].concat()[..]));
         assert_eq!(Receipt::decode(&record), Ok(receipt));
         assert!((0..record.len()).all(|end| Receipt::decode(&record[..end]).is_err()));
+    }
+
+    #[test]
+    fn seqno_and_randomness_are_stored() {
+        let receipt = Receipt { seqno: Some(Seqno(300)), randomness: Some(B256::repeat_byte(7)), ..transfer() };
+        let record = receipt.encode();
+        assert_eq!((record[0], &record[33..67]), (13, &[&[0xac, 2][..], &[7; 32]].concat()[..]));
+        assert_eq!(Receipt::decode(&record), Ok(receipt));
     }
 
     #[test]
@@ -213,12 +242,10 @@ mod tests {
             logs: receipt.logs.clone(),
         };
         let reference = ReceiptWithBloom::from(reference);
-        for (tx_type, expected) in
-            [(0, ReceiptEnvelope::Legacy(reference.clone())), (2, ReceiptEnvelope::Eip1559(reference))]
+        for (first, expected) in
+            [(0xf8, ReceiptEnvelope::Legacy(reference.clone())), (2, ReceiptEnvelope::Eip1559(reference))]
         {
-            let mut encoding = Vec::new();
-            receipt.encode_2718(tx_type, &receipt.bloom(), &mut encoding);
-            assert_eq!(encoding, expected.encoded_2718());
+            assert_eq!(receipt.encode_2718(&[first], None, &receipt.bloom()), expected.encoded_2718());
         }
     }
 }

@@ -16,6 +16,7 @@ use crate::alloc::Alloc;
 use crate::block::Block;
 use crate::block_extras::BlockExtras;
 use crate::chain::Chain;
+use crate::continuation::continued;
 use crate::evm::HASHING_GAS_MAX;
 use crate::fork::{self, Forks};
 use crate::hex::Number;
@@ -27,6 +28,7 @@ use crate::meter::BYTE_GAS;
 use crate::precompiles::EXTRA_GAS_MAX;
 use crate::predeploys;
 use crate::privacy::party::{self, ACTOR_KEYS_MAX, PartyKey};
+use crate::rpc::Word;
 use crate::trailing::EMPTY_BLOCKS_DEFAULT;
 
 /// The settings: the network's live instances, and permission for historic ones.
@@ -68,7 +70,7 @@ pub(crate) struct LiveInstance {
     pub(crate) name: String,
     chain_id: Number<u64>,
     /// `cancun`, `prague` or `osaka`.
-    #[serde(default = "prague")]
+    #[serde(default = "osaka")]
     pub(crate) fork: String,
     /// The most gas of one transaction or call.
     gas_limit: Option<Number<u64>>,
@@ -86,10 +88,13 @@ pub(crate) struct LiveInstance {
     predeploys: bool,
     #[serde(default)]
     alloc: Alloc,
+    /// The hash of the last block of the import with this name: see [`crate::continuation`].
+    continues: Option<Word>,
 }
 
-fn prague() -> String {
-    "prague".into()
+/// The fork that the current Solidity compiler targets.
+fn osaka() -> String {
+    "osaka".into()
 }
 
 const fn default_true() -> bool {
@@ -173,7 +178,7 @@ impl Settings {
 }
 
 impl LiveInstance {
-    /// Creates the instance. Removes an import of the same name; otherwise, any actor could block a name for members.
+    /// Creates the instance. Unless it continues an import of the same name, it hides that import; otherwise, any actor could block a name for members.
     pub(crate) fn write(mut self, tx: &mut Tx<'_>, policy: Policy) -> Result<(), String> {
         if !is_name(&self.name) {
             return Err(format!(
@@ -183,7 +188,23 @@ impl LiveInstance {
         }
         let fork = self.fork()?;
         let kind = self.kind(policy)?;
-        let instance = Instance { chain_id: self.chain_id.0, forks: Forks::always(fork), limits: self.limits()?, kind };
+        let instance = Instance {
+            chain_id: self.chain_id.0,
+            forks: Forks::always(fork),
+            limits: self.limits()?,
+            kind,
+            imported: None,
+        };
+        if let Some(Word(head)) = self.continues {
+            let instance = match self.alloc.len() {
+                0 => continued(&*tx, &self.name, head, instance, fork),
+                _ => Err("it has the state of the import, and no alloc".into()),
+            };
+            let instance =
+                instance.map_err(|reason| format!("instance {} cannot continue an import: {reason}", self.name))?;
+            put_instance(tx, &self.name, &instance);
+            return Ok(());
+        }
         if self.predeploys {
             predeploys::add(&mut self.alloc);
         }
@@ -201,6 +222,7 @@ impl LiveInstance {
             ("timestamp", self.timestamp == other.timestamp),
             ("predeploys", self.predeploys == other.predeploys),
             ("alloc", self.alloc == other.alloc),
+            ("continues", self.continues == other.continues),
         ];
         same.into_iter().filter(|(_, is_same)| !is_same).map(|(what, _)| what)
     }

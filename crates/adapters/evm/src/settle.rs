@@ -11,16 +11,21 @@ use crate::maps::Maps;
 use crate::meter;
 use crate::store::between;
 
-/// Writes the changes in `state`. Touched empty accounts are removed (EIP-161). For older forks, the EVM marks those
-/// that stay as created.
+/// Writes the changes in `state`.
 pub(crate) fn settle(tx: &mut Tx<'_>, maps: &Maps, state: &EvmState) {
     for (address, touched) in state.iter().filter(|(_, touched)| touched.is_touched()) {
-        if touched.is_selfdestructed() || (touched.is_empty() && !touched.is_created()) {
+        if is_removed(touched) {
             destroy(tx, maps, *address);
         } else {
             settle_account(tx, maps, *address, touched);
         }
     }
+}
+
+/// Whether a touched account ends, which includes empty ones (EIP-161). For older forks, the EVM marks those that stay
+/// as created.
+pub(crate) fn is_removed(touched: &Touched) -> bool {
+    touched.is_selfdestructed() || (touched.is_empty() && !touched.is_created())
 }
 
 fn settle_account(tx: &mut Tx<'_>, maps: &Maps, address: Address, touched: &Touched) {

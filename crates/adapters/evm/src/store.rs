@@ -41,7 +41,7 @@ impl<L> Clone for Store<'_, L> {
 impl<L> Copy for Store<'_, L> {}
 
 /// A transaction as it is stored: the sender and the signed bytes.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct StoredTransaction {
     pub(crate) sender: Address,
     pub(crate) raw: Bytes,

@@ -10,11 +10,11 @@ use crate::forward::{ForwardedResponse, LIMIT_EXCEEDED, with_error, with_request
 use crate::item::{Body, Item, mentions, split};
 use crate::retry::forward_with_retry;
 
-/// The response to `body` on `endpoint`.
-pub(crate) async fn answer(state: &GatewayState, endpoint: &str, body: Bytes) -> ForwardedResponse {
+/// The response to `body` on `endpoint`. `user` is the subject of a login.
+pub(crate) async fn answer(state: &GatewayState, user: Option<&str>, endpoint: &str, body: Bytes) -> ForwardedResponse {
     match of_filters(&body) {
-        None => forward_with_retry(&state.client, &state.pool, endpoint, body).await,
-        Some(parts) => ForwardedResponse { body: answer_parts(state, endpoint, parts).await, txid: None },
+        None => forward_with_retry(&state.client, &state.pool, user, endpoint, body).await,
+        Some(parts) => ForwardedResponse { body: answer_parts(state, user, endpoint, parts).await, txid: None },
     }
 }
 
@@ -30,9 +30,14 @@ fn of_filters(body: &[u8]) -> Option<Body<'_>> {
 }
 
 /// The nodes' requests are processed first, so that filters see the transactions of the same batch.
-async fn answer_parts(state: &GatewayState, endpoint: &str, Body { items, is_batch }: Body<'_>) -> Bytes {
+async fn answer_parts(
+    state: &GatewayState,
+    user: Option<&str>,
+    endpoint: &str,
+    Body { items, is_batch }: Body<'_>,
+) -> Bytes {
     let upstream = Upstream { client: &state.client, endpoint };
-    let mut of_nodes = ask_nodes(state, endpoint, &items).await.into_iter();
+    let mut of_nodes = ask_nodes(state, user, endpoint, &items).await.into_iter();
     let mut answers = Answers::default();
     for json in &items {
         let item = Item::read(json);
@@ -41,7 +46,7 @@ async fn answer_parts(state: &GatewayState, endpoint: &str, Body { items, is_bat
                 let result = if answers.size() > ANSWER_BYTES_MAX {
                     Err(RpcError::new(LIMIT_EXCEEDED, "response too large, split the batch"))
                 } else {
-                    filters::answer(&state.filters, upstream, method, *params).await
+                    filters::answer(&state.filters, upstream, user, method, *params).await
                 };
                 if let Some(id) = id {
                     answers.push(&member(id.get(), result));
@@ -55,13 +60,13 @@ async fn answer_parts(state: &GatewayState, endpoint: &str, Body { items, is_bat
 }
 
 /// The nodes' responses to their requests in a batch, in order and without notifications.
-async fn ask_nodes(state: &GatewayState, endpoint: &str, items: &[&RawValue]) -> Vec<String> {
+async fn ask_nodes(state: &GatewayState, user: Option<&str>, endpoint: &str, items: &[&RawValue]) -> Vec<String> {
     let theirs: Vec<_> = items.iter().filter(|item| !Item::read(item).is_one_of(&filters::METHODS)).collect();
     if theirs.is_empty() {
         return Vec::new();
     }
     let body = serde_json::to_string(&theirs).expect("raw JSON serialises");
-    let answer = forward_with_retry(&state.client, &state.pool, endpoint, body.into()).await.body;
+    let answer = forward_with_retry(&state.client, &state.pool, user, endpoint, body.into()).await.body;
     match serde_json::from_slice::<Vec<&RawValue>>(&answer) {
         Ok(answers) => answers.into_iter().map(|answer| answer.get().to_owned()).collect(),
         // One error for the whole batch.
@@ -69,7 +74,8 @@ async fn ask_nodes(state: &GatewayState, endpoint: &str, items: &[&RawValue]) ->
     }
 }
 
-fn member(id: &str, result: Result<String, RpcError>) -> String {
+/// The response with this id.
+pub(crate) fn member(id: &str, result: Result<String, RpcError>) -> String {
     match result {
         Ok(result) => format!(r#"{{"jsonrpc":"2.0","id":{id},"result":{result}}}"#),
         Err(error) => with_error(id, &error.into_json()),

@@ -1,8 +1,8 @@
 //! Forwards JSON-RPC bodies to the nodes.
 
 use bytes::Bytes;
+use serde_json::json;
 use serde_json::value::RawValue;
-use serde_json::{Value, json};
 use synod_client::{Client, ClientError, Request, Response};
 use synod_types::TxId;
 
@@ -52,9 +52,12 @@ fn no_answer(error: &ClientError) -> String {
 
 /// An error response to `body`: with the id of a single call, or with a null id for batches and malformed bodies.
 pub(crate) fn error_answer(body: &[u8], code: i32, message: &str) -> Bytes {
-    let call = serde_json::from_slice::<Value>(body).unwrap_or_default();
-    let id = call.get("id").cloned().unwrap_or_default();
-    json!({"jsonrpc": "2.0", "id": id, "error": {"code": code, "message": message}}).to_string().into()
+    let id = match serde_json::from_slice(body).map(Item::read) {
+        // A refusal counts towards no quota, so it must be small.
+        Ok(Item::Call { id: Some(id), .. }) if id.get().len() <= 256 => id.get(),
+        _ => "null",
+    };
+    with_error(id, &json!({"code": code, "message": message}).to_string()).into()
 }
 
 /// The error `answer` as a response to `item`; `None` for notifications.

@@ -8,7 +8,7 @@
 //!   has seen.
 //! - **Retries are safe**: requests carry an id, so that the network executes them once.
 //! - **Transactions may arrive out of order**: early ones wait in a pool.
-//! - **Filters** (`eth_newFilter`), which the stateless nodes do not support.
+//! - **Filters** (`eth_newFilter`) and **subscriptions** over WebSocket, which the stateless nodes do not support.
 //!
 //! The gateway runs outside the enclaves. Its operator can read all requests and responses, so run it next to its
 //! clients. Every program that can use it acts as its participant; [`Access`] limits which ones can, and
@@ -36,16 +36,19 @@ mod forward;
 mod idle;
 mod item;
 mod pool;
+mod quota;
 mod reload;
 mod retry;
 mod sender;
 mod server;
+mod subscriptions;
 mod tessera;
 #[cfg(test)]
 #[path = "../../client/tests/it/common/mod.rs"]
 mod test_server;
 mod tls;
 mod users;
+mod websocket;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -248,6 +251,8 @@ struct GatewayState {
     tls: Option<TlsAcceptor>,
     payloads: tessera::Payloads,
     filters: Filters,
+    subscriptions: subscriptions::Subscriptions,
+    websockets: quota::Quota,
     /// Transactions that wait for earlier ones.
     pool: Pool,
     /// The number of requests so far.
@@ -263,6 +268,8 @@ impl GatewayState {
             tls: None,
             payloads: tessera::Payloads::default(),
             filters: Filters::default(),
+            subscriptions: subscriptions::Subscriptions::new(),
+            websockets: quota::Quota::new(websocket::WEBSOCKETS_MAX),
             pool: Pool::new(),
             requests: AtomicU64::new(0),
         }

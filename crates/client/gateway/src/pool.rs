@@ -23,6 +23,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::forward::{SERVER_ERROR, error_answer, with_request_id};
 use crate::item::Item;
+use crate::quota::{Permit, Quota};
 use crate::retry::{Answers, NO_ROOM, SENDING, contains, raw};
 
 /// The queued transactions. Shared by cloning.
@@ -34,6 +35,7 @@ struct Queues {
     of_senders: HashMap<Sender, Vec<QueuedTransaction>>,
     /// When a tool last sent a transaction, early or not.
     last_arrival: Instant,
+    bytes: Quota,
 }
 
 /// An account on an instance.
@@ -51,6 +53,7 @@ struct QueuedTransaction {
     refusal: Box<RawValue>,
     since: Instant,
     to: oneshot::Sender<QueueOutcome>,
+    _bytes: Permit,
 }
 
 /// The outcome of a queued transaction.
@@ -62,7 +65,11 @@ pub(crate) struct QueueOutcome {
 
 impl Pool {
     pub(crate) fn new() -> Self {
-        Self(Arc::new(Mutex::new(Queues { of_senders: HashMap::new(), last_arrival: Instant::now() })))
+        Self(Arc::new(Mutex::new(Queues {
+            of_senders: HashMap::new(),
+            last_arrival: Instant::now(),
+            bytes: Quota::new(POOL_BYTES_MAX),
+        })))
     }
 
     /// Records that a tool sent transactions.
@@ -80,6 +87,7 @@ impl Pool {
     pub(crate) fn hold(
         &self,
         client: &Client,
+        user: Option<&str>,
         instance: &str,
         request: &RawValue,
         refusal: &RawValue,
@@ -87,11 +95,11 @@ impl Pool {
         let Gap { address, nonce, .. } = Gap::of(refusal).filter(|_| Item::read(request).is_one_of(&SENDING))?;
         let sender = Sender { instance: instance.to_owned(), address };
         let (to, settled) = oneshot::channel();
+        let _bytes = self.lock().bytes.take(user, request.get().len().max(POOL_BYTES_MAX / EARLY_MAX))?;
         {
             let queues = &self.lock().of_senders;
-            let held: usize = queues.values().map(Vec::len).sum();
             let own = queues.get(&sender).map_or(&[][..], Vec::as_slice);
-            if held >= EARLY_MAX || own.len() >= EARLY_PER_SENDER_MAX || request.get().len() > EARLY_BYTES_MAX {
+            if own.len() >= EARLY_PER_SENDER_MAX || request.get().len() > EARLY_BYTES_MAX {
                 return None;
             }
             if own.iter().any(|early| is_same_transaction(&early.request, request)) {
@@ -102,7 +110,7 @@ impl Pool {
             }
         }
         let (request, refusal) = (request.to_owned(), refusal.to_owned());
-        self.queue(client, sender, QueuedTransaction { nonce, request, refusal, since: Instant::now(), to });
+        self.queue(client, sender, QueuedTransaction { nonce, request, refusal, since: Instant::now(), to, _bytes });
         Some(settled)
     }
 
@@ -198,7 +206,7 @@ impl Pool {
     /// Refuses transactions that waited too long. If no tool sends transactions any more, that is all for whose response
     /// a tool waits.
     fn refuse_late(&self, sender: &Sender) {
-        let Queues { of_senders: queues, last_arrival } = &mut *self.lock();
+        let Queues { of_senders: queues, last_arrival, .. } = &mut *self.lock();
         let Some(queue) = queues.get_mut(sender) else { return };
         let is_quiet = last_arrival.elapsed() >= QUIET_MAX;
         let is_late =
@@ -288,11 +296,13 @@ const ALREADY_KNOWN: &str = "already known";
 /// The maximum number of queued transactions of a gateway, which serves one participant.
 const EARLY_MAX: usize = 16_384;
 
+/// The memory of all queued transactions, in bytes.
+const POOL_BYTES_MAX: usize = 256 << 20;
+
 /// The maximum number of queued transactions of one sender: enough for scripts that send everything at once.
 const EARLY_PER_SENDER_MAX: usize = 1_024;
 
 /// The longest request that waits, in bytes: twice what a transaction of Ethereum mainnet takes, 128 KiB, in hexadecimal digits.
-/// With [`EARLY_MAX`] it bounds the memory.
 const EARLY_BYTES_MAX: usize = 512 << 10;
 
 /// How long tools wait for a response after the last transaction arrived. A busy script pauses for seconds while it

@@ -23,7 +23,13 @@ use crate::pool::{Pool, QueueOutcome, TOO_HIGH};
 use crate::sender::sender;
 
 /// Like [`forward`], but retries early transactions and those that did not fit into a block.
-pub(crate) async fn forward_with_retry(client: &Client, pool: &Pool, endpoint: &str, body: Bytes) -> ForwardedResponse {
+pub(crate) async fn forward_with_retry(
+    client: &Client,
+    pool: &Pool,
+    user: Option<&str>,
+    endpoint: &str,
+    body: Bytes,
+) -> ForwardedResponse {
     let is_sending = mentions(&body, &SENDING) || mentions(&body, &SENDING_PRIVATELY);
     if is_sending {
         pool.record_arrival();
@@ -43,7 +49,7 @@ pub(crate) async fn forward_with_retry(client: &Client, pool: &Pool, endpoint: &
 
     // A sender has one queue, whichever login it uses. Transactions need no credential.
     let instance = endpoint.split_once('/').map_or(endpoint, |(instance, _)| instance);
-    let held = items.iter().zip(&answers.all).map(|(item, answer)| pool.hold(client, instance, item, answer));
+    let held = items.iter().zip(&answers.all).map(|(item, answer)| pool.hold(client, user, instance, item, answer));
     let held: Vec<_> = held.collect();
     let accepted = items.iter().zip(&answers.all).filter(|(_, answer)| contains(answer.get().as_bytes(), RESULT));
     let accepted = accepted.filter_map(|(item, _)| transaction(item));

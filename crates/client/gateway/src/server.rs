@@ -15,15 +15,17 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use synod_types::TxId;
 use synod_types::limits::REQUEST_BODY_BYTES_MAX;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::{Notify, Semaphore, oneshot};
 
 use crate::endpoint::endpoint;
 use crate::forward::{ForwardedResponse, LIMIT_EXCEEDED, SERVER_ERROR, UNAUTHORIZED, error_answer};
-use crate::idle::{Idle, IdleConnections};
+use crate::idle::IdleConnections;
+use crate::quota::Permit;
 use crate::users::{Refused, User};
+use crate::websocket::{self, Upgrade};
 use crate::{GatewayState, Protocol, batch, tessera};
 
-type Answer = Response<Full<Bytes>>;
+pub(crate) type Answer = Response<Bytes>;
 
 /// Accepts connections until the task is dropped.
 pub(crate) async fn serve(listener: TcpListener, protocol: Protocol, state: Arc<GatewayState>) {
@@ -48,31 +50,37 @@ pub(crate) async fn serve(listener: TcpListener, protocol: Protocol, state: Arc<
     }
 }
 
-async fn converse(stream: TcpStream, protocol: Protocol, state: &GatewayState, idle: &IdleConnections) {
+async fn converse(stream: TcpStream, protocol: Protocol, state: &Arc<GatewayState>, idle: &IdleConnections) {
     // Responses are written as a whole, so delaying packets has no benefit.
     let _ = stream.set_nodelay(true);
     let close = Arc::new(Notify::new());
-    let waiting = Mutex::new(Some(idle.enter(&close)));
-    let service = service_fn(|request| {
-        let waiting = &waiting;
-        let close = &close;
-        async move {
-            set(waiting, None);
-            let answer = answer(request, protocol, state).await;
-            set(waiting, Some(idle.enter(close)));
-            Ok::<_, Infallible>(answer)
-        }
+    let (waiting, upgrade) = (Mutex::new(Some(idle.enter(&close))), Mutex::new(None));
+    let service = service_fn(|request| async {
+        set(&waiting, None);
+        let (answer, held) = answer(request, protocol, state).await;
+        let permit = match held {
+            Held::Permit(permit) => permit,
+            Held::Upgrade(websocket) => {
+                set(&upgrade, Some(websocket));
+                return Ok(answer.map(Full::new));
+            }
+        };
+        set(&waiting, Some(idle.enter(&close)));
+        Ok::<_, Infallible>(answer.map(|body| Full::new(Unwritten::track(body, permit, &close))))
     });
     let connection = async {
         let mut http = hyper::server::conn::http1::Builder::new();
-        http.timer(TokioTimer::new()).header_read_timeout(HEADER_WITHIN);
+        // With `writev`, hyper keeps a body until it is written, and makes no copy.
+        http.timer(TokioTimer::new()).header_read_timeout(HEADER_WITHIN).writev(true);
         match &state.tls {
             Some(tls) => {
                 let stream = tokio::time::timeout(HEADER_WITHIN, tls.accept(stream)).await.ok()?.ok()?;
-                http.serve_connection(TokioIo::new(stream), service).await.ok()
+                http.serve_connection(TokioIo::new(stream), service).with_upgrades().await.ok()?;
             }
-            None => http.serve_connection(TokioIo::new(stream), service).await.ok(),
+            None => http.serve_connection(TokioIo::new(stream), service).with_upgrades().await.ok()?,
         }
+        let upgrade = upgrade.lock().unwrap_or_else(PoisonError::into_inner).take()?;
+        upgrade.serve(Arc::clone(state)).await
     };
     tokio::select! {
         // Connection errors only affect that client.
@@ -81,39 +89,92 @@ async fn converse(stream: TcpStream, protocol: Protocol, state: &GatewayState, i
     }
 }
 
-fn set<'c>(waiting: &Mutex<Option<Idle<'c>>>, idle: Option<Idle<'c>>) {
-    *waiting.lock().unwrap_or_else(PoisonError::into_inner) = idle;
+/// What a request leaves to its connection.
+enum Held {
+    /// It counts for its user until the response is written.
+    Permit(Option<Permit>),
+    Upgrade(Box<Upgrade>),
 }
 
-async fn answer(request: Request<Incoming>, protocol: Protocol, state: &GatewayState) -> Answer {
+/// The body of a response that the client has not read yet.
+struct Unwritten {
+    body: Bytes,
+    _permit: Option<Permit>,
+    _written: Option<oneshot::Sender<()>>,
+}
+
+impl Unwritten {
+    /// Keeps `permit` as long as the body. Closes the connection if a large one is not read in time.
+    fn track(body: Bytes, permit: Option<Permit>, close: &Arc<Notify>) -> Bytes {
+        let written = (body.len() > SOCKET_BUFFER_BYTES).then(|| {
+            let ((written, done), close) = (oneshot::channel(), Arc::clone(close));
+            tokio::spawn(
+                async move { tokio::time::timeout(BODY_TIME_MAX, done).await.map_err(|_| close.notify_one()) },
+            );
+            written
+        });
+        Bytes::from_owner(Self { body, _permit: permit, _written: written })
+    }
+}
+
+impl AsRef<[u8]> for Unwritten {
+    fn as_ref(&self) -> &[u8] {
+        &self.body
+    }
+}
+
+fn set<T>(place: &Mutex<Option<T>>, value: Option<T>) {
+    *place.lock().unwrap_or_else(PoisonError::into_inner) = value;
+}
+
+async fn answer(mut request: Request<Incoming>, protocol: Protocol, state: &GatewayState) -> (Answer, Held) {
+    let upgrading = hyper::upgrade::on(&mut request);
     let (head, body) = request.into_parts();
+    let mut held = Held::Permit(None);
     let (allowed, path) = match state.access.check(&head.headers, head.uri.path()) {
         Ok(checked) => checked,
-        Err(denied) => return text(StatusCode::FORBIDDEN, denied),
+        Err(denied) => return (text(StatusCode::FORBIDDEN, denied), held),
     };
     let answer = match (protocol, &head.method) {
         (_, &Method::OPTIONS) => text(StatusCode::NO_CONTENT, ""),
-        (_, &Method::POST) => post(protocol, (path, &head.headers), body, state).await.unwrap_or_else(refusal),
+        (_, &Method::POST) => match authenticate(state, &head.headers, path) {
+            Ok((user, permit, path)) => {
+                held = Held::Permit(permit);
+                post(protocol, user, (path, &head.headers), body, state).await.unwrap_or_else(refusal)
+            }
+            Err(refused) => refusal(refused),
+        },
+        (Protocol::Ethereum, &Method::GET) if head.headers.contains_key(header::SEC_WEBSOCKET_KEY) => {
+            match websocket::accept(state, upgrading, &head.headers, path) {
+                Ok((answer, upgrade)) => return (answer, Held::Upgrade(Box::new(upgrade))),
+                Err(answer) => *answer,
+            }
+        }
         (Protocol::Ethereum, &Method::GET) => text(StatusCode::OK, "Synod gateway: send Ethereum JSON-RPC by POST\n"),
         (Protocol::Ethereum, _) => text(StatusCode::METHOD_NOT_ALLOWED, "send Ethereum JSON-RPC by POST\n"),
         (Protocol::Tessera, &Method::GET) if path.ends_with("/upcheck") => text(StatusCode::OK, "I'm up!"),
         (Protocol::Tessera, _) => text(StatusCode::NOT_FOUND, TESSERA_PATHS),
     };
-    with_cors(answer, allowed)
+    (with_cors(answer, allowed), held)
 }
 
-/// Authenticates the user before it reads the body.
+/// The user and its request in flight, if the gateway has logins, and the path without the user's token.
+pub(crate) fn authenticate<'p>(
+    state: &GatewayState,
+    headers: &HeaderMap,
+    path: &'p str,
+) -> Result<(Option<User>, Option<Permit>, &'p str), Refused> {
+    let Some(users) = &state.users else { return Ok((None, None, path)) };
+    users.authenticate(headers, path).map(|(user, permit, path)| (Some(user), Some(permit), path))
+}
+
 async fn post(
     protocol: Protocol,
+    user: Option<User>,
     (path, headers): (&str, &HeaderMap),
     body: Incoming,
     state: &GatewayState,
 ) -> Result<Answer, Refused> {
-    let (user, _in_flight, path) =
-        match state.users.as_ref().map(|users| users.authenticate(headers, path)).transpose()? {
-            Some((user, in_flight, path)) => (Some(user), Some(in_flight), path),
-            None => (None, None, path),
-        };
     let reading = tokio::time::timeout(BODY_TIME_MAX, Limited::new(body, REQUEST_BODY_BYTES_MAX).collect());
     let body = match reading.await.unwrap_or_else(|elapsed| Err(elapsed.into())) {
         Ok(body) => body.to_bytes(),
@@ -123,7 +184,10 @@ async fn post(
         }
     };
     match protocol {
-        Protocol::Ethereum => json_rpc(user, endpoint(path, headers), body, state).await,
+        Protocol::Ethereum => match endpoint(path, headers) {
+            Some(endpoint) => json_rpc(user.as_ref(), &endpoint, body, state).await,
+            None => Ok(text(StatusCode::NOT_FOUND, ETHEREUM_PATHS)),
+        },
         Protocol::Tessera if path == "/storeraw" => {
             user.as_ref().map_or(Ok(()), |user| user.check_method(tessera::SEND))?;
             let stored = state
@@ -136,20 +200,17 @@ async fn post(
     }
 }
 
-async fn json_rpc(
-    user: Option<User>,
-    endpoint: Option<String>,
+/// Answers a JSON-RPC body, if the user's rules allow it.
+pub(crate) async fn json_rpc(
+    user: Option<&User>,
+    endpoint: &str,
     body: Bytes,
     state: &GatewayState,
 ) -> Result<Answer, Refused> {
-    let Some(endpoint) = endpoint else {
-        let paths = "the path must be /, /INSTANCE, /t/TOKEN, /INSTANCE/t/TOKEN or /INSTANCE/audit\n";
-        return Ok(text(StatusCode::NOT_FOUND, paths));
-    };
-    user.map_or(Ok(()), |user| user.check(&endpoint, &body))?;
+    user.map_or(Ok(()), |user| user.check(endpoint, &body))?;
     let Some(body) = state.payloads.attach(body) else { return Ok(too_large()) };
     state.requests.fetch_add(1, Ordering::Relaxed);
-    let ForwardedResponse { body, txid } = batch::answer(state, &endpoint, body).await;
+    let ForwardedResponse { body, txid } = batch::answer(state, user.map(|user| &*user.subject), endpoint, body).await;
     Ok(with_txid(json(StatusCode::OK, body), txid))
 }
 
@@ -159,23 +220,31 @@ fn too_large() -> Answer {
 }
 
 /// RFC 6750, section 3.1.
-fn refusal(refused: Refused) -> Answer {
-    let (status, challenge, message) = match refused {
-        Refused::TooManyRequests => {
-            let message = "this user has too many requests in flight; send batches instead";
-            return json(StatusCode::TOO_MANY_REQUESTS, error_answer(b"", LIMIT_EXCEEDED, message));
-        }
-        Refused::Token(message) => (StatusCode::UNAUTHORIZED, r#"Bearer error="invalid_token""#, message),
-        Refused::Forbidden(message) => (StatusCode::FORBIDDEN, r#"Bearer error="insufficient_scope""#, message),
+pub(crate) fn refusal(refused: Refused) -> Answer {
+    let (status, challenge) = match refused {
+        Refused::TooManyRequests => return json(StatusCode::TOO_MANY_REQUESTS, refused_answer(b"", &refused)),
+        Refused::Token(_) => (StatusCode::UNAUTHORIZED, r#"Bearer error="invalid_token""#),
+        Refused::Forbidden(_) => (StatusCode::FORBIDDEN, r#"Bearer error="insufficient_scope""#),
     };
-    let mut answer = json(status, error_answer(b"", UNAUTHORIZED, &message));
+    let mut answer = json(status, refused_answer(b"", &refused));
     answer.headers_mut().insert(header::WWW_AUTHENTICATE, HeaderValue::from_static(challenge));
     answer
 }
 
+/// The JSON-RPC error for a refused `body`.
+pub(crate) fn refused_answer(body: &[u8], refused: &Refused) -> Bytes {
+    error_answer(
+        body,
+        if *refused == Refused::TooManyRequests { LIMIT_EXCEEDED } else { UNAUTHORIZED },
+        refused.message(),
+    )
+}
+
+pub(crate) const ETHEREUM_PATHS: &str =
+    "the path must be /, /INSTANCE, /t/TOKEN, /INSTANCE/t/TOKEN or /INSTANCE/audit\n";
 const TESSERA_PATHS: &str = "this port serves POST /storeraw and GET /upcheck\n";
 
-fn text(status: StatusCode, text: &'static str) -> Answer {
+pub(crate) fn text(status: StatusCode, text: &'static str) -> Answer {
     build(status, "text/plain; charset=utf-8", Bytes::from_static(text.as_bytes()))
 }
 
@@ -184,7 +253,7 @@ fn json(status: StatusCode, body: Bytes) -> Answer {
 }
 
 fn build(status: StatusCode, kind: &'static str, body: Bytes) -> Answer {
-    let mut answer = Response::new(Full::new(body));
+    let mut answer = Response::new(body);
     *answer.status_mut() = status;
     answer.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(kind));
     answer
@@ -220,8 +289,11 @@ const CORS: [(HeaderName, &str); 5] = [
 /// The maximum number of connections. If there are more, the one that has waited longest for a request is closed.
 pub const CONNECTIONS_MAX: usize = 1_024;
 
-/// How long the body of a request to a gateway may take. So a request cannot outlive its access token by much.
-const BODY_TIME_MAX: Duration = Duration::from_secs(30);
+/// A socket takes a response of this size at once.
+const SOCKET_BUFFER_BYTES: usize = 16 << 10;
+
+/// How long the body of a request to a gateway may take, and that of a response. So a request cannot outlive its access token by much.
+pub(crate) const BODY_TIME_MAX: Duration = Duration::from_secs(30);
 
 /// The pause after a failed accept.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);

@@ -84,8 +84,8 @@ impl Payloads {
     fn with_payload(&self, request: &RawValue) -> Option<String> {
         let item = Item::read(request);
         let Item::Call { id, params: Some(params), .. } = item.is_one_of(&[SEND]).then_some(item)? else { return None };
-        let (raw, mut options): (alloy_primitives::Bytes, Map<String, Value>) =
-            serde_json::from_str(params.get()).ok()?;
+        let params = Some(params.get()).filter(|params| params.len() <= PARAMS_BYTES_MAX)?;
+        let (raw, mut options): (alloy_primitives::Bytes, Map<String, Value>) = serde_json::from_str(params).ok()?;
         let key: [u8; 64] = TxEnvelope::decode_2718_exact(&raw).ok()?.input()[..].try_into().ok()?;
         let Payload { from, data } = self.stored().by_key.get(&key)?.clone();
         if options.get("privateFrom").is_none_or(Value::is_null) {
@@ -126,6 +126,9 @@ impl Payload {
         self.data.len() + 256
     }
 }
+
+/// The longest parameters of GoQuorum's transactions, without the payload: hundreds of parties. Parsed, they take up to a hundred times as much.
+const PARAMS_BYTES_MAX: usize = 32 << 10;
 
 /// The payloads of GoQuorum's transactions in a gateway's memory, in bytes: thousands of deployments. Beyond it, the user with most loses the oldest.
 const PAYLOADS_BYTES_MAX: usize = 128 << 20;

@@ -1,6 +1,7 @@
 //! The command line and its help. The commands' modules implement it.
 
 mod audit;
+mod evm;
 mod governance;
 mod governance_help;
 pub mod misuse;
@@ -27,6 +28,7 @@ mod log;
 mod payload;
 mod recover;
 
+pub use evm::*;
 pub use image::*;
 pub use init::{NetworkNewArgs, NodeInitArgs};
 pub use join::{NewNodeArgs, NodeJoinArgs};
@@ -67,6 +69,9 @@ pub enum Command {
     /// Write and read messages by key, for all actors or for chosen readers.
     #[command(subcommand)]
     Log(LogCommand),
+    /// Bring another Ethereum chain into the network.
+    #[command(subcommand)]
+    Evm(EvmCommand),
     /// Store files on the nodes of chosen organisations only, with their digests in the ledger.
     #[command(subcommand)]
     Payload(PayloadCommand),
@@ -468,6 +473,12 @@ pub struct SandboxArgs {
     /// adapter evm have no such URL.
     #[arg(long, value_name = "PORT")]
     pub rpc_port: Option<u16>,
+    /// For test suites of contracts: serve the Ethereum URL with Foundry's anvil, which must be in PATH.
+    ///
+    /// It has evm_snapshot, evm_mine, time travel, impersonation and unlocked accounts. Its chain is in memory, beside the
+    /// ledger, and has no rules for reading.
+    #[arg(long, conflicts_with_all = ["policy", "constitution"])]
+    pub dev: bool,
     /// For tests: every node writes all data between its host and its enclave to DIR/node-N/boundary.
     #[arg(long)]
     pub record_boundary: bool,

@@ -78,6 +78,7 @@ async fn dispatch(command: Command, json: bool) -> Result<ExitCode, Failure> {
         Command::Image(command) => image::image(command, json).await,
         Command::Gateway(args) => command::gateway::gateway(args, json).await.map(done),
         Command::Log(command) => command::log::log(command, json).await.map(done),
+        Command::Evm(command) => command::evm::evm(command, json).await.map(done),
         Command::Payload(command) => command::payload::payload(command, json).await.map(done),
         Command::Receipt(command) => command::receipt::receipt(command, json).await.map(done),
         Command::Constitution(command) => governance::constitution(command, json).await.map(done),

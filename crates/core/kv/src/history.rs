@@ -14,6 +14,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use synod_types::Seqno;
+use synod_types::limits::KEY_BYTES_MAX;
 
 use crate::encoded::Entries;
 use crate::table::{Merged, Table};
@@ -241,6 +242,30 @@ impl History {
         let disk = self.disk.as_ref().filter(|disk| before <= disk.upto());
         let found = self.first((name, disk), &earlier_key(key, before), &earlier_key(key, Seqno(u64::MAX)))?;
         Ok(found.map(|(_, value)| value.as_slice().split_first().map(|(_, value)| Value::new(value))))
+    }
+
+    /// Restores in `entries` what the transactions from `before` on have replaced.
+    pub(crate) fn undo(
+        &self,
+        name: &MapName,
+        before: Seqno,
+        entries: &mut BTreeMap<Key, Value>,
+    ) -> Result<(), HistoryError> {
+        let disk = self.disk.as_ref().filter(|disk| before <= disk.upto());
+        let (mut from, end) = (KeyBuffer::new(), [u8::MAX; KEY_BYTES_MAX]);
+        while let Some((found, value)) = self.first((name, disk), &from, &end)? {
+            let (key, version) = found.as_slice().split_last_chunk().ok_or(HistoryError::Unreadable)?;
+            if Seqno(u64::from_be_bytes(*version)) < before {
+                from = earlier_key(key, before);
+                continue;
+            }
+            match value.as_slice().split_first() {
+                Some((_, value)) => entries.insert(Key::new(key), Value::new(value)),
+                None => entries.remove(&Key::new(key)),
+            };
+            from = earlier_key(key, Seqno(u64::MAX));
+        }
+        Ok(())
     }
 
     pub(crate) fn insert(&mut self, map: &str, key: &[u8], value: Value) {

@@ -1,5 +1,6 @@
 //! The state: all maps after one transaction.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::RangeBounds;
 use std::sync::Arc;
@@ -186,6 +187,35 @@ impl State {
             Some(earlier) => Ok(earlier),
             None => Ok(self.get(map, key).cloned()),
         }
+    }
+
+    /// All entries of a map before the transaction `before`: see [`Self::get_before`]. Reads each key that the map has
+    /// ever had.
+    ///
+    /// ```
+    /// use synod_kv::{Key, MapName, State, Value, WriteSet};
+    /// use synod_types::Seqno;
+    ///
+    /// let map = MapName::from_static("shop.prices_");
+    /// let (mut state, mut first, mut second) = (State::default(), WriteSet::default(), WriteSet::default());
+    /// first.put(&map, b"tea", b"5");
+    /// second.remove(&map, b"tea");
+    /// second.put(&map, b"rum", b"9");
+    /// state.apply(&first, Seqno(1));
+    /// state.apply(&second, Seqno(2));
+    /// assert_eq!(state.entries_before(&map, Seqno(2))?, [(Key::new(b"tea"), Value::new(b"5"))].into());
+    /// assert_eq!(state.entries_before(&map, Seqno(3))?, [(Key::new(b"rum"), Value::new(b"9"))].into());
+    /// # Ok::<(), synod_kv::HistoryError>(())
+    /// ```
+    ///
+    /// # Errors
+    /// If the disk or the budget does not allow it.
+    pub fn entries_before(&self, map: &MapName, before: Seqno) -> Result<BTreeMap<Key, Value>, HistoryError> {
+        self.budget().spend(self.len(map) as u64)?;
+        let mut entries: BTreeMap<_, _> =
+            self.range(map, ..).map(|(key, value)| (Key::new(key), value.clone())).collect();
+        self.history.undo(&history::earlier_name(map.as_str()), before, &mut entries)?;
+        Ok(entries)
     }
 
     /// The number of entries in a map.

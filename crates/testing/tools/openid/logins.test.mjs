@@ -11,6 +11,7 @@ import { json } from "node:stream/consumers";
 import { test } from "node:test";
 import { setTimeout } from "node:timers/promises";
 import Provider from "oidc-provider";
+import WebSocket from "ws";
 
 const path = (name) => `${process.env.SYNOD_DIR}/${name}`;
 const AUDIENCE = "urn:synod:gateway";
@@ -138,12 +139,49 @@ test("claims decide the methods and the accounts", async () => {
   assert.deepEqual([await store(), await store(await logIn("reader")), await store(await logIn("trader"))], [401, 403, 200]);
 });
 
+async function open(token) {
+  const socket = new WebSocket(url.replace("http", "ws"), { ca, headers: bearer(token) });
+  await once(socket, "open");
+  const ask = async (message) => {
+    socket.send(message);
+    const { result, error } = JSON.parse((await once(socket, "message"))[0]);
+    return result ?? error.message;
+  };
+  return { socket, ask };
+}
+
+const SUBSCRIBE = JSON.stringify({ id: 1, method: "eth_subscribe", params: ["newHeads"] });
+
+test("the rules apply to each message on a WebSocket", async () => {
+  await assert.rejects(open(), /401/);
+  const { socket, ask } = await open(await logIn("reader"));
+  assert.match(await ask(body("eth_chainId")), /^0x/);
+  assert.match(await ask(body("eth_blockNumber")), /may not call eth_blockNumber/);
+  assert.match(await ask(SUBSCRIBE), /may not call eth_subscribe/);
+  socket.close();
+});
+
+test("one user cannot take the filters of others", async () => {
+  const install = async (user, count) => {
+    const batch = JSON.stringify(Array(count).fill({ id: 1, method: "eth_newBlockFilter" }));
+    return (await post(url, ca, bearer(await logIn(user)), batch))[count - 1];
+  };
+  assert.match((await install("colleague", 700)).error.message, /too many filters/);
+  assert.match((await install("trader", 1)).result, /^0x/);
+});
+
 test("rules, keys and certificates change without a restart", async () => {
   const old = await logIn("trader");
+  const { socket, ask } = await open(old);
+  assert.match(await ask(SUBSCRIBE), /^0x/);
   writeRules("guests");
   newProviderKey();
   ca = newCertificate("gateway").cert;
   await eventually(/^200 0x/, async () => call(await logIn("guest")));
   assert.match(await call(await logIn("reader")), /^403 no rule/);
   assert.match(await call(old), /^401 the key of the access token is unknown/);
+  // The next block must not reach a subscriber whose token has ended.
+  const closed = once(socket, "close");
+  execFileSync("synod", ["bench", "erc20", "--transactions", "1"], { stdio: "pipe" });
+  assert.match(String((await closed)[1]), /the login has ended/);
 });

@@ -161,6 +161,7 @@ const NPM_INPUTS: &[&str] = &[
     "ethers-story.mjs",
     "http2-story.mjs",
     "payments.mjs",
+    "websocket.test.mjs",
     "contracts/Token.sol",
     "contracts/Vault.sol",
 ];

@@ -38,6 +38,8 @@ impl Chain {
             success: true,
             hash: keccak256(&marker.raw),
             parties: None,
+            seqno: None,
+            randomness: None,
             guarded: [].into(),
             gas_used: 0,
             cumulative_gas_used: if is_open { block.progress.gas_used } else { 0 },

@@ -191,12 +191,11 @@ fn receipt(hash: B256, at: Position, result: ExecutionResult) -> Receipt {
     Receipt {
         success,
         hash,
-        parties: None,
-        guarded: [].into(),
         gas_used,
         cumulative_gas_used: gas_used,
         first_log: u64::from(at.index) * LOG_INDEXES_PER_TRANSACTION,
         logs: if success { result.into_logs() } else { Vec::new() },
+        ..Receipt::default()
     }
 }
 

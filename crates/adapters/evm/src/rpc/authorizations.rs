@@ -33,7 +33,7 @@ pub(crate) fn recovered(
 }
 
 impl AuthorizationObject {
-    fn signed(self) -> SignedAuthorization {
+    pub(super) fn signed(self) -> SignedAuthorization {
         let Quantity64(parity) = self.y_parity.or(self.v).unwrap_or_default();
         // Above one, it is the older form of 27 and 28; what is neither is an invalid signature.
         let parity = u8::try_from(parity.checked_sub(27).unwrap_or(parity)).unwrap_or(u8::MAX);

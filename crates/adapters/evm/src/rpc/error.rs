@@ -1,7 +1,7 @@
 //! JSON-RPC errors, with the codes and messages that tools expect.
 
 use alloy_primitives::{Bytes, U256};
-use revm::context::result::{HaltReason, OutOfGasError};
+use revm::context::result::HaltReason;
 use synod_kv::HistoryError;
 
 use crate::error::StateError;
@@ -26,7 +26,7 @@ const METHOD_UNKNOWN: i64 = -32601;
 /// The parameters are not the method's.
 const INVALID_PARAMS: i64 = -32602;
 /// This node failed.
-const INTERNAL: i64 = -32603;
+pub(super) const INTERNAL: i64 = -32603;
 /// The request is valid, but its data is unavailable.
 const SERVER: i64 = -32000;
 /// The reader has not proven what the request needs.
@@ -35,13 +35,16 @@ const UNAUTHORIZED: i64 = -32001;
 const REJECTED: i64 = -32003;
 /// The request exceeds a limit.
 const LIMIT: i64 = -32005;
+/// The request exceeds a limit that the standard names (execution-apis).
+const CLIENT_LIMIT: i64 = -38026;
 /// Besu's code for all errors of privacy groups.
 const PRIVACY: i64 = -50100;
 /// A contract reverted.
 const REVERTED: i64 = 3;
 
 impl RpcError {
-    fn new(code: i64, message: impl Into<String>) -> Self {
+    /// An error with a code that only one method has.
+    pub(super) fn new(code: i64, message: impl Into<String>) -> Self {
         Self { code, message: message.into(), data: None }
     }
 
@@ -130,10 +133,11 @@ impl RpcError {
     /// A call ended without returning or reverting.
     pub(crate) fn halted(reason: &HaltReason) -> Self {
         Self::server(match reason {
-            HaltReason::OutOfGas(OutOfGasError::Basic | OutOfGasError::Memory) => "out of gas".to_owned(),
+            HaltReason::OutOfGas(_) => "out of gas".to_owned(),
             HaltReason::OpcodeNotFound | HaltReason::InvalidFEOpcode | HaltReason::NotActivated => {
                 "invalid opcode".into()
             }
+            HaltReason::InvalidJump => "invalid jump destination".into(),
             HaltReason::StackUnderflow => "stack underflow".into(),
             HaltReason::CreateContractSizeLimit => "max code size exceeded".into(),
             HaltReason::CreateInitCodeSizeLimit => "max initcode size exceeded".into(),
@@ -142,6 +146,11 @@ impl RpcError {
             HaltReason::OutOfFunds => "insufficient balance for transfer".into(),
             other => other.to_string(),
         })
+    }
+
+    /// The request exceeds a limit that the standard names.
+    pub(super) fn client_limit(reason: impl Into<String>) -> Self {
+        Self::new(CLIENT_LIMIT, reason)
     }
 
     /// Appends the member `"error":{…}`.

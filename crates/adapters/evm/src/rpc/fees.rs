@@ -12,7 +12,7 @@ use super::json::Json;
 use super::params::BlockId;
 use super::reader::Reader;
 use crate::block::Block;
-use crate::chain::effective_gas_price;
+use crate::chain::{blob_gas_price, effective_gas_price};
 use crate::error::StateError;
 use crate::hex::Number;
 use crate::signed;
@@ -84,7 +84,7 @@ pub(crate) fn fee_history<L: Lookup>(
 /// The priority fees per gas in a block: for each percentile, that of the transaction at this share of the block's gas,
 /// in ascending order of fees.
 fn rewards<L: Lookup>(reader: &Reader<'_, L>, block: &Block, percentiles: &[f64]) -> Result<Vec<u128>, RpcError> {
-    if reader.instance.is_live() || block.transactions == 0 {
+    if reader.instance.is_live_at(block.header.number) || block.transactions == 0 {
         return Ok(vec![0; percentiles.len()]);
     }
     let base_fee = block.header.base_fee_per_gas.unwrap_or_default();
@@ -113,7 +113,7 @@ fn rewards<L: Lookup>(reader: &Reader<'_, L>, block: &Block, percentiles: &[f64]
 }
 
 /// The base fee after the block with this header (EIP-1559).
-fn next_base_fee(header: &Header) -> Option<u64> {
+pub(super) fn next_base_fee(header: &Header) -> Option<u64> {
     match header.base_fee_per_gas {
         // Imported headers may contain any value. alloy's sum would overflow here.
         Some(fee) if fee > u64::MAX / 2 => Some(fee),
@@ -136,6 +136,12 @@ fn check(percentiles: &[f64]) -> Result<(), RpcError> {
 
 /// The price of gas to offer: nothing on a live instance, the base fee on a historic one.
 pub(crate) fn gas_price<L: Lookup>(reader: &Reader<'_, L>) -> Result<u64, RpcError> {
-    let block = reader.block(BlockId::Latest)?;
+    let block = reader.block(BlockId::Latest)?.filter(|_| !reader.instance.is_live());
     Ok(block.and_then(|block| block.header.base_fee_per_gas).unwrap_or_default())
+}
+
+/// The price of blob gas in the latest block; zero before Cancun.
+pub(super) fn blob_base_fee<L: Lookup>(reader: &Reader<'_, L>) -> Result<U256, RpcError> {
+    let block = reader.block(BlockId::Latest)?;
+    Ok(block.and_then(|block| blob_gas_price(&block.header, reader.instance)).unwrap_or_default())
 }

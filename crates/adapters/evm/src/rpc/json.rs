@@ -70,6 +70,19 @@ impl Json {
         self.quoted(|out| out.push_str(text));
     }
 
+    /// Writes any value, unless the text would then exceed `size_max` bytes.
+    pub(crate) fn serialized(&mut self, value: &impl serde::Serialize, size_max: usize) -> Option<()> {
+        let mut out = Bounded { bytes: Vec::new(), size_max: size_max.saturating_sub(self.size()) };
+        serde_json::to_writer(&mut out, value).ok()?;
+        self.raw(std::str::from_utf8(&out.bytes).ok()?);
+        Some(())
+    }
+
+    /// Writes a text with escapes.
+    pub(crate) fn escaped(&mut self, text: &str) {
+        self.raw(&serde_json::Value::from(text).to_string());
+    }
+
     /// Writes a quantity.
     pub(crate) fn quantity(&mut self, number: u64) {
         self.quoted(|out| write!(out, "{number:#x}").expect("a string takes what it is given"));
@@ -110,6 +123,23 @@ impl Json {
         if !matches!(self.0.as_bytes().last(), None | Some(b'{' | b'[' | b':')) {
             self.0.push(',');
         }
+    }
+}
+
+struct Bounded {
+    bytes: Vec<u8>,
+    size_max: usize,
+}
+
+impl std::io::Write for Bounded {
+    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
+        let taken = &bytes[..bytes.len().min(self.size_max - self.bytes.len())];
+        self.bytes.extend_from_slice(taken);
+        Ok(taken.len())
+    }
+
+    fn flush(&mut self) -> std::io::Result<()> {
+        Ok(())
     }
 }
 

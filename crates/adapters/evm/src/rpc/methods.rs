@@ -1,6 +1,9 @@
 //! The methods that read.
 
-use alloy_primitives::{B256, U256, keccak256};
+use std::collections::BTreeMap;
+
+use alloy_primitives::{Address, B256, U256, keccak256};
+use revm::context::result::ExecutionResult;
 use synod_kv::Lookup;
 use synod_types::Seqno;
 use synod_worker::ActorKind;
@@ -15,9 +18,10 @@ use super::reader::Reader;
 use super::render::{self, Transactions};
 use super::simulate;
 use super::visible::{TransactionId, Visible, VisibleReceipt, VisibleTransaction};
-use super::{privacy, quorum};
+use super::{config, privacy, quorum, raw, simulate_blocks, trace, trie};
 use crate::access::{audit, siwe};
 use crate::block::{Block, Position};
+use crate::block_extras::{BlockExtras, Uncle};
 use crate::hex;
 
 /// What `web3_clientVersion` says.
@@ -36,8 +40,14 @@ pub(crate) fn answer<L: Lookup>(
         "web3_clientVersion" => json.text(CLIENT_VERSION),
         "web3_sha3" => json.data(keccak256(params.required::<hex::Data>(0)?.0).as_slice()),
         "net_listening" => json.raw("true"),
-        "net_peerCount" | "eth_maxPriorityFeePerGas" => json.quantity(0),
-        "eth_syncing" => json.raw("false"),
+        "net_peerCount" | "eth_hashrate" | "eth_maxPriorityFeePerGas" => json.quantity(0),
+        "eth_syncing" | "eth_mining" => json.raw("false"),
+        "eth_coinbase" => json.data(Address::ZERO.as_slice()),
+        "eth_config" => config::config(reader, json)?,
+        "eth_blobBaseFee" => json.quantity256(fees::blob_base_fee(reader)?),
+        // Nodes have no pool: they answer a transaction after its commit.
+        "txpool_status" => json.raw(r#"{"pending":"0x0","queued":"0x0"}"#),
+        "txpool_content" | "txpool_contentFrom" | "txpool_inspect" => json.raw(r#"{"pending":{},"queued":{}}"#),
         "eth_accounts" => json.raw("[]"),
         "eth_blockNumber" => json.quantity(reader.store.head()?.unwrap_or_default()),
         "eth_gasPrice" => json.quantity(fees::gas_price(reader)?),
@@ -46,6 +56,8 @@ pub(crate) fn answer<L: Lookup>(
         "eth_getTransactionCount" => json.quantity(account(reader, params)?.nonce),
         "eth_getCode" => get_code(reader, params, json)?,
         "eth_getStorageAt" => get_storage(reader, params, json)?,
+        "eth_getStorageValues" => get_storage_values(reader, params, json)?,
+        "eth_getProof" => trie::get_proof(reader, params, json)?,
         "eth_call" => {
             let (state, block) = overrides(reader, params)?;
             let output = simulate::call(reader, params.required(0)?, tag(params, 1)?, state, &block)?;
@@ -55,30 +67,42 @@ pub(crate) fn answer<L: Lookup>(
             let (state, block) = overrides(reader, params)?;
             json.quantity(simulate::estimate_gas(reader, params.required(0)?, tag(params, 1)?, state, &block)?);
         }
+        "eth_createAccessList" => create_access_list(reader, params, json)?,
+        "eth_simulateV1" => simulate_blocks::simulate(reader, params, json)?,
+        "debug_traceTransaction" | "debug_traceBlockByNumber" | "debug_traceBlockByHash" | "debug_traceCall" => {
+            trace::answer(reader, method, params, json)?;
+        }
         "eth_getBlockByNumber" => get_block(reader, params.required(0)?, params, json)?,
         "eth_getBlockByHash" => get_block(reader, by_hash(params)?, params, json)?,
+        "eth_getHeaderByNumber" | "eth_getHeaderByHash" => match reader.block(params.required(0)?)? {
+            Some(block) => json.object(|json| render::header(json, &block)),
+            None => json.null(),
+        },
         "eth_getBlockTransactionCountByNumber" => count_transactions(reader, params.required(0)?, json)?,
         "eth_getBlockTransactionCountByHash" => count_transactions(reader, by_hash(params)?, json)?,
         "eth_getUncleCountByBlockNumber" => count_uncles(reader, params.required(0)?, json)?,
         "eth_getUncleCountByBlockHash" => count_uncles(reader, by_hash(params)?, json)?,
+        "eth_getUncleByBlockNumberAndIndex" => get_uncle(reader, params.required(0)?, params, json)?,
+        "eth_getUncleByBlockHashAndIndex" => get_uncle(reader, by_hash(params)?, params, json)?,
         "eth_getTransactionByHash" => {
             get_transaction(reader, Some(TransactionId::Hash(params.required::<Word>(0)?.0)), json)?;
         }
-        "eth_getTransactionByBlockNumberAndIndex" => get_indexed(reader, params.required(0)?, params, json)?,
-        "eth_getTransactionByBlockHashAndIndex" => get_indexed(reader, by_hash(params)?, params, json)?,
+        "eth_getTransactionByBlockNumberAndIndex" | "eth_getTransactionByBlockHashAndIndex" => {
+            get_transaction(reader, indexed(reader, params)?, json)?
+        }
         "eth_getTransactionReceipt" => get_receipt(&reader.visible()?, params.required::<Word>(0)?.0, json)?,
         "eth_getBlockReceipts" => get_block_receipts(reader, params.required(0)?, json)?,
         "eth_getLogs" => logs::get_logs(reader, json, params.required(0)?)?,
         "synod_nonce" => json.text(&siwe::nonce(reader.actor.id, reader.now)),
         "synod_getAudits" => get_audits(reader, params, json)?,
         _ if method.starts_with("priv_") && reader.instance.is_live() => privacy::answer(reader, method, params, json)?,
-        _ => return Err(RpcError::method_unknown(method)),
+        _ => raw::answer(reader, method, params, json)?,
     }
     Ok(())
 }
 
 /// The block that the parameter at `place` names; the latest if it is missing.
-fn tag(params: &Params<'_>, place: usize) -> Result<BlockId, RpcError> {
+pub(super) fn tag(params: &Params<'_>, place: usize) -> Result<BlockId, RpcError> {
     Ok(params.optional(place)?.unwrap_or_default())
 }
 
@@ -134,6 +158,49 @@ fn get_storage<L: Lookup>(reader: &Reader<'_, L>, params: &Params<'_>, json: &mu
     Ok(())
 }
 
+fn get_storage_values<L: Lookup>(reader: &Reader<'_, L>, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
+    let slots: BTreeMap<hex::Key<Address>, Vec<Quantity>> = params.required(0)?;
+    match slots.values().map(Vec::len).sum() {
+        0 => return Err(RpcError::invalid_params("empty request")),
+        1..=SLOTS_MAX => {}
+        _ => return Err(RpcError::client_limit(format!("too many slots (max {SLOTS_MAX})"))),
+    }
+    let (state, viewer) = (reader.state(tag(params, 1)?)?, reader.viewer()?);
+    let mut values = Vec::new();
+    for (hex::Key(address), slots) in slots {
+        let read = |Quantity(slot)| -> Result<U256, RpcError> {
+            reader.count_read(0)?;
+            Ok(if viewer.may_read_slot(slot) { state.slot(address, slot)? } else { U256::ZERO })
+        };
+        values.push((address, slots.into_iter().map(read).collect::<Result<Vec<_>, _>>()?));
+    }
+    json.object(|json| {
+        for (address, words) in values {
+            json.name(&format!("{address:#x}")).array(words, |json, word| json.data(&word.to_be_bytes::<32>()));
+        }
+    });
+    Ok(())
+}
+
+/// The most slots that one request reads or proves: what geth takes.
+pub(super) const SLOTS_MAX: usize = 1_024;
+
+fn create_access_list<L: Lookup>(reader: &Reader<'_, L>, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
+    reader.check_sees_all("eth_createAccessList")?;
+    let state = params.optional(2)?.unwrap_or_default();
+    let (list, result) = simulate::create_access_list(reader, params.required(0)?, tag(params, 1)?, state)?;
+    json.object(|json| {
+        render::access_list(json.name("accessList"), &list);
+        json.name("gasUsed").quantity(result.tx_gas_used());
+        match &result {
+            ExecutionResult::Success { .. } => {}
+            ExecutionResult::Revert { .. } => json.name("error").text("execution reverted"),
+            ExecutionResult::Halt { reason, .. } => json.name("error").escaped(&RpcError::halted(reason).message),
+        }
+    });
+    Ok(())
+}
+
 fn get_block<L: Lookup>(
     reader: &Reader<'_, L>,
     id: BlockId,
@@ -170,16 +237,31 @@ fn count_uncles<L: Lookup>(reader: &Reader<'_, L>, id: BlockId, json: &mut Json)
     Ok(())
 }
 
-fn get_indexed<L: Lookup>(
+fn get_uncle<L: Lookup>(
     reader: &Reader<'_, L>,
     id: BlockId,
     params: &Params<'_>,
     json: &mut Json,
 ) -> Result<(), RpcError> {
-    let Quantity64(index) = params.required(1)?;
-    let block = reader.block(id)?;
+    let (block, Quantity64(index)) = (reader.block(id)?, params.required(1)?);
+    match block.as_ref().and_then(|block| block.extras.uncles.get(usize::try_from(index).ok()?)) {
+        Some(Uncle::Header(header)) => {
+            let uncle = Block::empty((**header).clone(), Seqno::default(), BlockExtras::default());
+            render::block(json, reader.instance, &uncle, &Transactions::Hashes(&[]))?;
+        }
+        Some(Uncle::Hash(_)) | None => json.null(),
+    }
+    Ok(())
+}
+
+/// The position that the first two parameters name, if its block exists.
+pub(super) fn indexed<L: Lookup>(
+    reader: &Reader<'_, L>,
+    params: &Params<'_>,
+) -> Result<Option<TransactionId>, RpcError> {
+    let (id, Quantity64(index)) = (params.required(0)?, params.required(1)?);
     let at = |block: &Block| Some(Position { block: block.header.number, index: u32::try_from(index).ok()? });
-    get_transaction(reader, block.as_deref().and_then(at).map(TransactionId::Position), json)
+    Ok(reader.block(id)?.as_deref().and_then(at).map(TransactionId::Position))
 }
 
 fn get_transaction<L: Lookup>(
@@ -213,7 +295,7 @@ pub(super) fn get_receipt<L: Lookup>(
         public => public,
     };
     match receipt {
-        Some(receipt) => render::receipt(json, visible.reader.instance, &receipt)?,
+        Some(receipt) => render::receipt(json, visible.reader, &receipt)?,
         None => json.null(),
     }
     Ok(())
@@ -227,7 +309,7 @@ fn get_block_receipts<L: Lookup>(reader: &Reader<'_, L>, id: BlockId, json: &mut
     let (visible, mut done) = (reader.visible()?, Ok(()));
     json.list(|json| {
         done = visible.receipts(&block, |receipt| {
-            render::receipt(json, reader.instance, &receipt)?;
+            render::receipt(json, reader, &receipt)?;
             if super::is_too_large(json) { Err(super::too_large()) } else { Ok(()) }
         });
     });

@@ -6,6 +6,8 @@
 
 mod authorizations;
 pub(crate) mod batch;
+mod call_object;
+mod config;
 pub(crate) mod error;
 mod fees;
 mod json;
@@ -16,15 +18,22 @@ mod params;
 mod plan;
 mod privacy;
 mod quorum;
+mod raw;
 mod reader;
 pub(crate) mod render;
 mod rules;
+mod scratch;
 mod signed_query;
 mod simulate;
+mod simulate_blocks;
+mod trace;
+mod transfers;
+mod trie;
 mod viewer;
 mod visible;
 
 pub(crate) use json::Json;
+pub(crate) use params::Word;
 pub(crate) use plan::plan;
 pub use plan::{Sender, sender};
 

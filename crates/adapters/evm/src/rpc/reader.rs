@@ -107,6 +107,14 @@ impl<'a, L: Lookup> Reader<'a, L> {
         self.viewer.clone()
     }
 
+    /// Refuses a `method` that shows the storage of contracts, or all their logs, unless the viewer may read everything.
+    pub(super) fn check_sees_all(&self, method: &str) -> Result<(), RpcError> {
+        if self.viewer()?.sees_all {
+            return Ok(());
+        }
+        Err(RpcError::unauthorized(format!("on a confidential network, only auditors may call {method}")))
+    }
+
     /// The transactions, receipts and logs that the viewer may read.
     pub(super) fn visible(&self) -> Result<Visible<'_, 'a, L>, RpcError> {
         Ok(Visible { reader: self, viewer: self.viewer()? })

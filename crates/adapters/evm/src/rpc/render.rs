@@ -1,13 +1,16 @@
 //! Blocks, transactions, receipts and logs as JSON, in the form that strict clients accept.
 
-use alloy_consensus::{Header, Transaction as _, transaction::TxType};
+use alloy_consensus::{Transaction as _, transaction::TxType};
 use alloy_eips::eip2930::AccessList;
 use alloy_primitives::{Address, B256, Bloom, Log, U256};
 use revm::primitives::hardfork::SpecId;
+use synod_kv::Lookup;
 use synod_worker::Reply;
 
 use super::error::RpcError;
 use super::json::Json;
+use super::reader::Reader;
+use super::trie;
 use super::visible::VisibleReceipt;
 use crate::block::{Block, Position};
 use crate::chain::{blob_gas_price, effective_gas_price};
@@ -48,39 +51,50 @@ pub(crate) fn block(
     block: &Block,
     transactions: &Transactions<'_>,
 ) -> Result<(), StateError> {
+    let mut done = Ok(());
+    json.object(|json| done = block_members(json, instance, block, transactions));
+    done
+}
+
+/// The members of a block object.
+pub(super) fn block_members(
+    json: &mut Json,
+    instance: &Instance,
+    block: &Block,
+    transactions: &Transactions<'_>,
+) -> Result<(), StateError> {
     let mut damaged = Ok(());
-    json.object(|json| {
-        json.name("hash").data(block.hash.as_slice());
-        header(json, &block.header);
-        json.name("size").quantity(block.size);
-        json.name("uncles").array(block.extras.uncle_hashes(), |json, hash| json.data(hash.as_slice()));
-        if let Some(withdrawals) = &block.extras.withdrawals {
-            json.name("withdrawals").array(withdrawals, |json, withdrawal| {
-                json.object(|json| {
-                    json.name("index").quantity(withdrawal.index);
-                    json.name("validatorIndex").quantity(withdrawal.validator_index);
-                    json.name("address").data(withdrawal.address.as_slice());
-                    json.name("amount").quantity(withdrawal.amount);
-                });
+    header(json, block);
+    json.name("size").quantity(block.size);
+    json.name("uncles").array(block.extras.uncle_hashes(), |json, hash| json.data(hash.as_slice()));
+    if let Some(withdrawals) = &block.extras.withdrawals {
+        json.name("withdrawals").array(withdrawals, |json, withdrawal| {
+            json.object(|json| {
+                json.name("index").quantity(withdrawal.index);
+                json.name("validatorIndex").quantity(withdrawal.validator_index);
+                json.name("address").data(withdrawal.address.as_slice());
+                json.name("amount").quantity(withdrawal.amount);
             });
-        }
-        json.name("transactions");
-        match transactions {
-            Transactions::Hashes(all) => json.array(*all, |json, (_, hash)| json.data(hash.as_slice())),
-            // What is left out of an answer that is too large already is not missed: the answer is refused.
-            Transactions::Full(full) => json.array(*full, |json, (index, stored, hash)| {
-                if super::is_too_large(json) {
-                    return;
-                }
-                let result = transaction(json, instance, block, *index, stored, *hash);
-                damaged = std::mem::replace(&mut damaged, Ok(())).and(result);
-            }),
-        }
-    });
+        });
+    }
+    json.name("transactions");
+    match transactions {
+        Transactions::Hashes(all) => json.array(*all, |json, (_, hash)| json.data(hash.as_slice())),
+        // What is left out of an answer that is too large already is not missed: the answer is refused.
+        Transactions::Full(full) => json.array(*full, |json, (index, stored, hash)| {
+            if super::is_too_large(json) {
+                return;
+            }
+            let result = transaction(json, instance, block, *index, stored, *hash);
+            damaged = std::mem::replace(&mut damaged, Ok(())).and(result);
+        }),
+    }
     damaged
 }
 
-fn header(json: &mut Json, header: &Header) {
+/// The members of a header object.
+pub(super) fn header(json: &mut Json, Block { header, hash, .. }: &Block) {
+    json.name("hash").data(hash.as_slice());
     json.name("number").quantity(header.number);
     json.name("parentHash").data(header.parent_hash.as_slice());
     json.name("nonce").data(header.nonce.as_slice());
@@ -186,7 +200,8 @@ fn lists(json: &mut Json, envelope: &Envelope) {
     }
 }
 
-fn access_list(json: &mut Json, list: &AccessList) {
+/// An access list (EIP-2930).
+pub(super) fn access_list(json: &mut Json, list: &AccessList) {
     json.array(&list.0, |json, item| {
         json.object(|json| {
             json.name("address").data(item.address.as_slice());
@@ -212,7 +227,12 @@ pub(super) fn signature(json: &mut Json, envelope: &Envelope) {
 }
 
 /// A receipt object. Strict clients need all its members, so those of a hidden transaction are zero.
-pub(super) fn receipt(json: &mut Json, instance: &Instance, visible: &VisibleReceipt) -> Result<(), StateError> {
+pub(super) fn receipt<L: Lookup>(
+    json: &mut Json,
+    reader: &Reader<'_, L>,
+    visible: &VisibleReceipt,
+) -> Result<(), RpcError> {
+    let (instance, root) = (reader.instance, trie::receipt_root(reader, &visible.block, &visible.receipt)?);
     let VisibleReceipt { block, receipt, stored, .. } = visible;
     let (index, hash) = (visible.index, receipt.hash);
     let envelope = stored.as_ref().map(|stored| signed::decode(&stored.raw));
@@ -228,8 +248,10 @@ pub(super) fn receipt(json: &mut Json, instance: &Instance, visible: &VisibleRec
         json.name("to").address_or_null(envelope.map_or(Some(Address::ZERO), |envelope| envelope.to()));
         json.name("contractAddress").address_or_null(envelope.and_then(|envelope| created(envelope, sender)));
         json.name("type").quantity(envelope.map_or(0, |envelope| u64::from(envelope.tx_type() as u8)));
-        // Before Byzantium a receipt had no status; true is what its absence meant to tools.
-        json.name("status").quantity(u64::from(receipt.success));
+        match root {
+            Some(root) => json.name("root").data(root.as_slice()),
+            None => json.name("status").quantity(u64::from(receipt.success)),
+        }
         json.name("gasUsed").quantity(receipt.gas_used);
         json.name("cumulativeGasUsed").quantity(receipt.cumulative_gas_used);
         let price = envelope.map_or(0, |envelope| effective_gas_price(envelope, header, instance));

@@ -9,8 +9,8 @@ use revm::context::result::{ExecutionResult, ResultAndState};
 use synod_kv::Lookup;
 
 use super::error::RpcError;
-use super::overrides::{Overlay, StateOverrides};
 use super::reader::Reader;
+use super::scratch::Scratch;
 use super::viewer::Viewer;
 use crate::access::Parties;
 use crate::access::guarded::{self, CAN_READ_EVENT, CAN_READ_TX};
@@ -114,10 +114,10 @@ fn call<L: Lookup>(
         chain_id: Some(instance.chain_id),
         ..TxEnv::default()
     };
-    let database = Overlay { store, overrides: &StateOverrides::default(), viewer };
+    let scratch = Scratch::new(*store, viewer);
     let cfg = evm::rules(instance, fork, Purpose::Question);
     meter::take();
-    let outcome = evm::run(database, cfg, block_env(&header, fork), Precompiles::new(fork), tx);
+    let outcome = evm::run(scratch.database(), cfg, block_env(&header, fork), Precompiles::new(fork), tx);
     reader.spend_gas((meter::take().saturating_sub(INTRINSIC_GAS) + meter::CALL_GAS).next_multiple_of(RULE_GAS_STEP));
     outcome.map_err(|error| match error {
         RunError::Database(error) => error.into(),

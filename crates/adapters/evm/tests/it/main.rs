@@ -5,6 +5,7 @@
 mod bounds;
 mod common;
 mod confidential;
+mod continuation;
 mod historic;
 mod hostile_imports;
 mod privacy;
@@ -13,6 +14,8 @@ mod refusals;
 mod replay;
 mod robustness;
 mod settings;
+mod simulation;
+mod traces;
 mod trailing;
 mod transactions;
 mod worker_refusals;

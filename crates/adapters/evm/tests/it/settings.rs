@@ -184,7 +184,7 @@ fn genesis_settings_cannot_change_and_all_reasons_are_listed() {
         ),
         (
             settings(&[main(json!({"fork": "cancun"}))]),
-            "instance main cannot go back from fork prague to cancun; instance b is missing, but instances cannot be removed",
+            "instance main cannot go back from fork osaka to cancun; instance b is missing, but instances cannot be removed",
         ),
         (
             settings(&[main(json!({"gas_limit": 3_000_000_000u64})), json!({"name": "b", "chain_id": 2})]),

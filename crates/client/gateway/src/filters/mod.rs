@@ -1,7 +1,7 @@
 //! Filters: `eth_newFilter` and related methods, for tools that poll.
 //!
 //! Nodes do not support filters. The gateway stores the criteria of each filter and the last reported block. To find
-//! changes, it queries the nodes with `eth_getLogs` and `eth_getBlockByNumber`. Filters live in this process only:
+//! changes, it queries the nodes with `eth_getLogs` and `eth_getHeaderByNumber`. Filters live in this process only:
 //! after a restart, the gateway responds `filter not found`, and tools install their filters again.
 //!
 //! Messages, codes and the lifetime of five minutes match go-ethereum. As there, changes start with the block after the
@@ -15,12 +15,12 @@ mod upstream;
 
 use std::time::Instant;
 
+use serde_json::json;
 use serde_json::value::RawValue;
-use serde_json::{Map, Value, json};
 use tokio::sync::Mutex as AsyncMutex;
 
-pub(crate) use table::Filters;
-use table::{Criteria, Filter, Kind};
+pub(crate) use table::{Criteria, Filters};
+use table::{Filter, Kind, Members};
 use upstream::{BlockName, quantity};
 pub(crate) use upstream::{RpcError, Upstream};
 
@@ -43,38 +43,35 @@ pub(crate) const METHODS: [&str; 6] = [
 pub(crate) async fn answer(
     filters: &Filters,
     upstream: Upstream<'_>,
+    user: Option<&str>,
     method: &str,
     params: Option<&RawValue>,
 ) -> Result<String, RpcError> {
     let params = params.map_or("[]", RawValue::get);
     match method {
         "eth_newFilter" => {
-            let criteria = criteria(parameter(params)?)?;
-            // Querying a single block shows whether the nodes accept the criteria.
-            match upstream.logs(&criteria.conditions, (BlockName::Latest, BlockName::Latest)).await {
-                Err(refused) if !refused.is_limit() => Err(refused),
-                _ => install(filters, upstream, Kind::Logs(criteria), params.len()).await,
-            }
+            let criteria = checked_criteria(upstream, parameter(params, 0)?).await?;
+            install(filters, upstream, user, Kind::Logs(criteria), params.len()).await
         }
-        "eth_newBlockFilter" => install(filters, upstream, Kind::Blocks, 0).await,
-        "eth_newPendingTransactionFilter" => install(filters, upstream, Kind::Pending, 0).await,
+        "eth_newBlockFilter" => install(filters, upstream, user, Kind::Blocks, 0).await,
+        "eth_newPendingTransactionFilter" => install(filters, upstream, user, Kind::Pending, 0).await,
         "eth_uninstallFilter" => {
-            let name: String = parameter(params)?;
+            let name: String = parameter(params, 0)?;
             Ok(filters.uninstall(Instant::now(), upstream.endpoint, &name).to_string())
         }
         "eth_getFilterLogs" => {
-            let name: String = parameter(params)?;
+            let name: String = parameter(params, 0)?;
             match filters.find(Instant::now(), upstream.endpoint, &name).as_ref().map(|filter| &filter.kind) {
                 Some(Kind::Logs(criteria)) => all_logs(upstream, criteria).await,
                 _ => Err(not_found()),
             }
         }
         _ => {
-            let name: String = parameter(params)?;
+            let name: String = parameter(params, 0)?;
             let filter = filters.find(Instant::now(), upstream.endpoint, &name).ok_or_else(not_found)?;
             let mut told = filter.told.lock().await;
             match &filter.kind {
-                Kind::Logs(criteria) => new_logs(upstream, criteria, &mut told).await,
+                Kind::Logs(criteria) => new_logs(upstream, criteria, &mut told, upstream.head().await?).await,
                 Kind::Blocks => new_blocks(upstream, &mut told).await,
                 Kind::Pending => Ok("[]".into()),
             }
@@ -82,19 +79,30 @@ pub(crate) async fn answer(
     }
 }
 
-async fn install(filters: &Filters, upstream: Upstream<'_>, kind: Kind, size: usize) -> Result<String, RpcError> {
+async fn install(
+    filters: &Filters,
+    upstream: Upstream<'_>,
+    user: Option<&str>,
+    kind: Kind,
+    size: usize,
+) -> Result<String, RpcError> {
     let told = AsyncMutex::new(upstream.head().await?);
     let filter = Filter { endpoint: upstream.endpoint.to_owned(), kind, told };
-    match filters.install(Instant::now(), filter, size) {
+    match filters.install(Instant::now(), user, filter, size) {
         Ok(name) => Ok(format!("\"{name}\"")),
         Err(table::TableFull) => Err(RpcError::new(LIMIT_EXCEEDED, "too many filters: uninstall unused ones")),
     }
 }
 
-/// The logs of the blocks after `told`, which advances to the last included block.
-async fn new_logs(upstream: Upstream<'_>, criteria: &Criteria, told: &mut u64) -> Result<String, RpcError> {
+/// The logs of the blocks after `told` and at most up to `head`. `told` advances to the last included block.
+pub(crate) async fn new_logs(
+    upstream: Upstream<'_>,
+    criteria: &Criteria,
+    told: &mut u64,
+    head: u64,
+) -> Result<String, RpcError> {
     let from = criteria.from.unwrap_or_default().max(*told + 1);
-    let mut to = upstream.head().await?.min(criteria.to.unwrap_or(u64::MAX));
+    let mut to = head.min(criteria.to.unwrap_or(u64::MAX));
     if to < from {
         return Ok("[]".into());
     }
@@ -148,31 +156,45 @@ async fn all_logs(upstream: Upstream<'_>, criteria: &Criteria) -> Result<String,
     upstream.logs(&criteria.conditions, range).await.map(|logs| logs.get().to_owned())
 }
 
-/// The single parameter of a method.
-fn parameter<T: serde::de::DeserializeOwned>(params: &str) -> Result<T, RpcError> {
-    let params: Vec<Value> =
+/// The parameter at `place`.
+pub(crate) fn parameter<T: serde::de::DeserializeOwned>(params: &str, place: usize) -> Result<T, RpcError> {
+    if params.len() > FILTER_BYTES_MAX {
+        return Err(RpcError::new(INVALID_PARAMS, &format!("the parameters take more than {FILTER_BYTES_MAX} bytes")));
+    }
+    let params: Vec<Option<&RawValue>> =
         serde_json::from_str(params).map_err(|_| RpcError::new(INVALID_PARAMS, "non-array args"))?;
-    let first = params.into_iter().next().filter(|first| !first.is_null());
-    let first = first.ok_or_else(|| RpcError::new(INVALID_PARAMS, "missing value for required argument 0"))?;
-    serde_json::from_value(first)
-        .map_err(|error| RpcError::new(INVALID_PARAMS, &format!("invalid argument 0: {error}")))
+    serde_json::from_str(params.get(place).copied().flatten().map_or("null", RawValue::get)).map_err(|error| {
+        let is_given = params.get(place).is_some_and(Option::is_some);
+        let missing = || format!("missing value for required argument {place}");
+        RpcError::new(INVALID_PARAMS, &if is_given { format!("invalid argument {place}: {error}") } else { missing() })
+    })
 }
 
-fn criteria(mut filter: Map<String, Value>) -> Result<Criteria, RpcError> {
-    if filter.get("blockHash").is_some_and(|hash| !hash.is_null()) {
+/// The criteria in a filter object, if the nodes accept them.
+pub(crate) async fn checked_criteria(upstream: Upstream<'_>, filter: Members) -> Result<Criteria, RpcError> {
+    let criteria = criteria(filter)?;
+    match upstream.logs(&criteria.conditions, (BlockName::Latest, BlockName::Latest)).await {
+        Err(refused) if !refused.is_limit() => Err(refused),
+        _ => Ok(criteria),
+    }
+}
+
+fn criteria(mut filter: Members) -> Result<Criteria, RpcError> {
+    if filter.get("blockHash").is_some_and(|hash| hash.get() != "null") {
         let message = "filters report new blocks, but blockHash refers to an old one: use eth_getLogs";
         return Err(RpcError::new(INVALID_PARAMS, message));
     }
-    let (from, to) = (block(filter.remove("fromBlock"))?, block(filter.remove("toBlock"))?);
+    let (from, to) = (block(filter.get("fromBlock").map(Box::as_ref))?, block(filter.get("toBlock").map(Box::as_ref))?);
     if from.zip(to).is_some_and(|(from, to)| from > to) {
         return Err(RpcError::new(INVALID_PARAMS, "invalid block range params"));
     }
+    filter.retain(|name, _| ["address", "topics", "from", "auth"].contains(&name.as_str()));
     Ok(Criteria { conditions: filter, from, to })
 }
 
 /// The number of the last block of a range; `None` for the latest.
-fn block(name: Option<Value>) -> Result<Option<u64>, RpcError> {
-    match name.unwrap_or_default().as_str() {
+fn block(name: Option<&RawValue>) -> Result<Option<u64>, RpcError> {
+    match name.and_then(|name| serde_json::from_str(name.get()).ok()) {
         None | Some("latest" | "safe" | "finalized" | "pending") => Ok(None),
         Some("earliest") => Ok(Some(0)),
         Some(text) => match quantity(text) {
@@ -191,10 +213,13 @@ fn not_found() -> RpcError {
 const BLOCKS_MAX: u64 = 10_000;
 
 /// The number of blocks per query.
-const BLOCKS_AT_ONCE: u64 = 500;
+pub(crate) const BLOCKS_AT_ONCE: u64 = 500;
+
+/// The largest filter object, in bytes: it holds the most addresses and topics that nodes accept.
+const FILTER_BYTES_MAX: usize = 400_000;
 
 /// The JSON-RPC code for invalid parameters.
-const INVALID_PARAMS: i32 = -32_602;
+pub(crate) const INVALID_PARAMS: i32 = -32_602;
 
 #[cfg(test)]
 mod tests;

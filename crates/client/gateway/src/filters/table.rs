@@ -1,18 +1,23 @@
 //! The table of filters, bounded in size, with expiry.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use serde_json::{Map, Value};
+use serde_json::value::RawValue;
 use synod_crypto::random_bytes;
 use tokio::sync::Mutex as AsyncMutex;
 
+use crate::quota::{Permit, Quota};
+
 /// All filters of a gateway. Their IDs are random, so that users cannot poll or remove the filters of others.
-#[derive(Default)]
 pub(crate) struct Filters {
     table: Mutex<Table>,
+    bytes: Quota,
 }
+
+/// The members of a filter object. Parsed values would take up to a hundred times the memory.
+pub(crate) type Members = BTreeMap<String, Box<RawValue>>;
 
 /// One filter.
 pub(crate) struct Filter {
@@ -37,10 +42,10 @@ pub(crate) enum Kind {
 }
 
 /// The criteria of a log filter.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub(crate) struct Criteria {
     /// The filter object without its range.
-    pub conditions: Map<String, Value>,
+    pub conditions: Members,
     /// The first block, if given by number.
     pub from: Option<u64>,
     /// The last block, if given by number.
@@ -54,7 +59,7 @@ struct Table {
 
 struct Entry {
     filter: Arc<Filter>,
-    size: usize,
+    _bytes: Permit,
     used: Instant,
 }
 
@@ -68,20 +73,29 @@ impl Entry {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct TableFull;
 
+impl Default for Filters {
+    fn default() -> Self {
+        Self { table: Mutex::default(), bytes: Quota::new(FILTERS_BYTES_MAX) }
+    }
+}
+
 impl Filters {
     /// Installs a filter whose criteria take `size` bytes, and returns its id.
     ///
     /// # Errors
     /// If there are too many filters, or their total size is too large.
-    pub(crate) fn install(&self, now: Instant, filter: Filter, size: usize) -> Result<String, TableFull> {
+    pub(crate) fn install(
+        &self,
+        now: Instant,
+        user: Option<&str>,
+        filter: Filter,
+        size: usize,
+    ) -> Result<String, TableFull> {
         let mut table = self.lock();
         table.filters.retain(|_, entry| entry.is_active(now));
-        let taken: usize = table.filters.values().map(|entry| entry.size).sum();
-        if table.filters.len() >= FILTERS_MAX || taken + size > FILTERS_BYTES_MAX {
-            return Err(TableFull);
-        }
+        let _bytes = self.bytes.take(user, size.max(FILTERS_BYTES_MAX / FILTERS_MAX)).ok_or(TableFull)?;
         let name = format!("0x{}", alloy_primitives::hex::encode(random_bytes::<16>()));
-        table.filters.insert(name.clone(), Entry { filter: Arc::new(filter), size, used: now });
+        table.filters.insert(name.clone(), Entry { filter: Arc::new(filter), _bytes, used: now });
         Ok(name)
     }
 
@@ -114,8 +128,8 @@ const LIFETIME: Duration = Duration::from_secs(300);
 /// The maximum number of filters: a page uses a handful.
 const FILTERS_MAX: usize = 10_000;
 
-/// The maximum total size of all criteria, in bytes: usually 200 bytes each, 320 KB at most.
-const FILTERS_BYTES_MAX: usize = 64 << 20;
+/// The maximum total size of all criteria, in bytes: usually 200 bytes each.
+const FILTERS_BYTES_MAX: usize = 64_000_000;
 
 #[cfg(test)]
 mod tests {
@@ -128,7 +142,7 @@ mod tests {
     #[test]
     fn polled_filters_do_not_expire() {
         let (filters, start) = (Filters::default(), Instant::now());
-        let name = filters.install(start, blocks("main"), 0).unwrap();
+        let name = filters.install(start, None, blocks("main"), 0).unwrap();
         let almost = LIFETIME - Duration::from_millis(1);
         assert!(filters.find(start + almost, "main", &name).is_some());
         assert!(filters.find(start + almost * 2, "main", &name).is_some(), "it was asked for in between");
@@ -139,7 +153,7 @@ mod tests {
     #[test]
     fn a_filter_belongs_to_its_instance_and_is_removed_once() {
         let (filters, now) = (Filters::default(), Instant::now());
-        let name = filters.install(now, blocks("main"), 0).unwrap();
+        let name = filters.install(now, None, blocks("main"), 0).unwrap();
         assert!(filters.find(now, "other", &name).is_none());
         assert!(!filters.uninstall(now, "other", &name));
         assert!(filters.uninstall(now, "main", &name));
@@ -150,10 +164,10 @@ mod tests {
     fn expired_filters_free_their_quota() {
         let (filters, now) = (Filters::default(), Instant::now());
         for _ in 0..FILTERS_MAX {
-            filters.install(now, blocks("main"), 1).unwrap();
+            filters.install(now, None, blocks("main"), 1).unwrap();
         }
-        assert_eq!(filters.install(now, blocks("main"), 1), Err(TableFull));
-        filters.install(now + LIFETIME, blocks("main"), FILTERS_BYTES_MAX).unwrap();
-        assert_eq!(filters.install(now + LIFETIME, blocks("main"), 1), Err(TableFull));
+        assert_eq!(filters.install(now, None, blocks("main"), 1), Err(TableFull));
+        filters.install(now + LIFETIME, None, blocks("main"), FILTERS_BYTES_MAX).unwrap();
+        assert_eq!(filters.install(now + LIFETIME, None, blocks("main"), 1), Err(TableFull));
     }
 }

@@ -86,7 +86,7 @@ fn member(request: &Value, head: u64, logs_max: u64) -> Result<Value, (i64, &'st
     let number = |value: &Value| super::quantity(value.as_str().unwrap()).unwrap_or(head);
     match request["method"].as_str().unwrap() {
         "eth_blockNumber" => Ok(json!(format!("{head:#x}"))),
-        "eth_getBlockByNumber" => Ok(json!({"hash": format!("hash {}", number(&request["params"][0]))})),
+        "eth_getHeaderByNumber" => Ok(json!({"hash": format!("hash {}", number(&request["params"][0]))})),
         "eth_getLogs" => {
             let filter = &request["params"][0];
             if filter["address"] == "bad" {

@@ -1,10 +1,11 @@
 //! Queries from the gateway to the nodes, and their errors.
 
 use serde::Deserialize;
+use serde_json::json;
 use serde_json::value::RawValue;
-use serde_json::{Map, Value, json};
 use synod_client::Client;
 
+use super::table::Members;
 use crate::forward::{LIMIT_EXCEEDED, SERVER_ERROR, forward};
 
 /// One endpoint on the nodes.
@@ -34,6 +35,11 @@ impl RpcError {
         self.code == LIMIT_EXCEEDED
     }
 
+    /// Whether the same query may succeed later.
+    pub(crate) const fn is_temporary(&self) -> bool {
+        self.code == SERVER_ERROR
+    }
+
     /// The error as JSON.
     pub(crate) fn into_json(self) -> String {
         self.json
@@ -43,51 +49,49 @@ impl RpcError {
 impl Upstream<'_> {
     /// The number of the last block.
     pub(crate) async fn head(self) -> Result<u64, RpcError> {
-        let answer = self.call("eth_blockNumber", json!([])).await?;
+        let answer = self.call("eth_blockNumber", "[]").await?;
         serde_json::from_str(answer.get()).ok().and_then(quantity).ok_or_else(not_understood)
     }
 
     /// The logs that match `conditions` in a range of blocks, as a JSON array.
     pub(crate) async fn logs(
         self,
-        conditions: &Map<String, Value>,
+        conditions: &Members,
         (from, to): (BlockName, BlockName),
     ) -> Result<Box<RawValue>, RpcError> {
         let mut filter = conditions.clone();
         filter.insert("fromBlock".into(), from.into());
         filter.insert("toBlock".into(), to.into());
-        self.call("eth_getLogs", json!([filter])).await
+        self.call("eth_getLogs", &serde_json::to_string(&[filter]).expect("raw JSON serialises")).await
     }
 
-    /// The hashes of the blocks `from..=to` as JSON; fewer if they do not fit into one response.
+    /// The hashes of the blocks `from..=to`; fewer if they do not fit into one response.
     pub(crate) async fn block_hashes(self, from: u64, to: u64) -> Result<Vec<String>, RpcError> {
         #[derive(Deserialize)]
-        struct Block {
+        struct Header {
             hash: String,
         }
-        let request = |number| request(number, "eth_getBlockByNumber", &json!([format!("{number:#x}"), false]));
-        let answers = self.post(&Value::Array((from..=to).map(request).collect())).await?;
-        let answers: Vec<Answer> = serde_json::from_str(&answers).map_err(|_| whole_error(&answers))?;
-        let mut hashes = Vec::with_capacity(answers.len());
-        for answer in answers {
-            match answer.into_result() {
-                Ok(block) => {
-                    hashes.push(serde_json::from_str::<Block>(block.get()).map_err(|_| not_understood())?.hash);
-                }
-                Err(error) if hashes.is_empty() => return Err(error),
-                Err(_) => break,
-            }
-        }
-        Ok(hashes)
+        let hash = |header: &RawValue| serde_json::from_str(header.get()).map(|Header { hash }| hash);
+        self.headers(from, to).await?.iter().map(|header| hash(header).map_err(|_| not_understood())).collect()
     }
 
-    async fn call(self, method: &str, params: Value) -> Result<Box<RawValue>, RpcError> {
-        let answer = self.post(&request(0, method, &params)).await?;
+    /// The headers of the blocks `from..=to`; at least one.
+    pub(crate) async fn headers(self, from: u64, to: u64) -> Result<Vec<Box<RawValue>>, RpcError> {
+        let request = |number| request(number, "eth_getHeaderByNumber", &format!(r#"["{number:#x}"]"#));
+        let answers = self.post(format!("[{}]", (from..=to).map(request).collect::<Vec<_>>().join(","))).await?;
+        let answers: Vec<Answer> = serde_json::from_str(&answers).map_err(|_| whole_error(&answers))?;
+        let mut results = answers.into_iter().map(Answer::into_result);
+        let first = results.next().ok_or_else(not_understood)??;
+        Ok([first].into_iter().chain(results.map_while(Result::ok)).collect())
+    }
+
+    async fn call(self, method: &str, params: &str) -> Result<Box<RawValue>, RpcError> {
+        let answer = self.post(request(0, method, params)).await?;
         serde_json::from_str::<Answer>(&answer).map_err(|_| not_understood())?.into_result()
     }
 
-    async fn post(self, body: &Value) -> Result<String, RpcError> {
-        let answer = forward(self.client, self.endpoint, body.to_string().into()).await.body;
+    async fn post(self, body: String) -> Result<String, RpcError> {
+        let answer = forward(self.client, self.endpoint, body.into()).await.body;
         String::from_utf8(answer.into()).map_err(|_| not_understood())
     }
 }
@@ -101,12 +105,13 @@ pub enum BlockName {
     Latest,
 }
 
-impl From<BlockName> for Value {
+impl From<BlockName> for Box<RawValue> {
     fn from(name: BlockName) -> Self {
-        match name {
-            BlockName::Number(number) => format!("{number:#x}").into(),
+        let name = match name {
+            BlockName::Number(number) => format!("{number:#x}"),
             BlockName::Latest => "latest".into(),
-        }
+        };
+        serde_json::value::to_raw_value(&name).expect("a string serialises")
     }
 }
 
@@ -147,8 +152,8 @@ fn whole_error(answer: &str) -> RpcError {
     error.ok().and_then(Result::err).unwrap_or_else(not_understood)
 }
 
-fn request(id: u64, method: &str, params: &Value) -> Value {
-    json!({"jsonrpc": "2.0", "id": id, "method": method, "params": params})
+fn request(id: u64, method: &str, params: &str) -> String {
+    format!(r#"{{"jsonrpc":"2.0","id":{id},"method":"{method}","params":{params}}}"#)
 }
 
 fn not_understood() -> RpcError {

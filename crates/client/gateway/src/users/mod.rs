@@ -12,7 +12,6 @@
 //! The network knows nothing of users: to the nodes, all requests come from the gateway's actor.
 
 mod provider;
-mod requests;
 mod rule;
 
 use std::path::{Path, PathBuf};
@@ -22,16 +21,18 @@ use hyper::header::{AUTHORIZATION, HeaderMap};
 use serde::Deserialize;
 
 use self::provider::Provider;
-use self::requests::{InFlight, Requests};
 use self::rule::Rule;
 pub(crate) use self::rule::User;
 use crate::GatewayError;
+use crate::quota::{Permit, Quota};
+use crate::server::CONNECTIONS_MAX;
 
 /// Who may use a gateway. The gateway follows changes of the file.
 pub struct Users {
     path: PathBuf,
     current: RwLock<(Arc<Settings>, Arc<Provider>)>,
-    requests: Requests,
+    /// The requests in flight, and the open WebSockets.
+    requests: Quota,
 }
 
 #[derive(Deserialize)]
@@ -54,6 +55,16 @@ pub(crate) enum Refused {
     TooManyRequests,
 }
 
+impl Refused {
+    /// The reason, for the user.
+    pub(crate) fn message(&self) -> &str {
+        match self {
+            Self::Token(message) | Self::Forbidden(message) => message,
+            Self::TooManyRequests => "this user has too many requests in flight; send batches instead",
+        }
+    }
+}
+
 impl Users {
     /// Reads the file, and fetches the provider's keys.
     ///
@@ -62,7 +73,11 @@ impl Users {
     pub async fn load(path: PathBuf) -> Result<Self, GatewayError> {
         let settings = Settings::read(&path)?;
         let provider = Provider::discover(&settings.issuer).await?;
-        Ok(Self { path, current: RwLock::new((settings.into(), provider.into())), requests: Requests::default() })
+        Ok(Self {
+            path,
+            current: RwLock::new((settings.into(), provider.into())),
+            requests: Quota::new(CONNECTIONS_MAX),
+        })
     }
 
     /// Reads the file again.
@@ -85,13 +100,19 @@ impl Users {
         &self,
         headers: &HeaderMap,
         path: &'p str,
-    ) -> Result<(User, InFlight<'_>, &'p str), Refused> {
+    ) -> Result<(User, Permit, &'p str), Refused> {
+        let (user, path) = self.user(headers, path)?;
+        let in_flight = self.requests.take(Some(&user.subject), 1).ok_or(Refused::TooManyRequests)?;
+        Ok((user, in_flight, path))
+    }
+
+    /// Like [`Self::authenticate`], without counting a request.
+    pub(crate) fn user<'p>(&self, headers: &HeaderMap, path: &'p str) -> Result<(User, &'p str), Refused> {
         let missing = || Refused::Token("log in, and send the access token as Authorization: Bearer TOKEN".into());
         let (token, path) = token(headers, path).ok_or_else(missing)?;
         let (settings, provider) = self.current();
         let user = User::new(&settings.rules, &provider.verify(token, &settings.audience).map_err(Refused::Token)?)?;
-        let in_flight = self.requests.begin(&user.subject).ok_or(Refused::TooManyRequests)?;
-        Ok((user, in_flight, path))
+        Ok((user, path))
     }
 
     fn current(&self) -> (Arc<Settings>, Arc<Provider>) {

@@ -74,7 +74,7 @@ impl Provider {
             Ok(token) => return Ok(token.claims),
             Err(ErrorKind::ExpiredSignature) => "has expired",
             Err(ErrorKind::ImmatureSignature) => "is not valid yet",
-            Err(ErrorKind::InvalidAudience) => "is for another audience",
+            Err(ErrorKind::InvalidAudience) => &format!("is for another audience than {audience:?}"),
             Err(ErrorKind::InvalidIssuer) => "is from another issuer",
             Err(ErrorKind::MissingRequiredClaim(_)) => "lacks one of the claims exp, iss and aud",
             Err(_) => "is malformed, or its signature is invalid",

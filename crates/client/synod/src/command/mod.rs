@@ -4,6 +4,7 @@ pub mod audit;
 pub mod backup;
 pub mod bench;
 pub mod decrypt;
+pub mod evm;
 pub mod gateway;
 pub mod governance;
 pub mod identity;

@@ -5,6 +5,7 @@
 
 mod accounts;
 mod create;
+mod development;
 mod exec;
 mod founding;
 mod layout;
@@ -47,14 +48,19 @@ pub async fn sandbox(args: SandboxArgs, json: bool) -> Result<ExitCode, Failure>
     let dir = NetworkDir::lock(&path)?;
     let founding = founding(&dir, &args)?;
     // Open the port first, so that an error there leaves no incomplete network.
-    let port = match founding.as_ref().map_or_else(|| dir.has_ethereum(), Founding::has_ethereum) {
-        true => Some(open_port(&args).await?),
-        false => None,
+    let rpc_port = args.rpc_port.unwrap_or(if args.exec.is_some() { 0 } else { DEFAULT_RPC_PORT });
+    let (port, anvil) = match founding.as_ref().map_or_else(|| dir.has_ethereum(), Founding::has_ethereum) {
+        _ if args.dev => (None, Some(development::Anvil::start(rpc_port).await?)),
+        true => (Some(Port::open((Ipv4Addr::LOCALHOST, rpc_port).into()).await?), None),
+        false => (None, None),
     };
+    if anvil.is_some() {
+        eprintln!("warning: with --dev, anvil serves the Ethereum URL from memory; nothing of it is in the ledger");
+    }
     let nodes = prepare(&dir, &args, founding)?;
     let network = Network::load(dir.path())?;
     let gateway = port.map(|port| gateway(port, &dir, &network)).transpose()?;
-    let rpc_url = gateway.as_ref().map(Gateway::url);
+    let rpc_url = gateway.as_ref().map(Gateway::url).or_else(|| Some(anvil.as_ref()?.url.clone()));
 
     let supervisor = Supervisor::start(nodes);
     let served = gateway.map(|gateway| tokio::spawn(gateway.serve()));
@@ -64,11 +70,6 @@ pub async fn sandbox(args: SandboxArgs, json: bool) -> Result<ExitCode, Failure>
     supervisor.stop().await;
     stopping.finish_and_clear();
     outcome
-}
-
-async fn open_port(args: &SandboxArgs) -> Result<Port, GatewayError> {
-    let port = args.rpc_port.unwrap_or(if args.exec.is_some() { 0 } else { DEFAULT_RPC_PORT });
-    Port::open((Ipv4Addr::LOCALHOST, port).into()).await
 }
 
 fn gateway(port: Port, dir: &NetworkDir, network: &Network) -> Result<Gateway, GatewayError> {

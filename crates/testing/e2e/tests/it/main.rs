@@ -10,6 +10,7 @@ mod client_api;
 mod confidential;
 mod disk_space;
 mod documents;
+mod execution_apis;
 mod faults;
 mod forgetting;
 mod gateway;

@@ -42,6 +42,27 @@ fn unmodified_ethers_works() {
     assert!(saw["chainId"].as_u64() > Some(0));
 }
 
+#[test]
+fn subscriptions_work_over_websocket() {
+    let sandbox = Sandbox::start();
+    let mut node = synod_tools::command("node");
+    node.args(["websocket.test.mjs", &account(&sandbox, 0).key]).env("SYNOD_RPC_URL", &sandbox.rpc_url);
+    Finished::from(node.current_dir(synod_tools::npm()).output().expect("node runs")).succeeded();
+}
+
+#[test]
+fn the_development_profile_can_go_back() {
+    let tools = ["anvil", "cast"]
+        .map(|tool| synod_tools::npm().join(format!("node_modules/@foundry-rs/{tool}-linux-amd64/bin")));
+    let script = "export ETH_RPC_URL=$SYNOD_RPC_URL; id=$(cast rpc evm_snapshot) && cast rpc hardhat_mine 0x9 >/dev/null && \
+                  cast block-number && cast rpc evm_revert $id && cast block-number && cast chain-id";
+    let path = std::env::join_paths(tools.into_iter().chain(["/usr/bin".into(), "/bin".into()])).unwrap();
+    let mut sandbox = Command::new(synod_e2e::synod());
+    sandbox.args(["sandbox", "--dev", "--nodes", "1", "--exec", script]);
+    assert_eq!(Finished::from(sandbox.env("PATH", path).output().unwrap()).succeeded().stdout, "9\ntrue\n0\n79663\n");
+    assert!(Finished::from(sandbox.env("PATH", "").output().unwrap()).stderr.contains("install Foundry"));
+}
+
 /// A transaction that arrives again is no new payment, and tools are told so.
 #[test]
 fn ethers_payments_arrive() {

@@ -121,7 +121,13 @@ fn requests(world: &mut World, blocks: usize, hashes: &[B256]) -> Vec<(&'static 
     let mut all =
         vec![("eth_feeHistory", json!([100, "latest", [50]])), ("eth_getLogs", json!([{"fromBlock": "0x0"}]))];
     for hash in hashes {
-        all.extend(["eth_getTransactionByHash", "eth_getTransactionReceipt"].map(|method| (method, json!([hash]))));
+        let methods = [
+            "eth_getTransactionByHash",
+            "eth_getTransactionReceipt",
+            "debug_getRawTransaction",
+            "debug_traceTransaction",
+        ];
+        all.extend(methods.map(|method| (method, json!([hash]))));
     }
     for number in (0..blocks + 2).map(|number| format!("{number:#x}")) {
         let hash = world.result(&org(ADMIN), "eth_getBlockByNumber", json!([number]))["hash"].take();
@@ -132,19 +138,33 @@ fn requests(world: &mut World, blocks: usize, hashes: &[B256]) -> Vec<(&'static 
             ("eth_getBlockTransactionCountByNumber", json!([number])),
             ("eth_getBlockTransactionCountByHash", json!([hash])),
             ("eth_getLogs", json!([{"blockHash": hash, "address": notes}])),
+            ("eth_getHeaderByNumber", json!([number])),
+            ("debug_getRawBlock", json!([number])),
+            ("debug_getRawReceipts", json!([number])),
+            ("debug_traceBlockByNumber", json!([number])),
         ]);
         for index in ["0x0", "0x1", "0x2", "0x3"] {
             all.push(("eth_getTransactionByBlockNumberAndIndex", json!([number, index])));
             all.push(("eth_getTransactionByBlockHashAndIndex", json!([hash, index])));
+            all.push(("eth_getRawTransactionByBlockNumberAndIndex", json!([number, index])));
         }
         all.extend((1..=3).map(|account| ("eth_getBalance", json!([address(account), number]))));
     }
     for subject in (0..SUBJECTS).map(B256::with_last_byte) {
         all.push(("eth_getLogs", json!([{"fromBlock": "0x0", "topics": [null, subject]}])));
-        all.push(("eth_getStorageAt", json!([notes, keccak256([subject.0, [0; 32]].concat()), "latest"])));
+        let slot = keccak256([subject.0, [0; 32]].concat());
+        all.push(("eth_getStorageAt", json!([notes, slot, "latest"])));
+        all.extend([
+            ("eth_getStorageValues", json!([{notes.to_string(): [slot]}])),
+            ("eth_getProof", json!([notes, [slot]])),
+        ]);
         for from in (1..=3).map(address) {
             let call = json!({"from": from, "to": notes, "data": input("read(uint256)", &[subject.into()])});
-            all.extend([("eth_call", json!([call])), ("eth_estimateGas", json!([call]))]);
+            all.extend(
+                ["eth_call", "eth_estimateGas", "eth_createAccessList", "debug_traceCall"]
+                    .map(|method| (method, json!([call]))),
+            );
+            all.push(("eth_simulateV1", json!([{"blockStateCalls": [{"calls": [call]}]}])));
             // Code that returns the balance of `from`.
             all.push(("eth_call", json!([{"data": format!("0x73{from:x}315f5260205ff3")}])));
         }

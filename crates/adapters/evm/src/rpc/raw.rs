@@ -1,0 +1,76 @@
+//! Headers, blocks, transactions and receipts in Ethereum's own encodings.
+
+use alloy_rlp::Encodable;
+use synod_kv::Lookup;
+
+use super::error::RpcError;
+use super::json::Json;
+use super::methods::indexed;
+use super::params::{Params, Word};
+use super::reader::Reader;
+use super::trie;
+use super::visible::{TransactionId, VisibleReceipt};
+use crate::block::{Block, BlockItem};
+
+/// Writes the result of one of these methods, and refuses all others.
+pub(super) fn answer<L: Lookup>(
+    reader: &Reader<'_, L>,
+    method: &str,
+    params: &Params<'_>,
+    json: &mut Json,
+) -> Result<(), RpcError> {
+    let bytes = match method {
+        "debug_getRawHeader" => reader.block(params.required(0)?)?.map(|block| alloy_rlp::encode(&block.header)),
+        "debug_getRawBlock" => reader.block(params.required(0)?)?.map(|it| block(reader, &it)).transpose()?,
+        "debug_getRawReceipts" => return receipts(reader, params, json),
+        "debug_getRawTransaction" | "eth_getRawTransactionByHash" => {
+            transaction(reader, Some(TransactionId::Hash(params.required::<Word>(0)?.0)))?
+        }
+        "eth_getRawTransactionByBlockNumberAndIndex" | "eth_getRawTransactionByBlockHashAndIndex" => {
+            transaction(reader, indexed(reader, params)?)?
+        }
+        _ => return Err(RpcError::method_unknown(method)),
+    };
+    match bytes {
+        Some(bytes) => json.data(&bytes),
+        None => json.null(),
+    }
+    Ok(())
+}
+
+fn transaction<L: Lookup>(reader: &Reader<'_, L>, id: Option<TransactionId>) -> Result<Option<Vec<u8>>, RpcError> {
+    let Some(id) = id else { return Ok(None) };
+    Ok(reader.visible()?.transaction(id)?.map(|found| found.stored.raw.into()))
+}
+
+/// The block with the transactions that the viewer may read.
+fn block<L: Lookup>(reader: &Reader<'_, L>, block: &Block) -> Result<Vec<u8>, RpcError> {
+    if block.extras.uncles_hash().is_none() {
+        return Err(RpcError::server("the import has only the hashes of this block's uncles"));
+    }
+    let transactions = reader.visible()?.transactions(block)?;
+    let transactions: Vec<_> = transactions.iter().map(|(_, stored, _)| BlockItem(&stored.raw)).collect();
+    let mut parts: Vec<&dyn Encodable> = vec![&block.header, &transactions, &block.extras.uncles];
+    parts.extend(block.extras.withdrawals.as_ref().map(|withdrawals| withdrawals as &dyn Encodable));
+    let mut out = Vec::new();
+    alloy_rlp::encode_list::<_, dyn Encodable>(&parts, &mut out);
+    Ok(out)
+}
+
+/// Their purpose is to check a block's root, which needs all of them.
+fn receipts<L: Lookup>(reader: &Reader<'_, L>, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
+    reader.check_sees_all("debug_getRawReceipts")?;
+    let Some(block) = reader.block(params.required(0)?)? else {
+        json.null();
+        return Ok(());
+    };
+    let (visible, mut done) = (reader.visible()?, Ok(()));
+    json.list(|json| {
+        done = visible.receipts(&block, |VisibleReceipt { receipt, stored, .. }| {
+            let (raw, root) = (stored.unwrap_or_default().raw, trie::receipt_root(reader, &block, &receipt)?);
+            json.data(&receipt.encode_2718(&raw, root, &receipt.bloom()));
+            if super::is_too_large(json) { Err(super::too_large()) } else { Ok(()) }
+        });
+    });
+    done
+}

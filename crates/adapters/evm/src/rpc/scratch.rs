@@ -1,0 +1,111 @@
+//! A state in memory on top of a committed one, for calls, simulations and traces.
+
+use std::collections::BTreeMap;
+
+use alloy_consensus::Header;
+use alloy_eips::eip2935::HISTORY_STORAGE_ADDRESS;
+use alloy_primitives::{Address, B256, U256};
+use revm::DatabaseRef;
+use revm::database::WrapDatabaseRef;
+use revm::primitives::hardfork::SpecId;
+use revm::state::{AccountInfo, Bytecode, EvmState};
+use synod_kv::Lookup;
+
+use super::viewer::Viewer;
+use crate::error::StateError;
+use crate::live::parent_slot;
+use crate::settle::is_removed;
+use crate::store::Store;
+
+/// A committed state with changes, and without the balances that are hidden from the viewer.
+pub(super) struct Scratch<'a, L> {
+    pub(super) store: Store<'a, L>,
+    viewer: Viewer,
+    /// `None` for a removed account.
+    pub(super) accounts: BTreeMap<Address, Option<Changed>>,
+    /// The hashes of simulated blocks.
+    pub(super) block_hashes: BTreeMap<u64, B256>,
+}
+
+/// An account that differs from the committed one.
+#[derive(Default)]
+pub(super) struct Changed {
+    pub(super) info: AccountInfo,
+    pub(super) slots: BTreeMap<U256, U256>,
+    /// Whether other slots have their committed values, or are zero.
+    pub(super) keeps_storage: bool,
+}
+
+impl<'a, L: Lookup> Scratch<'a, L> {
+    pub(super) const fn new(store: Store<'a, L>, viewer: Viewer) -> Self {
+        Self { store, viewer, accounts: BTreeMap::new(), block_hashes: BTreeMap::new() }
+    }
+
+    /// The state as the EVM reads it.
+    pub(super) const fn database(&self) -> WrapDatabaseRef<&Self> {
+        WrapDatabaseRef(self)
+    }
+
+    /// The account at `address`, which exists from now on.
+    pub(super) fn change(&mut self, address: Address) -> Result<&mut Changed, StateError> {
+        if !self.accounts.contains_key(&address) {
+            let info = self.viewer.info(&self.store, address)?.unwrap_or_default();
+            self.accounts.insert(address, Some(Changed { info, slots: BTreeMap::new(), keeps_storage: true }));
+        }
+        Ok(self.accounts.entry(address).or_default().get_or_insert_default())
+    }
+
+    /// Keeps the changes of a run, like [`crate::settle`].
+    pub(super) fn commit(&mut self, state: EvmState) {
+        for (address, touched) in state.into_iter().filter(|(_, touched)| touched.is_touched()) {
+            let committed = || Some(Changed { keeps_storage: true, ..Changed::default() });
+            let account = self.accounts.entry(address).or_insert_with(committed);
+            if is_removed(&touched) {
+                *account = None;
+                continue;
+            }
+            let account = account.get_or_insert_default();
+            account.slots.extend(touched.changed_storage_slots().map(|(slot, value)| (*slot, value.present_value())));
+            account.info = touched.info;
+        }
+    }
+
+    /// Begins the live block with this header: the history contract gets the hash of its parent (EIP-2935).
+    pub(super) fn note_parent(&mut self, header: &Header, fork: SpecId) -> Result<(), StateError> {
+        if fork.is_enabled_in(SpecId::PRAGUE) && self.store.account(HISTORY_STORAGE_ADDRESS)?.is_some() {
+            self.change(HISTORY_STORAGE_ADDRESS)?.slots.insert(parent_slot(header), header.parent_hash.into());
+        }
+        Ok(())
+    }
+}
+
+impl<L: Lookup> DatabaseRef for Scratch<'_, L> {
+    type Error = StateError;
+
+    fn basic_ref(&self, address: Address) -> Result<Option<AccountInfo>, StateError> {
+        match self.accounts.get(&address) {
+            Some(changed) => Ok(changed.as_ref().map(|changed| changed.info.clone())),
+            None => self.viewer.info(&self.store, address),
+        }
+    }
+
+    /// New code needs no lookup, because its account contains it.
+    fn code_by_hash_ref(&self, code_hash: B256) -> Result<Bytecode, StateError> {
+        self.store.code(code_hash)
+    }
+
+    fn storage_ref(&self, address: Address, slot: U256) -> Result<U256, StateError> {
+        match self.accounts.get(&address) {
+            Some(Some(changed)) if changed.slots.contains_key(&slot) => Ok(changed.slots[&slot]),
+            Some(Some(Changed { keeps_storage: true, .. })) | None => self.store.slot(address, slot),
+            Some(_) => Ok(U256::ZERO),
+        }
+    }
+
+    fn block_hash_ref(&self, number: u64) -> Result<B256, StateError> {
+        match self.block_hashes.get(&number) {
+            Some(hash) => Ok(*hash),
+            None => Ok(self.store.ancestor(number)?.map_or(B256::ZERO, |ancestor| ancestor.hash)),
+        }
+    }
+}

@@ -1,0 +1,221 @@
+//! Ethereum's state trie (Yellow Paper, section 4.1), computed on demand.
+//!
+//! Nodes store no trie: it would take most of a transaction's time, and the ledger has its own receipts. For a small
+//! imported chain, they compute it from the whole state when a request needs a root or a proof.
+
+use std::collections::BTreeMap;
+
+use alloy_primitives::{Address, B256, KECCAK256_EMPTY, U256, keccak256};
+use alloy_trie::proof::ProofRetainer;
+use alloy_trie::{EMPTY_ROOT_HASH, HashBuilder, Nibbles, TrieAccount};
+use revm::primitives::hardfork::SpecId;
+use synod_kv::Lookup;
+use synod_types::Seqno;
+
+use super::error::RpcError;
+use super::json::Json;
+use super::methods::{SLOTS_MAX, tag};
+use super::params::{AddressParam, Params};
+use super::reader::Reader;
+use super::scratch::Scratch;
+use super::simulate::check_gas;
+use crate::account::{Account, word_decode};
+use crate::block::Block;
+use crate::error::StateError;
+use crate::hex;
+use crate::receipt::Receipt;
+
+/// The most accounts and slots of a state with a trie: some 50 ms of work.
+const TRIE_ENTRIES_MAX: usize = 20_000;
+
+/// The most accounts and slots that are read for the roots in the receipts of one block.
+const RECEIPT_ENTRIES_MAX: usize = 50_000;
+
+/// The work for hashing a key, or a leaf with its share of the branches.
+const LEAF_GAS: u64 = 1_000;
+
+/// The leaves of a state's tries, by the hashes of their keys.
+pub(super) struct StateTrie {
+    accounts: BTreeMap<B256, TrieAccount>,
+    storage: BTreeMap<Address, BTreeMap<B256, U256>>,
+}
+
+impl StateTrie {
+    /// The state before the ledger transaction `before`, or the latest one. `None` if the instance is live or too large.
+    pub(super) fn load<L: Lookup>(reader: &Reader<'_, L>, before: Option<Seqno>) -> Result<Option<Self>, RpcError> {
+        if reader.instance.is_live() || entries(reader) > TRIE_ENTRIES_MAX {
+            return Ok(None);
+        }
+        let (maps, before) = (reader.store.maps, before.unwrap_or(Seqno(u64::MAX)));
+        let read = |map| -> Result<_, RpcError> {
+            let entries = reader.store.view.state().entries_before(map, before).map_err(StateError::from)?;
+            spend(reader, entries.len())?;
+            Ok(entries)
+        };
+        let mut trie = Self { accounts: BTreeMap::new(), storage: BTreeMap::new() };
+        for (key, word) in read(&maps.storage)? {
+            let (address, slot) = key.as_slice().split_first_chunk::<20>().ok_or(StateError::Damaged("slot"))?;
+            trie.storage.entry(address.into()).or_default().insert(keccak256(slot), word_decode(word.as_slice())?);
+        }
+        for (key, record) in read(&maps.accounts)? {
+            let address = Address::try_from(key.as_slice()).map_err(|_| StateError::Damaged("address"))?;
+            let Account { nonce, balance, code_hash } = Account::decode(record.as_slice())?;
+            let storage_root = trie.storage.get(&address).map_or(Ok(EMPTY_ROOT_HASH), |slots| root(reader, slots))?;
+            let code_hash = code_hash.unwrap_or(KECCAK256_EMPTY);
+            trie.accounts.insert(keccak256(address), TrieAccount { nonce, balance, storage_root, code_hash });
+        }
+        Ok(Some(trie))
+    }
+
+    /// Applies all changes in `scratch`, which began with this state, and returns the root.
+    pub(super) fn update<L: Lookup>(
+        &mut self,
+        reader: &Reader<'_, L>,
+        scratch: &Scratch<'_, L>,
+    ) -> Result<B256, RpcError> {
+        for (address, changed) in &scratch.accounts {
+            spend(reader, 1 + changed.as_ref().map_or(0, |changed| changed.slots.len() / 2))?;
+            let Some(changed) = changed else {
+                self.accounts.remove(&keccak256(address));
+                continue;
+            };
+            let (account, slots) =
+                (self.accounts.entry(keccak256(address)).or_default(), self.storage.entry(*address).or_default());
+            if !changed.keeps_storage {
+                slots.clear();
+            }
+            if !changed.keeps_storage || !changed.slots.is_empty() {
+                slots.extend(changed.slots.iter().map(|(slot, word)| (keccak256(B256::from(*slot)), *word)));
+                slots.retain(|_, word| !word.is_zero());
+                account.storage_root = root(reader, slots)?;
+            }
+            let info = &changed.info;
+            (account.nonce, account.balance, account.code_hash) = (info.nonce, info.balance, info.code_hash);
+        }
+        root(reader, &self.accounts)
+    }
+}
+
+/// The state root in a receipt from before Byzantium. `None` for later ones, and if it is too much work or the import has only
+/// a part of the state.
+pub(super) fn receipt_root<L: Lookup>(
+    reader: &Reader<'_, L>,
+    block: &Block,
+    receipt: &Receipt,
+) -> Result<Option<B256>, RpcError> {
+    let has_status =
+        reader.instance.fork_at(block.header.number, block.header.timestamp).is_enabled_in(SpecId::BYZANTIUM);
+    if has_status
+        || entries(reader).saturating_mul(block.transactions as usize) > RECEIPT_ENTRIES_MAX
+        || reader.block_at(0)?.is_none()
+    {
+        return Ok(None);
+    }
+    let Some(seqno) = receipt.seqno else { return Ok(None) };
+    StateTrie::load(reader, Some(seqno.next()))?.map(|trie| root(reader, &trie.accounts)).transpose()
+}
+
+/// `eth_getProof` (EIP-1186).
+pub(super) fn get_proof<L: Lookup>(
+    reader: &Reader<'_, L>,
+    params: &Params<'_>,
+    json: &mut Json,
+) -> Result<(), RpcError> {
+    let (AddressParam(address), keys, id) = (params.required(0)?, params.required::<Vec<&str>>(1)?, tag(params, 2)?);
+    let slots: Option<Vec<U256>> = keys.iter().map(|key| hex::quantity(key)).collect();
+    let slots = slots.filter(|slots| slots.len() <= SLOTS_MAX);
+    let slots =
+        slots.ok_or_else(|| RpcError::invalid_params(format!("expected at most {SLOTS_MAX} slots in hexadecimal")))?;
+    if reader.instance.is_live() {
+        return Err(RpcError::server(
+            "live instances have no state trie; a receipt of the ledger proves a transaction",
+        ));
+    }
+    let too_large = || RpcError::limit(format!("proofs need a state of at most {TRIE_ENTRIES_MAX} accounts and slots"));
+    let mut trie = StateTrie::load(reader, reader.state(id)?.before)?.ok_or_else(too_large)?;
+    let (state_root, account_proof) = prove(reader, &trie.accounts, &[keccak256(address)])?;
+    if reader.block(id)?.is_none_or(|block| block.header.state_root != state_root) {
+        return Err(RpcError::server(
+            "the state does not match the block's root; the import may have only a part of it",
+        ));
+    }
+    let hashes: Vec<_> = slots.iter().map(|slot| keccak256(B256::from(*slot))).collect();
+    let storage = trie.storage.remove(&address).unwrap_or_default();
+    let (_, slot_proofs) = prove(reader, &storage, &hashes)?;
+    // geth shows zeros for the hashes of a missing account.
+    let missing = TrieAccount { storage_root: B256::ZERO, code_hash: B256::ZERO, ..TrieAccount::default() };
+    let account = trie.accounts.get(&keccak256(address)).unwrap_or(&missing);
+    json.object(|json| {
+        json.name("address").data(address.as_slice());
+        json.name("accountProof").array(account_proof.iter().flatten(), |json, node| json.data(node));
+        json.name("balance").quantity256(account.balance);
+        json.name("codeHash").data(account.code_hash.as_slice());
+        json.name("nonce").quantity(account.nonce);
+        json.name("storageHash").data(account.storage_root.as_slice());
+        json.name("storageProof").array(0..slots.len(), |json, at| {
+            json.object(|json| {
+                // A key keeps its form: a word, or a quantity.
+                let (is_word, key) = (keys[at].len() == 66, json.name("key"));
+                if is_word {
+                    key.data(&slots[at].to_be_bytes::<32>())
+                } else {
+                    key.quantity256(slots[at])
+                }
+                json.name("value").quantity256(storage.get(&hashes[at]).copied().unwrap_or_default());
+                json.name("proof").array(&slot_proofs[at], |json, node| json.data(node));
+            });
+        });
+    });
+    Ok(())
+}
+
+fn root<L: Lookup>(
+    reader: &Reader<'_, L>,
+    leaves: &BTreeMap<B256, impl alloy_rlp::Encodable>,
+) -> Result<B256, RpcError> {
+    Ok(build(reader, HashBuilder::default(), leaves)?.root())
+}
+
+/// The nodes on the path to a key.
+type Proof = Vec<alloy_primitives::Bytes>;
+
+/// The root, and the proof of each key.
+fn prove<L: Lookup>(
+    reader: &Reader<'_, L>,
+    leaves: &BTreeMap<B256, impl alloy_rlp::Encodable>,
+    keys: &[B256],
+) -> Result<(B256, Vec<Proof>), RpcError> {
+    // Each node is compared with each key.
+    spend(reader, leaves.len() * keys.len() / 50)?;
+    let paths: Vec<_> = keys.iter().map(Nibbles::unpack).collect();
+    let retainer = ProofRetainer::new(paths.clone());
+    let mut builder = build(reader, HashBuilder::default().with_proof_retainer(retainer), leaves)?;
+    let (root, nodes) = (builder.root(), builder.take_proof_nodes());
+    // A node that is shorter than a hash is part of its parent.
+    let proof = |path| {
+        let nodes = nodes.matching_nodes_sorted(path).into_iter();
+        nodes.map(|(_, node)| node).filter(|node| node.len() >= size_of::<B256>()).collect()
+    };
+    Ok((root, paths.iter().map(proof).collect()))
+}
+
+fn build<L: Lookup>(
+    reader: &Reader<'_, L>,
+    mut builder: HashBuilder,
+    leaves: &BTreeMap<B256, impl alloy_rlp::Encodable>,
+) -> Result<HashBuilder, RpcError> {
+    spend(reader, leaves.len())?;
+    leaves.iter().for_each(|(key, value)| builder.add_leaf(Nibbles::unpack(key), &alloy_rlp::encode(value)));
+    Ok(builder)
+}
+
+/// The number of accounts and slots in the latest state.
+fn entries<L: Lookup>(reader: &Reader<'_, L>) -> usize {
+    let (state, maps) = (reader.store.view.state(), reader.store.maps);
+    state.len(&maps.accounts) + state.len(&maps.storage)
+}
+
+fn spend<L: Lookup>(reader: &Reader<'_, L>, leaves: usize) -> Result<(), RpcError> {
+    reader.spend_gas(leaves as u64 * LEAF_GAS);
+    check_gas(reader)
+}

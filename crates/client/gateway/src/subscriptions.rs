@@ -1,0 +1,183 @@
+//! `eth_subscribe`: `newHeads` and `logs`, each exactly once and in order.
+//!
+//! One task for each instance polls the nodes for new headers, and all subscriptions share them. A subscription to logs then
+//! queries the nodes with its own login, so the rules for reading apply as for `eth_getLogs`.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use serde_json::value::RawValue;
+use synod_client::Client;
+use tokio::sync::broadcast;
+use tokio::sync::broadcast::error::RecvError;
+
+use crate::filters::{
+    BLOCKS_AT_ONCE, Criteria, INVALID_PARAMS, RpcError, Upstream, checked_criteria, new_logs, parameter,
+};
+use crate::forward::LIMIT_EXCEEDED;
+use crate::quota::{Permit, Quota};
+
+/// The time between two polls of the nodes for subscriptions, and so the longest delay of a notification.
+const POLL_EVERY: Duration = Duration::from_millis(100);
+
+/// How many polls with new blocks a subscriber may be behind: at least 25 seconds.
+const POLLS_BEHIND_MAX: usize = 256;
+
+/// The most subscriptions of a gateway. Each one to logs may query the nodes after every poll.
+const SUBSCRIPTIONS_MAX: usize = 2_048;
+
+/// A subscription counts once more for each of these many bytes of its criteria.
+const CRITERIA_BYTES: usize = 16 << 10;
+
+/// What the subscriptions of a gateway share.
+#[derive(Clone)]
+pub(crate) struct Subscriptions {
+    /// By instance. A task serves each entry.
+    feeds: Arc<Mutex<HashMap<String, broadcast::Sender<Arc<Blocks>>>>>,
+    quota: Quota,
+}
+
+/// The blocks that one poll has found.
+struct Blocks {
+    last: u64,
+    headers: Vec<Box<RawValue>>,
+}
+
+/// One subscription.
+pub(crate) struct Subscription {
+    kind: Kind,
+    feed: broadcast::Receiver<Arc<Blocks>>,
+    /// The last block that was reported, and the last one in the feed.
+    reported: u64,
+    head: u64,
+    _permit: Permit,
+}
+
+enum Kind {
+    /// With the headers that were not reported yet.
+    Heads(Vec<Box<RawValue>>),
+    Logs(Criteria),
+    /// Never notifies, because transactions are committed before anything can be read of them.
+    Pending,
+}
+
+/// Why a subscription cannot continue. A close frame has room for 123 bytes.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Ended {
+    #[error("the client reads notifications too slowly")]
+    TooSlow,
+    #[error("a block has more logs than fit into one response; use narrower criteria")]
+    TooLarge,
+    #[error("the login has ended, or does not allow the subscription any more")]
+    Refused,
+}
+
+impl Subscriptions {
+    pub(crate) fn new() -> Self {
+        Self { feeds: Arc::default(), quota: Quota::new(SUBSCRIPTIONS_MAX) }
+    }
+
+    /// Begins a subscription after the latest block.
+    pub(crate) async fn subscribe(
+        &self,
+        upstream: Upstream<'_>,
+        user: Option<&str>,
+        params: &str,
+    ) -> Result<Subscription, RpcError> {
+        let kind = match parameter::<String>(params, 0)?.as_str() {
+            "newHeads" => Kind::Heads(Vec::new()),
+            "logs" => {
+                let filter = parameter::<Option<_>>(params, 1)?.unwrap_or_default();
+                Kind::Logs(Criteria { from: None, to: None, ..checked_criteria(upstream, filter).await? })
+            }
+            "newPendingTransactions" | "syncing" => Kind::Pending,
+            _ => return Err(RpcError::new(INVALID_PARAMS, "unknown subscription: use newHeads or logs")),
+        };
+        let permit = self.quota.take(user, 1 + params.len() / CRITERIA_BYTES);
+        let _permit = permit.ok_or_else(|| RpcError::new(LIMIT_EXCEEDED, "too many subscriptions: end unused ones"))?;
+        let instance = upstream.endpoint.split('/').next().unwrap_or_default();
+        // Joining first leaves no gap between the head and the feed. A new feed needs the head, though.
+        let joined = self.feeds().get(instance).map(broadcast::Sender::subscribe);
+        let head = upstream.head().await?;
+        let feed = joined.unwrap_or_else(|| self.join(upstream.client, instance, head));
+        Ok(Subscription { kind, feed, reported: head, head, _permit })
+    }
+
+    fn join(&self, client: &Client, instance: &str, head: u64) -> broadcast::Receiver<Arc<Blocks>> {
+        let start = || {
+            let feed = broadcast::Sender::new(POLLS_BEHIND_MAX);
+            tokio::spawn(self.clone().poll(client.clone(), instance.to_owned(), head, feed.clone()));
+            feed
+        };
+        self.feeds().entry(instance.to_owned()).or_insert_with(start).subscribe()
+    }
+
+    /// Feeds the blocks after `last` until no subscription is left.
+    async fn poll(self, client: Client, instance: String, mut last: u64, feed: broadcast::Sender<Arc<Blocks>>) {
+        let upstream = Upstream { client: &client, endpoint: &instance };
+        loop {
+            tokio::time::sleep(POLL_EVERY).await;
+            {
+                let mut feeds = self.feeds();
+                if feed.receiver_count() == 0 {
+                    feeds.remove(&instance);
+                    return;
+                }
+            }
+            // After an error, the next poll tries again.
+            if let Ok(head) = upstream.head().await
+                && head > last
+                && let Ok(headers) = upstream.headers(last + 1, head.min(last.saturating_add(BLOCKS_AT_ONCE))).await
+            {
+                last += headers.len() as u64;
+                let _ = feed.send(Arc::new(Blocks { last, headers }));
+            }
+        }
+    }
+
+    fn feeds(&self) -> MutexGuard<'_, HashMap<String, broadcast::Sender<Arc<Blocks>>>> {
+        self.feeds.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Subscription {
+    /// Waits for new blocks.
+    pub(crate) async fn wait(&mut self) -> Result<(), Ended> {
+        match &mut self.kind {
+            Kind::Pending => std::future::pending().await,
+            Kind::Heads(headers) => {
+                let blocks = self.feed.recv().await.map_err(|_| Ended::TooSlow)?;
+                let count = blocks.last.saturating_sub(self.reported).min(blocks.headers.len() as u64);
+                self.reported = self.reported.max(blocks.last);
+                *headers = blocks.headers[blocks.headers.len() - count as usize..].to_vec();
+            }
+            Kind::Logs(_) => {
+                while self.reported >= self.head || !self.feed.is_empty() {
+                    match self.feed.recv().await {
+                        Ok(blocks) => self.head = blocks.last,
+                        Err(RecvError::Lagged(_)) => {}
+                        Err(RecvError::Closed) => return Err(Ended::TooSlow),
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The results of the notifications for these blocks.
+    pub(crate) async fn results(&mut self, upstream: Upstream<'_>) -> Result<Vec<Box<RawValue>>, Ended> {
+        match &mut self.kind {
+            Kind::Pending => Ok(Vec::new()),
+            Kind::Heads(headers) => Ok(std::mem::take(headers)),
+            Kind::Logs(criteria) => match new_logs(upstream, criteria, &mut self.reported, self.head).await {
+                Ok(logs) => serde_json::from_str(&logs).map_err(|_| Ended::Refused),
+                Err(error) if error.is_temporary() => {
+                    tokio::time::sleep(POLL_EVERY).await;
+                    Ok(Vec::new())
+                }
+                Err(error) => Err(if error.is_limit() { Ended::TooLarge } else { Ended::Refused }),
+            },
+        }
+    }
+}

@@ -1,0 +1,268 @@
+//! JSON-RPC over WebSocket (RFC 6455), at the same URLs as over HTTP, and with [subscriptions](crate::subscriptions).
+//!
+//! Requests run concurrently. The user's access token is checked again for each request and each notification, so a connection
+//! gives no more access than its token.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::{SinkExt as _, Stream, StreamExt as _};
+use hyper::StatusCode;
+use hyper::header::{self, HeaderMap, HeaderValue};
+use hyper::upgrade::OnUpgrade;
+use hyper_util::rt::TokioIo;
+use serde_json::value::RawValue;
+use synod_types::limits::REQUEST_BODY_BYTES_MAX;
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+use tokio_tungstenite::WebSocketStream;
+use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
+use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
+use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig};
+use tokio_tungstenite::tungstenite::{Error, Message};
+
+use crate::GatewayState;
+use crate::batch::member;
+use crate::endpoint::endpoint;
+use crate::filters::{Upstream, parameter};
+use crate::item::Item;
+use crate::quota::Permit;
+use crate::server::{self, Answer, BODY_TIME_MAX, CONNECTIONS_MAX, ETHEREUM_PATHS, refusal, refused_answer, text};
+use crate::subscriptions::{Ended, Subscription};
+use crate::users::Refused;
+
+/// The most WebSockets of a gateway. They stay open, so they get only half of its connections.
+pub(crate) const WEBSOCKETS_MAX: usize = CONNECTIONS_MAX / 2;
+
+/// The most requests in flight on one WebSocket. Further ones wait in the socket.
+const WEBSOCKET_REQUESTS_MAX: usize = 32;
+
+/// The time between pings. A connection ends if nothing arrives for twice as long.
+const PING_EVERY: Duration = Duration::from_secs(30);
+
+/// The pause after a control frame. Pongs wait in memory, so a client must not get them faster.
+const CONTROL_PAUSE: Duration = Duration::from_millis(10);
+
+const SUBSCRIBE: &str = "eth_subscribe";
+const UNSUBSCRIBE: &str = "eth_unsubscribe";
+
+/// A WebSocket whose handshake is not complete.
+pub(crate) struct Upgrade {
+    upgrading: OnUpgrade,
+    caller: Caller,
+    _permit: Permit,
+}
+
+/// What the handshake has said about the client.
+struct Caller {
+    headers: HeaderMap,
+    path: String,
+    endpoint: String,
+}
+
+/// The response to a handshake.
+pub(crate) fn accept(
+    state: &GatewayState,
+    upgrading: OnUpgrade,
+    headers: &HeaderMap,
+    path: &str,
+) -> Result<(Answer, Upgrade), Box<Answer>> {
+    let (user, _, rest) = server::authenticate(state, headers, path).map_err(refusal)?;
+    let endpoint = endpoint(rest, headers).ok_or_else(|| text(StatusCode::NOT_FOUND, ETHEREUM_PATHS))?;
+    let key = headers.get(header::SEC_WEBSOCKET_KEY);
+    let key = key.filter(|_| headers.get(header::SEC_WEBSOCKET_VERSION).is_some_and(|version| version == "13"));
+    let key = key.ok_or_else(|| text(StatusCode::BAD_REQUEST, "use version 13 of WebSocket\n"))?;
+    let permit = state.websockets.take(user.as_ref().map(|user| &*user.subject), 1);
+    let _permit = permit.ok_or_else(|| text(StatusCode::TOO_MANY_REQUESTS, "too many open WebSockets\n"))?;
+    let mut answer = text(StatusCode::SWITCHING_PROTOCOLS, "");
+    *answer.headers_mut() = HeaderMap::from_iter([
+        (header::CONNECTION, HeaderValue::from_static("upgrade")),
+        (header::UPGRADE, HeaderValue::from_static("websocket")),
+        (header::SEC_WEBSOCKET_ACCEPT, derive_accept_key(key.as_bytes()).try_into().expect("base64 is a valid value")),
+    ]);
+    Ok((
+        answer,
+        Upgrade { upgrading, caller: Caller { headers: headers.clone(), path: path.into(), endpoint }, _permit },
+    ))
+}
+
+impl Upgrade {
+    /// Serves the connection until it ends.
+    pub(crate) async fn serve(self, state: Arc<GatewayState>) -> Option<()> {
+        let size_max = Some(REQUEST_BODY_BYTES_MAX);
+        let config =
+            WebSocketConfig::default().read_buffer_size(4 << 10).max_message_size(size_max).max_frame_size(size_max);
+        let stream = TokioIo::new(self.upgrading.await.ok()?);
+        let (mut sink, source) = WebSocketStream::from_raw_socket(stream, Role::Server, Some(config)).await.split();
+        let (out, mut outgoing) = mpsc::channel(1);
+        let connection = Arc::new(Connection {
+            state,
+            caller: self.caller,
+            out,
+            subscriptions: Mutex::default(),
+            turn: Default::default(),
+        });
+        let write = async {
+            let mut pings = tokio::time::interval_at(tokio::time::Instant::now() + PING_EVERY, PING_EVERY);
+            loop {
+                let message = tokio::select! {
+                    message = outgoing.recv() => message?,
+                    _ = pings.tick() => match connection.has_user() {
+                        true => Message::Ping(Bytes::new()),
+                        false => close(&Ended::Refused),
+                    },
+                };
+                let is_last = message.is_close();
+                timeout(BODY_TIME_MAX, sink.send(message)).await.ok()?.ok().filter(|()| !is_last)?;
+            }
+        };
+        tokio::select! {
+            ended = write => ended,
+            ended = Arc::clone(&connection).read(source) => ended,
+        }
+    }
+}
+
+struct Connection {
+    state: Arc<GatewayState>,
+    caller: Caller,
+    out: mpsc::Sender<Message>,
+    /// By ID. A subscription ends when its entry is dropped.
+    subscriptions: Mutex<HashMap<String, oneshot::Sender<()>>>,
+    /// One subscription at a time queries the nodes and holds results, which may take megabytes.
+    turn: tokio::sync::Mutex<()>,
+}
+
+/// A subscription whose ID the client is about to get.
+struct Started {
+    name: String,
+    subscription: Subscription,
+    cancelled: oneshot::Receiver<()>,
+}
+
+impl Connection {
+    /// Dropping this future ends all requests and subscriptions.
+    async fn read(self: Arc<Self>, mut source: impl Stream<Item = Result<Message, Error>> + Unpin) -> Option<()> {
+        let (mut requests, mut subscriptions) = (JoinSet::new(), JoinSet::new());
+        loop {
+            tokio::select! {
+                message = timeout(2 * PING_EVERY, source.next()), if requests.len() < WEBSOCKET_REQUESTS_MAX => {
+                    let message = message.ok()??.ok()?;
+                    if message.is_text() || message.is_binary() {
+                        requests.spawn(Arc::clone(&self).respond(message.into_data()));
+                    } else {
+                        tokio::time::sleep(CONTROL_PAUSE).await;
+                    }
+                }
+                Some(responded) = requests.join_next() => {
+                    if let Some(started) = responded.ok()? {
+                        subscriptions.spawn(Arc::clone(&self).notify(started));
+                    }
+                }
+                Some(_) = subscriptions.join_next() => {}
+            }
+        }
+    }
+
+    /// Responds to one message. A new subscription must not notify before this response.
+    async fn respond(self: Arc<Self>, body: Bytes) -> Option<Started> {
+        let (answer, started, _permit) = match self.answer(body.clone()).await {
+            Ok(answered) => answered,
+            Err(refused) => (refused_answer(&body, &refused), None, None),
+        };
+        drop(body);
+        if !answer.is_empty() {
+            self.out.send(Message::Text(answer.try_into().ok()?)).await.ok()?;
+        }
+        started
+    }
+
+    async fn answer(&self, body: Bytes) -> Result<(Bytes, Option<Started>, Option<Permit>), Refused> {
+        let (state, Caller { headers, path, endpoint }) = (&self.state, &self.caller);
+        let (user, permit, _) = server::authenticate(state, headers, path)?;
+        let (answer, started) = match serde_json::from_slice(&body).map(Item::read) {
+            Ok(Item::Call { id: Some(id), method, params }) if method == SUBSCRIBE => {
+                user.as_ref().map_or(Ok(()), |user| user.check(endpoint, &body))?;
+                let (user, params) = (user.as_ref().map(|user| &*user.subject), params.map_or("[]", RawValue::get));
+                match state.subscriptions.subscribe(self.upstream(), user, params).await {
+                    Ok(subscription) => {
+                        let started = self.register(subscription);
+                        (member(id.get(), Ok(format!("\"{}\"", started.name))).into(), Some(started))
+                    }
+                    Err(error) => (member(id.get(), Err(error)).into(), None),
+                }
+            }
+            Ok(Item::Call { id: Some(id), method, params }) if method == UNSUBSCRIBE => {
+                let name = parameter::<String>(params.map_or("[]", RawValue::get), 0);
+                let existed = name.map(|name| self.subscriptions().remove(&name).is_some().to_string());
+                (member(id.get(), existed).into(), None)
+            }
+            _ => (server::json_rpc(user.as_ref(), endpoint, body.clone(), state).await?.into_body(), None),
+        };
+        Ok((answer, started, permit))
+    }
+
+    fn register(&self, subscription: Subscription) -> Started {
+        let name = alloy_primitives::hex::encode_prefixed(synod_crypto::random_bytes::<16>());
+        let (cancel, cancelled) = oneshot::channel();
+        self.subscriptions().insert(name.clone(), cancel);
+        Started { name, subscription, cancelled }
+    }
+
+    /// Sends notifications. If one would be missing, it closes the connection: JSON-RPC has no other way to say so.
+    async fn notify(self: Arc<Self>, Started { name, mut subscription, cancelled }: Started) {
+        let run = async {
+            loop {
+                subscription.wait().await?;
+                let _turn = self.turn.lock().await;
+                let results = subscription.results(self.upstream()).await?;
+                self.check_access()?;
+                for result in results {
+                    let params = format!(r#"{{"subscription":"{name}","result":{result}}}"#);
+                    let text = format!(r#"{{"jsonrpc":"2.0","method":"eth_subscription","params":{params}}}"#);
+                    self.out.send(text.into()).await.map_err(|_| Ended::TooSlow)?;
+                }
+            }
+        };
+        let ended: Result<(), Ended> = tokio::select! {
+            biased;
+            _ = cancelled => Ok(()),
+            ended = run => ended,
+        };
+        if let Err(ended) = ended {
+            // The connection may have ended already.
+            let _ = self.out.send(close(&ended)).await;
+        }
+    }
+
+    /// Whether the token is still valid.
+    fn has_user(&self) -> bool {
+        self.state.users.as_ref().is_none_or(|users| users.user(&self.caller.headers, &self.caller.path).is_ok())
+    }
+
+    fn check_access(&self) -> Result<(), Ended> {
+        let (Some(users), Caller { headers, path, endpoint }) = (&self.state.users, &self.caller) else {
+            return Ok(());
+        };
+        let request = format!(r#"{{"method":"{SUBSCRIBE}"}}"#);
+        users
+            .user(headers, path)
+            .and_then(|(user, _)| user.check(endpoint, request.as_bytes()))
+            .map_err(|_| Ended::Refused)
+    }
+
+    fn upstream(&self) -> Upstream<'_> {
+        Upstream { client: &self.state.client, endpoint: &self.caller.endpoint }
+    }
+
+    fn subscriptions(&self) -> MutexGuard<'_, HashMap<String, oneshot::Sender<()>>> {
+        self.subscriptions.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn close(ended: &Ended) -> Message {
+    Message::Close(Some(CloseFrame { code: CloseCode::Policy, reason: ended.to_string().into() }))
+}

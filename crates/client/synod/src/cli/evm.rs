@@ -1,0 +1,34 @@
+//! The options of `synod evm`.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+
+use super::NetworkArgs;
+
+/// The commands for Ethereum instances.
+#[derive(Debug, Subcommand)]
+pub enum EvmCommand {
+    /// Import the history and the state of another chain; print the proposal that continues it.
+    ///
+    /// The nodes execute every block, and verify the final state. The instance is read-only until members accept the proposal.
+    /// With --json: {"instance", "blocks", "transactions", "head", "proposal"}.
+    Import(EvmImportArgs),
+}
+
+/// The chain to import.
+#[derive(Debug, Args)]
+pub struct EvmImportArgs {
+    /// The network.
+    #[command(flatten)]
+    pub network: NetworkArgs,
+    /// The chain's genesis.json, in the form of geth.
+    #[arg(long, value_name = "FILE")]
+    pub genesis: PathBuf,
+    /// Its blocks from number 0 or 1 on, as `geth export` writes them.
+    #[arg(long, value_name = "FILE")]
+    pub chain: PathBuf,
+    /// The name of the new instance. Each name can be used once.
+    #[arg(long, value_name = "NAME", default_value = "imported")]
+    pub instance: String,
+}
