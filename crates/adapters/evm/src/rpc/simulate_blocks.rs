@@ -55,7 +55,7 @@ const NONCE_TOO_HIGH: i64 = -38011;
 const FEE_TOO_LOW: i64 = -38012;
 const INTRINSIC_GAS: i64 = -38013;
 const INSUFFICIENT_FUNDS: i64 = -38014;
-const BLOCK_FULL: i64 = -38015;
+const BLOCK_GAS_EXCEEDED: i64 = -38015;
 const NUMBER_ORDER: i64 = -38020;
 const TIME_ORDER: i64 = -38021;
 const INIT_CODE_SIZE: i64 = -38025;
@@ -256,7 +256,7 @@ impl<L: Lookup> Simulator<'_, '_, L> {
         let asked = object.gas.map_or(room, |Quantity64(gas)| gas);
         if asked > room {
             return Err(RpcError::new(
-                BLOCK_FULL,
+                BLOCK_GAS_EXCEEDED,
                 format!("block gas limit reached: remaining: {room}, required: {asked}"),
             ));
         }
