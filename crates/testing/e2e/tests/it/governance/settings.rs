@@ -17,10 +17,15 @@ fn members_can_add_a_chain_and_adopt_a_fork() {
     let accounts: Value = serde_json::from_slice(&fs::read(world.sandbox.dir.join("accounts.json")).unwrap()).unwrap();
     let [address, key] = ["address", "private_key"].map(|field| accounts[0][field].as_str().unwrap().to_owned());
     let create = ["send", "--json", "--private-key", &key, "--create", COUNT_LEADING_ZEROS];
-    let first = settings(&world);
+    let set_adapter = "[[action]]\naction = 'set_adapter'\nname = 'evm'\nsettings_file = 'evm.json'\n";
+    let mut first = settings(&world);
+    first["instances"].as_array_mut().unwrap().push(json!({"name": "early", "chain_id": 4241, "fork": "prague"}));
+    propose_file(&world, &first);
+    world.decide(set_adapter);
+    wait_until("the early chain answers", || chain_id(&world.sandbox, "early"));
     assert_eq!(chain_id(&world.sandbox, ""), Some("79663".into()));
     assert_eq!(chain_id(&world.sandbox, "second"), None);
-    assert_ne!(cast(&world.sandbox, "", &create).status, 0, "it cannot be estimated under the first fork");
+    assert_ne!(cast(&world.sandbox, "early", &create).status, 0, "it cannot be estimated under the first fork");
 
     // Invalid changes are refused before the vote, with the adapter's reasons.
     let mut other = first.clone();
@@ -35,11 +40,11 @@ fn members_can_add_a_chain_and_adopt_a_fork() {
     }
 
     let mut second = first;
-    second["instances"][0]["fork"] = json!("osaka");
+    second["instances"][1]["fork"] = json!("osaka");
     let alloc = json!({&address: {"balance": "0x2a"}});
     second["instances"].as_array_mut().unwrap().push(json!({"name": "second", "chain_id": 4242, "alloc": alloc}));
     propose_file(&world, &second);
-    world.decide("[[action]]\naction = 'set_adapter'\nname = 'evm'\nsettings_file = 'evm.json'\n");
+    world.decide(set_adapter);
     assert_eq!(settings(&world), second);
     wait_until("the second chain answers", || chain_id(&world.sandbox, "second").filter(|id| id == "4242"));
     let words =
@@ -48,8 +53,8 @@ fn members_can_add_a_chain_and_adopt_a_fork() {
     let sent =
         cast(&world.sandbox, "second", &["send", "--json", "--private-key", &key, "--value", "2", &other_address()]);
     assert_eq!(sent.succeeded().json()["status"], "0x1");
-    assert_eq!(cast(&world.sandbox, "", &create).succeeded().json()["status"], "0x1", "under the later fork");
-    assert_eq!(words("", &["nonce", &address]), "1");
+    assert_eq!(cast(&world.sandbox, "early", &create).succeeded().json()["status"], "0x1", "under the later fork");
+    assert_eq!(words("early", &["nonce", &address]), "1");
 
     let stopped = world.sandbox.stop();
     for node in 1..=3 {
