@@ -122,7 +122,7 @@ mod tests {
     #[test]
     fn only_damage_removes_a_file() {
         let content = synod_payloads::Content { digest: sha256(&[b"only copy"]), size: 9, holders: BTreeSet::new() };
-        let record = [ActorId::default().to_bytes(), content.to_bytes(), Digest([1; 32]).to_bytes(), vec![0]].concat();
+        let record = [ActorId::default().to_bytes(), content.to_bytes(), vec![0], Digest([1; 32]).to_bytes()].concat();
         let (record, disk) = (Record::from_bytes(&record).unwrap(), Arc::<Disk>::default());
         let store = Store::new(Arc::clone(&disk) as _);
         store.write(7, &record, b"only copy").unwrap();
