@@ -24,6 +24,7 @@ mod manager_port;
 mod payloads;
 mod peer;
 mod pool;
+mod read_time;
 mod scratch;
 mod serving;
 mod sessions;

@@ -1,6 +1,7 @@
 //! Thread pools for long plans and reads.
 //!
 //! Plans and reads have separate pools, so that heavy reads do not delay writes. Governance and evidence have their own.
+//! Reads beyond an actor's [allowance](crate::read_time) run in a pool with low priority.
 //! In a pool, actors take turns, and no actor can occupy all threads ([`FairQueue`]). Each connection has only a few jobs
 //! in a pool at once, so that the actor's other connections do not wait long. Jobs of cancelled requests are skipped.
 
@@ -15,12 +16,17 @@ use tokio::sync::oneshot;
 use crate::client::purpose::Purpose;
 use crate::fair_queue::FairQueue;
 use crate::lock::Lock;
+use crate::read_time::ReadTime;
 
 /// The thread pools of a node.
 pub struct Pools {
     plans: Pool,
     reads: Pool,
     governance: Pool,
+    /// The pool for reads that `read_time` does not allow in `reads`.
+    pub background: Pool,
+    /// What each actor may still use of `reads`.
+    pub read_time: ReadTime,
     /// The pool for evidence that clients request. A processor makes one report at a time, which may take seconds, and peers need
     /// reports too. With one thread, clients delay a peer by one report at most.
     pub reports: Pool,
@@ -40,6 +46,8 @@ impl Pools {
             plans: Pool::start("plan", plan_threads())?,
             reads: Pool::start("read", READ_THREADS)?,
             governance: Pool::start("governance", GOVERNANCE_THREADS)?,
+            background: Pool::start_with("background", READ_THREADS, lower_priority)?,
+            read_time: ReadTime::default(),
             reports: Pool::start("report", 1)?,
             hellos: Pool::start("hellos", 1)?,
             payloads: Pool::start("payloads", 1)?,
@@ -83,6 +91,11 @@ struct Jobs {
 
 impl Pool {
     fn start(name: &str, threads: usize) -> io::Result<Self> {
+        Self::start_with(name, threads, || ())
+    }
+
+    /// Each thread calls `prepare` before its first job.
+    fn start_with(name: &str, threads: usize, prepare: fn()) -> io::Result<Self> {
         // Leave one thread free for other actors.
         let waiting = FairQueue::new((threads - 1).max(1));
         let pool = Self(Arc::new(Queue {
@@ -91,7 +104,10 @@ impl Pool {
         }));
         for _ in 0..threads {
             let queue = Arc::clone(&pool.0);
-            thread::Builder::new().name(name.into()).spawn(move || queue.work())?;
+            thread::Builder::new().name(name.into()).spawn(move || {
+                prepare();
+                queue.work();
+            })?;
         }
         Ok(pool)
     }
@@ -178,6 +194,18 @@ impl synod_kv::Timer for PoolTimer {
     }
 }
 
+/// Lowers the priority of this thread. Only Linux has priorities for threads; elsewhere, the call would affect the whole node.
+fn lower_priority() {
+    if cfg!(target_os = "linux") {
+        // Without it, the reads still run, and only take more time from others.
+        let _ = rustix::process::nice(BACKGROUND_NICENESS);
+    }
+}
+
+/// Beside a busy thread of normal priority, a thread with this niceness gets a tenth of the time. So a read of one second still ends
+/// before its client gives up.
+const BACKGROUND_NICENESS: i32 = 10;
+
 /// One planning thread per core, and one more that the busiest actor cannot occupy.
 fn plan_threads() -> usize {
     thread::available_parallelism().map_or(1, usize::from).min(PLAN_CORES_MAX) + 1
@@ -186,7 +214,7 @@ fn plan_threads() -> usize {
 /// Cores used for plans: more would verify signatures faster than a leader executes transactions.
 const PLAN_CORES_MAX: usize = 16;
 
-/// Reading threads: each may hold several copies of the largest response.
+/// Reading threads of each priority: each may hold several copies of the largest response.
 const READ_THREADS: usize = 3;
 
 /// Governance threads: members use them only occasionally.

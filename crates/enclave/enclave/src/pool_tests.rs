@@ -59,3 +59,12 @@ fn actors_with_many_jobs_do_not_delay_others() {
     drop((done, release));
     assert_eq!(log.iter().collect::<Vec<_>>(), ["one", "other", "two", "three"]);
 }
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn only_the_background_has_low_priority() {
+    let niceness = || rustix::process::getpriority_process(None).unwrap();
+    let (pools, normal) = (Pools::start().unwrap(), niceness());
+    assert_eq!(pools.background.run(ACTOR, (), niceness).await, Some((normal + BACKGROUND_NICENESS).min(19)));
+    assert_eq!(pools.reads(Purpose::Applications).run(ACTOR, (), niceness).await, Some(normal));
+}

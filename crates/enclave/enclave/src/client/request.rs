@@ -29,6 +29,7 @@ use crate::client::governance::watch::Watch;
 use crate::client::http::error::Failure;
 use crate::client::http::head::ReadOptions;
 use crate::client::http::response::Response;
+use crate::client::purpose::Purpose;
 use crate::client::quota::Permit;
 use crate::client::router::{PayloadRoute, Route, route};
 use crate::client::service::Service;
@@ -320,7 +321,13 @@ impl Exchange {
         if is_quick && let Some(reply) = without_disk(|budget| finish(service, budget)) {
             return Ok(Response { reply, txid: Some(txid) });
         }
-        self.read_in_pool(Some(txid), move |service| (finish(service, &budget()), txid)).await
+        let read = move |service: &Service| (finish(service, &budget()), txid);
+        if takes_long {
+            self.read_in_pool(Some(txid), read).await
+        } else {
+            // The response to writes is a part of them, and needs no allowance.
+            self.read_in(service.pools.reads(self.connection.purpose), Some(txid), read).await
+        }
     }
 
     /// Reads the adapter's state.
@@ -371,17 +378,30 @@ impl Exchange {
         self.connection.answers.may_read(self.number)
     }
 
-    /// Reads in the thread pool, unless the actor's unread responses use up its quota by then. `committed` is the
-    /// transaction that committed the request, if it was a write.
+    /// Reads in the thread pool, or in the background if the actor has used up its allowance.
     async fn read_in_pool(
         &self,
         committed: Option<TxId>,
         read: impl FnOnce(&Service) -> (Reply, TxId) + Send + 'static,
     ) -> Result<Response, Failed> {
-        let Connection { service, purpose, .. } = &*self.connection;
-        self.read_in(service.pools.reads(*purpose), committed, read).await
+        let (pools, purpose) = (&self.connection.service.pools, self.connection.purpose);
+        if purpose == Purpose::Governance {
+            return self.read_in(pools.reads(purpose), committed, read).await;
+        }
+        let Some(permit) = pools.read_time.foreground(Instant::now(), self.actor.id) else {
+            return self.read_in(&pools.background, committed, read).await;
+        };
+        let charged = move |service: &Service| {
+            let began = Instant::now();
+            let response = read(service);
+            permit.charge(Instant::now(), began.elapsed());
+            response
+        };
+        self.read_in(pools.reads(purpose), committed, charged).await
     }
 
+    /// Reads in `pool`, unless the actor's unread responses use up its quota by then. `committed` is the
+    /// transaction that committed the request, if it was a write.
     async fn read_in(
         &self,
         pool: &Pool,
