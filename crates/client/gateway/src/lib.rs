@@ -253,6 +253,8 @@ struct GatewayState {
     filters: Filters,
     subscriptions: subscriptions::Subscriptions,
     websockets: quota::Quota,
+    /// The requests on WebSockets that overlap an earlier one.
+    concurrent_requests: quota::Quota,
     /// Transactions that wait for earlier ones.
     pool: Pool,
     /// The number of requests so far.
@@ -270,6 +272,7 @@ impl GatewayState {
             filters: Filters::default(),
             subscriptions: subscriptions::Subscriptions::new(),
             websockets: quota::Quota::new(websocket::WEBSOCKETS_MAX),
+            concurrent_requests: quota::Quota::new(websocket::CONCURRENT_REQUESTS_MAX),
             pool: Pool::new(),
             requests: AtomicU64::new(0),
         }

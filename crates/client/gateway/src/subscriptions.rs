@@ -24,6 +24,9 @@ const POLL_EVERY: Duration = Duration::from_millis(100);
 /// How many polls with new blocks a subscriber may be behind: at least 25 seconds.
 const POLLS_BEHIND_MAX: usize = 256;
 
+/// How many polls in a row may fail to get a block that should exist. An import may lack it for ever.
+const FAILED_POLLS_MAX: usize = 50;
+
 /// The most subscriptions of a gateway. Each one to logs may query the nodes after every poll.
 const SUBSCRIPTIONS_MAX: usize = 2_048;
 
@@ -47,7 +50,8 @@ struct Blocks {
 /// One subscription.
 pub(crate) struct Subscription {
     kind: Kind,
-    feed: broadcast::Receiver<Arc<Blocks>>,
+    /// `None` if the subscription never notifies.
+    feed: Option<broadcast::Receiver<Arc<Blocks>>>,
     /// The last block that was reported, and the last one in the feed.
     reported: u64,
     head: u64,
@@ -65,12 +69,14 @@ enum Kind {
 /// Why a subscription cannot continue. A close frame has room for 123 bytes.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Ended {
-    #[error("the client reads notifications too slowly")]
+    #[error("the client reads too slowly")]
     TooSlow,
     #[error("a block has more logs than fit into one response; use narrower criteria")]
     TooLarge,
     #[error("the login has ended, or does not allow the subscription any more")]
     Refused,
+    #[error("the nodes do not return the next block, or its logs")]
+    Missing,
 }
 
 impl Subscriptions {
@@ -96,12 +102,15 @@ impl Subscriptions {
         };
         let permit = self.quota.take(user, 1 + params.len() / CRITERIA_BYTES);
         let _permit = permit.ok_or_else(|| RpcError::new(LIMIT_EXCEEDED, "too many subscriptions: end unused ones"))?;
+        if matches!(kind, Kind::Pending) {
+            return Ok(Subscription { kind, feed: None, reported: 0, head: 0, _permit });
+        }
         let instance = upstream.endpoint.split('/').next().unwrap_or_default();
         // Joining first leaves no gap between the head and the feed. A new feed needs the head, though.
         let joined = self.feeds().get(instance).map(broadcast::Sender::subscribe);
         let head = upstream.head().await?;
         let feed = joined.unwrap_or_else(|| self.join(upstream.client, instance, head));
-        Ok(Subscription { kind, feed, reported: head, head, _permit })
+        Ok(Subscription { kind, feed: Some(feed), reported: head, head, _permit })
     }
 
     fn join(&self, client: &Client, instance: &str, head: u64) -> broadcast::Receiver<Arc<Blocks>> {
@@ -113,25 +122,27 @@ impl Subscriptions {
         self.feeds().entry(instance.to_owned()).or_insert_with(start).subscribe()
     }
 
-    /// Feeds the blocks after `last` until no subscription is left.
+    /// Feeds the blocks after `last` until no subscription is left, or a block is missing.
     async fn poll(self, client: Client, instance: String, mut last: u64, feed: broadcast::Sender<Arc<Blocks>>) {
         let upstream = Upstream { client: &client, endpoint: &instance };
+        let mut failed = 0;
         loop {
             tokio::time::sleep(POLL_EVERY).await;
             {
                 let mut feeds = self.feeds();
-                if feed.receiver_count() == 0 {
+                if feed.receiver_count() == 0 || failed == FAILED_POLLS_MAX {
                     feeds.remove(&instance);
                     return;
                 }
             }
-            // After an error, the next poll tries again.
-            if let Ok(head) = upstream.head().await
-                && head > last
-                && let Ok(headers) = upstream.headers(last + 1, head.min(last.saturating_add(BLOCKS_AT_ONCE))).await
-            {
-                last += headers.len() as u64;
-                let _ = feed.send(Arc::new(Blocks { last, headers }));
+            // Subscriptions outlast any time in which no node responds.
+            let Some(head) = upstream.head().await.ok().filter(|head| *head > last) else { continue };
+            match upstream.headers(last + 1, head.min(last.saturating_add(BLOCKS_AT_ONCE))).await {
+                Ok(headers) => {
+                    (last, failed) = (last + headers.len() as u64, 0);
+                    let _ = feed.send(Arc::new(Blocks { last, headers }));
+                }
+                Err(_) => failed += 1,
             }
         }
     }
@@ -144,20 +155,23 @@ impl Subscriptions {
 impl Subscription {
     /// Waits for new blocks.
     pub(crate) async fn wait(&mut self) -> Result<(), Ended> {
-        match &mut self.kind {
-            Kind::Pending => std::future::pending().await,
-            Kind::Heads(headers) => {
-                let blocks = self.feed.recv().await.map_err(|_| Ended::TooSlow)?;
+        match (&mut self.kind, &mut self.feed) {
+            (Kind::Pending, _) | (_, None) => std::future::pending().await,
+            (Kind::Heads(headers), Some(feed)) => {
+                let blocks = feed.recv().await.map_err(|error| match error {
+                    RecvError::Lagged(_) => Ended::TooSlow,
+                    RecvError::Closed => Ended::Missing,
+                })?;
                 let count = blocks.last.saturating_sub(self.reported).min(blocks.headers.len() as u64);
                 self.reported = self.reported.max(blocks.last);
                 *headers = blocks.headers[blocks.headers.len() - count as usize..].to_vec();
             }
-            Kind::Logs(_) => {
-                while self.reported >= self.head || !self.feed.is_empty() {
-                    match self.feed.recv().await {
+            (Kind::Logs(_), Some(feed)) => {
+                while self.reported >= self.head || !feed.is_empty() {
+                    match feed.recv().await {
                         Ok(blocks) => self.head = blocks.last,
                         Err(RecvError::Lagged(_)) => {}
-                        Err(RecvError::Closed) => return Err(Ended::TooSlow),
+                        Err(RecvError::Closed) => return Err(Ended::Missing),
                     }
                 }
             }
@@ -171,12 +185,14 @@ impl Subscription {
             Kind::Pending => Ok(Vec::new()),
             Kind::Heads(headers) => Ok(std::mem::take(headers)),
             Kind::Logs(criteria) => match new_logs(upstream, criteria, &mut self.reported, self.head).await {
-                Ok(logs) => serde_json::from_str(&logs).map_err(|_| Ended::Refused),
+                Ok(logs) => serde_json::from_str(&logs).map_err(|_| Ended::Missing),
                 Err(error) if error.is_temporary() => {
                     tokio::time::sleep(POLL_EVERY).await;
                     Ok(Vec::new())
                 }
-                Err(error) => Err(if error.is_limit() { Ended::TooLarge } else { Ended::Refused }),
+                Err(error) if error.is_limit() => Err(Ended::TooLarge),
+                Err(error) if error.is_unauthorized() => Err(Ended::Refused),
+                Err(_) => Err(Ended::Missing),
             },
         }
     }

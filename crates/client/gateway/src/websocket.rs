@@ -40,6 +40,9 @@ pub(crate) const WEBSOCKETS_MAX: usize = CONNECTIONS_MAX / 2;
 /// The most requests in flight on one WebSocket. Further ones wait in the socket.
 const WEBSOCKET_REQUESTS_MAX: usize = 32;
 
+/// The most requests in flight on all WebSockets together, besides the first one on each.
+pub(crate) const CONCURRENT_REQUESTS_MAX: usize = CONNECTIONS_MAX / 2;
+
 /// The time between pings. A connection ends if nothing arrives for twice as long.
 const PING_EVERY: Duration = Duration::from_secs(30);
 
@@ -148,11 +151,13 @@ impl Connection {
     async fn read(self: Arc<Self>, mut source: impl Stream<Item = Result<Message, Error>> + Unpin) -> Option<()> {
         let (mut requests, mut subscriptions) = (JoinSet::new(), JoinSet::new());
         loop {
+            let may_overlap = (1..WEBSOCKET_REQUESTS_MAX).contains(&requests.len());
+            let permit = may_overlap.then(|| self.state.concurrent_requests.take(None, 1)).flatten();
             tokio::select! {
-                message = timeout(2 * PING_EVERY, source.next()), if requests.len() < WEBSOCKET_REQUESTS_MAX => {
+                message = timeout(2 * PING_EVERY, source.next()), if requests.is_empty() || permit.is_some() => {
                     let message = message.ok()??.ok()?;
                     if message.is_text() || message.is_binary() {
-                        requests.spawn(Arc::clone(&self).respond(message.into_data()));
+                        requests.spawn(Arc::clone(&self).respond(message.into_data(), permit));
                     } else {
                         tokio::time::sleep(CONTROL_PAUSE).await;
                     }
@@ -168,16 +173,35 @@ impl Connection {
     }
 
     /// Responds to one message. A new subscription must not notify before this response.
-    async fn respond(self: Arc<Self>, body: Bytes) -> Option<Started> {
-        let (answer, started, _permit) = match self.answer(body.clone()).await {
+    async fn respond(self: Arc<Self>, body: Bytes, permit: Option<Permit>) -> Option<Started> {
+        let (answer, started, user_permit) = match self.answer(body.clone()).await {
             Ok(answered) => answered,
             Err(refused) => (refused_answer(&body, &refused), None, None),
         };
         drop(body);
-        if !answer.is_empty() {
-            self.out.send(Message::Text(answer.try_into().ok()?)).await.ok()?;
-        }
+        let message = Message::Text(answer.try_into().ok()?);
+        let delivered = self.deliver([message].into_iter().filter(|message| !message.is_empty())).await;
+        drop((permit, user_permit));
+        self.close_after_error(delivered).await;
         started
+    }
+
+    /// Sends messages with one deadline for all, so that a client cannot hold them in memory by reading slowly.
+    async fn deliver(&self, messages: impl Iterator<Item = Message>) -> Result<(), Ended> {
+        let send_all = async {
+            for message in messages {
+                self.out.send(message).await.ok()?;
+            }
+            Some(())
+        };
+        timeout(BODY_TIME_MAX, send_all).await.ok().flatten().ok_or(Ended::TooSlow)
+    }
+
+    async fn close_after_error(&self, result: Result<(), Ended>) {
+        if let Err(ended) = result {
+            // The connection may have ended already.
+            let _ = self.out.send(close(&ended)).await;
+        }
     }
 
     async fn answer(&self, body: Bytes) -> Result<(Bytes, Option<Started>, Option<Permit>), Refused> {
@@ -220,11 +244,7 @@ impl Connection {
                 let _turn = self.turn.lock().await;
                 let results = subscription.results(self.upstream()).await?;
                 self.check_access()?;
-                for result in results {
-                    let params = format!(r#"{{"subscription":"{name}","result":{result}}}"#);
-                    let text = format!(r#"{{"jsonrpc":"2.0","method":"eth_subscription","params":{params}}}"#);
-                    self.out.send(text.into()).await.map_err(|_| Ended::TooSlow)?;
-                }
+                self.deliver(results.into_iter().map(|result| notification(&name, &result))).await?;
             }
         };
         let ended: Result<(), Ended> = tokio::select! {
@@ -232,10 +252,7 @@ impl Connection {
             _ = cancelled => Ok(()),
             ended = run => ended,
         };
-        if let Err(ended) = ended {
-            // The connection may have ended already.
-            let _ = self.out.send(close(&ended)).await;
-        }
+        self.close_after_error(ended).await;
     }
 
     /// Whether the token is still valid.
@@ -263,6 +280,15 @@ impl Connection {
     }
 }
 
+fn notification(subscription: &str, result: &RawValue) -> Message {
+    let params = format!(r#"{{"subscription":"{subscription}","result":{result}}}"#);
+    format!(r#"{{"jsonrpc":"2.0","method":"eth_subscription","params":{params}}}"#).into()
+}
+
 fn close(ended: &Ended) -> Message {
     Message::Close(Some(CloseFrame { code: CloseCode::Policy, reason: ended.to_string().into() }))
 }
+
+#[cfg(test)]
+#[path = "websocket_tests.rs"]
+mod tests;

@@ -6,7 +6,7 @@ use serde_json::value::RawValue;
 use synod_client::Client;
 
 use super::table::Members;
-use crate::forward::{LIMIT_EXCEEDED, SERVER_ERROR, forward};
+use crate::forward::{LIMIT_EXCEEDED, SERVER_ERROR, UNAUTHORIZED, forward};
 
 /// One endpoint on the nodes.
 #[derive(Clone, Copy)]
@@ -38,6 +38,11 @@ impl RpcError {
     /// Whether the same query may succeed later.
     pub(crate) const fn is_temporary(&self) -> bool {
         self.code == SERVER_ERROR
+    }
+
+    /// Whether the reader may not make the query.
+    pub(crate) const fn is_unauthorized(&self) -> bool {
+        self.code == UNAUTHORIZED
     }
 
     /// The error as JSON.
