@@ -267,8 +267,8 @@ impl EvmAdapter {
             Action::Complete => {
                 let kind = Kind::Historic { importer: context.actor.id, complete: true };
                 put_instance(tx, name, &Instance { kind, ..chain.instance.clone() });
-                let verified = chain.verify(tx, &self.codes)?;
-                Ok(written(&json!({"instance": name, "complete": true, "verified": verified})))
+                let flaw = chain.verify(tx, &self.codes)?;
+                Ok(written(&json!({"instance": name, "complete": true, "verified": flaw.is_none(), "flaw": flaw})))
             }
             Action::Create { .. }
             | Action::Transact(_)

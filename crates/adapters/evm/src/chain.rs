@@ -85,7 +85,7 @@ impl OpenBlock {
     /// The block with this header, without transactions.
     pub(crate) fn new(instance: &Instance, header: Header, begins: Seqno) -> Self {
         let fork = instance.fork_at(header.number, header.timestamp);
-        let (env, cfg) = (block_env(&header, fork), evm::rules(instance, fork, Purpose::Transaction));
+        let (env, cfg) = (block_env(&header, fork), evm::rules(instance, &header, Purpose::Transaction));
         Self { header, begins, progress: Progress::default(), seqno: begins, env, cfg }
     }
 

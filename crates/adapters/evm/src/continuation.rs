@@ -4,13 +4,10 @@
 //! chain from block 0, and that the first and the last state have the roots in their blocks. The actor still chooses the forks of old blocks.
 
 use alloy_consensus::Header;
-use alloy_primitives::{Address, B256, KECCAK256_EMPTY, U256};
-use alloy_trie::TrieAccount;
-use alloy_trie::root::{state_root_unhashed, storage_root_unhashed};
+use alloy_primitives::B256;
 use revm::primitives::hardfork::SpecId;
 use synod_kv::{Lookup, Tx};
 
-use crate::account::{Account, slot_key, word_decode};
 use crate::block_extras::BlockExtras;
 use crate::chain::Chain;
 use crate::code_cache::CodeCache;
@@ -18,81 +15,87 @@ use crate::error::StateError;
 use crate::instance::{Instance, Kind};
 use crate::maps::Maps;
 use crate::meter;
-use crate::store::{self, OPEN, Store, between};
+use crate::state_trie::{self, LEAF_GAS, StateTrie};
+use crate::store::{self, OPEN, Store};
 
 /// The most accounts and slots of an import that a live instance can continue. Nodes hash them in one call: some 0.2 s.
 const VERIFIED_ENTRIES_MAX: usize = 100_000;
 
-/// The work for hashing one of them.
-const ENTRY_GAS: u64 = 2_000;
-
-/// Key in the meta map, there if a block does not follow the one before it.
-const GAP: &[u8] = b"gap";
+/// Key in the meta map: the first reason why no live instance can continue the import, as text.
+const FLAW: &[u8] = b"flaw";
 
 /// Key in the meta map, there if the complete import is verified.
 const VERIFIED: &[u8] = b"verified";
 
+/// Key in the meta map: the state root in the header of an import's latest block.
+pub(crate) const STATE_ROOT: &[u8] = b"state root";
+
 impl Chain {
-    /// Notes if a block is neither a child of the head, nor block 0 with the allocated state, or if its uncles are unknown.
-    pub(crate) fn note_gap(
+    /// Verifies a block before it is opened. A flaw does not end the import, because parts of a chain are useful too.
+    pub(crate) fn verify_block(
         &self,
         tx: &mut Tx<'_>,
         codes: &CodeCache,
         header: &Header,
         extras: &BlockExtras,
     ) -> Result<(), StateError> {
-        let store = self.store(&*tx, codes);
-        let parent = store.head()?.map(|_| store.latest()).transpose()?;
-        let follows = match parent {
-            Some(parent) => (parent.number.checked_add(1), parent.hash) == (Some(header.number), header.parent_hash),
-            None => header.number == 0 && state_root(store)? == Some(header.state_root),
+        let (store, number) = (self.store(&*tx, codes), header.number);
+        let flaw = match store.head()?.map(|_| store.latest()).transpose()? {
+            None if number != 0 => Some(format!("it begins with block {number}")),
+            None => state_flaw(store, header.state_root.as_slice(), "first")?,
+            Some(parent) if (parent.number.checked_add(1), parent.hash) != (Some(number), header.parent_hash) => {
+                Some(format!("block {number} does not follow block {}", parent.number))
+            }
+            Some(_) => None,
         };
-        if !follows || extras.uncles_hash().is_none() {
-            tx.put(&self.maps.meta, GAP, [1]);
-        }
+        let unknown_uncles = || format!("block {number} has only the hashes of its uncles");
+        self.note(tx, flaw.or_else(|| extras.uncles_hash().is_none().then(unknown_uncles)));
         Ok(())
     }
 
-    /// Verifies a complete import. Returns whether a live instance can continue it.
-    pub(crate) fn verify(&self, tx: &mut Tx<'_>, codes: &CodeCache) -> Result<bool, StateError> {
-        let maps = &self.maps;
-        if tx.has(&maps.meta, GAP) || tx.has(&maps.meta, OPEN) {
-            return Ok(false);
-        }
+    /// Verifies a complete import. Returns the reason if no live instance can continue it.
+    pub(crate) fn verify(&self, tx: &mut Tx<'_>, codes: &CodeCache) -> Result<Option<String>, StateError> {
+        let meta = &self.maps.meta;
         // The head itself may be on disk by now.
-        let Some(expected) = tx.get(&maps.meta, STATE_ROOT).cloned() else { return Ok(false) };
-        let is_verified = state_root(self.store(&*tx, codes))?.is_some_and(|root| root == expected.as_slice());
-        if is_verified {
-            tx.put(&maps.meta, VERIFIED, [1]);
+        let last = match tx.get(meta, STATE_ROOT) {
+            Some(_) if tx.has(meta, FLAW) => None,
+            Some(root) if !tx.has(meta, OPEN) => state_flaw(self.store(&*tx, codes), root.as_slice(), "last")?,
+            _ => Some("it does not end with a closed block".into()),
+        };
+        self.note(tx, last);
+        let flaw = flaw(&*tx, &self.maps);
+        if flaw.is_none() {
+            tx.put(meta, VERIFIED, [1]);
         }
-        Ok(is_verified)
+        Ok(flaw)
+    }
+
+    fn note(&self, tx: &mut Tx<'_>, flaw: Option<String>) {
+        if let Some(flaw) = flaw.filter(|_| !tx.has(&self.maps.meta, FLAW)) {
+            tx.put(&self.maps.meta, FLAW, flaw.as_bytes());
+        }
     }
 }
 
-/// Key in the meta map: the state root in the header of an import's latest block.
-pub(crate) const STATE_ROOT: &[u8] = b"state root";
+fn flaw(view: &impl Lookup, maps: &Maps) -> Option<String> {
+    view.get(&maps.meta, FLAW).map(|flaw| String::from_utf8_lossy(flaw.as_slice()).into_owned())
+}
 
-/// `None` if the state is too large.
-fn state_root(Store { view, maps, .. }: Store<'_, impl Lookup>) -> Result<Option<B256>, StateError> {
+/// Compares the state with the `root` in the first or last block.
+fn state_flaw(
+    Store { view, maps, .. }: Store<'_, impl Lookup>,
+    root: &[u8],
+    which: &str,
+) -> Result<Option<String>, StateError> {
     let count = |map| view.range(map, ..).take(VERIFIED_ENTRIES_MAX + 1).count();
     let entries = count(&maps.accounts) + count(&maps.storage);
-    meter::spend_each(entries, ENTRY_GAS);
+    meter::spend_each(entries, 2 * LEAF_GAS);
     if entries > VERIFIED_ENTRIES_MAX {
-        return Ok(None);
+        return Ok(Some(format!("its {which} state has more than {VERIFIED_ENTRIES_MAX} accounts and slots")));
     }
-    let mut accounts = Vec::new();
-    for (address, record) in view.range(&maps.accounts, ..) {
-        let address = Address::try_from(address).map_err(|_| StateError::Damaged("address"))?;
-        let Account { nonce, balance, code_hash } = Account::decode(record.as_slice())?;
-        let (from, to) = (slot_key(address, U256::ZERO), slot_key(address, U256::MAX));
-        let mut slots = Vec::new();
-        for (key, word) in view.range(&maps.storage, between(&from, &to)) {
-            slots.push((B256::from_slice(&key[size_of::<Address>()..]), word_decode(word.as_slice())?));
-        }
-        let (storage_root, code_hash) = (storage_root_unhashed(slots), code_hash.unwrap_or(KECCAK256_EMPTY));
-        accounts.push((address, TrieAccount { nonce, balance, storage_root, code_hash }));
-    }
-    Ok(Some(state_root_unhashed(accounts)))
+    let trie = StateTrie::new(view.range(&maps.accounts, ..), view.range(&maps.storage, ..))?;
+    Ok((state_trie::root(&trie.accounts) != *root)
+        .then(|| format!("its {which} state does not have the root in its block")))
 }
 
 /// `live` after the import with this name, whose last block must have the hash `head`. The error contains the reason.
@@ -108,7 +111,7 @@ pub(crate) fn continued(
     let import = import.ok_or("there is no complete import of this name")?;
     let maps = Maps::of(name, &import);
     if !view.has(&maps.meta, VERIFIED) {
-        return Err("the import is not verified".into());
+        return Err(flaw(view, &maps).unwrap_or_else(|| "it is not verified".into()));
     }
     let last = Store { view, maps: &maps, codes: &CodeCache::default(), before: None }.latest();
     let last = last.map_err(|error| error.to_string())?;

@@ -5,6 +5,7 @@
 
 use std::cell::{Cell, RefCell};
 
+use alloy_consensus::Header;
 use alloy_primitives::{Address, Bytes, U256};
 use revm::bytecode::opcode::{CALLER, CREATE, CREATE2, DIFFICULTY, KECCAK256, LOG0, ORIGIN};
 use revm::context::JournalTr as _;
@@ -39,11 +40,12 @@ pub(crate) enum Purpose {
     Question,
 }
 
-/// The rules for `instance` under `fork`.
-pub(crate) fn rules(instance: &Instance, fork: SpecId, purpose: Purpose) -> CfgEnv {
+/// The rules for the block of `instance` with this header.
+pub(crate) fn rules(instance: &Instance, header: &Header, purpose: Purpose) -> CfgEnv {
+    let fork = instance.fork_at(header.number, header.timestamp);
     let mut cfg = CfgEnv::new_with_spec(fork).with_chain_id(instance.chain_id);
     cfg.blob_base_fee_update_fraction = Some(blob_fraction(fork));
-    if instance.is_live() {
+    if instance.is_live_at(header.number) {
         // Policy in place of EIP-7825's cap and EIP-170's size.
         cfg.tx_gas_limit_cap = Some(instance.limits.gas_limit);
         cfg.limit_contract_code_size = usize::try_from(instance.limits.code_size_max).ok();

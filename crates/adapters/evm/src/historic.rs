@@ -134,7 +134,7 @@ impl Chain {
         if self.store(&*tx, codes).head()?.is_some_and(|head| header.number <= head) {
             return Err(HttpError::new(409, "BlockNumberTaken", "blocks are imported in order", "open a later block"));
         }
-        self.note_gap(tx, codes, &header, &extras)?;
+        self.verify_block(tx, codes, &header, &extras)?;
         let block = OpenBlock::new(&self.instance, without_results(header), begins);
         for call in protocol::opening_calls(&block.header, block.cfg().spec) {
             self.system_call(tx, codes, &block, call)?;

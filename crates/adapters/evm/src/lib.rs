@@ -53,6 +53,7 @@ mod rpc;
 mod settings;
 mod settle;
 mod signed;
+mod state_trie;
 mod store;
 mod trailing;
 mod varint;

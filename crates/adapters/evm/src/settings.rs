@@ -83,7 +83,7 @@ pub(crate) struct LiveInstance {
     /// The time of block 0, in seconds since the Unix epoch.
     #[serde(default)]
     timestamp: Number<u64>,
-    /// Whether contracts that tools expect on every chain are part of genesis.
+    /// Whether contracts that tools expect on every chain are part of genesis. An import has its own genesis.
     #[serde(default = "default_true")]
     predeploys: bool,
     #[serde(default)]
@@ -196,9 +196,9 @@ impl LiveInstance {
             imported: None,
         };
         if let Some(Word(head)) = self.continues {
-            let instance = match self.alloc.len() {
-                0 => continued(&*tx, &self.name, head, instance, fork),
-                _ => Err("it has the state of the import, and no alloc".into()),
+            let instance = match (self.alloc.len(), self.timestamp.0) {
+                (0, 0) => continued(&*tx, &self.name, head, instance, fork),
+                _ => Err("the import has block 0, so remove alloc and timestamp".into()),
             };
             let instance =
                 instance.map_err(|reason| format!("instance {} cannot continue an import: {reason}", self.name))?;

@@ -115,7 +115,7 @@ fn call<L: Lookup>(
         ..TxEnv::default()
     };
     let scratch = Scratch::new(*store, viewer);
-    let cfg = evm::rules(instance, fork, Purpose::Question);
+    let cfg = evm::rules(instance, &header, Purpose::Question);
     meter::take();
     let outcome = evm::run(scratch.database(), cfg, block_env(&header, fork), Precompiles::new(fork), tx);
     reader.spend_gas((meter::take().saturating_sub(INTRINSIC_GAS) + meter::CALL_GAS).next_multiple_of(RULE_GAS_STEP));

@@ -192,7 +192,7 @@ impl<'r, 'a, L: Lookup> Simulation<'r, 'a, L> {
         let mut block = block_env(&header, fork);
         let gas_max = evm::question_gas_max(gas_max, fork);
         let tx = object.tx_env(instance, sender, gas_max)?;
-        let mut cfg = evm::rules(instance, fork, Purpose::Question);
+        let mut cfg = evm::rules(instance, &header, Purpose::Question);
         // Without a fee, the call need not meet the base fee, and sees none, as in geth.
         if tx.gas_price == 0 {
             cfg.disable_base_fee = true;
@@ -214,7 +214,7 @@ impl<'r, 'a, L: Lookup> Simulation<'r, 'a, L> {
     pub(super) fn in_block(reader: &'r Reader<'a, L>, scratch: Scratch<'a, L>, header: &Header) -> Self {
         meter::take();
         let fork = reader.instance.fork_at(header.number, header.timestamp);
-        let (block, cfg) = (block_env(header, fork), evm::rules(reader.instance, fork, Purpose::Question));
+        let (block, cfg) = (block_env(header, fork), evm::rules(reader.instance, header, Purpose::Question));
         Self { reader, scratch, block, cfg, precompiles: Precompiles::new(fork), tx: TxEnv::default(), unproven: None }
     }
 

@@ -30,7 +30,6 @@ use super::render::{self, Transactions};
 use super::scratch::Scratch;
 use super::simulate::{self, Simulation, call_gas_max, check_gas};
 use super::transfers::Transfers;
-use super::trie::StateTrie;
 use crate::block::{Block, BlockItem, Position, block_env};
 use crate::block_extras::{BlockExtras, WITHDRAWALS_MAX};
 use crate::evm::{self, Purpose, RunError};
@@ -38,6 +37,7 @@ use crate::fork::blob_params;
 use crate::meter;
 use crate::protocol::{self, SystemCall};
 use crate::receipt::Receipt;
+use crate::state_trie::StateTrie;
 use crate::store::StoredTransaction;
 
 /// The most blocks of one simulation, including those that fill gaps: what geth takes.
@@ -193,7 +193,7 @@ impl<L: Lookup> Simulator<'_, '_, L> {
         if withdrawals.len() > WITHDRAWALS_MAX {
             return Err(RpcError::client_limit(format!("too many withdrawals (max {WITHDRAWALS_MAX})")));
         }
-        self.current.cfg = evm::rules(instance, fork, Purpose::Question);
+        self.current.cfg = evm::rules(instance, &header, Purpose::Question);
         self.current.block = block_env(&header, fork);
         overrides.apply(&mut self.current.block);
         self.current.precompiles = state.precompiles(fork)?;

@@ -1,13 +1,10 @@
-//! Ethereum's state trie (Yellow Paper, section 4.1), computed on demand.
-//!
-//! Nodes store no trie: it would take most of a transaction's time, and the ledger has its own receipts. For a small
-//! imported chain, they compute it from the whole state when a request needs a root or a proof.
+//! State roots and proofs for small imported chains, from a [trie](crate::state_trie) that is computed for each request.
 
 use std::collections::BTreeMap;
 
-use alloy_primitives::{Address, B256, KECCAK256_EMPTY, U256, keccak256};
+use alloy_primitives::{B256, U256, keccak256};
 use alloy_trie::proof::ProofRetainer;
-use alloy_trie::{EMPTY_ROOT_HASH, HashBuilder, Nibbles, TrieAccount};
+use alloy_trie::{HashBuilder, Nibbles, TrieAccount};
 use revm::primitives::hardfork::SpecId;
 use synod_kv::Lookup;
 use synod_types::Seqno;
@@ -19,26 +16,17 @@ use super::params::{AddressParam, Params};
 use super::reader::Reader;
 use super::scratch::Scratch;
 use super::simulate::check_gas;
-use crate::account::{Account, word_decode};
 use crate::block::Block;
 use crate::error::StateError;
 use crate::hex;
 use crate::receipt::Receipt;
+use crate::state_trie::{self, LEAF_GAS, StateTrie};
 
 /// The most accounts and slots of a state with a trie: some 50 ms of work.
 const TRIE_ENTRIES_MAX: usize = 20_000;
 
 /// The most accounts and slots that are read for the roots in the receipts of one block.
 const RECEIPT_ENTRIES_MAX: usize = 50_000;
-
-/// The work for hashing a key, or a leaf with its share of the branches.
-const LEAF_GAS: u64 = 1_000;
-
-/// The leaves of a state's tries, by the hashes of their keys.
-pub(super) struct StateTrie {
-    accounts: BTreeMap<B256, TrieAccount>,
-    storage: BTreeMap<Address, BTreeMap<B256, U256>>,
-}
 
 impl StateTrie {
     /// The state before the ledger transaction `before`, or the latest one. `None` if the instance is live or too large.
@@ -52,19 +40,11 @@ impl StateTrie {
             spend(reader, entries.len())?;
             Ok(entries)
         };
-        let mut trie = Self { accounts: BTreeMap::new(), storage: BTreeMap::new() };
-        for (key, word) in read(&maps.storage)? {
-            let (address, slot) = key.as_slice().split_first_chunk::<20>().ok_or(StateError::Damaged("slot"))?;
-            trie.storage.entry(address.into()).or_default().insert(keccak256(slot), word_decode(word.as_slice())?);
-        }
-        for (key, record) in read(&maps.accounts)? {
-            let address = Address::try_from(key.as_slice()).map_err(|_| StateError::Damaged("address"))?;
-            let Account { nonce, balance, code_hash } = Account::decode(record.as_slice())?;
-            let storage_root = trie.storage.get(&address).map_or(Ok(EMPTY_ROOT_HASH), |slots| root(reader, slots))?;
-            let code_hash = code_hash.unwrap_or(KECCAK256_EMPTY);
-            trie.accounts.insert(keccak256(address), TrieAccount { nonce, balance, storage_root, code_hash });
-        }
-        Ok(Some(trie))
+        let (accounts, storage) = (read(&maps.accounts)?, read(&maps.storage)?);
+        spend(reader, storage.len())?;
+        let [accounts, storage] =
+            [&accounts, &storage].map(|map| map.iter().map(|(key, value)| (key.as_slice(), value)));
+        Ok(Some(Self::new(accounts, storage)?))
     }
 
     /// Applies all changes in `scratch`, which began with this state, and returns the root.
@@ -173,7 +153,8 @@ fn root<L: Lookup>(
     reader: &Reader<'_, L>,
     leaves: &BTreeMap<B256, impl alloy_rlp::Encodable>,
 ) -> Result<B256, RpcError> {
-    Ok(build(reader, HashBuilder::default(), leaves)?.root())
+    spend(reader, leaves.len())?;
+    Ok(state_trie::root(leaves))
 }
 
 /// The nodes on the path to a key.
@@ -186,10 +167,10 @@ fn prove<L: Lookup>(
     keys: &[B256],
 ) -> Result<(B256, Vec<Proof>), RpcError> {
     // Each node is compared with each key.
-    spend(reader, leaves.len() * keys.len() / 50)?;
+    spend(reader, leaves.len() + leaves.len() * keys.len() / 50)?;
     let paths: Vec<_> = keys.iter().map(Nibbles::unpack).collect();
     let retainer = ProofRetainer::new(paths.clone());
-    let mut builder = build(reader, HashBuilder::default().with_proof_retainer(retainer), leaves)?;
+    let mut builder = state_trie::with_leaves(HashBuilder::default().with_proof_retainer(retainer), leaves);
     let (root, nodes) = (builder.root(), builder.take_proof_nodes());
     // A node that is shorter than a hash is part of its parent.
     let proof = |path| {
@@ -197,16 +178,6 @@ fn prove<L: Lookup>(
         nodes.map(|(_, node)| node).filter(|node| node.len() >= size_of::<B256>()).collect()
     };
     Ok((root, paths.iter().map(proof).collect()))
-}
-
-fn build<L: Lookup>(
-    reader: &Reader<'_, L>,
-    mut builder: HashBuilder,
-    leaves: &BTreeMap<B256, impl alloy_rlp::Encodable>,
-) -> Result<HashBuilder, RpcError> {
-    spend(reader, leaves.len())?;
-    leaves.iter().for_each(|(key, value)| builder.add_leaf(Nibbles::unpack(key), &alloy_rlp::encode(value)));
-    Ok(builder)
 }
 
 /// The number of accounts and slots in the latest state.

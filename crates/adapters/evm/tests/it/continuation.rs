@@ -46,9 +46,10 @@ fn the_next_block_follows_the_imported_ones() {
 
 #[test]
 fn another_state_or_history_is_refused() {
-    for (balance, is_linked) in [(1_000, true), (9, false)] {
+    let rows = [(1_000, true, "first state does not have the root"), (9, false, "block 1 does not follow block 0")];
+    for (balance, is_linked, reason) in rows {
         let mut network = Network::empty();
         let head = import(&mut network, balance, |parent| if is_linked { parent } else { Value::Null });
-        assert!(network.configure(&settings(&head)).unwrap_err().contains("not verified"));
+        assert!(network.configure(&settings(&head)).unwrap_err().contains(reason));
     }
 }

@@ -47,11 +47,9 @@ pub async fn evm(EvmCommand::Import(args): EvmCommand, json: bool) -> Result<(),
         progress.inc(1);
     }
     progress.finish_and_clear();
-    if import.post("complete", "").await?["verified"] != true {
-        let message = format!(
-            "{instance} has all blocks, but cannot become live: its state is too large to verify, or has another root"
-        );
-        return Err(Failure::new(message, "LIMITS.md has the largest size; the instance can be read"));
+    if let Some(flaw) = import.post("complete", "").await?["flaw"].as_str() {
+        let message = format!("{instance} has all blocks, but cannot become live: {flaw}");
+        return Err(Failure::new(message, "you can still read the instance at the gateway"));
     }
     if json {
         let facts = json!({"instance": instance, "blocks": blocks, "transactions": transactions, "head": head, "proposal": proposal});
