@@ -158,6 +158,7 @@ const NPM_INPUTS: &[&str] = &[
     "package.json",
     "package-lock.json",
     "compile.mjs",
+    "development.test.mjs",
     "ethers-story.mjs",
     "http2-story.mjs",
     "payments.mjs",

@@ -50,7 +50,7 @@ pub async fn sandbox(args: SandboxArgs, json: bool) -> Result<ExitCode, Failure>
     // Open the port first, so that an error there leaves no incomplete network.
     let rpc_port = args.rpc_port.unwrap_or(if args.exec.is_some() { 0 } else { DEFAULT_RPC_PORT });
     let (port, anvil) = match founding.as_ref().map_or_else(|| dir.has_ethereum(), Founding::has_ethereum) {
-        _ if args.dev => (None, Some(development::Anvil::start(rpc_port).await?)),
+        _ if args.dev => (None, Some(development::DevelopmentChain::start(rpc_port).await?)),
         true => (Some(Port::open((Ipv4Addr::LOCALHOST, rpc_port).into()).await?), None),
         false => (None, None),
     };

@@ -50,16 +50,28 @@ fn subscriptions_work_over_websocket() {
     Finished::from(node.current_dir(synod_tools::npm()).output().expect("node runs")).succeeded();
 }
 
-#[test]
-fn the_development_profile_can_go_back() {
+/// A sandbox with `--dev` that runs `script`, with anvil, cast and node in PATH.
+fn development_sandbox(script: &str) -> Command {
     let tools = ["anvil", "cast"]
         .map(|tool| synod_tools::npm().join(format!("node_modules/@foundry-rs/{tool}-linux-amd64/bin")));
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let mut sandbox = Command::new(synod_e2e::synod());
+    sandbox.args(["sandbox", "--dev", "--nodes", "1", "--exec", script]).current_dir(synod_tools::npm());
+    sandbox.env("PATH", std::env::join_paths(tools.into_iter().chain(std::env::split_paths(&path))).unwrap());
+    sandbox
+}
+
+#[test]
+fn the_development_profile_imitates_hardhat() {
+    Finished::from(development_sandbox("node development.test.mjs").output().unwrap()).succeeded();
+}
+
+#[test]
+fn the_development_profile_can_go_back() {
     let script = "export ETH_RPC_URL=$SYNOD_RPC_URL; id=$(cast rpc evm_snapshot) && cast rpc hardhat_mine 0x9 >/dev/null && \
                   cast block-number && cast rpc evm_revert $id && cast block-number && cast chain-id";
-    let path = std::env::join_paths(tools.into_iter().chain(["/usr/bin".into(), "/bin".into()])).unwrap();
-    let mut sandbox = Command::new(synod_e2e::synod());
-    sandbox.args(["sandbox", "--dev", "--nodes", "1", "--exec", script]);
-    assert_eq!(Finished::from(sandbox.env("PATH", path).output().unwrap()).succeeded().stdout, "9\ntrue\n0\n79663\n");
+    let mut sandbox = development_sandbox(script);
+    assert_eq!(Finished::from(sandbox.output().unwrap()).succeeded().stdout, "9\ntrue\n0\n79663\n");
     assert!(Finished::from(sandbox.env("PATH", "").output().unwrap()).stderr.contains("install Foundry"));
 }
 

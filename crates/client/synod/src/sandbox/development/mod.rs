@@ -1,14 +1,23 @@
 //! `--dev`: anvil serves the Ethereum URL, for test suites that set the time, take snapshots or impersonate accounts.
 //!
 //! A ledger cannot go back, and nodes must have no way to forge a sender. So this chain is another process, in memory.
+//! The sandbox accepts the connections. Those of Hardhat go through [`hardhat`], all others directly to anvil.
 
+mod hardhat;
+
+use std::io::{self, Cursor};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::process::Stdio;
+use std::sync::Arc;
 
-use tokio::io::{AsyncBufReadExt as _, BufReader};
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::process::{Child, Command};
+use tokio::task::JoinSet;
 
 use super::create::CHAIN_ID;
 use crate::failure::{Failure, Hint};
+use hardhat::Hardhat;
 
 /// The options of anvil. Its default accounts are those of a sandbox.
 const OPTIONS: &[&str] = &[
@@ -18,37 +27,71 @@ const OPTIONS: &[&str] = &[
     "--gas-limit=100000000",
     "--base-fee=0",
     "--prune-history=64",
+    "--port=0",
 ];
 
-/// A running anvil, until this is dropped.
-pub struct Anvil {
+/// The most bytes that are searched for the name of the client.
+const HEAD_BYTES_MAX: u64 = 16 << 10;
+
+/// A running development chain, until this is dropped.
+pub struct DevelopmentChain {
     pub url: String,
-    _child: Child,
+    _anvil: Child,
+    _server: JoinSet<io::Result<()>>,
 }
 
-impl Anvil {
-    /// Starts anvil on `port`; 0 selects a free one.
+impl DevelopmentChain {
+    /// Starts anvil, and listens on `port`; 0 selects a free one.
     ///
     /// # Errors
-    /// If it is not installed, or ends before it listens.
+    /// If the port is in use, anvil is not installed, or it ends before it listens.
     pub async fn start(port: u16) -> Result<Self, Failure> {
-        let mut anvil = Command::new("anvil");
-        anvil.args(OPTIONS).args(["--chain-id", &CHAIN_ID.to_string(), "--port", &port.to_string()]);
-        let started = anvil.stdin(Stdio::null()).stdout(Stdio::piped()).kill_on_drop(true).spawn();
-        let mut child = started
-            .map_err(|error| format!("cannot start anvil: {error}"))
-            .hint("install Foundry, or run npm install @foundry-rs/anvil and add node_modules/.bin to PATH")?;
-        let mut lines = BufReader::new(child.stdout.take().expect("it is piped")).lines();
-        while let Ok(Some(line)) = lines.next_line().await {
-            if let Some(address) = line.strip_prefix("Listening on ") {
-                // anvil logs each request, and would block on a full pipe.
-                tokio::spawn(async move { tokio::io::copy(&mut lines.into_inner(), &mut tokio::io::sink()).await });
-                return Ok(Self { url: format!("http://{address}"), _child: child });
-            }
-        }
-        Err(Failure::new(
-            "anvil has ended before it listened",
-            "see its message above; if the port is in use, set --rpc-port",
-        ))
+        let cannot_listen = |error| Failure::new(format!("cannot listen on port {port}: {error}"), "set --rpc-port");
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.map_err(cannot_listen)?;
+        let url = format!("http://{}", listener.local_addr().map_err(cannot_listen)?);
+        let (anvil, address) = start_anvil().await?;
+        Ok(Self { url, _anvil: anvil, _server: JoinSet::from_iter([serve(listener, address)]) })
     }
+}
+
+async fn start_anvil() -> Result<(Child, SocketAddr), Failure> {
+    let mut anvil = Command::new("anvil");
+    anvil.args(OPTIONS).arg(format!("--chain-id={CHAIN_ID}"));
+    let started = anvil.stdin(Stdio::null()).stdout(Stdio::piped()).kill_on_drop(true).spawn();
+    let mut child = started
+        .map_err(|error| format!("cannot start anvil: {error}"))
+        .hint("install Foundry, or run npm install @foundry-rs/anvil and add node_modules/.bin to PATH")?;
+    let mut lines = BufReader::new(child.stdout.take().expect("it is piped")).lines();
+    while let Ok(Some(line)) = lines.next_line().await {
+        if let Some(address) = line.strip_prefix("Listening on ").and_then(|address| address.parse().ok()) {
+            // anvil logs each request, and would block on a full pipe.
+            tokio::spawn(async move { tokio::io::copy(&mut lines.into_inner(), &mut tokio::io::sink()).await });
+            return Ok((child, address));
+        }
+    }
+    Err(Failure::new("anvil has ended before it listened", "see its message above; Synod is tested with anvil 1.7"))
+}
+
+async fn serve(listener: TcpListener, anvil: SocketAddr) -> io::Result<()> {
+    let hardhat = Arc::new(Hardhat::new(anvil));
+    loop {
+        // An error affects only that client.
+        tokio::spawn(route(listener.accept().await?.0, anvil, Arc::clone(&hardhat)));
+    }
+}
+
+/// Serves a connection according to the `User-Agent` of its first request.
+async fn route(client: TcpStream, anvil: SocketAddr, hardhat: Arc<Hardhat>) -> io::Result<()> {
+    client.set_nodelay(true)?;
+    let (input, output) = client.into_split();
+    let (mut input, mut head) = (BufReader::new(input).take(HEAD_BYTES_MAX), String::new());
+    while !head.ends_with("\r\n\r\n") && input.read_line(&mut head).await? > 0 {}
+    let is_hardhat = head.to_ascii_lowercase().contains("\r\nuser-agent: hardhat");
+    let mut client = tokio::io::join(Cursor::new(head).chain(input.into_inner()), output);
+    if is_hardhat {
+        return hardhat.serve(client).await;
+    }
+    let mut anvil = TcpStream::connect(anvil).await?;
+    anvil.set_nodelay(true)?;
+    tokio::io::copy_bidirectional(&mut client, &mut anvil).await.map(drop)
 }

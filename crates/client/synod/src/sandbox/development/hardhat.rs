@@ -1,0 +1,159 @@
+//! Makes anvil behave like Hardhat's own network, for which Hardhat's test suites are written.
+//!
+//! There, a request returns after its transaction is mined, a failed transaction is an error, each block is later than its parent, and
+//! transactions get far more gas than they need. anvil does none of this. Batches pass unchanged: Hardhat's tests send none.
+
+use std::error::Error;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use alloy_primitives::U64;
+use bytes::Bytes;
+use http_body_util::{BodyExt as _, Full};
+use hyper::body::Incoming;
+use hyper::header::CONTENT_TYPE;
+use hyper::service::service_fn;
+use hyper::{Request, Response};
+use hyper_util::client::legacy::Client;
+use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use serde_json::{Value, json};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::sync::{Mutex, OnceCell, watch};
+use tokio::time::{sleep, timeout};
+
+/// Any failure ends the client's connection.
+type Result<T> = std::result::Result<T, Box<dyn Error + Send + Sync>>;
+
+/// How long a send waits for its block in the development chain. A transaction with a later nonce stays in the pool.
+const MINING_TIME_MAX: Duration = Duration::from_secs(3);
+
+/// How long a nonce stays reserved for the client that asked for it.
+const NONCE_RESERVED_FOR: Duration = Duration::from_millis(200);
+
+/// Estimates up to this size stay exact: tests of plain transfers compute with them.
+const EXACT_ESTIMATE_GAS: u64 = 40_000;
+
+/// Other estimates are doubled, and get this much more. Contracts that continue after a failed inner call need it.
+const SPARE_GAS: u64 = 200_000;
+
+/// An estimate is not raised above this: the gas limit of Hardhat's own network.
+const RAISED_GAS_MAX: u64 = 30_000_000;
+
+/// The connection to anvil.
+pub struct Hardhat {
+    url: String,
+    client: Client<HttpConnector, Full<Bytes>>,
+    prepared: OnceCell<()>,
+    /// Held from a query of the next nonce until the next send begins.
+    nonce: Arc<Mutex<()>>,
+    /// Changes when a send begins.
+    sends: watch::Sender<()>,
+    /// Held during a send.
+    sending: Mutex<()>,
+}
+
+impl Hardhat {
+    pub fn new(anvil: SocketAddr) -> Self {
+        let mut connector = HttpConnector::new();
+        connector.set_nodelay(true);
+        Self {
+            url: format!("http://{anvil}"),
+            client: Client::builder(TokioExecutor::new()).build(connector),
+            prepared: OnceCell::new(),
+            nonce: Arc::default(),
+            sends: watch::Sender::default(),
+            sending: Mutex::default(),
+        }
+    }
+
+    /// Serves one connection until it ends.
+    pub async fn serve(&self, client: impl AsyncRead + AsyncWrite + Unpin) -> io::Result<()> {
+        let service = service_fn(|request| self.respond(request));
+        let http = hyper::server::conn::http1::Builder::new();
+        http.serve_connection(TokioIo::new(client), service).await.map_err(io::Error::other)
+    }
+
+    async fn respond(&self, request: Request<Incoming>) -> Result<Response<Full<Bytes>>> {
+        let prepare = || async { self.call("anvil_setBlockTimestampInterval", json!([1])).await.map(drop) };
+        self.prepared.get_or_try_init(prepare).await?;
+        let request: Value = serde_json::from_slice(&request.into_body().collect().await?.to_bytes())?;
+        let mut response = match request["method"].as_str() {
+            Some("eth_sendRawTransaction" | "eth_sendTransaction") => self.send(&request).await?,
+            Some("eth_getTransactionCount") if request["params"][1] == "pending" => self.next_nonce(&request).await?,
+            Some("eth_estimateGas") => raise_estimate(self.post(&request).await?),
+            _ => self.post(&request).await?,
+        };
+        add_revert_data(&mut response);
+        Ok(Response::builder().header(CONTENT_TYPE, "application/json").body(response.to_string().into())?)
+    }
+
+    /// Hardhat asks for a nonce before it signs. Without the reservation, concurrent sends would all get the same one.
+    async fn next_nonce(&self, request: &Value) -> Result<Value> {
+        let reserved = Arc::clone(&self.nonce).lock_owned().await;
+        let _sending = self.sending.lock().await;
+        let (response, mut sends) = (self.post(request).await?, self.sends.subscribe());
+        tokio::spawn(async move {
+            let _ = timeout(NONCE_RESERVED_FOR, sends.changed()).await;
+            drop(reserved);
+        });
+        Ok(response)
+    }
+
+    async fn send(&self, request: &Value) -> Result<Value> {
+        let sending = self.sending.lock().await;
+        self.sends.send_replace(());
+        let response = self.post(request).await?;
+        let hash = &response["result"];
+        if hash.is_null() || self.call("anvil_getAutomine", json!([])).await? != true {
+            return Ok(response);
+        }
+        let Ok(receipt) = timeout(MINING_TIME_MAX, self.mined(hash)).await else { return Ok(response) };
+        drop(sending);
+        if receipt?["status"] != "0x0" {
+            return Ok(response);
+        }
+        let trace = self.call("debug_traceTransaction", json!([hash, {"tracer": "callTracer"}])).await?;
+        let message = trace["error"].as_str().unwrap_or("execution reverted");
+        let error = json!({"code": 3, "message": message, "data": trace["output"].as_str().unwrap_or("0x")});
+        Ok(json!({"jsonrpc": "2.0", "id": request["id"], "error": error}))
+    }
+
+    /// Waits for the receipt. For a moment after it exists, anvil still shows the transaction as pending.
+    async fn mined(&self, hash: &Value) -> Result<Value> {
+        while self.call("eth_getTransactionByHash", json!([hash])).await?["blockNumber"].is_null() {
+            sleep(Duration::from_millis(1)).await;
+        }
+        self.call("eth_getTransactionReceipt", json!([hash])).await
+    }
+
+    /// The result of a method; null after an error.
+    async fn call(&self, method: &str, params: Value) -> Result<Value> {
+        let response = self.post(&json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params})).await?;
+        Ok(response["result"].clone())
+    }
+
+    async fn post(&self, body: &Value) -> Result<Value> {
+        let request = Request::post(&self.url).header(CONTENT_TYPE, "application/json");
+        let response = self.client.request(request.body(body.to_string().into())?).await?;
+        Ok(serde_json::from_slice(&response.into_body().collect().await?.to_bytes())?)
+    }
+}
+
+fn raise_estimate(mut response: Value) -> Value {
+    let gas = response["result"].as_str().and_then(|gas| gas.parse::<U64>().ok()).map(|gas| gas.to::<u64>());
+    if let Some(gas) = gas.filter(|gas| (EXACT_ESTIMATE_GAS + 1..RAISED_GAS_MAX).contains(gas)) {
+        response["result"] = json!(U64::from((2 * gas + SPARE_GAS).min(RAISED_GAS_MAX)));
+    }
+    response
+}
+
+/// Hardhat's matchers recognise a failed call by the `data` of its error. anvil omits it if the EVM halts.
+fn add_revert_data(response: &mut Value) {
+    let message = response["error"]["message"].as_str().unwrap_or_default().to_ascii_lowercase();
+    if (message.contains("evm error") || message.contains("out of gas")) && response["error"]["data"].is_null() {
+        response["error"]["data"] = "0x".into();
+    }
+}
