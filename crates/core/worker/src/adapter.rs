@@ -79,7 +79,7 @@ pub trait Frontend: Send + Sync {
 
     /// Whether this query of [`Plan::Read`], or the finishing step with this token of [`Then::Finish`], may take longer
     /// than some tens of microseconds, for example because it runs code or scans. Such work runs on another thread than
-    /// the sessions.
+    /// the sessions, with a low priority if the actor causes much of it.
     fn takes_long(&self, _query: &[u8]) -> bool {
         false
     }

@@ -202,9 +202,9 @@ fn lower_priority() {
     }
 }
 
-/// Beside a busy thread of normal priority, a thread with this niceness gets a tenth of the time. So a read of one second still ends
-/// before its client gives up.
-const BACKGROUND_NICENESS: i32 = 10;
+/// Beside a busy thread of normal priority, a thread with this niceness gets 3 % of the time. With less, it would hold locks for
+/// too long.
+const BACKGROUND_NICENESS: i32 = 15;
 
 /// One planning thread per core, and one more that the busiest actor cannot occupy.
 fn plan_threads() -> usize {

@@ -14,8 +14,8 @@ use synod_types::ActorId;
 
 use crate::lock::Lock;
 
-/// An actor's reads have normal priority for one of this many parts of the time: 2 % of a core.
-const READ_TIME_PARTS: u32 = 50;
+/// An actor's reads have normal priority for one of this many parts of the time: 5 % of a core.
+const READ_TIME_PARTS: u32 = 20;
 
 /// The most time for reads at normal priority that an idle actor saves up.
 const READ_TIME_SAVED_MAX: Duration = Duration::from_millis(50);

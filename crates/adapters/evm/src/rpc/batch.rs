@@ -56,7 +56,9 @@ impl Batch {
             Work::CallReceipt => true,
             Work::Call | Work::Answer(_) => false,
         };
-        self.items.len() > QUICK_ITEMS_MAX || self.items.iter().any(is_long)
+        // Long reads may get a low priority, which must not happen to a batch of transactions.
+        let reads = self.items.iter().filter(|item| matches!(item.work, Work::Read { .. }));
+        reads.count() > QUICK_ITEMS_MAX || self.items.iter().any(is_long)
     }
 }
 
@@ -184,7 +186,7 @@ mod tests {
         {
             assert!(takes_long(vec![read(method)]), "{method}");
         }
-        assert!(takes_long(vec![Work::CallReceipt]));
+        assert!(takes_long(vec![Work::CallReceipt]) && !takes_long(vec![Work::Call; 100]));
         for (params, is_long) in [
             (r#"["0x00","latest"]"#, false),
             (r#"["0x00", "pending" ] "#, false),
