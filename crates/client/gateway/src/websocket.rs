@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::{SinkExt as _, Stream, StreamExt as _};
+use futures_util::{SinkExt as _, Stream, StreamExt as _, stream};
 use hyper::StatusCode;
 use hyper::header::{self, HeaderMap, HeaderValue};
 use hyper::upgrade::OnUpgrade;
@@ -111,15 +111,16 @@ impl Upgrade {
         let write = async {
             let mut pings = tokio::time::interval_at(tokio::time::Instant::now() + PING_EVERY, PING_EVERY);
             loop {
-                let message = tokio::select! {
-                    message = outgoing.recv() => message?,
+                let messages: Vec<_> = tokio::select! {
+                    messages = outgoing.recv() => messages?,
                     _ = pings.tick() => match connection.has_user() {
-                        true => Message::Ping(Bytes::new()),
-                        false => close(&Ended::Refused),
+                        true => vec![Message::Ping(Bytes::new())],
+                        false => vec![close(&Ended::Refused)],
                     },
                 };
-                let is_last = message.is_close();
-                timeout(BODY_TIME_MAX, sink.send(message)).await.ok()?.ok().filter(|()| !is_last)?;
+                let is_last = messages.last().is_some_and(Message::is_close);
+                let mut messages = stream::iter(messages).map(Ok);
+                timeout(BODY_TIME_MAX, sink.send_all(&mut messages)).await.ok()?.ok().filter(|()| !is_last)?;
             }
         };
         tokio::select! {
@@ -132,7 +133,8 @@ impl Upgrade {
 struct Connection {
     state: Arc<GatewayState>,
     caller: Caller,
-    out: mpsc::Sender<Message>,
+    /// Each item is written at once, and has one deadline.
+    out: mpsc::Sender<Vec<Message>>,
     /// By ID. A subscription ends when its entry is dropped.
     subscriptions: Mutex<HashMap<String, oneshot::Sender<()>>>,
     /// One subscription at a time queries the nodes and holds results, which may take megabytes.
@@ -179,28 +181,25 @@ impl Connection {
             Err(refused) => (refused_answer(&body, &refused), None, None),
         };
         drop(body);
-        let message = Message::Text(answer.try_into().ok()?);
-        let delivered = self.deliver([message].into_iter().filter(|message| !message.is_empty())).await;
+        let messages = if answer.is_empty() { Vec::new() } else { vec![Message::Text(answer.try_into().ok()?)] };
+        let delivered = self.deliver(messages).await;
         drop((permit, user_permit));
         self.close_after_error(delivered).await;
         started
     }
 
-    /// Sends messages with one deadline for all, so that a client cannot hold them in memory by reading slowly.
-    async fn deliver(&self, messages: impl Iterator<Item = Message>) -> Result<(), Ended> {
-        let send_all = async {
-            for message in messages {
-                self.out.send(message).await.ok()?;
-            }
-            Some(())
-        };
-        timeout(BODY_TIME_MAX, send_all).await.ok().flatten().ok_or(Ended::TooSlow)
+    /// Queues messages in time, so that a client cannot hold them in memory by reading slowly.
+    async fn deliver(&self, messages: Vec<Message>) -> Result<(), Ended> {
+        if messages.is_empty() {
+            return Ok(());
+        }
+        self.out.send_timeout(messages, BODY_TIME_MAX).await.map_err(|_| Ended::TooSlow)
     }
 
     async fn close_after_error(&self, result: Result<(), Ended>) {
         if let Err(ended) = result {
             // The connection may have ended already.
-            let _ = self.out.send(close(&ended)).await;
+            let _ = self.out.send(vec![close(&ended)]).await;
         }
     }
 
@@ -244,7 +243,7 @@ impl Connection {
                 let _turn = self.turn.lock().await;
                 let results = subscription.results(self.upstream()).await?;
                 self.check_access()?;
-                self.deliver(results.into_iter().map(|result| notification(&name, &result))).await?;
+                self.deliver(results.into_iter().map(|result| notification(&name, &result)).collect()).await?;
             }
         };
         let ended: Result<(), Ended> = tokio::select! {
