@@ -122,7 +122,10 @@ pub(crate) fn describe(invalid: &InvalidTransaction, instance: &Instance, sender
         }
         I::CallerGasLimitMoreThanBlock => format!("exceeds block gas limit: {} requested", tx.gas_limit),
         I::TxGasLimitGreaterThanCap { gas_limit, cap } => {
-            format!("exceeds block gas limit: {gas_limit} requested, but a transaction may use at most {cap}")
+            // Tools know one or the other phrase.
+            format!(
+                "exceeds block gas limit: intrinsic gas too high: {gas_limit} requested, but a transaction may use at most {cap}"
+            )
         }
         I::CreateInitCodeSizeLimit => {
             let limit = instance.limits.code_size_max.saturating_mul(2);

@@ -37,7 +37,7 @@ pub(crate) struct CallObject {
     chain_id: Option<Quantity64>,
     blob_versioned_hashes: Option<Vec<Word>>,
     max_fee_per_blob_gas: Option<Quantity128>,
-    /// Only for `eth_simulateV1` and `eth_createAccessList`.
+    /// Calls and estimates ignore it.
     pub(super) nonce: Option<Quantity64>,
     auth: Option<Auth>,
 }
@@ -82,6 +82,17 @@ impl CallObject {
             Some(account) => Err(RpcError::unauthorized(format!("`from` is {from}, but the login is for {account}"))),
             None => Ok((Address::ZERO, Some(from))),
         }
+    }
+
+    /// `from`, proven or not.
+    pub(super) fn claimed_sender(&self) -> Address {
+        self.from.map_or(Address::ZERO, |AddressParam(from)| from)
+    }
+
+    /// Where gas is free, a tip needs no higher cap than itself.
+    pub(super) fn with_fee_cap(mut self) -> Self {
+        self.max_fee_per_gas = self.max_fee_per_gas.or(self.max_priority_fee_per_gas);
+        self
     }
 
     /// The call for the EVM, with at most `gas_max`. Fees count only on historic instances.

@@ -18,7 +18,7 @@ use super::reader::Reader;
 use super::render::{self, Transactions};
 use super::simulate;
 use super::visible::{TransactionId, Visible, VisibleReceipt, VisibleTransaction};
-use super::{config, privacy, quorum, raw, simulate_blocks, trace, trie};
+use super::{config, next, privacy, quorum, raw, simulate_blocks, trace, trie};
 use crate::access::{audit, siwe};
 use crate::block::{Block, Position};
 use crate::block_extras::{BlockExtras, Uncle};
@@ -68,6 +68,9 @@ pub(crate) fn answer<L: Lookup>(
             json.quantity(simulate::estimate_gas(reader, params.required(0)?, tag(params, 1)?, state, &block)?);
         }
         "eth_createAccessList" => create_access_list(reader, params, json)?,
+        "eth_fillTransaction" if reader.instance.is_live() => {
+            next::fill_transaction(reader, params.required(0)?, json)?
+        }
         "eth_simulateV1" => simulate_blocks::simulate(reader, params, json)?,
         "debug_traceTransaction" | "debug_traceBlockByNumber" | "debug_traceBlockByHash" | "debug_traceCall" => {
             trace::answer(reader, method, params, json)?;
@@ -208,6 +211,9 @@ fn get_block<L: Lookup>(
     json: &mut Json,
 ) -> Result<(), RpcError> {
     let full = params.optional::<bool>(1)?.unwrap_or_default();
+    if id == BlockId::Pending && reader.instance.is_live() {
+        return next::pending_block(reader, json);
+    }
     let Some(block) = reader.block(id)? else {
         json.null();
         return Ok(());

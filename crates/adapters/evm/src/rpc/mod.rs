@@ -13,6 +13,7 @@ mod fees;
 mod json;
 mod logs;
 mod methods;
+mod next;
 mod overrides;
 mod params;
 mod plan;

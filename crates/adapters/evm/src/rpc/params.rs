@@ -83,7 +83,7 @@ hexadecimal! {
 /// A block reference: a tag, a number, or an object (EIP-1898).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum BlockId {
-    /// The latest committed block. `safe`, `finalized` and, for blocks, `pending` are equivalent, because committed
+    /// The latest committed block. `safe` and `finalized` are equivalent, because committed
     /// blocks are final, and uncommitted ones are not visible.
     #[default]
     Latest,

@@ -1,6 +1,6 @@
 //! Blocks, transactions, receipts and logs as JSON, in the form that strict clients accept.
 
-use alloy_consensus::{Transaction as _, transaction::TxType};
+use alloy_consensus::{Header, Transaction as _, transaction::TxType};
 use alloy_eips::eip2930::AccessList;
 use alloy_primitives::{Address, B256, Bloom, Log, U256};
 use revm::primitives::hardfork::SpecId;
@@ -42,6 +42,8 @@ pub(crate) enum Transactions<'a> {
     Hashes(&'a [(u32, B256)]),
     /// As objects.
     Full(&'a [(u32, StoredTransaction, B256)]),
+    /// The block does not exist yet, and so has no hash.
+    Pending,
 }
 
 /// A block object.
@@ -64,7 +66,12 @@ pub(super) fn block_members(
     transactions: &Transactions<'_>,
 ) -> Result<(), StateError> {
     let mut damaged = Ok(());
-    header(json, block);
+    if matches!(transactions, Transactions::Pending) {
+        json.name("hash").null();
+        header_fields(json, &block.header);
+    } else {
+        header(json, block);
+    }
     json.name("size").quantity(block.size);
     json.name("uncles").array(block.extras.uncle_hashes(), |json, hash| json.data(hash.as_slice()));
     if let Some(withdrawals) = &block.extras.withdrawals {
@@ -79,6 +86,7 @@ pub(super) fn block_members(
     }
     json.name("transactions");
     match transactions {
+        Transactions::Pending => json.raw("[]"),
         Transactions::Hashes(all) => json.array(*all, |json, (_, hash)| json.data(hash.as_slice())),
         // What is left out of an answer that is too large already is not missed: the answer is refused.
         Transactions::Full(full) => json.array(*full, |json, (index, stored, hash)| {
@@ -95,6 +103,10 @@ pub(super) fn block_members(
 /// The members of a header object.
 pub(super) fn header(json: &mut Json, Block { header, hash, .. }: &Block) {
     json.name("hash").data(hash.as_slice());
+    header_fields(json, header);
+}
+
+fn header_fields(json: &mut Json, header: &Header) {
     json.name("number").quantity(header.number);
     json.name("parentHash").data(header.parent_hash.as_slice());
     json.name("nonce").data(header.nonce.as_slice());
@@ -147,22 +159,28 @@ pub(crate) fn transaction(
         json.name("blockNumber").quantity(block.header.number);
         json.name("blockTimestamp").quantity(block.header.timestamp);
         json.name("transactionIndex").quantity(u64::from(index));
-        json.name("hash").data(hash.as_slice());
-        json.name("from").data(stored.sender.as_slice());
-        json.name("to").address_or_null(envelope.to());
-        json.name("type").quantity(u64::from(envelope.tx_type() as u8));
-        json.name("nonce").quantity(envelope.nonce());
-        json.name("gas").quantity(envelope.gas_limit());
-        json.name("value").quantity256(envelope.value());
-        json.name("input").data(envelope.input());
-        fees(json, &envelope, effective_gas_price(&envelope, &block.header, instance));
-        if let Some(chain_id) = envelope.chain_id() {
-            json.name("chainId").quantity(chain_id);
-        }
-        lists(json, &envelope);
-        signature(json, &envelope);
+        let price = effective_gas_price(&envelope, &block.header, instance);
+        transaction_members(json, &envelope, (hash, stored.sender), price);
     });
     Ok(())
+}
+
+/// The members of a transaction object that do not name a block. `price` is what it pays for gas, in wei.
+pub(super) fn transaction_members(json: &mut Json, envelope: &Envelope, (hash, sender): (B256, Address), price: u128) {
+    json.name("hash").data(hash.as_slice());
+    json.name("from").data(sender.as_slice());
+    json.name("to").address_or_null(envelope.to());
+    json.name("type").quantity(u64::from(envelope.tx_type() as u8));
+    json.name("nonce").quantity(envelope.nonce());
+    json.name("gas").quantity(envelope.gas_limit());
+    json.name("value").quantity256(envelope.value());
+    json.name("input").data(envelope.input());
+    fees(json, envelope, price);
+    if let Some(chain_id) = envelope.chain_id() {
+        json.name("chainId").quantity(chain_id);
+    }
+    lists(json, envelope);
+    signature(json, envelope);
 }
 
 fn fees(json: &mut Json, envelope: &Envelope, effective: u128) {

@@ -458,7 +458,6 @@ fn calls_with_contradictory_fees_are_refused() {
     let mut network = token::network(&[]);
     for (fees, message) in [
         (json!({"maxFeePerGas": "0x1", "maxPriorityFeePerGas": "0x2"}), "max priority fee per gas higher"),
-        (json!({"maxPriorityFeePerGas": "0x2"}), "max priority fee per gas higher"),
         (json!({"gasPrice": "0x1", "maxFeePerGas": "0x2"}), "both gasPrice and"),
     ] {
         for method in ["eth_call", "eth_estimateGas"] {

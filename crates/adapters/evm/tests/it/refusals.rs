@@ -251,7 +251,7 @@ fn batches_have_six_times_the_gas_limit() {
 #[test]
 fn unknown_methods_have_the_error_that_ethers_expects() {
     let mut network = token::network(&[]);
-    for method in ["eth_fillTransaction", "anvil_nodeInfo", "eth_newFilter", "eth_sendTransaction", "trace_block", ""] {
+    for method in ["eth_sign", "anvil_nodeInfo", "eth_newFilter", "eth_sendTransaction", "trace_block", ""] {
         let expected = (-32601, format!("the method {method} does not exist/is not available"));
         assert_eq!(network.error(method, json!([])), expected);
     }

@@ -33,6 +33,30 @@ fn simulated_blocks_build_on_each_other_and_change_nothing() {
 }
 
 #[test]
+fn missing_fields_of_a_transaction_are_filled() {
+    let (alice, mut network) = (Wallet::new(1), token::network(&[Wallet::new(1)]));
+    let token = token::deploy(&mut network, &alice);
+    let call = json!({"from": alice.address, "to": token, "input": transfer(token, 1), "maxPriorityFeePerGas": "0x7"});
+    let (gas, filled) =
+        (network.result("eth_estimateGas", json!([call])), network.result("eth_fillTransaction", json!([call])));
+    let fields = |filled: &Value| ["nonce", "gas", "maxFeePerGas", "chainId"].map(|name| filled["tx"][name].clone());
+    assert_eq!(fields(&filled), [json!("0x1"), gas, json!("0x7"), json!("0x539")]);
+    assert_eq!(filled["tx"]["hash"], json!(keccak256(serde_json::from_value::<Bytes>(filled["raw"].clone()).unwrap())));
+    let given = json!({"from": alice.address, "to": token, "nonce": "0x9", "gas": "0x5", "gasPrice": "0x1"});
+    let given = network.result("eth_fillTransaction", json!([given]));
+    assert_eq!(fields(&given), [json!("0x9"), json!("0x5"), Value::Null, json!("0x539")]);
+    assert_eq!(network.error("eth_fillTransaction", json!([{"to": token, "input": transfer(token, 1)}])).0, 3);
+}
+
+#[test]
+fn the_pending_block_is_the_next_one_without_a_hash() {
+    let mut network = token::network(&[]);
+    let [latest, pending] = ["latest", "pending"].map(|tag| network.result("eth_getBlockByNumber", json!([tag, true])));
+    assert_eq!((&pending["hash"], &pending["parentHash"]), (&Value::Null, &latest["hash"]));
+    assert_eq!((&pending["number"], &pending["transactions"]), (&json!("0x1"), &json!([])));
+}
+
+#[test]
 fn system_contracts_use_the_gas_of_the_batch() {
     let mut network = token::network(&[]);
     let endless = json!({alloy_eips::eip4788::BEACON_ROOTS_ADDRESS.to_string(): {"code": "0x5b5f56"}});

@@ -161,7 +161,7 @@ fn requests(world: &mut World, blocks: usize, hashes: &[B256]) -> Vec<(&'static 
         for from in (1..=3).map(address) {
             let call = json!({"from": from, "to": notes, "data": input("read(uint256)", &[subject.into()])});
             all.extend(
-                ["eth_call", "eth_estimateGas", "eth_createAccessList", "debug_traceCall"]
+                ["eth_call", "eth_estimateGas", "eth_fillTransaction", "eth_createAccessList", "debug_traceCall"]
                     .map(|method| (method, json!([call]))),
             );
             all.push(("eth_simulateV1", json!([{"blockStateCalls": [{"calls": [call]}]}])));

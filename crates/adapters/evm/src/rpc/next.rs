@@ -1,0 +1,67 @@
+//! What tools read to prepare a transaction for a live instance: the pending block, and `eth_fillTransaction`.
+
+use std::rc::Rc;
+
+use alloy_eips::eip2718::Encodable2718 as _;
+use alloy_eips::eip7702::constants::PER_EMPTY_ACCOUNT_COST;
+use alloy_primitives::keccak256;
+use synod_kv::Lookup;
+use synod_types::Seqno;
+
+use super::call_object::CallObject;
+use super::error::RpcError;
+use super::json::Json;
+use super::params::{BlockId, Quantity64};
+use super::reader::Reader;
+use super::render::{self, Transactions};
+use super::simulate::{check_gas, estimate_gas};
+use crate::block::{Ancestor, Block};
+use crate::block_extras::BlockExtras;
+use crate::error::StateError;
+use crate::live::next_header;
+
+/// The block in which calls run. It is empty, because readers see no transaction before its commit.
+pub(super) fn pending_block<L: Lookup>(reader: &Reader<'_, L>, json: &mut Json) -> Result<(), RpcError> {
+    let latest = latest(reader)?;
+    let header = next_header(reader.instance, &Ancestor::from(&*latest), reader.now, latest.header.mix_hash);
+    let extras = BlockExtras { uncles: Vec::new(), withdrawals: Some(Vec::new()) };
+    Ok(render::block(json, reader.instance, &Block::empty(header, Seqno::default(), extras), &Transactions::Pending)?)
+}
+
+/// `eth_fillTransaction`: adds the nonce, gas, fees and chain ID that are missing. The signature is zero.
+pub(super) fn fill_transaction<L: Lookup>(
+    reader: &Reader<'_, L>,
+    object: CallObject,
+    json: &mut Json,
+) -> Result<(), RpcError> {
+    check_gas(reader)?;
+    let (instance, sender) = (reader.instance, object.claimed_sender());
+    let nonce = match object.nonce {
+        Some(Quantity64(nonce)) => nonce,
+        None => reader.state(BlockId::Latest)?.account(sender)?.unwrap_or_default().nonce,
+    };
+    let gas = match object.gas {
+        Some(Quantity64(gas)) => gas,
+        None => estimate_gas(reader, object.clone(), BlockId::Latest, Default::default(), &Default::default())?,
+    };
+    let object = object.with_fee_cap();
+    let tx = object.clone().tx_env(instance, sender, gas.min(instance.limits.gas_limit))?;
+    reader.spend_gas(tx.authorization_list.len() as u64 * PER_EMPTY_ACCOUNT_COST);
+    let header = &latest(reader)?.header;
+    let envelope = object.unsigned(&tx, nonce, instance.fork_at(header.number + 1, header.timestamp))?;
+    let raw = envelope.encoded_2718();
+    json.object(|json| {
+        json.name("raw").data(&raw);
+        json.name("tx").object(|json| {
+            render::transaction_members(json, &envelope, (keccak256(&raw), sender), 0);
+            if envelope.is_legacy() {
+                json.name("chainId").quantity(instance.chain_id);
+            }
+        });
+    });
+    Ok(())
+}
+
+fn latest<L: Lookup>(reader: &Reader<'_, L>) -> Result<Rc<Block>, RpcError> {
+    Ok(reader.block(BlockId::Latest)?.ok_or(StateError::Damaged("head"))?)
+}
