@@ -162,9 +162,9 @@ fn accounts() -> String {
 /// The hint for errors in generated constitutions.
 const MISTAKE: &str = "this is a defect of synod sandbox: please report it";
 
-/// A chain id that no public chain uses. Not 31337, because tools then expect features of the Hardhat and Foundry
-/// simulators.
-pub const CHAIN_ID: u64 = 79_663;
+/// The chain ID of `geth --dev` and of Besu's development network. Some tools, such as Safe's, refuse IDs that they do not know. With
+/// 31337, tools expect features of the Hardhat and Foundry simulators.
+pub const CHAIN_ID: u64 = 1337;
 
 /// 10,000 ETH.
 const FUNDS_WEI: &str = "10000000000000000000000";

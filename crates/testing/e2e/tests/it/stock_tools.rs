@@ -71,7 +71,7 @@ fn the_development_profile_can_go_back() {
     let script = "export ETH_RPC_URL=$SYNOD_RPC_URL; id=$(cast rpc evm_snapshot) && cast rpc hardhat_mine 0x9 >/dev/null && \
                   cast block-number && cast rpc evm_revert $id && cast block-number && cast chain-id";
     let mut sandbox = development_sandbox(script);
-    assert_eq!(Finished::from(sandbox.output().unwrap()).succeeded().stdout, "9\ntrue\n0\n79663\n");
+    assert_eq!(Finished::from(sandbox.output().unwrap()).succeeded().stdout, "9\ntrue\n0\n1337\n");
     assert!(Finished::from(sandbox.env("PATH", "").output().unwrap()).stderr.contains("install Foundry"));
 }
 

@@ -23,7 +23,7 @@ fn members_can_add_a_chain_and_adopt_a_fork() {
     propose_file(&world, &first);
     world.decide(set_adapter);
     wait_until("the early chain answers", || chain_id(&world.sandbox, "early"));
-    assert_eq!(chain_id(&world.sandbox, ""), Some("79663".into()));
+    assert_eq!(chain_id(&world.sandbox, ""), Some("1337".into()));
     assert_eq!(chain_id(&world.sandbox, "second"), None);
     assert_ne!(cast(&world.sandbox, "early", &create).status, 0, "it cannot be estimated under the first fork");
 
