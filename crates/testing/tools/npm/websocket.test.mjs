@@ -1,11 +1,11 @@
-// Unmodified ethers and viem over WebSocket, and the requests of MetaMask and Blockscout.
+// Unmodified ethers and viem over WebSocket, and the requests of MetaMask.
 // Usage: SYNOD_RPC_URL=… node websocket.test.mjs OWNER_KEY
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { after, test } from "node:test";
 import { setTimeout } from "node:timers/promises";
-import { ContractFactory, NonceManager, Wallet, WebSocketProvider, toQuantity } from "ethers";
+import { ContractFactory, NonceManager, Wallet, WebSocketProvider, keccak256 } from "ethers";
 import { createPublicClient, webSocket } from "viem";
 import WebSocket from "ws";
 
@@ -45,26 +45,38 @@ test("each block and each log arrives once, in order", async () => {
   await assert.rejects(provider.send("eth_subscribe", ["logs", { address: "0x1" }]), /-32602/);
 });
 
-test("wallets and explorers get an answer to each of their methods", async () => {
-  const { hash, blockHash, blockNumber } = await (await token.transfer(token.target, 1)).wait();
-  const [number, from, to] = [toQuantity(blockNumber), owner.address, token.target];
-  const call = { from, to, data: token.interface.encodeFunctionData("transfer", [to, 1]) };
-  const wallet = [
-    ["eth_chainId"], ["net_version"], ["eth_blockNumber"], ["eth_getBlockByNumber", number, false], ["eth_getBalance", from, number],
-    ["eth_gasPrice"], ["eth_feeHistory", "0x5", number, [10, 20, 30]], ["eth_getCode", to, number], ["eth_estimateGas", call],
-    ["eth_getTransactionCount", from, number], ["eth_call", call, number], ["eth_getTransactionReceipt", hash],
-    ["eth_getBlockByHash", blockHash, false],
-  ];
-  const explorer = [
-    ["eth_getBlockByNumber", number, true], ["eth_getTransactionByHash", hash], ["eth_getBlockReceipts", number], ["txpool_content"],
-    ["eth_getTransactionByBlockHashAndIndex", blockHash, "0x0"], ["eth_getTransactionByBlockNumberAndIndex", number, "0x0"],
-    ["eth_getLogs", { blockHash }], ["eth_getStorageAt", to, "0x0", number], ["eth_maxPriorityFeePerGas"], ["eth_config"],
-    ["debug_traceTransaction", hash, { tracer: "callTracer", timeout: "5s" }], ["debug_traceBlockByNumber", number, { tracer: "callTracer" }],
-  ];
-  for (const [method, ...params] of [...wallet, ...explorer]) assert.notEqual(await provider.send(method, params), null, method);
-  assert.equal(await provider.send("eth_getUncleByBlockHashAndIndex", [blockHash, "0x0"]), null);
-  assert.equal((await viem.simulateBlocks({ blocks: [{ calls: [{ account: from, ...call }] }] }))[0].calls[0].status, "success");
-  assert.equal((await viem.createAccessList({ account: from, ...call })).accessList.length, 1);
+const call = { from: owner.address, to: token.target, data: token.interface.encodeFunctionData("transfer", [token.target, 1]) };
+
+test("MetaMask adds the network and sends a transaction", async () => {
+  const ask = (method, ...params) => provider.send(method, params);
+  const [chainId, head] = [await ask("eth_chainId"), await ask("eth_blockNumber")];
+  assert.equal((await ask("eth_getBlockByNumber", "latest", false)).baseFeePerGas, "0x0");
+  assert.ok(BigInt(await ask("eth_getBalance", call.from, head)) > 0);
+  assert.notEqual(await ask("eth_getCode", call.to, head), "0x");
+  const gasLimit = await ask("eth_estimateGas", { ...call, value: "0x0", type: "0x2" });
+  const [nonce, fee] = [await ask("eth_getTransactionCount", call.from, head), await ask("eth_gasPrice")];
+  const signed = await owner.signTransaction({ ...call, chainId, nonce, gasLimit, maxFeePerGas: fee, maxPriorityFeePerGas: fee });
+  assert.equal(await ask("eth_getTransactionReceipt", keccak256(signed)), null);
+  const { status, blockHash } = await ask("eth_getTransactionReceipt", await ask("eth_sendRawTransaction", signed));
+  assert.equal(status, "0x1");
+  assert.deepEqual((await ask("eth_getBlockByHash", blockHash, false)).transactions, [keccak256(signed)]);
+  // It sends again until it has seen the receipt, and ignores this error.
+  await assert.rejects(ask("eth_sendRawTransaction", signed), /nonce/);
+
+  // Estimates for an account that is about to delegate (EIP-7702).
+  const word = `0x${"11".repeat(32)}`;
+  const authorizationList = [{ address: call.to, chainId, nonce: "0x1", r: word, s: word, yParity: "0x1" }];
+  assert.ok((await ask("eth_estimateGas", { from: call.from, to: call.from, type: "0x4", authorizationList })) > 21000);
+  const delegated = { [call.from]: { code: `0xef0100${call.to.slice(2)}` } };
+  await assert.rejects(ask("eth_estimateGas", { ...call, to: call.from }, "latest", delegated), ({ data }) => data.length > 10);
+});
+
+test("viem simulates and prepares transactions", async () => {
+  const request = { ...call, account: call.from };
+  assert.equal((await viem.simulateBlocks({ blocks: [{ calls: [request] }] }))[0].calls[0].status, "success");
+  assert.equal((await viem.createAccessList(request)).accessList.length, 1);
+  assert.equal((await viem.fillTransaction(request)).transaction.nonce, await owner.getNonce());
+  assert.equal((await viem.getBlock({ blockTag: "pending" })).hash, null);
 });
 
 test("malformed messages get errors, and other hosts are refused", async () => {

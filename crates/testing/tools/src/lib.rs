@@ -157,6 +157,7 @@ const PACKAGES: &str = include_str!("../debian.txt");
 const NPM_INPUTS: &[&str] = &[
     "package.json",
     "package-lock.json",
+    "blockscout.mjs",
     "compile.mjs",
     "development.test.mjs",
     "ethers-story.mjs",

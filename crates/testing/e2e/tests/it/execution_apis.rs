@@ -8,7 +8,7 @@ use synod_e2e::{Sandbox, decide};
 
 use crate::confidential::quoted;
 
-/// The cases that fail, by design. The reference of JSON-RPC gives the reasons.
+/// The cases that fail, by design. The page on compatibility gives the reasons.
 const KNOWN_FAILURES: [&str; 3] = ["eth_sendRawTransaction/", "testing_buildBlockV1/", "txpool_content/"];
 
 /// `SYNOD_EVM_CASES`, or `shared/evm` beside the repository.
@@ -35,7 +35,7 @@ fn only_the_known_cases_fail() {
 }
 
 #[test]
-fn an_imported_chain_continues_after_a_vote() {
+fn an_imported_chain_continues_and_can_be_explored() {
     let Some(files) = directory().map(|directory| directory.join("rpc-compat")) else { return };
     let sandbox = Sandbox::start();
     let import = |genesis: &Path| {
@@ -60,5 +60,8 @@ fn an_imported_chain_continues_after_a_vote() {
     let count = |block| cast(&format!("storage {counter} 0 --block {block}")).stdout.trim()[64..].to_owned();
     assert_eq!([count(54), count(55)], ["38", "39"]);
     assert_ne!(cast("rpc eth_getBlockReceipts 0x36").json()[0]["effectiveGasPrice"], "0x0");
-    cast("rpc debug_traceBlockByNumber 0x36");
+
+    let script = quoted(&synod_tools::npm().join("blockscout.mjs"));
+    let read = sandbox.shell(&format!("node {script} {}/old", sandbox.rpc_url)).succeeded().json();
+    assert!(read["blocks"].as_u64() > Some(55) && read["transactions"].as_u64() > Some(100), "{read}");
 }
