@@ -55,6 +55,13 @@ impl Frontend for EvmFrontend {
         }
     }
 
+    fn only_reports(&self, token: &[u8]) -> bool {
+        match token.split_first() {
+            Some((&RPC, token)) => Batch::from_bytes(token).is_ok_and(|batch| !batch.has_reads()),
+            _ => true,
+        }
+    }
+
     fn finish(&self, state: &State, actor: &ActorFacts, token: &[u8], replies: Vec<Reply>) -> Reply {
         match token.split_first() {
             Some((&RPC, token)) => self.finish_rpc(state, actor, token, replies),

@@ -84,6 +84,12 @@ pub trait Frontend: Send + Sync {
         false
     }
 
+    /// Whether the finishing step with this token only reports the results of its calls. It then keeps the normal priority of
+    /// writes, even if it takes long.
+    fn only_reports(&self, token: &[u8]) -> bool {
+        !self.takes_long(token)
+    }
+
     /// Combines the replies of several calls; `token` is that of [`Then::Finish`], and `state` a committed snapshot
     /// that includes the calls' writes.
     fn finish(&self, _state: &State, _actor: &ActorFacts, _token: &[u8], mut replies: Vec<Reply>) -> Reply {

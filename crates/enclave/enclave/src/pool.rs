@@ -46,7 +46,7 @@ impl Pools {
             plans: Pool::start("plan", plan_threads())?,
             reads: Pool::start("read", READ_THREADS)?,
             governance: Pool::start("governance", GOVERNANCE_THREADS)?,
-            background: Pool::start_with("background", READ_THREADS, lower_priority)?,
+            background: Pool::start_with("background", (BACKGROUND_THREADS, READ_THREADS - 1), lower_priority)?,
             read_time: ReadTime::default(),
             reports: Pool::start("report", 1)?,
             hellos: Pool::start("hellos", 1)?,
@@ -91,13 +91,13 @@ struct Jobs {
 
 impl Pool {
     fn start(name: &str, threads: usize) -> io::Result<Self> {
-        Self::start_with(name, threads, || ())
+        // Leave one thread free for other actors.
+        Self::start_with(name, (threads, (threads - 1).max(1)), || ())
     }
 
     /// Each thread calls `prepare` before its first job.
-    fn start_with(name: &str, threads: usize, prepare: fn()) -> io::Result<Self> {
-        // Leave one thread free for other actors.
-        let waiting = FairQueue::new((threads - 1).max(1));
+    fn start_with(name: &str, (threads, per_actor_max): (usize, usize), prepare: fn()) -> io::Result<Self> {
+        let waiting = FairQueue::new(per_actor_max);
         let pool = Self(Arc::new(Queue {
             jobs: Lock::new(Jobs { waiting, idle: 0, is_closed: false }),
             more: Condvar::new(),
@@ -202,9 +202,12 @@ fn lower_priority() {
     }
 }
 
-/// Beside a busy thread of normal priority, a thread with this niceness gets 3 % of the time. With less, it would hold locks for
-/// too long.
-const BACKGROUND_NICENESS: i32 = 15;
+/// Beside a busy thread of normal priority, a thread with this niceness gets 6 % of the time. With a smaller share, a long read
+/// would outlast its client.
+const BACKGROUND_NICENESS: i32 = 12;
+
+/// Threads for background reads. On a busy node, one such read may take many seconds, so three actors must still leave a thread.
+const BACKGROUND_THREADS: usize = 7;
 
 /// One planning thread per core, and one more that the busiest actor cannot occupy.
 fn plan_threads() -> usize {
@@ -214,7 +217,7 @@ fn plan_threads() -> usize {
 /// Cores used for plans: more would verify signatures faster than a leader executes transactions.
 const PLAN_CORES_MAX: usize = 16;
 
-/// Reading threads of each priority: each may hold several copies of the largest response.
+/// Reading threads: each may hold several copies of the largest response.
 const READ_THREADS: usize = 3;
 
 /// Governance threads: members use them only occasionally.

@@ -14,7 +14,7 @@ use synod_types::ActorId;
 
 use crate::lock::Lock;
 
-/// An actor's reads have normal priority for one of this many parts of the time: 5 % of a core.
+/// An actor's reads have normal priority for 1/20 of the time. Padding counts, and so does waiting for a core.
 const READ_TIME_PARTS: u32 = 20;
 
 /// The most time for reads at normal priority that an idle actor saves up.
@@ -25,10 +25,10 @@ const FOREGROUND_READS_MAX: usize = 2;
 
 /// The allowances of all actors. Shared by cloning.
 #[derive(Clone, Debug, Default)]
-pub struct ReadTime(Arc<Lock<HashMap<ActorId, Account>>>);
+pub struct ReadTime(Arc<Lock<HashMap<ActorId, Bucket>>>);
 
 #[derive(Debug)]
-struct Account {
+struct Bucket {
     /// When the actor's allowance is complete again.
     repaid_at: Instant,
     /// The permits that exist.
@@ -45,15 +45,15 @@ pub struct Foreground {
 impl ReadTime {
     /// A permit for the next read of `actor`. `None` if that read belongs in the background.
     pub fn foreground(&self, now: Instant, actor: ActorId) -> Option<Foreground> {
-        let mut accounts = self.0.lock();
-        if !accounts.contains_key(&actor) {
-            accounts.retain(|_, account| account.reads > 0 || account.repaid_at > now);
+        let mut buckets = self.0.lock();
+        if !buckets.contains_key(&actor) {
+            buckets.retain(|_, bucket| bucket.reads > 0 || bucket.repaid_at > now);
         }
-        let account = accounts.entry(actor).or_insert(Account { repaid_at: now, reads: 0 });
-        if account.reads == FOREGROUND_READS_MAX || account.repaid_at > now + READ_TIME_SAVED_MAX * READ_TIME_PARTS {
+        let bucket = buckets.entry(actor).or_insert(Bucket { repaid_at: now, reads: 0 });
+        if bucket.reads == FOREGROUND_READS_MAX || bucket.repaid_at > now + READ_TIME_SAVED_MAX * READ_TIME_PARTS {
             return None;
         }
-        account.reads += 1;
+        bucket.reads += 1;
         Some(Foreground { time: self.clone(), actor })
     }
 }
@@ -61,17 +61,17 @@ impl ReadTime {
 impl Foreground {
     /// Charges a read that has just ended. `took` must include its padding, or the priority of later reads would reveal its work.
     pub fn charge(self, now: Instant, took: Duration) {
-        self.update(|account| account.repaid_at = account.repaid_at.max(now) + took * READ_TIME_PARTS);
+        self.update(|bucket| bucket.repaid_at = bucket.repaid_at.max(now) + took * READ_TIME_PARTS);
     }
 
-    fn update(&self, change: impl FnOnce(&mut Account)) {
-        change(self.time.0.lock().get_mut(&self.actor).expect("an account with permits is kept"));
+    fn update(&self, change: impl FnOnce(&mut Bucket)) {
+        change(self.time.0.lock().get_mut(&self.actor).expect("a bucket with permits is kept"));
     }
 }
 
 impl Drop for Foreground {
     fn drop(&mut self) {
-        self.update(|account| account.reads -= 1);
+        self.update(|bucket| bucket.reads -= 1);
     }
 }
 

@@ -110,6 +110,9 @@ impl Frontend for BoxAdapter {
         if query == b"held" {
             self.0.pass();
         }
+        if query == b"thread" {
+            return Reply::text(200, std::thread::current().name().unwrap_or_default().to_owned());
+        }
         if query == b"no-content" {
             return Reply::new(204, ContentType::Binary, vec![b'x'; 1 << 20].into());
         }
@@ -127,7 +130,7 @@ impl Frontend for BoxAdapter {
 
     fn takes_long(&self, query: &[u8]) -> bool {
         assert_ne!(query, b"panic-look", "as asked");
-        [&b"slow"[..], b"panic", b"held"].contains(&query)
+        [&b"slow"[..], b"panic", b"held", b"thread"].contains(&query)
     }
 
     fn finish(&self, state: &State, _: &ActorFacts, _: &[u8], replies: Vec<Reply>) -> Reply {

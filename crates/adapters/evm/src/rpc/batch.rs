@@ -56,9 +56,12 @@ impl Batch {
             Work::CallReceipt => true,
             Work::Call | Work::Answer(_) => false,
         };
-        // Long reads may get a low priority, which must not happen to a batch of transactions.
-        let reads = self.items.iter().filter(|item| matches!(item.work, Work::Read { .. }));
-        reads.count() > QUICK_ITEMS_MAX || self.items.iter().any(is_long)
+        self.items.len() > QUICK_ITEMS_MAX || self.items.iter().any(is_long)
+    }
+
+    /// Whether any request reads, apart from the receipts of the batch's own transactions.
+    pub(crate) fn has_reads(&self) -> bool {
+        self.items.iter().any(|item| matches!(item.work, Work::Read { .. }))
     }
 }
 
@@ -186,7 +189,7 @@ mod tests {
         {
             assert!(takes_long(vec![read(method)]), "{method}");
         }
-        assert!(takes_long(vec![Work::CallReceipt]) && !takes_long(vec![Work::Call; 100]));
+        assert!(takes_long(vec![Work::CallReceipt]));
         for (params, is_long) in [
             (r#"["0x00","latest"]"#, false),
             (r#"["0x00", "pending" ] "#, false),
@@ -198,6 +201,17 @@ mod tests {
         }
         assert!(!takes_long(vec![read("eth_chainId"); QUICK_ITEMS_MAX]));
         assert!(takes_long(vec![read("eth_chainId"); QUICK_ITEMS_MAX + 1]));
+    }
+
+    #[test]
+    fn only_batches_without_reads_count_as_writes() {
+        let has_reads = |works: &[Work]| {
+            let items = works.iter().cloned().map(|work| Item { id: None, work }).collect();
+            Batch { instance: "main".into(), credential: Credential::None, is_single: false, now: Time(0), items }
+                .has_reads()
+        };
+        assert!(!has_reads(&[Work::Call, Work::CallReceipt]));
+        assert!(has_reads(&[Work::Call, Work::Read { method: "eth_chainId".into(), params: None }]));
     }
 
     #[test]

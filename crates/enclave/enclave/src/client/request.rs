@@ -311,6 +311,7 @@ impl Exchange {
         let size = token.len() + replies.iter().map(|reply| reply.body.len()).sum::<usize>();
         let takes_long = service.reader.frontend(adapter).is_some_and(|frontend| frontend.takes_long(&token));
         let is_quick = replies.len() <= FINISH_INLINE_REPLIES_MAX && size <= INLINE_BYTES_MAX && !takes_long;
+        let shared_token = token.clone();
         let finish = move |service: &Service, budget: &Arc<ReadBudget>| match service.reader.frontend(adapter) {
             Some(frontend) => {
                 let state = service.reader.latest().state.with_budget(Arc::clone(budget));
@@ -322,12 +323,12 @@ impl Exchange {
             return Ok(Response { reply, txid: Some(txid) });
         }
         let read = move |service: &Service| (finish(service, &budget()), txid);
-        if takes_long {
-            self.read_in_pool(Some(txid), read).await
-        } else {
-            // The response to writes is a part of them, and needs no allowance.
-            self.read_in(service.pools.reads(self.connection.purpose), Some(txid), read).await
+        if !service.reader.frontend(adapter).is_some_and(|frontend| frontend.only_reports(&shared_token)) {
+            return self.read_in_pool(Some(txid), read).await;
         }
+        // The response to writes is a part of them. It must not wait for the turns of slow reads.
+        let turn = self.turn(&self.connection.plans).await;
+        self.read_in(service.pools.reads(self.connection.purpose), turn, Some(txid), read).await
     }
 
     /// Reads the adapter's state.
@@ -385,11 +386,12 @@ impl Exchange {
         read: impl FnOnce(&Service) -> (Reply, TxId) + Send + 'static,
     ) -> Result<Response, Failed> {
         let (pools, purpose) = (&self.connection.service.pools, self.connection.purpose);
+        let turn = self.turn(&self.connection.reads).await;
         if purpose == Purpose::Governance {
-            return self.read_in(pools.reads(purpose), committed, read).await;
+            return self.read_in(pools.reads(purpose), turn, committed, read).await;
         }
         let Some(permit) = pools.read_time.foreground(Instant::now(), self.actor.id) else {
-            return self.read_in(&pools.background, committed, read).await;
+            return self.read_in(&pools.background, turn, committed, read).await;
         };
         let charged = move |service: &Service| {
             let began = Instant::now();
@@ -397,7 +399,20 @@ impl Exchange {
             permit.charge(Instant::now(), began.elapsed());
             response
         };
-        self.read_in(pools.reads(purpose), committed, charged).await
+        self.read_in(pools.reads(purpose), turn, committed, charged).await
+    }
+
+    /// Waits for one of the connection's `turns` in a pool, at a time when this request may read.
+    async fn turn(&self, turns: &Arc<Semaphore>) -> OwnedSemaphorePermit {
+        loop {
+            self.connection.answers.has_capacity(self.number).await;
+            let turn = permit(turns).await;
+            // Requests that may not read release their turn: the client may be waiting for the response to an earlier
+            // one, which needs it.
+            if self.may_read() {
+                return turn;
+            }
+        }
     }
 
     /// Reads in `pool`, unless the actor's unread responses use up its quota by then. `committed` is the
@@ -405,19 +420,11 @@ impl Exchange {
     async fn read_in(
         &self,
         pool: &Pool,
+        turn: OwnedSemaphorePermit,
         committed: Option<TxId>,
         read: impl FnOnce(&Service) -> (Reply, TxId) + Send + 'static,
     ) -> Result<Response, Failed> {
-        let Connection { service, purpose, answers, reads, .. } = &*self.connection;
-        let turn = loop {
-            answers.has_capacity(self.number).await;
-            let turn = permit(reads).await;
-            // Requests that may not read release their turn: the client may be waiting for the response to an earlier
-            // one, which needs it.
-            if self.may_read() {
-                break Arc::new(turn);
-            }
-        };
+        let (Connection { service, purpose, .. }, turn) = (&*self.connection, Arc::new(turn));
         let (shared, purpose, actor) = (Arc::clone(service), *purpose, self.actor.id);
         let job = move || (!shared.backlogs(purpose).is_used_up(actor)).then(|| read(&shared));
         // The turn is held here too until the response is there. The session counts it before other requests run.
@@ -447,7 +454,7 @@ impl Exchange {
     async fn attest(&self, nonce: Digest) -> Result<Response, Failed> {
         let exporter = self.connection.client.exporter();
         let read = move |service: &Service| (service.attester.respond(nonce.0, exporter), service.snapshot().1);
-        self.read_in(&self.connection.service.pools.reports, None, read).await
+        self.read_in(&self.connection.service.pools.reports, self.turn(&self.connection.reads).await, None, read).await
     }
 
     /// Reads or stores the content of a payload.
@@ -468,7 +475,7 @@ impl Exchange {
                     let content = payloads.read(id, &record);
                     (content.map_or_else(|| PayloadRefusal::ContentMissing.reply(), with), service.snapshot().1)
                 };
-                self.read_in(&service.pools.payloads, None, read).await
+                self.read_in(&service.pools.payloads, self.turn(&self.connection.reads).await, None, read).await
             }
             PayloadRoute::Write => {
                 let written = payloads.write(actor, id, record, body).await;

@@ -52,6 +52,18 @@ async fn responses_are_sent_in_order_of_commit() {
     assert_eq!(read.await.unwrap(), (200, Some("2.3".into()), "1".into()));
 }
 
+#[tokio::test]
+async fn reads_beyond_the_allowance_run_in_the_background() {
+    let world = World::new();
+    let mut client = connect(&world).await;
+    assert_eq!(send(&mut client, "GET", "/app/box/thread", b"").await.unwrap().2, "read");
+    let now = std::time::Instant::now();
+    let hour = std::time::Duration::from_secs(3_600);
+    // A slow machine may have used up the allowance already, but not for long.
+    world.service.pools.read_time.foreground(now + hour, ACTOR).unwrap().charge(now, hour);
+    assert_eq!(send(&mut client, "GET", "/app/box/thread", b"").await.unwrap().2, "background");
+}
+
 /// How much memory the task takes that `begin` makes.
 fn task_size<A, B, C, Task>(_begin: impl FnOnce(A, B, C) -> Task) -> usize {
     size_of::<Task>()
