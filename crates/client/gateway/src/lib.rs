@@ -255,6 +255,8 @@ struct GatewayState {
     websockets: quota::Quota,
     /// The requests on WebSockets that overlap an earlier one.
     concurrent_requests: quota::Quota,
+    /// The results of subscriptions to logs that are not written yet.
+    log_results: quota::Quota,
     /// Transactions that wait for earlier ones.
     pool: Pool,
     /// The number of requests so far.
@@ -273,6 +275,7 @@ impl GatewayState {
             subscriptions: subscriptions::Subscriptions::new(),
             websockets: quota::Quota::new(websocket::WEBSOCKETS_MAX),
             concurrent_requests: quota::Quota::new(websocket::CONCURRENT_REQUESTS_MAX),
+            log_results: quota::Quota::new(websocket::LOG_RESULTS_MAX),
             pool: Pool::new(),
             requests: AtomicU64::new(0),
         }

@@ -142,7 +142,7 @@ impl Subscriptions {
                     (last, failed) = (last + headers.len() as u64, 0);
                     let _ = feed.send(Arc::new(Blocks { last, headers }));
                 }
-                Err(_) => failed += 1,
+                Err(error) => failed += usize::from(!error.is_temporary()),
             }
         }
     }
@@ -153,6 +153,11 @@ impl Subscriptions {
 }
 
 impl Subscription {
+    /// Whether its results come from queries of its own.
+    pub(crate) const fn is_for_logs(&self) -> bool {
+        matches!(self.kind, Kind::Logs(_))
+    }
+
     /// Waits for new blocks.
     pub(crate) async fn wait(&mut self) -> Result<(), Ended> {
         match (&mut self.kind, &mut self.feed) {

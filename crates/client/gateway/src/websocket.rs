@@ -29,7 +29,7 @@ use crate::batch::member;
 use crate::endpoint::endpoint;
 use crate::filters::{Upstream, parameter};
 use crate::item::Item;
-use crate::quota::Permit;
+use crate::quota::{Permit, Quota};
 use crate::server::{self, Answer, BODY_TIME_MAX, CONNECTIONS_MAX, ETHEREUM_PATHS, refusal, refused_answer, text};
 use crate::subscriptions::{Ended, Subscription};
 use crate::users::Refused;
@@ -41,7 +41,13 @@ pub(crate) const WEBSOCKETS_MAX: usize = CONNECTIONS_MAX / 2;
 const WEBSOCKET_REQUESTS_MAX: usize = 32;
 
 /// The most requests in flight on all WebSockets together, besides the first one on each.
-pub(crate) const CONCURRENT_REQUESTS_MAX: usize = CONNECTIONS_MAX / 2;
+pub(crate) const CONCURRENT_REQUESTS_MAX: usize = CONNECTIONS_MAX;
+
+/// The most subscriptions to logs that query the nodes or write their results at once. Each result may take megabytes.
+pub(crate) const LOG_RESULTS_MAX: usize = 64;
+
+/// The pause before a WebSocket asks a full quota again.
+const QUOTA_PAUSE: Duration = Duration::from_millis(5);
 
 /// The time between pings. A connection ends if nothing arrives for twice as long.
 const PING_EVERY: Duration = Duration::from_secs(30);
@@ -64,6 +70,8 @@ struct Caller {
     headers: HeaderMap,
     path: String,
     endpoint: String,
+    /// The subject of its login.
+    user: Option<String>,
 }
 
 /// The response to a handshake.
@@ -78,7 +86,8 @@ pub(crate) fn accept(
     let key = headers.get(header::SEC_WEBSOCKET_KEY);
     let key = key.filter(|_| headers.get(header::SEC_WEBSOCKET_VERSION).is_some_and(|version| version == "13"));
     let key = key.ok_or_else(|| text(StatusCode::BAD_REQUEST, "use version 13 of WebSocket\n"))?;
-    let permit = state.websockets.take(user.as_ref().map(|user| &*user.subject), 1);
+    let user = user.map(|user| user.subject);
+    let permit = state.websockets.take(user.as_deref(), 1);
     let _permit = permit.ok_or_else(|| text(StatusCode::TOO_MANY_REQUESTS, "too many open WebSockets\n"))?;
     let mut answer = text(StatusCode::SWITCHING_PROTOCOLS, "");
     *answer.headers_mut() = HeaderMap::from_iter([
@@ -88,7 +97,7 @@ pub(crate) fn accept(
     ]);
     Ok((
         answer,
-        Upgrade { upgrading, caller: Caller { headers: headers.clone(), path: path.into(), endpoint }, _permit },
+        Upgrade { upgrading, caller: Caller { headers: headers.clone(), path: path.into(), endpoint, user }, _permit },
     ))
 }
 
@@ -111,11 +120,11 @@ impl Upgrade {
         let write = async {
             let mut pings = tokio::time::interval_at(tokio::time::Instant::now() + PING_EVERY, PING_EVERY);
             loop {
-                let messages: Vec<_> = tokio::select! {
-                    messages = outgoing.recv() => messages?,
+                let Outgoing { messages, _permit } = tokio::select! {
+                    next = outgoing.recv() => next?,
                     _ = pings.tick() => match connection.has_user() {
-                        true => vec![Message::Ping(Bytes::new())],
-                        false => vec![close(&Ended::Refused)],
+                        true => Message::Ping(Bytes::new()).into(),
+                        false => close(&Ended::Refused).into(),
                     },
                 };
                 let is_last = messages.last().is_some_and(Message::is_close);
@@ -133,12 +142,24 @@ impl Upgrade {
 struct Connection {
     state: Arc<GatewayState>,
     caller: Caller,
-    /// Each item is written at once, and has one deadline.
-    out: mpsc::Sender<Vec<Message>>,
+    out: mpsc::Sender<Outgoing>,
     /// By ID. A subscription ends when its entry is dropped.
     subscriptions: Mutex<HashMap<String, oneshot::Sender<()>>>,
     /// One subscription at a time queries the nodes and holds results, which may take megabytes.
     turn: tokio::sync::Mutex<()>,
+}
+
+/// Messages that are written at once, with one deadline.
+struct Outgoing {
+    messages: Vec<Message>,
+    /// Stands for their memory.
+    _permit: Option<Permit>,
+}
+
+impl From<Message> for Outgoing {
+    fn from(message: Message) -> Self {
+        Self { messages: vec![message], _permit: None }
+    }
 }
 
 /// A subscription whose ID the client is about to get.
@@ -154,7 +175,7 @@ impl Connection {
         let (mut requests, mut subscriptions) = (JoinSet::new(), JoinSet::new());
         loop {
             let may_overlap = (1..WEBSOCKET_REQUESTS_MAX).contains(&requests.len());
-            let permit = may_overlap.then(|| self.state.concurrent_requests.take(None, 1)).flatten();
+            let permit = may_overlap.then(|| self.take(&self.state.concurrent_requests)).flatten();
             tokio::select! {
                 message = timeout(2 * PING_EVERY, source.next()), if requests.is_empty() || permit.is_some() => {
                     let message = message.ok()??.ok()?;
@@ -164,6 +185,7 @@ impl Connection {
                         tokio::time::sleep(CONTROL_PAUSE).await;
                     }
                 }
+                () = tokio::time::sleep(QUOTA_PAUSE), if may_overlap && permit.is_none() => {}
                 Some(responded) = requests.join_next() => {
                     if let Some(started) = responded.ok()? {
                         subscriptions.spawn(Arc::clone(&self).notify(started));
@@ -182,29 +204,29 @@ impl Connection {
         };
         drop(body);
         let messages = if answer.is_empty() { Vec::new() } else { vec![Message::Text(answer.try_into().ok()?)] };
-        let delivered = self.deliver(messages).await;
-        drop((permit, user_permit));
+        let delivered = self.deliver(messages, user_permit).await;
+        drop(permit);
         self.close_after_error(delivered).await;
         started
     }
 
-    /// Queues messages in time, so that a client cannot hold them in memory by reading slowly.
-    async fn deliver(&self, messages: Vec<Message>) -> Result<(), Ended> {
+    /// Queues messages with a deadline, so that a client cannot hold them in memory by reading slowly.
+    async fn deliver(&self, messages: Vec<Message>, _permit: Option<Permit>) -> Result<(), Ended> {
         if messages.is_empty() {
             return Ok(());
         }
-        self.out.send_timeout(messages, BODY_TIME_MAX).await.map_err(|_| Ended::TooSlow)
+        self.out.send_timeout(Outgoing { messages, _permit }, BODY_TIME_MAX).await.map_err(|_| Ended::TooSlow)
     }
 
     async fn close_after_error(&self, result: Result<(), Ended>) {
         if let Err(ended) = result {
             // The connection may have ended already.
-            let _ = self.out.send(vec![close(&ended)]).await;
+            let _ = self.out.send(close(&ended).into()).await;
         }
     }
 
     async fn answer(&self, body: Bytes) -> Result<(Bytes, Option<Started>, Option<Permit>), Refused> {
-        let (state, Caller { headers, path, endpoint }) = (&self.state, &self.caller);
+        let (state, Caller { headers, path, endpoint, .. }) = (&self.state, &self.caller);
         let (user, permit, _) = server::authenticate(state, headers, path)?;
         let (answer, started) = match serde_json::from_slice(&body).map(Item::read) {
             Ok(Item::Call { id: Some(id), method, params }) if method == SUBSCRIBE => {
@@ -241,9 +263,11 @@ impl Connection {
             loop {
                 subscription.wait().await?;
                 let _turn = self.turn.lock().await;
+                let permit =
+                    if subscription.is_for_logs() { Some(self.wait_for(&self.state.log_results).await) } else { None };
                 let results = subscription.results(self.upstream()).await?;
                 self.check_access()?;
-                self.deliver(results.into_iter().map(|result| notification(&name, &result)).collect()).await?;
+                self.deliver(results.into_iter().map(|result| notification(&name, &result)).collect(), permit).await?;
             }
         };
         let ended: Result<(), Ended> = tokio::select! {
@@ -254,13 +278,26 @@ impl Connection {
         self.close_after_error(ended).await;
     }
 
+    fn take(&self, quota: &Quota) -> Option<Permit> {
+        quota.take(self.caller.user.as_deref(), 1)
+    }
+
+    async fn wait_for(&self, quota: &Quota) -> Permit {
+        loop {
+            match self.take(quota) {
+                Some(permit) => return permit,
+                None => tokio::time::sleep(QUOTA_PAUSE).await,
+            }
+        }
+    }
+
     /// Whether the token is still valid.
     fn has_user(&self) -> bool {
         self.state.users.as_ref().is_none_or(|users| users.user(&self.caller.headers, &self.caller.path).is_ok())
     }
 
     fn check_access(&self) -> Result<(), Ended> {
-        let (Some(users), Caller { headers, path, endpoint }) = (&self.state.users, &self.caller) else {
+        let (Some(users), Caller { headers, path, endpoint, .. }) = (&self.state.users, &self.caller) else {
             return Ok(());
         };
         let request = format!(r#"{{"method":"{SUBSCRIBE}"}}"#);

@@ -12,6 +12,9 @@ use crate::tests::start;
 /// The node has no block with this number.
 const MISSING: u64 = 10;
 
+/// The node never answers this method.
+const IGNORED: &str = "eth_call";
+
 /// A gateway in front of a node, and a WebSocket to the gateway.
 struct Scene {
     node: Server,
@@ -53,6 +56,9 @@ fn answer(seen: &Seen, head: u64) -> Reaction {
         json!({"jsonrpc": "2.0", "id": request["id"], "result": result})
     };
     let body: Value = serde_json::from_slice(&seen.body).unwrap();
+    if body["method"] == IGNORED {
+        return Reaction::Ignore;
+    }
     let answers = body.as_array().map_or_else(|| one(&body), |requests| requests.iter().map(one).collect());
     Reaction::Answer(200, "", answers.to_string().into_bytes())
 }
@@ -79,13 +85,16 @@ async fn silent_subscriptions_do_not_query_the_nodes() {
 
 #[tokio::test]
 async fn requests_beyond_the_limit_wait() {
-    let (mut scene, count) = (Scene::new().await, 4 * WEBSOCKET_REQUESTS_MAX);
-    for id in 0..count {
-        scene.send(id, "eth_blockNumber", json!([])).await;
+    let mut scene = Scene::new().await;
+    for id in 1..WEBSOCKET_REQUESTS_MAX {
+        scene.send(id, IGNORED, json!([])).await;
     }
-    for _ in 0..count {
-        assert_eq!(scene.receive().await.unwrap()["result"], "0x7");
-    }
+    // The gateway answers this method itself.
+    scene.send(0, UNSUBSCRIBE, json!(["0x0"])).await;
+    assert_eq!(scene.receive().await.unwrap()["result"], false);
+    scene.send(WEBSOCKET_REQUESTS_MAX, IGNORED, json!([])).await;
+    scene.send(0, UNSUBSCRIBE, json!(["0x0"])).await;
+    assert!(timeout(Duration::from_millis(200), scene.receive()).await.is_err());
 }
 
 #[tokio::test]

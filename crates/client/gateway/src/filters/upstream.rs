@@ -146,7 +146,7 @@ impl Answer {
             }
             (Some(result), None) => Ok(result),
             // A null result deserializes as `None`.
-            (None, None) => Err(not_understood()),
+            (None, None) => Err(RpcError::new(UNAVAILABLE, "the nodes do not have this block")),
         }
     }
 }
@@ -156,6 +156,9 @@ fn whole_error(answer: &str) -> RpcError {
     let error = serde_json::from_str::<Answer>(answer).map(Answer::into_result);
     error.ok().and_then(Result::err).unwrap_or_else(not_understood)
 }
+
+/// EIP-1474: resource unavailable.
+const UNAVAILABLE: i32 = -32_002;
 
 fn request(id: u64, method: &str, params: &str) -> String {
     format!(r#"{{"jsonrpc":"2.0","id":{id},"method":"{method}","params":{params}}}"#)
