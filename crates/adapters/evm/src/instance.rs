@@ -11,7 +11,7 @@ use crate::fork::Forks;
 pub(crate) const NAME_SIZE_MAX: usize = 32;
 
 /// Whether `name` may name an instance: lower-case letters, digits and hyphens.
-pub(crate) fn is_name(name: &str) -> bool {
+pub fn is_name(name: &str) -> bool {
     let allowed = |byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-');
     (1..=NAME_SIZE_MAX).contains(&name.len()) && name.bytes().all(allowed)
 }

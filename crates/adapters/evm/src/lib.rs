@@ -64,6 +64,7 @@ use synod_worker::AdapterKit;
 
 pub use crate::access::siwe::LOGIN_STATEMENT;
 pub use crate::claims::{Origin, claims};
+pub use crate::instance::is_name as is_instance_name;
 pub use crate::privacy::quorum::payload_key;
 pub use crate::rpc::{Sender, sender};
 

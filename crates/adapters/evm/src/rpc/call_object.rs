@@ -84,17 +84,6 @@ impl CallObject {
         }
     }
 
-    /// `from`, proven or not.
-    pub(super) fn claimed_sender(&self) -> Address {
-        self.from.map_or(Address::ZERO, |AddressParam(from)| from)
-    }
-
-    /// Where gas is free, a tip needs no higher cap than itself.
-    pub(super) fn with_fee_cap(mut self) -> Self {
-        self.max_fee_per_gas = self.max_fee_per_gas.or(self.max_priority_fee_per_gas);
-        self
-    }
-
     /// The call for the EVM, with at most `gas_max`. Fees count only on historic instances.
     pub(super) fn tx_env(self, instance: &Instance, sender: Address, gas_max: u64) -> Result<TxEnv, RpcError> {
         let chain_id = instance.chain_id;
@@ -103,12 +92,12 @@ impl CallObject {
         {
             return Err(RpcError::server(format!("chainId does not match node's (have={asked}, want={chain_id})")));
         }
-        let (fee, tip) = self.fees()?;
+        let (fee, tip) = self.fees(instance)?;
         let (fee, tip) = if instance.is_live() { (0, None) } else { (fee, tip) };
         let gas_limit = self.gas.map_or(gas_max, |Quantity64(gas)| gas.min(gas_max));
         let access_list = self.access_list.map(|entries| AccessList(entries.into_iter().map(Into::into).collect()));
         let (to, data) = (self.to.map(|AddressParam(to)| to), input(self.data, self.input)?);
-        let authorizations = authorizations::recovered(self.authorization_list.unwrap_or_default(), gas_limit)?;
+        let authorizations = self.authorization_list.unwrap_or_default();
         let blob_hashes: Vec<_> = self.blob_versioned_hashes.into_iter().flatten().map(|Word(hash)| hash).collect();
         let tx_type = match (tip, &access_list) {
             _ if !authorizations.is_empty() => TxType::Eip7702,
@@ -135,18 +124,26 @@ impl CallObject {
             gas_priority_fee: tip.or_else(|| (tx_type >= TxType::Eip1559).then_some(0)),
             blob_hashes,
             max_fee_per_blob_gas: self.max_fee_per_blob_gas.unwrap_or_default().0,
-            authorization_list: authorizations,
+            // Last, because an error after this work would leave it unpaid.
+            authorization_list: authorizations::recovered(authorizations, gas_limit)?,
         })
     }
 
     /// The transaction that stands for this call in a simulated block. `tx` is the call for the EVM. The signature is zero.
-    pub(super) fn unsigned(&self, tx: &TxEnv, nonce: u64, fork: SpecId) -> Result<Envelope, RpcError> {
-        let (max_fee_per_gas, tip) = self.fees()?;
+    pub(super) fn unsigned(
+        &self,
+        instance: &Instance,
+        tx: &TxEnv,
+        nonce: u64,
+        fork: SpecId,
+    ) -> Result<Envelope, RpcError> {
+        let (max_fee_per_gas, tip) = self.fees(instance)?;
         let TxEnv { gas_limit, kind, value, data: input, access_list, .. } = tx.clone();
         let signature = Signature::new(U256::ZERO, U256::ZERO, false);
         if self.gas_price.is_some() || !fork.is_enabled_in(SpecId::LONDON) {
-            let legacy =
-                TxLegacy { chain_id: None, nonce, gas_price: max_fee_per_gas, gas_limit, to: kind, value, input };
+            // geth leaves it out, which decides the hashes of simulated blocks. Live instances require it.
+            let chain_id = tx.chain_id.filter(|_| instance.is_live());
+            let legacy = TxLegacy { chain_id, nonce, gas_price: max_fee_per_gas, gas_limit, to: kind, value, input };
             return Ok(legacy.into_signed(signature).into());
         }
         let (chain_id, max_priority_fee_per_gas) = (tx.chain_id.unwrap_or_default(), tip.unwrap_or_default());
@@ -175,13 +172,15 @@ impl CallObject {
     }
 
     /// The maximum fee per gas in wei, and the priority fee if there is one.
-    fn fees(&self) -> Result<(u128, Option<u128>), RpcError> {
+    fn fees(&self, instance: &Instance) -> Result<(u128, Option<u128>), RpcError> {
         let wei = |fee: &Option<Quantity128>| fee.as_ref().map(|Quantity128(wei)| *wei);
         match (wei(&self.gas_price), wei(&self.max_fee_per_gas), wei(&self.max_priority_fee_per_gas)) {
             (price, None, None) => Ok((price.unwrap_or_default(), None)),
             (Some(_), ..) => {
                 Err(RpcError::server("both gasPrice and (maxFeePerGas or maxPriorityFeePerGas) specified"))
             }
+            // Without a base fee, a tip needs no higher cap than itself.
+            (None, None, Some(tip)) if instance.is_live() => Ok((tip, Some(tip))),
             (None, fee, tip) if tip > fee => Err(RpcError::server(TIP_ABOVE_FEE)),
             (None, fee, tip) => Ok((fee.unwrap_or_default(), Some(tip.unwrap_or_default()))),
         }

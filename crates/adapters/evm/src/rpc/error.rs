@@ -60,7 +60,12 @@ impl RpcError {
 
     /// No such method. ethers interprets this message as "not supported here".
     pub(crate) fn method_unknown(method: &str) -> Self {
-        Self::new(METHOD_UNKNOWN, format!("the method {method} does not exist/is not available"))
+        let hint = match method {
+            "eth_subscribe" => "; use a WebSocket to the gateway",
+            _ if method.starts_with("evm_") || method.starts_with("hardhat_") => "; use synod sandbox --dev",
+            _ => "",
+        };
+        Self::new(METHOD_UNKNOWN, format!("the method {method} does not exist/is not available{hint}"))
     }
 
     /// The parameters are not the method's.

@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use alloy_consensus::TxType;
 use alloy_eips::eip2718::Encodable2718 as _;
 use alloy_eips::eip7702::constants::PER_EMPTY_ACCOUNT_COST;
 use alloy_primitives::keccak256;
@@ -35,29 +36,33 @@ pub(super) fn fill_transaction<L: Lookup>(
     json: &mut Json,
 ) -> Result<(), RpcError> {
     check_gas(reader)?;
-    let (instance, sender) = (reader.instance, object.claimed_sender());
+    // A nonce is public, so `from` needs no proof.
+    let (instance, (proven, unproven)) = (reader.instance, object.sender(reader.viewer()?)?);
+    let sender = unproven.unwrap_or(proven);
     let nonce = match object.nonce {
         Some(Quantity64(nonce)) => nonce,
         None => reader.state(BlockId::Latest)?.account(sender)?.unwrap_or_default().nonce,
     };
     let gas = match object.gas {
-        Some(Quantity64(gas)) => gas,
+        Some(Quantity64(gas)) if gas <= instance.limits.gas_limit => gas,
+        Some(_) => {
+            return Err(RpcError::server(format!("intrinsic gas too high: at most {}", instance.limits.gas_limit)));
+        }
         None => estimate_gas(reader, object.clone(), BlockId::Latest, Default::default(), &Default::default())?,
     };
-    let object = object.with_fee_cap();
-    let tx = object.clone().tx_env(instance, sender, gas.min(instance.limits.gas_limit))?;
+    let tx = object.clone().tx_env(instance, sender, gas)?;
     reader.spend_gas(tx.authorization_list.len() as u64 * PER_EMPTY_ACCOUNT_COST);
     let header = &latest(reader)?.header;
-    let envelope = object.unsigned(&tx, nonce, instance.fork_at(header.number + 1, header.timestamp))?;
+    let envelope = object.unsigned(instance, &tx, nonce, instance.fork_at(header.number + 1, header.timestamp))?;
+    if envelope.is_legacy() && tx.tx_type != TxType::Legacy as u8 {
+        return Err(RpcError::invalid_params(
+            "use maxFeePerGas instead of gasPrice with an access list or authorizations",
+        ));
+    }
     let raw = envelope.encoded_2718();
     json.object(|json| {
         json.name("raw").data(&raw);
-        json.name("tx").object(|json| {
-            render::transaction_members(json, &envelope, (keccak256(&raw), sender), 0);
-            if envelope.is_legacy() {
-                json.name("chainId").quantity(instance.chain_id);
-            }
-        });
+        json.name("tx").object(|json| render::transaction_members(json, &envelope, (keccak256(&raw), sender), 0));
     });
     Ok(())
 }

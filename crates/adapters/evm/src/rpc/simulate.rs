@@ -191,7 +191,6 @@ impl<'r, 'a, L: Lookup> Simulation<'r, 'a, L> {
         let fork = instance.fork_at(header.number, header.timestamp);
         let mut block = block_env(&header, fork);
         let gas_max = evm::question_gas_max(gas_max, fork);
-        let object = if instance.is_live() { object.with_fee_cap() } else { object };
         let tx = object.tx_env(instance, sender, gas_max)?;
         let mut cfg = evm::rules(instance, &header, Purpose::Question);
         // Without a fee, the call need not meet the base fee, and sees none, as in geth.

@@ -268,7 +268,7 @@ impl<L: Lookup> Simulator<'_, '_, L> {
         }
         let gas_max = evm::question_gas_max(asked.min(self.gas_left), fork);
         self.current.tx = object.clone().tx_env(reader.instance, sender, gas_max)?;
-        let envelope = object.unsigned(&self.current.tx, nonce, fork)?;
+        let envelope = object.unsigned(reader.instance, &self.current.tx, nonce, fork)?;
         let (ResultAndState { result, state }, logs) = self.run()?;
         self.current.scratch.commit(state);
         if next == u64::MAX {

@@ -45,7 +45,10 @@ fn missing_fields_of_a_transaction_are_filled() {
     let given = json!({"from": alice.address, "to": token, "nonce": "0x9", "gas": "0x5", "gasPrice": "0x1"});
     let given = network.result("eth_fillTransaction", json!([given]));
     assert_eq!(fields(&given), [json!("0x9"), json!("0x5"), Value::Null, json!("0x539")]);
-    assert_eq!(network.error("eth_fillTransaction", json!([{"to": token, "input": transfer(token, 1)}])).0, 3);
+    let reverts = json!({"to": token, "input": transfer(token, 1)});
+    let (too_much, loses_list) = (json!({"gas": "0xffffffff"}), json!({"gasPrice": "0x1", "accessList": []}));
+    let codes = [reverts, too_much, loses_list].map(|call| network.error("eth_fillTransaction", json!([call])).0);
+    assert_eq!(codes, [3, -32000, -32602]);
 }
 
 #[test]
