@@ -28,7 +28,11 @@ pub struct EvmImportArgs {
     /// Its blocks from number 0 or 1 on, as `geth export` writes them.
     #[arg(long, value_name = "FILE")]
     pub chain: PathBuf,
-    /// The name of the new instance. Each name can be used once.
-    #[arg(long, value_name = "NAME", default_value = "imported")]
+    /// The name of the new instance: up to 32 of a-z, 0-9 and hyphen. Each name can be used once.
+    #[arg(long, value_name = "NAME", default_value = "imported", value_parser = instance_name)]
     pub instance: String,
+}
+
+fn instance_name(name: &str) -> Result<String, &'static str> {
+    synod_evm::is_instance_name(name).then(|| name.to_owned()).ok_or("use 1 to 32 characters of a-z, 0-9 and hyphen")
 }

@@ -2,6 +2,7 @@
 
 mod export;
 
+use alloy_consensus::Transaction;
 use alloy_eips::eip2718::Encodable2718 as _;
 use alloy_genesis::Genesis;
 use alloy_primitives::{B256, Bytes};
@@ -32,7 +33,8 @@ pub async fn evm(EvmCommand::Import(args): EvmCommand, json: bool) -> Result<(),
     let EvmImportArgs { network, genesis, chain, instance } = args;
     let genesis = export::genesis(&genesis)?;
     let first = export::genesis_block(&genesis);
-    let Survey { blocks, transactions, head, merge } = Survey::of(&first, export::blocks(&chain)?)?;
+    let Survey { blocks, transactions, head, merge } =
+        Survey::of(genesis.config.chain_id, &first, export::blocks(&chain)?)?;
     let client = Client::with_options(network.load()?, output::client_options())?;
     let proposal =
         proposal(&client, json!({"name": instance, "chain_id": genesis.config.chain_id, "continues": head})).await?;
@@ -47,7 +49,9 @@ pub async fn evm(EvmCommand::Import(args): EvmCommand, json: bool) -> Result<(),
         progress.inc(1);
     }
     progress.finish_and_clear();
-    if let Some(flaw) = import.post("complete", "").await?["flaw"].as_str() {
+    let completed = import.post("complete", "").await?;
+    if completed["verified"] != true {
+        let flaw = completed["flaw"].as_str().unwrap_or("it is not verified");
         let message = format!("{instance} has all blocks, but cannot become live: {flaw}");
         return Err(Failure::new(message, "you can still read the instance at the gateway"));
     }
@@ -70,7 +74,7 @@ struct Survey {
 }
 
 impl Survey {
-    fn of(first: &Block, rest: impl Iterator<Item = Result<Block, Failure>>) -> Result<Self, Failure> {
+    fn of(chain_id: u64, first: &Block, rest: impl Iterator<Item = Result<Block, Failure>>) -> Result<Self, Failure> {
         let merge = first.header.difficulty.is_zero().then_some(0);
         let mut survey = Self { blocks: 1, transactions: 0, head: first.header.hash_slow(), merge };
         for block in rest {
@@ -86,6 +90,10 @@ impl Survey {
                     message,
                     "check that both files belong to one chain, and export it from its first block",
                 ));
+            }
+            if let Some(other) = body.transactions.iter().filter_map(Transaction::chain_id).find(|id| *id != chain_id) {
+                let message = format!("block {} has a transaction for chain {other}, not {chain_id}", header.number);
+                return Err(Failure::new(message, "check chainId in the genesis file"));
             }
             survey = Self {
                 blocks: survey.blocks + 1,
