@@ -43,6 +43,19 @@ test("only Hardhat's estimates of contracts are raised", async () => {
   assert.equal(Number(await hardhat("eth_estimateGas", { from, to: from })), 21000);
 });
 
+test("increases of the time add up", async () => {
+  const time = async () => Number((await hardhat("eth_getBlockByNumber", "latest", false)).timestamp);
+  const before = await time();
+  for (const seconds of [3600, "0x10"]) await hardhat("evm_increaseTime", seconds);
+  await hardhat("evm_mine");
+  assert.equal(await time(), before + 3617);
+});
+
+test("impersonated accounts are not signers", async () => {
+  await hardhat("hardhat_impersonateAccount", `0x${"11".repeat(20)}`);
+  assert.equal((await hardhat("eth_accounts")).length, 20);
+});
+
 test("the URL accepts WebSockets", async () => {
   const provider = new WebSocketProvider(url.replace("http", "ws"));
   assert.ok((await provider.getBlockNumber()) > 0);

@@ -66,6 +66,19 @@ fn the_development_profile_imitates_hardhat() {
     Finished::from(development_sandbox("node development.test.mjs").output().unwrap()).succeeded();
 }
 
+/// npm's anvil is a script that starts the program. The pipe of the output stays open while that runs.
+#[test]
+fn the_development_profile_ends_anvil_behind_a_script() {
+    let (folder, anvil) = (tempfile::tempdir().unwrap(), "node_modules/@foundry-rs/anvil-linux-amd64/bin/anvil");
+    let script = folder.path().join("anvil");
+    let mut sandbox = development_sandbox("true");
+    // A shell writes it: this process would pass the open file to the children of other tests, and then it cannot run.
+    let write = format!(r#"printf '#!/bin/sh\n%s "$@"\nexit\n' {anvil} >"$0" && chmod +x "$0""#);
+    assert!(Command::new("sh").args(["-c", &write]).arg(&script).status().unwrap().success());
+    let path = std::env::join_paths([folder.path(), "/bin".as_ref()]).unwrap();
+    Finished::from(sandbox.env("PATH", path).output().unwrap()).succeeded();
+}
+
 #[test]
 fn the_development_profile_can_go_back() {
     let script = "export ETH_RPC_URL=$SYNOD_RPC_URL; id=$(cast rpc evm_snapshot) && cast rpc hardhat_mine 0x9 >/dev/null && \

@@ -27,11 +27,12 @@ use tokio::time::{sleep, timeout};
 /// Any failure ends the client's connection.
 type Result<T> = std::result::Result<T, Box<dyn Error + Send + Sync>>;
 
-/// How long a send waits for its block in the development chain. A transaction with a later nonce stays in the pool.
+/// How long a send waits for its block in the development chain. Only a transaction with a later nonce
+/// waits that long, and Hardhat's own network refuses those.
 const MINING_TIME_MAX: Duration = Duration::from_secs(3);
 
 /// How long a nonce stays reserved for the client that asked for it.
-const NONCE_RESERVED_FOR: Duration = Duration::from_millis(200);
+const NONCE_RESERVED_FOR: Duration = Duration::from_secs(1);
 
 /// Estimates up to this size stay exact: tests of plain transfers compute with them.
 const EXACT_ESTIMATE_GAS: u64 = 40_000;
@@ -84,10 +85,21 @@ impl Hardhat {
             Some("eth_sendRawTransaction" | "eth_sendTransaction") => self.send(&request).await?,
             Some("eth_getTransactionCount") if request["params"][1] == "pending" => self.next_nonce(&request).await?,
             Some("eth_estimateGas") => raise_estimate(self.post(&request).await?),
+            Some("evm_increaseTime") => self.increase_time(&request).await?,
+            Some("eth_accounts") => without_impersonated(self.post(&request).await?),
             _ => self.post(&request).await?,
         };
         add_revert_data(&mut response);
         Ok(Response::builder().header(CONTENT_TYPE, "application/json").body(response.to_string().into())?)
+    }
+
+    /// With a fixed interval between blocks, anvil ignores the increase.
+    async fn increase_time(&self, request: &Value) -> Result<Value> {
+        let next = self.call("eth_getBlockByNumber", json!(["pending", false])).await?;
+        if let Some((next, seconds)) = number(&next["timestamp"]).zip(number(&request["params"][0])) {
+            self.call("evm_setNextBlockTimestamp", json!([next.saturating_add(seconds)])).await?;
+        }
+        self.post(request).await
     }
 
     /// Hardhat asks for a nonce before it signs. Without the reservation, concurrent sends would all get the same one.
@@ -142,9 +154,21 @@ impl Hardhat {
     }
 }
 
+fn number(value: &Value) -> Option<u64> {
+    value.as_u64().or_else(|| Some(value.as_str()?.parse::<U64>().ok()?.to()))
+}
+
+/// anvil lists them after its own accounts, even after a revert.
+fn without_impersonated(mut response: Value) -> Value {
+    if let Some(Value::Array(accounts)) = response.get_mut("result") {
+        accounts.truncate(super::ACCOUNTS);
+    }
+    response
+}
+
 fn raise_estimate(mut response: Value) -> Value {
-    let gas = response["result"].as_str().and_then(|gas| gas.parse::<U64>().ok()).map(|gas| gas.to::<u64>());
-    if let Some(gas) = gas.filter(|gas| (EXACT_ESTIMATE_GAS + 1..RAISED_GAS_MAX).contains(gas)) {
+    if let Some(gas) = number(&response["result"]).filter(|gas| (EXACT_ESTIMATE_GAS + 1..RAISED_GAS_MAX).contains(gas))
+    {
         response["result"] = json!(U64::from((2 * gas + SPARE_GAS).min(RAISED_GAS_MAX)));
     }
     response

@@ -9,7 +9,9 @@ use std::io::{self, Cursor};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::process::Stdio;
 use std::sync::Arc;
+use std::time::Duration;
 
+use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::{Child, Command};
@@ -21,7 +23,6 @@ use hardhat::Hardhat;
 
 /// The options of anvil. Its default accounts are those of a sandbox.
 const OPTIONS: &[&str] = &[
-    "--accounts=20",
     "--hardfork=osaka",
     "--disable-code-size-limit",
     "--gas-limit=100000000",
@@ -30,14 +31,17 @@ const OPTIONS: &[&str] = &[
     "--port=0",
 ];
 
+/// The number of accounts, as in Hardhat.
+const ACCOUNTS: usize = 20;
+
 /// The most bytes that are searched for the name of the client.
 const HEAD_BYTES_MAX: u64 = 16 << 10;
 
 /// A running development chain, until this is dropped.
 pub struct DevelopmentChain {
     pub url: String,
-    _anvil: Child,
-    _server: JoinSet<io::Result<()>>,
+    _anvil: ProcessGroup,
+    _server: JoinSet<()>,
 }
 
 impl DevelopmentChain {
@@ -54,14 +58,27 @@ impl DevelopmentChain {
     }
 }
 
-async fn start_anvil() -> Result<(Child, SocketAddr), Failure> {
+/// A process and its children, until this is dropped. npm installs a script in place of anvil, which starts the program.
+struct ProcessGroup(Child);
+
+impl Drop for ProcessGroup {
+    fn drop(&mut self) {
+        if let Some(leader) = self.0.id().and_then(|id| Pid::from_raw(id.try_into().ok()?)) {
+            // They may have ended already.
+            let _ = kill_process_group(leader, Signal::KILL);
+        }
+    }
+}
+
+async fn start_anvil() -> Result<(ProcessGroup, SocketAddr), Failure> {
     let mut anvil = Command::new("anvil");
-    anvil.args(OPTIONS).arg(format!("--chain-id={CHAIN_ID}"));
-    let started = anvil.stdin(Stdio::null()).stdout(Stdio::piped()).kill_on_drop(true).spawn();
+    anvil.args(OPTIONS).arg(format!("--chain-id={CHAIN_ID}")).arg(format!("--accounts={ACCOUNTS}"));
+    let started = anvil.stdin(Stdio::null()).stdout(Stdio::piped()).process_group(0).spawn();
     let mut child = started
+        .map(ProcessGroup)
         .map_err(|error| format!("cannot start anvil: {error}"))
         .hint("install Foundry, or run npm install @foundry-rs/anvil and add node_modules/.bin to PATH")?;
-    let mut lines = BufReader::new(child.stdout.take().expect("it is piped")).lines();
+    let mut lines = BufReader::new(child.0.stdout.take().expect("it is piped")).lines();
     while let Ok(Some(line)) = lines.next_line().await {
         if let Some(address) = line.strip_prefix("Listening on ").and_then(|address| address.parse().ok()) {
             // anvil logs each request, and would block on a full pipe.
@@ -72,11 +89,15 @@ async fn start_anvil() -> Result<(Child, SocketAddr), Failure> {
     Err(Failure::new("anvil has ended before it listened", "see its message above; Synod is tested with anvil 1.7"))
 }
 
-async fn serve(listener: TcpListener, anvil: SocketAddr) -> io::Result<()> {
+async fn serve(listener: TcpListener, anvil: SocketAddr) {
     let hardhat = Arc::new(Hardhat::new(anvil));
     loop {
-        // An error affects only that client.
-        tokio::spawn(route(listener.accept().await?.0, anvil, Arc::clone(&hardhat)));
+        match listener.accept().await {
+            // An error affects only that client.
+            Ok((client, _)) => drop(tokio::spawn(route(client, anvil, Arc::clone(&hardhat)))),
+            // Probably out of file descriptors: wait until some connections end.
+            Err(_) => tokio::time::sleep(Duration::from_millis(50)).await,
+        }
     }
 }
 
