@@ -35,6 +35,12 @@ impl<T> FairQueue<T> {
         jobs.push_back(job);
     }
 
+    /// Whether another job of `actor` could start without waiting for the end of an earlier one.
+    pub fn is_below_limit(&self, actor: ActorId) -> bool {
+        let running = self.running.get(&actor).copied().unwrap_or_default();
+        running + self.jobs.get(&actor).map_or(0, VecDeque::len) < self.per_actor_max
+    }
+
     /// Takes the next job that may start. It counts as running until [`FairQueue::done`].
     pub fn pop(&mut self) -> Option<(ActorId, T)> {
         let may_begin = |actor| self.running.get(actor).is_none_or(|running| *running < self.per_actor_max);
@@ -82,8 +88,10 @@ mod tests {
     fn running_jobs_are_limited_per_actor() {
         let mut queue = FairQueue::new(2);
         let [busy, other] = [1, 2].map(|byte| ActorId([byte; 32]));
-        (0..4).for_each(|job| queue.push(busy, job));
+        let below_limit = [0, 1, 2, 3].map(|job| (queue.is_below_limit(busy), queue.push(busy, job)).0);
+        assert_eq!(below_limit, [true, true, false, false]);
         assert_eq!([queue.pop(), queue.pop(), queue.pop()], [Some((busy, 0)), Some((busy, 1)), None]);
+        assert!(queue.is_below_limit(other));
         queue.push(other, 10);
         assert_eq!([queue.pop(), queue.pop()], [Some((other, 10)), None]);
         queue.done(busy);

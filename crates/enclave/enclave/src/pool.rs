@@ -132,8 +132,10 @@ impl Pool {
 
     fn push(&self, actor: ActorId, job: impl FnOnce() + Send + 'static) {
         let mut jobs = self.0.jobs.lock();
+        // A job above its actor's limit needs no other thread: the one that ends an earlier job continues with it.
+        let needs_thread = jobs.waiting.is_below_limit(actor);
         jobs.waiting.push(actor, Box::new(job));
-        if jobs.idle > 0 {
+        if needs_thread && jobs.idle > 0 {
             self.0.more.notify_one();
         }
     }
