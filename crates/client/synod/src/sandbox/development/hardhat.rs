@@ -43,6 +43,9 @@ const SPARE_GAS: u64 = 200_000;
 /// An estimate is not raised above this: the gas limit of Hardhat's own network.
 const RAISED_GAS_MAX: u64 = 30_000_000;
 
+/// The gas of a block, and so of a call. With anvil's default, OpenZeppelin's tests of RSA fail.
+const BLOCK_GAS: u64 = 100_000_000;
+
 /// The connection to anvil.
 pub struct Hardhat {
     url: String,
@@ -78,8 +81,7 @@ impl Hardhat {
     }
 
     async fn respond(&self, request: Request<Incoming>) -> Result<Response<Full<Bytes>>> {
-        let prepare = || async { self.call("anvil_setBlockTimestampInterval", json!([1])).await.map(drop) };
-        self.prepared.get_or_try_init(prepare).await?;
+        self.prepared.get_or_try_init(|| self.prepare()).await?;
         let request: Value = serde_json::from_slice(&request.into_body().collect().await?.to_bytes())?;
         let mut response = match request["method"].as_str() {
             Some("eth_sendRawTransaction" | "eth_sendTransaction") => self.send(&request).await?,
@@ -91,6 +93,11 @@ impl Hardhat {
         };
         add_revert_data(&mut response);
         Ok(Response::builder().header(CONTENT_TYPE, "application/json").body(response.to_string().into())?)
+    }
+
+    async fn prepare(&self) -> Result<()> {
+        self.call("anvil_setBlockTimestampInterval", json!([1])).await?;
+        self.call("evm_setBlockGasLimit", json!([U64::from(BLOCK_GAS)])).await.map(drop)
     }
 
     /// With a fixed interval between blocks, anvil ignores the increase.

@@ -22,14 +22,8 @@ use crate::failure::{Failure, Hint};
 use hardhat::Hardhat;
 
 /// The options of anvil. Its default accounts are those of a sandbox.
-const OPTIONS: &[&str] = &[
-    "--hardfork=osaka",
-    "--disable-code-size-limit",
-    "--gas-limit=100000000",
-    "--base-fee=0",
-    "--prune-history=64",
-    "--port=0",
-];
+const OPTIONS: &[&str] =
+    &["--hardfork=osaka", "--disable-code-size-limit", "--base-fee=0", "--prune-history=64", "--port=0"];
 
 /// The number of accounts, as in Hardhat.
 const ACCOUNTS: usize = 20;
