@@ -58,7 +58,7 @@ fn receipts_prove_only_their_content() {
     refused(message, "--key 70 --message hallo");
 
     // A transfer of nothing, whose signature is of no known key: r and s are 1.
-    let raw = format!("0xe2808082520894{}808083026e810101", "11".repeat(20));
+    let raw = format!("0xe1808082520894{}8080820a950101", "11".repeat(20));
     let request = json!({"jsonrpc": "2.0", "id": 1, "method": "eth_sendRawTransaction", "params": [raw]});
     let answer = sandbox.client(0).post("/app/evm/main", request.to_string()).expect("the node answers");
     let hash = answer.json()["result"].as_str().unwrap_or_else(|| panic!("{}", answer.text())).to_owned();
