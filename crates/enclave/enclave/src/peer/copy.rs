@@ -21,7 +21,9 @@
 use std::error::Error;
 use std::future::ready;
 use std::io::{self, ErrorKind};
+use std::panic::resume_unwind;
 use std::sync::{Arc, OnceLock};
+use std::thread;
 use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
@@ -239,7 +241,7 @@ pub struct CopyTarget<'h> {
     pub history: Arc<dyn SealedFiles>,
     /// Writes to the ledger, which has only the genesis block. Records must be on disk before anything of the next call. A call without
     /// records precedes the history, so the ledger is on disk before the snapshot is.
-    pub append: &'h mut dyn FnMut(Append) -> io::Result<()>,
+    pub append: &'h mut (dyn FnMut(Append) -> io::Result<()> + Send),
 }
 
 impl LockedNode {
@@ -327,7 +329,11 @@ struct Receiving<'c> {
     provision: &'c Provision,
     sending: Sending,
     snapshots: StoredSnapshots,
-    append: &'c mut dyn FnMut(Append) -> io::Result<()>,
+    append: &'c mut (dyn FnMut(Append) -> io::Result<()> + Send),
+    /// Verified records. They are written while the next ones are verified, because the disk takes as long.
+    unwritten: Option<Append>,
+    /// The last vote record.
+    vote: Bytes,
     /// The session keys of all epochs.
     session: Vec<SessionKeys>,
     /// `None` before the keys.
@@ -358,6 +364,8 @@ impl<'c> Receiving<'c> {
             sending,
             snapshots,
             append,
+            unwritten: None,
+            vote: Bytes::new(),
             session: Vec::new(),
             ledger: None,
             index: LogIndex(0),
@@ -371,13 +379,15 @@ impl<'c> Receiving<'c> {
     /// Reads all frames.
     async fn run(&mut self, tls: &mut (impl AsyncRead + Unpin)) -> Result<(), ProvisionError> {
         let (mut pace, mut logged) = (Pace::begin(), Instant::now());
-        let mut buffer = BytesMut::with_capacity(2 * FRAME_BYTES);
+        // Unwritten records still use the buffer of the frame before.
+        let mut buffers = [(); 2].map(|()| BytesMut::with_capacity(2 * FRAME_BYTES));
         loop {
+            buffers.reverse();
             let reading = timeout(SILENCE_MAX, async {
                 match self.snapshot {
                     // The first part of the state contains the service's keys.
                     None => read_frame(tls, FRAME_BYTES_MAX).await.map(Bytes::from_owner),
-                    Some(_) => read_frame_into(tls, FRAME_BYTES_MAX, &mut buffer).await,
+                    Some(_) => read_frame_into(tls, FRAME_BYTES_MAX, &mut buffers[0]).await,
                 }
             });
             let frame = reading.await.map_err(|_| io::Error::from(ErrorKind::TimedOut))??;
@@ -447,13 +457,19 @@ impl<'c> Receiving<'c> {
         Ok(())
     }
 
-    /// Verifies records and writes them to the ledger.
+    /// Verifies records, and writes the previous ones to the ledger meanwhile.
     fn records(&mut self, file: &Bytes) -> Result<(), ProvisionError> {
         let Some(ledger) = self.ledger.as_mut().filter(|_| !self.is_sender_checked) else {
             return Err(out_of_order());
         };
-        let records = ledger.check(file.clone())?;
-        self.write(Append { records, ..Append::default() }, self.genesis())
+        let (append, previous) = (&mut *self.append, self.unwritten.take());
+        let (records, written) = thread::scope(|scope| {
+            let writing = scope.spawn(|| previous.map_or(Ok(()), append));
+            (ledger.check(file.clone()), writing.join().unwrap_or_else(|panic| resume_unwind(panic)))
+        });
+        self.check_written(written)?;
+        self.unwritten = Some(self.with_vote(Append { records: records?, ..Append::default() }, self.genesis())?);
+        Ok(())
     }
 
     fn genesis(&self) -> (LogIndex, View) {
@@ -461,12 +477,24 @@ impl<'c> Receiving<'c> {
         (index, view)
     }
 
-    /// Writes to the ledger, after a vote record according to which the entries up to `committed` are committed.
-    fn write(&mut self, append: Append, committed: (LogIndex, View)) -> Result<(), ProvisionError> {
+    /// Adds a vote record according to which the entries up to `committed` are committed.
+    fn with_vote(&mut self, append: Append, committed: (LogIndex, View)) -> Result<Append, ProvisionError> {
         let Provision { keys, slot, .. } = self.provision;
         let view = self.ledger.as_ref().ok_or_else(out_of_order)?.tip.entry_view;
         let vote = follower_vote(&keys.service, *slot, self.node.network(), view, committed, &append.records);
-        let written = (self.append)(Append { vote: Some(vote), ..append });
+        // It rarely changes, and replacing it takes two syncs.
+        let has_changed = std::mem::replace(&mut self.vote, vote.clone()) != vote;
+        Ok(Append { vote: has_changed.then_some(vote), ..append })
+    }
+
+    /// Writes the unwritten records, and then `append` with its vote record.
+    fn write(&mut self, append: Append, committed: (LogIndex, View)) -> Result<(), ProvisionError> {
+        let append = self.with_vote(append, committed)?;
+        let written = self.unwritten.take().into_iter().chain([append]).try_for_each(&mut *self.append);
+        self.check_written(written)
+    }
+
+    fn check_written(&mut self, written: io::Result<()>) -> Result<(), ProvisionError> {
         if written.is_err() {
             // The content of this disk is unknown now, so nothing else may be written.
             self.ledger = None;
