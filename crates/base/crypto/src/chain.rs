@@ -141,6 +141,37 @@ pub fn verify_code_signer(
     })
 }
 
+/// Like [`verify`], for the leaf of a monitor, which only reads metrics: see [`is_monitor`].
+///
+/// # Errors
+/// The first error found.
+pub fn verify_monitor(
+    anchor: &[u8],
+    presented: &[Vec<u8>],
+    at: Time,
+    crl: Option<&[u8]>,
+) -> Result<Leaf, ChainRefused> {
+    verify_until(anchor, presented, at, (crl, Usage::Monitoring), |actor| {
+        check_dates(actor, at, ACTORS).map(|()| valid_until(actor))
+    })
+}
+
+/// Whether this leaf has the extended key usage [`MONITORING`], and lacks `clientAuth`. So [`verify`] refuses it.
+pub fn is_monitor(leaf: &[u8]) -> bool {
+    parse(leaf).is_ok_and(|leaf| check_is_monitor(&leaf).is_ok())
+}
+
+/// The extended key usage of monitors. It is a GUID in the arc that Microsoft reserves for generated identifiers. The arc 2.25 of
+/// ITU-T X.667 would need a number of 128 bits, which Go rejects, and Prometheus is written in Go.
+pub const MONITORING: [u64; 14] =
+    [1, 2, 840, 113_556, 1, 8_000, 2_554, 60_112, 22_685, 26_965, 19_329, 43_000, 7_213_388, 1_491_356];
+
+/// [`MONITORING`] in DER without tag and length.
+const MONITORING_DER: &[u8] = &[
+    0x2a, 0x86, 0x48, 0x86, 0xf7, 0x14, 0x01, 0xbe, 0x40, 0x93, 0x7a, 0x83, 0xd5, 0x50, 0x81, 0xb1, 0x1d, 0x81, 0xd2,
+    0x55, 0x81, 0x97, 0x01, 0x82, 0xcf, 0x78, 0x83, 0xb8, 0xa2, 0x4c, 0xdb, 0x83, 0x1c,
+];
+
 /// The use of a leaf.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Usage {
@@ -148,6 +179,8 @@ enum Usage {
     Client,
     /// To sign statements about code.
     CodeSigning,
+    /// To read metrics.
+    Monitoring,
 }
 
 /// Like [`verify`], for an expired `anchor`: `presented` must contain a renewed certificate with the same key, valid
@@ -190,6 +223,8 @@ fn verify_until(
     check_key(&leaf)?;
     if usage == Usage::CodeSigning {
         check_is_code_signer(&leaf)?;
+    } else if usage == Usage::Monitoring {
+        check_is_monitor(&leaf)?;
     } else if has_key_of(&leaf, &actor) {
         // The key can issue any leaf, so its renewed certificate is equivalent to the registered one.
         check_dates(&leaf, at, "the leaf's")?;
@@ -321,6 +356,7 @@ fn build_path(
     let usage = match usage {
         Usage::Client => webpki::KeyUsage::client_auth(),
         Usage::CodeSigning => webpki::KeyUsage::required_if_present(CODE_SIGNING),
+        Usage::Monitoring => webpki::KeyUsage::required_if_present(MONITORING_DER),
     };
     let path = entity
         .verify_for_usage(webpki::ALL_VERIFICATION_ALGS, &anchors, &between, time, usage, None, Some(&check_revocation))
@@ -419,6 +455,14 @@ fn check_is_code_signer(leaf: &X509Certificate<'_>) -> Result<(), ChainRefused> 
     match usage {
         Some(usage) if usage.value.code_signing && !usage.value.client_auth => Ok(()),
         _ => Err(ChainRefused::Usage { whose: "the leaf's", usage: "signing code" }),
+    }
+}
+
+fn check_is_monitor(leaf: &X509Certificate<'_>) -> Result<(), ChainRefused> {
+    let usage = leaf.extended_key_usage().map_err(|_| ChainRefused::Malformed { what: "certificate" })?;
+    match usage.map(|usage| usage.value) {
+        Some(usage) if usage.other.iter().any(|oid| oid.as_bytes() == MONITORING_DER) && !usage.client_auth => Ok(()),
+        _ => Err(ChainRefused::Usage { whose: "the leaf's", usage: "monitoring" }),
     }
 }
 

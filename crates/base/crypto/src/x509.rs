@@ -13,7 +13,7 @@ use synod_types::{GOVERNANCE_NAME, NodeId, Time};
 
 use crate::NodeKey;
 use crate::certificate::Certificate;
-use crate::chain::{check_is_authority, parse};
+use crate::chain::{MONITORING, check_is_authority, parse};
 use crate::secret::random_bytes;
 use crate::sign::{ActorKey, Purpose, ServiceKey, SigningKey};
 use crate::slot::slot_name;
@@ -147,6 +147,20 @@ pub fn platform_certificate(organisation: (&ActorKey, &str), key: &VerifyingKey,
     let (issuer, issuer_name) = organisation;
     let mut params = leaf("platform", validity);
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::CodeSigning];
+    signed(&params, key, &authority(issuer_name, validity), issuer)
+}
+
+/// Creates a certificate for a monitor, such as Prometheus, issued by an organisation. The key can read the metrics of nodes, and
+/// cannot act for the organisation otherwise.
+pub fn monitor_certificate(
+    organisation: (&ActorKey, &str),
+    key: &VerifyingKey,
+    name: &str,
+    validity: Validity,
+) -> Certificate {
+    let (issuer, issuer_name) = organisation;
+    let mut params = leaf(name, validity);
+    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::Other(MONITORING.into())];
     signed(&params, key, &authority(issuer_name, validity), issuer)
 }
 

@@ -20,6 +20,9 @@ pub struct NodeStatus {
     pub last: String,
     /// The last transaction it knows committed, `view.seqno`.
     pub committed: String,
+    /// The epoch of its last block.
+    #[serde(default)]
+    pub epoch: u32,
     /// Whether the free disk space is below the operator's reserve.
     #[serde(default)]
     pub disk_low: bool,

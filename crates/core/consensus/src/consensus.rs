@@ -583,6 +583,12 @@ impl Consensus {
         others.iter().filter_map(progress).collect()
     }
 
+    /// The last entry that all nodes have on disk, including those without a vote; `None` unless this node leads.
+    pub fn matched_by_all(&self) -> Option<LogIndex> {
+        let matched = self.raw.raft.prs().iter().map(|(_, progress)| LogIndex(progress.matched));
+        matched.min().filter(|_| self.role() == Role::Leader)
+    }
+
     fn admission_context(&self) -> AdmissionContext<'_> {
         let raft = &self.raw.raft;
         AdmissionContext {

@@ -8,6 +8,9 @@
 //! An actor's id is the digest of its key. After the registered certificate expires, a new certificate of the same key
 //! can only be used to renew certificates: see [`Scope`]. This lets members recover if all their certificates expire at
 //! once.
+//!
+//! An actor can also issue leaves for *monitors*, which only read metrics. They do not authenticate as the actor: see
+//! [`identify_monitor`].
 
 use synod_crypto::chain::{self, ChainRefused, Leaf};
 use synod_crypto::crl::RevocationList;
@@ -87,6 +90,29 @@ pub fn identify(tables: Tables<'_>, presented: &[Vec<u8>], at: Time) -> Read<Res
     }))
 }
 
+/// A system that may read the metrics of nodes, such as Prometheus.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Monitor {
+    /// The actor that issued its certificate.
+    pub actor: ActorId,
+    /// The role of this actor.
+    pub role: Role,
+    /// The end of the chain's validity.
+    pub valid_until: Time,
+}
+
+/// Like [`identify`], for a leaf with the extended key usage [`chain::MONITORING`]. The actor's pins and revocation list apply.
+///
+/// # Errors
+/// As [`identify`].
+pub fn identify_monitor(tables: Tables<'_>, presented: &[Vec<u8>], at: Time) -> Read<Result<Monitor, IdentityRefused>> {
+    let verify =
+        |anchor: &[u8], crl: Option<&[u8]>| Ok((chain::verify_monitor(anchor, presented, at, crl)?, Scope::Full));
+    let monitor =
+        |Authenticated { id, entry, leaf, .. }| Monitor { actor: id, role: entry.role, valid_until: leaf.valid_until };
+    Ok(find_actor(tables, presented, verify)?.map(monitor))
+}
+
 /// The table versions that the result of [`identify`] depends on, apart from the time. While they are unchanged, the
 /// result is too, and needs no new verification.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -143,6 +169,20 @@ pub(crate) fn authenticate(
     presented: &[Vec<u8>],
     at: Time,
 ) -> Read<Result<Authenticated, IdentityRefused>> {
+    find_actor(tables, presented, |anchor, crl| match chain::verify(anchor, presented, at, crl) {
+        Err(ChainRefused::Expired { whose: chain::ACTORS }) => {
+            Ok((chain::verify_renewed(anchor, presented, at, crl)?, Scope::Renewal))
+        }
+        verified => Ok((verified?, Scope::Full)),
+    })
+}
+
+/// The actor nearest to the leaf of `presented`. `verify` checks the chain against an actor's certificate and revocation list.
+fn find_actor(
+    tables: Tables<'_>,
+    presented: &[Vec<u8>],
+    verify: impl Fn(&[u8], Option<&[u8]>) -> Result<(Leaf, Scope), IdentityRefused>,
+) -> Read<Result<Authenticated, IdentityRefused>> {
     if presented.len() > CHAIN_CERTIFICATES_MAX || presented.iter().any(|der| der.len() > CERTIFICATE_BYTES_MAX) {
         return Ok(Err(IdentityRefused::ChainTooLarge));
     }
@@ -154,7 +194,8 @@ pub(crate) fn authenticate(
         let id = certificate.actor_id();
         let Some(entry) = tables.actor(&id)? else { continue };
         let crl = tables.revoked(&id)?;
-        match verify(&entry, presented, at, crl.as_ref()) {
+        let verified = verify(entry.certificate.as_slice(), crl.as_ref().map(|crl| &crl.der[..]));
+        match verified.and_then(|(leaf, scope)| check_leaf(&entry.pins, &leaf).map(|()| (leaf, scope))) {
             // The client chooses the order of the certificates, so the verified path decides which actor is nearest to
             // the leaf.
             Ok((leaf, scope)) if !any_is_actor(tables, &leaf.sub_cas)? => {
@@ -180,25 +221,6 @@ fn any_is_actor(tables: Tables<'_>, keys: &[Digest]) -> Read<bool> {
         }
     }
     Ok(false)
-}
-
-/// Verifies that `presented`, leaf first, authenticates this actor at ledger time `at`, and returns the allowed scope.
-fn verify(
-    entry: &ActorEntry,
-    presented: &[Vec<u8>],
-    at: Time,
-    crl: Option<&CrlEntry>,
-) -> Result<(Leaf, Scope), IdentityRefused> {
-    let (anchor, crl) = (entry.certificate.as_slice(), crl.map(|crl| &crl.der[..]));
-    let (leaf, scope) = match chain::verify(anchor, presented, at, crl) {
-        Ok(leaf) => (leaf, Scope::Full),
-        Err(ChainRefused::Expired { whose: chain::ACTORS }) => {
-            (chain::verify_renewed(anchor, presented, at, crl)?, Scope::Renewal)
-        }
-        Err(refused) => return Err(refused.into()),
-    };
-    check_leaf(&entry.pins, &leaf)?;
-    Ok((leaf, scope))
 }
 
 /// The leaf must match one entry of each non-empty set of pins.

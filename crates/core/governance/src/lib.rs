@@ -47,7 +47,7 @@ pub use entries::{ActorEntry, NodeEntry, Pins, Role, Rules, Settings, Status};
 pub use event::Event;
 pub use execute::{Outcome, execute};
 pub use format::bounded;
-pub use identity::{AuthDependencies, Caller, IdentityRefused, LastChange, Scope, identify};
+pub use identity::{AuthDependencies, Caller, IdentityRefused, LastChange, Monitor, Scope, identify, identify_monitor};
 pub use policy::{Members, Policy, PolicyRefused, Verdict};
 pub use proposals::standing::{Condition, Predicate, RuleRefused, StandingRule, Subject};
 pub use proposals::tally::{Choice, Tally};

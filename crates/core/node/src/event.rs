@@ -157,6 +157,8 @@ pub struct Status {
     pub last: TxId,
     /// The last transaction that it knows to be committed.
     pub committed: TxId,
+    /// The epoch of its last block.
+    pub epoch: Epoch,
     /// Whether less disk space is free than the operator's reserve.
     pub disk_low: bool,
     /// Whether less memory is free than the operator's reserve.

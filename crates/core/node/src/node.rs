@@ -8,7 +8,7 @@ use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 use synod_consensus::{Consensus, Effect, Promise, Restored};
 use synod_types::boundary::FreeSpace;
-use synod_types::{Encode, NodeId, Time, TxId, Untrusted, View, limits};
+use synod_types::{Encode, LogIndex, NodeId, Time, TxId, Untrusted, View, limits};
 
 use crate::epochs::DeferredMessage;
 use crate::event::{Action, Availability, Event, Role, Status, StopReason};
@@ -178,10 +178,17 @@ impl Node {
             // As far as this node knows, the node list does not contain its key.
             role = Role::Joining;
         }
+        let epoch = last.epoch;
         let (last, committed) = (TxId::new(last.tx_view, last.seqno), self.log.history.committed());
         let FreeSpace { disk_low, memory_low, .. } = self.requests.free_space;
         let pause = self.governance.committed_pause();
-        Status { id: self.id, role, view, leader, last, committed, disk_low, memory_low, pause }
+        Status { id: self.id, role, view, leader, last, committed, epoch, disk_low, memory_low, pause }
+    }
+
+    /// The last log entry that all nodes have on disk, and the last one of this node; `None` unless it leads.
+    pub fn replicated(&self) -> Option<(LogIndex, LogIndex)> {
+        let Engine::Running(consensus) = &self.engine else { return None };
+        Some((consensus.matched_by_all()?, self.log.chain.last().tip.index))
     }
 
     /// Mixes fresh randomness into the generator, so that [`crate::Config::seed`] does not determine the keys of later epochs.

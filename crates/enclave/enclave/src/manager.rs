@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use synod_node::{Action, Availability, Event, Node, Opening, Probe, Refusal, Role, Stage, StopReason};
 use synod_types::boundary::{Append, Ticket, ToHost};
-use synod_types::{AdapterId, Seqno, Time, TxId};
+use synod_types::{AdapterId, LogIndex, Seqno, Time, TxId};
 use synod_worker::ToWorker;
 use tokio::sync::mpsc::UnboundedSender;
 
@@ -212,11 +212,21 @@ impl Manager {
         if !responses.is_empty() {
             self.to_sessions(ToSessions::Responses(responses));
         }
-        // A follower forwards requests and executes none.
-        let is_leader = self.node.status().role == Role::Leader;
-        self.service.set_leads(is_leader);
-        timings.keep_waiting(if is_leader { self.node.waiting_calls() as u64 } else { 0 });
+        self.report(timings);
         stopped
+    }
+
+    /// Tells the sessions and the metrics about the state of the node.
+    fn report(&self, timings: &mut Timings) {
+        let (status, metrics) = (self.node.status(), &self.service.metrics);
+        let is_leader = status.role == Role::Leader;
+        self.service.set_leads(is_leader);
+        metrics.set_status(&status);
+        // A follower forwards requests and executes none.
+        timings.keep_waiting(if is_leader { self.node.waiting_calls() as u64 } else { 0 });
+        let replicated = self.node.replicated();
+        metrics.follower_lag.set(replicated.map_or(0, |(by_all, last)| last.0.saturating_sub(by_all.0)));
+        timings.replicated(replicated.map(|(by_all, _)| by_all), |time| metrics.replicate_all.observe(time));
     }
 
     fn committed(&self, txid: TxId, time: Time, timings: &mut Timings) {
@@ -252,6 +262,8 @@ struct Timings {
     syncing: VecDeque<(Ticket, Instant)>,
     /// Uncommitted blocks of this leader: the last transaction, and when the block was sent.
     replicating: VecDeque<(Seqno, Instant)>,
+    /// Blocks of this leader that a node still lacks, and when they were sent.
+    replicating_to_all: VecDeque<(LogIndex, Instant)>,
 }
 
 impl Timings {
@@ -312,6 +324,8 @@ impl Timings {
             self.replicating.clear();
         }
         let blocks = append.records.iter().filter(|record| is_leader && record.count > 0);
+        let free = BLOCKS_TIMED_MAX - self.replicating_to_all.len();
+        self.replicating_to_all.extend(blocks.clone().take(free).map(|block| (block.index, now)));
         self.replicating.extend(blocks.map(|block| (Seqno(block.first_seqno.0 + u64::from(block.count) - 1), now)));
     }
 
@@ -326,7 +340,18 @@ impl Timings {
             observe(since.elapsed());
         }
     }
+
+    /// `by_all` is the last entry that all nodes have; `None` unless this node leads.
+    fn replicated(&mut self, by_all: Option<LogIndex>, mut observe: impl FnMut(Duration)) {
+        let Some(by_all) = by_all else { return self.replicating_to_all.clear() };
+        while let Some((_, since)) = self.replicating_to_all.pop_front_if(|(index, _)| *index <= by_all) {
+            observe(since.elapsed());
+        }
+    }
 }
+
+/// The blocks whose replication to all nodes is timed at once. While a node is down, later ones are not timed.
+const BLOCKS_TIMED_MAX: usize = 1_024;
 
 /// Measures how long sealing and signing take.
 struct BlockProbe {

@@ -3,12 +3,14 @@
 use std::collections::HashMap;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::AtomicU64;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use rustls::ServerConfig;
 use rustls::pki_types::CertificateDer;
+use synod_crypto::chain::is_monitor;
+use synod_governance::Monitor;
 use synod_node::{ClientRequest, QueryAnswer, Refusal, Response};
 use synod_types::boundary::{ConnectionId, Listener, ToEnclave};
 use synod_types::limits;
@@ -23,7 +25,7 @@ use crate::client::encapsulated::{self, Encapsulation};
 use crate::client::identity::Identity;
 use crate::client::purpose::Purpose;
 use crate::client::service::Service;
-use crate::client::{self, Handshake, Protocol};
+use crate::client::{self, Handshake, Protocol, monitor};
 use crate::clock::Clock;
 use crate::lock::Lock;
 use crate::peer::attestation::exporter;
@@ -113,8 +115,6 @@ pub struct Sessions {
     pub connections: Connections,
     /// Limits the channels to unlisted peers.
     unlisted: Semaphore,
-    /// The number of open peer channels.
-    pub open_channels: AtomicUsize,
     /// When the last refusal of a peer's evidence was logged.
     pub refusal_logged: Lock<Option<Instant>>,
 }
@@ -123,13 +123,8 @@ impl Sessions {
     /// Starts dialling peers.
     pub fn start(context: Context) -> Arc<Self> {
         let unlisted = Semaphore::new(UNLISTED_MAX);
-        let shared = Arc::new(Self {
-            context,
-            connections: Connections::default(),
-            unlisted,
-            open_channels: AtomicUsize::new(0),
-            refusal_logged: Lock::default(),
-        });
+        let shared =
+            Arc::new(Self { context, connections: Connections::default(), unlisted, refusal_logged: Lock::default() });
         shared.context.client_runtime.spawn(crate::client::growth::sample(Arc::clone(&shared.context.service)));
         shared.context.client_runtime.spawn(upkeep::run(Arc::clone(&shared.context.service)));
         let channels = &shared.context.channels;
@@ -269,26 +264,32 @@ impl Sessions {
             let tls = accepting.await?;
             let connection = tls.get_ref().1;
             let is_h2 = connection.alpn_protocol() == Some(b"h2");
-            let identity = match connection.peer_certificates() {
-                Some(presented) => {
-                    let presented = presented.iter().map(|der| der.to_vec()).collect();
-                    Identity::authenticate(&service, presented, exporter(connection)?)
-                }
-                None if is_h2 => Err(encapsulated::certificate_required()),
-                None => return Ok((tls, None)),
-            };
             let protocol = if is_h2 { Protocol::Http2 } else { Protocol::Http1 };
             let purpose = Purpose::of(connection.server_name());
-            Ok((tls, Some(Handshake { identity, purpose, protocol })))
+            let presented: Vec<_> =
+                connection.peer_certificates().into_iter().flatten().map(|der| der.to_vec()).collect();
+            let actor = |identity| Caller::Actor(Handshake { identity, purpose, protocol });
+            let caller = match presented.first() {
+                Some(leaf) if is_monitor(leaf) => match monitor::authenticate(&service, &presented) {
+                    Ok(monitor) => Caller::Monitor(monitor, protocol),
+                    Err(failure) => actor(Err(failure)),
+                },
+                Some(_) => actor(Identity::authenticate(&service, presented, exporter(connection)?)),
+                None if is_h2 => actor(Err(encapsulated::certificate_required())),
+                None => Caller::Proxy,
+            };
+            Ok((tls, caller))
         });
         let metrics = &self.context.service.metrics;
-        let (tls, handshake) = accepted.await.inspect_err(|_| metrics.handshakes_failed.count())?;
+        let (tls, caller) = accepted.await.inspect_err(|_| metrics.handshakes_failed.count())?;
         metrics.connections.count();
         let serve = async {
-            match handshake {
-                Some(handshake) => client::serve(tls, Arc::clone(&self.context.service), handshake).await,
-                // Other connections need not reserve its memory.
-                None => Box::pin(encapsulated::serve(tls, &self.context)).await,
+            let service = &self.context.service;
+            match caller {
+                Caller::Actor(handshake) => client::serve(tls, Arc::clone(service), handshake).await,
+                // Other connections need not reserve the memory of these.
+                Caller::Monitor(monitor, protocol) => Box::pin(monitor::serve(tls, service, monitor, protocol)).await,
+                Caller::Proxy => Box::pin(encapsulated::serve(tls, &self.context)).await,
             }
         };
         tokio::select! {
@@ -348,12 +349,11 @@ impl Sessions {
         let node = peer.node;
         let claim = if self.context.nodes.slot_has_other_key(peer) { Claim::Weaker } else { Claim::Full };
         tracing::info!(peer = %node, ?status, "connected");
-        self.open_channels.fetch_add(1, Ordering::Relaxed);
+        let _open = self.context.service.metrics.peers.raise();
         let result = tokio::select! {
             result = self.context.peers.carry(peer, claim, tls, &self.context.service.manager) => result,
             () = self.context.nodes.removal_grace_elapsed(peer) => Err(io::Error::other("the peer was removed from the node list")),
         };
-        self.open_channels.fetch_sub(1, Ordering::Relaxed);
         match &result {
             // A process that exits closes its connections without a TLS close_notify alert.
             Err(error) if error.kind() != io::ErrorKind::UnexpectedEof => {
@@ -363,6 +363,15 @@ impl Sessions {
         }
         result
     }
+}
+
+/// The other side of a connection to the client port.
+enum Caller {
+    /// An actor, or a client that gets the reason why it is not one.
+    Actor(Handshake),
+    Monitor(Monitor, Protocol),
+    /// It has no certificate.
+    Proxy,
 }
 
 impl Connections {

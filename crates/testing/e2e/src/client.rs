@@ -18,19 +18,19 @@ use serde_json::Value;
 /// The identity of a test client.
 #[derive(Clone, Debug)]
 pub struct Identity {
-    certificate: CertificateDer<'static>,
+    chain: Vec<CertificateDer<'static>>,
     key: Arc<PrivateKeyDer<'static>>,
 }
 
 impl Identity {
-    /// Reads a certificate and its key from PEM files.
+    /// Reads a certificate with its chain, and its key, from PEM files.
     ///
     /// # Panics
     /// If a file is missing or is of another kind.
     pub fn load(certificate: &Path, key: &Path) -> Self {
         let read = |path: &Path| fs::read(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
         Self {
-            certificate: CertificateDer::from_pem_slice(&read(certificate)).expect("a certificate in PEM form"),
+            chain: CertificateDer::pem_slice_iter(&read(certificate)).map(|der| der.expect("a certificate")).collect(),
             key: Arc::new(PrivateKeyDer::from_pem_slice(&read(key)).expect("a private key in PEM form")),
         }
     }
@@ -42,7 +42,7 @@ impl Identity {
     pub fn unregistered() -> Self {
         let made = rcgen::generate_simple_self_signed(["unregistered".to_owned()]).expect("a key can be made");
         let key = PrivateKeyDer::try_from(made.signing_key.serialize_der()).expect("a key of ours is of a known form");
-        Self { certificate: made.cert.der().clone(), key: Arc::new(key) }
+        Self { chain: vec![made.cert.der().clone()], key: Arc::new(key) }
     }
 }
 
@@ -62,8 +62,8 @@ impl Tls {
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(AnyServer(provider)));
         let mut config = match identity {
-            Some(Identity { certificate, key }) => {
-                builder.with_client_auth_cert(vec![certificate.clone()], key.clone_key()).map_err(io::Error::other)?
+            Some(Identity { chain, key }) => {
+                builder.with_client_auth_cert(chain.clone(), key.clone_key()).map_err(io::Error::other)?
             }
             None => builder.with_no_client_auth(),
         };

@@ -100,6 +100,13 @@ pub fn leaf_but(label: &str, issuer: &Holder, unit: &str, change: impl FnOnce(&m
     })
 }
 
+/// A monitor: its key reads metrics.
+pub fn monitor(label: &str, issuer: &Holder, unit: &str) -> Holder {
+    leaf_but(label, issuer, unit, |params| {
+        params.extended_key_usages = vec![ExtendedKeyUsagePurpose::Other(synod_crypto::chain::MONITORING.into())];
+    })
+}
+
 /// A software platform: its key signs which code runs.
 pub fn platform(issuer: &Holder) -> Holder {
     leaf_but("platform", issuer, "machines", |params| {

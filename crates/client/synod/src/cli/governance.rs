@@ -383,6 +383,9 @@ pub struct IdentityNewArgs {
     /// Create the key in an HSM: pkcs11:token=NAME;object=NAME?module-path=FILE&pin-source=FILE. OUT.key then contains this URI.
     #[arg(long, value_name = "URI", requires = "issuer", conflicts_with = "ca")]
     pub hsm: Option<String>,
+    /// Issue a certificate that can only read the metrics of nodes, such as for Prometheus.
+    #[arg(long, requires = "issuer", conflicts_with = "ca")]
+    pub monitor: bool,
     /// Create a certificate authority, which issues leaves.
     #[arg(long)]
     pub ca: bool,

@@ -9,8 +9,8 @@ use rustls_pki_types::pem::PemObject;
 use serde_json::json;
 use synod_client::pkcs11::{Uri, Usage};
 use synod_crypto::x509::{
-    RenewalRefused, Validity, actor_certificate, issued_actor_certificate, organisation_certificate,
-    renewed_certificate,
+    RenewalRefused, Validity, actor_certificate, issued_actor_certificate, monitor_certificate,
+    organisation_certificate, renewed_certificate,
 };
 use synod_crypto::{ActorKey, Certificate};
 use synod_governance::bounded::Name;
@@ -54,8 +54,8 @@ fn new(args: &IdentityNewArgs, json: bool) -> Result<(), Failure> {
                 Some(uri) => Uri::parse(uri)?.create(Usage::Sign)?.public,
                 None => key.verifying_key().clone(),
             };
-            let leaf = issued_actor_certificate((&issuer_key, &name), &public, &args.name, validity);
-            vec![leaf, issuer]
+            let issue = if args.monitor { monitor_certificate } else { issued_actor_certificate };
+            vec![issue((&issuer_key, &name), &public, &args.name, validity), issuer]
         }
         None if args.ca => vec![organisation_certificate(&key, &args.name, validity)],
         None => vec![actor_certificate(&key, &args.name, validity)],

@@ -4,7 +4,7 @@ use synod_governance::bounded::{Blob, Set};
 use synod_governance::entries::CertificateDer;
 use synod_governance::statement::prepare;
 use synod_governance::*;
-use synod_pki::{Holder, ca, leaf};
+use synod_pki::{Holder, ca, leaf, monitor};
 use synod_types::Encode;
 
 use crate::world::{NETWORK, Org, START, World, constitution, name};
@@ -172,6 +172,28 @@ fn organisations_revoke_leaves_with_newer_lists() {
     assert_eq!(others.code(), "Crl");
     organisation.world.request(&org, &crl(&organisation.intermediate, 6, &[])).unwrap();
     assert!(organisation.identify(&chain).is_ok());
+}
+
+#[test]
+fn monitors_obey_pins_and_revocations_and_are_no_actors() {
+    let unit = |_: &_| Pins { organizational_unit: Set::new([name("gov")]).unwrap(), ..Pins::default() };
+    let mut organisation = organisation(unit);
+    let (org, treasury) = (organisation.org(), &organisation.treasury);
+    let (good, unpinned, clerk) =
+        (monitor("good", treasury, "gov"), monitor("other", treasury, "it"), leaf("clerk", treasury, "gov"));
+    let [good, unpinned, clerk] = [good, unpinned, clerk].map(|leaf| organisation.chain(&leaf, treasury));
+    let watch =
+        |organisation: &Organisation, chain: &[_]| identify_monitor(organisation.world.tables(), chain, START).unwrap();
+    assert_eq!(watch(&organisation, &good).unwrap().actor, org.id());
+    assert_eq!(
+        organisation.identify(&good).unwrap_err().to_string(),
+        "the leaf's certificate is not for authenticating a client"
+    );
+    assert!(matches!(watch(&organisation, &unpinned), Err(IdentityRefused::Pin { .. })));
+    assert_eq!(watch(&organisation, &clerk).unwrap_err().to_string(), "the leaf's certificate is not for monitoring");
+
+    organisation.world.request(&org, &crl(&organisation.intermediate, 1, &[treasury])).unwrap();
+    assert_eq!(watch(&organisation, &good).unwrap_err().to_string(), "the certificate was revoked");
 }
 
 #[test]

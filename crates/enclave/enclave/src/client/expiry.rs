@@ -61,6 +61,8 @@ pub async fn watch(service: Arc<Service>) {
 fn look(service: &Service) -> Arc<[Expiring]> {
     let snapshot = service.tables.latest();
     let actors = Tables::new(&snapshot.state).actors().expect("the node has read these tables");
+    let expiry = actors.values().filter_map(|actor| Some(actor.certificate.read().ok()?.valid_until())).min();
+    service.metrics.actor_expiry.set(expiry.unwrap_or_default().seconds());
     let actors = actors.values().map(|actor| (actor.role, actor.name.as_str(), &actor.certificate));
     expiring(actors, service.calendar.now()).into_iter().take(SHOWN_MAX).collect()
 }

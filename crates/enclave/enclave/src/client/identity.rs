@@ -23,7 +23,7 @@ use std::time::Duration;
 
 use synod_crypto::Certificate;
 use synod_crypto::chain::{ACTORS, ChainRefused};
-use synod_governance::{AuthDependencies, Caller, IdentityRefused, Scope, Tables, identify};
+use synod_governance::{AuthDependencies, Caller, IdentityRefused, Read, Scope, Tables, identify};
 use synod_node::{Proof, Refusal};
 use synod_types::{ActorId, Time};
 use tokio::sync::watch;
@@ -162,7 +162,11 @@ impl AuthenticatedClient {
 }
 
 fn look_up(snapshot: &GovernanceSnapshot, calendar: &Calendar, presented: &[Vec<u8>]) -> Result<Caller, Failure> {
-    let found = identify(Tables::new(&snapshot.state), presented, calendar.now());
+    identified(identify(Tables::new(&snapshot.state), presented, calendar.now()))
+}
+
+/// Converts the errors of an authentication into responses.
+pub fn identified<T>(found: Read<Result<T, IdentityRefused>>) -> Result<T, Failure> {
     let unreadable = |_| Failure::new(500, "InternalError", "the governance tables cannot be read", "report this");
     found.map_err(unreadable)?.map_err(|refused| failure(&refused))
 }

@@ -2,11 +2,40 @@
 //!
 //! Fixed counters and histograms need no library. A client library would add a registry, dynamic labels and a dozen
 //! crates to the trusted computing base; here, the metrics are an array of atomics. DISCLOSURE.md lists what they
-//! disclose: only actors may read them.
+//! disclose: only actors and their monitors may read them.
 
 use std::fmt::Write;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
+
+use synod_governance::Tables;
+use synod_node::{Role, Status};
+use synod_types::Time;
+use synod_worker::{ActorFacts, Reply};
+
+use crate::client::service::Service;
+use crate::client::usage;
+
+/// The response to `GET /node/metrics` for `reader`, whose certificates are valid until `valid_until`.
+pub fn reply(service: &Service, reader: &ActorFacts, valid_until: Time) -> Reply {
+    let nodes = Tables::new(&service.tables.latest().state).nodes().map_or(0, |nodes| nodes.len() as u64);
+    let parts = [
+        service.metrics.text(),
+        gauge("synod_nodes", "Nodes in the node list.", nodes),
+        gauge(
+            "synod_client_expiry_timestamp_seconds",
+            "When the certificates of this client expire.",
+            valid_until.seconds(),
+        ),
+        usage::metrics(service, reader),
+    ];
+    Reply::text(200, parts.concat())
+}
+
+/// A gauge in the Prometheus text format.
+pub fn gauge(name: &str, help: &str, value: u64) -> String {
+    format!("# HELP {name} {help}\n# TYPE {name} gauge\n{name} {value}\n")
+}
 
 /// A monotonic counter.
 #[derive(Debug, Default)]
@@ -39,9 +68,51 @@ impl Gauge {
         self.0.store(number, Ordering::Relaxed);
     }
 
+    /// Adds one until the result is dropped.
+    pub fn raise(&self) -> impl Drop + Send {
+        struct Raised<'g>(&'g AtomicU64);
+        impl Drop for Raised<'_> {
+            fn drop(&mut self) {
+                self.0.fetch_sub(1, Ordering::Relaxed);
+            }
+        }
+        self.0.fetch_add(1, Ordering::Relaxed);
+        Raised(&self.0)
+    }
+
     /// The current value.
     pub fn get(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
+    }
+}
+
+/// The role of the node: one series for each, of which one is 1.
+#[derive(Debug, Default)]
+pub struct RoleGauge(Gauge);
+
+impl RoleGauge {
+    const ALL: [Role; 6] =
+        [Role::Resuming, Role::Joining, Role::Follower, Role::Candidate, Role::Leader, Role::Removed];
+
+    fn write(&self, name: &str, help: &str, out: &mut String) {
+        let _ = writeln!(out, "# HELP {name} {help}\n# TYPE {name} gauge");
+        let current = self.0.get();
+        for role in Self::ALL {
+            let _ = writeln!(out, "{name}{{role=\"{}\"}} {}", role.name(), u8::from(role as u64 == current));
+        }
+    }
+}
+
+impl Metrics {
+    /// Updates the gauges that show the status of the node.
+    pub fn set_status(&self, status: &Status) {
+        self.role.0.set(status.role as u64);
+        self.has_leader.set(status.leader.is_some().into());
+        self.view.set(status.view.0);
+        self.last.set(status.last.seqno.0);
+        self.committed.set(status.committed.seqno.0);
+        self.epoch.set(status.epoch.0.into());
+        self.paused.set(status.pause.is_some().into());
     }
 }
 
@@ -114,9 +185,9 @@ macro_rules! metrics {
         let _ = writeln!($out, "# HELP {0} {1}\n# TYPE {0} counter\n{0} {2}", $name, $help, $value.get());
     };
     (@write Gauge $value:expr, $name:literal, $help:literal, $out:ident) => {
-        let _ = writeln!($out, "# HELP {0} {1}\n# TYPE {0} gauge\n{0} {2}", $name, $help, $value.get());
+        $out += &gauge($name, $help, $value.get());
     };
-    (@write Histogram $value:expr, $name:literal, $help:literal, $out:ident) => {
+    (@write $other:ident $value:expr, $name:literal, $help:literal, $out:ident) => {
         $value.write($name, $help, &mut $out);
     };
 }
@@ -130,6 +201,16 @@ metrics! {
     Counter blocks "synod_blocks_committed_total" "Log entries that were committed.";
     Counter transactions "synod_transactions_committed_total" "Transactions that were committed.";
     Counter peer_messages_dropped "synod_peer_messages_dropped_total" "Messages to other nodes dropped because too many waited.";
+    RoleGauge role "synod_role" "1 for the role of this node, else 0.";
+    Gauge has_leader "synod_has_leader" "1 while this node knows the leader of its view, else 0.";
+    Gauge view "synod_view" "The view of this node. Each election raises it.";
+    Gauge last "synod_last_seqno" "The last transaction in the log of this node.";
+    Gauge committed "synod_committed_seqno" "The last transaction that this node knows to be committed.";
+    Gauge follower_lag "synod_follower_lag_entries" "On the leader, the log entries that the slowest node has not acknowledged, else 0.";
+    Gauge peers "synod_peers_connected" "Open channels to other nodes.";
+    Gauge epoch "synod_epoch" "The epoch of the last block.";
+    Gauge paused "synod_paused" "1 while the network waits for a vote after a stop of all nodes, else 0.";
+    Gauge actor_expiry "synod_actor_expiry_timestamp_seconds" "When the first registered certificate of an actor expires.";
     Gauge disk_low "synod_disk_low" "1 while less is free on this node's disk than its reserve, else 0.";
     Gauge state_differs "synod_state_differs" "1 once the state of this node has differed from that of the leader, else 0.";
     Gauge state_confirmed "synod_state_confirmed_entry" "The log entry of the last snapshot whose digest equals the one in the ledger, or 0.";
@@ -143,6 +224,7 @@ metrics! {
     Histogram sign "synod_sign_seconds" "The two signatures of a block.";
     Histogram sync "synod_sync_seconds" "From handing records to the disk until they are synced.";
     Histogram replicate "synod_replicate_seconds" "From handing a block to the other nodes until it is committed.";
+    Histogram replicate_all "synod_replicate_all_seconds" "From handing a block to the other nodes until all nodes have synced it.";
     Histogram commit "synod_commit_seconds" "From a request's arrival to its committed answer.";
 }
 

@@ -13,6 +13,7 @@ pub mod growth;
 pub mod http;
 pub mod identity;
 pub mod metrics;
+pub mod monitor;
 pub mod purpose;
 pub mod queries;
 pub mod quota;
@@ -29,10 +30,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use crate::client::http::error::Failure;
-use crate::client::http::{h1, h2, unauthenticated};
+use crate::client::http::once::respond_once;
+use crate::client::http::{h1, h2};
 use crate::client::identity::Identity;
 use crate::client::purpose::Purpose;
 use crate::client::service::Service;
@@ -100,16 +102,10 @@ where
     service.metrics.failures.count();
     // If this node's governance tables are outdated, that is the reason to report, not a missing actor.
     let failure = service.serving.refusal().unwrap_or(failure);
-    let rejection = async {
-        match protocol {
-            Protocol::Http1 => unauthenticated::reject(io, failure).await,
-            Protocol::Http2 => unauthenticated::reject_h2(io, &failure).await,
-        }
-    };
-    timeout(REJECTION_TIME_MAX, rejection).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+    respond_once(io, protocol, |_, _| failure.reply()).await
 }
 
-/// How long an unauthenticated client may stay connected: a slow line's request head, and the response.
+/// How long a client without a session may stay connected: a slow line's request head, and the response.
 const REJECTION_TIME_MAX: Duration = Duration::from_secs(10);
 
 #[cfg(test)]

@@ -52,6 +52,7 @@ fn status_reply(service: &Service, status: &Status) -> Reply {
         "leader": status.leader.map(|leader| leader.0),
         "last": status.last.to_string(),
         "committed": status.committed.to_string(),
+        "epoch": status.epoch.0,
         "disk_low": status.disk_low,
         "memory_low": status.memory_low,
         "growth": service.growth.json(),

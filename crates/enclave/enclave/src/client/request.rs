@@ -34,7 +34,7 @@ use crate::client::quota::Permit;
 use crate::client::router::{PayloadRoute, Route, route};
 use crate::client::service::Service;
 use crate::client::waits::Expired;
-use crate::client::{queries, usage};
+use crate::client::{metrics, queries, usage};
 use crate::pool::{Pool, PoolTimer};
 
 /// A request as the session received it.
@@ -150,7 +150,7 @@ fn process(connection: &Arc<Connection>, incoming: IncomingRequest<'_>) -> Resul
             let txid = service.snapshot().1;
             now(queries::committed(&txid), Some(txid))
         }
-        Route::Metrics => now(Reply::text(200, service.metrics.text() + &usage::metrics(service, &actor)), None),
+        Route::Metrics => now(metrics::reply(service, &actor, proof.valid_until), None),
         Route::Usage => now(usage::reply(service, &actor), None),
     }
 }

@@ -12,6 +12,7 @@ use synod_types::ActorId;
 use synod_types::limits::is_near_state_quota;
 use synod_worker::{ActorFacts, ActorKind, Reply, state_used, state_used_by};
 
+use crate::client::metrics::gauge;
 use crate::client::service::Service;
 
 /// Actors in one response, those with the largest use. The response is made on the sessions thread.
@@ -44,13 +45,12 @@ fn used(state: &State, reader: &ActorFacts) -> Vec<(ActorId, u64)> {
 /// Metrics in the Prometheus text format: the use of `reader`, and how many of the actors that it may see are near
 /// their quota. Without labels, which would name actors.
 pub fn metrics(service: &Service, reader: &ActorFacts) -> String {
-    let gauge = |name, help, value| format!("# HELP {name} {help}\n# TYPE {name} gauge\n{name} {value}\n");
     let (state, quota) = (&service.reader.latest().state, quota(service));
     let near = near_quota(used(state, reader).into_iter().map(|(_, used)| used), quota);
     [
         gauge(
             "synod_state_used_bytes",
-            "Application state that the actor of this session uses.",
+            "Application state that the actor of this client uses.",
             state_used_by(state, &reader.id),
         ),
         gauge("synod_state_quota_bytes", "Application state that each actor may use.", quota),

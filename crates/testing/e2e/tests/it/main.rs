@@ -18,6 +18,7 @@ mod governance;
 mod governance_load;
 mod machines;
 mod membership;
+mod monitoring;
 mod pause;
 mod payloads;
 mod privacy_groups;

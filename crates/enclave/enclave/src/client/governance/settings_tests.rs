@@ -108,6 +108,7 @@ async fn the_status_lists_settings_that_an_adapter_refused() {
             leader: None,
             last,
             committed,
+            epoch: synod_types::Epoch(1),
             disk_low: false,
             memory_low: false,
             pause: None,

@@ -6,6 +6,6 @@ pub mod events;
 pub mod h1;
 pub mod h2;
 pub mod head;
+pub mod once;
 pub mod response;
 pub mod slow;
-pub mod unauthenticated;

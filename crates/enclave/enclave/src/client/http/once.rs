@@ -1,0 +1,78 @@
+//! Responds to one request of a client that gets no session: a monitor, or a client whose certificates authenticate no actor.
+//!
+//! Such a client costs a handshake, one request head and a small buffer. Its request body is not read, so that it takes no
+//! memory from actors.
+
+use std::io;
+
+use bytes::{Bytes, BytesMut};
+use h2::server::Builder;
+use synod_worker::{Method, Reply};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
+use tokio::time::timeout;
+
+use super::h2::answer_at_once;
+use super::head::{HEAD_BYTES_MAX, parse};
+use super::response::Response;
+use crate::client::{Protocol, REJECTION_TIME_MAX};
+use crate::scratch::read_scratch;
+
+/// Responds to the first request head and closes the connection. `reply` gets whether the method is GET, and the target.
+///
+/// # Errors
+/// If the connection breaks, or the client breaks the protocol or takes too long.
+pub async fn respond_once<S>(io: S, protocol: Protocol, reply: impl FnOnce(bool, &str) -> Reply) -> io::Result<()>
+where
+    S: AsyncRead + AsyncWrite + Unpin,
+{
+    let exchange = async {
+        match protocol {
+            Protocol::Http1 => http1(io, reply).await,
+            Protocol::Http2 => http2(io, reply).await,
+        }
+    };
+    timeout(REJECTION_TIME_MAX, exchange).await?
+}
+
+async fn http1<S>(mut io: S, reply: impl FnOnce(bool, &str) -> Reply) -> io::Result<()>
+where
+    S: AsyncRead + AsyncWrite + Unpin,
+{
+    let mut input = BytesMut::new();
+    let reply = loop {
+        match parse(&input) {
+            Ok(Some(head)) => break reply(head.facts.method == Some(Method::Get), head.target),
+            Ok(None) => {}
+            Err(failure) => break failure.reply(),
+        }
+        let read = std::future::poll_fn(|cx| read_scratch(&mut io, cx, &mut input));
+        if read.await? == 0 {
+            return io.shutdown().await;
+        }
+    };
+    let mut output = BytesMut::new();
+    Response { reply, txid: None }.write(true, &mut output);
+    io.write_all(&output).await?;
+    io.shutdown().await
+}
+
+async fn http2<S>(io: S, reply: impl FnOnce(bool, &str) -> Reply) -> io::Result<()>
+where
+    S: AsyncRead + AsyncWrite + Unpin,
+{
+    let mut builder = Builder::new();
+    // With a window of 0, a conforming client sends no body.
+    builder.max_concurrent_streams(1).initial_window_size(0).max_header_list_size(HEAD_BYTES_MAX as u32);
+    let mut connection = builder.handshake::<_, Bytes>(io).await.map_err(io::Error::other)?;
+    if let Some(first) = connection.accept().await {
+        let (request, mut respond) = first.map_err(io::Error::other)?;
+        let reply = reply(request.method() == http::Method::GET, request.uri().path());
+        answer_at_once(Response { reply, txid: None }, &mut respond).map_err(io::Error::other)?;
+        connection.graceful_shutdown();
+    }
+    // Refuse further streams until the response is sent.
+    while let Some(other) = connection.accept().await {
+        drop(other.map_err(io::Error::other)?);
+    }
+    Ok(())
+}

@@ -1,0 +1,47 @@
+//! Serves monitors, such as Prometheus, which may read the metrics and nothing else.
+//!
+//! A monitor has no session: it gets one response, and the connection closes. So it uses no quota of the actor that issued its
+//! certificate, and a revocation applies to its next request.
+
+use std::io;
+
+use synod_governance::{Monitor, Tables, identify_monitor};
+use synod_node::governance_tables::kind;
+use synod_worker::{ActorFacts, Method};
+use tokio::io::{AsyncRead, AsyncWrite};
+
+use crate::client::http::error::Failure;
+use crate::client::http::once::respond_once;
+use crate::client::identity::identified;
+use crate::client::router::{Route, route};
+use crate::client::service::Service;
+use crate::client::{Protocol, metrics};
+
+/// Authenticates the monitor that presented this chain, leaf first.
+///
+/// # Errors
+/// If no actor has issued the leaf, or it is no longer valid.
+pub fn authenticate(service: &Service, presented: &[Vec<u8>]) -> Result<Monitor, Failure> {
+    let tables = service.tables.latest();
+    identified(identify_monitor(Tables::new(&tables.state), presented, service.calendar.now()))
+}
+
+/// Responds to one request.
+///
+/// # Errors
+/// If the connection breaks, or the request takes too long.
+pub async fn serve<S>(io: S, service: &Service, monitor: Monitor, protocol: Protocol) -> io::Result<()>
+where
+    S: AsyncRead + AsyncWrite + Unpin,
+{
+    let reader = ActorFacts { id: monitor.actor, kind: kind(monitor.role) };
+    let reply = |is_get: bool, target: &str| {
+        if is_get && matches!(route(Method::Get, target, |_| None), Ok(Route::Metrics)) {
+            return metrics::reply(service, &reader, monitor.valid_until);
+        }
+        service.metrics.failures.count();
+        let hint = "use the certificate of a member or participant";
+        Failure::new(403, "MetricsOnly", "the certificate of a monitor allows only GET /node/metrics", hint).reply()
+    };
+    respond_once(io, protocol, reply).await
+}

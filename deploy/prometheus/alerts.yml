@@ -1,0 +1,114 @@
+# Alerts for the job "synod" of prometheus.yml, which must list all nodes of one network.
+groups:
+  - name: synod
+    rules:
+      - alert: SynodNodeDown
+        expr: up{job="synod"} == 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The node {{ $labels.instance }} does not respond."
+          description: "Run `synod node status`, and read the log of the node. If all nodes are affected, check the certificate of the monitor."
+
+      - alert: SynodNoFaultTolerance
+        expr: count by (job) (synod_has_leader == 1) == floor(max by (job) (synod_nodes > 2) / 2) + 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "If one more node fails, the network stops."
+          description: "Start the missing nodes. Do not restart any others meanwhile."
+
+      - alert: SynodNoLeader
+        expr: absent(synod_role{job="synod", role="leader"} == 1)
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "No node leads, so nothing is committed."
+          description: "Start a majority of the nodes, and check that they can reach each other."
+
+      - alert: SynodFrequentElections
+        expr: max by (job) (delta(synod_view[10m])) > 5
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The leader changes often."
+          description: "Check the connections between the nodes, and the time that their disks take to sync."
+
+      - alert: SynodPeerMissing
+        expr: synod_peers_connected < synod_nodes - 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The node {{ $labels.instance }} is not connected to all others."
+          description: "Check [peers] in its node.toml, and the firewalls."
+
+      - alert: SynodNodeLags
+        expr: max by (job) (synod_committed_seqno offset 1m) > on (job) group_right synod_committed_seqno
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The node {{ $labels.instance }} is more than a minute behind."
+          description: "This is normal while a node joins. Otherwise, check its disk and its connections."
+
+      - alert: SynodPaused
+        expr: max by (job) (synod_paused) == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The network waits for a vote after a stop of all nodes."
+          description: "`synod node status` shows how members resume it."
+
+      - alert: SynodStateDiffers
+        expr: synod_state_differs == 1
+        labels: { severity: critical }
+        annotations:
+          summary: "The state of the node {{ $labels.instance }} differs from that of the leader."
+          description: "Keep its directory as evidence, and inform the members."
+
+      - alert: SynodDiskLow
+        expr: synod_disk_low == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The disk of the node {{ $labels.instance }} is almost full."
+          description: "Add space, or archive old files of the ledger."
+
+      - alert: SynodDiskFillsUp
+        expr: predict_linear(synod_disk_free_bytes[6h], 3 * 86400) < 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "The disk of the node {{ $labels.instance }} will be full within three days."
+          description: "Add space, or archive old files of the ledger."
+
+      - alert: SynodMemoryLow
+        expr: synod_memory_low == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The node {{ $labels.instance }} has almost no free memory."
+          description: "Add memory to its machine."
+
+      - alert: SynodStateQuota
+        expr: max by (job) (synod_state_quota_warnings) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "An actor uses more than 80 % of its state quota."
+          description: "`synod node status` names it. Members can raise the quota with set_state_quota."
+
+      - alert: SynodActorCertificateExpires
+        expr: min by (job) (synod_actor_expiry_timestamp_seconds) - time() < 30 * 86400
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "The certificate of a member or participant expires within 30 days."
+          description: "`synod node status` names it. Its holder runs `synod identity renew`, and members vote."
+
+      - alert: SynodMonitorCertificateExpires
+        expr: min by (job) (synod_client_expiry_timestamp_seconds) - time() < 30 * 86400
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "The certificate of this monitor expires within 30 days."
+          description: "Issue a new one with `synod identity new --monitor`."

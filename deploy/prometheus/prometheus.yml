@@ -1,0 +1,22 @@
+# Scrapes the nodes of one network. Paths are relative to this file. See docs/src/guides/monitoring.md.
+global:
+  scrape_interval: 15s
+  scrape_timeout: 10s
+  evaluation_interval: 15s
+
+rule_files: [alerts.yml]
+
+scrape_configs:
+  - job_name: synod
+    scheme: https
+    metrics_path: /node/metrics
+    tls_config:
+      # From `synod identity new --monitor`.
+      cert_file: monitor.crt
+      key_file: monitor.key
+      ca_file: service.crt
+      # Every node's certificate has this name. Its connections have limits of their own, which load does not use up.
+      server_name: governance.synod.internal
+    static_configs:
+      # The client addresses of all nodes.
+      - targets: ["10.0.0.7:7000", "10.0.0.8:7000", "10.0.0.9:7000"]
