@@ -11,7 +11,7 @@ use rustls_pki_types::CertificateDer;
 use serde::Deserialize;
 use synod_encapsulation::ENCAPSULATED_RETRY_TIME_MAX;
 use synod_types::limits::RETRY_TIME_MAX;
-use synod_types::{NodeId, TxId};
+use synod_types::{NodeId, Seqno, TxId};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
@@ -393,6 +393,20 @@ impl Client {
             }
             sleep_until(Instant::now() + PAUSE_FIRST).await;
         }
+    }
+
+    /// The id of the committed transaction with this seqno.
+    ///
+    /// # Errors
+    /// If no node responds, or no such transaction is committed.
+    pub async fn transaction_at(&self, seqno: Seqno) -> Result<TxId, ClientError> {
+        #[derive(Deserialize)]
+        struct Answer {
+            txid: String,
+        }
+        let response = self.send(Request::get(format!("/node/seqno/{seqno}"))).await?;
+        let txid = serde_json::from_slice(&response.body).ok().and_then(|Answer { txid }| txid.parse().ok());
+        txid.ok_or_else(|| ClientError::refused(self.preferred(), &response))
     }
 
     /// Fetches the receipt of a committed transaction. [`crate::verify_receipt`] verifies it.

@@ -119,6 +119,8 @@ pub enum Query {
     Status,
     /// The status of a transaction.
     Transaction(TxId),
+    /// The id of the committed transaction with this seqno.
+    TransactionAt(Seqno),
     /// The receipt of a committed transaction, for this actor.
     Receipt(TxId, ActorId),
     /// The committed transaction from which on a read that begins now is linearizable.
@@ -132,6 +134,8 @@ pub enum QueryAnswer {
     Status(Status),
     /// To [`Query::Transaction`].
     Transaction(TxStatus),
+    /// To [`Query::TransactionAt`].
+    TransactionAt(TxId),
     /// To [`Query::Receipt`]: a COSE receipt.
     Receipt(Bytes),
     /// To [`Query::Receipt`]: transactions up to this one are archived, and this node cannot read the archive.

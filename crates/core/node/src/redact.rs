@@ -33,6 +33,7 @@ impl fmt::Debug for QueryAnswer {
         match self {
             Self::Status(status) => f.debug_tuple("Status").field(status).finish(),
             Self::Transaction(status) => f.debug_tuple("Transaction").field(status).finish(),
+            Self::TransactionAt(txid) => f.debug_tuple("TransactionAt").field(txid).finish(),
             Self::Receipt(receipt) => f.debug_tuple("Receipt").field(&ByteCount::of(receipt)).finish(),
             Self::Private => f.write_str("Private"),
             Self::Archived(txid) => f.debug_tuple("Archived").field(txid).finish(),

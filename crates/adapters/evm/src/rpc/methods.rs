@@ -97,6 +97,10 @@ pub(crate) fn answer<L: Lookup>(
         "eth_getBlockReceipts" => get_block_receipts(reader, params.required(0)?, json)?,
         "eth_getLogs" => logs::get_logs(reader, json, params.required(0)?)?,
         "synod_nonce" => json.text(&siwe::nonce(reader.actor.id, reader.now)),
+        "synod_getSeqno" => match reader.visible()?.seqno(params.required::<Word>(0)?.0)? {
+            Some(seqno) => json.quantity(seqno.0),
+            None => json.null(),
+        },
         "synod_getAudits" => get_audits(reader, params, json)?,
         _ if method.starts_with("priv_") && reader.instance.is_live() => privacy::answer(reader, method, params, json)?,
         _ => raw::answer(reader, method, params, json)?,

@@ -13,7 +13,7 @@ use std::rc::Rc;
 
 use alloy_primitives::{Address, B256, Log};
 use synod_kv::Lookup;
-use synod_types::ActorId;
+use synod_types::{ActorId, Seqno};
 use synod_worker::{Readers, may_read};
 
 use super::error::RpcError;
@@ -86,6 +86,17 @@ impl<L: Lookup> Visible<'_, '_, L> {
         self.padded_unless(lookup, |found| {
             found.as_ref().is_some_and(|found| self.hidden_parties(&found.receipt).is_none())
         })
+    }
+
+    /// The ledger transaction that has executed this one. Only for readers of the whole receipt: others could count the hidden
+    /// transactions between two.
+    pub(super) fn seqno(&self, hash: B256) -> Result<Option<Seqno>, RpcError> {
+        let lookup = || {
+            let Some((_, at)) = self.find(TransactionId::Hash(hash))? else { return Ok(None) };
+            let receipt = self.reader.receipt(at)?;
+            Ok(receipt.seqno.filter(|_| self.hidden_parties(&receipt).is_none()))
+        };
+        self.padded_unless(lookup, Option::is_some)
     }
 
     /// The number of a block's transactions.

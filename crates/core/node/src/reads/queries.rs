@@ -16,10 +16,13 @@ impl Node {
         let result = match query {
             Query::Status => Ok(QueryAnswer::Status(self.status())),
             // Until peers confirm the disk, only the host vouches for the committed end.
-            Query::Transaction(_) | Query::Receipt(..) if self.membership.removed && !self.is_running() => {
-                Err(Refusal::NodeRemoved)
+            Query::Transaction(_) | Query::TransactionAt(_) | Query::Receipt(..) if !self.is_running() => {
+                Err(if self.membership.removed { Refusal::NodeRemoved } else { Refusal::Starting })
             }
-            Query::Transaction(_) | Query::Receipt(..) if !self.is_running() => Err(Refusal::Starting),
+            Query::TransactionAt(seqno) => {
+                let view = self.log.history.view(seqno).ok_or(Refusal::NotCommitted);
+                view.map(|view| QueryAnswer::TransactionAt(TxId::new(view, seqno)))
+            }
             Query::Transaction(txid) => Ok(QueryAnswer::Transaction(self.log.transaction_status(txid))),
             Query::Receipt(txid, _) if self.log.transaction_status(txid) != TxStatus::Committed => {
                 Err(Refusal::NotCommitted)

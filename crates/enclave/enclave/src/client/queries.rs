@@ -1,6 +1,7 @@
 //! Responses to queries about the node and its transactions.
 
 use synod_node::{Query, QueryAnswer, Refusal, Status, TxStatus};
+use synod_types::TxId;
 use synod_worker::{ContentType, Reply, SettingsRefused};
 
 use crate::client::http::error::Failure;
@@ -16,14 +17,12 @@ pub const fn is_denial(answer: &Result<QueryAnswer, Refusal>) -> bool {
 pub fn response(service: &Service, query: Query, answer: QueryAnswer) -> Response {
     let txid = match query {
         Query::Transaction(txid) | Query::Receipt(txid, _) => Some(txid),
-        Query::Status | Query::ReadIndex => None,
+        Query::Status | Query::TransactionAt(_) | Query::ReadIndex => None,
     };
     match answer {
         QueryAnswer::Status(status) => Response { reply: status_reply(service, &status), txid: None },
-        QueryAnswer::Transaction(status) => {
-            let text = txid.map(|txid| txid.to_string());
-            Response { reply: json(&serde_json::json!({ "txid": text, "status": status.name() })), txid: None }
-        }
+        QueryAnswer::Transaction(status) => transaction(txid, status),
+        QueryAnswer::TransactionAt(txid) => transaction(Some(txid), TxStatus::Committed),
         QueryAnswer::Receipt(receipt) => Response { reply: Reply::new(200, ContentType::Binary, receipt), txid },
         QueryAnswer::Archived(upto) => {
             let message = format!("transactions up to {upto} are archived, and this node cannot read the archive");
@@ -39,8 +38,13 @@ pub fn response(service: &Service, query: Query, answer: QueryAnswer) -> Respons
     }
 }
 
+fn transaction(txid: Option<TxId>, status: TxStatus) -> Response {
+    let text = txid.map(|txid| txid.to_string());
+    Response { reply: json(&serde_json::json!({ "txid": text, "status": status.name() })), txid: None }
+}
+
 /// The last committed transaction, as JSON.
-pub fn committed(txid: &synod_types::TxId) -> Reply {
+pub fn committed(txid: &TxId) -> Reply {
     json(&serde_json::json!({ "committed": txid.to_string() }))
 }
 

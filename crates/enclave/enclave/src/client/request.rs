@@ -138,6 +138,7 @@ fn process(connection: &Arc<Connection>, incoming: IncomingRequest<'_>) -> Resul
         }
         Route::Status => later(async move { exchange.query(Query::Status).await }),
         Route::Transaction(txid) => later(async move { exchange.query(Query::Transaction(txid)).await }),
+        Route::TransactionAt(seqno) => later(async move { exchange.query(Query::TransactionAt(seqno)).await }),
         Route::Receipt(txid) => later(async move { exchange.query(Query::Receipt(txid, actor.id)).await }),
         Route::Service => later(async move { exchange.read_certificates().await }),
         Route::Attestation(nonce) => later(async move { exchange.attest(nonce).await }),

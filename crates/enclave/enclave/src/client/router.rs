@@ -1,6 +1,6 @@
 //! Maps request paths to routes.
 
-use synod_types::{AdapterId, Digest, TxId};
+use synod_types::{AdapterId, Digest, Seqno, TxId};
 use synod_worker::Method;
 
 use crate::client::governance::route::{GovRoute, route as gov_route};
@@ -34,6 +34,8 @@ pub enum Route<'a> {
     Service,
     /// `GET /node/tx/<txid>`
     Transaction(TxId),
+    /// `GET /node/seqno/<seqno>`
+    TransactionAt(Seqno),
     /// `GET /node/receipt/<txid>`
     Receipt(TxId),
     /// `GET /node/attestation/<nonce>`, with a nonce of 64 hexadecimal digits
@@ -89,6 +91,7 @@ pub fn route<'a>(
         "usage" => Route::Usage,
         rest => match rest.split_once('/') {
             Some(("tx", txid)) => Route::Transaction(parse_txid(txid)?),
+            Some(("seqno", seqno)) => Route::TransactionAt(Seqno(seqno.parse().map_err(|_| no_such_path())?)),
             Some(("receipt", txid)) => Route::Receipt(parse_txid(txid)?),
             Some(("attestation", nonce)) => Route::Attestation(parse_nonce(nonce)?),
             _ => return Err(no_such_path()),
@@ -129,7 +132,7 @@ fn parse_nonce(text: &str) -> Result<Digest, Failure> {
 
 fn no_such_path() -> Failure {
     let hint = "paths are /app/<adapter>/…, /gov/… and \
-                /node/{status,commit,metrics,service,usage,tx/<txid>,receipt/<txid>,attestation/<nonce>,payloads/<id>}";
+                /node/{status,commit,metrics,service,usage,tx/<txid>,seqno/<seqno>,receipt/<txid>,attestation/<nonce>,payloads/<id>}";
     Failure::new(404, "NoSuchPath", "no such path", hint)
 }
 
@@ -168,6 +171,8 @@ mod tests {
         check(Post, "/node/payloads/7", Err(405));
         check(Get, "/node/payloads/", Err(404));
         check(Get, "/node/tx/2", Err(400));
+        check(Get, "/node/seqno/14", Ok(Route::TransactionAt(Seqno(14))));
+        check(Get, "/node/seqno/2.14", Err(404));
         check(Get, "/node/tx", Err(404));
         check(Get, "/node/", Err(404));
         check(Get, "/app/evm/x", Err(404));

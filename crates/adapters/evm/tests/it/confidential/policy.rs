@@ -35,6 +35,16 @@ fn what_was_public_stays_public() {
 }
 
 #[test]
+fn only_the_submitter_learns_the_seqno() {
+    let mut world = World::new();
+    let hashes = [(); 2].map(|()| world.send(1, world.notes, note(1, B256::ZERO)));
+    let [first, second] = hashes.map(|hash| world.result(&org(1), "synod_getSeqno", json!([hash])));
+    assert!(first.is_string() && second.is_string() && first != second, "{first} {second}");
+    assert!(world.result(&org(2), "synod_getSeqno", json!([hashes[0]])).is_null());
+    assert!(world.result(&org(1), "synod_getSeqno", json!([B256::ZERO])).is_null());
+}
+
+#[test]
 fn auditors_read_everything_on_the_record() {
     let mut world = World::new();
     let hash = world.send(1, world.notes, note(1, B256::ZERO));
