@@ -7,7 +7,6 @@
 mod adapters;
 mod cli;
 mod command;
-mod events;
 mod failure;
 mod hsm;
 mod image;

@@ -40,6 +40,15 @@ pub fn bytes(bytes: &[u8]) -> Result<(), Failure> {
     }
 }
 
+/// Prints a node's response unchanged.
+///
+/// # Errors
+/// If standard output is not writable.
+pub fn verbatim(body: &[u8]) -> Result<(), Failure> {
+    bytes(body)?;
+    text("\n")
+}
+
 /// Asks for confirmation on a terminal. Does not ask in scripts.
 ///
 /// # Errors

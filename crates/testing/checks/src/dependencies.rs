@@ -62,6 +62,10 @@ const MAY_NAME: &[(&str, &[&str])] = &[
         "synod-client",
         &["synod-types", "synod-crypto", "synod-attest", "synod-ledger", "synod-governance", "synod-encapsulation"],
     ),
+    (
+        "synod-describe",
+        &["synod-types", "synod-crypto", "synod-attest", "synod-governance", "synod-evm", "synod-client"],
+    ),
     ("synod-gateway", &["synod-types", "synod-crypto", "synod-evm", "synod-client"]),
     (
         "synod",
@@ -82,6 +86,7 @@ const MAY_NAME: &[(&str, &[&str])] = &[
             "synod-enclave",
             "synod-host",
             "synod-client",
+            "synod-describe",
             "synod-gateway",
             "synod-bench",
         ],

@@ -8,6 +8,7 @@ use std::process::ExitCode;
 
 use serde_json::{Value, json};
 use synod_crypto::{AuditorKeys, NodeKey};
+use synod_describe::events;
 use synod_governance::document::to_toml;
 use synod_governance::view::{AsOf, EventView, event};
 use synod_governance::{Read, Request, Role, Status, Tables};
@@ -19,7 +20,6 @@ use zeroize::Zeroizing;
 use super::decrypt::{Granted, epochs};
 use super::ledger::{walk, wrong};
 use crate::cli::AuditArgs;
-use crate::events;
 use crate::failure::{Failure, Hint};
 use crate::output;
 

@@ -8,6 +8,7 @@ use std::process::ExitCode;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use synod_crypto::{Certificate, NodeKey, VerifyingKey};
+use synod_describe::events;
 use synod_enclave::seal_auditor_shares;
 use synod_governance::bounded::Blob;
 use synod_governance::{Request, statement};
@@ -23,8 +24,8 @@ use super::ledger::{walk, wrong};
 use super::recover::{DEVICE, own_key};
 use crate::cli::{AuditCommand, AuditDecryptArgs, AuditShareArgs};
 use crate::failure::{Failure, Hint, unreadable};
+use crate::output;
 use crate::sandbox::{Access, write_new};
-use crate::{events, output};
 
 /// Decrypts a ledger, or gives a share to an auditor.
 ///

@@ -16,6 +16,7 @@ use serde_json::json;
 use synod_client::governance::finish as assemble;
 use synod_client::{Identity, now};
 use synod_crypto::{VerifyingKey, sha256};
+use synod_describe::{events, evidence};
 use synod_enclave::{LockedNode, seal_shares};
 use synod_governance::bounded::Blob;
 use synod_governance::statement::prepare as prepare_statement;
@@ -27,7 +28,7 @@ use synod_node::RecoveryRecord;
 use synod_threshold::{PrivateKey, SealedKeyShares};
 use synod_types::{ActorId, Decode, Digest, Encode, NodeId, Seqno, TxId};
 
-use super::governance::{certificates, evidence, prepared};
+use super::governance::{certificates, prepared};
 use super::init::creates_keys_at_start;
 use super::ledger::ledger_dir;
 use super::ledger_copy::LedgerCopy;
@@ -38,7 +39,7 @@ use crate::failure::{Failure, Hint, unreadable};
 use crate::provision::SlotKey;
 use crate::provision::approvals::{APPROVALS, Approvals, MORE_SHARES};
 use crate::sandbox::{Access, LEDGER, NODE_CONFIG, read_expected, write, write_new};
-use crate::{events, image, node_dir, output, platform};
+use crate::{image, node_dir, output, platform};
 
 /// Carries out one step of a recovery.
 ///

@@ -9,6 +9,7 @@ use synod_attest::{Assurance, Binding, CodeId, Evidence, Platform, Roots};
 use synod_client::attestation::{NodeEvidence, NodeRefused, Requirement, appraise, assurance};
 use synod_client::governance::Governance;
 use synod_client::{Client, LinkError, Network, NodeEntry};
+use synod_describe::events;
 use synod_governance::Constitution;
 use synod_governance::bounded::Blob;
 use synod_governance::document::Document;
@@ -16,7 +17,6 @@ use synod_tee::Build;
 use synod_types::{Decode, Digest, Encode, NodeId, Time};
 
 use crate::cli::{MeasureArgs, TrustArgs, VerifyBundleArgs, VerifyNodeArgs};
-use crate::events;
 use crate::failure::{Failure, Hint, unreadable};
 use crate::node_dir::now;
 use crate::output;

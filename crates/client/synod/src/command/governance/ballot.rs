@@ -1,6 +1,7 @@
 //! `synod ballot submit|prepare`.
 
 use synod_client::governance::{Signer, check_proposal};
+use synod_describe::proposal as show;
 use synod_governance::view::ProposalView;
 use synod_governance::{BallotBody, Choice, Request};
 use synod_types::Digest;
@@ -11,7 +12,6 @@ use crate::output;
 
 use super::prepared::{self, Prepared};
 use super::session::{Session, statement, unsigned};
-use super::show;
 
 /// Casts or prepares a ballot.
 ///

@@ -7,6 +7,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 use synod_client::governance::AgreedConstitution;
 use synod_client::now;
+use synod_describe::settings_diff;
 use synod_governance::document::{Change, Document, diff};
 use synod_governance::renewal::{Expiring, expiring};
 use synod_governance::{Constitution, Role};
@@ -17,7 +18,6 @@ use crate::output;
 use crate::sandbox::{Founding, Refused, read_expected};
 
 use super::session::Session;
-use super::{settings_diff, show};
 
 /// Prints the constitution in force, compares it with a file, or checks a new one.
 ///
@@ -32,7 +32,7 @@ pub async fn constitution(command: ConstitutionCommand, json: bool) -> Result<()
     let answer = Session::open(&args.govern)?.governance.constitution().await?;
     match &args.adapter {
         Some(adapter) => output::text(&settings(&answer.view.toml, adapter)?),
-        None if json => show::verbatim(&answer.body),
+        None if json => output::verbatim(&answer.body),
         None if io::stdout().is_terminal() => output::text(&shortened(&answer.view.toml)),
         None => output::text(&answer.view.toml),
     }

@@ -2,17 +2,13 @@
 
 mod ballot;
 mod constitution;
-pub mod evidence;
 mod file;
 pub mod prepared;
 mod proposal;
 mod revoke;
 mod rule;
 mod session;
-mod settings_diff;
-mod show;
 mod watch;
-mod whole;
 
 pub use ballot::ballot;
 pub use constitution::constitution;

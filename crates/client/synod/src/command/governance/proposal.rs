@@ -6,6 +6,7 @@ use serde_json::Value;
 use synod_client::governance::{Signer, Which, check_proposal};
 use synod_client::now;
 use synod_crypto::random_bytes;
+use synod_describe::{evidence, proposal as show, settings_diff};
 use synod_governance::bounded::{Blob, List, Note};
 use synod_governance::document::Document;
 use synod_governance::{Action, ProposalBody, Request, WithdrawalBody};
@@ -18,12 +19,9 @@ use crate::failure::{Failure, Hint};
 use crate::output;
 
 use super::ballot::{DO_NOT_VOTE, check_open};
-use super::evidence;
 use super::file;
 use super::prepared::{self, Prepared};
 use super::session::{Session, statement, unsigned};
-use super::settings_diff;
-use super::show;
 
 /// Submits, lists, shows and withdraws proposals.
 ///
@@ -84,7 +82,7 @@ async fn dry_run(args: ProposalSubmitArgs, json: bool) -> Result<(), Failure> {
         Err(error) => return Err(session.explain(error).await),
     };
     if json {
-        return show::verbatim(&answer.body);
+        return output::verbatim(&answer.body);
     }
     let mut text = String::new();
     for change in answer.view.changes {
@@ -175,7 +173,7 @@ async fn show_one(args: ProposalIdArgs, json: bool) -> Result<(), Failure> {
         None => Some(check_proposal(&answer.view, &network).hint(DO_NOT_VOTE)?),
     };
     if json {
-        return show::verbatim(&answer.body);
+        return output::verbatim(&answer.body);
     }
     // It decides what members read before they vote: names, and whether nodes follow the rules.
     let in_force = session.governance.agreed_constitution().await?.view;

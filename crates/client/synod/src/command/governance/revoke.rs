@@ -8,11 +8,11 @@ use serde_json::json;
 use synod_client::governance::GovernanceError;
 use synod_crypto::chain::ChainRefused;
 use synod_crypto::crl::RevocationList;
+use synod_describe::events::certificates;
 use synod_governance::Request;
 use synod_governance::bounded::Blob;
 
 use crate::cli::RevokeArgs;
-use crate::events::certificates;
 use crate::failure::{Failure, unreadable};
 use crate::output;
 

@@ -1,6 +1,7 @@
 //! `synod rule set|list|remove`.
 
 use serde_json::json;
+use synod_describe::proposal as show;
 use synod_governance::statement::rule_digest;
 use synod_governance::{Request, RuleBody, RuleRemovalBody};
 use synod_types::Digest;
@@ -11,7 +12,6 @@ use crate::output;
 
 use super::file;
 use super::session::{Session, txid_of};
-use super::show;
 
 /// Registers, lists or removes standing rules.
 ///
@@ -62,7 +62,7 @@ async fn list(args: RuleListArgs, json: bool) -> Result<(), Failure> {
     let member = super::actor_ids(&session.governance, args.member.as_slice()).await?.pop();
     let answer = session.governance.rules(member).await?;
     if json {
-        return show::verbatim(&answer.body);
+        return output::verbatim(&answer.body);
     }
     let line = |rule: &synod_governance::view::RuleView| {
         format!("{}  {}  {}\n", rule.digest, rule.txid.as_deref().unwrap_or("?"), show::inline(&rule.rule))

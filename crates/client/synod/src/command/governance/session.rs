@@ -9,6 +9,7 @@ use rustls_pki_types::pem::PemObject;
 use serde_json::json;
 use synod_client::governance::{ApiResponse, Governance, GovernanceError, Refusal, Signer, finish};
 use synod_client::{Client, Identity, now};
+use synod_describe::proposal as show;
 use synod_governance::bounded::Blob;
 use synod_governance::document::Document;
 use synod_governance::statement::{Body, StatementRefused, Unsigned, prepare};
@@ -19,8 +20,6 @@ use crate::cli::GovernArgs;
 use crate::failure::{Failure, Hint, unreadable};
 use crate::output;
 use synod_types::ActorId;
-
-use super::show;
 
 /// The governance API and the client's identity.
 pub struct Session {

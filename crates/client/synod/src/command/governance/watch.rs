@@ -2,12 +2,13 @@
 
 use serde_json::{Value, json};
 
+use synod_describe::proposal as show;
+
 use crate::cli::{GovCommand, GovWatchArgs};
 use crate::failure::Failure;
 use crate::output;
 
 use super::session::Session;
-use super::show;
 
 /// Prints events as they arrive.
 ///

@@ -10,20 +10,7 @@ use synod_governance::entries::{Count, PolicyCount};
 use synod_governance::view::{ProposalView, Summary};
 use synod_governance::{Choice, Constitution, Policy, ProposalBody, Verdict};
 
-use crate::events;
-use crate::failure::Failure;
-use crate::output;
-
-use super::{evidence, whole};
-
-/// Prints a node's response unchanged.
-///
-/// # Errors
-/// If standard output is not writable.
-pub fn verbatim(body: &[u8]) -> Result<(), Failure> {
-    output::bytes(body)?;
-    output::text("\n")
-}
+use crate::{events, evidence};
 
 /// The heading of a list.
 pub const LIST_HEAD: &str = "   id  status     votes                  you        proposer\n";
@@ -133,7 +120,7 @@ pub fn what(summary: &Summary, body: Option<(&ProposalBody, &Constitution)>) -> 
         Some((body, constitution)) => {
             for (place, action) in body.actions.iter().enumerate() {
                 let _ = writeln!(text, "action     {}", action.summary());
-                text += &whole::fields(action, constitution);
+                text += &crate::action::fields(action, constitution);
                 text += &evidence::lines(&body.actions[..place], action, constitution, now());
             }
             let after = constitution.after(&body.actions, now());

@@ -9,7 +9,7 @@ use synod_governance::limits::EVIDENCE_BYTES_MAX;
 use synod_governance::{Action, Constitution};
 use synod_types::{ActorId, NodeId};
 
-use super::settings_diff;
+use crate::settings_diff;
 
 /// The fields of an action, one per line. Different actions always have different texts. Ids of actors in
 /// `constitution` are followed by their names. Certificates, evidence and very long texts are replaced by their digests, and
