@@ -150,6 +150,25 @@ impl Client {
         governance
     }
 
+    /// Takes over the nodes, the identity and the requirement of `other`, where they differ. For the result of
+    /// [`Self::governance`] in a program that runs for long.
+    pub fn adopt(&self, other: &Self) {
+        self.set_nodes(other.nodes());
+        let (credentials, requirement) = (other.credentials(), other.requirement());
+        let is_same = Arc::ptr_eq(&credentials.tls, &self.credentials().tls)
+            && requirement.as_ref().map(Arc::as_ptr) == self.requirement().as_ref().map(Arc::as_ptr);
+        if !is_same {
+            *self.inner.credentials.write().unwrap_or_else(PoisonError::into_inner) = credentials;
+            self.set_requirement(requirement);
+            self.known().0.all().iter().for_each(Node::disconnect);
+        }
+    }
+
+    /// The identity of this client.
+    pub fn identity(&self) -> Identity {
+        self.credentials().identity
+    }
+
     /// The nodes of this client.
     pub fn nodes(&self) -> Vec<NodeEntry> {
         self.known().0.all().iter().map(|node| node.entry.clone()).collect()
@@ -362,6 +381,14 @@ impl Client {
         answers.into_iter().map(|(node, answer)| (node, answer.and_then(|response| status(&response)))).collect()
     }
 
+    /// The status of one node.
+    ///
+    /// # Errors
+    /// If the node does not respond, or refuses.
+    pub async fn status(&self, node: NodeId) -> Result<NodeStatus, LinkError> {
+        status(&self.send_to(node, &Request::get("/node/status")).await?)
+    }
+
     /// The application state that the client's actor uses; for a member, that of all actors.
     ///
     /// # Errors
@@ -377,22 +404,28 @@ impl Client {
     /// # Errors
     /// If no node responds, or the response is malformed.
     pub async fn outcome(&self, txid: TxId) -> Result<Outcome, ClientError> {
+        let give_up_at = Instant::now() + self.inner.options.retry_for;
+        loop {
+            let outcome = self.current_outcome(txid).await?;
+            if outcome.is_final() || Instant::now() >= give_up_at {
+                return Ok(outcome);
+            }
+            sleep_until(Instant::now() + PAUSE_FIRST).await;
+        }
+    }
+
+    /// Like [`Self::outcome`], but does not wait until it is final.
+    ///
+    /// # Errors
+    /// If no node responds, or the response is malformed.
+    pub async fn current_outcome(&self, txid: TxId) -> Result<Outcome, ClientError> {
         #[derive(Deserialize)]
         struct Answer {
             status: Outcome,
         }
-        let give_up_at = Instant::now() + self.inner.options.retry_for;
-        loop {
-            let response = self.send(Request::get(format!("/node/tx/{txid}"))).await?;
-            let node = self.preferred();
-            let what = || response.summary();
-            let Answer { status } = serde_json::from_slice(&response.body)
-                .map_err(|_| ClientError::InvalidResponse { node, what: what() })?;
-            if status.is_final() || Instant::now() >= give_up_at {
-                return Ok(status);
-            }
-            sleep_until(Instant::now() + PAUSE_FIRST).await;
-        }
+        let response = self.send(Request::get(format!("/node/tx/{txid}"))).await?;
+        let invalid = |_| ClientError::InvalidResponse { node: self.preferred(), what: response.summary() };
+        serde_json::from_slice(&response.body).map(|Answer { status }| status).map_err(invalid)
     }
 
     /// The id of the committed transaction with this seqno.

@@ -1,11 +1,8 @@
 //! Governance: the constitution, proposals, ballots and standing rules.
 //!
 //! To read, use [`Governance::constitution`], [`Governance::proposals`], [`Governance::proposal`],
-//! [`Governance::rules`] and [`Governance::events`]. To act, create a statement with [`Signer`] and
-//! [`synod_governance::statement`], sign it with [`Identity::sign`] or an external key, [`finish`] it, and submit it
-//! with [`Governance::submit`].
-//!
-//! [`Identity::sign`]: crate::Identity::sign
+//! [`Governance::rules`] and [`Governance::events`]. To act, sign a statement with [`Signer::sign`], and submit it with
+//! [`Governance::submit`]. For an external key, use [`Signer::unsigned`] and [`finish`].
 
 mod events;
 mod refusal;
@@ -15,7 +12,7 @@ pub(crate) mod statement;
 pub use events::EventStream;
 pub use refusal::{GovernanceError, Refusal};
 pub use sse::ServerEvent;
-pub use statement::{SignatureRefused, Signer, TamperedProposal, check_proposal, finish};
+pub use statement::{SignatureRefused, Signer, TamperedProposal, check_proposal, finish, statement};
 
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
@@ -67,6 +64,11 @@ impl Governance {
     /// Uses the network of this client, over separate connections.
     pub fn new(client: &Client) -> Self {
         Self { client: client.governance() }
+    }
+
+    /// Shares the connections of `client`, which must be a result of [`Client::governance`].
+    pub fn on(client: &Client) -> Self {
+        Self { client: client.clone() }
     }
 
     /// The constitution in force.

@@ -24,6 +24,14 @@ pub enum GovernanceError {
         /// Two nodes that differ.
         nodes: [NodeId; 2],
     },
+    /// The client cannot sign a statement.
+    #[error("{why}")]
+    CannotSign {
+        /// The reason.
+        why: String,
+        /// The recommended next step.
+        hint: &'static str,
+    },
     /// A node sent an invalid response.
     #[error("a node sent an invalid response: {why}")]
     InvalidResponse {
@@ -58,6 +66,7 @@ impl GovernanceError {
             Self::NodesDisagree { .. } => {
                 "use only your own node: select a network file that lists no other node with --nodes"
             }
+            Self::CannotSign { hint, .. } => hint,
             Self::InvalidResponse { .. } => "check that client and nodes have the same version",
         }
     }

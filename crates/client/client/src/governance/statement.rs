@@ -5,12 +5,13 @@ use synod_crypto::statement::Unsigned;
 use synod_crypto::{Algorithm, Certificate};
 use synod_governance::bounded::{Blob, List, Note};
 use synod_governance::document::Document;
-use synod_governance::statement::proposal_digest;
+use synod_governance::statement::{Body, prepare, proposal_digest};
 use synod_governance::view::{ConstitutionView, ProposalView};
-use synod_governance::{Constitution, ProposalBody, Role};
+use synod_governance::{BallotBody, Choice, Constitution, ProposalBody, Role, Statement};
 use synod_types::{ActorId, Digest};
 
 use super::GovernanceError;
+use crate::{Identity, now};
 
 /// The network and the signing actor of a statement.
 #[derive(Clone, Debug)]
@@ -38,7 +39,19 @@ impl Signer {
             let first = problems.first().map(ToString::to_string).unwrap_or_default();
             not(format!("the constitution cannot be read: {first}"))
         })?;
-        let constitution = document.constitution().clone();
+        Self::under(network, document.constitution().clone(), certificates)
+    }
+
+    /// Like [`Self::new`], with a parsed constitution.
+    ///
+    /// # Errors
+    /// If there are no certificates, or they are invalid.
+    pub fn under(
+        network: Digest,
+        constitution: Constitution,
+        certificates: &[CertificateDer<'_>],
+    ) -> Result<Self, GovernanceError> {
+        let not = |why: String| GovernanceError::InvalidResponse { why };
         let ids: Vec<_> = certificates
             .iter()
             .map(|der| Certificate::from_der(der.to_vec()).map(|certificate| certificate.actor_id()))
@@ -55,6 +68,49 @@ impl Signer {
         let mut actors = self.constitution.actors.iter();
         actors.any(|(role, actor)| *role == Role::Member && actor.certificate.actor_id() == Some(self.actor))
     }
+
+    /// The actor's next ballot on this open proposal.
+    ///
+    /// # Errors
+    /// As [`check_proposal`].
+    pub fn ballot(&self, view: &ProposalView, choice: Choice) -> Result<BallotBody, TamperedProposal> {
+        let digest = proposal_digest(&self.network, &check_proposal(view, &self.network)?);
+        let own = self.actor.to_hex();
+        let last = view.ballots.iter().find(|ballot| ballot.member == own).map_or(0, |ballot| ballot.counter);
+        Ok(BallotBody { proposal: view.summary.id, digest, choice, counter: last.saturating_add(1) })
+    }
+
+    /// The statement with `body`, before it is signed.
+    ///
+    /// # Errors
+    /// If the signer's key is of an unsupported kind.
+    pub fn unsigned(&self, body: &impl Body) -> Result<Unsigned, GovernanceError> {
+        let hint = "use a certificate with a key on P-256 or P-384, or an Ed25519 key";
+        prepare(body, self.network, now(), self.chain.clone()).map_err(cannot_sign(hint))
+    }
+
+    /// Signs `body` with the key of `identity`.
+    ///
+    /// # Errors
+    /// If the key is of an unsupported kind or does not match, or the statement is too large.
+    pub fn sign(&self, body: &impl Body, identity: &Identity) -> Result<Statement, GovernanceError> {
+        let unsigned = self.unsigned(body)?;
+        let signature = identity.sign(&unsigned.to_be_signed())?;
+        statement(finish(&unsigned, &signature).map_err(cannot_sign("check that the identity's .crt and .key match"))?)
+    }
+}
+
+/// Wraps the result of [`finish`] for a request.
+///
+/// # Errors
+/// If it is too long.
+pub fn statement(bytes: Vec<u8>) -> Result<Statement, GovernanceError> {
+    let too_large = |refused| format!("the signed statement is too large: {refused}");
+    Blob::new(bytes).map_err(too_large).map_err(cannot_sign("submit a smaller proposal"))
+}
+
+fn cannot_sign<E: ToString>(hint: &'static str) -> impl Fn(E) -> GovernanceError {
+    move |why| GovernanceError::CannotSign { why: why.to_string(), hint }
 }
 
 /// An invalid signature of a statement.

@@ -1,17 +1,16 @@
 //! `synod ballot submit|prepare`.
 
-use synod_client::governance::{Signer, check_proposal};
+use synod_client::governance::{Signer, check_proposal, statement};
 use synod_describe::proposal as show;
 use synod_governance::view::ProposalView;
 use synod_governance::{BallotBody, Choice, Request};
-use synod_types::Digest;
 
 use crate::cli::{self, BallotCommand, BallotPrepareArgs, BallotSubmitArgs};
 use crate::failure::{Failure, Hint};
 use crate::output;
 
 use super::prepared::{self, Prepared};
-use super::session::{Session, statement, unsigned};
+use super::session::Session;
 
 /// Casts or prepares a ballot.
 ///
@@ -63,7 +62,7 @@ async fn prepare(args: BallotPrepareArgs) -> Result<(), Failure> {
     let session = Session::open(&args.govern)?;
     let signer = session.signer(args.out.signer.as_deref()).await?;
     let body = body(&session, &signer, args.id, args.choice, false).await?;
-    prepared::write(&args.out.out, &unsigned(&body, &signer)?)
+    prepared::write(&args.out.out, &signer.unsigned(&body)?)
 }
 
 /// Checks and shows the proposal, and returns the ballot.
@@ -85,8 +84,7 @@ async fn body(
         cli::Choice::Accept => Choice::Accept,
         cli::Choice::Reject => Choice::Reject,
     };
-    let digest = Digest::from_hex(&view.summary.digest).expect("it was compared with one");
-    Ok(BallotBody { proposal: id, digest, choice, counter: last_counter(&view, signer) + 1 })
+    signer.ballot(&view, choice).hint(DO_NOT_VOTE)
 }
 
 /// Checks that the proposal is open.
@@ -100,12 +98,6 @@ pub fn check_open(view: &ProposalView) -> Result<(), Failure> {
     let (id, status) = (view.summary.id, view.summary.status.to_lowercase());
     let closed = format!("proposal {id} is closed: {status} (ProposalClosed)");
     Err(Failure::new(closed, format!("show it with `synod proposal show {id}`")))
-}
-
-/// The counter of the member's last ballot on this proposal.
-fn last_counter(view: &ProposalView, signer: &Signer) -> u64 {
-    let own = signer.actor.to_hex();
-    view.ballots.iter().find(|ballot| ballot.member == own).map_or(0, |ballot| ballot.counter)
 }
 
 /// The hint for proposals that differ from their signed form.

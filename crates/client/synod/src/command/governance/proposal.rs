@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use serde_json::Value;
-use synod_client::governance::{Signer, Which, check_proposal};
+use synod_client::governance::{Signer, Which, check_proposal, statement};
 use synod_client::now;
 use synod_crypto::random_bytes;
 use synod_describe::{evidence, proposal as show, settings_diff};
@@ -21,7 +21,7 @@ use crate::output;
 use super::ballot::{DO_NOT_VOTE, check_open};
 use super::file;
 use super::prepared::{self, Prepared};
-use super::session::{Session, statement, unsigned};
+use super::session::Session;
 
 /// Submits, lists, shows and withdraws proposals.
 ///
@@ -56,7 +56,7 @@ async fn submit(args: ProposalSubmitArgs, json: bool) -> Result<(), Failure> {
 async fn prepare(args: ProposalPrepareArgs) -> Result<(), Failure> {
     let session = Session::open(&args.govern)?;
     let signer = session.signer(args.out.signer.as_deref()).await?;
-    prepared::write(&args.out.out, &unsigned(&body(&args.file, &args.terms, &signer)?, &signer)?)
+    prepared::write(&args.out.out, &signer.unsigned(&body(&args.file, &args.terms, &signer)?)?)
 }
 
 fn body(path: &Path, terms: &ProposalTerms, signer: &Signer) -> Result<ProposalBody, Failure> {

@@ -7,17 +7,16 @@ use std::path::Path;
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
 use serde_json::json;
-use synod_client::governance::{ApiResponse, Governance, GovernanceError, Refusal, Signer, finish};
-use synod_client::{Client, Identity, now};
+use synod_client::governance::{ApiResponse, Governance, GovernanceError, Refusal, Signer};
+use synod_client::{Client, Identity};
 use synod_describe::proposal as show;
-use synod_governance::bounded::Blob;
 use synod_governance::document::Document;
-use synod_governance::statement::{Body, StatementRefused, Unsigned, prepare};
+use synod_governance::statement::Body;
 use synod_governance::view::RequestResult;
 use synod_governance::{Constitution, Request, Statement};
 
 use crate::cli::GovernArgs;
-use crate::failure::{Failure, Hint, unreadable};
+use crate::failure::{Failure, unreadable};
 use crate::output;
 use synod_types::ActorId;
 
@@ -59,10 +58,7 @@ impl Session {
     /// # Errors
     /// If the key is of an unsupported kind.
     pub fn sign<B: Body>(&self, body: &B, signer: &Signer) -> Result<Statement, Failure> {
-        let unsigned = unsigned(body, signer)?;
-        let signature = self.identity.sign(&unsigned.to_be_signed())?;
-        let bytes = finish(&unsigned, &signature).hint("check that the identity's .crt and .key match")?;
-        statement(bytes)
+        Ok(signer.sign(body, &self.identity)?)
     }
 
     /// Submits `request`, and returns its result.
@@ -151,24 +147,6 @@ pub fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, Failure
     let text = fs::read(path).map_err(unreadable(path))?;
     let read = CertificateDer::pem_slice_iter(&text).collect::<Result<_, _>>();
     read.map_err(|error| Failure::new(format!("{} contains no certificates: {error}", path.display()), hint))
-}
-
-/// The unsigned statement with `body`.
-///
-/// # Errors
-/// If the signer's key is of an unsupported kind.
-pub fn unsigned<B: Body>(body: &B, signer: &Signer) -> Result<Unsigned, Failure> {
-    let made: Result<_, StatementRefused> = prepare(body, signer.network, now(), signer.chain.clone());
-    made.hint("use a certificate with a key on P-256 or P-384, or an Ed25519 key")
-}
-
-/// Wraps signed bytes for a request.
-///
-/// # Errors
-/// If they are too long.
-pub fn statement(bytes: Vec<u8>) -> Result<Statement, Failure> {
-    let too_large = |refused| format!("the signed statement is too large: {refused}");
-    Blob::new(bytes).map_err(|refused| Failure::new(too_large(refused), "submit a smaller proposal"))
 }
 
 impl From<GovernanceError> for Failure {
