@@ -8,7 +8,7 @@ use synod_client::governance::ServerEvent;
 use synod_client::now;
 use synod_governance::entries::{Count, PolicyCount};
 use synod_governance::view::{ProposalView, Summary};
-use synod_governance::{Choice, Constitution, Policy, ProposalBody, Verdict};
+use synod_governance::{Choice, Constitution, Members, Policy, ProposalBody, Verdict};
 
 use crate::{events, evidence};
 
@@ -39,7 +39,7 @@ pub fn line(proposal: &Summary, now: u64, has_vote: bool) -> String {
 
 /// The status of a proposal. Nodes close expired proposals with the next governance transaction, but accept no votes
 /// before.
-fn status(proposal: &Summary, now: u64) -> String {
+pub fn status(proposal: &Summary, now: u64) -> String {
     match proposal.expires {
         Some(expires) if proposal.status == "Open" && expires <= now => "expired".into(),
         _ => proposal.status.to_lowercase(),
@@ -69,6 +69,25 @@ fn needed(policy: &Policy, members: u64) -> Option<u64> {
         Policy::Fraction { den: 0, .. } => None,
         Policy::Fraction { num, den } => Some(members.checked_mul(num.into())?.div_ceil(den.into())),
         Policy::Required(_) | Policy::AllOf(_) | Policy::AnyOf(_) | Policy::AtLeast { .. } => None,
+    }
+}
+
+/// Who must accept under this policy, such as `a majority of the members (2 of 3)`. `members` is their number.
+pub fn policy_in_words(policy: &Policy, members: u64, constitution: &Constitution) -> String {
+    let count = needed(policy, members).map(|needed| format!("{needed} of {members}")).unwrap_or_default();
+    let each =
+        |of: &[Policy]| of.iter().map(|it| policy_in_words(it, members, constitution)).collect::<Vec<_>>().join("; ");
+    match policy {
+        Policy::Unanimous => format!("all members ({count})"),
+        Policy::Majority => format!("a majority of the members ({count})"),
+        Policy::MOfN(_) | Policy::OneOfN => format!("{count} members"),
+        Policy::Fraction { num, den } => format!("{num}/{den} of the members ({count})"),
+        Policy::Required(Members(required)) => {
+            with_names(&required.iter().map(|id| id.to_hex()).collect::<Vec<_>>().join(" and "), constitution)
+        }
+        Policy::AllOf(of) => format!("all of [{}]", each(of)),
+        Policy::AnyOf(of) => format!("any of [{}]", each(of)),
+        Policy::AtLeast { k, of } => format!("at least {k} of [{}]", each(of)),
     }
 }
 
@@ -153,7 +172,7 @@ fn folded(line: &str) -> Vec<String> {
 const NOTE_COLUMNS_MAX: usize = 69;
 
 /// A duration, rounded to the largest unit with at least two of it.
-fn duration(seconds: u64) -> String {
+pub fn duration(seconds: u64) -> String {
     let units = [(86_400, "days"), (3_600, "hours"), (60, "minutes")];
     let (size, unit) = units.into_iter().find(|(size, _)| seconds / size >= 2).unwrap_or((1, "seconds"));
     format!("{} {unit}", seconds.saturating_add(size / 2) / size)
@@ -315,6 +334,16 @@ mod tests {
         let filled = folded(&format!("{} action replace node 3", "x ".repeat(34)));
         assert_eq!(filled, ["x ".repeat(34).trim(), "action replace node 3"]);
         assert_eq!((folded(""), folded(" one  two ")), (vec![String::new()], vec!["one two".into()]));
+    }
+
+    #[test]
+    fn policies_are_put_in_words() {
+        let policy = json!({"any_of": ["unanimous", {"all_of": [{"m_of_n": 2}, {"fraction": {"num": 2, "den": 3}}]}]});
+        let constitution = Constitution::named(Name::new("net").unwrap());
+        assert_eq!(
+            policy_in_words(&serde_json::from_value(policy).unwrap(), 4, &constitution),
+            "any of [all members (4 of 4); all of [2 of 4 members; 2/3 of the members (3 of 4)]]"
+        );
     }
 
     #[test]

@@ -47,15 +47,18 @@ impl Access {
     /// # Errors
     /// If the request violates a rule.
     pub fn check<'p>(&self, headers: &HeaderMap, path: &'p str) -> Result<(Option<HeaderValue>, &'p str), Denied> {
-        if !self.is_host_allowed(headers) {
-            return Err("the gateway does not accept this host name\nhint: synod gateway --allow-host NAME\n");
-        }
+        self.check_host(headers)?;
         let origin = self.origins.allowed(headers)?;
         let path = match &self.token {
             None => path,
             Some(token) => token.strip(path).ok_or("the URL lacks the gateway's token: see its --token-file\n")?,
         };
         Ok((origin, path))
+    }
+
+    pub(crate) fn check_host(&self, headers: &HeaderMap) -> Result<(), Denied> {
+        let denied = "the gateway does not accept this host name\nhint: synod gateway --allow-host NAME\n";
+        if self.is_host_allowed(headers) { Ok(()) } else { Err(denied) }
     }
 
     fn is_host_allowed(&self, headers: &HeaderMap) -> bool {
@@ -102,7 +105,7 @@ impl Token {
     }
 
     /// The path after the token, if the path starts with it.
-    fn strip<'p>(&self, path: &'p str) -> Option<&'p str> {
+    pub(crate) fn strip<'p>(&self, path: &'p str) -> Option<&'p str> {
         let rest = path.strip_prefix('/')?;
         let size = rest.find('/').unwrap_or(rest.len());
         let (presented, rest) = rest.split_at(size);

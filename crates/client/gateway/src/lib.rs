@@ -10,6 +10,8 @@
 //! - **Transactions may arrive out of order**: early ones wait in a pool.
 //! - **Filters** (`eth_newFilter`) and **subscriptions** over WebSocket, which the stateless nodes do not support.
 //!
+//! It can also serve the [web console](Gateway::with_console).
+//!
 //! The gateway runs outside the enclaves. Its operator can read all requests and responses, so run it next to its
 //! clients. Every program that can use it acts as its participant; [`Access`] limits which ones can, and
 //! [`Users`] makes them log in.
@@ -29,6 +31,7 @@
 
 mod access;
 mod batch;
+mod console;
 mod endpoint;
 mod error;
 mod filters;
@@ -63,6 +66,7 @@ use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
 
 pub use access::{Access, Origins, Token};
+use console::GuardedConsole;
 pub use error::GatewayError;
 use filters::Filters;
 use pool::Pool;
@@ -102,6 +106,7 @@ pub struct Gateway {
     /// The first one speaks Ethereum's JSON-RPC.
     ports: Vec<(Protocol, Port)>,
     users: Option<Users>,
+    console: Option<GuardedConsole>,
     certificate: Option<Arc<ServerCertificate>>,
     client: Client,
     access: Access,
@@ -128,7 +133,16 @@ impl Gateway {
         let options = ClientOptions { connections: UPSTREAM_CONNECTIONS, ..ClientOptions::default() };
         let client = Client::with_options(network, options)?;
         let ports = vec![(Protocol::Ethereum, port)];
-        Ok(Self { ports, users: None, certificate: None, client, access, network_file: None, identity: None })
+        Ok(Self {
+            ports,
+            users: None,
+            console: None,
+            certificate: None,
+            client,
+            access,
+            network_file: None,
+            identity: None,
+        })
     }
 
     /// Serves another port too.
@@ -142,6 +156,13 @@ impl Gateway {
     #[must_use]
     pub fn with_users(self, users: Option<Users>) -> Self {
         Self { users, ..self }
+    }
+
+    /// Serves the web console too, on the first port. Everyone with its [URL](Self::console_url) can read and vote as the gateway's
+    /// identity, so only a sandbox may leave out the token.
+    #[must_use]
+    pub fn with_console(self, token: Option<Token>, options: synod_console::Options) -> Self {
+        Self { console: Some(GuardedConsole::new(self.client.clone(), token, options)), ..self }
     }
 
     /// Uses TLS on all ports, if there is a certificate.
@@ -176,16 +197,30 @@ impl Gateway {
 
     /// The URL of a protocol, if the gateway has a port for it.
     pub fn url_of(&self, protocol: Protocol) -> Option<String> {
+        let token = self.access.token.as_ref().map(|token| format!("/{}", token.expose_secret()));
+        Some(self.origin(protocol)? + &token.unwrap_or_default())
+    }
+
+    /// The URL of the console with its token, if the gateway serves one.
+    pub fn console_url(&self) -> Option<String> {
+        Some(self.origin(Protocol::Ethereum)? + self.console.as_ref()?.console.base())
+    }
+
+    fn origin(&self, protocol: Protocol) -> Option<String> {
         let (_, port) = self.ports.iter().find(|(spoken, _)| *spoken == protocol)?;
         let scheme = if self.certificate.is_some() { "https" } else { "http" };
-        let token = self.access.token.as_ref().map(|token| format!("/{}", token.expose_secret()));
-        Some(format!("{scheme}://{}{}", port.address, token.unwrap_or_default()))
+        Some(format!("{scheme}://{}", port.address))
     }
 
     /// Serves until the task is dropped.
     pub async fn serve(self) {
         let tls = self.certificate.clone().map(ServerCertificate::acceptor);
-        let state = Arc::new(GatewayState { users: self.users, tls, ..GatewayState::new(self.client, self.access) });
+        let state = Arc::new(GatewayState {
+            users: self.users,
+            console: self.console,
+            tls,
+            ..GatewayState::new(self.client, self.access)
+        });
         let serve = |(protocol, port): (_, Port)| server::serve(port.listener, protocol, Arc::clone(&state));
         let _servers: JoinSet<()> = self.ports.into_iter().map(serve).collect();
         let follow_the_users = async {
@@ -208,7 +243,13 @@ impl Gateway {
                     .await;
             }
         };
+        let run_the_console = async {
+            if let Some(GuardedConsole { console, .. }) = &state.console {
+                console.run().await;
+            }
+        };
         tokio::join!(
+            run_the_console,
             follow_the_users,
             follow_the_certificate,
             follow_the_leader(&state),
@@ -248,6 +289,7 @@ struct GatewayState {
     client: Client,
     access: Access,
     users: Option<Users>,
+    console: Option<GuardedConsole>,
     tls: Option<TlsAcceptor>,
     payloads: tessera::Payloads,
     filters: Filters,
@@ -269,6 +311,7 @@ impl GatewayState {
             client,
             access,
             users: None,
+            console: None,
             tls: None,
             payloads: tessera::Payloads::default(),
             filters: Filters::default(),

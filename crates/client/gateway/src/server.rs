@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use http_body_util::{BodyExt, Full, Limited};
+use http_body_util::{BodyExt, Either, Full, Limited};
 use hyper::body::Incoming;
 use hyper::header::{self, HeaderMap, HeaderName, HeaderValue};
 use hyper::service::service_fn;
@@ -17,6 +17,7 @@ use synod_types::limits::REQUEST_BODY_BYTES_MAX;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, Semaphore, oneshot};
 
+use crate::console::GuardedConsole;
 use crate::endpoint::endpoint;
 use crate::forward::{ForwardedResponse, LIMIT_EXCEEDED, SERVER_ERROR, UNAUTHORIZED, error_answer};
 use crate::idle::IdleConnections;
@@ -56,17 +57,26 @@ async fn converse(stream: TcpStream, protocol: Protocol, state: &Arc<GatewayStat
     let close = Arc::new(Notify::new());
     let (waiting, upgrade) = (Mutex::new(Some(idle.enter(&close))), Mutex::new(None));
     let service = service_fn(|request| async {
+        if let Some(console) = state.console.as_ref().filter(|_| protocol == Protocol::Ethereum)
+            && GuardedConsole::serves(&request)
+        {
+            // The connection still counts as idle: a tool may take its place, and a browser connects again.
+            return Ok(match console.respond(&state.access, request).await {
+                Ok(response) => response.map(Either::Right),
+                Err(answer) => answer.map(whole),
+            });
+        }
         set(&waiting, None);
         let (answer, held) = answer(request, protocol, state).await;
         let permit = match held {
             Held::Permit(permit) => permit,
             Held::Upgrade(websocket) => {
                 set(&upgrade, Some(websocket));
-                return Ok(answer.map(Full::new));
+                return Ok(answer.map(whole));
             }
         };
         set(&waiting, Some(idle.enter(&close)));
-        Ok::<_, Infallible>(answer.map(|body| Full::new(Unwritten::track(body, permit, &close))))
+        Ok::<_, Infallible>(answer.map(|body| whole(Unwritten::track(body, permit, &close))))
     });
     let connection = async {
         let mut http = hyper::server::conn::http1::Builder::new();
@@ -87,6 +97,10 @@ async fn converse(stream: TcpStream, protocol: Protocol, state: &Arc<GatewayStat
         _ = connection => {}
         () = close.notified() => {}
     }
+}
+
+fn whole(body: Bytes) -> Either<Full<Bytes>, synod_console::Body> {
+    Either::Left(Full::new(body))
 }
 
 /// What a request leaves to its connection.

@@ -466,11 +466,11 @@ pub struct SandboxArgs {
     /// Run this command with sh -c, then stop and exit with its status.
     ///
     /// The environment contains SYNOD_RPC_URL (Ethereum JSON-RPC, if the network has the adapter evm), SYNOD_NODES (the
-    /// network file), SYNOD_DIR (the network's directory), and synod's own directory first in PATH.
+    /// network file), SYNOD_DIR (the network's directory), SYNOD_CONSOLE_URL, and synod's own directory first in PATH.
     #[arg(long, value_name = "CMD")]
     pub exec: Option<String>,
-    /// The port of the Ethereum JSON-RPC URL; 0 selects a free one [default: 8545; with --exec: 0]. Networks without the
-    /// adapter evm have no such URL.
+    /// The port of the Ethereum JSON-RPC URL and of the console; 0 selects a free one [default: 8545; with --exec, or without
+    /// the adapter evm: 0].
     #[arg(long, value_name = "PORT")]
     pub rpc_port: Option<u16>,
     /// For test suites of contracts: serve the Ethereum URL with Foundry's anvil, which must be in PATH.
@@ -479,6 +479,8 @@ pub struct SandboxArgs {
     /// ledger, and has no rules for reading.
     #[arg(long, conflicts_with_all = ["policy", "constitution"])]
     pub dev: bool,
+    #[command(flatten)]
+    pub abis: AbiArgs,
     /// For tests: every node writes all data between its host and its enclave to DIR/node-N/boundary.
     #[arg(long)]
     pub record_boundary: bool,
@@ -520,8 +522,26 @@ pub struct GatewayArgs {
     /// Serve HTTPS with the certificates PATH.crt and the key PATH.key. Changes apply without a restart.
     #[arg(long, value_name = "PATH")]
     pub tls: Option<PathBuf>,
+    /// Also serve the web console, and print its URL. The URL contains a token of its own, which is new at each start. Everyone
+    /// who has it can read what this identity may read, and vote if it is a member.
+    #[arg(long)]
+    pub console: bool,
+    /// Keep the console's token in this file, so that its URL stays the same. Creates the file if it does not exist.
+    #[arg(long, value_name = "FILE", requires = "console")]
+    pub console_token_file: Option<PathBuf>,
+    #[command(flatten)]
+    pub abis: AbiArgs,
     #[command(flatten)]
     pub trust: TrustArgs,
+}
+
+/// The interfaces of contracts for a console.
+#[derive(Debug, Args)]
+pub struct AbiArgs {
+    /// Let the console decode calls and events with this ABI, or with this artifact of Hardhat or Foundry. Takes several files.
+    /// The transfers and approvals of ERC-20 and ERC-721 are built in.
+    #[arg(long = "abi", value_name = "FILE", num_args = 1..)]
+    pub files: Vec<PathBuf>,
 }
 
 /// The commands for ledgers.
@@ -570,6 +590,10 @@ pub struct AuditArgs {
     /// Print the constitution after this transaction, of any kind, instead of the report.
     #[arg(long, value_name = "TXID")]
     pub at: Option<synod_types::TxId>,
+    /// Write the report and the constitution to this file, as one web page that needs nothing else. It contains the names and
+    /// votes of members in plaintext.
+    #[arg(long, value_name = "FILE")]
+    pub html: Option<PathBuf>,
 }
 
 /// The ledger to copy.

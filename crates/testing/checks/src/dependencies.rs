@@ -66,7 +66,11 @@ const MAY_NAME: &[(&str, &[&str])] = &[
         "synod-describe",
         &["synod-types", "synod-crypto", "synod-attest", "synod-governance", "synod-evm", "synod-client"],
     ),
-    ("synod-gateway", &["synod-types", "synod-crypto", "synod-evm", "synod-client"]),
+    (
+        "synod-console",
+        &["synod-types", "synod-crypto", "synod-attest", "synod-governance", "synod-client", "synod-describe"],
+    ),
+    ("synod-gateway", &["synod-types", "synod-crypto", "synod-evm", "synod-client", "synod-console"]),
     (
         "synod",
         &[
@@ -87,6 +91,7 @@ const MAY_NAME: &[(&str, &[&str])] = &[
             "synod-host",
             "synod-client",
             "synod-describe",
+            "synod-console",
             "synod-gateway",
             "synod-bench",
         ],

@@ -35,7 +35,7 @@ pub fn kill(signal: &str, pids: impl IntoIterator<Item = u32>) {
     assert!(shell.status().expect("the shell starts").success(), "kill {signal}: a process is not running");
 }
 
-/// The folder whose `node_modules` holds `cast`, ethers, viem, Playwright, solc and OpenZeppelin's contracts, and
+/// The folder whose `node_modules` holds `cast`, ethers, viem, Playwright, axe, solc and OpenZeppelin's contracts, and
 /// whose `contracts.json` holds the compiled contracts of the tests.
 ///
 /// # Panics
@@ -164,6 +164,7 @@ const NPM_INPUTS: &[&str] = &[
     "http2-story.mjs",
     "payments.mjs",
     "websocket.test.mjs",
+    "contracts/Notes.sol",
     "contracts/Token.sol",
     "contracts/Vault.sol",
 ];

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use serde_json::{Value, json};
+use synod_console::{AuditReport, AuditedTransaction};
 use synod_crypto::{AuditorKeys, NodeKey};
 use synod_describe::events;
 use synod_governance::document::to_toml;
@@ -20,7 +21,7 @@ use zeroize::Zeroizing;
 use super::decrypt::{Granted, epochs};
 use super::ledger::{walk, wrong};
 use crate::cli::AuditArgs;
-use crate::failure::{Failure, Hint};
+use crate::failure::{Failure, Hint, unwritable};
 use crate::output;
 
 /// Executes the governance transactions of a ledger again, and reports them.
@@ -34,7 +35,7 @@ pub fn audit(args: &AuditArgs, json: bool) -> Result<ExitCode, Failure> {
         None => Ok(()),
     })?;
     let ledger = checked.map_err(|failure| wrong(&failure))?;
-    report.finish(ledger.last_known_committed.map_or(Seqno(0), |txid| txid.seqno))
+    report.finish(&ledger, args.html.as_deref())
 }
 
 /// Reads the auditor's keys, which open the administrative parts of their epochs. With the private key of an auditor, the ledger
@@ -138,7 +139,8 @@ struct Report {
     last: Option<TxId>,
     count: u64,
     transactions: Vec<Value>,
-    text: String,
+    /// The same in words.
+    described: Vec<AuditedTransaction>,
 }
 
 impl Report {
@@ -151,7 +153,7 @@ impl Report {
             last: None,
             count: 0,
             transactions: Vec::new(),
-            text: String::new(),
+            described: Vec::new(),
         })
     }
 
@@ -170,18 +172,45 @@ impl Report {
         self.last = Some(governed.audited.txid);
         if self.json {
             self.transactions.push(as_json(&governed));
-        } else {
-            let (txid, time) = (governed.audited.txid.to_string(), events::time(governed.audited.time));
-            let head = format!("{txid:<8}  {time}  ");
-            for (place, line) in governed.lines.iter().enumerate() {
-                let before = if place == 0 { head.clone() } else { " ".repeat(head.len()) };
-                let _ = writeln!(self.text, "{before}{line}");
-            }
         }
+        let Governed { audited, lines, .. } = governed;
+        self.described.push(AuditedTransaction { txid: audited.txid, time: audited.time, lines });
         Ok(())
     }
 
-    fn finish(self, known: Seqno) -> Result<ExitCode, Failure> {
+    fn text(&self) -> String {
+        let mut text = String::new();
+        for AuditedTransaction { txid, time, lines } in &self.described {
+            let head = format!("{:<8}  {}  ", txid.to_string(), events::time(*time));
+            for (place, line) in lines.iter().enumerate() {
+                let before = if place == 0 { head.clone() } else { " ".repeat(head.len()) };
+                let _ = writeln!(text, "{before}{line}");
+            }
+        }
+        text
+    }
+
+    fn write_html(&self, file: &Path, ledger: &synod_ledger::Report, is_committed: bool) -> Result<(), Failure> {
+        let audit = &self.governance.audit;
+        let constitution = audit.constitution().hint(VERSION)?;
+        let report = AuditReport {
+            network: ledger.network,
+            service: ledger.service.digest(),
+            blocks: ledger.blocks,
+            last_signed: ledger.last_signed,
+            root: ledger.root,
+            upto: self.upto,
+            is_committed,
+            transactions: &self.described,
+            constitution: &constitution.ok_or_else(|| Failure::new("the ledger has no constitution", VERSION))?,
+            tables: audit.tables().digest(),
+        };
+        fs::write(file, report.html()).map_err(unwritable(file))?;
+        eprintln!("wrote the audit to {}", file.display());
+        Ok(())
+    }
+
+    fn finish(self, ledger: &synod_ledger::Report, html: Option<&Path>) -> Result<ExitCode, Failure> {
         if let Some(upto) = self.upto
             && !self.is_there
         {
@@ -191,7 +220,11 @@ impl Report {
         let audit = &self.governance.audit;
         let constitution = audit.constitution().hint(VERSION)?.as_ref().map(to_toml).unwrap_or_default();
         let last = self.last.map(|txid| txid.to_string()).unwrap_or_default();
-        let is_committed = self.last.is_some_and(|last| last.seqno <= known);
+        let is_committed =
+            self.last.zip(ledger.last_known_committed).is_some_and(|(last, known)| last.seqno <= known.seqno);
+        if let Some(file) = html {
+            self.write_html(file, ledger, is_committed)?;
+        }
         if self.json {
             output::json(&json!({
                 "ok": true,
@@ -204,7 +237,9 @@ impl Report {
             }))?;
             return Ok(ExitCode::SUCCESS);
         }
-        output::text(if self.upto.is_some() { &constitution } else { &self.text })?;
+        if html.is_none() {
+            output::text(&if self.upto.is_some() { constitution } else { self.text() })?;
+        }
         eprintln!("governance transactions: {}, up to {last}, all executed again with the same result", self.count);
         if !is_committed {
             eprintln!("transaction {last} is signed, but may be uncommitted; check the files of another node");

@@ -5,9 +5,10 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use serde_json::json;
+use synod_console::{Abis, Options};
 use synod_gateway::{Access, Gateway, GatewayError, Origins, Port, Protocol, ServerCertificate, Token, Users};
 
-use crate::cli::GatewayArgs;
+use crate::cli::{AbiArgs, GatewayArgs};
 use crate::failure::{Failure, Hint, unreadable};
 use crate::{output, sandbox, signals};
 
@@ -21,8 +22,8 @@ pub async fn gateway(args: GatewayArgs, json: bool) -> Result<(), Failure> {
         Some(origin) if origin == "*" => Origins::Any,
         Some(origin) => Origins::One(origin),
     };
-    let token = args.token_file.as_deref().map(load_token).transpose()?;
-    if token.is_none() && args.users.is_none() && !args.listen.is_loopback() {
+    let rpc_token = args.token_file.as_deref().map(load_token).transpose()?;
+    if rpc_token.is_none() && args.users.is_none() && !args.listen.is_loopback() {
         let message =
             format!("on {}, everyone with network access to this machine could act with this identity", args.listen);
         return Err(Failure::new(
@@ -30,8 +31,12 @@ pub async fn gateway(args: GatewayArgs, json: bool) -> Result<(), Failure> {
             "add --token-file FILE for a secret token in the URL, or --users FILE for logins",
         ));
     }
-    let access = Access { origins, hosts: args.allow_host, token };
-    if args.users.is_some() && args.tls.is_none() && !args.listen.is_loopback() {
+    let access = Access { origins, hosts: args.allow_host, token: rpc_token.clone() };
+    if !args.console && !args.abis.files.is_empty() {
+        return Err(Failure::new("only the console uses --abi", "add --console"));
+    }
+    let abis = load_abis(&args.abis)?;
+    if (args.users.is_some() || args.console) && args.tls.is_none() && !args.listen.is_loopback() {
         eprintln!("warning: access tokens arrive unencrypted; add --tls, unless a proxy protects them");
     }
     let certificate = args.tls.map(ServerCertificate::load).transpose()?;
@@ -45,14 +50,22 @@ pub async fn gateway(args: GatewayArgs, json: bool) -> Result<(), Failure> {
         let port = Port::open((args.listen, port).into()).await.hint("choose another --tessera-port")?;
         gateway = gateway.with_port(Protocol::Tessera, port);
     }
+    if args.console {
+        let token = args.console_token_file.as_deref().map(load_token).transpose()?.unwrap_or_else(Token::generate);
+        if rpc_token.as_ref() == Some(&token) {
+            return Err(Failure::new("the console has the token that wallets get", "use another --console-token-file"));
+        }
+        gateway = gateway.with_console(Some(token), Options { abis, sandbox: None });
+    }
     let gateway = gateway.requiring(args.trust.requirement(&network).await?).with_users(users).with_tls(certificate);
     let gateway = gateway.following(args.network.network).acting_as(args.network.identity);
-    let (url, tessera_url) = (gateway.url(), gateway.url_of(Protocol::Tessera));
+    let (url, tessera_url, console_url) = (gateway.url(), gateway.url_of(Protocol::Tessera), gateway.console_url());
     if json {
-        output::json(&json!({"url": url, "tessera_url": tessera_url}))?;
+        output::json(&json!({"url": url, "tessera_url": tessera_url, "console_url": console_url}))?;
     } else {
         let tessera = tessera_url.map(|url| format!("Tessera's API at {url}\n")).unwrap_or_default();
-        output::text(&format!("Ethereum JSON-RPC at {url}\n{tessera}"))?;
+        let console = console_url.map(|url| format!("console at {url}\n")).unwrap_or_default();
+        output::text(&format!("Ethereum JSON-RPC at {url}\n{tessera}{console}"))?;
         eprintln!("press Ctrl-C to stop");
     }
     tokio::select! {
@@ -60,6 +73,20 @@ pub async fn gateway(args: GatewayArgs, json: bool) -> Result<(), Failure> {
         () = signals::stop() => {}
     }
     Ok(())
+}
+
+/// Reads the files of `--abi`.
+///
+/// # Errors
+/// If one is unreadable, or contains no ABI.
+pub fn load_abis(args: &AbiArgs) -> Result<Abis, Failure> {
+    let mut abis = Abis::default();
+    for file in &args.files {
+        let refused =
+            |why| Failure::new(format!("cannot use {}: {why}", file.display()), "solc --abi writes such a file");
+        abis.add(&fs::read(file).map_err(unreadable(file))?).map_err(refused)?;
+    }
+    Ok(abis)
 }
 
 /// Reads the token from `file`, or generates one and stores it there, readable by the owner only.
@@ -78,7 +105,7 @@ fn load_token(file: &Path) -> Result<Token, Failure> {
             let line = format!("{}\n", token.expose_secret());
             sandbox::write(file, line.as_bytes(), sandbox::Access::Secret).map_err(|_| {
                 let message = format!("cannot write {}", file.display());
-                Failure::new(message, "choose a writable file with --token-file")
+                Failure::new(message, "choose a writable file for the token")
             })?;
             Ok(token)
         }

@@ -9,6 +9,7 @@ use std::time::Duration;
 use tokio::process::Command;
 use tokio::time::timeout;
 
+use super::Urls;
 use super::layout::NetworkDir;
 use crate::failure::{Failure, Hint};
 use crate::signals;
@@ -18,9 +19,9 @@ use crate::signals;
 ///
 /// # Errors
 /// If the shell cannot be started.
-pub async fn exec(command: &str, dir: &NetworkDir, rpc_url: Option<&str>) -> Result<ExitCode, Failure> {
+pub async fn exec(command: &str, dir: &NetworkDir, urls: &Urls) -> Result<ExitCode, Failure> {
     let mut shell = Command::new("sh");
-    match rpc_url {
+    match &urls.rpc {
         Some(url) => shell.env("SYNOD_RPC_URL", url),
         // It could belong to another network.
         None => shell.env_remove("SYNOD_RPC_URL"),
@@ -29,6 +30,7 @@ pub async fn exec(command: &str, dir: &NetworkDir, rpc_url: Option<&str>) -> Res
         .arg("-c")
         .arg(command)
         .env("SYNOD_NODES", dir.network_file())
+        .env("SYNOD_CONSOLE_URL", &urls.console)
         .env("SYNOD_DIR", dir.path())
         .env("PATH", path()?)
         .kill_on_drop(true)

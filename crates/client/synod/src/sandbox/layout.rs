@@ -164,6 +164,12 @@ impl NetworkDir {
         self.earlier().is_some_and(|file| file.identity.key.is_relative())
     }
 
+    /// The paths of identities in `kind`/, relative to the network's directory and without extension, by number.
+    pub fn identities(&self, kind: &str) -> Vec<String> {
+        let stem = |number: u64| format!("{kind}/{}-{number}", kind.trim_end_matches('s'));
+        (1..).map(stem).take_while(|stem| self.path.join(format!("{stem}.crt")).exists()).collect()
+    }
+
     /// The generated identity for clients: the first participant, or the first member if there are no participants.
     fn made_identity(&self) -> IdentityFiles {
         let first = ["participants/participant-1", "members/member-1"];

@@ -1,9 +1,10 @@
 //! `synod sandbox`: runs a whole network on this machine.
 //!
 //! The network has one directory (see [`layout`]). Each node is a separate process, which is restarted if it crashes.
-//! The gateway runs in this process, if the network has the Ethereum adapter.
+//! The gateway and its console run in this process.
 
 mod accounts;
+mod controls;
 mod create;
 mod development;
 mod exec;
@@ -16,22 +17,25 @@ mod supervise;
 use std::net::Ipv4Addr;
 use std::path::Path;
 use std::process::ExitCode;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use synod_client::{Client, ClientOptions, NETWORK_FILE, Network, NodeEntry, Request};
-use synod_gateway::{Gateway, GatewayError, Origins, Port};
+use synod_console::Abis;
+use synod_gateway::{Gateway, GatewayError, Origins, Port, Token};
 use synod_governance::entries::AdminPart;
-use tokio::task::JoinHandle;
 
 use crate::cli::{Admin, ReadPolicy, SandboxArgs};
+use crate::command::gateway::load_abis;
 use crate::command::node;
 use crate::failure::{Failure, Hint};
 use crate::{output, platform, signals};
 
+use controls::Controls;
 pub use founding::{Founding, Refused, read_expected};
 pub use layout::{Access, GENESIS, LEDGER, NODE_CONFIG, SERVICE_CERTIFICATE, write, write_new};
 use layout::{NetworkDir, NodeDir};
-use supervise::Supervisor;
+use supervise::{Killer, Supervisor};
 
 /// Runs a network until it is stopped, or until the command of `--exec` ends.
 ///
@@ -47,36 +51,55 @@ pub async fn sandbox(args: SandboxArgs, json: bool) -> Result<ExitCode, Failure>
         .hint("choose another directory with --dir")?;
     let dir = NetworkDir::lock(&path)?;
     let founding = founding(&dir, &args)?;
+    let abis = load_abis(&args.abis)?;
     // Open the port first, so that an error there leaves no incomplete network.
-    let rpc_port = args.rpc_port.unwrap_or(if args.exec.is_some() { 0 } else { DEFAULT_RPC_PORT });
-    let (port, anvil) = match founding.as_ref().map_or_else(|| dir.has_ethereum(), Founding::has_ethereum) {
-        _ if args.dev => (None, Some(development::DevelopmentChain::start(rpc_port).await?)),
-        true => (Some(Port::open((Ipv4Addr::LOCALHOST, rpc_port).into()).await?), None),
-        false => (None, None),
-    };
+    let has_ethereum = founding.as_ref().map_or_else(|| dir.has_ethereum(), Founding::has_ethereum);
+    let needs_known_port = args.exec.is_none() && (has_ethereum || args.dev);
+    let rpc_port = args.rpc_port.unwrap_or(if needs_known_port { DEFAULT_RPC_PORT } else { 0 });
+    let anvil = if args.dev { Some(development::DevelopmentChain::start(rpc_port).await?) } else { None };
+    let port = Port::open((Ipv4Addr::LOCALHOST, if args.dev { 0 } else { rpc_port }).into()).await?;
     if anvil.is_some() {
         eprintln!("warning: with --dev, anvil serves the Ethereum URL from memory; nothing of it is in the ledger");
     }
     let nodes = prepare(&dir, &args, founding)?;
     let network = Network::load(dir.path())?;
-    let gateway = port.map(|port| gateway(port, &dir, &network)).transpose()?;
-    let rpc_url = gateway.as_ref().map(Gateway::url).or_else(|| Some(anvil.as_ref()?.url.clone()));
+    let killer = Killer::default();
+    let gateway = gateway(port, &dir, &network, abis, killer.clone())?;
+    let rpc = anvil.as_ref().map(|anvil| anvil.url.clone()).or_else(|| has_ethereum.then(|| gateway.url()));
+    let urls = Urls { rpc, console: gateway.console_url().expect("the gateway of a sandbox has a console") };
 
-    let supervisor = Supervisor::start(nodes);
-    let served = gateway.map(|gateway| tokio::spawn(gateway.serve()));
-    let outcome = work(&args, json, &dir, network, rpc_url.as_deref(), &supervisor).await;
-    served.inspect(JoinHandle::abort);
+    let supervisor = Supervisor::start(nodes, &killer);
+    let served = tokio::spawn(gateway.serve());
+    let outcome = work(&args, json, &dir, network, &urls, &supervisor).await;
+    served.abort();
     let stopping = output::spinner("stopping the nodes");
     supervisor.stop().await;
     stopping.finish_and_clear();
     outcome
 }
 
-fn gateway(port: Port, dir: &NetworkDir, network: &Network) -> Result<Gateway, GatewayError> {
-    // A sandbox accepts requests from any web page, except with the key of a real organisation.
-    let origins = if dir.has_generated_identity() { Origins::Any } else { Origins::None };
+/// The addresses of a sandbox for its users.
+struct Urls {
+    /// `None` without Ethereum.
+    rpc: Option<String>,
+    console: String,
+}
+
+fn gateway(
+    port: Port,
+    dir: &NetworkDir,
+    network: &Network,
+    abis: Abis,
+    killer: Killer,
+) -> Result<Gateway, GatewayError> {
+    // A sandbox is open to any web page and any user of the machine, except with the key of a real organisation.
+    let (origins, token, sandbox) = match dir.has_generated_identity() {
+        true => (Origins::Any, None, Some(Arc::new(Controls::new(dir, killer)) as _)),
+        false => (Origins::None, Some(Token::generate()), None),
+    };
     let access = synod_gateway::Access { origins, ..synod_gateway::Access::default() };
-    Ok(Gateway::on(port, network.clone(), access)?.following(dir.path().to_path_buf()))
+    let gateway = Gateway::on(port, network.clone(), access)?.following(dir.path().to_path_buf());
+    Ok(gateway.with_console(token, synod_console::Options { abis, sandbox }))
 }
 
 /// Runs the command while the nodes are running, or waits until the sandbox is stopped.
@@ -85,7 +108,7 @@ async fn work(
     json: bool,
     dir: &NetworkDir,
     network: Network,
-    rpc_url: Option<&str>,
+    urls: &Urls,
     supervisor: &Supervisor,
 ) -> Result<ExitCode, Failure> {
     tokio::select! {
@@ -93,9 +116,9 @@ async fn work(
         () = signals::stop() => return Ok(ExitCode::from(exec::STOPPED)),
     }
     if let Some(command) = &args.exec {
-        return exec::exec(command, dir, rpc_url).await;
+        return exec::exec(command, dir, urls).await;
     }
-    show::show(dir, &network, rpc_url, args.dir.is_none(), json)?;
+    show::show(dir, &network, urls, args.dir.is_none(), json)?;
     signals::stop().await;
     Ok(ExitCode::SUCCESS)
 }

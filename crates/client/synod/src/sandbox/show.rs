@@ -7,48 +7,38 @@ use serde_json::json;
 use synod_client::Network;
 use synod_crypto::Certificate;
 
+use super::Urls;
 use super::accounts::{DEV_ACCOUNTS, DevAccount};
 use super::layout::{ACCOUNTS, NetworkDir};
 use crate::failure::{Failure, Hint};
 use crate::output;
 
-/// Prints nodes, service identity, accounts, URL and the location of keys. Only networks with Ethereum have a URL.
+/// Prints nodes, service identity, accounts, URLs and the location of keys.
 ///
 /// # Errors
 /// If the service's certificate is unreadable, or standard output is not writable.
-pub fn show(
-    dir: &NetworkDir,
-    network: &Network,
-    rpc_url: Option<&str>,
-    is_temporary: bool,
-    json: bool,
-) -> Result<(), Failure> {
+pub fn show(dir: &NetworkDir, network: &Network, urls: &Urls, is_temporary: bool, json: bool) -> Result<(), Failure> {
     let service = Certificate::from_der(network.service.to_vec()).hint("create a new network in another --dir")?;
     let digest = service.spki_digest().to_hex();
     if json {
-        return output::json(&as_json(dir, network, rpc_url, &digest));
+        return output::json(&as_json(dir, network, urls, &digest));
     }
-    output::text(&as_text(dir, network, rpc_url, &digest, is_temporary))
+    output::text(&as_text(dir, network, urls, &digest, is_temporary))
 }
 
-fn as_json(dir: &NetworkDir, network: &Network, rpc_url: Option<&str>, digest: &str) -> serde_json::Value {
+fn as_json(dir: &NetworkDir, network: &Network, urls: &Urls, digest: &str) -> serde_json::Value {
     let node = |node: &synod_client::NodeEntry| json!({"id": node.id.0, "url": node.url, "dir": node.dir});
     json!({
-        "rpc_url": rpc_url,
+        "rpc_url": urls.rpc,
+        "console_url": urls.console,
         "service_digest": digest,
         "nodes": network.nodes.iter().map(node).collect::<Vec<_>>(),
         "accounts": accounts(dir),
         "dir": dir.path(),
         "network_file": dir.network_file(),
-        "members": identities(dir, "members"),
-        "participants": identities(dir, "participants"),
+        "members": dir.identities("members"),
+        "participants": dir.identities("participants"),
     })
-}
-
-/// The paths of identities in `kind`/, relative to the network's directory and without extension, by number.
-fn identities(dir: &NetworkDir, kind: &str) -> Vec<String> {
-    let stem = |number: u64| format!("{kind}/{}-{number}", kind.trim_end_matches('s'));
-    (1..).map(stem).take_while(|stem| dir.path().join(format!("{stem}.crt")).exists()).collect()
 }
 
 /// The development accounts. Networks created from a constitution file have none.
@@ -57,16 +47,17 @@ fn accounts(dir: &NetworkDir) -> &'static [DevAccount] {
 }
 
 /// The shell command that configures another terminal for this network.
-fn environment(dir: &NetworkDir, rpc_url: Option<&str>) -> String {
+fn environment(dir: &NetworkDir, urls: &Urls) -> String {
     let (path, file) = (dir.path().display(), dir.network_file());
     let program = env::current_exe().unwrap_or_default();
     let folder = program.parent().unwrap_or(Path::new("."));
-    let rpc_url = rpc_url.map(|url| format!("SYNOD_RPC_URL='{url}' ")).unwrap_or_default();
+    let rpc_url = urls.rpc.as_ref().map(|url| format!("SYNOD_RPC_URL='{url}' ")).unwrap_or_default();
     format!("export SYNOD_DIR='{path}' SYNOD_NODES='{}' {rpc_url}PATH=\"{}:$PATH\"", file.display(), folder.display())
 }
 
-fn as_text(dir: &NetworkDir, network: &Network, rpc_url: Option<&str>, digest: &str, is_temporary: bool) -> String {
-    let mut text = rpc_url.map(|url| format!("Ethereum JSON-RPC   {url}\n")).unwrap_or_default();
+fn as_text(dir: &NetworkDir, network: &Network, urls: &Urls, digest: &str, is_temporary: bool) -> String {
+    let mut text = urls.rpc.as_ref().map(|url| format!("Ethereum JSON-RPC   {url}\n")).unwrap_or_default();
+    text += &format!("console             {}\n", urls.console);
     text += &format!("service identity    {digest}\n\nnodes\n");
     for node in &network.nodes {
         text += &format!("  {}  {}\n", node.id, node.url);
@@ -79,19 +70,18 @@ fn as_text(dir: &NetworkDir, network: &Network, rpc_url: Option<&str>, digest: &
         text += &format!("  {}  {}\n", account.address, account.private_key);
     }
     let path = dir.path().display();
-    let members = identities(dir, "members");
+    let members = dir.identities("members");
     let whose = if members.is_empty() { "nodes" } else { "members, participants and nodes" };
     text += &format!("\nkeys of {whose} are in {path}\n");
     for kind in ["members", "participants"] {
-        let names = identities(dir, kind);
+        let names = dir.identities(kind);
         text += &match &names[..] {
             [] => String::new(),
             [one] => format!("  {path}/{one}\n"),
             [first, .., last] => format!("  {path}/{first} to {path}/{last}\n"),
         };
     }
-    text +=
-        &format!("to use the network in another terminal, run this command there:\n  {}\n", environment(dir, rpc_url));
+    text += &format!("to use the network in another terminal, run this command there:\n  {}\n", environment(dir, urls));
     text += &match members.first() {
         Some(first) => format!("to govern: synod proposal list --identity {path}/{first}\n"),
         None => "to govern with a member's PATH.crt and PATH.key: synod proposal list --identity PATH\n".to_owned(),

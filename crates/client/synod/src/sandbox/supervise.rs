@@ -13,8 +13,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
+use synod_types::NodeId;
+use synod_types::limits::NODES_MAX;
 use tokio::process::{Child, Command};
-use tokio::sync::watch;
+use tokio::sync::{broadcast, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
@@ -28,16 +30,40 @@ pub struct Supervisor {
     given_up: Arc<AtomicUsize>,
 }
 
+/// Lets the console kill nodes. Only the task that waits for a process signals it, so a reused process ID cannot be hit.
+#[derive(Clone)]
+pub struct Killer(broadcast::Sender<NodeId>);
+
+impl Default for Killer {
+    fn default() -> Self {
+        Self(broadcast::Sender::new(NODES_MAX))
+    }
+}
+
+impl Killer {
+    /// Kills the node, if it runs here. It starts again after [`KILLED_FOR`].
+    pub fn kill(&self, node: NodeId) {
+        // There is no receiver while no node runs.
+        let _ = self.0.send(node);
+    }
+
+    /// Completes when `node` is to be killed.
+    async fn ordered(&self, node: NodeId) {
+        let mut orders = self.0.subscribe();
+        while orders.recv().await != Ok(node) {}
+    }
+}
+
 impl Supervisor {
     /// Starts every node, and restarts crashed ones.
-    pub fn start(nodes: Vec<NodeDir>) -> Self {
+    pub fn start(nodes: Vec<NodeDir>, killer: &Killer) -> Self {
         let (stop, stopped) = watch::channel(false);
         let given_up = Arc::new(AtomicUsize::new(0));
         let mut keepers = JoinSet::new();
         for node in nodes {
-            let (given_up, stopped) = (Arc::clone(&given_up), stopped.clone());
+            let (given_up, stopped, killer) = (Arc::clone(&given_up), stopped.clone(), killer.clone());
             keepers.spawn(async move {
-                if let NodeEnd::GivenUp(why) = keep(&node, stopped, spawn).await {
+                if let NodeEnd::GivenUp(why) = keep(&node, stopped, &killer, spawn).await {
                     eprintln!("node {} {why}; it will not be restarted", node.id());
                     eprintln!("hint: see the end of {}", node.log().display());
                     given_up.fetch_add(1, Ordering::Relaxed);
@@ -72,25 +98,30 @@ enum NodeEnd {
 async fn keep(
     node: &NodeDir,
     mut stop: watch::Receiver<bool>,
+    killer: &Killer,
     spawn: impl Fn(&NodeDir) -> io::Result<Child>,
 ) -> NodeEnd {
     let mut pause = PAUSE_FIRST;
     while !*stop.borrow() {
         let since = Instant::now();
         let end = match spawn(node) {
-            Ok(child) => match wait_or_stop(child, &mut stop).await {
-                Some(Ok(status)) => match fatal_exit(status) {
+            Ok(child) => match wait_or_stop(child, &mut stop, killer.ordered(node.id())).await {
+                ProcessEnd::Exited(Ok(status)) => match fatal_exit(status) {
                     Some(why) => return NodeEnd::GivenUp(why),
-                    None => format!("ended ({status}){}", last_error(&node.log(), status)),
+                    None => Some(format!("ended ({status}){}", last_error(&node.log(), status))),
                 },
-                Some(Err(error)) => format!("cannot be supervised: {error}"),
-                None => break,
+                ProcessEnd::Exited(Err(error)) => Some(format!("cannot be supervised: {error}")),
+                ProcessEnd::Killed => None,
+                ProcessEnd::Stopped => break,
             },
-            Err(error) => format!("failed to start: {error}"),
+            Err(error) => Some(format!("failed to start: {error}")),
         };
-        if since.elapsed() > STEADY_AFTER {
+        if end.is_none() {
+            pause = KILLED_FOR;
+        } else if since.elapsed() > STEADY_AFTER {
             pause = PAUSE_FIRST;
         }
+        let end = end.as_deref().unwrap_or("was killed from the console");
         eprintln!("node {} {end}; restarting in {} ms", node.id(), pause.as_millis());
         tokio::select! {
             () = sleep(pause) => {}
@@ -101,19 +132,30 @@ async fn keep(
     NodeEnd::Stopped
 }
 
-/// Waits for the node's exit and returns its status, or stops the node.
-async fn wait_or_stop(mut child: Child, stop: &mut watch::Receiver<bool>) -> Option<io::Result<ExitStatus>> {
+enum ProcessEnd {
+    Exited(io::Result<ExitStatus>),
+    Killed,
+    Stopped,
+}
+
+/// Waits for the node's exit, or stops or kills it.
+async fn wait_or_stop(
+    mut child: Child,
+    stop: &mut watch::Receiver<bool>,
+    kill: impl Future<Output = ()>,
+) -> ProcessEnd {
     // Waiting for a child closes its standard input, so take it out first.
     let held = child.stdin.take();
     tokio::select! {
-        status = child.wait() => Some(status),
+        status = child.wait() => ProcessEnd::Exited(status),
+        () = kill => child.kill().await.map_or_else(|error| ProcessEnd::Exited(Err(error)), |()| ProcessEnd::Killed),
         _ = stop.changed() => {
             drop(held);
             if timeout(STOP_WITHIN, child.wait()).await.is_err() {
                 // The node did not stop in time. Its ledger is as safe as after a power failure.
                 let _ = child.kill().await;
             }
-            None
+            ProcessEnd::Stopped
         }
     }
 }
@@ -166,6 +208,9 @@ const LOG_TAIL_BYTES_MAX: u64 = 4_096;
 /// Short, because a network of three should not stay without redundancy.
 const PAUSE_FIRST: Duration = Duration::from_millis(100);
 
+/// Long enough to see in the console that the others continue without the node.
+const KILLED_FOR: Duration = Duration::from_secs(8);
+
 /// The maximum pause, so that a node that cannot start does not keep the machine busy.
 const PAUSE_MAX: Duration = Duration::from_secs(10);
 
@@ -194,7 +239,7 @@ mod tests {
             starts.set(starts.get() + 1);
             Command::new("sh").args(["-c", &format!("exit {status}")]).stdin(Stdio::piped()).spawn()
         };
-        (keep(&node, stopped, spawn).await, starts.get())
+        (keep(&node, stopped, &Killer::default(), spawn).await, starts.get())
     }
 
     #[tokio::test]
@@ -228,6 +273,6 @@ mod tests {
             // Like a node, it runs until its standard input ends.
             Command::new("cat").stdin(Stdio::piped()).stdout(Stdio::null()).spawn()
         };
-        assert_eq!(keep(&node, stopped, spawn).await, NodeEnd::Stopped);
+        assert_eq!(keep(&node, stopped, &Killer::default(), spawn).await, NodeEnd::Stopped);
     }
 }

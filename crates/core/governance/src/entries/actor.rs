@@ -136,7 +136,7 @@ const fn first_epoch() -> u32 {
 
 impl AuditorEntry {
     /// What the auditor may read, as text.
-    pub(crate) fn range(&self) -> String {
+    pub fn range(&self) -> String {
         let part = match self.part {
             Part::Application => "application data",
             Part::Administration => "governance",

@@ -33,7 +33,7 @@ fn sandbox() -> Sandbox {
 }
 
 /// Installs the npm packages, and returns the shell command that runs the tests in `directory` of the repository.
-fn node_tests(directory: &str) -> String {
+pub fn node_tests(directory: &str) -> String {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tools/node-test.sh");
     format!("bash {} {} {directory}", quoted(&script), quoted(synod_tools::npm()))
 }

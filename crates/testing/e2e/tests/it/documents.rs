@@ -18,6 +18,11 @@ fn members_guide_commands_work() {
     run_examples_of(&["docs/src/guides/governance.md"]);
 }
 
+#[test]
+fn monitoring_guide_commands_work() {
+    run_examples_of(&["docs/src/guides/monitoring.md"]);
+}
+
 /// Every documented output line must be printed, in this order, possibly among others.
 fn run_examples_of(documents: &[&str]) {
     let sandbox = Sandbox::start();

@@ -8,6 +8,7 @@ mod backup;
 mod bad_input;
 mod client_api;
 mod confidential;
+mod console;
 mod disk_space;
 mod documents;
 mod execution_apis;

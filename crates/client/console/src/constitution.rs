@@ -1,0 +1,143 @@
+//! The constitution as people read it.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use askama::Template;
+use synod_client::governance::Governance;
+use synod_describe::proposal::{duration, inline, policy_in_words};
+use synod_governance::document::{Document, to_toml};
+use synod_governance::entries::{AdminPart, Restart, shares_needed};
+use synod_governance::limits::STATE_QUOTA_BYTES;
+use synod_governance::view::ConstitutionView;
+use synod_governance::{AddActor, Constitution, PolicyKey, Role};
+use synod_types::{ActorId, Digest};
+
+use crate::response::{self, Problem, Reply};
+use crate::{Console, Page, format};
+
+/// The constitution in force.
+#[derive(Clone)]
+pub(crate) struct InForce {
+    pub network: Digest,
+    pub constitution: Constitution,
+}
+
+impl InForce {
+    /// Asks all nodes, because the constitution decides what members read before they vote.
+    pub async fn agreed(console: &Console) -> Result<Self, Problem> {
+        Self::parse(&Governance::on(console.governance()).agreed_constitution().await?.view)
+    }
+
+    pub fn parse(view: &ConstitutionView) -> Result<Self, Problem> {
+        let parsed = Digest::from_hex(&view.network).zip(Document::parse(&view.toml).ok());
+        let (network, document) = parsed.ok_or_else(|| Problem::invalid_response("the constitution cannot be read"))?;
+        Ok(Self { network, constitution: document.constitution().clone() })
+    }
+}
+
+pub(crate) async fn page(console: &Console) -> Reply {
+    #[derive(Template)]
+    #[template(path = "constitution.html")]
+    struct ConstitutionPage<'p> {
+        page: Page<'p>,
+        network: Digest,
+        sections: Sections<'p>,
+    }
+    let InForce { network, constitution } = InForce::agreed(console).await?;
+    let page = console.page("constitution", "Constitution");
+    Ok(response::html(&ConstitutionPage { page, network, sections: Sections::of(&constitution) }))
+}
+
+pub(crate) async fn file(console: &Console) -> Reply {
+    Ok(response::download("constitution.toml", to_toml(&InForce::agreed(console).await?.constitution)))
+}
+
+/// The parts of a constitution, for the console and for audits.
+#[derive(Template)]
+#[template(path = "sections.html")]
+pub(crate) struct Sections<'c> {
+    constitution: &'c Constitution,
+    names: BTreeMap<ActorId, &'c str>,
+}
+
+impl<'c> Sections<'c> {
+    pub fn of(constitution: &'c Constitution) -> Self {
+        Self { constitution, names: constitution.names() }
+    }
+
+    fn name(&self, id: &ActorId) -> String {
+        self.names.get(id).map_or_else(|| id.to_hex(), |name| (*name).to_owned())
+    }
+
+    /// The name, the id and the expiry of each actor with this role.
+    fn actors(&self, role: Role) -> Vec<(&str, String, String)> {
+        let row = |actor: &'c AddActor| {
+            let certificate = actor.certificate.read().ok()?;
+            Some((actor.name.as_str(), certificate.actor_id().to_hex(), format::time(&certificate.valid_until().0)))
+        };
+        self.constitution.actors.iter().filter(|(own, _)| *own == role).filter_map(|(_, actor)| row(actor)).collect()
+    }
+
+    /// Each kind of action with a policy, and who must accept it.
+    fn policies(&self) -> Vec<(String, String)> {
+        let mut policies = self.constitution.policies.clone();
+        let default = policies.remove(&PolicyKey::Default).unwrap_or_default();
+        let rest = if policies.is_empty() { "all actions" } else { "all other actions" };
+        let kinds = policies.iter().filter_map(|(key, policy)| match key {
+            PolicyKey::Kind(kind) => Some((kind.name(), policy)),
+            PolicyKey::Default => None,
+        });
+        let members = self.constitution.actors.iter().filter(|(role, _)| *role == Role::Member).count() as u64;
+        let all = kinds.chain([(rest, &default)]);
+        all.map(|(kind, policy)| (kind.to_owned(), policy_in_words(policy, members, self.constitution))).collect()
+    }
+
+    /// All other settings, with their defaults.
+    fn settings(&self) -> Vec<(String, String)> {
+        let constitution = self.constitution;
+        let (rules, epochs) = (constitution.rules.unwrap_or_default(), constitution.epochs.unwrap_or_default());
+        let holders = share_holders(constitution).len();
+        let restart = match constitution.restart.unwrap_or_default() {
+            Restart::Automatic => "the network continues at once",
+            Restart::Vote => "members vote before the network continues",
+        };
+        let admin = match constitution.network.admin {
+            AdminPart::Sealed => "encrypted",
+            AdminPart::Public => "public",
+        };
+        let or_never =
+            |seconds: Option<u64>, word| seconds.map_or("never".into(), |it| format!("{word} {}", duration(it)));
+        let delay = Duration::from_micros(rules.block_delay_us);
+        let fixed = [
+            ("Proposals expire", or_never(constitution.proposal_expiry_seconds, "after")),
+            ("State of each actor", format::size(constitution.state_quota_bytes.unwrap_or(STATE_QUOTA_BYTES))),
+            ("Length of an epoch", duration(epochs.length_seconds)),
+            ("Nodes keep old keys for", duration(epochs.key_lifetime_seconds)),
+            (
+                "Shares that restore the keys",
+                format!("{} of {holders}", shares_needed(constitution.share_threshold, holders)),
+            ),
+            ("After a stop of all nodes", restart.into()),
+            ("Nodes reauthenticate", or_never(constitution.lease_seconds, "every")),
+            ("Blocks", format!("close after {} calls or {delay:?}", format::grouped(rules.block_calls_max))),
+            ("Governance in the ledger's files", admin.into()),
+        ];
+        let proposers =
+            constitution.proposers.iter().map(|(kind, who)| (format!("Who may propose {kind}"), inline(who)));
+        let automatic =
+            constitution.auto_votes.iter().map(|(kind, it)| (format!("Automatic votes on {kind}"), inline(it)));
+        fixed.map(|(name, value)| (name.to_owned(), value)).into_iter().chain(proposers).chain(automatic).collect()
+    }
+}
+
+/// The organisations that own nodes. Each holds a share of the network's keys.
+pub(crate) fn share_holders(constitution: &Constitution) -> Vec<ActorId> {
+    let mut owners = Vec::new();
+    for node in constitution.nodes.values() {
+        if !owners.contains(&node.owner) {
+            owners.push(node.owner);
+        }
+    }
+    owners
+}

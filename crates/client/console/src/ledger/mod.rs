@@ -1,0 +1,97 @@
+//! Transactions of the ledger with their receipts, and the search.
+
+mod ethereum;
+mod rpc;
+
+use alloy_primitives::{Address, B256};
+use askama::Template;
+use http::StatusCode;
+use synod_client::Outcome;
+use synod_types::TxId;
+
+use self::rpc::Chain;
+use crate::response::{self, Form, Problem, Reply};
+use crate::{Console, Page, format};
+
+/// The pages below `ledger/`. Their paths begin with the name of an Ethereum instance.
+pub(crate) async fn route(console: &Console, path: &[&str], query: &Form) -> Reply {
+    let search = query.text("search").trim();
+    if let Ok(txid) = search.parse::<TxId>() {
+        return console.redirect(&format!("transactions/{txid}"));
+    }
+    let Some(chain) = Chain::open(console, path.first().copied()).await? else {
+        #[derive(Template)]
+        #[template(path = "no_ethereum.html")]
+        struct NoEthereumPage<'p> {
+            page: Page<'p>,
+        }
+        return Ok(response::html(&NoEthereumPage { page: console.page("ledger", "Ledger") }));
+    };
+    match path {
+        [] | [_] if !search.is_empty() => {
+            console.redirect(&format!("ledger/{}/{}", chain.name, find(&chain, search).await?))
+        }
+        [] | [_] => ethereum::latest(&chain, query.optional("before")?).await,
+        [_, "blocks", number] => {
+            ethereum::block(&chain, response::parse(number)?, query.optional("from")?.unwrap_or(0)).await
+        }
+        [_, "transactions", hash] => ethereum::transaction(&chain, response::parse(hash)?).await,
+        [_, "addresses", address] => ethereum::address(&chain, response::parse(address)?).await,
+        _ => Err(Problem::no_such_page()),
+    }
+}
+
+/// The page for a search, below that of the instance.
+async fn find(chain: &Chain<'_>, search: &str) -> Result<String, Problem> {
+    if let Ok(address) = search.parse::<Address>() {
+        Ok(format!("addresses/{address}"))
+    } else if let Ok(hash) = search.parse::<B256>() {
+        let block: Option<rpc::Block> = chain.call("eth_getBlockByHash", (hash, false)).await?;
+        Ok(block.map_or_else(|| format!("transactions/{hash}"), |block| format!("blocks/{}", block.number)))
+    } else if let Ok(number) = search.replace(',', "").parse::<u64>() {
+        Ok(format!("blocks/{number}"))
+    } else {
+        let hint = "search for a hash, an address, the number of a block, or a transaction ID such as 2.14";
+        Err(Problem::new(StatusCode::BAD_REQUEST, "the search is not valid", hint))
+    }
+}
+
+/// The status of a transaction of the ledger.
+pub(crate) async fn transaction(console: &Console, txid: TxId) -> Reply {
+    #[derive(Template)]
+    #[template(path = "ledger_transaction.html")]
+    struct TransactionPage<'p> {
+        page: Page<'p>,
+        txid: TxId,
+        outcome: Outcome,
+        receipt: Option<Receipt<'p>>,
+    }
+    let outcome = console.client.current_outcome(txid).await?;
+    let receipt =
+        if outcome == Outcome::Committed { Some(Receipt::find(console, txid, String::new()).await) } else { None };
+    let page = console.page("ledger", format!("Transaction {txid}"));
+    Ok(response::html(&TransactionPage { page, txid, outcome, receipt }))
+}
+
+pub(crate) async fn receipt(console: &Console, txid: TxId) -> Reply {
+    Ok(response::download(&format!("receipt-{txid}.cose"), console.client.receipt(txid).await?))
+}
+
+/// The link to a receipt, and the command that verifies it.
+#[derive(Template)]
+#[template(path = "receipt.html")]
+struct Receipt<'c> {
+    base: &'c str,
+    txid: TxId,
+    /// The options of the command that name the content.
+    content: String,
+    /// Why this identity gets no receipt.
+    refused: Option<String>,
+}
+
+impl<'c> Receipt<'c> {
+    async fn find(console: &'c Console, txid: TxId, content: String) -> Self {
+        let refused = console.client.receipt(txid).await.err().map(|error| error.to_string());
+        Self { base: &console.base, txid, content, refused }
+    }
+}

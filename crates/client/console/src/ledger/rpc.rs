@@ -1,0 +1,146 @@
+//! Ethereum's JSON-RPC, as far as the console reads it.
+
+use alloy_primitives::{Address, B256, Bytes, U64, U256};
+use http::StatusCode;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use synod_client::Request;
+
+use crate::Console;
+use crate::response::Problem;
+
+/// An Ethereum instance of the network.
+pub struct Chain<'c> {
+    pub console: &'c Console,
+    pub name: String,
+    pub is_confidential: bool,
+    /// The names of all instances.
+    pub instances: Vec<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Block {
+    pub number: U64,
+    pub hash: B256,
+    /// Seconds since 1970.
+    pub timestamp: U64,
+    pub gas_used: U256,
+    pub transactions: Vec<B256>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Transaction {
+    pub hash: B256,
+    pub block_number: U64,
+    pub from: Address,
+    pub to: Option<Address>,
+    pub value: U256,
+    pub nonce: U64,
+    pub input: Bytes,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Receipt {
+    pub block_number: U64,
+    /// `None` before Byzantium.
+    pub status: Option<U64>,
+    pub gas_used: U256,
+    pub contract_address: Option<Address>,
+    pub logs: Vec<Log>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Log {
+    pub block_number: U64,
+    pub transaction_hash: B256,
+    pub log_index: U64,
+    pub address: Address,
+    pub topics: Vec<B256>,
+    pub data: Bytes,
+}
+
+impl<'c> Chain<'c> {
+    /// The instance with this name, or by default the first live one. `None` if the network has no instance.
+    pub async fn open(console: &'c Console, name: Option<&str>) -> Result<Option<Self>, Problem> {
+        #[derive(Default, Deserialize)]
+        struct List {
+            instances: Vec<Instance>,
+        }
+        #[derive(Deserialize)]
+        struct Instance {
+            name: String,
+            kind: String,
+            policy: String,
+        }
+        let response = console.client.send(Request::get("/app/evm/")).await?;
+        let List { mut instances } = match response.error() {
+            Some(error) if error.code == "NoSuchAdapter" => List::default(),
+            _ => parse(&response)?,
+        };
+        // Names become parts of paths and commands.
+        instances.retain(|it| it.name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte)));
+        instances.sort_by_key(|instance| (instance.kind != "live", instance.name != "main"));
+        let Some(found) = instances.iter().find(|instance| name.is_none_or(|name| instance.name == name)) else {
+            return name.map_or(Ok(None), |_| Err(Problem::no_such_page()));
+        };
+        let (name, is_confidential) = (found.name.clone(), found.policy == "confidential");
+        Ok(Some(Self { console, name, is_confidential, instances: instances.into_iter().map(|it| it.name).collect() }))
+    }
+
+    /// Calls a method. `params` is a tuple or an array.
+    pub async fn call<T: DeserializeOwned>(&self, method: &str, params: impl Serialize) -> Result<T, Problem> {
+        Ok(self.batch(method, [params]).await?.pop().expect("a batch has a result for each call"))
+    }
+
+    /// Calls a method several times in one request.
+    pub async fn batch<T: DeserializeOwned>(
+        &self,
+        method: &str,
+        all_params: impl IntoIterator<Item = impl Serialize>,
+    ) -> Result<Vec<T>, Problem> {
+        #[derive(Deserialize)]
+        struct Answer {
+            id: usize,
+            #[serde(default)]
+            result: serde_json::Value,
+            error: Option<RpcError>,
+        }
+        #[derive(Deserialize)]
+        struct RpcError {
+            message: String,
+        }
+        let call = |(id, params)| json!({"jsonrpc": "2.0", "id": id, "method": method, "params": params});
+        let calls: Vec<_> = all_params.into_iter().enumerate().map(call).collect();
+        if calls.is_empty() {
+            return Ok(Vec::new());
+        }
+        let request = Request::post(format!("/app/evm/{}", self.name), json!(calls).to_string());
+        let mut answers: Vec<Answer> = parse(&self.console.client.send(request).await?)?;
+        if answers.len() != calls.len() {
+            return Err(Problem::invalid_response("it lacks results"));
+        }
+        answers.sort_by_key(|answer| answer.id);
+        let result = |Answer { result, error, .. }| match error {
+            Some(RpcError { message }) => {
+                Err(Problem::new(StatusCode::BAD_GATEWAY, format!("{method} failed: {message}"), RETRY))
+            }
+            None => serde_json::from_value(result).map_err(Problem::invalid_response),
+        };
+        answers.into_iter().map(result).collect()
+    }
+}
+
+fn parse<T: DeserializeOwned>(response: &synod_client::Response) -> Result<T, Problem> {
+    if !response.is_success() {
+        let hint = response.error().and_then(|error| error.hint).unwrap_or_else(|| RETRY.into());
+        return Err(Problem::new(StatusCode::BAD_GATEWAY, response.summary(), hint));
+    }
+    serde_json::from_slice(&response.body).map_err(Problem::invalid_response)
+}
+
+const RETRY: &str = "reload the page";

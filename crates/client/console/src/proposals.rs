@@ -1,0 +1,225 @@
+//! Proposals, their history, and votes.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use askama::Template;
+use http::StatusCode;
+use synod_client::governance::{Governance, GovernanceError, Signer, Which, check_proposal};
+use synod_client::{Identity, now};
+use synod_describe::proposal::{policy_in_words, progress, status, what, with_names};
+use synod_governance::document::Change;
+use synod_governance::entries::PolicyCount;
+use synod_governance::statement::Body;
+use synod_governance::view::{BallotView, ProposalView, RequestResult, Summary};
+use synod_governance::{Choice, Constitution, Request, Role, Statement, Verdict};
+
+use crate::constitution::InForce;
+use crate::response::{self, Form, Problem, Reply};
+use crate::{Console, Page, format};
+
+/// Nodes list proposals from the oldest on. With this id, the next page need not read them all again.
+#[derive(Default)]
+pub(crate) struct Newest(AtomicU64);
+
+#[derive(Template)]
+#[template(path = "proposals.html")]
+struct ListPage<'p> {
+    page: Page<'p>,
+    open: Vec<Summary>,
+    /// Newest first.
+    history: Vec<ProposalView>,
+    /// The id before which older proposals follow.
+    older: Option<u64>,
+    now: u64,
+}
+
+/// The open proposals, and the decisions on the last ones before `before`.
+pub(crate) async fn list(console: &Console, before: Option<u64>) -> Reply {
+    let governance = Governance::on(console.governance());
+    let open = read_all(&governance, Which::Open, 0).await?;
+    let known = console.newest_proposal.0.load(Ordering::Relaxed);
+    let newest = read_all(&governance, Which::All, known).await?.last().map_or(known, |proposal| proposal.id);
+    console.newest_proposal.0.fetch_max(newest, Ordering::Relaxed);
+
+    // Open proposals do not count, or they could hide all decisions.
+    let last = before.map_or(newest, |before| newest.min(before.saturating_sub(1)));
+    let closed = (1..=last).rev().filter(|id| open.iter().all(|proposal| proposal.id != *id));
+    let mut history = Vec::new();
+    for id in closed.take(HISTORY_ROWS) {
+        history.push(governance.proposal(id).await?.view);
+    }
+    let older = history.get(HISTORY_ROWS - 1).map(|view| view.summary.id).filter(|id| *id > 1);
+    let page = console.page("proposals", "Proposals");
+    Ok(response::html(&ListPage { page, open, history, older, now: now().0 }))
+}
+
+/// The last [`LISTED_MAX`] proposals after the id `after`, oldest first.
+async fn read_all(governance: &Governance, which: Which, mut after: u64) -> Result<Vec<Summary>, GovernanceError> {
+    let mut all = Vec::new();
+    loop {
+        let list = governance.proposals(which, after).await?.view;
+        all.extend(list.proposals);
+        all.drain(..all.len().saturating_sub(LISTED_MAX));
+        match list.next.filter(|next| *next > after) {
+            Some(next) => after = next,
+            None => return Ok(all),
+        }
+    }
+}
+
+#[derive(Template)]
+#[template(path = "proposal.html")]
+struct ProposalPage<'p> {
+    page: Page<'p>,
+    view: &'p ProposalView,
+    constitution: &'p Constitution,
+    status: String,
+    open: Option<Open>,
+}
+
+/// What only open proposals have.
+struct Open {
+    /// The text of the actions that the digest covers.
+    signed: String,
+    /// What one node says would change, or why the actions would fail now.
+    changes: Result<Vec<Change>, String>,
+    voters: Vec<Voter>,
+}
+
+pub(crate) async fn one(console: &Console, id: u64) -> Reply {
+    let governance = Governance::on(console.governance());
+    let view = governance.proposal(id).await?.view;
+    let in_force = InForce::agreed(console).await?;
+    let (status, constitution) = (status(&view.summary, now().0), &in_force.constitution);
+    let mut open = None;
+    if status == "open" {
+        let body = check_proposal(&view, &in_force.network).map_err(do_not_vote)?;
+        let changes = match governance.dry_run(&body.actions).await {
+            Ok(answer) => Ok(answer.view.changes),
+            Err(GovernanceError::Refused(refusal)) => Err(with_names(&refusal.message, constitution)),
+            Err(error) => return Err(error.into()),
+        };
+        let signed = what(&view.summary, Some((&body, constitution)));
+        open = Some(Open { signed, changes, voters: voters(console, &in_force) });
+    }
+    let page = console.page("proposals", format!("Proposal {id}"));
+    Ok(response::html(&ProposalPage { page, view: &view, constitution, status, open }))
+}
+
+impl ProposalPage<'_> {
+    /// The members without a ballot.
+    fn undecided(&self) -> Vec<&str> {
+        let members = self.constitution.actors.iter().filter(|(role, _)| *role == Role::Member);
+        let has_voted = |id: String| self.view.ballots.iter().any(|ballot| ballot.member == id);
+        let undecided =
+            members.filter(|(_, member)| !member.certificate.actor_id().is_some_and(|id| has_voted(id.to_hex())));
+        undecided.map(|(_, member)| member.name.as_str()).collect()
+    }
+
+    fn progress(&self) -> String {
+        with_names(&progress(self.view), self.constitution)
+    }
+
+    fn policy(&self, count: &PolicyCount) -> String {
+        let verdict = match count.verdict {
+            Verdict::Accepted => "met",
+            Verdict::Rejected => "cannot be met",
+            Verdict::Open => "not met",
+        };
+        format!(
+            "{}: {verdict}",
+            policy_in_words(&count.policy, self.view.summary.votes.members.into(), self.constitution)
+        )
+    }
+}
+
+fn voter_name(ballot: &BallotView) -> &str {
+    ballot.name.as_ref().unwrap_or(&ballot.member)
+}
+
+/// Signs and submits a ballot, on the proposal with the digest that the page has shown.
+pub(crate) async fn vote(console: &Console, id: u64, form: &Form) -> Reply {
+    let choice = match form.text("choice") {
+        "accept" => Choice::Accept,
+        "reject" => Choice::Reject,
+        _ => return Err(Problem::new(StatusCode::BAD_REQUEST, "the form has no choice", "accept or reject")),
+    };
+    let view = Governance::on(console.governance()).proposal(id).await?.view;
+    if view.decision.is_some() {
+        let closed = format!("proposal {id} is closed: {}", view.summary.status.to_lowercase());
+        return Err(Problem::new(StatusCode::CONFLICT, closed, "your vote was not counted; reload the proposal"));
+    }
+    if view.summary.digest != form.text("digest") {
+        return Err(do_not_vote("the proposal differs from the one that the page has shown"));
+    }
+    let in_force = InForce::agreed(console).await?;
+    let mut voters = voters(console, &in_force).into_iter();
+    let voter = voters.find(|voter| voter.signer.actor.to_hex() == form.text("member")).ok_or_else(|| {
+        Problem::new(
+            StatusCode::FORBIDDEN,
+            "this gateway does not have the member's key",
+            "use the member's own gateway",
+        )
+    })?;
+    let ballot = voter.signer.ballot(&view, choice).map_err(do_not_vote)?;
+    voter.submit(console, &ballot, Request::Vote).await?;
+    console.redirect(&format!("proposals/{id}"))
+}
+
+fn do_not_vote(why: impl std::fmt::Display) -> Problem {
+    Problem::new(
+        StatusCode::CONFLICT,
+        why,
+        "do not vote; check with another node, and with the proposer through another channel",
+    )
+}
+
+/// A member whose key the console has.
+pub(crate) struct Voter {
+    pub signer: Signer,
+    identity: Identity,
+}
+
+/// All members of a sandbox. Elsewhere, the identity of the console, if it is a member.
+pub(crate) fn voters(console: &Console, InForce { network, constitution }: &InForce) -> Vec<Voter> {
+    let identities = match &console.options.sandbox {
+        Some(sandbox) => sandbox.members(),
+        None => vec![console.client.identity()],
+    };
+    let voter = |identity: Identity| {
+        let signer = Signer::under(*network, constitution.clone(), identity.certificates()).ok()?;
+        signer.has_vote().then_some(Voter { signer, identity })
+    };
+    identities.into_iter().filter_map(voter).collect()
+}
+
+impl Voter {
+    fn name(&self) -> &str {
+        self.signer.constitution.name_of(&self.signer.actor).unwrap_or_default()
+    }
+
+    /// The member's current choice.
+    fn choice(&self, view: &ProposalView) -> Option<Choice> {
+        let id = self.signer.actor.to_hex();
+        view.ballots.iter().find(|ballot| ballot.member == id).map(|ballot| ballot.choice)
+    }
+
+    /// Signs `body`, and submits it over a connection of this member.
+    pub async fn submit(
+        &self,
+        console: &Console,
+        body: &impl Body,
+        request: fn(Statement) -> Request,
+    ) -> Result<RequestResult, Problem> {
+        let client = console.governance().governance();
+        client.authenticate_as(self.identity.clone())?;
+        let request = request(self.signer.sign(body, &self.identity)?);
+        Ok(Governance::on(&client).submit(&request).await?.view)
+    }
+}
+
+/// The decisions on one page.
+const HISTORY_ROWS: usize = 25;
+
+/// The most proposals that the console keeps from one list: more than may be open in practice.
+const LISTED_MAX: usize = 1_000;

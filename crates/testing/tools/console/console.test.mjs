@@ -1,0 +1,174 @@
+import assert from "node:assert/strict";
+import { execSync } from "node:child_process";
+import { readFileSync, writeFileSync } from "node:fs";
+import { get } from "node:http";
+import { test } from "node:test";
+import { pathToFileURL } from "node:url";
+import { contracts, deploy, inspect, open, search, start, synod, until, visit, wallet } from "./browser.mjs";
+
+const MARKUP = `<img src=x onerror=alert(1)>`;
+
+test("a sandbox", async (t) => {
+  writeFileSync("Notes.json", JSON.stringify(contracts.Notes));
+  const sandbox = await start(t, "sandbox", "--abi", "Notes.json");
+  const page = await open(t, sandbox.console_url);
+  await t.test("continues while its leader is dead", () => checkNow(page));
+  await t.test("decides a proposal by clicks", () => checkVote(page));
+  await t.test("shows transactions, and receipts that verify", () => checkLedger(page, sandbox));
+  await t.test("refuses other sites", () => checkOtherSites(sandbox));
+  await t.test("has an audit in one file", (t) => checkAudit(t, sandbox));
+});
+
+async function checkNow(page) {
+  const figure = async (id) => Number((await page.locator(id).innerText()).replaceAll(",", ""));
+  const leader = page.locator("#nodes tr", { has: page.getByText("leader", { exact: true }) }).getByRole("rowheader");
+  await page.getByRole("button", { name: "Load the network" }).click();
+  await until(async () => (await figure("#rate")) > 50 && (await figure("#quorum")) > 0 && (await figure("#all")) > 0);
+  await until(async () => (await page.getByText("operator-vouched").count()) === 3);
+  if (process.env.SCREENSHOTS) await page.waitForTimeout(45_000);
+
+  const killed = await leader.innerText();
+  await page.getByRole("button", { name: "Kill the leader" }).click();
+  const row = page.locator("#nodes tr", { hasText: killed });
+  await row.getByText("no answer").waitFor();
+  // No reload follows, so these figures come from the stream.
+  await page.getByText("new leader").first().waitFor();
+  const total = await page.getByText("in all").innerText();
+  await until(async () => (await figure("#rate")) > 50 && (await page.getByText("in all").innerText()) !== total);
+  if (process.env.SCREENSHOTS) await page.waitForTimeout(3000);
+  await page.getByRole("button", { name: "Pause updates" }).click();
+  assert.notEqual(await leader.innerText(), killed);
+  await inspect(page, "now");
+  await page.getByRole("button", { name: "Resume updates" }).click();
+  await row.getByText("follower").waitFor();
+}
+
+async function checkVote(page) {
+  await visit(page, "Proposals");
+  await page.getByRole("button", { name: "Submit an example" }).click();
+  await page.getByRole("button", { name: "Accept as member-1" }).click();
+  await page.getByText("1 for, 0 against, 2 needed to accept").waitFor();
+  assert.match(await page.locator("ins").innerText(), /18253611008/);
+  await inspect(page, "proposal");
+
+  // The deciding vote needs only the keyboard.
+  const button = page.getByRole("button", { name: "Accept as member-3" });
+  await until(async () => (await page.keyboard.press("Tab"), button.evaluate((button) => button === document.activeElement)));
+  await page.keyboard.press("Enter");
+  await page.locator("#status", { hasText: "accepted" }).waitFor();
+  await inspect(page, "decision");
+
+  await visit(page, "Proposals");
+  await page.getByRole("button", { name: "Submit an example" }).click();
+  await page.getByRole("heading", { name: "Proposal 2" }).waitFor();
+  await visit(page, "Proposals");
+  assert.match(await page.locator("#open").innerText(), /Proposal 2/);
+  assert.match(await page.locator("#history").innerText(), /accepted.*member-[13] for, member-[13] for/s);
+  await inspect(page, "proposals");
+  await visit(page, "Constitution");
+  await page.getByText("17 GiB").waitFor();
+  await inspect(page, "constitution");
+}
+
+async function checkLedger(page, sandbox) {
+  await visit(page, "Ledger");
+  await page.getByText("calls transfer").first().waitFor();
+  await inspect(page, "ledger");
+  await page.locator("#blocks a").first().click();
+  await page.getByRole("heading", { name: /^Block/ }).waitFor();
+  await inspect(page, "block");
+  await visit(page, "Now");
+  await page.getByRole("button", { name: "Stop the load" }).click();
+
+  const owner = wallet(sandbox.rpc_url, sandbox.accounts[0]);
+  const [token, notes] = [await deploy("Token", owner), await deploy("Notes", owner)];
+  const transfer = await (await token.transfer(sandbox.accounts[1].address, 42)).wait();
+  assert.match(await search(page, transfer.hash), /succeeded.*Call of transfer\s+to\s+0x7099.*value\s+42.*Transfer/s);
+  await inspect(page, "transaction");
+  const [download] = await Promise.all([page.waitForEvent("download"), page.getByText("Download the receipt").click()]);
+  await download.saveAs(`${sandbox.dir}/${download.suggestedFilename()}`);
+  const verified = execSync(await page.locator("#verify").innerText(), { cwd: sandbox.dir, encoding: "utf8" });
+  assert.match(verified, new RegExp(`proves that the transaction ${transfer.hash} succeeded`));
+
+  assert.match(await search(page, download.suggestedFilename().match(/\d+\.\d+/)[0]), /committed.*Download the receipt/s);
+  await inspect(page, "receipt");
+  assert.match(await search(page, transfer.blockHash), /^Block.*calls transfer/s);
+  assert.match(await search(page, sandbox.accounts[1].address), /10000 ETH.*Transfer.*42/s);
+  await inspect(page, "address");
+  const note = await (await notes.write(MARKUP)).wait();
+  assert.match(await search(page, note.hash), /Call of write\s+text\s+"<img src=x.*Written.*text\s+"<img src=x/s);
+  assert.match(await search(page, MARKUP), /search is not valid/);
+  await inspect(page, "error");
+}
+
+async function checkOtherSites({ console_url: url }) {
+  const post = (headers) => fetch(`${url}sandbox/kill-leader`, { method: "POST", headers });
+  for (const headers of [{ origin: "https://evil.example" }, { "sec-fetch-site": "cross-site" }]) {
+    assert.equal((await post(headers)).status, 403);
+  }
+  const { headers } = await fetch(`${url}constitution`, { headers: { origin: "https://evil.example" } });
+  assert.equal(headers.get("access-control-allow-origin"), null);
+  assert.match(headers.get("content-security-policy"), /^default-src 'none'; script-src 'self';/);
+  const rebound = await new Promise((resolve) => get(url, { headers: { host: "evil.example" } }, resolve));
+  assert.equal(rebound.resume().statusCode, 403);
+}
+
+async function checkAudit(t, sandbox) {
+  const [node, key] = [`${sandbox.dir}/node-1`, `${sandbox.dir}/audit.key`];
+  synod(sandbox, "node", "auditor-key", "--dir", node, "--out", key);
+  synod(sandbox, "backup", "ledger", "--node", node);
+  for (const file of ["audit.html", "again.html"]) synod(sandbox, "ledger", "audit", "ledger", "--key", key, "--html", file);
+  assert.equal(readFileSync("audit.html", "utf8"), readFileSync("again.html", "utf8"));
+  const page = await open(t, pathToFileURL("audit.html").href);
+  assert.match(await page.locator("main").innerText(), /"member-3" accepts proposal 1.*proposal 1 accepted.*17 GiB/s);
+  await inspect(page, "audit");
+}
+
+test("a confidential network", async (t) => {
+  const sandbox = await start(t, "sandbox", "--policy", "confidential");
+  const gateway = (identity) => start(t, "gateway", "--console", "--nodes", sandbox.network_file, "--identity", `${sandbox.dir}/${identity}`);
+  const organisations = [];
+  for (const [place, identity] of ["participants/participant-1", "members/member-2"].entries()) {
+    const { url, console_url } = await gateway(identity);
+    const sent = await wallet(url, sandbox.accounts[place]).sendTransaction({ to: sandbox.accounts[9].address, value: BigInt(place + 1) * 10n ** 18n });
+    organisations.push({ url, console_url, receipt: await sent.wait(), page: await open(t, console_url) });
+  }
+  await t.test("shows each organisation its own transactions", () => checkOwnParts(organisations));
+  await t.test("lets only the member's console vote", () => checkVoters(sandbox, organisations));
+});
+
+async function checkOwnParts(organisations) {
+  for (const [place, { page, receipt }] of organisations.entries()) {
+    const other = organisations[1 - place].receipt;
+    // Otherwise, the other transaction could seem hidden only because a node lags.
+    await until(async () => /^Block/.test(await search(page, `${other.blockNumber}`)));
+    assert.match(await search(page, other.hash), /no such transaction, or this identity may not read it/);
+    assert.match(await search(page, receipt.hash), /succeeded.*Download the receipt/s);
+    await visit(page, "Ledger");
+    assert.deepEqual(await page.locator('#transactions [data-label="Action"]').allInnerTexts(), [`sends ${place + 1} ETH`]);
+    await inspect(page, `confidential-${place + 1}`);
+  }
+  const [{ page }, other] = organisations;
+  await search(other.page, other.receipt.hash);
+  const [txid] = (await other.page.locator("#verify").innerText()).match(/\d+\.\d+/);
+  assert.match(await search(page, txid), /only the actor that has sent this transaction gets its receipt/i);
+}
+
+async function checkVoters(sandbox, [participant, member]) {
+  writeFileSync("proposal.toml", `note = "${MARKUP}"\n[[action]]\naction = "begin_epoch"`);
+  synod(sandbox, "proposal", "submit", "proposal.toml", "--identity", `${sandbox.dir}/members/member-1`);
+  for (const { page, console_url } of [participant, member]) await page.goto(`${console_url}proposals/1`);
+  assert.equal(await participant.page.getByRole("button").count(), 0);
+  assert.match(await participant.page.locator("main").innerText(), /<img src=x.*synod ballot prepare 1 accept/s);
+
+  const form = await member.page.locator("form").evaluate((form) => Object.fromEntries(new FormData(form)));
+  const post = async (url, fields) => (await fetch(url, { method: "POST", body: new URLSearchParams({ ...form, choice: "accept", ...fields }) })).status;
+  assert.equal(await post(`${participant.console_url}proposals/1/ballot`), 403);
+  assert.equal(await post(`${member.url}/console/proposals/1/ballot`), 403, "a wallet's URL lacks the token");
+  assert.equal(await post(`${member.console_url}proposals/1/ballot`, { digest: "00" }), 409);
+  assert.equal(await post(`${member.console_url}sandbox/kill-leader`), 404);
+
+  assert.deepEqual(await member.page.getByRole("button").allInnerTexts(), ["Accept as member-2", "Reject as member-2"]);
+  await member.page.getByRole("button", { name: "Reject as member-2" }).click();
+  await member.page.getByText("0 for, 1 against").waitFor();
+}
