@@ -218,16 +218,21 @@ impl KeyProvider {
             send_frame(records.into())?;
         }
 
-        let mut entries = Encoder::default();
+        let begin = || {
+            let mut frame = Encoder::with_capacity(2 * FRAME_BYTES);
+            frame.raw(&[HISTORY]);
+            frame
+        };
+        let mut entries = begin();
         for entry in history.entries() {
             let (key, value) = entry.map_err(io::Error::other)?;
             entries.bytes(&key);
             entries.bytes(&value);
             if entries.size() >= FRAME_BYTES {
-                send(HISTORY, &std::mem::take(&mut entries).finish())?;
+                send_frame(std::mem::replace(&mut entries, begin()).finish().into())?;
             }
         }
-        send(HISTORY, &entries.finish())?;
+        send_frame(entries.finish().into())?;
         let CopyEnd { upto, level } = history.copy_end();
         send(END, &[&upto.0.to_le_bytes()[..], &[level]].concat())
     }
@@ -332,7 +337,7 @@ struct Receiving<'c> {
     append: &'c mut (dyn FnMut(Append) -> io::Result<()> + Send),
     /// Verified records. They are written while the next ones are verified, because the disk takes as long.
     unwritten: Option<Append>,
-    /// The last vote record.
+    /// The vote record on disk, once `unwritten` is.
     vote: Bytes,
     /// The session keys of all epochs.
     session: Vec<SessionKeys>,
@@ -463,12 +468,9 @@ impl<'c> Receiving<'c> {
             return Err(out_of_order());
         };
         let (append, previous) = (&mut *self.append, self.unwritten.take());
-        let (records, written) = thread::scope(|scope| {
-            let writing = scope.spawn(|| previous.map_or(Ok(()), append));
-            (ledger.check(file.clone()), writing.join().unwrap_or_else(|panic| resume_unwind(panic)))
-        });
+        let (written, records) = in_parallel(|| previous.map_or(Ok(()), append), || ledger.check(file.clone()));
         self.check_written(written)?;
-        self.unwritten = Some(self.with_vote(Append { records: records?, ..Append::default() }, self.genesis())?);
+        self.unwritten = Some(self.prepare(Append { records: records?, ..Append::default() }, self.genesis())?);
         Ok(())
     }
 
@@ -477,19 +479,19 @@ impl<'c> Receiving<'c> {
         (index, view)
     }
 
-    /// Adds a vote record according to which the entries up to `committed` are committed.
-    fn with_vote(&mut self, append: Append, committed: (LogIndex, View)) -> Result<Append, ProvisionError> {
+    /// Makes `append` the next write, after a vote record according to which the entries up to `committed` are committed.
+    fn prepare(&mut self, append: Append, committed: (LogIndex, View)) -> Result<Append, ProvisionError> {
         let Provision { keys, slot, .. } = self.provision;
         let view = self.ledger.as_ref().ok_or_else(out_of_order)?.tip.entry_view;
         let vote = follower_vote(&keys.service, *slot, self.node.network(), view, committed, &append.records);
-        // It rarely changes, and replacing it takes two syncs.
+        // It rarely changes, and replacing it takes two syncs. Equal records have equal ciphertexts.
         let has_changed = std::mem::replace(&mut self.vote, vote.clone()) != vote;
         Ok(Append { vote: has_changed.then_some(vote), ..append })
     }
 
     /// Writes the unwritten records, and then `append` with its vote record.
     fn write(&mut self, append: Append, committed: (LogIndex, View)) -> Result<(), ProvisionError> {
-        let append = self.with_vote(append, committed)?;
+        let append = self.prepare(append, committed)?;
         let written = self.unwritten.take().into_iter().chain([append]).try_for_each(&mut *self.append);
         self.check_written(written)
     }
@@ -508,6 +510,8 @@ impl<'c> Receiving<'c> {
         if self.ledger.as_ref().is_none_or(|ledger| ledger.tip.index == genesis.0) {
             return Ok(());
         }
+        // The disk may be full, and the vote record of these never gets there.
+        (self.unwritten, self.vote) = (None, Bytes::new());
         self.write(Append { truncate_from: Some(genesis.0.next()), ..Append::default() }, genesis)
     }
 
@@ -519,10 +523,14 @@ impl<'c> Receiving<'c> {
         }
         let mut input = Decoder::new(content);
         let history = self.history.as_mut().ok_or_else(out_of_order)?;
-        while !input.reading("history").rest().is_empty() {
-            history.add(input.bytes(HISTORY_KEY_BYTES_MAX)?, input.bytes(VALUE_BYTES_MAX + 1)?)?;
-        }
-        Ok(())
+        let (written, added) = in_parallel(history.flush(), || {
+            while !input.reading("history").rest().is_empty() {
+                history.add(input.bytes(HISTORY_KEY_BYTES_MAX)?, input.bytes(VALUE_BYTES_MAX + 1)?)?;
+            }
+            Ok(())
+        });
+        written?;
+        added
     }
 
     fn end(&mut self, content: &[u8]) -> Result<(), ProvisionError> {
@@ -632,6 +640,15 @@ impl Drop for Receiving<'_> {
             self.snapshots.remove(self.index);
         }
     }
+}
+
+/// Runs `write` on another thread, and `work` on this one.
+fn in_parallel<T>(write: impl FnOnce() -> io::Result<()> + Send, work: impl FnOnce() -> T) -> (io::Result<()>, T) {
+    thread::scope(|scope| {
+        let writing = scope.spawn(write);
+        let result = work();
+        (writing.join().unwrap_or_else(|panic| resume_unwind(panic)), result)
+    })
 }
 
 fn out_of_order() -> ProvisionError {

@@ -64,6 +64,8 @@ async fn ask(network: &Network, host: &Arc<MemoryHost>, slot: u64) -> (Result<()
     host.accept_at(Listener::Peer, far);
     let mut log = vec![network.genesis.clone()];
     let mut append = |append: Append| {
+        // Otherwise, a node that crashes now would find records of a view without its vote, and refuse its disk.
+        assert!(append.vote.is_some() || log.len() > 1 && append.truncate_from.is_none(), "a vote comes first");
         log.retain(|record| append.truncate_from.is_none_or(|from| record.index < from));
         log.extend(append.records);
         Ok(())
