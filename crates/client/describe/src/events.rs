@@ -6,6 +6,8 @@ use serde_json::Value;
 use synod_governance::entries::PolicyCount;
 use synod_types::Time;
 
+use crate::proposal::note_lines;
+
 /// The lines of an event. `name` is its kind, such as `proposed`, and `data` its document. Names are escaped.
 pub fn lines(name: &str, data: &Value) -> Vec<String> {
     let text = |key: &str| data[key].as_str().unwrap_or_default();
@@ -13,7 +15,7 @@ pub fn lines(name: &str, data: &Value) -> Vec<String> {
     match name {
         "proposed" => {
             let head = format!("proposal {id} by {:?}", text("proposer_name"));
-            let note = text("note").lines().map(|line| format!("  note: {line}"));
+            let note = note_lines(text("note")).into_iter().map(|line| format!("  note: {line}"));
             std::iter::once(head).chain(indented(&data["summary"])).chain(note).collect()
         }
         "voted" => {

@@ -9,6 +9,7 @@ use synod_client::now;
 use synod_governance::entries::{Count, PolicyCount};
 use synod_governance::view::{ProposalView, Summary};
 use synod_governance::{Choice, Constitution, Members, Policy, ProposalBody, Verdict};
+use synod_types::TxId;
 
 use crate::{events, evidence};
 
@@ -124,8 +125,15 @@ pub fn proposal(view: &ProposalView, body: Option<&ProposalBody>, constitution: 
 
 /// The actions and the proposer of a proposal. With `body`, which was checked, the actions are complete.
 pub fn what(summary: &Summary, body: Option<(&ProposalBody, &Constitution)>) -> String {
-    let txid = summary.submitted.txid.as_deref().unwrap_or("?");
-    let mut text = format!("proposal   {} of {:?}, at {txid}\n", summary.id, summary.proposer_name);
+    // The digest does not cover these two, so a node could put any text there.
+    let txid = summary.submitted.txid.as_deref().filter(|txid| txid.parse::<TxId>().is_ok()).unwrap_or("?");
+    let proposer = match body {
+        Some((body, constitution)) => {
+            constitution.name_of(&body.proposer).map_or_else(|| body.proposer.to_hex(), Into::into)
+        }
+        None => summary.proposer_name.clone(),
+    };
+    let mut text = format!("proposal   {} of {proposer:?}, at {txid}\n", summary.id);
     let _ = writeln!(text, "digest     {}", summary.digest);
     if let Some(expires) = summary.expires.filter(|_| summary.status == "Open") {
         let _ = match expires.checked_sub(now().0) {
@@ -134,7 +142,7 @@ pub fn what(summary: &Summary, body: Option<(&ProposalBody, &Constitution)>) -> 
         };
     }
     let note = body.map_or(summary.note.as_str(), |(body, _)| body.note.as_str());
-    text.extend(note.lines().flat_map(folded).map(|line| format!("note       {line}\n")));
+    text.extend(note_lines(note).into_iter().map(|line| format!("note       {line}\n")));
     match body {
         Some((body, constitution)) => {
             for (place, action) in body.actions.iter().enumerate() {
@@ -154,7 +162,15 @@ pub fn what(summary: &Summary, body: Option<(&ProposalBody, &Constitution)>) -> 
     text
 }
 
-/// The lines of a note. A terminal continues a long line at its left edge, where a note could imitate an action.
+/// The lines of a note. One with many lines loses its line breaks, or it would push the actions out of sight.
+pub(crate) fn note_lines(note: &str) -> Vec<String> {
+    if note.lines().count() > NOTE_LINES_MAX { folded(note) } else { note.lines().flat_map(folded).collect() }
+}
+
+/// The line breaks that are shown in the note of a proposal.
+const NOTE_LINES_MAX: usize = 20;
+
+/// The parts of one line of a note. A terminal continues a long line at its left edge, where a note could imitate an action.
 fn folded(line: &str) -> Vec<String> {
     let mut lines = vec![String::new()];
     for word in line.split_whitespace() {
@@ -276,6 +292,9 @@ mod tests {
             let line = line(&summary(expires), 7, true);
             assert_eq!(line.split_whitespace().nth(1), Some(expected), "{line}");
         }
+        let mut forged = summary(None);
+        forged.submitted.txid = Some("2.4\naction     nothing".into());
+        assert!(what(&forged, None).starts_with("proposal   4 of \"A\", at ?\ndigest"));
         assert!(line(&summary(None), 7, true).contains("  not voted  "));
         assert!(line(&summary(None), 7, false).contains("  no vote    "), "a participant");
     }
@@ -333,6 +352,7 @@ mod tests {
         assert_eq!(folded(&imitation), ["harmless action replace node 3"]);
         let filled = folded(&format!("{} action replace node 3", "x ".repeat(34)));
         assert_eq!(filled, ["x ".repeat(34).trim(), "action replace node 3"]);
+        assert_eq!(note_lines(&format!("a{}b", "\n".repeat(3_000))), ["a b"]);
         assert_eq!((folded(""), folded(" one  two ")), (vec![String::new()], vec!["one two".into()]));
     }
 

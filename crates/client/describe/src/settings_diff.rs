@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 use synod_governance::Constitution;
 use synod_types::ActorId;
 
@@ -13,10 +13,14 @@ pub fn changes(constitution: &Constitution, name: &str, settings: &[u8]) -> Opti
     let (before, after) = (serde_json::from_slice(&adapter.settings).ok()?, serde_json::from_slice(settings).ok()?);
     let mut lines = Vec::new();
     compare("", Some(&before), Some(&after), &mut lines);
+    let is_complete = lines.len() <= LINES_MAX && lines.iter().all(|line| line.chars().count() < CHARS_MAX);
     if lines.len() > LINES_MAX {
         let more = lines.len() - LINES_MAX;
         lines.truncate(LINES_MAX);
         lines.push(format!("and {more} more changes: compare the files"));
+    }
+    if !is_complete {
+        lines.push(SHORTENED.to_owned());
     }
     if name == synod_evm::NAME {
         lines.extend(new_readers(constitution, &before, &after));
@@ -56,12 +60,25 @@ fn compare(path: &str, before: Option<&Value>, after: Option<&Value>, lines: &mu
                 compare(&format!("{path}[{place}]"), before.get(place), after.get(place), lines);
             }
         }
+        // Entry by entry, because the end of a long line is cut off.
+        (None, Some(after @ Value::Object(_))) if is_long(path, after) => {
+            compare(path, Some(&json!({})), Some(after), lines)
+        }
+        (None, Some(after @ Value::Array(_))) if is_long(path, after) => {
+            compare(path, Some(&json!([])), Some(after), lines)
+        }
         _ => {
             let line = |sign: &str, value: &Value| printable(&format!("{sign} {path} = {value}"));
             lines.extend(before.map(|value| line("-", value)));
             lines.extend(after.map(|value| line("+", value)));
         }
     }
+}
+
+/// Whether the line for this list or table would be cut, although it has entries.
+fn is_long(path: &str, value: &Value) -> bool {
+    let text = value.to_string();
+    text.len() > "{}".len() && format!("+ {path} = {text}").len() >= CHARS_MAX
 }
 
 /// The start of a line. The proposer controls the text, so invisible characters and those that change the text
@@ -79,6 +96,8 @@ fn printable(line: &str) -> String {
     text
 }
 
+const SHORTENED: &str = "warning: this list is shortened: read the whole settings before you vote";
+
 /// Two screens. Members would not read a longer list before a vote.
 const LINES_MAX: usize = 40;
 
@@ -87,7 +106,6 @@ const CHARS_MAX: usize = 200;
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
     use synod_governance::bounded::Name;
     use synod_governance::entries::AdapterEntry;
 
@@ -123,6 +141,10 @@ mod tests {
         assert_eq!(lines, ["+ a\\n+ b = \"\\u{202e}x\""]);
         let many: Vec<_> = (0..100).collect();
         let lines = changed(&json!([]), &json!(many)).unwrap();
-        assert_eq!((lines.len(), lines.last().unwrap().as_str()), (41, "and 60 more changes: compare the files"));
+        assert_eq!(lines[40..], ["and 60 more changes: compare the files", SHORTENED]);
+
+        let lines = changed(&json!({}), &json!({"new": {"a": "x".repeat(150), "b": "x".repeat(150), "z": 1}})).unwrap();
+        assert_eq!((lines.len(), lines[2].as_str()), (3, "+ new.z = 1"));
+        assert_eq!(changed(&json!({}), &json!({"code": "x".repeat(300)})).unwrap()[1], SHORTENED);
     }
 }
