@@ -16,7 +16,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "If one more node fails, the network stops."
-          description: "Start the missing nodes. Do not restart any others meanwhile."
+          description: "Start the missing nodes. Do not restart any others meanwhile. A new node counts as missing from the vote until it runs."
 
       - alert: SynodNoLeader
         expr: absent(synod_role{job="synod", role="leader"} == 1)
@@ -74,7 +74,7 @@ groups:
           description: "Add space, or archive old files of the ledger."
 
       - alert: SynodDiskFillsUp
-        expr: predict_linear(synod_disk_free_bytes[6h], 3 * 86400) < 0
+        expr: predict_linear(synod_disk_free_bytes[6h], 3 * 86400) < 0 and synod_disk_free_bytes offset 5h
         for: 1h
         labels: { severity: warning }
         annotations:

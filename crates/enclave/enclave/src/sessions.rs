@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -115,6 +115,8 @@ pub struct Sessions {
     pub connections: Connections,
     /// Limits the channels to unlisted peers.
     unlisted: Semaphore,
+    /// The number of open peer channels.
+    pub open_channels: AtomicUsize,
     /// When the last refusal of a peer's evidence was logged.
     pub refusal_logged: Lock<Option<Instant>>,
 }
@@ -123,8 +125,13 @@ impl Sessions {
     /// Starts dialling peers.
     pub fn start(context: Context) -> Arc<Self> {
         let unlisted = Semaphore::new(UNLISTED_MAX);
-        let shared =
-            Arc::new(Self { context, connections: Connections::default(), unlisted, refusal_logged: Lock::default() });
+        let shared = Arc::new(Self {
+            context,
+            connections: Connections::default(),
+            unlisted,
+            open_channels: AtomicUsize::new(0),
+            refusal_logged: Lock::default(),
+        });
         shared.context.client_runtime.spawn(crate::client::growth::sample(Arc::clone(&shared.context.service)));
         shared.context.client_runtime.spawn(upkeep::run(Arc::clone(&shared.context.service)));
         let channels = &shared.context.channels;
@@ -154,7 +161,9 @@ impl Sessions {
                     }
                 }
                 _ = tick.tick() => {
-                    self.context.service.waits.expire(Instant::now());
+                    let Context { service, nodes, peers, .. } = &self.context;
+                    service.waits.expire(Instant::now());
+                    service.metrics.peers.set(peers.connected().into_iter().filter(|peer| nodes.is_listed(*peer)).count() as u64);
                     self.context.encapsulation.keys.expire(Instant::now());
                 }
             }
@@ -268,28 +277,30 @@ impl Sessions {
             let purpose = Purpose::of(connection.server_name());
             let presented: Vec<_> =
                 connection.peer_certificates().into_iter().flatten().map(|der| der.to_vec()).collect();
-            let actor = |identity| Caller::Actor(Handshake { identity, purpose, protocol });
-            let caller = match presented.first() {
+            let actor = |identity| ClientKind::Actor(Handshake { identity, purpose, protocol });
+            let kind = match presented.first() {
                 Some(leaf) if is_monitor(leaf) => match monitor::authenticate(&service, &presented) {
-                    Ok(monitor) => Caller::Monitor(monitor, protocol),
+                    Ok(monitor) => ClientKind::Monitor(monitor, protocol),
                     Err(failure) => actor(Err(failure)),
                 },
                 Some(_) => actor(Identity::authenticate(&service, presented, exporter(connection)?)),
                 None if is_h2 => actor(Err(encapsulated::certificate_required())),
-                None => Caller::Proxy,
+                None => ClientKind::Proxy,
             };
-            Ok((tls, caller))
+            Ok((tls, kind))
         });
         let metrics = &self.context.service.metrics;
-        let (tls, caller) = accepted.await.inspect_err(|_| metrics.handshakes_failed.count())?;
+        let (tls, kind) = accepted.await.inspect_err(|_| metrics.handshakes_failed.count())?;
         metrics.connections.count();
         let serve = async {
             let service = &self.context.service;
-            match caller {
-                Caller::Actor(handshake) => client::serve(tls, Arc::clone(service), handshake).await,
+            match kind {
+                ClientKind::Actor(handshake) => client::serve(tls, Arc::clone(service), handshake).await,
                 // Other connections need not reserve the memory of these.
-                Caller::Monitor(monitor, protocol) => Box::pin(monitor::serve(tls, service, monitor, protocol)).await,
-                Caller::Proxy => Box::pin(encapsulated::serve(tls, &self.context)).await,
+                ClientKind::Monitor(monitor, protocol) => {
+                    Box::pin(monitor::serve(tls, service, monitor, protocol)).await
+                }
+                ClientKind::Proxy => Box::pin(encapsulated::serve(tls, &self.context)).await,
             }
         };
         tokio::select! {
@@ -349,11 +360,12 @@ impl Sessions {
         let node = peer.node;
         let claim = if self.context.nodes.slot_has_other_key(peer) { Claim::Weaker } else { Claim::Full };
         tracing::info!(peer = %node, ?status, "connected");
-        let _open = self.context.service.metrics.peers.raise();
+        self.open_channels.fetch_add(1, Ordering::Relaxed);
         let result = tokio::select! {
             result = self.context.peers.carry(peer, claim, tls, &self.context.service.manager) => result,
             () = self.context.nodes.removal_grace_elapsed(peer) => Err(io::Error::other("the peer was removed from the node list")),
         };
+        self.open_channels.fetch_sub(1, Ordering::Relaxed);
         match &result {
             // A process that exits closes its connections without a TLS close_notify alert.
             Err(error) if error.kind() != io::ErrorKind::UnexpectedEof => {
@@ -366,7 +378,7 @@ impl Sessions {
 }
 
 /// The other side of a connection to the client port.
-enum Caller {
+enum ClientKind {
     /// An actor, or a client that gets the reason why it is not one.
     Actor(Handshake),
     Monitor(Monitor, Protocol),

@@ -68,18 +68,6 @@ impl Gauge {
         self.0.store(number, Ordering::Relaxed);
     }
 
-    /// Adds one until the result is dropped.
-    pub fn raise(&self) -> impl Drop + Send {
-        struct Raised<'g>(&'g AtomicU64);
-        impl Drop for Raised<'_> {
-            fn drop(&mut self) {
-                self.0.fetch_sub(1, Ordering::Relaxed);
-            }
-        }
-        self.0.fetch_add(1, Ordering::Relaxed);
-        Raised(&self.0)
-    }
-
     /// The current value.
     pub fn get(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
@@ -207,7 +195,7 @@ metrics! {
     Gauge last "synod_last_seqno" "The last transaction in the log of this node.";
     Gauge committed "synod_committed_seqno" "The last transaction that this node knows to be committed.";
     Gauge follower_lag "synod_follower_lag_entries" "On the leader, the log entries that the slowest node has not acknowledged, else 0.";
-    Gauge peers "synod_peers_connected" "Open channels to other nodes.";
+    Gauge peers "synod_peers_connected" "Other nodes in the node list to which this node is connected.";
     Gauge epoch "synod_epoch" "The epoch of the last block.";
     Gauge paused "synod_paused" "1 while the network waits for a vote after a stop of all nodes, else 0.";
     Gauge actor_expiry "synod_actor_expiry_timestamp_seconds" "When the first registered certificate of an actor expires.";

@@ -106,7 +106,7 @@ where
 }
 
 /// How long a client without a session may stay connected: a slow line's request head, and the response.
-const REJECTION_TIME_MAX: Duration = Duration::from_secs(10);
+const SESSIONLESS_TIME_MAX: Duration = Duration::from_secs(10);
 
 #[cfg(test)]
 mod tests;

@@ -153,7 +153,7 @@ pub async fn probe_isolated_peers(shared: Arc<Sessions>) {
     loop {
         sleep(ALONE_FOR).await;
         for node in shared.context.nodes.above(shared.context.own.node) {
-            let is_alone = shared.context.service.metrics.peers.get() == 0;
+            let is_alone = shared.open_channels.load(Ordering::Relaxed) == 0;
             let may_have_left = !shared.context.nodes.is_listed(node) && !shared.context.peers.is_connected(node);
             if is_alone || may_have_left {
                 shared.dial_once(node, &shared.context.dialler.to(node)).await;

@@ -103,6 +103,11 @@ impl Peers {
         self.links().get(&peer).is_some_and(|link| link.lock().is_connected)
     }
 
+    /// The peers to which a channel is open.
+    pub fn connected(&self) -> Vec<NodeId> {
+        self.links().iter().filter(|(_, link)| link.lock().is_connected).map(|(peer, _)| *peer).collect()
+    }
+
     /// Exchanges messages with `peer` over `io` until the connection closes, is replaced, or this future is dropped.
     ///
     /// # Errors

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::Child;
 
 use serde_json::Value;
-use synod_e2e::{Client, Identity, Sandbox, free_ports, run, status, wait_until};
+use synod_e2e::{Client, Finished, Identity, Sandbox, free_ports, run, status, wait_until};
 
 #[test]
 fn monitors_read_metrics_and_nothing_else() {
@@ -69,6 +69,12 @@ fn alerts_fire_when_a_node_stops() {
     wait("the alert for the network", || !prometheus.query(last).is_empty());
     synod_tools::kill("-CONT", [pid]);
     wait("the end of the alerts", || prometheus.query(&down).is_empty() && prometheus.query(last).is_empty());
+}
+
+#[test]
+fn each_alert_can_fire() {
+    let tests = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tools/alerts.test.yml");
+    Finished::from(synod_tools::command("promtool").args(["test", "rules"]).arg(tests).output().unwrap()).succeeded();
 }
 
 /// Issues a certificate for a monitor of member 1. Returns its path without the extension.

@@ -29,7 +29,7 @@ use crate::client::http::response::Response;
 use crate::client::identity::Identity;
 use crate::client::purpose::Purpose;
 use crate::client::service::Service;
-use crate::client::{self, Handshake, Protocol, REJECTION_TIME_MAX};
+use crate::client::{self, Handshake, Protocol, SESSIONLESS_TIME_MAX};
 use crate::sessions::Context;
 use crate::tls::credentials::Credentials;
 
@@ -61,7 +61,7 @@ pub async fn serve<S: AsyncRead + AsyncWrite>(io: S, context: &Context) -> io::R
     let (reader, mut writer) = split(io);
     let (mut reader, mut last_actor) = (BufReader::new(reader), None);
     loop {
-        let time_max = if last_actor.is_some() { IDLE_TIME_MAX } else { REJECTION_TIME_MAX };
+        let time_max = if last_actor.is_some() { IDLE_TIME_MAX } else { SESSIONLESS_TIME_MAX };
         let Message { handshake, exchange, facts, expires } =
             match timeout(time_max, receive(&mut reader, last_actor, context)).await?? {
                 Received::Message(message) => *message,

@@ -14,7 +14,7 @@ use tokio::time::timeout;
 use super::h2::answer_at_once;
 use super::head::{HEAD_BYTES_MAX, parse};
 use super::response::Response;
-use crate::client::{Protocol, REJECTION_TIME_MAX};
+use crate::client::{Protocol, SESSIONLESS_TIME_MAX};
 use crate::scratch::read_scratch;
 
 /// Responds to the first request head and closes the connection. `reply` gets whether the method is GET, and the target.
@@ -31,7 +31,7 @@ where
             Protocol::Http2 => http2(io, reply).await,
         }
     };
-    timeout(REJECTION_TIME_MAX, exchange).await?
+    timeout(SESSIONLESS_TIME_MAX, exchange).await?
 }
 
 async fn http1<S>(mut io: S, reply: impl FnOnce(bool, &str) -> Reply) -> io::Result<()>

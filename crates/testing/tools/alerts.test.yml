@@ -1,0 +1,98 @@
+# Shows that each alert in deploy/ can fire, and that none does on a healthy network: `promtool test rules`.
+rule_files: [../../../deploy/prometheus/alerts.yml]
+evaluation_interval: 1m
+tests:
+  - name: healthy
+    interval: 1m
+    input_series:
+      - { series: 'synod_role{job="synod", instance="a", role="leader"}', values: '1x400' }
+      - { series: 'up{job="synod", instance="a"}', values: '1x400' }
+      - { series: 'up{job="synod", instance="b"}', values: '1x400' }
+      - { series: 'up{job="synod", instance="c"}', values: '1x400' }
+      - { series: 'synod_has_leader{job="synod", instance="a"}', values: '1x400' }
+      - { series: 'synod_has_leader{job="synod", instance="b"}', values: '1x400' }
+      - { series: 'synod_has_leader{job="synod", instance="c"}', values: '1x400' }
+      - { series: 'synod_nodes{job="synod", instance="a"}', values: '3x400' }
+      - { series: 'synod_peers_connected{job="synod", instance="a"}', values: '2x400' }
+      - { series: 'synod_committed_seqno{job="synod", instance="a"}', values: '100+1000x400' }
+      - { series: 'synod_committed_seqno{job="synod", instance="b"}', values: '90+1000x400' }
+      - { series: 'synod_view{job="synod", instance="a"}', values: '2x400' }
+      - { series: 'synod_disk_free_bytes{job="synod", instance="a"}', values: '100000-1x400' }
+      - { series: 'synod_actor_expiry_timestamp_seconds{job="synod", instance="a"}', values: '9000000x400' }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 6h30m
+        exp_samples: []
+
+  - name: one node is down
+    interval: 1m
+    input_series:
+      - { series: 'synod_role{job="synod", instance="a", role="leader"}', values: '1x20' }
+      - { series: 'up{job="synod", instance="a"}', values: '1x20' }
+      - { series: 'up{job="synod", instance="b"}', values: '1x20' }
+      - { series: 'up{job="synod", instance="c"}', values: '0x20' }
+      - { series: 'synod_has_leader{job="synod", instance="a"}', values: '1x20' }
+      - { series: 'synod_has_leader{job="synod", instance="b"}', values: '1x20' }
+      - { series: 'synod_nodes{job="synod", instance="a"}', values: '3x20' }
+      - { series: 'synod_nodes{job="synod", instance="b"}', values: '3x20' }
+      - { series: 'synod_peers_connected{job="synod", instance="a"}', values: '1x20' }
+      - { series: 'synod_peers_connected{job="synod", instance="b"}', values: '1x20' }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="SynodNodeDown"}', value: 1 }
+          - { labels: '{alertname="SynodNoFaultTolerance"}', value: 1 }
+          - { labels: '{alertname="SynodPeerMissing"}', value: 2 }
+
+  - name: no node leads
+    interval: 1m
+    input_series:
+      - { series: 'synod_role{job="synod", instance="a", role="leader"}', values: '0x20' }
+      - { series: 'synod_view{job="synod", instance="a"}', values: '2+1x20' }
+      - { series: 'synod_paused{job="synod", instance="a"}', values: '1x20' }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="SynodNoLeader"}', value: 1 }
+          - { labels: '{alertname="SynodFrequentElections"}', value: 1 }
+          - { labels: '{alertname="SynodPaused"}', value: 1 }
+
+  - name: one node lags and differs
+    interval: 1m
+    input_series:
+      - { series: 'synod_role{job="synod", instance="a", role="leader"}', values: '1x20' }
+      - { series: 'synod_committed_seqno{job="synod", instance="a"}', values: '0+1000x20' }
+      - { series: 'synod_committed_seqno{job="synod", instance="b"}', values: '0+1000x20' }
+      - { series: 'synod_committed_seqno{job="synod", instance="c"}', values: '0+10x20' }
+      - { series: 'synod_state_differs{job="synod", instance="a"}', values: '0x20' }
+      - { series: 'synod_state_differs{job="synod", instance="b"}', values: '0x20' }
+      - { series: 'synod_state_differs{job="synod", instance="c"}', values: '1x20' }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="SynodNodeLags"}', value: 1 }
+          - { labels: '{alertname="SynodStateDiffers"}', value: 1 }
+
+  - name: space and time run out
+    interval: 1m
+    input_series:
+      - { series: 'synod_role{job="synod", instance="a", role="leader"}', values: '1x400' }
+      - { series: 'synod_disk_free_bytes{job="synod", instance="a"}', values: '1000-1x400' }
+      - { series: 'synod_disk_low{job="synod", instance="a"}', values: '1x400' }
+      - { series: 'synod_memory_low{job="synod", instance="a"}', values: '1x400' }
+      - { series: 'synod_state_quota_warnings{job="synod", instance="a"}', values: '1x400' }
+      - { series: 'synod_actor_expiry_timestamp_seconds{job="synod", instance="a"}', values: '90000x400' }
+      - { series: 'synod_client_expiry_timestamp_seconds{job="synod", instance="a"}', values: '90000x400' }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 6h30m
+        exp_samples:
+          - { labels: '{alertname="SynodDiskFillsUp"}', value: 1 }
+          - { labels: '{alertname="SynodDiskLow"}', value: 1 }
+          - { labels: '{alertname="SynodMemoryLow"}', value: 1 }
+          - { labels: '{alertname="SynodStateQuota"}', value: 1 }
+          - { labels: '{alertname="SynodActorCertificateExpires"}', value: 1 }
+          - { labels: '{alertname="SynodMonitorCertificateExpires"}', value: 1 }
