@@ -9,19 +9,20 @@ const RETRY_MS = 3000;
 let isPaused = false;
 let events;
 let retry;
+let updated = new Date();
 
 /** Listens only while the page is visible, because browsers open at most six connections to one server. */
 function connect() {
   events?.close();
   clearTimeout(retry);
-  connection.textContent = isPaused ? "paused" : "";
   if (isPaused || document.hidden) return;
   events = new EventSource(new URL("events", import.meta.url));
   events.onmessage = ({ data }) => show(data);
   events.onerror = () => {
     events.close();
     retry = setTimeout(connect, RETRY_MS);
-    connection.textContent = "The gateway does not respond.";
+    const warning = `The gateway does not respond. These figures are from ${updated.toLocaleTimeString()}.`;
+    if (connection.textContent !== warning) connection.textContent = warning;
     dashboard.classList.add("stale");
   };
 }
@@ -33,6 +34,8 @@ function show(html) {
   const parts = [...next.content.children];
   [...dashboard.children].forEach((part, place) => part.isEqualNode(parts[place]) || part.replaceWith(parts[place]));
   dashboard.classList.remove("stale");
+  connection.textContent = "";
+  updated = new Date();
 }
 
 pause.hidden = false;

@@ -3,17 +3,21 @@
 //! Interfaces are matched by selector, not by address. So a name says which function the input would call in that interface, and
 //! nothing about the code of the contract.
 
+use std::fmt;
+
 use alloy_dyn_abi::{DynSolValue, EventExt, JsonAbiExt};
-use alloy_json_abi::{Event, Function, JsonAbi};
+use alloy_json_abi::{Error, Event, Function, JsonAbi, Param};
 use alloy_primitives::{Address, B256, hex};
 use serde_json::Value;
 
-/// The functions and events that the console knows. The default has those of ERC-20 and ERC-721 that move tokens.
+/// The functions, events and errors that the console knows. The default has Solidity's errors, and what moves tokens in ERC-20
+/// and ERC-721.
 #[derive(Clone, Debug)]
 pub struct Abis {
     /// With their selectors. Later entries take precedence.
     functions: Vec<([u8; 4], Function)>,
     events: Vec<(B256, Event)>,
+    errors: Vec<([u8; 4], Error)>,
 }
 
 /// A text that contains no ABI.
@@ -21,7 +25,7 @@ pub struct Abis {
 #[error("it is neither an ABI in JSON nor an artifact of Hardhat or Foundry: {0}")]
 pub struct AbiRefused(#[from] serde_json::Error);
 
-/// A call or an event.
+/// A call, an event or an error.
 #[derive(Debug, PartialEq)]
 pub(crate) struct Decoded {
     pub name: String,
@@ -38,8 +42,8 @@ pub(crate) struct Argument {
 
 impl Default for Abis {
     fn default() -> Self {
-        let mut abis = Self { functions: Vec::new(), events: Vec::new() };
-        abis.extend(&JsonAbi::parse(TOKENS).expect("the signatures are valid"));
+        let mut abis = Self { functions: Vec::new(), events: Vec::new(), errors: Vec::new() };
+        abis.extend(&JsonAbi::parse(BUILT_IN).expect("the signatures are valid"));
         abis
     }
 }
@@ -58,6 +62,7 @@ impl Abis {
     }
 
     fn extend(&mut self, abi: &JsonAbi) {
+        self.errors.extend(abi.errors().map(|error| (error.selector().0, error.clone())));
         self.functions.extend(abi.functions().map(|function| (function.selector().0, function.clone())));
         self.events
             .extend(abi.events().filter(|event| !event.anonymous).map(|event| (event.selector(), event.clone())));
@@ -73,11 +78,13 @@ impl Abis {
     }
 
     pub(crate) fn call(&self, input: &[u8]) -> Option<Decoded> {
-        let function = self.function(input).filter(|_| input.len() <= DECODED_BYTES_MAX)?;
-        let values = function.abi_decode_input(&input[4..]).ok()?;
-        let arguments =
-            function.inputs.iter().zip(&values).map(|(input, value)| Argument::new(&input.name, &input.ty, value));
-        Some(Decoded { name: function.name.clone(), arguments: arguments.collect() })
+        self.function(input).and_then(|function| Decoded::new(&function.name, &function.inputs, function, input))
+    }
+
+    /// Decodes the output of a call that has reverted.
+    pub(crate) fn error(&self, output: &[u8]) -> Option<Decoded> {
+        let (_, error) = self.errors.iter().rfind(|(selector, _)| output.starts_with(selector))?;
+        Decoded::new(&error.name, &error.inputs, error, output)
     }
 
     pub(crate) fn event(&self, topics: &[B256], data: &[u8]) -> Option<Decoded> {
@@ -92,6 +99,23 @@ impl Abis {
         let first = topics.first().filter(|_| data.len() <= DECODED_BYTES_MAX)?;
         // The events of ERC-20 and ERC-721 differ only in what they index.
         self.events.iter().rev().filter(|(selector, _)| selector == first).find_map(|(_, event)| decode(event))
+    }
+}
+
+impl Decoded {
+    /// Decodes what follows the selector in `bytes`.
+    fn new(name: &str, inputs: &[Param], item: &impl JsonAbiExt, bytes: &[u8]) -> Option<Self> {
+        let values = item.abi_decode_input(bytes.get(4..).filter(|_| bytes.len() <= DECODED_BYTES_MAX)?).ok()?;
+        let arguments = inputs.iter().zip(&values).map(|(input, value)| Argument::new(&input.name, &input.ty, value));
+        Some(Self { name: name.to_owned(), arguments: arguments.collect() })
+    }
+}
+
+impl fmt::Display for Decoded {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let arguments: Vec<_> =
+            self.arguments.iter().map(|Argument { name, value, .. }| format!("{name}: {value}")).collect();
+        write!(f, "{}({})", self.name, arguments.join(", "))
     }
 }
 
@@ -135,7 +159,9 @@ fn write_value(value: &DynSolValue, out: &mut String) {
     out.push_str(&text);
 }
 
-const TOKENS: [&str; 8] = [
+const BUILT_IN: [&str; 10] = [
+    "error Error(string reason)",
+    "error Panic(uint256 code)",
     "function transfer(address to, uint256 value)",
     "function transferFrom(address from, address to, uint256 value)",
     "function safeTransferFrom(address from, address to, uint256 tokenId)",

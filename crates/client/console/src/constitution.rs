@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use askama::Template;
-use synod_client::governance::Governance;
+use synod_client::governance::{AgreedConstitution, Governance};
 use synod_describe::proposal::{duration, inline, policy_in_words};
 use synod_governance::document::{Document, to_toml};
 use synod_governance::entries::{AdminPart, Restart, shares_needed};
 use synod_governance::limits::STATE_QUOTA_BYTES;
 use synod_governance::view::ConstitutionView;
 use synod_governance::{AddActor, Constitution, PolicyKey, Role};
-use synod_types::{ActorId, Digest};
+use synod_types::{ActorId, Digest, NodeId};
 
 use crate::response::{self, Problem, Reply};
 use crate::{Console, Page, format};
@@ -21,18 +21,21 @@ use crate::{Console, Page, format};
 pub(crate) struct InForce {
     pub network: Digest,
     pub constitution: Constitution,
+    /// The nodes that have not confirmed it.
+    pub silent: Vec<NodeId>,
 }
 
 impl InForce {
     /// Asks all nodes, because the constitution decides what members read before they vote.
     pub async fn agreed(console: &Console) -> Result<Self, Problem> {
-        Self::parse(&Governance::on(console.governance()).agreed_constitution().await?.view)
+        let AgreedConstitution { view, silent } = Governance::on(console.governance()).agreed_constitution().await?;
+        Ok(Self { silent, ..Self::parse(&view)? })
     }
 
     pub fn parse(view: &ConstitutionView) -> Result<Self, Problem> {
         let parsed = Digest::from_hex(&view.network).zip(Document::parse(&view.toml).ok());
         let (network, document) = parsed.ok_or_else(|| Problem::invalid_response("the constitution cannot be read"))?;
-        Ok(Self { network, constitution: document.constitution().clone() })
+        Ok(Self { network, constitution: document.constitution().clone(), silent: Vec::new() })
     }
 }
 
@@ -42,11 +45,12 @@ pub(crate) async fn page(console: &Console) -> Reply {
     struct ConstitutionPage<'p> {
         page: Page<'p>,
         network: Digest,
+        silent: Vec<NodeId>,
         sections: Sections<'p>,
     }
-    let InForce { network, constitution } = InForce::agreed(console).await?;
+    let InForce { network, constitution, silent } = InForce::agreed(console).await?;
     let page = console.page("constitution", "Constitution");
-    Ok(response::html(&ConstitutionPage { page, network, sections: Sections::of(&constitution) }))
+    Ok(response::html(&ConstitutionPage { page, network, silent, sections: Sections::of(&constitution) }))
 }
 
 pub(crate) async fn file(console: &Console) -> Reply {
@@ -97,7 +101,7 @@ impl<'c> Sections<'c> {
     fn settings(&self) -> Vec<(String, String)> {
         let constitution = self.constitution;
         let (rules, epochs) = (constitution.rules.unwrap_or_default(), constitution.epochs.unwrap_or_default());
-        let holders = share_holders(constitution).len();
+        let holders = constitution.share_holders().len();
         let restart = match constitution.restart.unwrap_or_default() {
             Restart::Automatic => "the network continues at once",
             Restart::Vote => "members vote before the network continues",
@@ -111,7 +115,7 @@ impl<'c> Sections<'c> {
         let delay = Duration::from_micros(rules.block_delay_us);
         let fixed = [
             ("Proposals expire", or_never(constitution.proposal_expiry_seconds, "after")),
-            ("State of each actor", format::size(constitution.state_quota_bytes.unwrap_or(STATE_QUOTA_BYTES))),
+            ("Quota of state per actor", format::size(constitution.state_quota_bytes.unwrap_or(STATE_QUOTA_BYTES))),
             ("Length of an epoch", duration(epochs.length_seconds)),
             ("Nodes keep old keys for", duration(epochs.key_lifetime_seconds)),
             (
@@ -129,15 +133,4 @@ impl<'c> Sections<'c> {
             constitution.auto_votes.iter().map(|(kind, it)| (format!("Automatic votes on {kind}"), inline(it)));
         fixed.map(|(name, value)| (name.to_owned(), value)).into_iter().chain(proposers).chain(automatic).collect()
     }
-}
-
-/// The organisations that own nodes. Each holds a share of the network's keys.
-pub(crate) fn share_holders(constitution: &Constitution) -> Vec<ActorId> {
-    let mut owners = Vec::new();
-    for node in constitution.nodes.values() {
-        if !owners.contains(&node.owner) {
-            owners.push(node.owner);
-        }
-    }
-    owners
 }

@@ -99,7 +99,10 @@ impl Console {
             }
         };
         let reply = timeout(RESPONSE_TIME_MAX, reply).await.unwrap_or_else(|_| {
-            let hint = "the page Now shows which nodes respond; if you have voted, check whether the vote was counted";
+            let hint = match head.method {
+                Method::GET => "the page Now shows whether there is a leader, and which nodes respond",
+                _ => "the request may still take effect: check before you repeat it",
+            };
             Err(Problem::new(StatusCode::GATEWAY_TIMEOUT, "the network did not respond in time", hint))
         });
         response::secured(reply.unwrap_or_else(|problem| problem.page(self.page("error", "Error"))))
@@ -118,6 +121,7 @@ impl Console {
         match path {
             ["proposals"] => proposals::list(self, query.optional("before")?).await,
             ["proposals", id] => proposals::one(self, response::parse(id)?).await,
+            ["proposals", id, "actions"] => proposals::actions(self, response::parse(id)?).await,
             ["constitution"] => constitution::page(self).await,
             ["constitution.toml"] => constitution::file(self).await,
             ["transactions", txid] => ledger::transaction(self, response::parse(txid)?).await,
@@ -173,4 +177,4 @@ pub const FORM_BYTES_MAX: usize = 4 << 10;
 const PAGES_AT_ONCE_MAX: usize = 4;
 
 /// How long a page of the console may take: several elections.
-const RESPONSE_TIME_MAX: Duration = Duration::from_secs(15);
+const RESPONSE_TIME_MAX: Duration = Duration::from_secs(10);

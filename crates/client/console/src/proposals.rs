@@ -12,6 +12,7 @@ use synod_governance::entries::PolicyCount;
 use synod_governance::statement::Body;
 use synod_governance::view::{BallotView, ProposalView, RequestResult, Summary};
 use synod_governance::{Choice, Constitution, Request, Role, Statement, Verdict};
+use synod_types::NodeId;
 
 use crate::constitution::InForce;
 use crate::response::{self, Form, Problem, Reply};
@@ -30,6 +31,8 @@ struct ListPage<'p> {
     history: Vec<ProposalView>,
     /// The id before which older proposals follow.
     older: Option<u64>,
+    /// For the names of actors.
+    constitution: Constitution,
     now: u64,
 }
 
@@ -49,8 +52,9 @@ pub(crate) async fn list(console: &Console, before: Option<u64>) -> Reply {
         history.push(governance.proposal(id).await?.view);
     }
     let older = history.get(HISTORY_ROWS - 1).map(|view| view.summary.id).filter(|id| *id > 1);
+    let InForce { constitution, .. } = InForce::parse(&governance.constitution().await?.view)?;
     let page = console.page("proposals", "Proposals");
-    Ok(response::html(&ListPage { page, open, history, older, now: now().0 }))
+    Ok(response::html(&ListPage { page, open, history, older, constitution, now: now().0 }))
 }
 
 /// The last [`LISTED_MAX`] proposals after the id `after`, oldest first.
@@ -73,6 +77,7 @@ struct ProposalPage<'p> {
     page: Page<'p>,
     view: &'p ProposalView,
     constitution: &'p Constitution,
+    silent: &'p [NodeId],
     status: String,
     open: Option<Open>,
 }
@@ -103,7 +108,29 @@ pub(crate) async fn one(console: &Console, id: u64) -> Reply {
         open = Some(Open { signed, changes, voters: voters(console, &in_force) });
     }
     let page = console.page("proposals", format!("Proposal {id}"));
-    Ok(response::html(&ProposalPage { page, view: &view, constitution, status, open }))
+    Ok(response::html(&ProposalPage { page, view: &view, constitution, silent: &in_force.silent, status, open }))
+}
+
+/// The complete actions of an open proposal, checked against its digest. The page shortens long values.
+pub(crate) async fn actions(console: &Console, id: u64) -> Reply {
+    let view = open_proposal(console, id).await?;
+    let body = check_proposal(&view, &InForce::agreed(console).await?.network).map_err(do_not_vote)?;
+    let mut actions = serde_json::to_value(&body.actions[..]).expect("actions have a JSON form");
+    // The settings of adapters are JSON inside a string, which no person can read.
+    for settings in actions.as_array_mut().into_iter().flatten().filter_map(|action| action.get_mut("settings")) {
+        *settings =
+            settings.as_str().and_then(|text| serde_json::from_str(text).ok()).unwrap_or_else(|| settings.take());
+    }
+    Ok(response::download(&format!("proposal-{id}.json"), format!("{actions:#}\n")))
+}
+
+async fn open_proposal(console: &Console, id: u64) -> Result<ProposalView, Problem> {
+    let view = Governance::on(console.governance()).proposal(id).await?.view;
+    if view.decision.is_some() {
+        let closed = format!("proposal {id} is closed: {}", view.summary.status.to_lowercase());
+        return Err(Problem::new(StatusCode::CONFLICT, closed, "it takes no more votes; reload it"));
+    }
+    Ok(view)
 }
 
 impl ProposalPage<'_> {
@@ -144,11 +171,7 @@ pub(crate) async fn vote(console: &Console, id: u64, form: &Form) -> Reply {
         "reject" => Choice::Reject,
         _ => return Err(Problem::new(StatusCode::BAD_REQUEST, "the form has no choice", "accept or reject")),
     };
-    let view = Governance::on(console.governance()).proposal(id).await?.view;
-    if view.decision.is_some() {
-        let closed = format!("proposal {id} is closed: {}", view.summary.status.to_lowercase());
-        return Err(Problem::new(StatusCode::CONFLICT, closed, "your vote was not counted; reload the proposal"));
-    }
+    let view = open_proposal(console, id).await?;
     if view.summary.digest != form.text("digest") {
         return Err(do_not_vote("the proposal differs from the one that the page has shown"));
     }
@@ -181,7 +204,7 @@ pub(crate) struct Voter {
 }
 
 /// All members of a sandbox. Elsewhere, the identity of the console, if it is a member.
-pub(crate) fn voters(console: &Console, InForce { network, constitution }: &InForce) -> Vec<Voter> {
+pub(crate) fn voters(console: &Console, InForce { network, constitution, .. }: &InForce) -> Vec<Voter> {
     let identities = match &console.options.sandbox {
         Some(sandbox) => sandbox.members(),
         None => vec![console.client.identity()],

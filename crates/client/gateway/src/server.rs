@@ -57,16 +57,15 @@ async fn converse(stream: TcpStream, protocol: Protocol, state: &Arc<GatewayStat
     let close = Arc::new(Notify::new());
     let (waiting, upgrade) = (Mutex::new(Some(idle.enter(&close))), Mutex::new(None));
     let service = service_fn(|request| async {
+        set(&waiting, None);
         if let Some(console) = state.console.as_ref().filter(|_| protocol == Protocol::Ethereum)
             && GuardedConsole::serves(&request)
         {
-            // The connection still counts as idle: a tool may take its place, and a browser connects again.
-            return Ok(match console.respond(&state.access, request).await {
-                Ok(response) => response.map(Either::Right),
-                Err(answer) => answer.map(whole),
-            });
+            let response = console.respond(&state.access, request).await;
+            // Also during a stream of events: a tool may take its place, and the page connects again.
+            set(&waiting, Some(idle.enter(&close)));
+            return Ok(response.map_or_else(|answer| answer.map(whole), |response| response.map(Either::Right)));
         }
-        set(&waiting, None);
         let (answer, held) = answer(request, protocol, state).await;
         let permit = match held {
             Held::Permit(permit) => permit,

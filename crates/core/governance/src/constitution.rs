@@ -227,6 +227,12 @@ impl Constitution {
         Ok(Self { code, releases: tables.releases()?, tees, ..self })
     }
 
+    /// The actors that hold a share of the network's keys: the owners of nodes, in the order of their first slots.
+    pub fn share_holders(&self) -> Vec<ActorId> {
+        let mut seen = BTreeSet::new();
+        self.nodes.values().map(|node| node.owner).filter(|owner| seen.insert(*owner)).collect()
+    }
+
     /// The id of the actor of this name.
     pub fn actor_named(&self, name: &str) -> Option<ActorId> {
         let actor = self.actors.iter().find(|(_, actor)| actor.name.as_str() == name);

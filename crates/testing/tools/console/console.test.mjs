@@ -22,25 +22,26 @@ test("a sandbox", async (t) => {
 async function checkNow(page) {
   const figure = async (id) => Number((await page.locator(id).innerText()).replaceAll(",", ""));
   const leader = page.locator("#nodes tr", { has: page.getByText("leader", { exact: true }) }).getByRole("rowheader");
-  await page.getByRole("button", { name: "Load the network" }).click();
+  await page.getByRole("button", { name: "Generate load" }).click();
   await until(async () => (await figure("#rate")) > 50 && (await figure("#quorum")) > 0 && (await figure("#all")) > 0);
   await until(async () => (await page.getByText("operator-vouched").count()) === 3);
   if (process.env.SCREENSHOTS) await page.waitForTimeout(45_000);
 
-  const killed = await leader.innerText();
+  const view = async () => Number(await page.locator('#nodes [data-label="View"]').first().innerText());
+  const [killed, viewBefore] = [await leader.innerText(), await view()];
   await page.getByRole("button", { name: "Kill the leader" }).click();
   const row = page.locator("#nodes tr", { hasText: killed });
   await row.getByText("no answer").waitFor();
   // No reload follows, so these figures come from the stream.
   await page.getByText("new leader").first().waitFor();
-  const total = await page.getByText("in all").innerText();
-  await until(async () => (await figure("#rate")) > 50 && (await page.getByText("in all").innerText()) !== total);
+  await until(async () => (await view()) > viewBefore);
+  const total = await page.getByText("total").innerText();
+  await until(async () => (await figure("#rate")) > 50 && (await page.getByText("total").innerText()) !== total);
   if (process.env.SCREENSHOTS) await page.waitForTimeout(3000);
   await page.getByRole("button", { name: "Pause updates" }).click();
-  assert.notEqual(await leader.innerText(), killed);
   await inspect(page, "now");
   await page.getByRole("button", { name: "Resume updates" }).click();
-  await row.getByText("follower").waitFor();
+  await row.getByText(/^(follower|leader)$/).waitFor();
 }
 
 async function checkVote(page) {
@@ -83,7 +84,7 @@ async function checkLedger(page, sandbox) {
   const owner = wallet(sandbox.rpc_url, sandbox.accounts[0]);
   const [token, notes] = [await deploy("Token", owner), await deploy("Notes", owner)];
   const transfer = await (await token.transfer(sandbox.accounts[1].address, 42)).wait();
-  assert.match(await search(page, transfer.hash), /succeeded.*Call of transfer\s+to\s+0x7099.*value\s+42.*Transfer/s);
+  assert.match(await search(page, transfer.hash), /succeeded.*Call: transfer\s+to\s+0x7099.*value\s+42.*Transfer/s);
   await inspect(page, "transaction");
   const [download] = await Promise.all([page.waitForEvent("download"), page.getByText("Download the receipt").click()]);
   await download.saveAs(`${sandbox.dir}/${download.suggestedFilename()}`);
@@ -96,7 +97,16 @@ async function checkLedger(page, sandbox) {
   assert.match(await search(page, sandbox.accounts[1].address), /10000 ETH.*Transfer.*42/s);
   await inspect(page, "address");
   const note = await (await notes.write(MARKUP)).wait();
-  assert.match(await search(page, note.hash), /Call of write\s+text\s+"<img src=x.*Written.*text\s+"<img src=x/s);
+  assert.match(await search(page, note.hash), /Call: write\s+text\s+"<img src=x.*Written.*text\s+"<img src=x/s);
+  const refused = await notes.write("", { gasLimit: 100_000 });
+  assert.match(await search(page, refused.hash), /failed\s+Reason\s+TooShort\(minimum: 1\)/);
+
+  // Together, these exceed the largest response of a node.
+  const nonce = await owner.getNonce();
+  const large = { to: owner.address, data: `0x${"00".repeat(1_500_000)}`, gasLimit: 16_000_000 };
+  for (let place = 0; place < 10; place++) await owner.sendTransaction({ ...large, nonce: nonce + place });
+  await visit(page, "Ledger");
+  assert.equal(await page.getByText("calls 0x00000000").count(), 10);
   assert.match(await search(page, MARKUP), /search is not valid/);
   await inspect(page, "error");
 }
@@ -169,6 +179,10 @@ async function checkVoters(sandbox, [participant, member]) {
   assert.equal(await post(`${member.console_url}sandbox/kill-leader`), 404);
 
   assert.deepEqual(await member.page.getByRole("button").allInnerTexts(), ["Accept as member-2", "Reject as member-2"]);
+  const actions = await (await fetch(`${member.console_url}proposals/1/actions`)).json();
+  assert.deepEqual(actions, [{ action: "begin_epoch" }]);
+  await inspect(member.page, "member");
+  await member.page.getByRole("checkbox").check();
   await member.page.getByRole("button", { name: "Reject as member-2" }).click();
   await member.page.getByText("0 for, 1 against").waitFor();
 }

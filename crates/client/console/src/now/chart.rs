@@ -22,11 +22,11 @@ impl Chart {
     pub fn new(samples: &Samples, series: &[fn(&Point) -> Option<f64>]) -> Self {
         let points = || (POINTS_MAX - samples.points.len()..).zip(&samples.points);
         let values = series.iter().flat_map(|value| samples.points.iter().filter_map(value));
-        let top = round_up(values.fold(0.0, f64::max));
+        let top = round_up(largest_usual(values.collect()));
         let line = |value: &fn(&Point) -> Option<f64>| {
             let (mut path, mut is_joined) = (String::new(), false);
             for (x, point) in points() {
-                if let Some(y) = value(point).map(|value| HEIGHT * (1.0 - value / top as f64)) {
+                if let Some(y) = value(point).map(|value| HEIGHT * (1.0 - value / top as f64).max(0.0)) {
                     // A line of length zero shows a single point as a dot.
                     let _ = if is_joined { write!(path, "L{x} {y:.1}") } else { write!(path, "M{x} {y:.1}h0") };
                 }
@@ -37,6 +37,15 @@ impl Chart {
         let elections = points().filter(|(_, point)| point.has_new_leader).map(|(x, _)| format!("M{x} 0V{HEIGHT}"));
         Self { top, lines: series.iter().map(line).collect(), elections: elections.collect() }
     }
+}
+
+/// The largest value without outliers, which end at the upper edge. A node that returns acknowledges blocks after seconds, and that
+/// would flatten all other points.
+fn largest_usual(mut values: Vec<f64>) -> f64 {
+    values.retain(|value| *value > 0.0);
+    values.sort_by(f64::total_cmp);
+    let limit = values.get(values.len() * 9 / 10).map_or(0.0, |high| 4.0 * high);
+    values.into_iter().rfind(|value| *value <= limit).unwrap_or_default()
 }
 
 /// The next of 1, 2, 5, 10, 20 and so on, so that the scale rarely changes.
@@ -50,6 +59,12 @@ const HEIGHT: f64 = 100.0;
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn outliers_do_not_set_the_scale() {
+        assert_eq!(largest_usual([&[4.0; 30][..], &[9.0, 8_000.0]].concat()), 9.0);
+        assert_eq!([vec![], vec![0.0, 0.0, 900.0]].map(largest_usual), [0.0, 900.0]);
+    }
 
     #[test]
     fn lines_end_at_the_right_and_keep_their_gaps() {

@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use crate::Console;
-use crate::constitution::{InForce, share_holders};
+use crate::constitution::InForce;
 
 #[derive(Clone, Default)]
 pub struct Facts {
@@ -44,7 +44,7 @@ pub async fn follow(console: &Console, published: &watch::Sender<Facts>) {
         {
             let names = in_force.constitution.names();
             let name = |owner| Some((owner, (*names.get(&owner)?).to_owned()));
-            let owners = share_holders(&in_force.constitution).into_iter().filter_map(name).collect();
+            let owners = in_force.constitution.share_holders().into_iter().filter_map(name).collect();
             // Other rules may apply to the nodes now.
             (facts, toml) = (Facts { in_force: Some(in_force), owners, attested: BTreeMap::new() }, answer.view.toml);
         }
@@ -63,7 +63,7 @@ pub async fn follow(console: &Console, published: &watch::Sender<Facts>) {
 
 /// Requests evidence and verifies it; `None` if the node sends none.
 async fn attest(client: &Client, node: &NodeEntry, in_force: &InForce) -> Option<Result<Attested, String>> {
-    let InForce { network, constitution } = in_force;
+    let InForce { network, constitution, .. } = in_force;
     let evidence = timeout(INTERVAL, client.evidence(node, *network)).await.ok()?.ok()?;
     Some(match appraise(constitution, node.id, &evidence, now()) {
         Ok((claims, reasons)) => match reasons.first() {

@@ -18,6 +18,7 @@ use http::StatusCode;
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame;
 use synod_client::NodeStatus;
+use synod_governance::Constitution;
 use synod_governance::entries::shares_needed;
 use synod_types::NodeId;
 use tokio::sync::{Notify, watch};
@@ -26,7 +27,6 @@ use tokio::time::{MissedTickBehavior, interval, timeout};
 use self::chart::Chart;
 use self::facts::{Attested, Facts};
 use self::samples::{Point, Sample, Samples};
-use crate::constitution::share_holders;
 use crate::response::{self, Problem, Reply};
 use crate::{Console, Page, format};
 
@@ -151,7 +151,7 @@ impl<'d> Dashboard<'d> {
             let mut nodes = constitution.iter().flat_map(|constitution| &constitution.nodes);
             nodes.any(|(id, node)| node.owner == owner && sample.statuses.get(id).is_some_and(Result::is_ok))
         };
-        let holders = constitution.map(share_holders).unwrap_or_default();
+        let holders = constitution.map(Constitution::share_holders).unwrap_or_default();
         Self {
             sample,
             latest: samples.latest(),

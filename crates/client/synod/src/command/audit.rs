@@ -15,7 +15,7 @@ use synod_governance::view::{AsOf, EventView, event};
 use synod_governance::{Read, Request, Role, Status, Tables};
 use synod_ledger::{OpenRefused, SealedBlock};
 use synod_node::{Audit, AuditRefused, Audited};
-use synod_types::{Epoch, Seqno, TxId, View};
+use synod_types::{ActorId, Epoch, Seqno, TxId, View};
 use zeroize::Zeroizing;
 
 use super::decrypt::{Granted, epochs};
@@ -109,7 +109,7 @@ impl Governance {
             }
             (AuditRefused::Open(OpenRefused::NoKey), known) => (
                 format!("it is from epoch {epoch}, but the keys are only those of {}", epochs(known.iter().copied())),
-                "an audit needs the keys of all epochs from the first one on: get newer keys; to read single epochs, use synod audit \
+                "an audit needs the keys of all epochs from the first one on: get newer keys with synod node auditor-key; to read single epochs, use synod audit \
                  decrypt",
             ),
             (AuditRefused::Open(_), _) => (
@@ -141,6 +141,8 @@ struct Report {
     transactions: Vec<Value>,
     /// The same in words.
     described: Vec<AuditedTransaction>,
+    /// The last name of each actor, also of removed ones.
+    names: BTreeMap<ActorId, String>,
 }
 
 impl Report {
@@ -154,6 +156,7 @@ impl Report {
             count: 0,
             transactions: Vec::new(),
             described: Vec::new(),
+            names: BTreeMap::new(),
         })
     }
 
@@ -174,6 +177,10 @@ impl Report {
             self.transactions.push(as_json(&governed));
         }
         let Governed { audited, lines, .. } = governed;
+        if self.names.is_empty() || audited.status == Some(Status::Accepted) {
+            let actors = Tables::new(self.governance.audit.tables()).actors().hint(VERSION)?;
+            self.names.extend(actors.into_iter().map(|(id, actor)| (id, actor.name.as_str().to_owned())));
+        }
         self.described.push(AuditedTransaction { txid: audited.txid, time: audited.time, lines });
         Ok(())
     }
@@ -190,9 +197,22 @@ impl Report {
         text
     }
 
+    /// Adds the name before each id of an actor.
+    fn with_names(&self, transaction: &AuditedTransaction) -> AuditedTransaction {
+        let word = |word: &str| match ActorId::from_hex(word.trim_end_matches([',', ':']))
+            .and_then(|id| self.names.get(&id))
+        {
+            Some(name) => format!("{name:?} {word}"),
+            None => word.to_owned(),
+        };
+        let lines = transaction.lines.iter().map(|line| line.split(' ').map(word).collect::<Vec<_>>().join(" "));
+        AuditedTransaction { lines: lines.collect(), ..*transaction }
+    }
+
     fn write_html(&self, file: &Path, ledger: &synod_ledger::Report, is_committed: bool) -> Result<(), Failure> {
         let audit = &self.governance.audit;
         let constitution = audit.constitution().hint(VERSION)?;
+        let transactions: Vec<_> = self.described.iter().map(|transaction| self.with_names(transaction)).collect();
         let report = AuditReport {
             network: ledger.network,
             service: ledger.service.digest(),
@@ -201,7 +221,7 @@ impl Report {
             root: ledger.root,
             upto: self.upto,
             is_committed,
-            transactions: &self.described,
+            transactions: &transactions,
             constitution: &constitution.ok_or_else(|| Failure::new("the ledger has no constitution", VERSION))?,
             tables: audit.tables().digest(),
         };

@@ -8,7 +8,7 @@ use synod_client::governance::Governance;
 use synod_governance::Constitution;
 use synod_governance::document::Document;
 use synod_governance::entries::shares_needed;
-use synod_types::{ActorId, NodeId};
+use synod_types::NodeId;
 use tokio::time::timeout;
 
 /// The organisations that own nodes. Each holds a share of the network's keys.
@@ -39,25 +39,14 @@ impl KeyHolders {
     }
 
     fn of(constitution: &Constitution, responds: impl Fn(NodeId) -> Option<bool>) -> Self {
-        let mut owners: Vec<(ActorId, Option<bool>)> = Vec::new();
-        for (id, node) in &constitution.nodes {
-            match owners.iter_mut().find(|(owner, _)| *owner == node.owner) {
-                Some((_, found)) => *found = (*found).max(responds(*id)),
-                None => owners.push((node.owner, responds(*id))),
-            }
-        }
-        let name = |owner| {
-            let mut actors = constitution.actors.iter().map(|(_, actor)| actor);
-            let actor = actors.find(|actor| actor.certificate.actor_id() == Some(owner));
-            actor.map_or_else(|| owner.to_hex(), |actor| actor.name.as_str().to_owned())
+        let holder = |owner| {
+            let nodes = constitution.nodes.iter().filter(|(_, node)| node.owner == owner);
+            let found = nodes.filter_map(|(id, _)| responds(*id)).max();
+            let name = constitution.name_of(&owner).map_or_else(|| owner.to_hex(), str::to_owned);
+            KeyHolder { name, reachable: found == Some(true), is_listed: found.is_some() }
         };
-        let needed = shares_needed(constitution.share_threshold, owners.len());
-        let holder = |(owner, found): (_, Option<bool>)| KeyHolder {
-            name: name(owner),
-            reachable: found == Some(true),
-            is_listed: found.is_some(),
-        };
-        Self { needed, holders: owners.into_iter().map(holder).collect() }
+        let holders: Vec<_> = constitution.share_holders().into_iter().map(holder).collect();
+        Self { needed: shares_needed(constitution.share_threshold, holders.len()), holders }
     }
 
     /// The organisations as text; empty if there is only one.

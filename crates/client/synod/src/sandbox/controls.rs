@@ -17,8 +17,8 @@ pub struct Controls {
     members: Vec<PathBuf>,
     network_file: PathBuf,
     killer: Killer,
-    /// `synod bench`, in a process of its own: it would delay the gateway.
-    load: Mutex<Option<Child>>,
+    /// `synod bench`, in processes of its own: it would delay the gateway.
+    load: Mutex<Vec<Child>>,
 }
 
 impl Controls {
@@ -27,7 +27,7 @@ impl Controls {
         Self { members, network_file: dir.network_file(), killer, load: Mutex::default() }
     }
 
-    fn load(&self) -> MutexGuard<'_, Option<Child>> {
+    fn load(&self) -> MutexGuard<'_, Vec<Child>> {
         self.load.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -39,20 +39,36 @@ impl synod_console::Sandbox for Controls {
     }
 
     fn is_loaded(&self) -> bool {
-        self.load().as_mut().is_some_and(|load| matches!(load.try_wait(), Ok(None)))
+        self.load().iter_mut().any(|load| matches!(load.try_wait(), Ok(None)))
     }
 
     fn start_load(&self) -> io::Result<()> {
-        if !self.is_loaded() {
+        let start = |(workload, rate)| {
             let mut command = Command::new(std::env::current_exe()?);
-            command.args(LOAD).arg("--nodes").arg(&self.network_file);
-            *self.load() = Some(command.stdin(Stdio::null()).stdout(Stdio::null()).kill_on_drop(true).spawn()?);
+            command
+                .args([
+                    "bench",
+                    workload,
+                    "--json",
+                    "--depth",
+                    "1000",
+                    "--rate",
+                    rate,
+                    "--duration",
+                    LOAD_SECONDS,
+                    "--nodes",
+                ])
+                .arg(&self.network_file);
+            command.stdin(Stdio::null()).stdout(Stdio::null()).kill_on_drop(true).spawn()
+        };
+        if !self.is_loaded() {
+            *self.load() = LOAD.into_iter().map(start).collect::<io::Result<_>>()?;
         }
         Ok(())
     }
 
     fn stop_load(&self) {
-        *self.load() = None;
+        self.load().clear();
     }
 
     fn kill(&self, node: NodeId) {
@@ -60,5 +76,9 @@ impl synod_console::Sandbox for Controls {
     }
 }
 
-/// Leaves a small machine time for the browser. It ends by itself, because it writes 100 MB a minute to each node's disk.
-const LOAD: [&str; 7] = ["bench", "erc20", "--json", "--rate", "1000", "--duration", "300"];
+/// Workloads with their rates, which leave a small machine time for the browser. Most are messages, because `synod bench` signs all
+/// transfers before it sends the first.
+const LOAD: [(&str, &str); 2] = [("log", "900"), ("erc20", "100")];
+
+/// The load ends by itself, so that a forgotten sandbox does not fill the disk.
+const LOAD_SECONDS: &str = "300";
