@@ -46,25 +46,17 @@ impl FilesCopy {
         Self { writer: Writer::begin(Arc::clone(&files), FIRST, secret), files, last: Vec::new() }
     }
 
-    /// Adds an entry. It stays in memory until [`Self::flush`] or [`Self::finish`].
+    /// Adds an entry.
     ///
     /// # Errors
-    /// If the key does not follow the previous one.
+    /// If the key does not follow the previous one, or the host cannot write.
     pub fn add(&mut self, key: &[u8], value: &[u8]) -> io::Result<()> {
         if *key <= *self.last {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "the entries are not in order"));
         }
         self.last.clear();
         self.last.extend_from_slice(key);
-        self.writer.buffer(key, value);
-        Ok(())
-    }
-
-    /// Returns the function that writes the complete pages so far. It may run while entries are added, and must have succeeded before
-    /// the next flush and before the end.
-    pub fn flush(&mut self) -> impl FnOnce() -> io::Result<()> + Send + use<> {
-        let (files, sealed) = (Arc::clone(&self.files), self.writer.take_sealed());
-        move || files.append(FIRST, &sealed)
+        self.writer.add(key, value).map(drop)
     }
 
     /// Ends the copy, and returns the [manifest](DiskMaps::manifest) for [`Store::open`](crate::Store::open).

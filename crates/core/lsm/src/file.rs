@@ -237,16 +237,6 @@ impl Writer {
 
     /// Adds an entry. Keys must be ascending. Returns whether it has written to disk.
     pub fn add(&mut self, key: &[u8], value: &[u8]) -> io::Result<bool> {
-        self.buffer(key, value);
-        let writes = self.sealed.len() >= WRITE_BYTES;
-        if writes {
-            self.write()?;
-        }
-        Ok(writes)
-    }
-
-    /// Like [`Self::add`], but writes nothing.
-    pub fn buffer(&mut self, key: &[u8], value: &[u8]) {
         match self.ranges.last_mut() {
             Some(range) if map_name(&range.last) == map_name(key) => {
                 range.last.clear();
@@ -260,12 +250,11 @@ impl Writer {
             self.end_page(height);
             height += 1;
         }
-    }
-
-    /// Takes the sealed pages that were not written yet. The caller must append them before anything else is written.
-    pub fn take_sealed(&mut self) -> Vec<u8> {
-        let next = Vec::with_capacity(self.sealed.capacity());
-        std::mem::replace(&mut self.sealed, next)
+        let writes = self.sealed.len() >= WRITE_BYTES;
+        if writes {
+            self.write()?;
+        }
+        Ok(writes)
     }
 
     /// Seals the page with this height, and adds a pointer to the page above.

@@ -523,14 +523,10 @@ impl<'c> Receiving<'c> {
         }
         let mut input = Decoder::new(content);
         let history = self.history.as_mut().ok_or_else(out_of_order)?;
-        let (written, added) = in_parallel(history.flush(), || {
-            while !input.reading("history").rest().is_empty() {
-                history.add(input.bytes(HISTORY_KEY_BYTES_MAX)?, input.bytes(VALUE_BYTES_MAX + 1)?)?;
-            }
-            Ok(())
-        });
-        written?;
-        added
+        while !input.reading("history").rest().is_empty() {
+            history.add(input.bytes(HISTORY_KEY_BYTES_MAX)?, input.bytes(VALUE_BYTES_MAX + 1)?)?;
+        }
+        Ok(())
     }
 
     fn end(&mut self, content: &[u8]) -> Result<(), ProvisionError> {
