@@ -4,6 +4,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { get } from "node:http";
 import { test } from "node:test";
 import { pathToFileURL } from "node:url";
+import { privateKeyToAccount } from "viem/accounts";
 import { contracts, deploy, inspect, open, search, start, synod, until, visit, wallet } from "./browser.mjs";
 
 const MARKUP = `<img src=x onerror=alert(1)>`;
@@ -101,10 +102,12 @@ async function checkLedger(page, sandbox) {
   const refused = await notes.write("", { gasLimit: 100_000 });
   assert.match(await search(page, refused.hash), /failed\s+Reason\s+TooShort\(minimum: 1\)/);
 
-  // Together, these exceed the largest response of a node.
-  const nonce = await owner.getNonce();
-  const large = { to: owner.address, data: `0x${"00".repeat(1_500_000)}`, gasLimit: 16_000_000 };
-  for (let place = 0; place < 10; place++) await owner.sendTransaction({ ...large, nonce: nonce + place });
+  // Together, these exceed the largest response of a node. ethers would take a minute to encode them.
+  const account = privateKeyToAccount(sandbox.accounts[2].private_key);
+  const large = { chainId: 1337, to: owner.address, data: `0x${"00".repeat(1_500_000)}`, gas: 16_000_000n, gasPrice: 0n, type: "legacy" };
+  for (let nonce = 0; nonce < 10; nonce++) {
+    await owner.provider.send("eth_sendRawTransaction", [await account.signTransaction({ ...large, nonce })]);
+  }
   await visit(page, "Ledger");
   assert.equal(await page.getByText("calls 0x00000000").count(), 10);
   assert.match(await search(page, MARKUP), /search is not valid/);
