@@ -11,7 +11,7 @@ use tokio::time::timeout;
 /// What the nodes report at one time.
 pub struct Sample {
     at: Instant,
-    /// The status of each node in the network file, or why there is none.
+    /// The status of each node in the network file, or the reason why it is missing.
     pub statuses: BTreeMap<NodeId, Result<NodeStatus, String>>,
     /// The leader's totals for the replication to a quorum, and to all nodes.
     replication: Option<[Total; 2]>,
