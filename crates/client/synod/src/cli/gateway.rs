@@ -1,0 +1,66 @@
+//! The options of `synod gateway` and of its console.
+
+use std::net::IpAddr;
+use std::path::PathBuf;
+
+use clap::Args;
+
+use super::{NetworkArgs, TrustArgs};
+
+/// The options of a gateway.
+#[derive(Debug, Args)]
+pub struct GatewayArgs {
+    /// The network.
+    #[command(flatten)]
+    pub network: NetworkArgs,
+    /// The port; 0 selects a free one.
+    #[arg(long, default_value_t = 8545, value_name = "PORT")]
+    pub rpc_port: u16,
+    /// Also serve /storeraw and /upcheck of Tessera on this port, for clients of GoQuorum; 0 selects a free one.
+    #[arg(long, value_name = "PORT")]
+    pub tessera_port: Option<u16>,
+    /// The address to listen on. Addresses other than loopback need --token-file or --users.
+    #[arg(long, default_value = "127.0.0.1", value_name = "ADDRESS")]
+    pub listen: IpAddr,
+    /// Allow web pages of this origin, such as https://wallet.example; * allows all. Default: none, because any page
+    /// open in a browser could otherwise read this participant's data.
+    #[arg(long, value_name = "ORIGIN")]
+    pub allow_origin: Option<String>,
+    /// Allow requests to this host name, such as host.docker.internal for containers; may be repeated. Default:
+    /// localhost and IP addresses.
+    #[arg(long, value_name = "NAME")]
+    pub allow_host: Vec<String>,
+    /// Require the token in this file in the URL, as in http://127.0.0.1:8545/TOKEN. Creates the file if it does not
+    /// exist. Without a token, every user and program on this machine can act with this identity.
+    #[arg(long, value_name = "FILE")]
+    pub token_file: Option<PathBuf>,
+    /// Serve only users with an access token from an OpenID provider. The file maps their claims to methods and accounts:
+    ///
+    /// issuer = URL, audience = NAME, and for each [[rule]]: claims = {NAME = VALUE}, methods = ["eth_*"], and optionally
+    /// accounts = [ADDRESS or "*"], accounts_claim = NAME, audit = true. Changes apply without a restart.
+    #[arg(long, value_name = "FILE")]
+    pub users: Option<PathBuf>,
+    /// Serve HTTPS with the certificates PATH.crt and the key PATH.key. Changes apply without a restart.
+    #[arg(long, value_name = "PATH")]
+    pub tls: Option<PathBuf>,
+    /// Also serve the web console, and print its URL. The URL contains a token of its own, which is new at each start. Everyone
+    /// who has it can read what this identity may read, and vote if it is a member.
+    #[arg(long)]
+    pub console: bool,
+    /// Keep the console's token in this file, so that its URL stays the same. Creates the file if it does not exist.
+    #[arg(long, value_name = "FILE", requires = "console")]
+    pub console_token_file: Option<PathBuf>,
+    #[command(flatten)]
+    pub abis: AbiArgs,
+    #[command(flatten)]
+    pub trust: TrustArgs,
+}
+
+/// The interfaces of contracts for a console.
+#[derive(Debug, Args)]
+pub struct AbiArgs {
+    /// Let the console decode calls and events with this ABI, or with this artifact of Hardhat or Foundry. Takes several files.
+    /// The transfers and approvals of ERC-20 and ERC-721 are built in.
+    #[arg(long = "abi", value_name = "FILE", num_args = 1..)]
+    pub files: Vec<PathBuf>,
+}
