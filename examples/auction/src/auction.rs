@@ -26,6 +26,10 @@ impl Adapter for Auctions {
         self.genesis(tx, new)
     }
 
+    fn is_repeatable(&self, _input: &[u8]) -> bool {
+        true
+    }
+
     fn execute(&mut self, tx: &mut Tx<'_>, context: &CallContext<'_>, input: &[u8]) -> Reply {
         let Ok(Call { auction, act }) = Call::from_bytes(input) else { return Refusal::CallMalformed.reply() };
         let done = match act {

@@ -55,6 +55,10 @@ impl Adapter for EvmAdapter {
         self.empty.clear();
     }
 
+    fn is_repeatable(&self, _input: &[u8]) -> bool {
+        true
+    }
+
     fn execute(&mut self, tx: &mut Tx<'_>, context: &CallContext<'_>, input: &[u8]) -> Reply {
         meter::take();
         meter::spend(meter::CALL_GAS);
@@ -64,9 +68,16 @@ impl Adapter for EvmAdapter {
     }
 
     fn close(&mut self, tx: &mut Tx<'_>, block: &BlockEnv) {
+        let mut open = Vec::new();
+        for (name, mut live) in std::mem::take(&mut self.live) {
+            let chain = self.chain(tx, &name).ok().flatten().expect("an instance with an open block exists");
+            if live.resync(&chain, tx) {
+                open.push((name, chain, live));
+            }
+        }
         for name in std::mem::take(&mut self.empty) {
             // A later transaction already has its own block.
-            if self.live.contains_key(&name) {
+            if open.iter().any(|(other, ..)| *other == name) {
                 continue;
             }
             let chain = self.chain(tx, &name).ok().flatten().expect("an instance with an open block exists");
@@ -74,14 +85,11 @@ impl Adapter for EvmAdapter {
                 .and_then(|empty| empty.close(&chain, tx, &self.codes))
                 .expect("the head was read when this block was asked for");
         }
-        for (name, mut live) in std::mem::take(&mut self.live) {
-            let chain = self.chain(tx, &name).ok().flatten().expect("an instance with an open block exists");
-            if live.resync(&chain, tx) {
-                let actor = live.actor;
-                let closed = live.close(&chain, tx, &self.codes);
-                let noted = closed.and_then(|()| Trailing::begin(tx, &name, &chain.instance, actor));
-                noted.expect("this block's own records decode");
-            }
+        for (name, chain, live) in open {
+            let actor = live.actor;
+            let closed = live.close(&chain, tx, &self.codes);
+            let noted = closed.and_then(|()| Trailing::begin(tx, &name, &chain.instance, actor));
+            noted.expect("this block's own records decode");
         }
     }
 }

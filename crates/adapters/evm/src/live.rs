@@ -25,8 +25,8 @@ use crate::settle::put_slot;
 #[derive(Debug)]
 pub(crate) struct LiveBlock {
     block: OpenBlock,
-    /// The progress before the latest transaction, which the worker may have dropped (see [`LiveBlock::resync`]).
-    before: Progress,
+    /// The progress and the actor before the latest transaction, which the worker may have dropped (see [`LiveBlock::resync`]).
+    before: (Progress, ActorId),
     /// The actor of the latest transaction; the default id before the first.
     pub(crate) actor: ActorId,
 }
@@ -57,7 +57,7 @@ impl LiveBlock {
         note_parent(tx, chain, &header);
         Ok(Self {
             block: OpenBlock::new(&chain.instance, header, env.first_seqno),
-            before: Progress::default(),
+            before: Default::default(),
             actor: ActorId::default(),
         })
     }
@@ -93,8 +93,8 @@ impl LiveBlock {
                 chain.take(tx, codes, &self.block, transaction, chain.instance.is_confidential().then_some(actor))?
             }
         };
-        self.actor = actor;
-        self.before = std::mem::replace(&mut self.block.progress, taken.progress);
+        self.before = (self.block.progress, self.actor);
+        (self.block.progress, self.actor) = (taken.progress, actor);
         Ok(taken)
     }
 
@@ -104,7 +104,7 @@ impl LiveBlock {
         if let Some(latest) = self.block.progress.transactions.checked_sub(1) {
             let key = Position { block: self.block.header.number, index: latest }.key();
             if chain.maps.transactions.recent(tx, &key).is_none() {
-                self.block.progress = self.before;
+                (self.block.progress, self.actor) = self.before;
             }
         }
         self.block.progress.transactions > 0

@@ -81,6 +81,10 @@ impl Adapter for Log {
         self.genesis(tx, new)
     }
 
+    fn is_repeatable(&self, _input: &[u8]) -> bool {
+        true
+    }
+
     fn execute(&mut self, tx: &mut Tx<'_>, context: &CallContext<'_>, input: &[u8]) -> Reply {
         let actor = context.actor.id;
         let written = || Reply::new(200, ContentType::Binary, Bytes::new()).with_writes();

@@ -110,6 +110,10 @@ impl Adapter for Payloads {
         self.genesis(tx, new)
     }
 
+    fn is_repeatable(&self, _input: &[u8]) -> bool {
+        true
+    }
+
     fn execute(&mut self, tx: &mut Tx<'_>, context: &CallContext<'_>, input: &[u8]) -> Reply {
         let reply = match Call::from_bytes(input) {
             Ok(Call::Create(content)) => create(tx, context, content),

@@ -31,8 +31,8 @@ use synod_types::{
 /// worker refuses calls beyond these limits after their execution, and drops their writes. Adapters with fields must
 /// check at the next call, by reading from `tx`, whether the writes were kept.
 ///
-/// Execution may be non-deterministic, because only write sets are replicated. Values derived from [`BlockEnv::seed`]
-/// and [`BlockEnv::time`] can be verified later by executing again.
+/// Execution may be non-deterministic, because only write sets are replicated. Other nodes can check only
+/// the calls that are [repeatable](Adapter::is_repeatable).
 pub trait Adapter: Send {
     /// Writes the initial state from the adapter's settings in the genesis document.
     ///
@@ -60,6 +60,15 @@ pub trait Adapter: Send {
     /// Ends a block in which at least one call of this adapter wrote. The writes become part of the adapter's last
     /// transaction.
     fn close(&mut self, _tx: &mut Tx<'_>, _block: &BlockEnv) {}
+
+    /// Whether another node gets the same writes and reply if it executes this call again. That node executes only the calls
+    /// of the block that wrote. So the result must depend only on the state, the input, the actor, the seqno and the
+    /// [`BlockEnv`], and a call whose writes were dropped must not affect later calls or [`Adapter::close`].
+    ///
+    /// A wrong `true` gets honest leaders accused. A single `false` exempts its whole block from the check.
+    fn is_repeatable(&self, _input: &[u8]) -> bool {
+        false
+    }
 }
 
 /// The stateless part of a ledger protocol, shared by all threads that serve clients.

@@ -14,6 +14,7 @@ mod message;
 mod reader;
 mod readers;
 mod redact;
+mod reexecutor;
 mod settings;
 mod snapshot;
 mod usage;
@@ -29,7 +30,8 @@ pub use block::{
 pub use message::{Apply, Call, Execute, Executed, Outcome, ToWorker};
 pub use reader::{Committed, Reader};
 pub use readers::{Group, Readers, may_read};
+pub use reexecutor::{Inconclusive, Reexecutor};
 pub use settings::{AdapterSettings, Configure, DecidedSettings, SettingsRefused};
 pub use snapshot::WorkerSnapshot;
 pub use usage::{state_used, state_used_by};
-pub use worker::Worker;
+pub use worker::{KEPT_STATES_MAX, Worker};

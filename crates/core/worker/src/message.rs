@@ -29,6 +29,8 @@ pub enum ToWorker {
         /// The last seqno of a layer, or the committed one, which changes nothing.
         upto: Seqno,
     },
+    /// Keeps the committed state for [`crate::Worker::snapshot_at`]. The worker keeps the last [`crate::KEPT_STATES_MAX`] ones.
+    Keep,
 }
 
 /// Requests to execute on the tip, in order, as one block.

@@ -1,16 +1,17 @@
 //! The worker: executes, applies, truncates and commits blocks.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
-use synod_kv::{DiskMaps, Layers, Tx, WriteSet};
+use synod_kv::{DiskMaps, Layers, State, Tx, WriteSet};
 use synod_types::{AdapterId, Seqno};
 
 use crate::block::{Block, Slot, assert_own, failed};
 use crate::failure::{AdapterFailed, guard};
 use crate::usage::{Payers, Usage};
 use crate::{
-    AdapterKit, AdapterSettings, Apply, Committed, Configure, Execute, Executed, Reader, SetupError, ToWorker,
-    WorkerSnapshot, settings,
+    AdapterKit, AdapterSettings, Apply, BlockEnv, Call, Committed, Configure, Execute, Executed, Outcome, Reader,
+    SetupError, ToWorker, WorkerSnapshot, settings,
 };
 
 /// Holds the adapters and their maps.
@@ -23,7 +24,12 @@ pub struct Worker {
     layers: Layers,
     reader: Reader,
     payers: Payers,
+    /// Earlier committed states, oldest first.
+    kept: VecDeque<(Seqno, State)>,
 }
+
+/// How many earlier states a worker keeps. The newest one may be only a moment old.
+pub const KEPT_STATES_MAX: usize = 2;
 
 impl Worker {
     /// Creates a worker with these adapters, numbered in this order, and without state.
@@ -31,7 +37,13 @@ impl Worker {
         let is_taken = |kit: &AdapterKit| [settings::WORKER, "gov"].contains(&kit.name);
         assert!(!adapters.iter().any(is_taken), "an adapter cannot have the name of the worker or of governance");
         let slots = adapters.iter().map(Slot::new).collect();
-        Self { slots, layers: Layers::default(), reader: Reader::new(adapters), payers: Payers::default() }
+        Self {
+            slots,
+            layers: Layers::default(),
+            reader: Reader::new(adapters),
+            payers: Payers::default(),
+            kept: VecDeque::new(),
+        }
     }
 
     /// The writes of the genesis transaction to the adapters' maps and the worker's own.
@@ -73,6 +85,7 @@ impl Worker {
             ToWorker::Apply(apply) => self.apply(&apply),
             ToWorker::Truncate { to } => self.layers.truncate(to),
             ToWorker::Commit { upto } => self.commit(upto),
+            ToWorker::Keep => self.keep(),
         }
         None
     }
@@ -184,8 +197,49 @@ impl Worker {
         WorkerSnapshot { seqno, state, payers: self.payers.actors().to_vec() }
     }
 
-    fn restore(&mut self, WorkerSnapshot { seqno, state, payers }: WorkerSnapshot) {
+    /// The state after transaction `seqno`, if it is the committed one or was kept.
+    pub fn snapshot_at(&self, seqno: Seqno) -> Option<WorkerSnapshot> {
+        let committed = self.snapshot();
+        if committed.seqno == seqno {
+            return Some(committed);
+        }
+        let (_, state) = self.kept.iter().find(|(kept, _)| *kept == seqno)?;
+        // Payers keep their numbers.
+        Some(WorkerSnapshot { seqno, state: state.clone(), ..committed })
+    }
+
+    fn keep(&mut self) {
+        if self.kept.len() == KEPT_STATES_MAX {
+            self.kept.pop_front();
+        }
+        self.kept.push_back((self.layers.committed_seqno(), self.layers.committed().clone()));
+    }
+
+    /// Whether the adapters can repeat all these calls; `None` if an adapter is unknown.
+    pub(crate) fn are_repeatable(&self, calls: &[Call]) -> Option<bool> {
+        calls.iter().try_fold(true, |all, call| {
+            let slot = self.slots.get(usize::from(call.adapter.0))?;
+            Some(all && guard(|| slot.adapter.is_repeatable(&call.input)).ok()?)
+        })
+    }
+
+    /// Executes all `calls` on the tip, without budgets and quotas, and adds no layer. `None` if an adapter fails.
+    pub(crate) fn execute_unlimited(&mut self, env: BlockEnv, calls: &[Call]) -> Option<Vec<Outcome>> {
+        self.assert_next(env.first_seqno);
+        let mut block = Block::new(env, Usage::new(u64::MAX, &mut self.payers), self.layers.tip_mut(), &mut self.slots);
+        let executed = calls.chunks(1).try_for_each(|call| block.request(call)).and_then(|()| block.close());
+        if executed.is_err() {
+            self.slots.iter_mut().for_each(Slot::renew);
+        }
+        executed.ok().map(|(executed, _)| executed.outcomes)
+    }
+
+    fn restore(&mut self, snapshot: WorkerSnapshot) {
         assert!(self.tip() == Seqno(0), "only a new worker is restored");
+        self.replace_state(snapshot);
+    }
+
+    pub(crate) fn replace_state(&mut self, WorkerSnapshot { seqno, state, payers }: WorkerSnapshot) {
         self.payers = Payers::new(payers);
         self.layers = Layers::new(state, seqno);
         self.reader.publish(Committed { seqno, state: self.layers.committed().clone() });

@@ -28,6 +28,10 @@ impl Adapter for Fragile {
         self.0.configure(tx, old, new)
     }
 
+    fn is_repeatable(&self, input: &[u8]) -> bool {
+        self.0.is_repeatable(input)
+    }
+
     fn execute(&mut self, tx: &mut Tx<'_>, context: &CallContext<'_>, input: &[u8]) -> Reply {
         match input {
             // Like a panic, but without printing a message.

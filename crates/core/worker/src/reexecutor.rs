@@ -1,0 +1,131 @@
+//! Executes the transactions of another node again, to check its results.
+//!
+//! A block records only the requests that wrote. Whether a call is refused may depend on the budgets of its block and its
+//! request, so refused calls are not executed again, and no budget or quota applies here.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use synod_kv::{DiskMaps, HistoryError, Key, MapName, ReadBudget, Value};
+use synod_types::Seqno;
+
+use crate::{AdapterKit, Apply, BlockEnv, Call, Configure, Outcome, ToWorker, Worker, WorkerSnapshot};
+
+/// A worker with its own copy of a state. Executions do not change that state: only [`Reexecutor::apply`] does.
+pub struct Reexecutor {
+    worker: Worker,
+    /// Whether a read from disk has failed since the last reset.
+    read_failed: Arc<AtomicBool>,
+}
+
+/// Why an execution says nothing about the recorded result.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Inconclusive {
+    /// See [`crate::Adapter::is_repeatable`].
+    #[error("an adapter cannot repeat one of the calls")]
+    NotRepeatable,
+    /// The host could otherwise change the result, and make this node accuse an honest one.
+    #[error("a file with history is not readable")]
+    HistoryUnreadable,
+}
+
+impl Reexecutor {
+    /// Creates one with the adapters of a network, in the order of their IDs, and with an empty state.
+    pub fn new(adapters: &[AdapterKit]) -> Self {
+        Self { worker: Worker::new(adapters), read_failed: Arc::default() }
+    }
+
+    /// Replaces the state.
+    pub fn reset(&mut self, mut snapshot: WorkerSnapshot) {
+        self.read_failed = Arc::default();
+        if let Some(disk) = snapshot.state.disk_maps().cloned() {
+            let watched = WatchedDisk { disk, failed: Arc::clone(&self.read_failed) };
+            snapshot.state = snapshot.state.with_disk_maps(Arc::new(watched));
+        }
+        self.worker.replace_state(snapshot);
+    }
+
+    /// Applies the next block as it is recorded.
+    ///
+    /// # Panics
+    /// If the block does not follow the state.
+    pub fn apply(&mut self, apply: &Apply) {
+        self.worker.handle(ToWorker::Apply(apply.clone()));
+        self.worker.handle(ToWorker::Commit { upto: self.worker.tip() });
+    }
+
+    /// The outcomes of `calls` in the next block; none if an adapter is unknown or panics.
+    ///
+    /// # Errors
+    /// If the outcomes may differ from those of a correct node.
+    ///
+    /// # Panics
+    /// If the block does not follow the state.
+    pub fn execute(&mut self, env: BlockEnv, calls: &[Call]) -> Result<Vec<Outcome>, Inconclusive> {
+        match self.worker.are_repeatable(calls) {
+            None => Ok(Vec::new()),
+            Some(false) => Err(Inconclusive::NotRepeatable),
+            Some(true) => self.without_effect(|worker| worker.execute_unlimited(env, calls).unwrap_or_default()),
+        }
+    }
+
+    /// The outcome of new settings in the next block.
+    ///
+    /// # Errors
+    /// If it may differ from that of a correct node.
+    ///
+    /// # Panics
+    /// If the block does not follow the state, or the adapter is unknown.
+    pub fn configure(&mut self, configure: Configure) -> Result<Vec<Outcome>, Inconclusive> {
+        self.without_effect(|worker| {
+            worker.handle(ToWorker::Configure(configure)).map_or_else(Vec::new, |done| done.outcomes)
+        })
+    }
+
+    fn without_effect(&mut self, run: impl FnOnce(&mut Worker) -> Vec<Outcome>) -> Result<Vec<Outcome>, Inconclusive> {
+        let to = self.worker.tip();
+        let outcomes = run(&mut self.worker);
+        self.worker.handle(ToWorker::Truncate { to });
+        if self.read_failed.load(Ordering::Relaxed) { Err(Inconclusive::HistoryUnreadable) } else { Ok(outcomes) }
+    }
+}
+
+/// Notes failed reads, whatever an adapter makes of them.
+struct WatchedDisk {
+    disk: Arc<dyn DiskMaps>,
+    failed: Arc<AtomicBool>,
+}
+
+impl WatchedDisk {
+    fn note<T>(&self, read: Result<T, HistoryError>) -> Result<T, HistoryError> {
+        read.inspect_err(|_| self.failed.store(true, Ordering::Relaxed))
+    }
+}
+
+impl DiskMaps for WatchedDisk {
+    fn upto(&self) -> Seqno {
+        self.disk.upto()
+    }
+
+    fn get(&self, map: &MapName, key: &[u8], budget: &ReadBudget) -> Result<Option<Value>, HistoryError> {
+        self.note(self.disk.get(map, key, budget))
+    }
+
+    fn first(
+        &self,
+        map: &MapName,
+        from: &[u8],
+        to: &[u8],
+        budget: &ReadBudget,
+    ) -> Result<Option<(Key, Value)>, HistoryError> {
+        self.note(self.disk.first(map, from, to, budget))
+    }
+
+    fn files(&self) -> Vec<u64> {
+        self.disk.files()
+    }
+
+    fn manifest(&self) -> Vec<u8> {
+        self.disk.manifest()
+    }
+}
