@@ -54,3 +54,13 @@ pub const SIGN_ADMISSION: &str = "synod node admission v1";
 pub const SIGN_KEY_CONFIG: &str = "synod key configuration v1";
 /// The prefix of the hello that an actor signs for encapsulated requests.
 pub const SIGN_HELLO: &str = "synod encapsulated hello v1";
+/// The prefix of a node's signed acknowledgement of a log entry.
+pub const SIGN_ACKNOWLEDGEMENT: &str = "synod acknowledgement v1";
+/// The prefix of the statement that a node signs with a vote.
+pub const SIGN_VOTE: &str = "synod vote statement v1";
+/// The prefix of a node's signed finding that another node has signed an invalid block.
+pub const SIGN_FINDING: &str = "synod finding v1";
+/// The prefix of the service's signature that assigns the key in a proof of misbehaviour to a node.
+pub const SIGN_CULPRIT: &str = "synod key of a culprit v1";
+/// The prefix of the evidence that a node signs to renew its lease.
+pub const SIGN_RENEWAL: &str = "synod lease renewal v1";

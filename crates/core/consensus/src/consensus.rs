@@ -19,7 +19,7 @@ use crate::admit::{AdmissionContext, Admitted};
 use crate::clock::Clock;
 use crate::config::{APPENDS_IN_FLIGHT_MAX, Config, ConfigError, MESSAGE_ENTRIES_BYTES_MAX, Ticks};
 use crate::effect::{Effect, Role, Vote};
-use crate::log::{RecordsRefused, entry_of};
+use crate::log::{RecordsRefused, Slot, entry_of};
 use crate::misbehaviour::PeerMisbehaved;
 use crate::prefix::LogPrefix;
 use crate::reads::Reads;
@@ -562,6 +562,17 @@ impl Consensus {
     /// The view of entry `index`, if the log contains it.
     pub fn view_at(&self, index: LogIndex) -> Option<View> {
         self.raw.store().log.view(index.0).map(View)
+    }
+
+    /// The entry at `index`, if it is still in memory: see [`Config::retained_bytes_max`].
+    pub fn record(&self, index: LogIndex) -> Option<LogRecord> {
+        self.raw.store().log.slot(index.0).map(Slot::record)
+    }
+
+    /// The last entry that has at most this index and this view; 0 if there is none.
+    pub fn last_up_to(&self, index: LogIndex, view: View) -> LogIndex {
+        let log = &self.raw.store().log;
+        LogIndex(log.last_up_to_view(index.0.min(log.last()), view.0))
     }
 
     /// The log up to the committed entry `last`, for a snapshot. `next_seqno` follows it.

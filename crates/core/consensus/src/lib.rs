@@ -83,11 +83,12 @@ mod reads;
 mod ready;
 mod restored;
 mod storage;
+mod summary;
 mod sync_gate;
 mod translate;
 
 pub use admit::{Admitted, NewEntries};
-pub use config::{Config, ConfigError};
+pub use config::{Config, ConfigError, RETAINED_BYTES_MAX};
 pub use consensus::{
     ChangeError, Consensus, NextBlock, PeerProgress, ProposeError, StaleAdmission, TooManyReads, TransferError,
 };
@@ -97,6 +98,7 @@ pub use misbehaviour::PeerMisbehaved;
 pub use prefix::LogPrefix;
 pub use promise::{BrokenPromise, Promise};
 pub use restored::{RestoreError, Restored};
+pub use summary::Summary;
 pub use synod_types::boundary::{EntryKind, LogRecord};
 
 #[cfg(test)]

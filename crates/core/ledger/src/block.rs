@@ -1,12 +1,11 @@
 //! A sealed block: header, leaves, parts and signatures.
 
 use bytes::Bytes;
-use synod_crypto::{Signature, VerifyingKey, cose, labels};
+use synod_crypto::{Signature, VerifyingKey, cose};
 use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::codec::DecodeReason;
 use synod_types::{Decode, DecodeError, Decoder, Digest, Encode, Encoder, limits};
 
-use crate::chain::block_entry_digest;
 use crate::header::BlockHeader;
 use crate::receipt::protected_header;
 
@@ -44,7 +43,7 @@ impl SealedBlock {
 
     /// The digest of the block as a log entry.
     pub fn entry_digest(&self) -> Digest {
-        block_entry_digest(self.header.index, self.header.view, self.header.digest())
+        self.header.entry_digest()
     }
 
     /// Whether the service signed the root.
@@ -54,7 +53,7 @@ impl SealedBlock {
 
     /// Whether the holder of `key` signed the header.
     pub(crate) fn header_signed(&self, key: &VerifyingKey) -> bool {
-        key.verify_labelled(labels::SIGN_HEADER, &self.header.digest().0, &self.node_signature).is_ok()
+        self.header.is_signed(key, &self.node_signature)
     }
 }
 

@@ -1,11 +1,13 @@
 //! The block header: all public metadata of a block.
 
-use synod_crypto::{SALT_SIZE, labels, sha256};
+use synod_crypto::{SALT_SIZE, Signature, VerifyingKey, labels, sha256};
 use synod_types::codec::DecodeReason;
 use synod_types::ids::NUMBER_MAX;
 use synod_types::{
     Decode, DecodeError, Decoder, Digest, Encode, Encoder, Epoch, LogIndex, NodeId, Seqno, Time, View, encode_variants,
 };
+
+use crate::chain::block_entry_digest;
 
 /// The header of a block. The node signs its digest, and the chain covers it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -84,6 +86,16 @@ impl BlockHeader {
     /// The digest that identifies the block.
     pub fn digest(&self) -> Digest {
         sha256(&[labels::SIGN_HEADER.as_bytes(), &[0], &self.to_bytes()])
+    }
+
+    /// The digest of the block as a log entry.
+    pub fn entry_digest(&self) -> Digest {
+        block_entry_digest(self.index, self.view, self.digest())
+    }
+
+    /// Whether `signature` is that of the node with this key over the header.
+    pub fn is_signed(&self, key: &VerifyingKey, signature: &Signature) -> bool {
+        key.verify_labelled(labels::SIGN_HEADER, &self.digest().0, signature).is_ok()
     }
 
     /// The last transaction of the block; for a block without transactions, the previous one.

@@ -102,7 +102,17 @@ impl KeyHistory {
 
     /// Whether the slot `node` ever had the key with this digest.
     pub fn had_key(&self, node: NodeId, key: Digest) -> bool {
-        self.nodes.get(&node).into_iter().flatten().any(|known| known.digest() == key)
+        self.keys_of(node).any(|known| known.digest() == key)
+    }
+
+    /// Every slot that ever existed.
+    pub fn slots(&self) -> impl Iterator<Item = NodeId> + '_ {
+        self.nodes.keys().copied()
+    }
+
+    /// The keys that the slot `node` has had, newest first.
+    pub fn keys_of(&self, node: NodeId) -> impl Iterator<Item = &VerifyingKey> {
+        self.nodes.get(&node).into_iter().flatten().rev()
     }
 
     /// Adds new keys. Returns whether the service key is new.
@@ -123,7 +133,7 @@ impl KeyHistory {
 
 impl MaySign for KeyHistory {
     fn node_keys(&self, block: &SealedBlock) -> impl Iterator<Item = &VerifyingKey> {
-        self.nodes.get(&block.header.signer).into_iter().flatten().rev()
+        self.keys_of(block.header.signer)
     }
 
     fn service_keys(&self) -> impl Iterator<Item = &VerifyingKey> {
