@@ -47,6 +47,8 @@ pub enum Purpose {
         /// The connection's `tls-exporter` value (RFC 9266), which prevents relaying the evidence to another connection.
         exporter: [u8; 32],
     },
+    /// To renew a lease. The ledger keeps the evidence.
+    Lease,
 }
 
 impl Binding {
@@ -73,6 +75,7 @@ impl Encode for Binding {
                 1u8.encode(out);
                 out.raw(&exporter);
             }
+            Purpose::Lease => 2u8.encode(out),
         }
         self.network.encode(out);
         self.key.encode(out);
@@ -86,6 +89,7 @@ impl Decode for Binding {
         let purpose = match u8::decode(input)? {
             0 => Purpose::Admission,
             1 => Purpose::Connection { exporter: input.array()? },
+            2 => Purpose::Lease,
             _ => return Err(at.error(DecodeReason::ValueNotAllowed)),
         };
         let network = Digest::decode(input.reading("network"))?;

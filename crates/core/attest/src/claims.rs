@@ -23,6 +23,8 @@ pub struct Claims {
     pub measurements: BTreeMap<&'static str, Vec<u8>>,
     /// The bytes that the node chose.
     pub report_data: ReportData,
+    /// What the platform draws at each launch of an enclave, if it does: `REPORT_ID` on SEV-SNP.
+    pub launch_id: Option<[u8; 32]>,
     /// The signed release that came with the evidence.
     pub release: Option<Release>,
     /// Whether the host may debug the node, which exposes its memory.
@@ -57,6 +59,7 @@ impl Claims {
             code,
             measurements: [].into(),
             report_data: [0; 64],
+            launch_id: None,
             release: None,
             debug: false,
             migratable: false,

@@ -142,6 +142,7 @@ fn claims(verified: &QuoteClaims, body: Body) -> Claims {
         code: body.code,
         measurements: body.measurements,
         report_data: body.report_data,
+        launch_id: None,
         release: None,
         debug: body.debug,
         migratable: body.migratable,

@@ -105,6 +105,7 @@ fn node(owner: &Member) -> NodeEntry {
         public_key: Blob::new(owner.key.verifying_key().to_spki_der()).unwrap(),
         address: Address::new("localhost:7001").unwrap(),
         claims: None,
+        role: synod_governance::NodeRole::Voter,
     }
 }
 

@@ -35,6 +35,11 @@ impl Tables<'_> {
         Ok(node_policy(&self.code()?, &self.releases()?, &tees))
     }
 
+    /// Whether a node with this entry violates the rules for what nodes run.
+    pub fn forbids(&self, node: &NodeEntry) -> Read<bool> {
+        Ok(violation(self.node_policy()?.as_ref(), node).is_some())
+    }
+
     /// Whether members allow platforms by name.
     pub(crate) fn allows_platforms(&self) -> Read<bool> {
         let rules = Platform::ALL.iter().map(|platform| self.tee_rule(*platform)).collect::<Read<Vec<_>>>()?;

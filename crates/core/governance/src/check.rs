@@ -26,13 +26,14 @@ pub(crate) fn check(tables: Tables<'_>) -> Read<Vec<Reason>> {
 ///
 /// A majority of the old nodes must keep its keys, because any minority may be down. With two nodes, both must be up to
 /// decide anything, so one may go. The unchanged nodes must also be a majority of the remaining old slots, since a
-/// node with a new key keeps counting.
+/// node with a new key keeps counting. So does a suspended node. Validators never count.
 pub(crate) fn check_kept(before: &BTreeMap<NodeId, NodeEntry>, after: &BTreeMap<NodeId, NodeEntry>) -> Option<Reason> {
-    let stay = before.iter().filter_map(|(slot, node)| Some((node, after.get(slot)?)));
-    let (count, kept) = stay
-        .fold((0, 0), |(count, kept), (node, now)| (count + 1, kept + usize::from(node.public_key == now.public_key)));
-    let is_enough = (2 * kept > before.len() || (before.len() == 2 && kept == 1)) && 2 * kept > count;
-    (!is_enough).then_some(Reason::TooFewNodesStay { kept, before: before.len() })
+    let voters: Vec<_> = before.iter().filter(|(_, node)| node.role.is_voter()).collect();
+    let stay = voters.iter().filter_map(|(slot, node)| Some((node, after.get(slot)?)));
+    let is_kept = |(node, now): &(&&NodeEntry, &NodeEntry)| node.public_key == now.public_key && !now.is_suspended();
+    let (count, kept, before) = (stay.clone().count(), stay.filter(is_kept).count(), voters.len());
+    let is_enough = (2 * kept > before || (before == 2 && kept == 1)) && 2 * kept > count;
+    (!is_enough).then_some(Reason::TooFewNodesStay { kept, before })
 }
 
 fn check_policies(tables: Tables<'_>, reasons: &mut Vec<Reason>) -> Read<()> {
@@ -60,6 +61,8 @@ fn check_nodes(tables: Tables<'_>, reasons: &mut Vec<Reason>) -> Read<()> {
     let nodes = tables.nodes()?;
     if !(1..=NODES_MAX).contains(&nodes.len()) {
         reasons.push(Reason::NodeCount { count: nodes.len() });
+    } else if !nodes.values().any(NodeEntry::is_active_voter) {
+        reasons.push(Reason::NoVoter);
     }
     for (slot, node) in &nodes {
         if tables.actor(&node.owner)?.is_none() {
@@ -80,6 +83,7 @@ fn check_settings(settings: &Settings, reasons: &mut Vec<Reason>) {
     within("block_delay_us", block_delay_us, 0, BLOCK_DELAY_US_MAX);
     within("blocks_uncommitted_max", blocks_uncommitted_max.into(), 1, BLOCKS_UNCOMMITTED_MAX.into());
     within("state_quota_bytes", settings.state_quota_bytes, 1, STATE_QUOTA_BYTES_MAX);
+    within("sample_percent", settings.sample_percent.into(), 0, 100);
     if let Some(threshold) = settings.share_threshold {
         within("share_threshold", threshold.into(), 1, NODES_MAX as u64);
     }
@@ -114,6 +118,7 @@ mod tests {
             public_key: Blob::new(vec![key]).expect("short"),
             address: Address::new("127.0.0.1:7000").expect("an address"),
             claims: None,
+            role: crate::NodeRole::Voter,
         };
         keys.iter().map(|(slot, key)| (NodeId(*slot), node(*key))).collect()
     }

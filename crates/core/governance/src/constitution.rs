@@ -9,21 +9,21 @@ use synod_types::{ActorId, Digest, NodeId, Seqno, Time};
 use crate::actions::reason::Reason;
 use crate::actions::{
     Action, ActionContext, ActionKind, AddActor, ApproveCode, DenyCode, PolicyKey, Roster, SetAutoVote, SetBlocks,
-    SetEpochs, SetLease, SetPolicy, SetProposalExpiry, SetProposers, SetReleaseRule, SetRestart, SetShareKey,
-    SetShareThreshold, SetStateQuota, SetTeeRule, check_node, violation,
+    SetConsequences, SetEpochs, SetLease, SetPolicy, SetProposalExpiry, SetProposers, SetReleaseRule, SetRestart,
+    SetSample, SetShareKey, SetShareThreshold, SetStateQuota, SetTeeRule, check_node, violation,
 };
 use crate::check::check;
 use crate::context::Env;
 use crate::entries::{
-    AdapterEntry, AdminPart, AuditorEntry, AutoVote, CodeEntry, CodeVerdict, Epochs, Measurement, NetworkEntry,
-    NodeEntry, Platform, Proposers, ReleaseRule, Restart, Role, Rules, ServiceEntry, TeeRule,
+    AdapterEntry, AdminPart, AuditorEntry, AutoVote, CodeEntry, CodeVerdict, Consequences, Epochs, Measurement,
+    NetworkEntry, NodeEntry, Platform, Proposers, ReleaseRule, Restart, Role, Rules, ServiceEntry, TeeRule,
 };
 use crate::format::bounded::Name;
 use crate::limits::ADAPTERS_MAX;
 use crate::policy::Policy;
 use crate::tables::{
-    ADAPTERS, CODE, EPOCHS, EXPIRY, LEASE, NETWORK, NODES, NODES_LAST, POLICIES, PROPOSERS, PublicKeyDer, RESTART,
-    RULES, Read, SERVICE, SHARE_KEYS, SHARE_THRESHOLD, STATE_QUOTA, Tables,
+    ADAPTERS, CODE, CONSEQUENCES, EPOCHS, EXPIRY, LEASE, NETWORK, NODES, NODES_LAST, POLICIES, PROPOSERS, PublicKeyDer,
+    RESTART, RULES, Read, SAMPLE_PERCENT, SERVICE, SHARE_KEYS, SHARE_THRESHOLD, STATE_QUOTA, Tables,
 };
 
 /// The constitution. Fields that are `None` and missing list entries have their documented defaults.
@@ -53,7 +53,7 @@ pub struct Constitution {
     pub rules: Option<Rules>,
     /// How long session keys are used and kept.
     pub epochs: Option<Epochs>,
-    /// How often nodes must reauthenticate, in seconds.
+    /// How long a lease lasts, in seconds.
     pub lease_seconds: Option<u64>,
     /// The default expiry of proposals, in seconds.
     pub proposal_expiry_seconds: Option<u64>,
@@ -63,6 +63,10 @@ pub struct Constitution {
     pub share_threshold: Option<u32>,
     /// What happens after a stop of all nodes.
     pub restart: Option<Restart>,
+    /// How many blocks in a hundred each follower executes again.
+    pub sample_percent: Option<u32>,
+    /// What happens to convicted nodes.
+    pub consequences: Option<Consequences>,
     /// The keys with which actors can open their shares of the network's keys without a node.
     pub share_keys: BTreeMap<ActorId, PublicKeyDer>,
     /// The auditors, who may read parts of the ledger.
@@ -126,6 +130,8 @@ impl Constitution {
             state_quota_bytes: None,
             share_threshold: None,
             restart: None,
+            sample_percent: None,
+            consequences: None,
             share_keys: BTreeMap::new(),
             auditors: Vec::new(),
             service: ServiceEntry::default(),
@@ -206,6 +212,8 @@ impl Constitution {
         constitution.state_quota_bytes = STATE_QUOTA.get(state, &())?;
         constitution.share_threshold = SHARE_THRESHOLD.get(state, &())?;
         constitution.restart = RESTART.get(state, &())?;
+        constitution.sample_percent = SAMPLE_PERCENT.get(state, &())?;
+        constitution.consequences = CONSEQUENCES.get(state, &())?;
         constitution.share_keys = SHARE_KEYS.range(state, ..).collect::<Read<_>>()?;
         constitution.auditors = tables.auditors()?.into_values().collect();
         constitution.service = tables.service()?;
@@ -227,10 +235,16 @@ impl Constitution {
         Ok(Self { code, releases: tables.releases()?, tees, ..self })
     }
 
-    /// The actors that hold a share of the network's keys: the owners of nodes, in the order of their first slots.
+    /// The actors that hold a share of the network's keys: the owners of nodes that are not suspended, in the order of
+    /// their first slots.
     pub fn share_holders(&self) -> Vec<ActorId> {
         let mut seen = BTreeSet::new();
-        self.nodes.values().map(|node| node.owner).filter(|owner| seen.insert(*owner)).collect()
+        self.nodes
+            .values()
+            .filter(|node| !node.is_suspended())
+            .map(|node| node.owner)
+            .filter(|owner| seen.insert(*owner))
+            .collect()
     }
 
     /// The id of the actor of this name.
@@ -372,6 +386,8 @@ impl Constitution {
             self.state_quota_bytes.map(|bytes| Action::SetStateQuota(SetStateQuota { bytes: Some(bytes) })),
             self.share_threshold.map(|holders| Action::SetShareThreshold(SetShareThreshold { holders: Some(holders) })),
             self.restart.map(|value| Action::SetRestart(SetRestart { value: Some(value) })),
+            self.sample_percent.map(|percent| Action::SetSample(SetSample { percent: Some(percent) })),
+            self.consequences.map(|value| Action::SetConsequences(SetConsequences { value: Some(value) })),
         ];
         actions.iter().flatten().try_for_each(|action| genesis.act(Location::Whole, action))
     }

@@ -2,9 +2,10 @@
 //!
 //! Events are not stored. Executing the request again produces the same events.
 
+use synod_misbehaviour::Offence;
 use synod_types::{ActorId, Digest, NodeId, Seqno};
 
-use crate::entries::{Decision, Source};
+use crate::entries::{Consequence, Decision, Source};
 use crate::proposals::tally::Choice;
 use crate::tables::ProposalId;
 
@@ -64,6 +65,29 @@ pub enum Event {
     Paused {
         /// The last transaction before the pause.
         after: Seqno,
+    },
+    /// A proof of misbehaviour was recorded.
+    Convicted {
+        /// The culprit.
+        node: NodeId,
+        /// What it did.
+        offence: Offence,
+        /// What happens to it.
+        consequence: Consequence,
+        /// The digest of the proof.
+        proof: Digest,
+    },
+    /// The service has a new key, because a convicted node knows the previous one.
+    ServiceKeyReplaced,
+    /// A node has renewed its lease.
+    LeaseRenewed {
+        /// The node.
+        node: NodeId,
+    },
+    /// A node has not renewed its lease, and is suspended.
+    LeaseEnded {
+        /// The node.
+        node: NodeId,
     },
     /// A member registered a standing rule.
     RuleSet {

@@ -13,10 +13,12 @@ use synod_kv::{State, Tx, WriteSet};
 use synod_types::Seqno;
 
 use crate::context::{Env, Work};
+use crate::conviction::{convict, rotate_service_key};
 use crate::entries::{CrlEntry, Pause, Restart, Status};
 use crate::event::Event;
 use crate::format::bounded::Blob;
 use crate::identity::{Caller, check_crl};
+use crate::lease;
 use crate::limits::CRL_BYTES_MAX;
 use crate::proposals::ballot::{vote, withdraw};
 use crate::proposals::decide::{close_expired, status_of};
@@ -58,6 +60,10 @@ pub fn execute(state: &State, env: &Env, caller: &Caller, request: &Request) -> 
         Request::CloseExpired => None,
         Request::Recover(approvals) => done(recover(&mut work, approvals))?,
         Request::Pause => done(pause(&mut work))?,
+        Request::Convict(proof) => convict(&mut work, caller.actor, proof)?,
+        Request::RotateServiceKey => done(rotate_service_key(&mut work))?,
+        Request::AdvanceLease(node) => done(lease::advance(&mut work, *node))?,
+        Request::RenewLease(renewal) => done(lease::renew(&mut work, renewal))?,
     };
     let status = match proposal {
         Some(id) => Some(status_of(&work, id)?),

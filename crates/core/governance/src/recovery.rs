@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use synod_types::{ActorId, Digest, NodeId};
 
-use crate::actions::reason::ActionReason;
+use crate::actions::reason::{ActionReason, Reason};
 use crate::actions::{Action, ActionContext, ActionHandler, ActionKind, AddNode, RemoveNode, Roster};
 use crate::context::{Work, opened};
 use crate::entries::ServiceEntry;
@@ -64,6 +64,7 @@ pub(crate) fn recover(work: &mut Work<'_>, approvals: &[Statement]) -> Result<()
     let (kind, roster) = (ActionKind::AddNode, Roster::default());
     let context = ActionContext { tables: Tables(&work.tx), env: work.env, kind, roster: &roster };
     recovery.node.check(&context, &mut reasons)?;
+    reasons.extend((!recovery.node.role.is_voter()).then_some(Reason::NoVoter));
     if !reasons.is_empty() {
         let reasons = reasons.into_iter().map(|reason| ActionReason { action: None, reason }).collect();
         return Err(Refused::Actions { reasons });

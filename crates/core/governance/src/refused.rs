@@ -1,7 +1,8 @@
 //! Reasons for refusing a request. Each has a stable code, a text and a hint.
 
 use synod_kv::EntryRefused;
-use synod_types::ActorId;
+use synod_misbehaviour::ProofRefused;
+use synod_types::{ActorId, NodeId};
 
 use crate::actions::ActionKind;
 use crate::entries::Status;
@@ -189,6 +190,53 @@ coded! {
         /// A leader pauses a network whose members did not ask for that.
         #[error("the constitution asks for no vote after a stop of all nodes")]
         RestartIsAutomatic => "members can ask for one with the action set_restart",
+        /// The proof of misbehaviour proves nothing.
+        #[error("the proof is refused: {why}")]
+        Proof {
+            /// The reason.
+            why: ProofRefused,
+        } => "check it with `synod verify proof`",
+        /// The node is not listed with this key, or is suspended.
+        #[error("node {node} is not listed with this key")]
+        NotANode {
+            /// Its slot.
+            node: NodeId,
+        } => "no action is needed",
+        /// A conviction covers the offence.
+        #[error("node {node} is already convicted of this")]
+        AlreadyConvicted {
+            /// Its slot.
+            node: NodeId,
+        } => "no action is needed",
+        /// Most voters have not confirmed that the block is invalid.
+        #[error("too few voters have found a block of node {node} invalid")]
+        TooFewFindings {
+            /// Its slot.
+            node: NodeId,
+        } => "check the proof with `synod verify proof`, and propose to remove the node if it holds",
+        /// A node's request comes too early, or twice.
+        #[error("this step is not due")]
+        NotDue => "no action is needed",
+        /// The network needs the node.
+        #[error("no quorum would remain without node {node}")]
+        NoQuorumWithout {
+            /// Its slot.
+            node: NodeId,
+        } => "give suspended nodes new keys, or add nodes",
+        /// The evidence for a lease is not accepted.
+        #[error("the evidence of node {node} is not accepted: {why}")]
+        RenewalEvidence {
+            /// Its slot.
+            node: NodeId,
+            /// The reason.
+            why: String,
+        } => "run an approved build on an allowed platform",
+        /// The same enclave has renewed the lease before.
+        #[error("the enclave of node {node} was not started again since its last renewal")]
+        NotRestarted {
+            /// Its slot.
+            node: NodeId,
+        } => "restart the node, with its virtual machine if it has one",
         /// The tables were written by another version.
         #[error("the governance table {map} cannot be read")]
         Unreadable {

@@ -1,7 +1,11 @@
 //! The requests of actors.
 
+use synod_types::NodeId;
+
+use crate::entries::EncodedProof;
 use crate::format::bounded::{Blob, List};
 use crate::format::macros::tagged;
+use crate::lease::Renewal;
 use crate::limits::{APPROVALS_MAX, CRL_BYTES_MAX, STATEMENT_BYTES_MAX};
 
 /// A signed statement, see [`crate::statement`].
@@ -28,10 +32,23 @@ tagged! {
         7 => Recover(List<Statement, APPROVALS_MAX>),
         /// Pauses the network after a stop of all nodes. Only a leader makes this request, in the name of its owner.
         8 => Pause,
+        /// Convicts a node. Only nodes make this request and the following ones, in the name of their owners.
+        9 => Convict(EncodedProof),
+        /// Replaces the service key after a conviction.
+        10 => RotateServiceKey,
+        /// Takes the next step of a node's lease: begins it, challenges the node, or suspends the node.
+        11 => AdvanceLease(NodeId),
+        /// Renews a node's lease.
+        12 => RenewLease(Renewal),
     }
 }
 
 impl Request {
+    /// Whether only nodes may make this request.
+    pub const fn is_for_nodes(&self) -> bool {
+        matches!(self, Self::Convict(_) | Self::RotateServiceKey | Self::AdvanceLease(_) | Self::RenewLease(_))
+    }
+
     /// Whether an encoded request is a [`Request::Revoke`].
     pub fn is_revocation(encoded: &[u8]) -> bool {
         encoded.first() == Some(&REVOKE)

@@ -10,9 +10,9 @@ use synod_types::{ActorId, Digest, NodeId, Seqno, Time};
 
 use crate::actions::{ActionKind, PolicyKey};
 use crate::entries::{
-    ActorEntry, AdapterEntry, AuditorEntry, AutoVote, BallotRecord, CodeEntry, CrlEntry, Decision, Epochs, Measurement,
-    NetworkEntry, NodeEntry, Pause, Platform, Proposal, Proposers, ReleaseRule, Restart, Role, RuleRecord, Rules,
-    ServiceEntry, Settings, Status, TeeRule,
+    ActorEntry, AdapterEntry, AuditorEntry, AutoVote, BallotRecord, CodeEntry, Consequences, Conviction, CrlEntry,
+    Decision, Epochs, Lease, Measurement, NetworkEntry, NodeEntry, Pause, Platform, Proposal, Proposers, ReleaseRule,
+    Restart, Role, RuleRecord, Rules, ServiceEntry, Settings, Status, TeeRule,
 };
 use crate::format::bounded::{Blob, List, Name};
 use crate::format::macros::record;
@@ -54,6 +54,13 @@ pub(crate) const RESTART: Map<(), Restart> = Map::from_static("gov.restart");
 /// Empty unless the network is paused.
 pub(crate) const PAUSE: Map<(), Pause> = Map::from_static("gov.pause");
 pub(crate) const SERVICE: Map<(), ServiceEntry> = Map::from_static("gov.service");
+pub(crate) const SAMPLE_PERCENT: Map<(), u32> = Map::from_static("gov.sample_percent");
+pub(crate) const CONSEQUENCES: Map<(), Consequences> = Map::from_static("gov.consequences");
+/// By node and kind of offence.
+pub(crate) const CONVICTIONS: Map<(NodeId, u8), Conviction> = Map::from_static("gov.convictions");
+/// Empty unless a convicted node knows the service key.
+pub(crate) const ROTATION_DUE: Map<(), Mark> = Map::from_static("gov.rotation_due");
+pub(crate) const LEASES: Map<NodeId, Lease> = Map::from_static("gov.leases");
 pub(crate) const POLICIES: Map<PolicyKey, Policy> = Map::from_static("gov.policies");
 pub(crate) const PROPOSERS: Map<ActionKind, Proposers> = Map::from_static("gov.proposers");
 pub(crate) const AUTO_VOTES: Map<ActionKind, AutoVote> = Map::from_static("gov.auto_votes");
@@ -238,6 +245,8 @@ impl<'s> Tables<'s> {
             state_quota_bytes: STATE_QUOTA.get(self.0, &())?.unwrap_or(STATE_QUOTA_BYTES),
             share_threshold: SHARE_THRESHOLD.get(self.0, &())?,
             restart: RESTART.get(self.0, &())?.unwrap_or_default(),
+            sample_percent: SAMPLE_PERCENT.get(self.0, &())?.unwrap_or(0),
+            consequences: CONSEQUENCES.get(self.0, &())?.unwrap_or_default(),
         })
     }
 

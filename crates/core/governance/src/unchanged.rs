@@ -5,7 +5,9 @@
 
 use synod_kv::State;
 
-use crate::tables::{ACTORS, ADAPTERS, AUDITORS, CODE, NODES, RELEASES, REVOKED, SHARE_KEYS, SHARE_THRESHOLD, TEES};
+use crate::tables::{
+    ACTORS, ADAPTERS, AUDITORS, CODE, CONVICTIONS, NODES, RELEASES, REVOKED, SHARE_KEYS, SHARE_THRESHOLD, TEES,
+};
 
 /// Compares two states, one derived from the other.
 ///
@@ -59,6 +61,11 @@ impl<'s> UnchangedTables<'s> {
     /// Whether the rules for what nodes run are unchanged: see [`crate::Tables::node_policy`].
     pub fn node_policy(self) -> bool {
         [CODE.name(), RELEASES.name(), TEES.name()].into_iter().all(|name| self.0.shares(self.1, name))
+    }
+
+    /// Whether the convictions are unchanged.
+    pub fn convictions(self) -> bool {
+        self.0.shares(self.1, CONVICTIONS.name())
     }
 
     /// Whether the adapters and their settings are unchanged.

@@ -136,6 +136,7 @@ fn claims(report: &Report, vcek: &Vcek) -> Claims {
         code: CodeId::new(Platform::SevSnp, &[&report.measurement]),
         measurements: BTreeMap::from([("MEASUREMENT", report.measurement.to_vec())]),
         report_data: report.report_data,
+        launch_id: Some(report.report_id),
         release: None,
         debug: report.policy >> 19 & 1 == 1,
         migratable: report.policy >> 18 & 1 == 1,

@@ -19,6 +19,8 @@ pub(super) struct Report {
     pub key_info: u32,
     pub report_data: [u8; 64],
     pub measurement: [u8; 48],
+    /// Drawn by the firmware at each launch of a guest.
+    pub report_id: [u8; 32],
     pub reported_tcb: [u8; 8],
     /// Family and model of the processor; zero before version 3.
     pub cpuid: [u8; 2],
@@ -46,7 +48,9 @@ impl Report {
         input.raw(4)?;
         let report_data = input.array()?;
         let measurement = input.array()?;
-        input.raw(192)?; // HOST_DATA, ID_KEY_DIGEST, AUTHOR_KEY_DIGEST, REPORT_ID, REPORT_ID_MA
+        input.raw(128)?; // HOST_DATA, ID_KEY_DIGEST, AUTHOR_KEY_DIGEST
+        let report_id = input.array()?;
+        input.raw(32)?; // REPORT_ID_MA
         let reported_tcb = input.array()?;
         let cpuid = input.array()?;
         input.raw(22)?;
@@ -65,6 +69,7 @@ impl Report {
             key_info,
             report_data,
             measurement,
+            report_id,
             reported_tcb,
             cpuid,
             chip_id,

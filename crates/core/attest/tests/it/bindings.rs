@@ -33,7 +33,7 @@ fn truncated_and_longer_encodings_are_refused() {
             assert!(Binding::from_bytes(&bytes[..end]).is_err(), "{end}");
         }
         assert!(Binding::from_bytes(&[&bytes[..], &[0]].concat()).is_err());
-        assert!(Binding::from_bytes(&[&[2], &bytes[1..]].concat()).is_err());
+        assert!(Binding::from_bytes(&[&[3], &bytes[1..]].concat()).is_err());
     }
 }
 

@@ -22,6 +22,7 @@ fn claims() -> Claims {
         chip: vec![7; 64],
         operator: None,
         valid_until: Time(0),
+        launch_id: None,
     }
 }
 

@@ -9,7 +9,7 @@ use super::{ActionContext, ActionHandler, ActionKind};
 use crate::actions::reason::Reason;
 use crate::admission::Admission;
 use crate::context::Env;
-use crate::entries::{Address, NodeClaims, NodeEntry};
+use crate::entries::{Address, NodeClaims, NodeEntry, NodeRole};
 use crate::format::bounded::{Blob, Name};
 use crate::format::macros::record;
 use crate::limits::{EVIDENCE_BYTES_MAX, PUBLIC_KEY_BYTES_MAX};
@@ -27,6 +27,9 @@ record! {
         pub public_key: Blob<PUBLIC_KEY_BYTES_MAX>,
         /// The node's address.
         pub address: Address,
+        /// Its role.
+        #[serde(default, skip_serializing_if = "NodeRole::is_voter")]
+        pub role: NodeRole,
         /// Evidence of what the node runs, signed with its key: see [`Admission::sign`].
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub evidence: Option<Blob<EVIDENCE_BYTES_MAX>>,
@@ -47,8 +50,8 @@ impl AddNode {
     }
 
     fn entry_with(&self, claims: Option<NodeClaims>) -> NodeEntry {
-        let Self { name, owner, public_key, address, .. } = self.clone();
-        NodeEntry { name, owner, public_key, address, claims }
+        let Self { name, owner, public_key, address, role, .. } = self.clone();
+        NodeEntry { name, owner, public_key, address, role, claims }
     }
 }
 
@@ -97,7 +100,8 @@ impl ActionHandler for AddNode {
     }
 
     fn summary(&self, _kind: ActionKind) -> String {
-        format!("add node {:?} of {} at {}", self.name.as_str(), self.owner, self.address)
+        let what = if self.role.is_voter() { "node" } else { "validator" };
+        format!("add {what} {:?} of {} at {}", self.name.as_str(), self.owner, self.address)
     }
 
     fn subject(&self, _tables: Tables<'_>) -> Read<Subject> {
@@ -133,7 +137,7 @@ pub(crate) fn check_node(
         if other.name == node.name {
             reasons.push(Reason::NameTaken { name: node.name.clone() });
         }
-        if other.public_key == node.public_key {
+        if other.public_key == node.public_key && !node.is_suspended() {
             reasons.push(Reason::NodeTaken { node: id, what: "key" });
         }
         if other.address == node.address {

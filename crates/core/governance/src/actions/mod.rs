@@ -45,7 +45,10 @@ pub use set_policy::SetPolicy;
 pub use set_proposers::SetProposers;
 pub use set_share_key::SetShareKey;
 pub use set_tee_rule::SetTeeRule;
-pub use settings::{SetBlocks, SetEpochs, SetLease, SetProposalExpiry, SetRestart, SetShareThreshold, SetStateQuota};
+pub use settings::{
+    SetBlocks, SetConsequences, SetEpochs, SetLease, SetProposalExpiry, SetRestart, SetSample, SetShareThreshold,
+    SetStateQuota,
+};
 
 use synod_kv::{KeyBuffer, KeyCodec, Tx};
 use synod_types::codec::DecodeReason;
@@ -232,7 +235,7 @@ registry! {
     17 => SetAutoVote(SetAutoVote), "set_auto_vote", "Sets the limits of automatic votes; without a value, there are no automatic votes.";
     18 => SetBlocks(SetBlocks), "set_blocks", "Sets the rules for blocks; without a value, the default applies.";
     19 => SetEpochs(SetEpochs), "set_epochs", "Sets how long session keys are used and kept; without a value, the default applies.";
-    22 => SetLease(SetLease), "set_lease", "Sets how often nodes must reauthenticate; without a value, never.";
+    22 => SetLease(SetLease), "set_lease", "Sets how often nodes must restart and prove what they run; without a value, never.";
     23 => SetProposalExpiry(SetProposalExpiry), "set_proposal_expiry", "Sets how long proposals stay open; without a value, until they are decided.";
     24 => SetAdapter(SetAdapter), "set_adapter", "Changes an adapter's settings.";
     25 => GrantAuditor(GrantAuditor), "grant_auditor", "Grants an auditor read access to a part of the ledger.";
@@ -244,6 +247,8 @@ registry! {
     31 => SetShareThreshold(SetShareThreshold), "set_share_threshold", "Sets how many share holders restore the network's keys; without a value, more than half.";
     32 => SetRestart(SetRestart), "set_restart", "Sets whether members vote after a stop of all nodes; without a value, they do not.";
     33 => ResumeNetwork(ResumeNetwork), "resume_network", "Lets the network serve applications again after a stop of all nodes.";
+    34 => SetSample(SetSample), "set_sample", "Sets the percentage of blocks that followers execute again; without a value, none.";
+    35 => SetConsequences(SetConsequences), "set_consequences", "Sets what happens to convicted nodes; without a value, the default applies.";
 }
 
 impl ActionKind {

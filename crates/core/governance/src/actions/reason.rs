@@ -108,6 +108,9 @@ coded! {
             /// The number of nodes.
             count: usize,
         } => "add or remove nodes in the same proposal",
+        /// All nodes would be validators, or suspended.
+        #[error("no node would vote")]
+        NoVoter => "add a node without the role validator",
         /// The unchanged nodes could not continue without the new ones.
         #[error("only {kept} of {before} nodes would keep their keys: too few to continue if no new node starts")]
         TooFewNodesStay {

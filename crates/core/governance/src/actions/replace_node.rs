@@ -82,6 +82,7 @@ impl ReplaceNode {
             owner: self.owner.map_or(old.owner, |owner| owner.0),
             public_key: self.public_key.clone().unwrap_or_else(|| old.public_key.clone()),
             address: self.address.clone().unwrap_or_else(|| old.address.clone()),
+            role: old.role,
             claims: old.claims.clone().filter(|_| !is_new_key),
         }
     }

@@ -6,9 +6,11 @@ use super::{ActionContext, ActionHandler, ActionKind};
 use crate::actions::reason::Reason;
 use crate::context::Env;
 use crate::document::short;
-use crate::entries::{Epochs, Restart, Rules};
+use crate::entries::{Consequences, Epochs, Restart, Rules};
 use crate::format::macros::record;
-use crate::tables::{EPOCHS, EXPIRY, LEASE, RESTART, RULES, Read, SHARE_THRESHOLD, STATE_QUOTA};
+use crate::tables::{
+    CONSEQUENCES, EPOCHS, EXPIRY, LEASE, RESTART, RULES, Read, SAMPLE_PERCENT, SHARE_THRESHOLD, STATE_QUOTA,
+};
 
 /// Declares an action that sets or removes the only entry of a map, with its summary in both cases.
 macro_rules! setting {
@@ -62,7 +64,7 @@ setting! {
 }
 
 setting! {
-    /// Sets how often nodes must reauthenticate. Without seconds, never.
+    /// Sets how long a lease lasts: each node restarts and proves what it runs within this time. Without seconds, never.
     SetLease { seconds: u64 } in LEASE,
     |seconds| format!("set nodes' lease: {seconds} s"),
     "set nodes' lease: none (the default)"
@@ -94,4 +96,18 @@ setting! {
     SetRestart { value: Restart } in RESTART,
     |restart| format!("set the restart after a stop of all nodes: {}", short(restart)),
     "set the restart after a stop of all nodes to the default: automatic"
+}
+
+setting! {
+    /// Sets how many blocks in a hundred each follower executes again before it acknowledges them. Without a number, none.
+    SetSample { percent: u32 } in SAMPLE_PERCENT,
+    |percent| format!("let followers execute {percent} % of the blocks again"),
+    "let followers execute no blocks again (the default)"
+}
+
+setting! {
+    /// Sets what happens to convicted nodes. Without a value, the default applies.
+    SetConsequences { value: Consequences } in CONSEQUENCES,
+    |consequences| format!("set the consequences of misbehaviour: {}", short(consequences)),
+    "set the consequences of misbehaviour to the default"
 }

@@ -90,7 +90,9 @@ fn facts(constitution: &Constitution) -> BTreeMap<String, String> {
             format!(", code {} on platform {}", claims.code.to_hex(), short(&claims.platform))
         });
         let name = node.name.as_str();
-        add(format!("node {slot}"), format!("{name:?} of {owner} at {}, key {key}{claims}", node.address));
+        let role = if node.role.is_voter() { "" } else { "validator " };
+        let key = if node.is_suspended() { "suspended".into() } else { format!("key {key}") };
+        add(format!("node {slot}"), format!("{role}{name:?} of {owner} at {}, {key}{claims}", node.address));
     }
     for adapter in &constitution.adapters {
         let digest = synod_crypto::sha256(&[&adapter.settings]);
@@ -132,6 +134,8 @@ fn facts(constitution: &Constitution) -> BTreeMap<String, String> {
     setting("actors' quota of state", constitution.state_quota_bytes.map(|bytes| format!("{bytes} bytes")));
     setting("share threshold", constitution.share_threshold.map(|holders| holders.to_string()));
     setting("restart", constitution.restart.map(|value| short(&value)));
+    setting("sample of blocks", constitution.sample_percent.map(|percent| format!("{percent} %")));
+    setting("consequences of misbehaviour", constitution.consequences.map(|value| short(&value)));
     let key = match constitution.service.rotations {
         0 => "key 1".to_owned(),
         count => format!("key {}, which replaces key {count}", count.saturating_add(1)),

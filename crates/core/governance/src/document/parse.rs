@@ -14,9 +14,9 @@ use crate::actions::reason::Reason;
 use crate::actions::{ActionKind, AddActor, AddNode, PolicyKey};
 use crate::constitution::{Constitution, ConstitutionError, Location};
 use crate::entries::{
-    AdapterEntry, Address, AdminPart, AuditorEntry, AutoVote, CertificateDer, CodeEntry, CodeVerdict, Epochs,
-    Measurement, NodeClaims, NodeEntry, Pins, Platform, Proposers, ReleaseRule, Restart, Role, Rules, ServiceEntry,
-    TcbComponent, TcbStatus, TeeRule,
+    AdapterEntry, Address, AdminPart, AuditorEntry, AutoVote, CertificateDer, CodeEntry, CodeVerdict, Consequences,
+    Epochs, Measurement, NodeClaims, NodeEntry, NodeRole, Pins, Platform, Proposers, ReleaseRule, Restart, Role, Rules,
+    ServiceEntry, TcbComponent, TcbStatus, TeeRule,
 };
 use crate::format::bounded::{Blob, List, Name};
 use crate::limits::{LIST_MAX, PUBLIC_KEY_BYTES_MAX, TCB_COMPONENTS_MAX};
@@ -107,6 +107,8 @@ struct ParsedNode {
     /// Omitted in a founding document.
     public_key: Option<Spanned<Blob<PUBLIC_KEY_BYTES_MAX>>>,
     address: Address,
+    #[serde(default)]
+    role: NodeRole,
     claims: Option<NodeClaims>,
 }
 
@@ -144,6 +146,8 @@ struct ParsedSettings {
     state_quota_bytes: Option<u64>,
     share_threshold: Option<u32>,
     restart: Option<Restart>,
+    sample_percent: Option<u32>,
+    consequences: Option<Consequences>,
 }
 
 impl Document {
@@ -204,11 +208,11 @@ impl Document {
     /// The entry of a founder's node. What it runs is recorded if its evidence proves it at the time `now`.
     pub fn admitted(&self, node: AddNode, now: Time) -> NodeEntry {
         let admission = node.admission();
-        let AddNode { name, owner, public_key, address, evidence } = node;
+        let AddNode { name, owner, public_key, address, role, evidence } = node;
         let roots = Roots::production(self.constitution.operators(owner));
         let verify = |evidence: &[u8]| NodeClaims::verify(&admission, evidence, &public_key, now, &roots).ok();
         let claims = evidence.and_then(|evidence| verify(&evidence));
-        NodeEntry { name, owner, public_key, address, claims }
+        NodeEntry { name, owner, public_key, address, role, claims }
     }
 
     /// An error in the document as a whole.
@@ -277,6 +281,8 @@ impl Reader<'_> {
         constitution.state_quota_bytes = settings.state_quota_bytes;
         constitution.share_threshold = settings.share_threshold;
         constitution.restart = settings.restart;
+        constitution.sample_percent = settings.sample_percent;
+        constitution.consequences = settings.consequences;
         constitution.service = parsed.service;
         for (name, key) in parsed.share_keys {
             let at = name.span().start;
@@ -311,13 +317,13 @@ impl Reader<'_> {
 
     fn node(&mut self, node: Spanned<ParsedNode>) {
         let at = node.span().start;
-        let ParsedNode { slot, name, owner, public_key, address, claims } = node.into_inner();
+        let ParsedNode { slot, name, owner, public_key, address, role, claims } = node.into_inner();
         let Some(owner_id) = self.id_of(owner.get_ref()) else {
             let reason = format!("there is no actor {:?}", owner.get_ref());
             return self.refuse(owner.span().start, reason);
         };
         let Some(public_key) = self.public_key(at, NodeId(slot), public_key) else { return };
-        let entry = NodeEntry { name, owner: owner_id, public_key, address, claims };
+        let entry = NodeEntry { name, owner: owner_id, public_key, address, role, claims };
         if self.document.places.insert(Location::Node(NodeId(slot)), at).is_some() {
             self.refuse(at, format!("the slot {slot} is taken"));
         }

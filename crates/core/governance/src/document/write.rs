@@ -9,7 +9,7 @@ use synod_types::ActorId;
 use super::policy::NamedPolicy;
 use crate::actions::{ActionKind, PolicyKey};
 use crate::constitution::Constitution;
-use crate::entries::{Epochs, Pins, Role, Rules, ServiceEntry};
+use crate::entries::{Consequences, Epochs, Pins, Role, Rules, ServiceEntry};
 use crate::limits::STATE_QUOTA_BYTES;
 
 /// Writes the document of `constitution`. [`super::Document::parse`] reads it back.
@@ -66,7 +66,7 @@ impl Writer<'_> {
     }
 
     fn nodes(&mut self, constitution: &Constitution) {
-        self.heading("The validating nodes. Slots are never reused.");
+        self.heading("The nodes. Slots are never reused. With role = \"validator\", a node checks every block and does not vote.");
         for (slot, node) in &constitution.nodes {
             self.section("[node]");
             self.key("slot", &slot.0);
@@ -74,6 +74,12 @@ impl Writer<'_> {
             let owner = self.names.get(&node.owner).map_or_else(|| node.owner.to_hex(), ToString::to_string);
             self.key("owner", &owner);
             self.key("address", &node.address);
+            self.key_if("role", Some(&node.role).filter(|role| !role.is_voter()));
+            if node.is_suspended() {
+                self.comment(
+                    "Suspended: the private key is unknown. The action replace_node gives the node a new key.",
+                );
+            }
             self.key("public_key", &node.public_key);
             self.key_if("claims", node.claims.as_ref());
         }
@@ -161,7 +167,7 @@ impl Writer<'_> {
         self.key_if("blocks", constitution.rules.as_ref());
         self.comment(&format!("epochs = {}", value(&Epochs::default())));
         self.key_if("epochs", constitution.epochs.as_ref());
-        self.comment("lease_seconds: none, nodes never reauthenticate (recorded: this version ends no lease)");
+        self.comment("lease_seconds: none (otherwise each node restarts and proves what it runs within this time)");
         self.key_if("lease_seconds", constitution.lease_seconds.as_ref());
         self.comment("proposal_expiry_seconds: none, members can vote at any time");
         self.key_if("proposal_expiry_seconds", constitution.proposal_expiry_seconds.as_ref());
@@ -173,6 +179,10 @@ impl Writer<'_> {
         self.key_if("share_threshold", constitution.share_threshold.as_ref());
         self.comment("restart = \"automatic\" (\"vote\": after a stop of all nodes, applications wait for a vote)");
         self.key_if("restart", constitution.restart.as_ref());
+        self.comment("sample_percent = 0 (the blocks that each follower executes again before it acknowledges them)");
+        self.key_if("sample_percent", constitution.sample_percent.as_ref());
+        self.comment(&format!("consequences = {} (or \"suspend\")", value(&Consequences::default())));
+        self.key_if("consequences", constitution.consequences.as_ref());
     }
 
     fn rest(&mut self, constitution: &Constitution) {

@@ -1,5 +1,6 @@
 //! The entries of the governance tables.
 
+mod accountability;
 mod actor;
 mod code;
 mod node;
@@ -7,11 +8,12 @@ mod proposal;
 mod settings;
 mod standing;
 
+pub use accountability::{Challenge, Consequence, Consequences, Conviction, EncodedProof, Lease};
 pub use actor::{ActorEntry, AuditorEntry, CertificateDer, CrlEntry, Part, Pins, Role};
 pub use code::{
     CodeEntry, CodeVerdict, Measurement, NodeClaims, ReleaseClaim, ReleaseRule, TcbComponent, TcbVersion, TeeRule,
 };
-pub use node::{Address, AddressRefused, NodeEntry};
+pub use node::{Address, AddressRefused, NodeEntry, NodeRole, suspended_key};
 pub use proposal::{BallotRecord, Count, Decision, Outline, PolicyCount, Proposal, Source, Status};
 pub use settings::{
     AdapterEntry, AdminPart, Epochs, NetworkEntry, Pause, Proposers, Restart, Rules, ServiceEntry, Settings,

@@ -4,12 +4,13 @@
 use core::net::IpAddr;
 use std::fmt;
 
+use synod_crypto::{VerifyingKey, sha256};
 use synod_types::codec::DecodeReason;
-use synod_types::{ActorId, Decode, DecodeError, Decoder, Encode, Encoder};
+use synod_types::{ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder};
 
 use crate::entries::NodeClaims;
 use crate::format::bounded::{Blob, Name};
-use crate::format::macros::record;
+use crate::format::macros::{record, tagged};
 use crate::limits::PUBLIC_KEY_BYTES_MAX;
 
 record! {
@@ -23,10 +24,57 @@ record! {
         pub public_key: Blob<PUBLIC_KEY_BYTES_MAX>,
         /// The node's address.
         pub address: Address,
+        /// Its role, which never changes.
+        #[serde(default, skip_serializing_if = "NodeRole::is_voter")]
+        pub role: NodeRole,
         /// What the node ran when members admitted it, as its evidence proved.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub claims: Option<NodeClaims>,
     }
+}
+
+tagged! {
+    /// The part that a node takes in consensus.
+    #[derive(Copy, Default)]
+    pub enum NodeRole {
+        /// Counts in quorums, and may lead.
+        #[default]
+        0 => Voter,
+        /// Executes every block again. It never votes, and counts in no quorum.
+        1 => Validator,
+    }
+}
+
+impl NodeRole {
+    /// Whether this is [`Self::Voter`].
+    pub fn is_voter(&self) -> bool {
+        *self == Self::Voter
+    }
+}
+
+impl NodeEntry {
+    /// Whether the slot has no usable key. Its node gets no session keys and counts as offline, until members give it a new key.
+    pub fn is_suspended(&self) -> bool {
+        self.public_key[..] == suspended_key().to_spki_der()
+    }
+
+    /// Whether the node can contribute to a quorum.
+    pub fn is_active_voter(&self) -> bool {
+        self.role.is_voter() && !self.is_suspended()
+    }
+
+    /// This entry after a suspension.
+    pub(crate) fn suspended(self) -> Self {
+        Self { public_key: Blob::new(suspended_key().to_spki_der()).expect("a key on P-256 fits"), ..self }
+    }
+}
+
+/// The key of suspended nodes. Its x-coordinate is SHA-256 of "synod suspended node", so its private key is unknown. Code that
+/// knows nothing of suspensions therefore refuses the node too.
+pub fn suspended_key() -> VerifyingKey {
+    const Y: &str = "76a2eba0f4ed5cf5c6af8c6b298f677da80ac89b42c32a36763f4c1e1429323a";
+    let (x, y) = (sha256(&[b"synod suspended node"]), Digest::from_hex(Y).expect("64 digits"));
+    VerifyingKey::from_point(&[&[4][..], &x.0, &y.0].concat()).expect("the point is on the curve")
 }
 
 /// A node's address: `name:port` or `address:port`, such as `vn1.example.org:7001`, `10.0.0.7:7001`, `[::1]:7001`.

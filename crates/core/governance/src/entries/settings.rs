@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use synod_types::Digest;
 
+use crate::entries::Consequences;
 use crate::format::bounded::{Name, TextBlob};
 use crate::format::macros::{record, tagged};
 use crate::limits::ADAPTER_SETTINGS_BYTES_MAX;
@@ -139,7 +140,7 @@ pub struct Settings {
     pub rules: Rules,
     /// How long session keys are used and kept.
     pub epochs: Epochs,
-    /// How often nodes must reauthenticate, in seconds; `None` for never.
+    /// How long a lease lasts, in seconds; `None` if nodes need none.
     pub lease_seconds: Option<u64>,
     /// The default expiry of proposals, in seconds; `None` for no expiry.
     pub proposal_expiry_seconds: Option<u64>,
@@ -149,6 +150,10 @@ pub struct Settings {
     pub share_threshold: Option<u32>,
     /// What happens after a stop of all nodes.
     pub restart: Restart,
+    /// How many blocks in a hundred each follower executes again before it acknowledges them.
+    pub sample_percent: u32,
+    /// What happens to convicted nodes.
+    pub consequences: Consequences,
 }
 
 /// How many of `holders` share holders restore the network's keys under this [`Settings::share_threshold`]. While there are fewer

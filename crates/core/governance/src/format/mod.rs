@@ -73,12 +73,20 @@ mod tests {
                 advisories: List::new(vec![name("x")]).unwrap(),
                 release: Some(ReleaseClaim { issuer: name("did"), feed: name("p"), svn: 3 }),
             }),
+            role: crate::NodeRole::Voter,
         }
     }
 
     fn add_node() -> AddNode {
         let NodeEntry { name, owner, public_key, address, .. } = node();
-        AddNode { name, owner, public_key, address, evidence: Some(Blob::new(&b"evidence"[..]).unwrap()) }
+        AddNode {
+            name,
+            owner,
+            public_key,
+            address,
+            evidence: Some(Blob::new(&b"evidence"[..]).unwrap()),
+            role: crate::NodeRole::Voter,
+        }
     }
 
     fn auditor(part: Part) -> AuditorEntry {
@@ -103,7 +111,7 @@ mod tests {
         );
         check(CrlEntry { number: 5, der: Blob::new(&b"crl"[..]).unwrap() }, "05000000000000000300000063726c");
         check(auditor(Part::Both), "01000000450300000064657202020000000103000000010400000000000000");
-        check(node(), "a708ede69cb191581f38829459a4b426");
+        check(node(), "f53c7efc394eb095e008405e5910b3e4");
         check(AdapterEntry { name: name("log"), settings: TextBlob::new("{}").unwrap() }, "030000006c6f67020000007b7d");
         let code = CodeEntry {
             verdict: CodeVerdict::Denied,
@@ -151,6 +159,17 @@ mod tests {
         let nodes_pending = List::new(vec![pending]).unwrap();
         let open = OpenEntry { proposer: actor(1), role: Role::Participant, expires: Some(5), nodes_pending };
         check(open, "839d5ee5290ccc0cb2806c83b133f5d0");
+        let digest = Digest([2; 32]);
+        let proof = Blob::new(&b"proof"[..]).unwrap();
+        check(
+            Conviction { view: 3, seqno: 9, consequence: Consequence::Suspend, digest, proof },
+            "39dd67f0b706830238f0dd7af706d605",
+        );
+        let challenge = Some(Challenge { time: 7, root: digest });
+        check(
+            Lease { key: digest, since: 5, launch: Some(digest), platform_launch: None, challenge },
+            "f4a4949ec2dbf411d937c58637b73892",
+        );
         check(Proposed { day: 5, count: 6 }, "050000000000000006000000");
     }
 
@@ -208,6 +227,9 @@ mod tests {
             (Request::CloseExpired, "06"),
             (Request::Recover(List::new(vec![statement()]).unwrap()), "0701000000060000007369676e6564"),
             (Request::Pause, "08"),
+            (Request::Convict(Blob::new(&b"proof"[..]).unwrap()), "090500000070726f6f66"),
+            (Request::RotateServiceKey, "0a"),
+            (Request::AdvanceLease(NodeId(3)), "0b0300000000000000"),
         ];
         for (request, expected) in rows {
             check(request, expected);
@@ -220,8 +242,8 @@ mod tests {
             note: Note::default(),
         };
         let digest = statement::proposal_digest(&Digest([5; 32]), &body);
-        assert_eq!(digest.to_hex(), "1d870229d5ea2380fc617d27cd14713652b69048ddbe56aa37f1593ab21c4e87");
-        check(body, "6067ce5dea6b12780b377620129ca173");
+        assert_eq!(digest.to_hex(), "e830a55cad2d13bb41e6280535e61b2ba12e3beaac2a52124d659acd86b01948");
+        check(body, "c4f4b74eb06b3302750db0d187af93b7");
         check(
             WithdrawalBody { proposal: 3, digest: Digest([2; 32]) },
             "03000000000000000202020202020202020202020202020202020202020202020202020202020202",
@@ -234,7 +256,7 @@ mod tests {
             statement::rule_digest(&rule()).to_hex(),
             "e9fc77983e05cbbf601089f5adec75005ca649882ca70cf4a7309d97388f9ae3"
         );
-        check(RecoveryBody { last: 7, root: Digest([2; 32]), node: add_node() }, "24fcbad69b6e944bc71e588d32a9ab22");
+        check(RecoveryBody { last: 7, root: Digest([2; 32]), node: add_node() }, "7b39a8484c7d468828b63cc923d7cde7");
         check(RuleBody { rule: rule(), counter: 1 }, "02000000070a010200000000030004030000000100000000000000");
         check(
             RuleRemovalBody { rule: Digest([2; 32]), counter: 2 },
@@ -293,11 +315,13 @@ mod tests {
             Action::SetShareThreshold(SetShareThreshold { holders: Some(3) }),
             Action::SetRestart(SetRestart { value: Some(Restart::Vote) }),
             Action::ResumeNetwork(ResumeNetwork { after: 14, root: Digest([2; 32]) }),
+            Action::SetSample(SetSample { percent: Some(1) }),
+            Action::SetConsequences(SetConsequences { value: Some(Consequences::default()) }),
         ];
         assert_eq!(actions.len(), ActionKind::ALL.len(), "one of each kind");
         let mut all = Vec::new();
         // 20 and 21 belonged to actions that were removed.
-        for (tag, action) in (1..20).chain(22..=33).zip(&actions) {
+        for (tag, action) in (1..20).chain(22..=35).zip(&actions) {
             let bytes = action.to_bytes();
             assert_eq!((bytes[0], ActionKind::from_tag(tag)), (tag, Some(action.kind())));
             assert!((0..bytes.len()).all(|end| Action::from_bytes(&bytes[..end]).is_err()), "{action:?}");
@@ -306,11 +330,11 @@ mod tests {
         }
         assert_eq!(
             synod_crypto::sha256(&[&all]).to_hex(),
-            "48b4854e4fb9f8f2be6b3be612f4434df31c3aabf4c9701fe316abc13c03f09d",
+            "4a01ecedc5de271fe3a27e5f5934cf6d9ca2f2622267add9ce5203769f560972",
             "{}",
             hex(&all)
         );
-        assert!([0, 20, 21, 34].iter().all(|tag| Action::from_bytes(&[*tag, 1, 0]).is_err()));
+        assert!([0, 20, 21, 36].iter().all(|tag| Action::from_bytes(&[*tag, 1, 0]).is_err()));
     }
 
     #[test]

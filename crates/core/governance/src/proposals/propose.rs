@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use synod_kv::Tx;
-use synod_types::ActorId;
+use synod_types::{ActorId, Digest};
 
 use crate::actions::Action;
 use crate::actions::reason::ActionReason;
 use crate::context::{Work, signed, statement_digest};
-use crate::entries::{Proposal, Proposers, Role};
+use crate::entries::{ActorEntry, Proposal, Proposers, Role};
 use crate::event::Event;
-use crate::format::bounded::List;
+use crate::format::bounded::{Blob, List, Note};
 use crate::identity::Caller;
 use crate::limits::{
     EVIDENCE_PER_PARTICIPANT_PROPOSAL_MAX, PERIOD_SECONDS_MAX, PROPOSAL_BYTES_SMALL, PROPOSALS_A_DAY_MAX,
@@ -49,6 +49,37 @@ pub(crate) fn propose(work: &mut Work<'_>, caller: &Caller, statement: &Statemen
     if entry.role == Role::Participant {
         count_of_day(work, proposer)?;
     }
+    let (id, proposal) = open(work, body, entry, expires, statement_digest(statement))?;
+    if vote_by_rules(work, id, &proposal)? {
+        decide(work, id, &proposal)?;
+    }
+    Ok(id)
+}
+
+/// Opens a proposal in the name of `proposer` that has no signed statement. `cause` is the digest of what leads to it. Standing
+/// rules do not vote on it, and it does not expire.
+pub(crate) fn propose_for(
+    work: &mut Work<'_>,
+    proposer: ActorId,
+    action: Action,
+    note: &str,
+    cause: Digest,
+) -> Result<ProposalId, Refused> {
+    let entry = work.tables().actor(&proposer)?.ok_or(Refused::NotAnActor { id: proposer })?;
+    let nonce = Blob::new(work.env.root.0[..16].to_vec()).expect("sixteen bytes");
+    let actions = List::new(vec![action]).expect("one action");
+    let body = ProposalBody { proposer, nonce, actions, expires: None, note: Note::lossy(note) };
+    Ok(open(work, body, entry, None, Blob::new(cause.0.to_vec()).expect("a digest of this size"))?.0)
+}
+
+fn open(
+    work: &mut Work<'_>,
+    body: ProposalBody,
+    entry: ActorEntry,
+    expires: Option<u64>,
+    statement: Blob<32>,
+) -> Read<(ProposalId, Proposal)> {
+    let (proposer, digest) = (body.proposer, proposal_digest(&work.env.network, &body));
     let id = work.tables().proposals_last()? + 1;
     let proposal = Proposal {
         proposer,
@@ -62,14 +93,11 @@ pub(crate) fn propose(work: &mut Work<'_>, caller: &Caller, statement: &Statemen
         seqno: work.env.seqno.0,
         time: work.env.time.0,
         expires,
-        statement: statement_digest(statement),
+        statement,
     };
     file(work, id, &proposal, entry.role)?;
     work.events.push(Event::Proposed { id, proposer, digest });
-    if vote_by_rules(work, id, &proposal)? {
-        decide(work, id, &proposal)?;
-    }
-    Ok(id)
+    Ok((id, proposal))
 }
 
 /// The constitution restricts each kind of action to members or allows it to all actors. Participants may only propose

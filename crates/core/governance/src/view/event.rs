@@ -7,7 +7,7 @@ use synod_types::{ActorId, NodeId};
 use super::AsOf;
 use super::proposal::{DecisionView, source};
 use crate::actions::ActionKind;
-use crate::entries::{CrlEntry, Proposal, Role};
+use crate::entries::{Consequence, CrlEntry, Proposal, Role};
 use crate::event::Event;
 use crate::proposals::tally::Choice;
 use crate::tables::{ProposalId, Read, Tables};
@@ -103,6 +103,30 @@ pub enum EventFields {
         /// The seqno of the last transaction before the pause.
         after: u64,
     },
+    /// `node_convicted`
+    Convicted {
+        /// The culprit.
+        node: NodeId,
+        /// Its name.
+        name: Option<String>,
+        /// The kind of offence, such as `equivocation`.
+        offence: &'static str,
+        /// What the node did, in words.
+        deed: &'static str,
+        /// What happens to it.
+        consequence: Consequence,
+        /// The digest of the proof.
+        proof: String,
+    },
+    /// `lease_renewed`, `lease_ended`
+    Lease {
+        /// The node.
+        node: NodeId,
+        /// Its name.
+        name: Option<String>,
+    },
+    /// `service_key_replaced`
+    None {},
     /// `rule_set`, `rule_removed`
     Rule {
         /// The member.
@@ -124,6 +148,7 @@ pub fn event(event: &Event, before: Tables<'_>, after: Tables<'_>, as_of: &AsOf<
         let entry = after.actor(id)?.map_or_else(|| before.actor(id), |entry| Ok(Some(entry)))?;
         Ok(entry.map_or((None, None), |entry| (Some(entry.name.as_str().to_owned()), Some(entry.role))))
     };
+    let node_name = |node| -> Read<_> { Ok(before.node(node)?.map(|node| node.name.as_str().to_owned())) };
     let (name, fields) = match event {
         Event::Proposed { id, proposer, digest } => {
             let proposal = after.proposal(*id)?;
@@ -161,6 +186,13 @@ pub fn event(event: &Event, before: Tables<'_>, after: Tables<'_>, as_of: &AsOf<
             ("recovered", EventFields::Recovered { node: *node, members })
         }
         Event::Paused { after } => ("paused", EventFields::Paused { after: after.0 }),
+        &Event::Convicted { node, offence, consequence, proof } => {
+            let (name, deed, proof) = (node_name(node)?, offence.deed(), proof.to_hex());
+            ("node_convicted", EventFields::Convicted { node, name, offence: offence.name(), deed, consequence, proof })
+        }
+        Event::ServiceKeyReplaced => ("service_key_replaced", EventFields::None {}),
+        &Event::LeaseRenewed { node } => ("lease_renewed", EventFields::Lease { node, name: node_name(node)? }),
+        &Event::LeaseEnded { node } => ("lease_ended", EventFields::Lease { node, name: node_name(node)? }),
         Event::RuleSet { member, rule } => {
             ("rule_set", EventFields::Rule { member: member.to_hex(), name: actor(member)?.0, rule: rule.to_hex() })
         }

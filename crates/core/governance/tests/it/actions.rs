@@ -279,6 +279,8 @@ fn settings() -> Vec<Row> {
     let quota = |bytes| Action::SetStateQuota(SetStateQuota { bytes });
     let shares = |holders| Action::SetShareThreshold(SetShareThreshold { holders });
     let restart = |value| Action::SetRestart(SetRestart { value });
+    let sample = |percent| Action::SetSample(SetSample { percent });
+    let consequences = |value| Action::SetConsequences(SetConsequences { value });
     vec![
         Row::new(
             "rules for blocks",
@@ -307,6 +309,17 @@ fn settings() -> Vec<Row> {
         Row::new(
             "actors' quota of state",
             vec![(quota(Some(60)), Some("60 bytes")), (quota(Some(90)), Some("90 bytes")), (quota(None), None)],
+        ),
+        Row::new("sample of blocks", vec![(sample(Some(5)), Some("5 %")), (sample(None), None)]),
+        Row::new(
+            "consequences of misbehaviour",
+            vec![
+                (
+                    consequences(Some(entries::Consequences::default())),
+                    Some("{ contradiction = \"eject\", invalid_block = \"propose\" }"),
+                ),
+                (consequences(None), None),
+            ],
         ),
         Row::new("restart", vec![(restart(Some(Restart::Vote)), Some("\"vote\"")), (restart(None), None)]),
         Row::new(

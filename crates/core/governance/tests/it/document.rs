@@ -101,6 +101,11 @@ fn full() -> Constitution {
         state_quota_bytes: Some(1 << 30),
         share_threshold: Some(2),
         restart: Some(entries::Restart::Vote),
+        sample_percent: Some(5),
+        consequences: Some(entries::Consequences {
+            contradiction: entries::Consequence::Suspend,
+            invalid_block: entries::Consequence::Eject,
+        }),
         auditors: vec![AuditorEntry {
             name: name("Eve"),
             certificate: Org::new("Eve").add().certificate,
@@ -125,17 +130,6 @@ fn documents_round_trip() {
         assert_eq!(document.genesis_writes(START).unwrap(), constitution.genesis_writes(START).unwrap());
     }
     assert_eq!(Constitution::from_state(&synod_kv::State::default()), Ok(None));
-}
-
-/// The nearest comment above each entry must say so.
-#[test]
-fn settings_without_effect_are_marked_in_the_document() {
-    let text = to_toml(&full());
-    for (recorded, is_marked) in [("epochs = {", false), ("lease_seconds = ", true)] {
-        let (before, _) = text.split_once(&format!("\n{recorded}")).unwrap_or_else(|| panic!("{recorded}: {text}"));
-        let above = before.trim_end().rsplit('\n').next().unwrap();
-        assert!(above.starts_with("# ") && above.contains("(recorded: ") == is_marked, "{recorded}: {above}");
-    }
 }
 
 /// The document of [`full`] with one text replaced.

@@ -80,12 +80,13 @@ pub fn node(label: &str, owner: ActorId) -> NodeEntry {
         public_key: Blob::new(key.verifying_key().to_spki_der()).unwrap(),
         address: Address::new(format!("{label}.example.org:7001")).unwrap(),
         claims: None,
+        role: synod_governance::NodeRole::Voter,
     }
 }
 
 pub fn new_node(label: &str, owner: ActorId) -> AddNode {
     let NodeEntry { name, owner, public_key, address, .. } = node(label, owner);
-    AddNode { name, owner, public_key, address, evidence: None }
+    AddNode { name, owner, public_key, address, evidence: None, role: synod_governance::NodeRole::Voter }
 }
 
 /// The build that the nodes run.

@@ -1,0 +1,141 @@
+//! Convictions: a proof of misbehaviour is recorded, and the constitution decides what happens to the culprit.
+//!
+//! Governance cannot execute an application's block again. For an invalid block it therefore needs the signed findings of a
+//! majority of the voters, so that no compromised minority can have an honest leader convicted.
+//!
+//! The service key is replaced by a second transaction. A new service key derives from the session keys, and the culprit knows
+//! those of the epoch in which it is convicted.
+
+use std::collections::BTreeMap;
+
+use synod_crypto::VerifyingKey;
+use synod_misbehaviour::{Offence, Proof, ProofRefused};
+use synod_types::{ActorId, Decode, NodeId};
+
+use crate::actions::{Action, RemoveNode};
+use crate::context::Work;
+use crate::entries::{Consequence, Conviction, EncodedProof, NodeEntry, ServiceEntry};
+use crate::event::Event;
+use crate::proposals::propose::propose_for;
+use crate::refused::Refused;
+use crate::tables::{CONVICTIONS, Mark, NODES, ProposalId, ROTATION_DUE, Read, SERVICE, Tables};
+
+impl Tables<'_> {
+    /// The latest conviction of `node` for `offence`.
+    pub fn conviction(&self, node: NodeId, offence: Offence) -> Read<Option<Conviction>> {
+        CONVICTIONS.get(self.0, &(node, offence as u8))
+    }
+
+    /// The latest conviction of each node for each kind of offence.
+    pub fn convictions(&self) -> Read<Vec<Conviction>> {
+        CONVICTIONS.range(self.0, ..).map(|entry| Ok(entry?.1)).collect()
+    }
+
+    /// Whether a conviction covers the offence in `proof`.
+    pub fn is_convicted(&self, proof: &Proof) -> Read<bool> {
+        let conviction = self.conviction(proof.node, proof.evidence.offence())?;
+        Ok(conviction.is_some_and(|conviction| conviction.view >= proof.evidence.view().0))
+    }
+
+    /// The culprit's entry, if it is still listed with the key in `proof`.
+    pub fn culprit(&self, proof: &Proof) -> Read<Option<NodeEntry>> {
+        Ok(self.node(proof.node)?.filter(|node| node.public_key[..] == proof.key.to_spki_der()))
+    }
+
+    /// Whether `proof` is a contradiction, or has the findings of a majority of the voters. Does not verify the evidence.
+    pub fn is_conclusive(&self, proof: &Proof) -> Read<bool> {
+        let mut voters = self.nodes()?;
+        voters.retain(|_, node| node.role.is_voter());
+        let key_of = |node| VerifyingKey::from_spki_der(&voters.get(&node)?.public_key).ok();
+        Ok(proof.evidence.offence().is_contradiction() || proof.witnesses(key_of).len() > voters.len() / 2)
+    }
+
+    /// Whether a convicted node knows the service key.
+    pub fn is_rotation_due(&self) -> bool {
+        ROTATION_DUE.has(self.0, &())
+    }
+
+    /// Whether a quorum remains if `node` is suspended.
+    pub fn may_suspend(&self, node: NodeId) -> Read<bool> {
+        let mut nodes = self.nodes()?;
+        let suspended = nodes.remove(&node).map(NodeEntry::suspended);
+        nodes.extend(suspended.map(|entry| (node, entry)));
+        Ok(has_quorum(&nodes))
+    }
+
+    /// Whether a quorum remains if `node` is removed.
+    fn may_remove(&self, node: NodeId) -> Read<bool> {
+        let mut nodes = self.nodes()?;
+        nodes.remove(&node);
+        Ok(has_quorum(&nodes))
+    }
+}
+
+fn has_quorum(nodes: &BTreeMap<NodeId, NodeEntry>) -> bool {
+    let voters = nodes.values().filter(|node| node.role.is_voter());
+    voters.clone().filter(|node| !node.is_suspended()).count() > voters.count() / 2
+}
+
+/// Records a proof that a node of `reporter` has submitted. Returns the proposal to remove the culprit, if there is one.
+pub(crate) fn convict(
+    work: &mut Work<'_>,
+    reporter: ActorId,
+    encoded: &EncodedProof,
+) -> Result<Option<ProposalId>, Refused> {
+    let proof = Proof::from_bytes(encoded).map_err(|_| Refused::Proof { why: ProofRefused::Malformed })?;
+    let (node, offence, digest) = (proof.node, proof.evidence.offence(), proof.digest());
+    let entry = check(work, &proof)?;
+    let tables = work.tables();
+    let consequence = match tables.settings()?.consequences.of(offence) {
+        Consequence::Eject if tables.may_remove(node)? => Consequence::Eject,
+        Consequence::Suspend if tables.may_suspend(node)? => Consequence::Suspend,
+        _ => Consequence::Propose,
+    };
+    let mut proposal = None;
+    match consequence {
+        Consequence::Eject => NODES.remove(&mut work.tx, &node),
+        Consequence::Suspend => NODES.put(&mut work.tx, &node, &entry.suspended()),
+        Consequence::Propose => {
+            // All versions must write the same text.
+            let note = format!("node {node} is convicted: {}, proof {digest}", offence.name());
+            proposal = Some(propose_for(work, reporter, Action::RemoveNode(RemoveNode { node }), &note, digest)?);
+        }
+    }
+    if proposal.is_none() {
+        ROTATION_DUE.put(&mut work.tx, &(), &Mark {});
+    }
+    let (view, seqno) = (proof.evidence.view().0, work.env.seqno.0);
+    CONVICTIONS.put(
+        &mut work.tx,
+        &(node, offence as u8),
+        &Conviction { view, seqno, consequence, digest, proof: encoded.clone() },
+    );
+    work.events.push(Event::Convicted { node, offence, consequence, proof: digest });
+    Ok(proposal)
+}
+
+/// The entry of the culprit, if `proof` convicts it.
+fn check(work: &Work<'_>, proof: &Proof) -> Result<NodeEntry, Refused> {
+    let (tables, node) = (work.tables(), proof.node);
+    if proof.network != work.env.network {
+        return Err(Refused::OtherNetwork);
+    }
+    let entry = tables.culprit(proof)?.ok_or(Refused::NotANode { node })?;
+    if tables.is_convicted(proof)? {
+        return Err(Refused::AlreadyConvicted { node });
+    }
+    proof.verify_evidence().map_err(|why| Refused::Proof { why })?;
+    if tables.is_conclusive(proof)? { Ok(entry) } else { Err(Refused::TooFewFindings { node }) }
+}
+
+/// Replaces the service key after a conviction. The change of the node list has ended the culprit's last epoch.
+pub(crate) fn rotate_service_key(work: &mut Work<'_>) -> Result<(), Refused> {
+    if !work.tables().is_rotation_due() {
+        return Err(Refused::NotDue);
+    }
+    let service = work.tables().service()?;
+    SERVICE.put(&mut work.tx, &(), &ServiceEntry { rotations: service.rotations + 1, ..service });
+    ROTATION_DUE.remove(&mut work.tx, &());
+    work.events.push(Event::ServiceKeyReplaced);
+    Ok(())
+}
