@@ -161,6 +161,8 @@ pub enum ToHost {
 pub enum Restart {
     /// Yes: it was asked to stop, or a restart may resolve the error.
     Allowed,
+    /// It must be, at once and with a new enclave: the node has stopped only for that.
+    Required,
     /// No: peers have proved that the disk was rolled back. After a restart, the node might reach only peers that no
     /// longer have the proof.
     Refused,

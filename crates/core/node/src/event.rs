@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use synod_attest::Binding;
 use synod_crypto::{SessionKeys, VerifyingKey};
 use synod_governance::entries::Pause;
 use synod_kv::State;
@@ -14,6 +15,7 @@ use synod_types::{
 };
 use synod_worker::{Executed, Reply, ToWorker};
 
+use crate::accountability::reexecution::{Reexecuted, Reexecution};
 use crate::reads::opening::{Found, Opening};
 use crate::snapshot::Snapshot;
 
@@ -66,6 +68,18 @@ pub enum Event {
         /// The requested data, if the block contains it.
         found: Option<Found>,
     },
+    /// The result of an [`Action::Reexecute`].
+    Reexecuted(Reexecuted),
+    /// The answer to an [`Action::Attest`].
+    Attested {
+        /// The binding.
+        binding: Binding,
+        /// The encoded evidence; `None` if the platform has failed.
+        evidence: Option<Bytes>,
+    },
+    /// Begin to lie.
+    #[cfg(feature = "adversary")]
+    Lie(crate::Lie),
     /// The free space on this node's machine has changed. A node starts with enough.
     FreeSpace(FreeSpace),
     /// An [`Action::Snapshot`] has ended, with the result of [`Snapshot::seal`]; `None` if it could not be written.
@@ -110,6 +124,11 @@ pub struct Proof {
     pub seqno: Seqno,
     /// The earliest expiry of the certificates.
     pub valid_until: Time,
+}
+
+impl Proof {
+    /// For requests that a node makes itself. No session has it.
+    pub const OF_NODE: Self = Self { seqno: Seqno(u64::MAX), valid_until: Time(u64::MAX) };
 }
 
 /// A query about this node or its ledger.
@@ -180,6 +199,8 @@ pub enum Role {
     Joining,
     /// Follows a leader, or waits for one.
     Follower,
+    /// Follows a leader without a vote, and executes every block again.
+    Validator,
     /// Requests votes.
     Candidate,
     /// Orders and executes requests.
@@ -195,6 +216,7 @@ impl Role {
             Self::Resuming => "resuming",
             Self::Joining => "joining",
             Self::Follower => "follower",
+            Self::Validator => "validator",
             Self::Candidate => "candidate",
             Self::Leader => "leader",
             Self::Removed => "removed",
@@ -284,6 +306,18 @@ pub enum Action {
     /// Take [`synod_worker::Worker::snapshot`] after the messages to the worker so far. Seal both on another thread with
     /// [`Snapshot::seal`], store the parts, then send [`Event::SnapshotEnded`].
     Snapshot(Box<Snapshot>),
+    /// Take [`synod_worker::Worker::snapshot_at`] for [`Reexecution::base`] after the messages to the worker so far. Call
+    /// [`Reexecution::run`] with it on another thread, then send the event that it returns.
+    Reexecute(Reexecution),
+    /// Ask the platform for evidence with this binding, then send [`Event::Attested`].
+    Attest(Binding),
+    /// Remove the snapshots of this entry and all later ones, before the next action.
+    RemoveSnapshots {
+        /// The entry.
+        from: LogIndex,
+    },
+    /// Tell the operator.
+    Report(Report),
     /// The leader has announced the digest of its state after an entry of the log, in a block that is committed.
     StateCompared {
         /// The entry. This node has a snapshot of its state there.
@@ -332,6 +366,15 @@ pub enum Action {
         /// The reason, without private data.
         reason: StopReason,
     },
+}
+
+/// What an operator must know about accountability.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Report {
+    /// The node holds this proof. It replaces an earlier one against the same node for the same kind of offence.
+    Proof(Box<synod_misbehaviour::Proof>),
+    /// Governance does not accept the evidence for this node's lease.
+    RenewalRefused,
 }
 
 /// What has happened to the session keys of old epochs.
@@ -532,6 +575,21 @@ pub enum StopReason {
         /// This node.
         node: NodeId,
     },
+    /// The node has not renewed its lease, or was convicted.
+    #[error("node {node} is suspended; it needs a new key, on which members vote")]
+    Suspended {
+        /// This node.
+        node: NodeId,
+    },
+    /// The node renews its lease with a new enclave.
+    #[error("restarting to renew the lease")]
+    LeaseRenewal,
+    /// A leader has shown this node a history that no quorum has committed.
+    #[error("restarting without the entries from {from} on, which a leader has shown to too few nodes")]
+    BranchDropped {
+        /// The first dropped entry.
+        from: LogIndex,
+    },
 }
 
 impl StopReason {
@@ -540,7 +598,8 @@ impl StopReason {
         match self {
             Self::Shutdown => Restart::Allowed,
             Self::DiskRolledBack { .. } | Self::VoteRolledBack { .. } => Restart::Refused,
-            Self::CredentialReplaced { .. } => Restart::Allowed,
+            Self::CredentialReplaced { .. } | Self::Suspended { .. } => Restart::Allowed,
+            Self::LeaseRenewal | Self::BranchDropped { .. } => Restart::Required,
         }
     }
 }

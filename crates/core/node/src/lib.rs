@@ -18,8 +18,10 @@
 //! - A node acknowledges an entry only after checking it against its own chain.
 //! - The worker's layers are exactly the uncommitted blocks that this node executed, or inherited as leader.
 //! - A response is sent only after its block is committed and the worker knows it.
+//! - No two statements that a node signs contradict each other.
 //! - A request ID leads to at most one committed execution within the window of the request table.
 
+mod accountability;
 mod epochs;
 mod event;
 mod forgetting;
@@ -37,9 +39,13 @@ mod resume;
 mod snapshot;
 mod start;
 
+#[cfg(feature = "adversary")]
+pub use accountability::adversary::Lie;
+pub use accountability::reexecution::{Reexecuted, Reexecution};
+pub use accountability::replay::{Replay, ReplayError, ReplayKeys, Replayed};
 pub use event::{
     Action, Answer, Availability, ClientRequest, Event, GovernanceCommitted, NewService, OldKeys, Proof, Query,
-    QueryAnswer, Refusal, Response, RestoredHistory, Role, Status, StopReason, TxStatus,
+    QueryAnswer, Refusal, Report, Response, RestoredHistory, Role, Status, StopReason, TxStatus,
 };
 pub use forgetting::SHARES_TIMEOUT;
 pub use governance::audit::{Audit, AuditRefused, Audited};

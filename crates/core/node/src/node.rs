@@ -10,6 +10,7 @@ use synod_consensus::{Consensus, Effect, Promise, Restored};
 use synod_types::boundary::FreeSpace;
 use synod_types::{Encode, LogIndex, NodeId, Time, TxId, Untrusted, View, limits};
 
+use crate::accountability::Accountability;
 use crate::epochs::DeferredMessage;
 use crate::event::{Action, Availability, Event, Role, Status, StopReason};
 use crate::forgetting::Forgetting;
@@ -46,6 +47,7 @@ pub struct Node {
     pub(crate) membership: Membership,
     pub(crate) promises: Promises,
     pub(crate) continuity: Continuity,
+    pub(crate) accountability: Accountability,
     pub(crate) governance: GovernanceTables,
     pub(crate) rng: ChaCha20Rng,
     pub(crate) snapshots: Schedule,
@@ -88,10 +90,12 @@ enum Timer {
     Stop,
     /// The peers should know the synced end of the log.
     AnnounceSynced,
+    /// Proofs and leases need attention: see [`crate::accountability`].
+    Review,
 }
 
 impl Timer {
-    const ALL: [Self; 7] = [
+    const ALL: [Self; 8] = [
         Self::Consensus,
         Self::CloseBlock,
         Self::BeginEpoch,
@@ -99,6 +103,7 @@ impl Timer {
         Self::ExpireRequests,
         Self::Stop,
         Self::AnnounceSynced,
+        Self::Review,
     ];
 }
 
@@ -115,6 +120,9 @@ impl Node {
         if self.stopped {
             return;
         }
+        if self.accountability.forks.is_dropping() {
+            return self.finish_dropping(&event);
+        }
         self.advance(now);
         match event {
             Event::PeerAuthenticated { peer, key } => drop(self.membership.peer_keys.insert(peer, key)),
@@ -129,11 +137,15 @@ impl Node {
             Event::Persisted(ticket) => self.on_persisted(now, ticket),
             Event::LedgerRead { ticket, records } => self.on_ledger_read(now, ticket, records),
             Event::Opened { ticket, found } => self.on_opened(ticket, found),
+            Event::Reexecuted(result) => self.on_reexecuted(now, result),
+            Event::Attested { binding, evidence } => self.on_attested(now, binding, evidence.as_deref()),
+            #[cfg(feature = "adversary")]
+            Event::Lie(lie) => self.accountability.adversary.lie = Some(lie),
             Event::FreeSpace(space) => self.on_free_space(now, space),
             Event::SnapshotEnded(checkpoint) => self.snapshots.ended(checkpoint),
             Event::OldKeysNeeded => self.need_old_keys(now),
             Event::Timeout => {}
-            Event::Shutdown => self.on_shutdown(now),
+            Event::Shutdown => self.shut_down(now, StopReason::Shutdown),
         }
         self.settle(now);
     }
@@ -145,7 +157,11 @@ impl Node {
 
     /// When to send [`Event::Timeout`] if no other event comes first.
     pub fn poll_timeout(&self) -> Option<Time> {
-        Timer::ALL.into_iter().filter_map(|timer| self.deadline(timer)).min()
+        Timer::ALL
+            .into_iter()
+            .filter_map(|timer| self.deadline(timer))
+            .min()
+            .filter(|_| !self.accountability.forks.is_dropping())
     }
 
     /// When `timer` expires, if it is set.
@@ -162,6 +178,7 @@ impl Node {
             Timer::ExpireRequests => self.expiry_at,
             Timer::Stop => self.stopping.map(|(at, _)| at),
             Timer::AnnounceSynced => self.log.synced.announce_at(),
+            Timer::Review => self.review_at(),
         }
     }
 
@@ -177,6 +194,8 @@ impl Node {
         } else if role == Role::Follower && self.availability() == Availability::Joining {
             // As far as this node knows, the node list does not contain its key.
             role = Role::Joining;
+        } else if role == Role::Joining && self.is_validating() {
+            role = Role::Validator;
         }
         let epoch = last.epoch;
         let (last, committed) = (TxId::new(last.tx_view, last.seqno), self.log.history.committed());
@@ -232,7 +251,7 @@ impl Node {
             Engine::Running(consensus) => consensus.handle_timeout(now),
         }
         self.drain_effects(now);
-        for timer in [Timer::OldKeys, Timer::ExpireRequests, Timer::Stop, Timer::AnnounceSynced] {
+        for timer in [Timer::OldKeys, Timer::ExpireRequests, Timer::Stop, Timer::AnnounceSynced, Timer::Review] {
             if self.deadline(timer).is_some_and(|at| at <= now) {
                 self.on_timer(now, timer);
             }
@@ -250,6 +269,7 @@ impl Node {
                 self.stop(reason);
             }
             Timer::AnnounceSynced => self.announce_synced(now),
+            Timer::Review => self.review(now),
         }
     }
 
@@ -267,6 +287,7 @@ impl Node {
         self.announce_peers();
         self.flush_answers();
         self.announce_availability();
+        self.drop_dead_branch();
     }
 
     /// Handles the effects of the engine until none is left.
@@ -275,7 +296,7 @@ impl Node {
             let Engine::Running(consensus) = &mut self.engine else { return };
             let Some(effect) = consensus.poll_effect() else { return };
             match effect {
-                Effect::Send { to, bytes } => self.send(to, &PeerMessage::Consensus(bytes)),
+                Effect::Send { to, bytes } => self.send_consensus(to, bytes),
                 Effect::Truncated { from } => self.on_truncated(from),
                 Effect::Append(append) => self.on_append(append),
                 Effect::RoleChanged { role, view, leader } => self.on_role_changed(now, role, view, leader),
@@ -310,6 +331,8 @@ impl Node {
     /// # Panics
     /// If the message exceeds the size limit: the receiver would close the channel, and a retry would close it again.
     pub(crate) fn send(&mut self, to: NodeId, message: &PeerMessage) {
+        #[cfg(feature = "adversary")]
+        let Some(message) = self.distort(to, message) else { return };
         let bytes = Bytes::from(message.to_bytes());
         assert!(bytes.len() <= limits::PEER_MESSAGE_BYTES_MAX, "blocks and batches are smaller than a message may be");
         self.actions.push_back(Action::Send { to, bytes });
@@ -328,7 +351,7 @@ impl Node {
         // A peer that is starting needs this too, because this node may have stopped before it could announce its log
         // end. An unconfirmed peer gets it after its answer.
         if !is_unconfirmed {
-            self.send(peer, &self.synced_message());
+            self.announce_to(&[peer]);
         }
     }
 
@@ -344,7 +367,7 @@ impl Node {
     /// Drops messages that cannot be decoded: the channel authenticates the sender, not the content.
     fn on_peer_message(&mut self, now: Time, from: NodeId, bytes: Untrusted<Bytes>) {
         let Ok(message) = bytes.check(|bytes| PeerMessage::from_bytes(&bytes)) else { return };
-        if self.notify_if_removed(from) {
+        if self.notify_if_removed(from) || self.ignores(from) {
             return;
         }
         match message {
@@ -353,7 +376,11 @@ impl Node {
             PeerMessage::Forward(_) | PeerMessage::Removed if !self.log.is_listed(from) => {}
             PeerMessage::Forward(_) | PeerMessage::Removed | PeerMessage::Synced { .. }
                 if self.membership.has_unlisted_key(&self.log, from) => {}
-            PeerMessage::Consensus(bytes) => self.on_consensus_message(now, from, Untrusted::new(bytes)),
+            PeerMessage::Consensus(message) => {
+                if self.accepts_consensus(now, from, &message) {
+                    self.on_consensus_message(now, from, Untrusted::new(message.bytes));
+                }
+            }
             PeerMessage::Forward(requests) => requests.into_iter().for_each(|request| {
                 self.admit(now, Origin::Peer(from, request.token), request);
             }),
@@ -372,7 +399,10 @@ impl Node {
                 );
             }
             PeerMessage::Remembered { promise, known_nodes } => self.on_remembered(now, from, promise, known_nodes),
-            PeerMessage::Synced { view, index, space_low, continuous } => {
+            PeerMessage::Synced { acknowledged, space_low, continuous } => {
+                let (view, index) = acknowledged.signed.statement.entry.rank();
+                self.on_acknowledged(now, from, &acknowledged);
+                self.repeat_search(from);
                 self.promises.of_peers.note(from, Promise::acknowledged(view, index, view));
                 self.requests.disk_space.update(from, space_low);
                 if let Some(prefix) = continuous.filter(|_| self.log.is_listed(from)) {
@@ -384,6 +414,17 @@ impl Node {
             PeerMessage::Keys(keys) => self.on_keys(now, from, keys),
             PeerMessage::RequestShare(record) => self.on_request_share(from, &record),
             PeerMessage::Share(share) => self.on_share(now, from, &share),
+            PeerMessage::RequestAcknowledgement { .. } if self.key_of_peer(from).is_none() => {}
+            PeerMessage::RequestAcknowledgement { view, index } => self.on_request_acknowledgement(from, view, index),
+            PeerMessage::Acknowledged(acknowledged) => {
+                if self.on_acknowledged(now, from, &acknowledged) {
+                    self.search_fork(from);
+                }
+            }
+            PeerMessage::Proof(proof) => {
+                self.on_proof(now, from, *proof);
+                self.repeat_search(from);
+            }
         }
     }
 
@@ -417,7 +458,7 @@ impl Node {
         match checked {
             Err(reason) => self.stop(reason),
             // An unlisted peer stays unconfirmed, and could mistake this for a memory from before this node's start.
-            Ok(()) if was_unconfirmed && !self.promises.is_unconfirmed(from) => self.send(from, &self.synced_message()),
+            Ok(()) if was_unconfirmed && !self.promises.is_unconfirmed(from) => self.announce_to(&[from]),
             Ok(()) => {}
         }
     }

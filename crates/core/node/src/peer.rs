@@ -5,6 +5,7 @@
 use bytes::Bytes;
 use synod_consensus::Promise;
 use synod_crypto::SessionKeys;
+use synod_misbehaviour::{Acknowledgement, Signed, SignedHeader, VoteStatement};
 use synod_threshold::SealedShare;
 use synod_types::codec::DecodeReason;
 use synod_types::{
@@ -22,7 +23,7 @@ use crate::resume::continuity::Prefix;
 #[derive(Clone, PartialEq, Eq)]
 pub enum PeerMessage {
     /// For the consensus engine.
-    Consensus(Bytes),
+    Consensus(ConsensusMessage),
     /// Writes of a follower's clients, for the leader. The follower chooses the tokens.
     Forward(Vec<ClientRequest>),
     /// Responses to forwarded writes.
@@ -38,10 +39,8 @@ pub enum PeerMessage {
     },
     /// Announces the synced end of the log and the state of the disk.
     Synced {
-        /// The view of the last entry.
-        view: View,
-        /// The index of the last entry.
-        index: LogIndex,
+        /// The last entry.
+        acknowledged: Box<Acknowledged>,
         /// Whether less space is free than the operator's reserve.
         space_low: bool,
         /// The committed transactions, if the log is continuous: see [`crate::resume::continuity`].
@@ -57,13 +56,48 @@ pub enum PeerMessage {
     RequestShare(Bytes),
     /// The answer to [`PeerMessage::RequestShare`].
     Share(SealedShare),
+    /// Asks for an acknowledgement of the last entry that has at most this view and this index.
+    RequestAcknowledgement {
+        /// The view.
+        view: View,
+        /// The index.
+        index: LogIndex,
+    },
+    /// The answer to [`PeerMessage::RequestAcknowledgement`].
+    Acknowledged(Box<Acknowledged>),
+    /// A proof of misbehaviour that waits for its conviction.
+    Proof(Box<synod_misbehaviour::Proof>),
 }
+
+/// A message of the engine, with what [`crate::accountability::statements`] checks.
+#[derive(Clone, PartialEq, Eq)]
+pub struct ConsensusMessage {
+    /// The chain up to the entry that an append follows or a response acknowledges, if the sender has it in memory.
+    pub chain: Option<Digest>,
+    /// The statement of a voter or a candidate.
+    pub vote: Option<Box<Signed<VoteStatement>>>,
+    /// The message.
+    pub bytes: Bytes,
+}
+
+/// A signed acknowledgement.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Acknowledged {
+    /// The statement.
+    pub signed: Signed<Acknowledgement>,
+    /// The header of the entry, if it is a block. With another one, it proves an equivocation.
+    pub block: Option<SignedHeader>,
+}
+
+encode_fields! { Acknowledged { signed, block } }
 
 impl Encode for PeerMessage {
     fn encode(&self, out: &mut Encoder) {
         match self {
-            Self::Consensus(bytes) => {
+            Self::Consensus(ConsensusMessage { chain, vote, bytes }) => {
                 0u8.encode(out);
+                chain.encode(out);
+                vote.as_deref().copied().encode(out);
                 out.raw(bytes);
             }
             Self::Forward(requests) => {
@@ -83,10 +117,9 @@ impl Encode for PeerMessage {
                     out.list(&nodes.iter().copied().collect::<Vec<_>>());
                 }
             }
-            Self::Synced { view, index, space_low, continuous } => {
+            Self::Synced { acknowledged, space_low, continuous } => {
                 5u8.encode(out);
-                view.encode(out);
-                index.encode(out);
+                acknowledged.encode(out);
                 space_low.encode(out);
                 continuous.is_some().encode(out);
                 if let Some(Prefix { seqno, salt }) = continuous {
@@ -111,6 +144,19 @@ impl Encode for PeerMessage {
                 10u8.encode(out);
                 share.encode(out);
             }
+            Self::RequestAcknowledgement { view, index } => {
+                11u8.encode(out);
+                view.encode(out);
+                index.encode(out);
+            }
+            Self::Acknowledged(acknowledged) => {
+                12u8.encode(out);
+                acknowledged.encode(out);
+            }
+            Self::Proof(proof) => {
+                13u8.encode(out);
+                proof.encode(out);
+            }
         }
     }
 }
@@ -123,7 +169,10 @@ impl PeerMessage {
     pub fn from_bytes(bytes: &Bytes) -> Result<Self, DecodeError> {
         let mut input = Decoder::new(bytes);
         let message = match u8::decode(input.reading("peer message"))? {
-            0 => return Ok(Self::Consensus(bytes.slice(1..))),
+            0 => {
+                let (chain, vote) = (Option::decode(&mut input)?, Option::decode(&mut input)?.map(Box::new));
+                return Ok(Self::Consensus(ConsensusMessage { chain, vote, bytes: bytes.slice_ref(input.rest()) }));
+            }
             1 => Self::Forward(input.reading("forwarded requests").list(FORWARDED_MAX)?),
             2 => Self::ForwardReply(input.reading("forwarded answers").list(FORWARDED_MAX)?),
             3 => Self::Resume,
@@ -133,8 +182,7 @@ impl PeerMessage {
                 Self::Remembered { promise, known_nodes: KnownNodes { known_at, voters: nodes()?, others: nodes()? } }
             }
             5 => Self::Synced {
-                view: View::decode(&mut input)?,
-                index: LogIndex::decode(&mut input)?,
+                acknowledged: Box::new(Acknowledged::decode(&mut input)?),
                 space_low: bool::decode(&mut input)?,
                 continuous: match bool::decode(&mut input)? {
                     true => Some(Prefix { seqno: Seqno::decode(&mut input)?, salt: input.array()? }),
@@ -150,6 +198,11 @@ impl PeerMessage {
             }
             9 => return Ok(Self::RequestShare(bytes.slice(1..))),
             10 => Self::Share(SealedShare::decode(&mut input)?),
+            11 => {
+                Self::RequestAcknowledgement { view: View::decode(&mut input)?, index: LogIndex::decode(&mut input)? }
+            }
+            12 => Self::Acknowledged(Box::new(Decode::decode(&mut input)?)),
+            13 => Self::Proof(Box::new(Decode::decode(&mut input)?)),
             _ => return Err(input.error(DecodeReason::ValueNotAllowed)),
         };
         input.finish()?;
@@ -233,8 +286,17 @@ mod tests {
             calls: vec![Bytes::from_static(b"a"), Bytes::new()],
         };
         let answer = Answer { txid: "2.14".parse().unwrap(), replies: vec![Reply::text(200, "done").with_writes()] };
+        let (entry, key) = (synod_misbehaviour::EntryRef::default(), synod_crypto::NodeKey::from_seed(&[1; 32]));
+        let vote =
+            Signed::new(VoteStatement { view: View(4), last: entry, dropped: Some(View(2)) }, Digest::default(), &key);
+        let signed = Signed::new(Acknowledgement { view: View(3), entry }, Digest::default(), &key);
+        let acknowledged = Box::new(Acknowledged { signed, block: None });
         vec![
-            PeerMessage::Consensus(Bytes::from_static(b"engine")),
+            PeerMessage::Consensus(ConsensusMessage {
+                chain: Some(Digest([3; 32])),
+                vote: Some(Box::new(vote)),
+                bytes: Bytes::from_static(b"engine"),
+            }),
             PeerMessage::Forward(vec![request]),
             PeerMessage::ForwardReply(vec![
                 Response { token: 7, result: Ok(answer) },
@@ -249,9 +311,10 @@ mod tests {
                     others: [NodeId(4)].into(),
                 },
             },
+            PeerMessage::RequestAcknowledgement { view: View(3), index: LogIndex(9) },
+            PeerMessage::Acknowledged(acknowledged.clone()),
             PeerMessage::Synced {
-                view: View(3),
-                index: LogIndex(9),
+                acknowledged,
                 space_low: true,
                 continuous: Some(Prefix { seqno: Seqno(8), salt: [2; 32] }),
             },

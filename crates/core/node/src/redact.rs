@@ -55,6 +55,10 @@ impl fmt::Debug for Action {
             Self::Open(opening) => f.debug_tuple("Open").field(&opening.ticket).finish(),
             Self::Restored(earlier) => f.debug_tuple("Restored").field(&earlier.views.last()).finish(),
             Self::Snapshot(snapshot) => snapshot.fmt(f),
+            Self::Reexecute(reexecution) => f.debug_tuple("Reexecute").field(&reexecution.base()).finish(),
+            Self::Attest(binding) => f.debug_tuple("Attest").field(binding).finish(),
+            Self::RemoveSnapshots { from } => f.debug_struct("RemoveSnapshots").field("from", from).finish(),
+            Self::Report(report) => f.debug_tuple("Report").field(report).finish(),
             Self::StateCompared { index, is_equal, .. } => {
                 f.debug_struct("StateCompared").field("index", index).field("is_equal", is_equal).finish()
             }
@@ -95,7 +99,7 @@ impl fmt::Debug for Snapshot {
 impl fmt::Debug for PeerMessage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Consensus(bytes) => f.debug_tuple("Consensus").field(&ByteCount::of(bytes)).finish(),
+            Self::Consensus(message) => f.debug_tuple("Consensus").field(&ByteCount::of(&message.bytes)).finish(),
             Self::Forward(requests) => f.debug_tuple("Forward").field(requests).finish(),
             Self::ForwardReply(responses) => f.debug_tuple("ForwardReply").field(responses).finish(),
             Self::Resume => f.write_str("Resume"),
@@ -107,10 +111,14 @@ impl fmt::Debug for PeerMessage {
             Self::RequestShare(_) => f.write_str("RequestShare"),
             Self::Share(_) => f.write_str("Share"),
             Self::Keys(keys) => f.debug_tuple("Keys").field(&keys.epoch).finish(),
-            Self::Synced { view, index, space_low, continuous } => f
+            Self::RequestAcknowledgement { view, index } => {
+                f.debug_tuple("RequestAcknowledgement").field(view).field(index).finish()
+            }
+            Self::Acknowledged(acknowledged) => f.debug_tuple("Acknowledged").field(&acknowledged.signed).finish(),
+            Self::Proof(proof) => f.debug_tuple("Proof").field(&proof.node).finish(),
+            Self::Synced { acknowledged, space_low, continuous } => f
                 .debug_struct("Synced")
-                .field("view", view)
-                .field("index", index)
+                .field("acknowledged", &acknowledged.signed)
                 .field("space_low", space_low)
                 .field("continuous", continuous)
                 .finish(),
@@ -175,7 +183,7 @@ mod tests {
         check(&Action::Send { to: NodeId(1), bytes: content() });
         check(&Action::Respond(vec![response.clone()]));
         check(&Action::Answer { token: 1, result: Ok(QueryAnswer::Receipt(content())) });
-        check(&PeerMessage::Consensus(content()));
+        check(&PeerMessage::Consensus(crate::peer::ConsensusMessage { chain: None, vote: None, bytes: content() }));
         check(&PeerMessage::Forward(vec![request]));
         check(&PeerMessage::ForwardReply(vec![response]));
     }

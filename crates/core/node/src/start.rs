@@ -20,6 +20,7 @@ use synod_types::boundary::{EntryKind, LogRecord, Restart};
 use synod_types::{Decode, Encode, LogIndex, NodeId, Time, TxId, Untrusted, View};
 use synod_worker::{Apply, ToWorker};
 
+use crate::accountability::Accountability;
 use crate::event::Action;
 use crate::forgetting::Forgetting;
 use crate::governance::recovery::KeyRecords;
@@ -42,6 +43,7 @@ use crate::resume::continuity::Continuity;
 use crate::resume::vote_record::Outdated;
 use crate::resume::{Disk, KnownNodes, Promises, Resuming};
 use crate::snapshot::Schedule;
+use synod_misbehaviour::EntryRef;
 
 /// The configuration of a node.
 pub struct Config {
@@ -161,7 +163,7 @@ pub struct Start {
     pub(crate) copy: Option<LogIndex>,
     times: Option<Times>,
     retained_bytes_max: Option<usize>,
-    /// The nodes of the genesis document.
+    /// The voters of the genesis document.
     pub(crate) first_nodes: Vec<NodeId>,
 }
 
@@ -212,6 +214,7 @@ impl Start {
             membership: Membership::default(),
             promises: Promises::default(),
             continuity: Continuity::default(),
+            accountability: Accountability::default(),
             governance: governance_tables,
             rng: ChaCha20Rng::from_seed(config.seed),
             snapshots: Schedule::default(),
@@ -230,7 +233,9 @@ impl Start {
         let (txid, time) = (node.log.history.committed(), position.tip.time);
         node.actions.push_back(Action::Committed { txid, time });
         let disk = Disk::new((position.tip.index, position.tip.entry_view));
-        let first_nodes = public.keys.nodes.keys().copied().collect();
+        let first_nodes =
+            public.keys.nodes.keys().copied().filter(|id| !node.governance.validators().contains(id)).collect();
+        node.accountability.leases.launch = synod_crypto::sha256(&[b"synod launch", &config.seed]);
         Ok(Self {
             node,
             restored,
@@ -365,6 +370,10 @@ impl Start {
         self.node.membership.removed = self.node.log.was_removed(id) && known_nodes.nodes().all(|node| node != id);
         let resuming = Resuming::new(now, id, known_nodes, self.disk);
         self.node.engine = Engine::Resuming { resuming, restored: Some(Box::new((config, self.restored))) };
+        self.node.accountability.statements.note_own(EntryRef::of_tip(&self.node.log.chain.last().tip));
+        if let Some(proof) = self.node.promises.vote_record.dropped.clone() {
+            self.node.hold(now, proof);
+        }
         self.node.begin(now);
         Ok(self.node)
     }

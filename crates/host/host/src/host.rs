@@ -279,7 +279,7 @@ impl Host {
             recorder.flush();
         }
         match end {
-            End { reason, restart: Restart::Allowed } => Ok(reason),
+            End { reason, restart: Restart::Allowed | Restart::Required } => Ok(reason),
             End { reason, restart: Restart::Refused } => Err(HostError::SlotRefused { reason }),
         }
     }

@@ -19,8 +19,10 @@ use synod_ledger::{
     AdminRecord, BlockKind, EpochPublic, GovernancePublic, OpenRefused, RequestRecord, SealedBlock, check_genesis,
     open_admin,
 };
+use synod_misbehaviour::Offence;
 use synod_types::{ActorId, AdapterId, Decode, DecodeError, Digest, Encode, NodeId, Time, TxId};
 
+use crate::accountability::replay::Replayed;
 use crate::governance::recovery::{RecoveryRecord, needs_new_record};
 use crate::governance::rotates;
 use crate::governance::tables::kind;
@@ -126,23 +128,16 @@ impl Audit {
         }
     }
 
+    /// Executes a governance block that extends the audited ones, without applying it.
+    ///
+    /// # Errors
+    /// If the block cannot be decrypted.
+    pub fn check(&self, block: &SealedBlock) -> Result<Replayed, AuditRefused> {
+        Ok(replayed(&self.tables, block, &self.open(block)?))
+    }
+
     fn genesis(&mut self, block: &SealedBlock) -> Result<Audited, AuditRefused> {
-        let (header, admin) = (&block.header, self.open(block)?);
-        let writes = WriteSet::from_bytes(&admin.write_set)?;
-        let mut tables = State::default();
-        tables.apply(&writes, header.first_seqno);
-        let constitution = Constitution::from_state(&tables)?.ok_or(AuditRefused::Genesis)?;
-        let again = constitution.genesis_writes(header.time).map_err(|_| AuditRefused::Genesis)?;
-        if again.to_bytes() != admin.write_set {
-            return Err(AuditRefused::Genesis);
-        }
-        let public = check_genesis(block).map_err(|_| AuditRefused::Genesis)?.0;
-        if !RecoveryRecord::from_bytes(&public.recovery)?.is_for(&tables)? {
-            return Err(AuditRefused::RecoveryDiffers);
-        }
-        if public.keys.nodes != node_keys(&tables)? {
-            return Err(AuditRefused::NodesDiffer);
-        }
+        let (header, tables) = (&block.header, genesis_tables(block, &self.open(block)?)?);
         self.tables = tables;
         let txid = TxId::new(header.view, header.first_seqno);
         Ok(Audited { txid, time: header.time, asked: None, events: Vec::new(), proposal: None, status: None })
@@ -157,6 +152,50 @@ impl Audit {
     fn open(&self, block: &SealedBlock) -> Result<AdminRecord, AuditRefused> {
         open_admin(block, self.keys.of(block.header.epoch))?.ok_or(AuditRefused::Missing)
     }
+}
+
+/// The tables after the genesis block, whose administrative part is `admin`.
+///
+/// # Errors
+/// If the block does not match its constitution.
+pub fn genesis_tables(block: &SealedBlock, admin: &AdminRecord) -> Result<State, AuditRefused> {
+    let header = &block.header;
+    let writes = WriteSet::from_bytes(&admin.write_set)?;
+    let mut tables = State::default();
+    tables.apply(&writes, header.first_seqno);
+    let constitution = Constitution::from_state(&tables)?.ok_or(AuditRefused::Genesis)?;
+    let again = constitution.genesis_writes(header.time).map_err(|_| AuditRefused::Genesis)?;
+    if again.to_bytes() != admin.write_set {
+        return Err(AuditRefused::Genesis);
+    }
+    let public = check_genesis(block).map_err(|_| AuditRefused::Genesis)?.0;
+    if !RecoveryRecord::from_bytes(&public.recovery)?.is_for(&tables)? {
+        return Err(AuditRefused::RecoveryDiffers);
+    }
+    if public.keys.nodes != node_keys(&tables)? {
+        return Err(AuditRefused::NodesDiffer);
+    }
+    Ok(tables)
+}
+
+/// Executes a governance block on the `tables` before it.
+pub fn replayed(tables: &State, block: &SealedBlock, admin: &AdminRecord) -> Replayed {
+    let txid = TxId::new(block.header.view, block.header.first_seqno);
+    match reexecute(tables, block, admin) {
+        Ok(_) => Replayed::Same,
+        Err(why) => Replayed::Invalid { offence: offence_of(tables, block, admin), txid, reason: why.to_string() },
+    }
+}
+
+/// The offence of the leader that has signed a governance block which [`reexecute`] refuses on `tables`.
+pub fn offence_of(tables: &State, block: &SealedBlock, admin: &AdminRecord) -> Offence {
+    let admits_forbidden_node = || {
+        let (before, mut after) = (Tables::new(tables), tables.clone());
+        after.apply(&WriteSet::from_bytes(&admin.write_set).ok()?, block.header.first_seqno);
+        let mut listed = Tables::new(&after).nodes().ok()?.into_values();
+        Some(listed.any(|node| before.forbids(&node) == Ok(true)))
+    };
+    if admits_forbidden_node() == Some(true) { Offence::WrongAdmission } else { Offence::WrongGovernance }
 }
 
 /// Executes the request of a governance block again, on the tables before it. `admin` is the decrypted administrative

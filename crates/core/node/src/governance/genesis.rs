@@ -8,7 +8,7 @@ use bytes::Bytes;
 use synod_crypto::{Certificate, NetworkKeys, SALT_SIZE, ServiceKey, SessionKeys, VerifyingKey};
 use synod_governance::bounded::{Blob, BoundRefused, Name, TextBlob};
 use synod_governance::entries::{AdapterEntry, Address, AdminPart, CertificateDer, Pins};
-use synod_governance::{AddActor, Constitution, ConstitutionError, NodeEntry, Role};
+use synod_governance::{AddActor, Constitution, ConstitutionError, NodeEntry, NodeRole, Role};
 use synod_kv::{State, WriteSet};
 use synod_ledger::{AdminRecord, BlockTooLarge, Content, GenesisParts, seal_genesis};
 use synod_types::boundary::LogRecord;
@@ -100,6 +100,7 @@ impl Genesis {
             owner,
             public_key: Blob::new(key.to_spki_der()).map_err(malformed("the key of a node"))?,
             address,
+            role: NodeRole::Voter,
             claims: None,
         };
         self.constitution.nodes.insert(slot, entry);

@@ -28,7 +28,7 @@ use synod_ledger::{ActorRecord, AdminRecord, CallRecord, Content, PublicChange, 
 use synod_types::{AdapterId, Decode, DecodeError, Digest, Encode, RequestId, Time, TxId};
 use synod_worker::{ActorFacts, ActorKind, Apply, Reply, ToWorker};
 
-use crate::event::{Action, Answer, ClientRequest, GovernanceCommitted, NewService, Refusal};
+use crate::event::{Action, Answer, ClientRequest, GovernanceCommitted, NewService, Proof, Refusal};
 use crate::governance::audit::node_keys;
 use crate::membership::quorum_check::QuorumUnavailable;
 use crate::node::Node;
@@ -74,17 +74,18 @@ impl Node {
         actor: ActorFacts,
         known: impl FnOnce(TxId) -> Known,
     ) {
-        let parent = self.log.chain.last();
-        let base = TxId::new(parent.tip.tx_view, parent.tip.seqno);
-        let view = parent.tip.open_view;
-        let env = env_after(&parent.tip, now);
+        let tip = &self.log.chain.last().tip;
+        let (base, view) = (TxId::new(tip.tx_view, tip.seqno), tip.open_view);
+        let env = env_after(tip, now);
         let time = env.time;
         let request = &waiting.request;
-        let before = self.governance.state();
-        let outcome = match carry_out(before, &env, actor, request) {
+        let outcome = match carry_out(self.governance.state(), &env, actor, request) {
             Ok(outcome) => outcome,
             Err(reply) => return self.refuse_as_leader(waiting, Ok(Answer { txid: base, replies: vec![reply] })),
         };
+        #[cfg(feature = "adversary")]
+        let outcome = self.forge_admission(outcome);
+        let (parent, before) = (self.log.chain.last(), self.governance.state());
         let tables = after(before, &outcome.writes, &env);
         let service = rotates(before, &tables).then(|| self.log.seals.next_service(parent, &parent.tip.salt));
         let mut change = public_change(before, &tables, service.as_deref());
@@ -152,6 +153,7 @@ fn carry_out(state: &State, env: &Env, actor: ActorFacts, request: &ClientReques
     let [call] = &request.calls[..] else { return Err(malformed()) };
     let asked = match Request::from_bytes(call) {
         Ok(Request::Recover(_) | Request::Pause) | Err(_) => return Err(malformed()),
+        Ok(asked) if asked.is_for_nodes() && request.proof != Proof::OF_NODE => return Err(malformed()),
         Ok(asked) => asked,
     };
     // The session has authenticated the actor, and the leader has checked that this is still valid.

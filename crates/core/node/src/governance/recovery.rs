@@ -276,7 +276,7 @@ fn rules(tables: &State) -> Result<Bytes, EntryRefused> {
 /// The actors that own nodes, with the keys of their nodes, and their share keys.
 fn holders(tables: &State) -> Result<BTreeMap<ActorId, Vec<PublicKey>>, EntryRefused> {
     let mut holders = BTreeMap::<_, Vec<_>>::new();
-    for node in Tables::new(tables).nodes()?.into_values() {
+    for node in Tables::new(tables).nodes()?.into_values().filter(|node| !node.is_suspended()) {
         // Governance accepts only node keys of this type.
         let Ok(key) = VerifyingKey::from_spki_der(&node.public_key) else { continue };
         holders.entry(node.owner).or_default().push(PublicKey::from(&key));

@@ -4,14 +4,14 @@
 //! change them. Each uncommitted governance block adds a layer. Ordering uses the tables at the tip, so a removal
 //! applies from the next transaction on. Readers see the committed tables.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
 use synod_governance::entries::{AdapterEntry, Pause, Restart};
 use synod_governance::{LastChange, Role, Rules, Settings, Tables, UnchangedTables};
 use synod_kv::{EntryRefused, State, WriteSet};
-use synod_types::{ActorId, AdapterId, LogIndex, Seqno, Time};
+use synod_types::{ActorId, AdapterId, LogIndex, NodeId, Seqno, Time};
 use synod_worker::{ActorFacts, ActorKind};
 
 use crate::event::Proof;
@@ -37,6 +37,10 @@ struct View {
     key_lifetime: Duration,
     restart: Restart,
     pause: Option<Pause>,
+    validators: Arc<BTreeSet<NodeId>>,
+    sample_percent: u32,
+    lease: Option<Duration>,
+    is_rotation_due: bool,
 }
 
 impl GovernanceTables {
@@ -139,6 +143,26 @@ impl GovernanceTables {
         self.tip().pause.is_some()
     }
 
+    /// The validators in the committed tables.
+    pub fn validators(&self) -> &BTreeSet<NodeId> {
+        &self.committed.validators
+    }
+
+    /// The percentage of blocks that a follower executes again, in the committed tables.
+    pub const fn sample_percent(&self) -> u32 {
+        self.committed.sample_percent
+    }
+
+    /// How long a lease lasts, in the committed tables.
+    pub const fn lease(&self) -> Option<Duration> {
+        self.committed.lease
+    }
+
+    /// Whether a convicted node knows the service key, at the tip.
+    pub fn is_rotation_due(&self) -> bool {
+        self.tip().is_rotation_due
+    }
+
     /// The pause in the committed tables.
     pub const fn committed_pause(&self) -> Option<Pause> {
         self.committed.pause
@@ -178,7 +202,15 @@ impl View {
             true => Arc::clone(&self.adapters),
             false => tables.adapters()?.into_iter().map(name).collect(),
         };
-        let Settings { rules, state_quota_bytes: state_quota, epochs, restart, .. } = tables.settings()?;
+        let Settings { rules, state_quota_bytes: state_quota, epochs, restart, sample_percent, lease_seconds, .. } =
+            tables.settings()?;
+        let validators = match shared.nodes() {
+            true => Arc::clone(&self.validators),
+            false => Arc::new(
+                tables.nodes()?.into_iter().filter(|(_, node)| !node.role.is_voter()).map(|(id, _)| id).collect(),
+            ),
+        };
+        let (lease, is_rotation_due) = (lease_seconds.map(Duration::from_secs), tables.is_rotation_due());
         let pause = tables.pause()?;
         let epoch_length = Duration::from_secs(epochs.length_seconds);
         let key_lifetime = Duration::from_secs(epochs.key_lifetime_seconds);
@@ -192,6 +224,10 @@ impl View {
             key_lifetime,
             restart,
             pause,
+            validators,
+            sample_percent,
+            lease,
+            is_rotation_due,
             state,
         })
     }

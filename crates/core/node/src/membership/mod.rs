@@ -22,6 +22,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use synod_consensus::PeerProgress;
+use synod_governance::entries::suspended_key;
 use synod_types::boundary::{Append, LogRecord};
 use synod_types::{ConfigurationChange, Decode, Digest, LogIndex, NodeId, Time};
 
@@ -33,7 +34,7 @@ use crate::node::{Engine, Node};
 use crate::peer::PeerMessage;
 use crate::replication::Log;
 use crate::replication::chain::Position;
-use crate::requests::clients::TRANSFER_TIMEOUT;
+
 use crate::resume::KnownNodes;
 
 /// What this node knows of its peers, and what it has announced to the host.
@@ -111,15 +112,18 @@ impl Node {
         }
         let (keys, configuration) = (last.keys(), consensus.configuration());
         let may_lead = keys.node(self.id) == Some(self.log.seals.own_key());
+        let validators = self.governance.validators();
+        let voters = || keys.nodes.keys().filter(|node| !validators.contains(node));
         // This runs after each event, so avoid allocations when there is nothing to do.
-        if may_lead && configuration.learners.is_empty() && configuration.voters.iter().eq(keys.nodes.keys()) {
+        if may_lead && configuration.learners == *validators && configuration.voters.iter().eq(voters()) {
             return None;
         }
-        let listed: BTreeSet<_> = keys.nodes.keys().copied().collect();
+        let listed: BTreeSet<_> = voters().copied().collect();
         let scene = ReconfigurationInput {
             own: self.id,
             may_lead,
             listed: &listed,
+            validators,
             configuration,
             committed: consensus.committed(),
             peers: self.peer_liveness(now),
@@ -203,6 +207,12 @@ impl Node {
         position.tip.signers.keys().node(self.id).is_some_and(|key| key != self.log.seals.own_key())
     }
 
+    /// Whether this node is a validator, and has the log up to the entry with which it became a learner.
+    pub(crate) fn is_validating(&self) -> bool {
+        let Engine::Running(consensus) = &self.engine else { return false };
+        self.governance.validators().contains(&self.id) && consensus.configuration().contains(self.id)
+    }
+
     /// Whether this node serves clients.
     pub fn availability(&self) -> Availability {
         let voters = match &self.engine {
@@ -214,7 +224,7 @@ impl Node {
         // Only listed nodes that have caught up are voters. A removed node serves clients until the configuration no
         // longer contains it. A node whose own key is not listed has been offline for longer than that.
         let is_known = !self.has_replaced_key(self.log.chain.committed());
-        if !is_known || !voters.contains(&self.id) {
+        if !is_known || !(voters.contains(&self.id) || self.is_validating()) {
             return Availability::Joining;
         }
         self.pause_refusal().map_or(Availability::Available, Availability::GovernanceOnly)
@@ -301,12 +311,12 @@ impl Node {
         if self.stopping.is_some() || !is_replaced(self.log.chain.committed()) || !is_replaced(self.log.chain.last()) {
             return;
         }
-        let reason = StopReason::CredentialReplaced { node: self.id };
-        if self.transfer_leadership() {
-            self.stopping = Some((now.after(TRANSFER_TIMEOUT), reason));
-        } else {
-            self.stop(reason);
-        }
+        let (node, listed) = (self.id, self.log.chain.last().tip.signers.keys().node(self.id));
+        let is_suspended = listed == Some(&suspended_key());
+        self.shut_down(
+            now,
+            if is_suspended { StopReason::Suspended { node } } else { StopReason::CredentialReplaced { node } },
+        );
     }
 }
 

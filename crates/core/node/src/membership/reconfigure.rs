@@ -4,7 +4,7 @@
 //! ```text
 //!  1. remove nodes that are no longer listed, unreachable ones first; a leader transfers its leadership before
 //!  2. add listed nodes as learners, which receive the log but do not count in quorums
-//!  3. promote learners that have caught up to voters
+//!  3. promote learners that have caught up to voters; validators stay learners
 //! ```
 //! Removals come first because the leader seals no transactions before they are done. A voter stays until new nodes are
 //! voters if its removal would
@@ -19,7 +19,7 @@ use synod_types::{Configuration, ConfigurationChange, ConfigurationStep, LogInde
 
 /// How many entries a learner may lag behind the last committed one when it is promoted: as many as any follower that
 /// the leader waits for.
-const CAUGHT_UP_WITHIN: u64 = 64;
+pub const CAUGHT_UP_WITHIN: u64 = 64;
 
 /// The next step of a leader towards the node list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,8 +46,10 @@ pub struct ReconfigurationInput<'s> {
     pub own: NodeId,
     /// Whether the leader is listed with its own key.
     pub may_lead: bool,
-    /// The node list.
+    /// The voters in the node list.
     pub listed: &'s BTreeSet<NodeId>,
+    /// The validators in the node list.
+    pub validators: &'s BTreeSet<NodeId>,
     /// The consensus configuration.
     pub configuration: &'s Configuration,
     /// The last committed entry.
@@ -60,18 +62,20 @@ impl ReconfigurationInput<'_> {
     /// The next step towards the list.
     pub fn next_step(&self) -> Option<Step> {
         let (listed, configuration) = (self.listed, self.configuration);
-        if configuration.learners.is_empty() && configuration.voters == *listed && self.may_lead {
+        if configuration.learners == *self.validators && configuration.voters == *listed && self.may_lead {
             return None;
         }
         let change = |step, node| Some(Step::Change(ConfigurationChange { step, node }));
-        let leaving = configuration.members().filter(|node| !listed.contains(node) && *node != self.own);
+        let leaving = configuration
+            .members()
+            .filter(|node| !listed.contains(node) && !self.validators.contains(node) && *node != self.own);
         if let Some(node) = leaving.filter(|node| self.can_remove(*node)).min_by_key(|node| self.of(*node)) {
             return change(ConfigurationStep::Remove, node);
         }
         if !self.may_lead && configuration.voters.intersection(listed).any(|node| self.is_reachable(*node)) {
             return Some(Step::TransferLeadership);
         }
-        if let Some(node) = listed.iter().find(|node| !configuration.contains(**node)) {
+        if let Some(node) = listed.union(self.validators).find(|node| !configuration.contains(**node)) {
             return change(ConfigurationStep::AddLearner, *node);
         }
         let learner = configuration.learners.intersection(listed).find(|node| self.has_caught_up(**node))?;
@@ -130,7 +134,8 @@ mod tests {
         let peers = configuration.members().map(|node| (node, presence(node))).collect();
         let (own, committed, configuration) = (NodeId(own), LogIndex(100), &configuration);
         let may_lead = listed.contains(&own);
-        ReconfigurationInput { own, may_lead, listed: &listed, configuration, committed, peers }.next_step()
+        ReconfigurationInput { own, may_lead, listed: &listed, validators: &[].into(), configuration, committed, peers }
+            .next_step()
     }
 
     #[expect(clippy::unnecessary_wraps, reason = "as what it is compared with")]

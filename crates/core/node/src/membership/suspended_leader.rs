@@ -43,11 +43,16 @@ impl SuspendedLeader {
     pub fn refuse(&mut self, now: Time, leader: NodeId, view: View, index: LogIndex) {
         let refused = Some((leader, view, index));
         if self.refused == refused {
-            (self.leader, self.until) = (Some((leader, view)), now.after(self.suspension));
+            self.suspend(now, leader, view);
             self.refused = None;
         } else {
             self.refused = refused;
         }
+    }
+
+    /// Ignores the leader of `view` for longer than an election takes.
+    pub fn suspend(&mut self, now: Time, leader: NodeId, view: View) {
+        (self.leader, self.until) = (Some((leader, view)), now.after(self.suspension));
     }
 
     /// Whether `block_time` is too far ahead of `now`. If so, suspends the leader of `view`.

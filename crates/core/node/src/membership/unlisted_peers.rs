@@ -65,7 +65,8 @@ impl Node {
     /// The leader, if it is another node and listed. Client requests go only to such a leader.
     pub(crate) fn listed_leader(&self) -> Option<NodeId> {
         let Engine::Running(consensus) = &self.engine else { return None };
-        consensus.leader().filter(|leader| *leader != self.id && !self.membership.is_unlisted(&self.log, *leader))
+        let is_trusted = |leader| !self.membership.is_unlisted(&self.log, leader) && !self.ignores(leader);
+        consensus.leader().filter(|leader| *leader != self.id && is_trusted(*leader))
     }
 
     /// Whether to accept a message from an unlisted leader or candidate.

@@ -10,7 +10,7 @@ use synod_governance::Event;
 use synod_kv::State;
 use synod_ledger::{BlockKind, Checkpoint, Content, SealedBlock, Sealer, Tip};
 use synod_types::boundary::LogRecord;
-use synod_types::{Digest, LogIndex, Seqno, View};
+use synod_types::{DecodeError, Digest, LogIndex, Seqno, View};
 use synod_worker::Apply;
 
 use crate::epochs::{EpochStart, EpochState};
@@ -27,6 +27,19 @@ pub struct Readable {
     pub content: Content,
     /// Its writes, for the worker.
     pub apply: Apply,
+}
+
+impl Readable {
+    /// Decodes the write sets of the block that begins with `first_seqno`.
+    ///
+    /// # Errors
+    /// If one is not canonical.
+    pub fn new(first_seqno: Seqno, content: Content) -> Result<Self, DecodeError> {
+        let write_sets = content.requests.iter().flat_map(|request| {
+            request.calls.iter().filter_map(|call| Some((request.actor.id, call.write_set.as_ref()?)))
+        });
+        Ok(Self { apply: Apply::from_encoded(first_seqno, write_sets)?, content })
+    }
 }
 
 /// An entry that was checked, with the state after it.

@@ -3,16 +3,19 @@
 
 use bytes::Bytes;
 use synod_consensus::{Admitted, Append, NewEntries};
-use synod_ledger::{Content, RequestRecord};
+use synod_ledger::{Content, RequestRecord, SealedBlock, open_admin};
+use synod_misbehaviour::{EntryRef, Offence};
 use synod_types::boundary::{self, EntryKind, LogRecord, Ticket};
 use synod_types::{Decode, Digest, LogIndex, NodeId, Seqno, Time, TxId, Untrusted};
 use synod_worker::{Reply, ToWorker};
 
+use crate::accountability::validation::Verdict;
 use crate::event::{Action, Answer, Refusal};
+use crate::governance::audit::offence_of;
 use crate::node::{Engine, Node};
 use crate::replication::chain::{Position, Readable};
 use crate::replication::layers::Done;
-use crate::replication::sealing::CheckRefused;
+use crate::replication::sealing::{CheckRefused, decode};
 use crate::requests::digest::RequestDigest;
 use crate::requests::inbox::Waiting;
 use crate::requests::table::{Known, RequestTable};
@@ -37,6 +40,9 @@ impl Node {
         let is_unlisted = self.membership.is_unlisted(&self.log, from);
         // A cheap copy, in case this node must ask for keys.
         let Ok(message) = bytes.clone().check(Ok::<_, std::convert::Infallible>);
+        if self.accountability.validation.delays(from, &message) {
+            return;
+        }
         let admitted = if is_unlisted {
             consensus.admit_unlisted(from, bytes, is_known, self.log.committed_by_blocks())
         } else {
@@ -55,11 +61,18 @@ impl Node {
         match self.check_new_entries(now, from, &admitted) {
             Ok(None) => {}
             Ok(Some(MissingKeys { check, first })) => {
-                self.request_keys(now, from, check, message);
+                self.request_keys(now, from, check, message.clone());
                 // A node whose key was replaced gets no keys. It must learn of that from the entries before.
                 admitted.drop_entries_after(last_checked(&admitted, first, is_unlisted));
             }
             Err(Refused) => return,
+        }
+        match (self.validate(from, admitted.entries(), &message), admitted.view()) {
+            (Verdict::Accept, _) => {}
+            (Verdict::Reject(index), Some(view)) => {
+                return self.membership.suspended_leader.refuse(now, from, view, index);
+            }
+            _ => return,
         }
         if is_unlisted && !admitted.entries().records.is_empty() {
             self.membership.unlisted_peers.block_accepted();
@@ -94,7 +107,12 @@ impl Node {
                         Err(CheckRefused::KeysUnknown { check, .. }) => {
                             return Ok(Some(MissingKeys { check, first: record.index }));
                         }
-                        Err(_) => {
+                        Err(refused) => {
+                            if let (CheckRefused::Governance(_), Some((offence, block))) =
+                                (refused, governance_offence(record, &parent))
+                            {
+                                self.accuse_signer(now, offence, &block);
+                            }
                             self.membership.suspended_leader.refuse(now, from, view, record.index);
                             return Err(Refused);
                         }
@@ -122,6 +140,9 @@ impl Node {
             let readers = layer.readers.into_iter().map(|(waiting, _)| waiting);
             lost.splice(0..0, done.chain(readers));
         }
+        let lock = &mut self.promises.vote_record.lock;
+        *lock = std::cmp::max_by_key(*lock, self.accountability.statements.own, EntryRef::rank);
+        self.accountability.forks.clear();
         self.log.chain.truncate(from);
         self.governance.truncate(from);
         self.log.synced.cut(self.log.chain.end());
@@ -190,6 +211,7 @@ impl Node {
 
     pub(crate) fn commit_block(&mut self, position: &Position) {
         let upto = TxId::new(position.tip.tx_view, position.tip.seqno);
+        self.keep_state(position);
         let layer = self.leader.layers.commit(position.record.index);
         if layer.is_none() {
             let Readable { content, apply } = readable(position);
@@ -214,6 +236,13 @@ impl Node {
             }
         }
     }
+}
+
+/// The signed governance block in `record`, whose request has another result after `parent`, and what that makes of its signer.
+fn governance_offence(record: &LogRecord, parent: &Position) -> Option<(Offence, SealedBlock)> {
+    let block = decode(record).ok()?;
+    let admin = open_admin(&block, Some(&parent.sealer.keys().admin)).ok()??;
+    Some((offence_of(&parent.tables, &block, &admin), block))
 }
 
 /// The last entry before `first` to accept. From an unlisted leader, this must be a block, because other entries are

@@ -407,6 +407,8 @@ impl Node {
         }
         let checkpoint = self.snapshots.newer_than(self.log.chain.last().announced);
         let content = Content { seed: executing.env.seed, requests: records, setup: None, checkpoint };
+        #[cfg(feature = "adversary")]
+        let content = self.forge_write_set(content);
         let moment = moment(&executing.env, self.log.history.committed().seqno);
         let Ok(block) = self.log.seals.seal(self.log.chain.last(), moment, &content, &mut *self.probe) else {
             return self.split_block(done, readers, executing.base);
@@ -421,6 +423,8 @@ impl Node {
     /// # Panics
     /// If this node does not lead or is transferring its leadership. Callers check this first.
     pub(crate) fn propose(&mut self, position: Position) -> LogIndex {
+        #[cfg(feature = "adversary")]
+        self.seal_twin(&position);
         let Engine::Running(consensus) = &mut self.engine else { unreachable!("a leader's engine runs") };
         let record = position.record.clone();
         self.log.chain.note_checked(position);

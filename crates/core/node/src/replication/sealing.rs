@@ -13,9 +13,12 @@ use synod_ledger::{
     GovernancePublic, KeyHistory, Moment, OpenRefused, PublicChange, Sealed, SealedBlock, Sealer, ServiceIdentity, Tip,
     check, check_alone, check_genesis, open,
 };
+use synod_misbehaviour::{Evidence, Proof};
 use synod_types::boundary::{EntryKind, LogRecord};
-use synod_types::{ConfigurationChange, Decode, DecodeError, Digest, Encode, Epoch, NodeId, Seqno, Time};
-use synod_worker::{Apply, BlockEnv};
+use synod_types::{
+    ConfigurationChange, ConfigurationStep, Decode, DecodeError, Digest, Encode, Epoch, NodeId, Seqno, Time,
+};
+use synod_worker::BlockEnv;
 
 use crate::epochs::KeyRing;
 use crate::governance::audit::{AuditRefused, reexecute};
@@ -83,6 +86,9 @@ pub enum CheckRefused {
     /// The shares of the network's keys differ from those that this node computes.
     #[error("the block contains wrong shares of the network's keys")]
     SharesDiffer,
+    /// The entry would let a validator vote.
+    #[error("the entry would let a validator vote")]
+    ValidatorPromoted,
     /// The record contradicts the header of its block.
     #[error("the record contradicts the header of its block")]
     RecordDiffers,
@@ -133,6 +139,16 @@ impl Seals {
     /// Whether the slot `node` ever had the key with this digest in a committed block.
     pub fn had_key(&self, node: NodeId, key: Digest) -> bool {
         self.keys.had_key(node, key)
+    }
+
+    /// The keys that the slot `node` has had in committed blocks, newest first.
+    pub fn keys_of(&self, node: NodeId) -> impl Iterator<Item = &VerifyingKey> {
+        self.keys.keys_of(node)
+    }
+
+    /// The proof with `evidence` against `node`, which has `key`.
+    pub fn accuse(&self, node: NodeId, key: VerifyingKey, evidence: Evidence) -> Proof {
+        Proof::new(&self.service_key, self.network, node, key, evidence)
     }
 
     /// Whether this node's slot ever had this node's key in a committed block.
@@ -297,6 +313,11 @@ impl Seals {
             EntryKind::Engine => (parent.tip.after_engine_entry(record.index, record.view)?, None),
             EntryKind::Configuration => {
                 let change = ConfigurationChange::from_bytes(&record.payload)?;
+                let entry =
+                    Tables::new(&parent.tables).node(change.node).expect("governance has read and written the tables");
+                if change.step == ConfigurationStep::Promote && entry.is_some_and(|entry| !entry.role.is_voter()) {
+                    return Err(CheckRefused::ValidatorPromoted);
+                }
                 (parent.tip.after_configuration_entry(record.index, record.view, change)?, None)
             }
             EntryKind::Block => {
@@ -385,15 +406,12 @@ impl Seals {
             }
             (None, None) => return Err(CheckRefused::WithoutContent),
         };
-        let write_sets = content.requests.iter().flat_map(|request| {
-            request.calls.iter().filter_map(|call| Some((request.actor.id, call.write_set.as_ref()?)))
-        });
-        let apply = Apply::from_encoded(block.header.first_seqno, write_sets).map_err(CheckRefused::WriteSet)?;
-        if apply.write_sets.len() != block.header.count as usize {
+        let readable = Readable::new(block.header.first_seqno, content).map_err(CheckRefused::WriteSet)?;
+        if readable.apply.write_sets.len() != block.header.count as usize {
             return Err(CheckRefused::WithoutContent);
         }
-        let position = position.with_content(&content);
-        let position = Position { content: Some(Arc::new(Readable { content, apply })), ..position };
+        let position = position.with_content(&readable.content);
+        let position = Position { content: Some(Arc::new(readable)), ..position };
         Ok(match governance {
             Some(governance) => position.with_governance(governance),
             None => position,

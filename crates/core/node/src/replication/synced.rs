@@ -2,13 +2,13 @@
 //!
 //! Only the leader sees an acknowledgement, and no other node sees what the leader counts for its own disk. So each
 //! node announces its synced end to all others shortly after. Peers can then detect a rollback even if the former
-//! leader is gone or was rolled back itself.
+//! leader is gone or was rolled back itself. The announcement is signed: see [`crate::accountability::statements`].
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use synod_types::boundary::Ticket;
-use synod_types::{LogIndex, Time, View};
+use synod_types::{LogIndex, NodeId, Time, View};
 
 use crate::node::{Engine, Node};
 use crate::peer::PeerMessage;
@@ -94,10 +94,11 @@ impl Node {
     pub(crate) fn announce_synced(&mut self, now: Time) {
         self.log.synced.announce_at = Some(now.after(REPEAT_DELAY));
         self.log.synced.announced = self.log.synced.end;
-        for peer in self.peers() {
-            if !self.promises.is_unconfirmed(peer) {
-                self.send(peer, &self.synced_message());
-            } else if !self.membership.is_unlisted(&self.log, peer) {
+        let (unconfirmed, confirmed): (Vec<_>, Vec<_>) =
+            self.peers().into_iter().partition(|peer| self.promises.is_unconfirmed(*peer));
+        self.announce_to(&confirmed);
+        for peer in unconfirmed {
+            if !self.membership.is_unlisted(&self.log, peer) {
                 // It could mistake the announcement for a memory from before this node's start. Its answer did not
                 // count if it was not listed then, so ask again. It gets the announcement after its answer.
                 self.send(peer, &PeerMessage::Resume);
@@ -105,11 +106,15 @@ impl Node {
         }
     }
 
-    /// The announcement.
-    pub(crate) fn synced_message(&self) -> PeerMessage {
-        let (index, view) = self.log.synced.end();
+    /// Sends the announcement to these peers.
+    pub(crate) fn announce_to(&mut self, peers: &[NodeId]) {
+        if peers.is_empty() {
+            return;
+        }
+        let acknowledged = self.acknowledge(self.log.synced.end().0).expect("committed entries are synced");
         let (space_low, continuous) = (self.requests.disk_space.is_low(self.id), self.continuous_prefix());
-        PeerMessage::Synced { view, index, space_low, continuous }
+        let message = PeerMessage::Synced { acknowledged, space_low, continuous };
+        peers.iter().for_each(|peer| self.send(*peer, &message));
     }
 }
 

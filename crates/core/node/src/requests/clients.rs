@@ -78,11 +78,11 @@ impl Node {
     }
 
     /// Shuts down. A leader first tries to transfer its leadership.
-    pub(crate) fn on_shutdown(&mut self, now: Time) {
+    pub(crate) fn shut_down(&mut self, now: Time, reason: StopReason) {
         if self.transfer_leadership() {
-            self.stopping.get_or_insert((now.after(TRANSFER_TIMEOUT), StopReason::Shutdown));
+            self.stopping.get_or_insert((now.after(TRANSFER_TIMEOUT), reason));
         } else {
-            self.stop(StopReason::Shutdown);
+            self.stop(reason);
         }
     }
 
@@ -105,6 +105,7 @@ impl Node {
 
     /// Sends the responses of this event.
     pub(crate) fn flush_answers(&mut self) {
+        self.take_own_response();
         if !self.requests.responses.is_empty() {
             self.actions.push_back(Action::Respond(std::mem::take(&mut self.requests.responses)));
         }

@@ -20,6 +20,7 @@
 use bytes::Bytes;
 use synod_consensus::Vote;
 use synod_crypto::{SealingKey, ServiceKey};
+use synod_misbehaviour::{EntryRef, Proof};
 use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::codec::DecodeReason;
 use synod_types::{
@@ -39,6 +40,11 @@ pub struct VoteRecord {
     pub committed: LogIndex,
     /// Engine entries and configuration changes that are not yet followed by a committed block.
     pub engine_entries: Vec<EngineEntry>,
+    /// The highest entry that the node had acknowledged when its log was last truncated: see
+    /// [`crate::accountability::statements`].
+    pub lock: EntryRef,
+    /// The proof against the leader of the last branch that the node has dropped: see [`crate::accountability::forks`].
+    pub dropped: Option<Proof>,
 }
 
 /// An unsigned entry.
@@ -144,6 +150,8 @@ impl Encode for VoteRecord {
             entry.view.encode(out);
             out.bytes(&entry.payload);
         }
+        self.lock.encode(out);
+        self.dropped.encode(out);
     }
 }
 
@@ -162,7 +170,15 @@ impl Decode for VoteRecord {
             let payload = Bytes::copy_from_slice(input.bytes(CONFIGURATION_CHANGE_SIZE)?);
             Ok(EngineEntry { index, view, payload })
         };
-        Ok(Self { vote, synced, committed, engine_entries: (0..count).map(entry).collect::<Result<_, _>>()? })
+        let engine_entries = (0..count).map(entry).collect::<Result<_, _>>()?;
+        Ok(Self {
+            vote,
+            synced,
+            committed,
+            engine_entries,
+            lock: EntryRef::decode(input.reading("lock"))?,
+            dropped: Option::decode(input)?,
+        })
     }
 }
 
@@ -240,6 +256,8 @@ mod tests {
     #[test]
     fn vote_records_round_trip() {
         let full = VoteRecord {
+            lock: EntryRef { view: View(6), index: LogIndex(11), ..EntryRef::default() },
+            dropped: None,
             vote: Vote { view: View(7), voted_for: Some(NodeId(3)) },
             synced: (LogIndex(9), View(6)),
             committed: LogIndex(4),

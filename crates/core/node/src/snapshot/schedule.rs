@@ -47,6 +47,11 @@ impl Schedule {
         std::mem::replace(&mut self.is_due, false)
     }
 
+    /// Whether a snapshot has begun and not ended.
+    pub const fn is_writing(&self) -> bool {
+        self.is_writing
+    }
+
     /// Notes that the snapshot has ended, with this state; `None` if it was not written.
     pub fn ended(&mut self, own: Option<Checkpoint>) {
         self.is_writing = false;

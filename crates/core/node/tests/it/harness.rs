@@ -770,6 +770,11 @@ impl Cluster {
                     machine.snapshot = Some(parts);
                     self.events.push_back((id, Event::SnapshotEnded(Some(checkpoint))));
                 }
+                // A leader that was rolled back signs its blocks a second time.
+                Action::Report(_) => {}
+                Action::Reexecute(_) | Action::Attest(_) | Action::RemoveSnapshots { .. } => {
+                    unreachable!("these networks have no validator, lease or fork: the simulation has")
+                }
                 Action::StateCompared { is_equal: true, .. } => {}
                 Action::StateCompared { .. } => {
                     assert_eq!(self.faulty, Some(id), "all nodes have the same state");

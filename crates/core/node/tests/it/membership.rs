@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use synod_crypto::VerifyingKey;
 use synod_governance::bounded::{Blob, Name};
 use synod_governance::entries::Address;
-use synod_governance::{Action, AddNode, RemoveNode, ReplaceNode};
+use synod_governance::{Action, AddNode, NodeRole, RemoveNode, ReplaceNode};
 use synod_ledger::{BlockKind, GovernancePublic, SealedBlock, check_genesis};
 use synod_node::{Answer, Audit, Availability, Query, QueryAnswer, Refusal, Role, StartError, StopReason};
 use synod_types::boundary::EntryKind;
@@ -23,6 +23,7 @@ pub fn new_node(cluster: &mut Cluster, slot: u64) -> Action {
         public_key: public(&key),
         address: Address::new(format!("127.0.0.1:{}", 7_000 + slot)).unwrap(),
         evidence: None,
+        role: NodeRole::Voter,
     })
 }
 

@@ -18,7 +18,8 @@ const NEW_KEY: Digest = Digest([99; 32]);
 
 fn consensus(kind: u8, numbers: &[u64], rest: &[u8]) -> Vec<u8> {
     let mut out = Encoder::default();
-    [0, 1, kind].iter().for_each(|byte| byte.encode(&mut out));
+    // Without a chain or a statement.
+    [0, 0, 0, 1, kind].iter().for_each(|byte| byte.encode(&mut out));
     numbers.iter().for_each(|number| number.encode(&mut out));
     rest.iter().for_each(|byte| byte.encode(&mut out));
     out.finish()

@@ -1,0 +1,147 @@
+//! A node that lies, for tests. Only builds with the feature `adversary` contain it.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use synod_consensus::Summary;
+use synod_governance::{NodeEntry, Tables};
+use synod_kv::{Map, MapName, WriteSet};
+use synod_ledger::{BlockKind, Content, Moment, Tip, open};
+use synod_misbehaviour::{EntryRef, Signed, VoteStatement};
+use synod_types::{Decode, Encode, LogIndex, NodeId, Time};
+use synod_worker::ToWorker;
+
+use crate::event::Action;
+use crate::node::{Engine, Node};
+use crate::peer::{ConsensusMessage, PeerMessage};
+use crate::replication::chain::{Position, Readable};
+
+/// The ways to lie.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Lie {
+    /// As leader, adds a write to one transaction.
+    ForgeWriteSet,
+    /// As leader, adds a node without evidence to the writes of one governance transaction.
+    ForgeAdmission,
+    /// As leader, shows one follower other blocks than the rest.
+    Equivocate,
+    /// States in its votes that its log is empty.
+    DenyAcknowledgement,
+}
+
+impl Lie {
+    /// The lie with this name, such as `equivocate`.
+    pub fn named(name: &str) -> Option<Self> {
+        Some(match name {
+            "forge-write-set" => Self::ForgeWriteSet,
+            "forge-admission" => Self::ForgeAdmission,
+            "equivocate" => Self::Equivocate,
+            "deny-acknowledgement" => Self::DenyAcknowledgement,
+            _ => return None,
+        })
+    }
+}
+
+/// The state of a lying node.
+#[derive(Debug, Default)]
+pub struct Adversary {
+    pub lie: Option<Lie>,
+    /// The follower that gets the second history.
+    victim: Option<NodeId>,
+    /// By index: each block, its twin in the second history, and the tip after the twin.
+    twins: BTreeMap<LogIndex, (Bytes, Bytes, Tip)>,
+}
+
+impl Node {
+    /// Changes the first write set of the next block, also in this node's own state.
+    pub(crate) fn forge_write_set(&mut self, mut content: Content) -> Content {
+        if self.accountability.adversary.lie.take_if(|lie| *lie == Lie::ForgeWriteSet).is_none() {
+            return content;
+        }
+        let mut calls = content.requests.iter_mut().flat_map(|request| &mut request.calls);
+        let encoded = calls.find_map(|call| call.write_set.as_mut()).expect("a block has a transaction");
+        let mut writes = WriteSet::from_bytes(encoded).expect("the worker has encoded it");
+        writes.put(&MapName::from_static("log.forged"), [0; 8], [0; 8]);
+        *encoded = writes.to_bytes().into();
+        let to = self.log.chain.last().tip.seqno;
+        let forged = Readable::new(to.next(), content).expect("the write sets are canonical");
+        self.actions.extend([ToWorker::Truncate { to }, ToWorker::Apply(forged.apply)].map(Action::Worker));
+        forged.content
+    }
+
+    /// Lists another node in the writes of the next governance transaction.
+    pub(crate) fn forge_admission(&mut self, mut outcome: synod_governance::Outcome) -> synod_governance::Outcome {
+        if self.accountability.adversary.lie.take_if(|lie| *lie == Lie::ForgeAdmission).is_some() {
+            let tables = Tables::new(self.governance.state());
+            let own = tables.node(self.id).ok().flatten().expect("a leader is listed");
+            let mut tx = synod_kv::Tx::resume(self.governance.state(), outcome.writes);
+            Map::<NodeId, NodeEntry>::from_static("gov.nodes").put(
+                &mut tx,
+                &NodeId(99),
+                &NodeEntry { claims: None, ..own },
+            );
+            outcome.writes = tx.into_write_set();
+        }
+        outcome
+    }
+
+    /// Seals a twin of the next block, a microsecond later. The second history ends before a block of another kind.
+    pub(crate) fn seal_twin(&mut self, position: &Position) {
+        let (adversary, parent) = (&mut self.accountability.adversary, self.log.chain.last());
+        let (Some(Lie::Equivocate), Some(block), Engine::Running(consensus)) =
+            (adversary.lie, &position.block, &self.engine)
+        else {
+            return;
+        };
+        let tip = adversary.twins.last_key_value().map_or(&parent.tip, |(_, (.., tip))| tip);
+        if block.header.kind != BlockKind::Application
+            || tip.index != parent.tip.index
+            || tip.open_view != block.header.view
+        {
+            return;
+        }
+        let content =
+            open(block, parent.sealer.keys()).ok().and_then(|opened| opened.content).expect("this node has sealed it");
+        let moment =
+            Moment { view: block.header.view, time: Time(block.header.time.0 + 1), committed: block.header.committed };
+        let twin = parent.sealer.application(tip, moment, &content).expect("it has the same size");
+        adversary
+            .twins
+            .insert(block.header.index, (position.record.payload.clone(), twin.block.to_bytes().into(), twin.tip));
+        adversary.victim =
+            adversary.victim.or(consensus.configuration().voters.iter().copied().rfind(|voter| *voter != self.id));
+    }
+
+    /// What this node sends instead of `message`, if anything.
+    pub(crate) fn distort(&self, to: NodeId, message: &PeerMessage) -> Option<PeerMessage> {
+        let adversary = &self.accountability.adversary;
+        Some(match message.clone() {
+            PeerMessage::Consensus(ConsensusMessage { vote: Some(vote), chain, bytes })
+                if adversary.lie == Some(Lie::DenyAcknowledgement) =>
+            {
+                let (last, lie) =
+                    (self.log.chain.last(), VoteStatement { last: EntryRef::default(), ..vote.statement });
+                let vote = Some(Box::new(Signed::new(lie, last.tip.network, last.sealer.node_key())));
+                PeerMessage::Consensus(ConsensusMessage { vote, chain, bytes })
+            }
+            message if adversary.victim != Some(to) => message,
+            PeerMessage::Synced { .. } | PeerMessage::Acknowledged(_) => return None,
+            PeerMessage::Consensus(message) => PeerMessage::Consensus(adversary.with_twins(message)),
+            message => message,
+        })
+    }
+}
+
+impl Adversary {
+    fn with_twins(&self, message: ConsensusMessage) -> ConsensusMessage {
+        let Summary::Append { after, .. } = Summary::of(&message.bytes) else { return message };
+        let (mut bytes, mut at) = (message.bytes.to_vec(), 0);
+        for (block, twin, _) in self.twins.range(after.next()..).map(|(_, twin)| twin) {
+            let Some(found) = bytes[at..].windows(block.len()).position(|part| part == block) else { break };
+            at += found + block.len();
+            bytes[at - block.len()..at].copy_from_slice(twin);
+        }
+        let chain = self.twins.get(&after).map(|(.., tip)| tip.chain).or(message.chain);
+        ConsensusMessage { chain, bytes: bytes.into(), ..message }
+    }
+}

@@ -1,0 +1,209 @@
+//! Forks: two logs with different entries of the same view and index. Only a leader that equivocates causes one.
+//!
+//! Nodes on different branches neither acknowledge nor elect each other. Each searches for the first entry in which its log
+//! differs from that of a peer. It drops its branch only if signed statements show that so many voters lack this entry that no
+//! quorum can have committed it. Otherwise the nodes wait, and members choose a branch with a recovery. They also wait
+//! if the fork is older than the entries in memory.
+//!
+//! The leader may have told the node that the branch was committed, so the state may contain it. The node therefore truncates
+//! its ledger and restarts.
+
+use std::collections::BTreeMap;
+
+use synod_consensus::{Consensus, Vote};
+use synod_misbehaviour::{EntryRef, Proof, VoteStatement};
+use synod_types::boundary::{Append, EntryKind, Ticket};
+use synod_types::{LogIndex, NodeId, View};
+
+use crate::event::{Action, Event, StopReason};
+use crate::node::{Engine, Node};
+use crate::peer::PeerMessage;
+
+/// What peers have signed about entries of this log that they lack.
+#[derive(Debug, Default)]
+pub struct Forks {
+    peers: BTreeMap<NodeId, Fork>,
+    /// The last vote of each peer.
+    votes: BTreeMap<NodeId, VoteStatement>,
+    /// The truncation that drops this node's branch, and its first entry. The node stops once it is on disk.
+    dropping: Option<(Ticket, LogIndex)>,
+}
+
+/// The search for the first entry in which a peer's log differs.
+#[derive(Clone, Copy, Debug)]
+struct Fork {
+    /// Both logs have this entry.
+    equal: LogIndex,
+    /// The peer has another entry here.
+    differs: LogIndex,
+    /// How far to look back next. It doubles, because only recent entries are in memory, and most forks are recent.
+    step: u64,
+}
+
+impl Fork {
+    /// The entry to compare next; `None` if `differs` is the first different one.
+    fn next(&self) -> Option<LogIndex> {
+        let gap = self.differs.0.saturating_sub(self.equal.0);
+        (gap > 1).then(|| LogIndex(self.differs.0 - self.step.min(gap / 2)))
+    }
+}
+
+impl Forks {
+    /// Whether the log of `peer` has forked from this one.
+    pub fn includes(&self, peer: NodeId) -> bool {
+        self.peers.contains_key(&peer)
+    }
+
+    /// Notes that `peer` has acknowledged `theirs` where this log has `own`. Returns whether that narrows a search.
+    pub fn note(&mut self, peer: NodeId, own: &EntryRef, theirs: &EntryRef) -> bool {
+        let (index, is_equal) = (own.index, own.chain == theirs.chain);
+        match self.peers.get_mut(&peer) {
+            None if own.conflicts_with(theirs) => {
+                self.peers.insert(peer, Fork { equal: LogIndex(1), differs: index, step: 1 });
+            }
+            // The peer has dropped its branch.
+            Some(fork) if is_equal && index >= fork.differs => _ = self.peers.remove(&peer),
+            Some(fork) if is_equal && index > fork.equal => fork.equal = index,
+            Some(fork) if !is_equal && (fork.equal.next()..fork.differs).contains(&index) => {
+                (fork.differs, fork.step) = (index, fork.step.saturating_mul(2));
+            }
+            _ => return false,
+        }
+        true
+    }
+
+    /// Notes a verified vote of `peer`.
+    pub fn note_vote(&mut self, peer: NodeId, vote: VoteStatement) {
+        self.votes.insert(peer, vote);
+    }
+
+    /// Forgets all comparisons, because entries of this log were replaced.
+    pub fn clear(&mut self) {
+        self.peers.clear();
+    }
+
+    /// Whether the node only waits for its disk.
+    pub const fn is_dropping(&self) -> bool {
+        self.dropping.is_some()
+    }
+
+    /// Whether `peer` cannot acknowledge this log's entry `index` in its `view`: it has another one, or has left the view
+    /// without it.
+    fn lacks(&self, peer: NodeId, view: View, index: LogIndex) -> bool {
+        self.peers.get(&peer).is_some_and(|fork| fork.differs <= index)
+            || self.votes.get(&peer).is_some_and(|vote| vote.view > view && vote.last.rank() < (view, index))
+    }
+}
+
+impl Node {
+    /// Asks `peer` what its log has in place of the entry `own`.
+    pub(crate) fn compare_logs(&mut self, peer: NodeId, own: &EntryRef) {
+        self.send(peer, &PeerMessage::RequestAcknowledgement { view: own.view, index: own.index });
+    }
+
+    /// Continues the search with `peer`. Begins one if this log ends in the view of a leader that has equivocated, because the
+    /// peer's log may be too long to compare with its acknowledgements.
+    pub(crate) fn search_fork(&mut self, peer: NodeId) {
+        let tip = &self.log.chain.last().tip;
+        let next = match self.accountability.forks.peers.get(&peer) {
+            Some(fork) => fork.next(),
+            None => self.accountability.proofs.equivocation_in(tip.entry_view).map(|_| tip.index),
+        };
+        if let Some(own) = next.and_then(|index| self.entry_at(index)) {
+            self.compare_logs(peer, &own);
+        }
+    }
+
+    /// Repeats a search that may be stuck, because it has looked back further than one of the two nodes has entries in memory.
+    pub(crate) fn repeat_search(&mut self, peer: NodeId) {
+        if let Some(fork) = self.accountability.forks.peers.get_mut(&peer) {
+            fork.step = 1;
+        }
+        self.search_fork(peer);
+    }
+
+    /// Acknowledges the last synced entry that has at most this view and this index.
+    pub(crate) fn on_request_acknowledgement(&mut self, from: NodeId, view: View, index: LogIndex) {
+        let Engine::Running(consensus) = &self.engine else { return };
+        let index = consensus.last_up_to(index.min(self.log.synced.end().0), view);
+        if let Some(acknowledged) = self.acknowledge(index) {
+            self.send(from, &PeerMessage::Acknowledged(acknowledged));
+        }
+    }
+
+    /// Drops this node's branch if no quorum has committed it. Must be the last step of an event.
+    pub(crate) fn drop_dead_branch(&mut self) {
+        let Engine::Running(consensus) = &self.engine else { return };
+        // The caller could not remove an incomplete snapshot of the branch.
+        if self.accountability.forks.peers.is_empty() || self.snapshots.is_writing() || self.stopped {
+            return;
+        }
+        let Some((from, proof)) = self.dead_branch(consensus) else { return };
+        let (last, view) = (LogIndex(from.0 - 1), proof.evidence.view());
+        let unsigned = (1..from.0)
+            .rev()
+            .map_while(|index| consensus.record(LogIndex(index)).filter(|record| record.kind != EntryKind::Block));
+        let record = &mut self.promises.vote_record;
+        record.appended(&unsigned.collect::<Vec<_>>());
+        record.synced =
+            (last, consensus.view_at(last).expect("the log contains the entry before a fork")).min(record.synced);
+        (record.lock, record.dropped) = (EntryRef::default(), Some(proof));
+        // Peers would take a missing entry for a rollback while this node is in the view in which it acknowledged it.
+        if record.vote.view <= view {
+            record.vote = Vote { view: View(view.0 + 1), voted_for: None };
+        }
+        let (ticket, vote) = (Ticket(self.log.synced.last_ticket().0 + 1), Some(self.log.seals.seal_vote(record)));
+        self.accountability.forks.dropping = Some((ticket, from));
+        self.actions.push_back(Action::RemoveSnapshots { from });
+        self.actions.push_back(Action::Append(Append { ticket, truncate_from: Some(from), records: Vec::new(), vote }));
+    }
+
+    /// The first entry of a branch at the end of this log that no quorum has committed, and the proof against its leader.
+    fn dead_branch(&self, consensus: &Consensus) -> Option<(LogIndex, Proof)> {
+        let (forks, record) = (&self.accountability.forks, &self.promises.vote_record);
+        let (voters, (_, view)) = (&consensus.configuration().voters, consensus.last());
+        let proof = self.accountability.proofs.equivocation_in(view).filter(|_| record.lock.view <= view)?;
+        let is_dead = |from: &LogIndex| {
+            // The culprit may have counted itself for both branches.
+            let lacking = voters.iter().filter(|voter| **voter != proof.node && forks.lacks(**voter, view, *from));
+            let has_same_voters = record.committed < *from && !consensus.is_changing_configuration();
+            consensus.view_at(*from) == Some(view)
+                && has_same_voters
+                && voters.len() - lacking.count() <= voters.len() / 2
+        };
+        let found = forks.peers.values().filter(|fork| fork.next().is_none()).map(|fork| fork.differs);
+        Some((found.filter(is_dead).min()?, proof.clone()))
+    }
+
+    /// Handles an event while the branch is being dropped.
+    pub(crate) fn finish_dropping(&mut self, event: &Event) {
+        if let (Event::Persisted(persisted), Some((ticket, from))) = (event, self.accountability.forks.dropping)
+            && *persisted >= ticket
+        {
+            self.stop(StopReason::BranchDropped { from });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use synod_types::Digest;
+
+    use super::*;
+
+    #[test]
+    fn the_search_finds_the_fork_and_stays_near_it() {
+        let entry = |index: LogIndex, branch| EntryRef { index, chain: Digest([branch; 32]), ..EntryRef::default() };
+        let (peer, end) = (NodeId(1), 100_000);
+        for first in [2, 50_000, end - 37, end - 1, end] {
+            let mut forks = Forks::default();
+            let (mut next, mut asked) = (Some(LogIndex(end)), 0);
+            while let Some(index) = next {
+                assert!(end - index.0 <= 2 * (end - first) + 1, "{index} is far from {first}");
+                assert!(forks.note(peer, &entry(index, 0), &entry(index, u8::from(index.0 >= first))));
+                (next, asked) = (forks.peers[&peer].next(), asked + 1);
+            }
+            assert!(forks.peers[&peer].differs == LogIndex(first) && asked <= 36, "{first}: {forks:?} after {asked}");
+        }
+    }
+}

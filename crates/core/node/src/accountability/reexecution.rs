@@ -1,0 +1,164 @@
+//! Executes the calls of a block again, and compares the results with the recorded ones.
+//!
+//! That takes as long as it took the leader, so another thread does it: [`Action::Reexecute`](crate::Action::Reexecute) starts
+//! it, and [`Event::Reexecuted`] returns the result.
+
+use std::sync::Arc;
+
+use synod_ledger::{BlockHeader, BlockKind, CallRecord, Content, SealedBlock, adapter_claims};
+use synod_types::boundary::LogRecord;
+use synod_types::{Encode, NodeId, Seqno, TxId};
+use synod_worker::{
+    ActorFacts, ActorKind, BlockEnv, Call, Configure, Inconclusive, Outcome, Reexecutor, WorkerSnapshot,
+};
+
+use crate::epochs::KeyRing;
+use crate::event::Event;
+use crate::governance::{self, settings};
+use crate::replication::chain::Readable;
+use crate::replication::sealing::decode;
+
+/// Blocks to apply to an earlier state, some of them after a check.
+pub struct Reexecution {
+    pub(crate) purpose: Purpose,
+    pub(crate) base: Seqno,
+    pub(crate) steps: Vec<Step>,
+    pub(crate) ring: KeyRing,
+    /// The names of the adapters, by ID.
+    pub(crate) adapters: Vec<String>,
+}
+
+impl std::fmt::Debug for Reexecution {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Reexecution").field("base", &self.base).finish_non_exhaustive()
+    }
+}
+
+/// Why blocks are executed again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    /// This node has not acknowledged them yet.
+    Sample,
+    /// A peer has accused the signer.
+    Confirm { accuser: NodeId },
+}
+
+/// A block with transactions.
+pub(crate) struct Step {
+    pub record: LogRecord,
+    /// Its content, if the node has decrypted it already.
+    pub content: Option<Arc<Readable>>,
+    /// Whether to execute it again.
+    pub is_checked: bool,
+}
+
+/// The result of a [`Reexecution`].
+#[derive(Debug)]
+pub struct Reexecuted {
+    pub(crate) purpose: Purpose,
+    /// The number of transactions that gave the recorded results.
+    pub confirmed: u64,
+    /// The blocks that did not.
+    pub(crate) invalid: Vec<SealedBlock>,
+}
+
+impl Reexecution {
+    /// The last transaction of the state that [`Self::run`] needs: see [`synod_worker::Worker::snapshot_at`].
+    pub const fn base(&self) -> Seqno {
+        self.base
+    }
+
+    /// Executes the blocks. Send the returned event to the node.
+    pub fn run(self, reexecutor: &mut Reexecutor, base: Option<WorkerSnapshot>) -> Event {
+        let mut result = Reexecuted { purpose: self.purpose, confirmed: 0, invalid: Vec::new() };
+        if let Some(base) = base {
+            reexecutor.reset(base);
+            self.run_steps(reexecutor, &mut result);
+            // An old state keeps memory and files.
+            reexecutor.reset(WorkerSnapshot::default());
+        }
+        Event::Reexecuted(result)
+    }
+
+    fn run_steps(&self, reexecutor: &mut Reexecutor, result: &mut Reexecuted) {
+        for (place, Step { record, content, is_checked }) in self.steps.iter().enumerate() {
+            let block = decode(record).expect("the node has checked the block");
+            let Some(readable) = content.clone().or_else(|| self.open(&block)) else { return };
+            if *is_checked {
+                match first_difference(reexecutor, &self.adapters, &block.header, &readable.content) {
+                    Ok(None) => result.confirmed += u64::from(record.count),
+                    Ok(Some(_)) => result.invalid.push(block),
+                    Err(_) => {}
+                }
+            }
+            if place + 1 < self.steps.len() {
+                reexecutor.apply(&readable.apply);
+            }
+        }
+    }
+
+    /// `None` if the node has forgotten the keys.
+    fn open(&self, block: &SealedBlock) -> Option<Arc<Readable>> {
+        let (opened, _) = self.ring.open(block)?;
+        let content = opened.content.or_else(|| governance::content(&opened.admin?).ok())?;
+        Readable::new(block.header.first_seqno, content).ok().map(Arc::new)
+    }
+}
+
+/// A transaction whose record differs from the result of its call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Difference {
+    /// The transaction.
+    pub txid: TxId,
+    /// What differs: `write set`, `reply` or `claims`.
+    pub part: &'static str,
+}
+
+/// Executes the transactions of an application block on the state before it.
+///
+/// # Errors
+/// If a difference would not prove that the leader has lied.
+pub(super) fn first_difference(
+    reexecutor: &mut Reexecutor,
+    adapters: &[String],
+    header: &BlockHeader,
+    content: &Content,
+) -> Result<Option<Difference>, Inconclusive> {
+    debug_assert_eq!(header.kind, BlockKind::Application);
+    let env = BlockEnv { view: header.view, first_seqno: header.first_seqno, time: header.time, seed: content.seed };
+    let requests = content.requests.iter().flat_map(|request| request.calls.iter().map(move |call| (request, call)));
+    let recorded: Vec<_> = requests.filter(|(_, call)| call.write_set.is_some()).collect();
+    let outcomes = match settings::applied(content).filter(|decided| usize::from(decided.adapter.0) < adapters.len()) {
+        Some(decided) => reexecutor.configure(Configure { env, decided })?,
+        None => {
+            let calls = recorded.iter().map(|(request, call)| {
+                let kind = if request.actor.kind == ActorKind::Member as u8 {
+                    ActorKind::Member
+                } else {
+                    ActorKind::Participant
+                };
+                Call {
+                    adapter: request.adapter,
+                    actor: ActorFacts { id: request.actor.id, kind },
+                    input: call.input.clone(),
+                }
+            });
+            reexecutor.execute(env, &calls.collect::<Vec<_>>())?
+        }
+    };
+    Ok((0..).zip(&recorded).find_map(|(place, (request, call))| {
+        let adapter = adapters.get(usize::from(request.adapter.0)).map_or("", String::as_str);
+        let part = different_part(adapter, call, outcomes.get(place))?;
+        Some(Difference { txid: TxId::new(header.view, header.first_seqno.plus(place as u64)), part })
+    }))
+}
+
+fn different_part(adapter: &str, recorded: &CallRecord, outcome: Option<&Outcome>) -> Option<&'static str> {
+    let Some(outcome) = outcome.filter(|outcome| outcome.write_set == recorded.write_set) else {
+        return Some("write set");
+    };
+    if outcome.reply.to_bytes() != recorded.reply {
+        return Some("reply");
+    }
+    (outcome.claims.map(|digest| adapter_claims(adapter, digest)) != recorded.claims).then_some("claims")
+}

@@ -1,0 +1,141 @@
+//! Executes a whole ledger again, offline.
+//!
+//! [`synod_ledger::Verifier`] checks the signatures of the blocks: run it over the same files, and pass on each verified block.
+//! The state is in memory, including the entries that nodes move to disk.
+
+use synod_crypto::{AdminKey, ApplicationKey};
+use synod_governance::Tables;
+use synod_kv::{State, WriteSet};
+use synod_ledger::{BlockKind, Content, SealedBlock, open_admin, open_application};
+use synod_misbehaviour::Offence;
+use synod_types::{AdapterId, Decode, Encode, TxId};
+use synod_worker::{AdapterKit, Apply, Reexecutor, Worker};
+
+use super::reexecution::{Difference, first_difference};
+use crate::governance::audit::{AuditRefused, genesis_tables, replayed};
+use crate::governance::genesis::{GenesisRefused, adapters_named};
+use crate::replication::chain::Readable;
+
+/// The state of a ledger after some of its blocks.
+pub struct Replay {
+    tables: State,
+    adapters: Vec<String>,
+    reexecutor: Reexecutor,
+}
+
+/// The session keys of an epoch.
+#[derive(Clone, Copy)]
+pub struct ReplayKeys<'k> {
+    /// The key of the application parts.
+    pub application: &'k ApplicationKey,
+    /// The key of the administrative parts; not needed if they are public.
+    pub admin: Option<&'k AdminKey>,
+}
+
+/// The result of executing a block again.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Replayed {
+    /// All its transactions give the recorded results.
+    Same,
+    /// An adapter cannot repeat one of its calls.
+    NotRepeatable,
+    /// Its signer has lied, or ran another version.
+    Invalid {
+        /// The kind of lie.
+        offence: Offence,
+        /// The first wrong transaction.
+        txid: TxId,
+        /// What is wrong with it.
+        reason: String,
+    },
+}
+
+/// Why a ledger cannot be executed again.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ReplayError {
+    /// A block cannot be decrypted or decoded, or the genesis block does not match its constitution.
+    #[error(transparent)]
+    Block(#[from] AuditRefused),
+    /// This program lacks an adapter, or the adapter refuses its settings.
+    #[error(transparent)]
+    Adapters(#[from] GenesisRefused),
+}
+
+impl Replay {
+    /// Begins with the genesis block. Also returns whether its settings give the recorded state of the adapters.
+    ///
+    /// # Errors
+    /// If the keys are wrong, or `kits` lacks an adapter.
+    pub fn new(
+        kits: &[AdapterKit],
+        genesis: &SealedBlock,
+        keys: ReplayKeys<'_>,
+    ) -> Result<(Self, Replayed), ReplayError> {
+        let admin = open_admin(genesis, keys.admin).map_err(AuditRefused::from)?.ok_or(AuditRefused::Missing)?;
+        let tables = genesis_tables(genesis, &admin)?;
+        let entries = Tables::new(&tables).adapters().map_err(AuditRefused::from)?;
+        let kits = adapters_named(kits, entries.iter().map(|entry| entry.name.as_str()))?;
+        let settings: Vec<_> =
+            (0..).map(AdapterId).zip(&entries).map(|(id, entry)| (id, &entry.settings[..])).collect();
+        let expected = Worker::genesis(&kits, &settings).map_err(GenesisRefused::from)?;
+        let setup = content(genesis, keys)?.setup.ok_or(AuditRefused::Genesis)?;
+        let mut reexecutor = Reexecutor::new(&kits);
+        reexecutor
+            .apply(&Apply::one(genesis.header.first_seqno, &WriteSet::from_bytes(&setup).map_err(AuditRefused::from)?));
+        let txid = TxId::new(genesis.header.view, genesis.header.first_seqno);
+        let replayed = Replayed::of((expected.to_bytes() != setup).then_some(Difference { txid, part: "write set" }));
+        Ok((Self { tables, adapters: kits.iter().map(|kit| kit.name.to_owned()).collect(), reexecutor }, replayed))
+    }
+
+    /// Executes a block that extends the state, which does not change.
+    ///
+    /// # Errors
+    /// If the block cannot be decrypted or decoded.
+    ///
+    /// # Panics
+    /// If the block does not begin with the next transaction.
+    pub fn check(&mut self, block: &SealedBlock, keys: ReplayKeys<'_>) -> Result<Replayed, AuditRefused> {
+        let header = &block.header;
+        if header.kind == BlockKind::Application {
+            let difference = first_difference(&mut self.reexecutor, &self.adapters, header, &content(block, keys)?);
+            return Ok(difference.map_or(Replayed::NotRepeatable, Replayed::of));
+        }
+        Ok(open_admin(block, keys.admin)?.map_or(Replayed::Same, |admin| replayed(&self.tables, block, &admin)))
+    }
+
+    /// Applies the next block as it is recorded, like the nodes, even if it is invalid.
+    ///
+    /// # Errors
+    /// If the block cannot be decrypted or decoded.
+    ///
+    /// # Panics
+    /// If the block does not begin with the next transaction.
+    pub fn apply(&mut self, block: &SealedBlock, keys: ReplayKeys<'_>) -> Result<(), AuditRefused> {
+        let seqno = block.header.first_seqno;
+        if block.header.kind == BlockKind::Application {
+            let Readable { apply, .. } = Readable::new(seqno, content(block, keys)?)?;
+            if apply.write_sets.len() != block.header.count as usize {
+                return Err(AuditRefused::Missing);
+            }
+            self.reexecutor.apply(&apply);
+        } else if let Some(admin) = open_admin(block, keys.admin)? {
+            self.tables.apply(&WriteSet::from_bytes(&admin.write_set)?, seqno);
+            self.reexecutor.apply(&Apply::one(seqno, &WriteSet::default()));
+        }
+        Ok(())
+    }
+}
+
+impl Replayed {
+    fn of(difference: Option<Difference>) -> Self {
+        difference.map_or(Self::Same, |Difference { txid, part }| Self::Invalid {
+            offence: Offence::WrongExecution,
+            txid,
+            reason: format!("another execution does not give its {part}"),
+        })
+    }
+}
+
+fn content(block: &SealedBlock, keys: ReplayKeys<'_>) -> Result<Content, AuditRefused> {
+    open_application(block, keys.application)?.ok_or(AuditRefused::Missing)
+}

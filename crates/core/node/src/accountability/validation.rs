@@ -1,0 +1,214 @@
+//! Decides which blocks a node executes again.
+//!
+//! A validator executes every block before it acknowledges it. No commit waits for that, because it counts in no quorum. A
+//! follower does the same with a random sample, and rejects an invalid block. Later appends wait meanwhile.
+//!
+//! Usually a block is committed before a validator accuses its signer, and the voters need the state before it to confirm that.
+//! So their workers keep two earlier states, from which they can apply the blocks that consensus still has in memory.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::time::Duration;
+
+use bytes::Bytes;
+use rand_chacha::rand_core::Rng;
+use synod_consensus::{NewEntries, RETAINED_BYTES_MAX, Summary};
+use synod_ledger::{BlockHeader, BlockKind};
+use synod_misbehaviour::{EntryRef, Offence};
+use synod_types::boundary::LogRecord;
+use synod_types::limits::PEER_MESSAGE_BYTES_MAX;
+use synod_types::{Digest, LogIndex, NodeId, Seqno, Time, Untrusted};
+use synod_worker::{KEPT_STATES_MAX, ToWorker};
+
+use super::reexecution::{Purpose, Reexecuted, Reexecution, Step};
+use crate::event::Action;
+use crate::node::Node;
+use crate::replication::chain::Position;
+
+/// The executions in progress, and what they need.
+#[derive(Debug, Default)]
+pub struct Validation {
+    /// Whether a sample is being executed.
+    is_sampling: bool,
+    /// The append with that sample, and later ones, with their senders.
+    waiting: VecDeque<(NodeId, Bytes)>,
+    waiting_bytes: usize,
+    /// The chain after the last entry of the last sampled append.
+    sampled: Digest,
+    /// The chains after the invalid blocks in the last sample that had any.
+    invalid: BTreeSet<Digest>,
+    /// Whether an accusation is being checked.
+    is_confirming: bool,
+    /// Peers whose accusation this node could not confirm. Each could otherwise keep it busy.
+    refuted: BTreeSet<NodeId>,
+    /// The states that the worker keeps, oldest first.
+    kept: VecDeque<Kept>,
+    /// The size of the blocks since the last one.
+    grown: usize,
+}
+
+/// A state that the worker keeps.
+#[derive(Clone, Copy, Debug)]
+struct Kept {
+    /// The first entry after it.
+    next: LogIndex,
+    seqno: Seqno,
+    time: Time,
+}
+
+/// What to do with an append.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    /// Pass it to the engine.
+    Accept,
+    /// It returns after the execution of a sample.
+    Wait,
+    /// Its sender has signed the invalid block at this index.
+    Reject(LogIndex),
+}
+
+/// The most bytes of appends that wait for a sample: two of the largest. The leader sends dropped ones again.
+const WAITING_APPEND_BYTES_MAX: usize = 2 * PEER_MESSAGE_BYTES_MAX;
+
+/// After how many bytes of blocks the worker keeps another state. The blocks since the older one must still be in memory.
+const KEEP_EVERY_BYTES: usize = RETAINED_BYTES_MAX / (KEPT_STATES_MAX + 1);
+
+/// After how much time it does so, because an old state keeps replaced files of history on disk.
+const KEEP_EVERY: Duration = Duration::from_secs(60);
+
+impl Validation {
+    /// Queues an append while a sample is being executed. Returns whether `message` is one.
+    pub fn delays(&mut self, from: NodeId, message: &Bytes) -> bool {
+        let delays = self.is_sampling && matches!(Summary::of(message), Summary::Append { .. });
+        if delays && self.waiting_bytes + message.len() <= WAITING_APPEND_BYTES_MAX {
+            self.waiting_bytes += message.len();
+            self.waiting.push_back((from, message.clone()));
+        }
+        delays
+    }
+}
+
+impl Node {
+    /// Decides on an append of `from` whose new `entries` are checked in all other respects.
+    pub(crate) fn validate(&mut self, from: NodeId, entries: &NewEntries, message: &Bytes) -> Verdict {
+        let is_validator = self.governance.validators().contains(&self.id);
+        let percent = if is_validator { 100 } else { self.governance.sample_percent() };
+        if percent == 0 || entries.records.is_empty() {
+            return Verdict::Accept;
+        }
+        let checked = |record: &LogRecord| {
+            self.log.chain.checked(record.index, record.view).expect("the entries were just checked")
+        };
+        let positions: Vec<_> = entries.records.iter().map(checked).collect();
+        let validation = &mut self.accountability.validation;
+        // A quorum may have committed an invalid block, so a validator keeps it, and so does a follower of a later leader.
+        let is_rejected = |position: &&&Position| {
+            !is_validator
+                && validation.invalid.contains(&position.tip.chain)
+                && position.block.as_ref().is_some_and(|block| block.header.signer == from)
+        };
+        if let Some(rejected) = positions.iter().find(is_rejected) {
+            return Verdict::Reject(rejected.tip.index);
+        }
+        let end = positions.last().expect("there are entries").tip.chain;
+        if validation.sampled == end {
+            return Verdict::Accept;
+        }
+        // The leader cannot predict the sample.
+        let mut draw = |position: &Position| is_application(position) && self.rng.next_u32() % 100 < percent;
+        let mut new: Vec<_> = positions.into_iter().map(|position| (position, draw(position))).collect();
+        let Some(last) = new.iter().rposition(|(_, is_checked)| *is_checked) else { return Verdict::Accept };
+        new.truncate(last + 1);
+        let earlier = self.log.chain.uncommitted().take_while(|position| position.tip.index <= entries.after);
+        let steps = earlier.map(|position| (position, false)).chain(new);
+        let steps = steps.map(|(position, is_checked)| Step {
+            record: position.record.clone(),
+            content: position.content.clone(),
+            is_checked,
+        });
+        let steps = steps.collect();
+        (validation.is_sampling, validation.sampled) = (true, end);
+        validation.waiting_bytes += message.len();
+        validation.waiting.push_front((from, message.clone()));
+        self.reexecute(Purpose::Sample, self.log.chain.committed().tip.seqno, steps);
+        Verdict::Wait
+    }
+
+    /// Checks the accusation that the block with this header is invalid, if this log has the block and the state before it.
+    pub(super) fn confirm(&mut self, accuser: NodeId, header: &BlockHeader) {
+        let validation = &self.accountability.validation;
+        let is_own =
+            header.kind == BlockKind::Application && self.entry_at(header.index) == Some(EntryRef::of_block(header));
+        if !is_own || validation.is_confirming || validation.refuted.contains(&accuser) {
+            return;
+        }
+        let tip = &self.log.chain.committed().tip;
+        let committed = Kept { next: tip.index.next(), seqno: tip.seqno, time: tip.time };
+        let Some(base) = validation.kept.iter().copied().chain([committed]).rfind(|kept| kept.next <= header.index)
+        else {
+            return;
+        };
+        let step =
+            |index| Some(Step { record: self.record_at(index)?, content: None, is_checked: index == header.index });
+        if let Some(steps) = (base.next.0..=header.index.0).map(LogIndex).map(step).collect() {
+            self.accountability.validation.is_confirming = true;
+            self.reexecute(Purpose::Confirm { accuser }, base.seqno, steps);
+        }
+    }
+
+    fn reexecute(&mut self, purpose: Purpose, base: Seqno, mut steps: Vec<Step>) {
+        steps.retain(|step| step.record.count > 0);
+        let (ring, adapters) = (self.log.seals.ring.clone(), self.governance.adapters().to_vec());
+        self.actions.push_back(Action::Reexecute(Reexecution { purpose, base, steps, ring, adapters }));
+    }
+
+    /// Accuses the signers of invalid blocks, and continues with the appends that have waited.
+    pub(crate) fn on_reexecuted(&mut self, now: Time, Reexecuted { purpose, invalid, .. }: Reexecuted) {
+        invalid.iter().for_each(|block| self.accuse_signer(now, Offence::WrongExecution, block));
+        let validation = &mut self.accountability.validation;
+        if let Purpose::Confirm { accuser } = purpose {
+            validation.is_confirming = false;
+            validation.refuted.extend(invalid.is_empty().then_some(accuser));
+            return;
+        }
+        validation.is_sampling = false;
+        if !invalid.is_empty() {
+            validation.invalid = invalid.iter().map(|block| EntryRef::of_block(&block.header).chain).collect();
+        }
+        while let validation = &mut self.accountability.validation
+            && !validation.is_sampling
+            && let Some((from, message)) = validation.waiting.pop_front()
+        {
+            validation.waiting_bytes -= message.len();
+            if !self.ignores(from) {
+                self.on_consensus_message(now, from, Untrusted::new(message));
+            }
+        }
+    }
+
+    /// Has the worker keep its state before the committed block `position`, if that is due.
+    pub(crate) fn keep_state(&mut self, position: &Position) {
+        if self.governance.validators().is_empty() && self.governance.sample_percent() == 0 {
+            return;
+        }
+        let (validation, time) = (&mut self.accountability.validation, position.tip.time);
+        if validation.grown >= KEEP_EVERY_BYTES
+            || validation.kept.back().is_none_or(|last| time.since(last.time) >= KEEP_EVERY)
+        {
+            if validation.kept.len() == KEPT_STATES_MAX {
+                validation.kept.pop_front();
+            }
+            validation.kept.push_back(Kept {
+                next: position.record.index,
+                seqno: Seqno(position.record.first_seqno.0 - 1),
+                time,
+            });
+            validation.grown = 0;
+            self.actions.push_back(Action::Worker(ToWorker::Keep));
+        }
+        validation.grown += position.record.payload.len();
+    }
+}
+
+fn is_application(position: &Position) -> bool {
+    position.block.as_ref().is_some_and(|block| block.header.kind == BlockKind::Application)
+}
