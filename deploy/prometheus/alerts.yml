@@ -11,7 +11,7 @@ groups:
           description: "Run `synod node status`, and read the log of the node. If all nodes are affected, check the certificate of the monitor."
 
       - alert: SynodNoFaultTolerance
-        expr: count by (job) (synod_has_leader == 1) == floor(max by (job) (synod_nodes > 2) / 2) + 1
+        expr: count by (job) (synod_has_leader == 1 unless on (job, instance) synod_role{role="validator"} == 1) == floor(max by (job) (synod_voters > 2) / 2) + 1
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -64,6 +64,13 @@ groups:
         annotations:
           summary: "The state of the node {{ $labels.instance }} differs from that of the leader."
           description: "Keep its directory as evidence, and inform the members."
+
+      - alert: SynodMisbehaviour
+        expr: max by (job) (synod_proofs) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "A node that is still listed has misbehaved."
+          description: "Save the proof with `synod node proofs`, and inform the members. They decide whether to remove the node."
 
       - alert: SynodDiskLow
         expr: synod_disk_low == 1

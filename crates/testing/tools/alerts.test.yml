@@ -13,6 +13,7 @@ tests:
       - { series: 'synod_has_leader{job="synod", instance="b"}', values: '1x400' }
       - { series: 'synod_has_leader{job="synod", instance="c"}', values: '1x400' }
       - { series: 'synod_nodes{job="synod", instance="a"}', values: '3x400' }
+      - { series: 'synod_voters{job="synod", instance="a"}', values: '3x400' }
       - { series: 'synod_peers_connected{job="synod", instance="a"}', values: '2x400' }
       - { series: 'synod_committed_seqno{job="synod", instance="a"}', values: '100+1000x400' }
       - { series: 'synod_committed_seqno{job="synod", instance="b"}', values: '90+1000x400' }
@@ -34,6 +35,7 @@ tests:
       - { series: 'synod_has_leader{job="synod", instance="a"}', values: '1x20' }
       - { series: 'synod_has_leader{job="synod", instance="b"}', values: '1x20' }
       - { series: 'synod_nodes{job="synod", instance="a"}', values: '3x20' }
+      - { series: 'synod_voters{job="synod", instance="a"}', values: '3x20' }
       - { series: 'synod_nodes{job="synod", instance="b"}', values: '3x20' }
       - { series: 'synod_peers_connected{job="synod", instance="a"}', values: '1x20' }
       - { series: 'synod_peers_connected{job="synod", instance="b"}', values: '1x20' }
@@ -96,3 +98,14 @@ tests:
           - { labels: '{alertname="SynodStateQuota"}', value: 1 }
           - { labels: '{alertname="SynodActorCertificateExpires"}', value: 1 }
           - { labels: '{alertname="SynodMonitorCertificateExpires"}', value: 1 }
+
+  - name: a listed node has misbehaved
+    interval: 1m
+    input_series:
+      - { series: 'synod_role{job="synod", instance="a", role="leader"}', values: '1x20' }
+      - { series: 'synod_proofs{job="synod", instance="a"}', values: '1x20' }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="SynodMisbehaviour"}', value: 1 }

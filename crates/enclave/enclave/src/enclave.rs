@@ -11,12 +11,12 @@ use synod_crypto::{Certificate, LedgerKeys, NodeKey};
 use synod_ledger::{GenesisPublic, SealedBlock, ServiceIdentity, Tip, check_genesis};
 use synod_lsm::Store;
 use synod_node::{
-    Action, Config, Event, GenesisRefused, Node, Opening, RestoredHistory, Start, StartError, Times, adapters_named,
+    Action, Config, Event, GenesisRefused, Node, RestoredHistory, Start, StartError, Times, adapters_named,
 };
 use synod_tee::{Platform, UnsealError};
 use synod_types::boundary::{LogRecord, Restart, SealedFiles, ToEnclave, ToHost};
 use synod_types::{Decode, Digest, LogIndex, NodeId, Seqno, TxId, Untrusted};
-use synod_worker::{AdapterKit, Worker};
+use synod_worker::{AdapterKit, Reexecutor, Worker};
 use tokio::runtime::Builder;
 use tokio::sync::mpsc::unbounded_channel;
 use zeroize::Zeroizing;
@@ -30,7 +30,7 @@ use crate::client::governance_tables::GovernanceSnapshot;
 use crate::client::service::Service;
 use crate::clock::{Calendar, Clock};
 use crate::history::{self, Flusher, MEMTABLE_BYTES};
-use crate::manager::Manager;
+use crate::manager::{Errand, Manager};
 use crate::manager_port::ManagerPort;
 use crate::payloads::{Payloads, repair};
 use crate::peer::Peers;
@@ -48,7 +48,7 @@ use crate::tasks::TaskThread;
 use crate::tls::credentials::Credentials;
 use crate::tls::rotation::Rotation;
 use crate::tls::{self, Dialler, TlsSetupError};
-use crate::worker;
+use crate::worker::{self, Successors};
 
 /// The inputs of an enclave.
 #[derive(Clone)]
@@ -188,7 +188,7 @@ impl Enclave {
             }
             (resumed, _) => resumed,
         };
-        let Resumed { node, nodes, own, worker, service, credentials, rotation, keys, history } = resumed?;
+        let Resumed { node, nodes, own, worker, reexecutor, service, credentials, rotation, keys, history } = resumed?;
 
         let peers = Arc::<Peers>::default();
         let runtime = Builder::new_current_thread().enable_time().build().map_err(EnclaveError::Thread)?;
@@ -221,64 +221,48 @@ impl Enclave {
         let (to_worker, worker_inbox) = channel();
         let port = EnclavePort { manager, connections: Arc::clone(&connections) };
 
-        let (to_snapshots, snapshots_inbox) = channel();
-        let snapshots_manager = port.manager.clone();
+        #[cfg(feature = "adversary")]
+        crate::adversary::watch(own.node, port.manager.clone());
         let (mut flusher, mut to_history) = (None, None);
         if let Some((store, memtable_bytes)) = history {
             let (to_thread, inbox) = channel();
             flusher = Some(Flusher::new(store.latest(), memtable_bytes, to_thread.clone()));
             to_history = Some(to_thread);
-            let (reader, reporter) = (service.reader.clone(), PanicReporter(Arc::clone(&host)));
-            spawn("history", move || {
-                let _reporter = reporter;
-                history::run(store, &inbox, &reader);
-            })?;
+            let reader = service.reader.clone();
+            spawn("history", &host, move || history::run(store, &inbox, &reader))?;
         }
-        let reporter = PanicReporter(Arc::clone(&host));
-        spawn("snapshots", move || {
-            let _reporter = reporter;
-            let snapshots = (&stored_snapshots, kept);
-            snapshots::run(&snapshots_inbox, snapshots, &snapshots_manager, to_history.as_ref());
-        })?;
-        let (worker_service, worker_sessions, reporter) =
-            (Arc::clone(&service), to_sessions.clone(), PanicReporter(Arc::clone(&host)));
-        spawn("worker", move || {
-            let _reporter = reporter;
-            worker::run(worker, &worker_inbox, &to_snapshots, &worker_service, &worker_sessions, flusher);
+        let ((to_snapshots, inbox), stored, manager) = (channel(), stored_snapshots.clone(), port.manager.clone());
+        spawn("snapshots", &host, move || snapshots::run(&inbox, (&stored, kept), &manager, to_history.as_ref()))?;
+        let ((reexecutions, inbox), shared) = (channel(), Arc::clone(&service));
+        spawn("reexecution", &host, move || worker::reexecute(reexecutor, inbox, &shared))?;
+        let successors = Successors { snapshots: to_snapshots, reexecutions };
+        let (shared, worker_sessions) = (Arc::clone(&service), to_sessions.clone());
+        spawn("worker", &host, move || {
+            worker::run(worker, &worker_inbox, &successors, &shared, &worker_sessions, flusher);
             // The manager has ended. Let the sessions send their last responses. If they are gone, there is nothing to
             // send.
             let _ = worker_sessions.send(ToSessions::Stop);
         })?;
-        let (opener, openings) = channel::<Opening>();
-        let (opened, reporter) = (port.manager.clone(), PanicReporter(Arc::clone(&host)));
-        spawn("opener", move || {
-            let _reporter = reporter;
-            openings.into_iter().for_each(|opening| opened.event(opening.run()));
-        })?;
-        let reporter = PanicReporter(Arc::clone(&host));
-        let sessions = spawn("sessions", move || {
-            let _reporter = reporter;
-            // Dropping the runtime drops the sessions and closes their connections. Jobs in the thread pools finish
-            // without a receiver.
-            runtime.block_on(connections.run(sessions_inbox));
-        })?;
-        let reporter = PanicReporter(Arc::clone(&host));
-        let (host_port, worker) = (Arc::clone(&host), to_worker);
+        let ((errands, inbox), manager) = (channel::<Errand>(), port.manager.clone());
+        spawn("errands", &host, move || inbox.into_iter().for_each(|errand| manager.event(errand())))?;
+        // Dropping the runtime drops the sessions and closes their connections. Jobs in the thread pools finish without a
+        // receiver.
+        let sessions = spawn("sessions", &host, move || runtime.block_on(connections.run(sessions_inbox)))?;
         let manager = Manager {
             node,
             clock,
             service,
-            host: host_port,
+            host: Arc::clone(&host),
             peers,
             nodes,
             keys,
             rotation,
-            worker,
-            opener,
+            worker: to_worker,
+            errands,
+            snapshots: stored_snapshots,
             sessions: to_sessions,
         };
-        spawn("manager", move || {
-            let _reporter = reporter;
+        spawn("manager", &Arc::clone(&host), move || {
             let stop = manager.run(&manager_inbox);
             let _ = sessions.join();
             host(match stop {
@@ -306,6 +290,7 @@ struct Resumed {
     node: Node,
     nodes: Arc<NodeKeys>,
     worker: Worker,
+    reexecutor: Reexecutor,
     service: Arc<Service>,
     credentials: Credentials,
     rotation: Rotation,
@@ -393,7 +378,8 @@ fn resume(
         keys.copy.set_history(store.latest());
     }
     let history = store.map(|store| (store, memtable_bytes));
-    Ok(Resumed { own, node, nodes, worker, service, credentials, rotation, keys: Arc::new(keys), history })
+    let reexecutor = Reexecutor::new(&kits);
+    Ok(Resumed { own, node, nodes, worker, reexecutor, service, credentials, rotation, keys: Arc::new(keys), history })
 }
 
 /// Applies the node's actions for the records read so far.
@@ -469,6 +455,15 @@ pub fn redact_panics() {
     }));
 }
 
-fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Result<thread::JoinHandle<()>, EnclaveError> {
+fn spawn(
+    name: &str,
+    host: &HostSink,
+    work: impl FnOnce() + Send + 'static,
+) -> Result<thread::JoinHandle<()>, EnclaveError> {
+    let host = Arc::clone(host);
+    let work = || {
+        let _reporter = PanicReporter(host);
+        work();
+    };
     thread::Builder::new().name(name.into()).spawn(work).map_err(EnclaveError::Thread)
 }

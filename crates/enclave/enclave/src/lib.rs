@@ -13,6 +13,8 @@
 //! [`Enclave::start`] replays the ledger and starts the threads. [`Enclave::port`] receives the host's messages. The
 //! host learns the sizes and times of what crosses the boundary; DISCLOSURE.md lists them.
 
+#[cfg(feature = "adversary")]
+mod adversary;
 mod client;
 mod clock;
 mod enclave;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
 use std::time::{Duration, Instant};
 
-use synod_node::{Action, Availability, Event, Node, Opening, Probe, Refusal, Role, Stage, StopReason};
+use synod_node::{Action, Availability, Event, Node, Probe, Refusal, Report, Role, Stage, StopReason};
 use synod_types::boundary::{Append, Ticket, ToHost};
 use synod_types::{AdapterId, LogIndex, Seqno, Time, TxId};
 use synod_worker::ToWorker;
@@ -19,12 +19,16 @@ use crate::peer::nodes::NodeKeys;
 use crate::peer::provisioning::KeyProvider;
 use crate::sessions::ToSessions;
 use crate::snapshots;
+use crate::stored::StoredSnapshots;
 use crate::stream::HostSink;
 use crate::tls::rotation::Rotation;
-use crate::worker::Work;
+use crate::worker::{Handover, Work};
 
 /// How often the node gets fresh randomness. An old copy of its generator in memory then predicts no keys.
 const RESEED_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Work that would delay the node, such as opening a sealed block. Its result is an event.
+pub type Errand = Box<dyn FnOnce() -> Event + Send>;
 
 /// The node, and the parts that its actions address.
 pub struct Manager {
@@ -46,8 +50,10 @@ pub struct Manager {
     pub rotation: Rotation,
     /// Sends messages to the worker thread.
     pub worker: Sender<Work>,
-    /// Sends sealed blocks to the thread that opens them.
-    pub opener: Sender<Opening>,
+    /// Sends slow work to the thread for errands, which ends only after this one.
+    pub errands: Sender<Errand>,
+    /// The snapshots on disk.
+    pub snapshots: StoredSnapshots,
     /// Sends messages to the sessions thread.
     pub sessions: UnboundedSender<ToSessions>,
 }
@@ -144,8 +150,19 @@ impl Manager {
                     (self.host)(ToHost::Append(append));
                 }
                 Action::ReadLedger { ticket, range } => (self.host)(ToHost::ReadLedger { ticket, range }),
-                // The thread ends only after this one.
-                Action::Open(opening) => drop(self.opener.send(opening)),
+                Action::Open(opening) => drop(self.errands.send(Box::new(|| opening.run()))),
+                Action::Attest(binding) => {
+                    let service = Arc::clone(&self.service);
+                    let _ = self.errands.send(Box::new(move || service.attester.attest(binding)));
+                }
+                Action::Reexecute(blocks) => self.hand_over(&mut to_worker, Handover::Reexecution(blocks)),
+                Action::RemoveSnapshots { from } => snapshots::remove_from(&self.snapshots, from),
+                Action::Report(Report::Proof(proof)) => self.service.proofs.hold(*proof),
+                Action::Report(Report::RenewalRefused) => {
+                    let hint =
+                        "compare `synod node attest` with the rules for what nodes run, before the node is suspended";
+                    tracing::error!(hint, "the network does not accept the evidence for this node's lease");
+                }
                 Action::Worker(message) => {
                     let calls = match &message {
                         ToWorker::Execute(execute) => Some(execute.calls.len()),
@@ -159,9 +176,10 @@ impl Manager {
                     to_worker.push(message);
                 }
                 Action::Snapshot(snapshot) => {
-                    let messages = std::mem::take(&mut to_worker);
-                    let snapshot = Some((snapshot, self.service.governance.log.contents()));
-                    self.to_worker(Work { messages, snapshot, responses: Vec::new() });
+                    self.hand_over(
+                        &mut to_worker,
+                        Handover::Snapshot(snapshot, self.service.governance.log.contents()),
+                    );
                 }
                 Action::StateCompared { index, committed, is_equal } => {
                     snapshots::compared(&self.service, &self.keys, index, committed, is_equal);
@@ -207,7 +225,7 @@ impl Manager {
         let after = if answers_writes { std::mem::take(&mut responses) } else { Vec::new() };
         // Sent last: sessions see a snapshot as soon as it is published, and need the views of its transactions.
         if !to_worker.is_empty() || answers_writes {
-            self.to_worker(Work { messages: to_worker, snapshot: None, responses: after });
+            self.to_worker(Work { messages: to_worker, handover: None, responses: after });
         }
         if !responses.is_empty() {
             self.to_sessions(ToSessions::Responses(responses));
@@ -236,6 +254,10 @@ impl Manager {
         metrics.transactions.add(txid.seqno.0.saturating_sub(before.seqno.0));
         self.service.committed(txid, time);
         timings.committed(txid.seqno, |time| metrics.replicate.observe(time));
+    }
+
+    fn hand_over(&self, messages: &mut Vec<ToWorker>, handover: Handover) {
+        self.to_worker(Work { messages: std::mem::take(messages), handover: Some(handover), responses: Vec::new() });
     }
 
     fn to_worker(&self, work: Work) {

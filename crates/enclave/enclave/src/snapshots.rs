@@ -59,6 +59,11 @@ pub fn run(
     }
 }
 
+/// Removes the snapshots of the entry `from` and of all later ones. One that stays does not match the log at the next start.
+pub fn remove_from(snapshots: &StoredSnapshots, from: LogIndex) {
+    snapshots.list().into_iter().flatten().filter(|index| *index >= from).for_each(|index| snapshots.remove(index));
+}
+
 /// Notes whether the state after entry `index` equals the one whose digest is in the ledger, up to the committed block `committed`.
 pub fn compared(service: &Service, keys: &KeyProvider, index: LogIndex, committed: (LogIndex, Digest), is_equal: bool) {
     if is_equal {

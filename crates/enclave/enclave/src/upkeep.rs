@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use synod_crypto::RequestIds;
 use synod_node::{ClientRequest, Event, Proof};
-use synod_types::{AdapterId, Seqno, Time};
+use synod_types::AdapterId;
 use synod_worker::Due;
 use tokio::time::{MissedTickBehavior, interval};
 
@@ -39,14 +39,18 @@ fn submit_due_calls(service: &Service, ids: &mut RequestIds) {
 }
 
 fn request((adapter, Due { actor, call }): (AdapterId, Due), ids: &mut RequestIds) -> ClientRequest {
-    ClientRequest { token: NO_SESSION, actor, proof: NO_PROOF, request_id: ids.next_id(), adapter, calls: vec![call] }
+    ClientRequest {
+        token: NO_SESSION,
+        actor,
+        proof: Proof::OF_NODE,
+        request_id: ids.next_id(),
+        adapter,
+        calls: vec![call],
+    }
 }
 
 /// Completion queue 0 is never used, so responses are dropped.
 const NO_SESSION: u64 = 0;
-
-/// No client is authenticated: the ledger names the actor of the call.
-const NO_PROOF: Proof = Proof { seqno: Seqno(u64::MAX), valid_until: Time(u64::MAX) };
 
 /// How often adapters are asked. Ethereum tools wait for up to five empty blocks after a transaction, which arrive at
 /// this interval. A shorter one would add blocks between the transactions of a quiet network, and each takes state.

@@ -2,8 +2,8 @@
 
 use std::sync::mpsc::{Receiver, Sender};
 
-use synod_node::{Event, Response, Snapshot};
-use synod_worker::{ToWorker, Worker};
+use synod_node::{Event, Reexecution, Response, Snapshot};
+use synod_worker::{Reexecutor, ToWorker, Worker, WorkerSnapshot};
 use tokio::sync::mpsc::UnboundedSender;
 
 use crate::client::governance::log::Contents;
@@ -14,27 +14,40 @@ use crate::sessions::ToSessions;
 use crate::snapshots::FullSnapshot;
 
 /// What the manager sends to this thread.
-#[derive(Debug)]
 pub struct Work {
     /// Messages for the worker.
     pub messages: Vec<ToWorker>,
-    /// A snapshot of the node after these messages, and the governance events so far. It still lacks the worker's state.
-    pub snapshot: Option<(Box<Snapshot>, Contents)>,
+    /// What needs the worker's state after these messages.
+    pub handover: Option<Handover>,
     /// Responses for the sessions, to pass on afterwards: clients can then read what the messages committed.
     pub responses: Vec<Response>,
+}
+
+/// Work for another thread, which still lacks the worker's state.
+pub enum Handover {
+    /// A snapshot of the node, and the governance events so far.
+    Snapshot(Box<Snapshot>, Contents),
+    /// Blocks to execute again.
+    Reexecution(Reexecution),
+}
+
+/// The threads that get the worker's state. They end only after the worker's.
+pub struct Successors {
+    pub snapshots: Sender<FullSnapshot>,
+    pub reexecutions: Sender<(Reexecution, Option<WorkerSnapshot>)>,
 }
 
 /// Runs until the manager has ended.
 pub fn run(
     mut worker: Worker,
     inbox: &Receiver<Work>,
-    snapshots: &Sender<FullSnapshot>,
+    successors: &Successors,
     service: &Service,
     sessions: &UnboundedSender<ToSessions>,
     mut flusher: Option<Flusher>,
 ) {
     let mut quotas = QuotaWatch::new();
-    while let Ok(Work { messages, snapshot, responses }) = inbox.recv() {
+    while let Ok(Work { messages, handover, responses }) = inbox.recv() {
         if let Some(flusher) = &mut flusher {
             flusher.update(&mut worker);
         }
@@ -56,13 +69,34 @@ pub fn run(
                 let _ = sessions.send(ToSessions::Published);
             }
         }
-        if let Some((node, events)) = snapshot {
-            // The thread ends only after this one.
-            let _ = snapshots.send(FullSnapshot { node, events, worker: worker.snapshot() });
+        match handover {
+            Some(Handover::Snapshot(node, events)) => {
+                let _ = successors.snapshots.send(FullSnapshot { node, events, worker: worker.snapshot() });
+            }
+            Some(Handover::Reexecution(blocks)) => {
+                let base = worker.snapshot_at(blocks.base());
+                let _ = successors.reexecutions.send((blocks, base));
+            }
+            None => {}
         }
         if !responses.is_empty() {
             let _ = sessions.send(ToSessions::Responses(responses));
         }
         quotas.look(service);
+    }
+}
+
+/// Executes blocks again, until the worker has ended.
+pub fn reexecute(
+    mut reexecutor: Reexecutor,
+    inbox: Receiver<(Reexecution, Option<WorkerSnapshot>)>,
+    service: &Service,
+) {
+    for (blocks, base) in inbox {
+        let event = blocks.run(&mut reexecutor, base);
+        if let Event::Reexecuted(result) = &event {
+            service.metrics.reexecuted.add(result.confirmed);
+        }
+        service.manager.event(event);
     }
 }

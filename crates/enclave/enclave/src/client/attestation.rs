@@ -5,6 +5,7 @@ use std::io;
 use std::sync::Arc;
 
 use synod_attest::{Binding, Evidence, Purpose};
+use synod_node::Event;
 use synod_tee::Platform;
 use synod_types::{Digest, Encode};
 use synod_worker::{ContentType, Reply};
@@ -29,6 +30,15 @@ impl Attester {
     pub fn evidence(&self, exporter: [u8; 32], nonce: [u8; 32]) -> io::Result<Evidence> {
         let purpose = Purpose::Connection { exporter };
         self.platform.evidence(&Binding { purpose, network: self.network, key: self.key, nonce })
+    }
+
+    /// The answer to [`synod_node::Action::Attest`].
+    pub fn attest(&self, binding: Binding) -> Event {
+        let evidence = self
+            .platform
+            .evidence(&binding)
+            .inspect_err(|error| tracing::warn!(%error, "the processor does not report"));
+        Event::Attested { binding, evidence: evidence.ok().map(|evidence| evidence.to_bytes().into()) }
     }
 
     /// The response to a client with this nonce.

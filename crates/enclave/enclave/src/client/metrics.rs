@@ -18,10 +18,19 @@ use crate::client::usage;
 
 /// The response to `GET /node/metrics` for `reader`, whose certificates are valid until `valid_until`.
 pub fn reply(service: &Service, reader: &ActorFacts, valid_until: Time) -> Reply {
-    let nodes = Tables::new(&service.tables.latest().state).nodes().map_or(0, |nodes| nodes.len() as u64);
+    let latest = service.tables.latest();
+    let tables = Tables::new(&latest.state);
+    let nodes = tables.nodes().unwrap_or_default();
+    let voters = nodes.values().filter(|node| node.role.is_voter()).count();
     let parts = [
         service.metrics.text(),
-        gauge("synod_nodes", "Nodes in the node list.", nodes),
+        gauge("synod_nodes", "Nodes in the node list.", nodes.len() as u64),
+        gauge("synod_voters", "Nodes in the node list that are no validators.", voters as u64),
+        gauge(
+            "synod_proofs",
+            "Proofs of misbehaviour against nodes in the node list.",
+            service.proofs.against_listed(tables),
+        ),
         gauge(
             "synod_client_expiry_timestamp_seconds",
             "When the certificates of this client expire.",
@@ -79,8 +88,8 @@ impl Gauge {
 pub struct RoleGauge(Gauge);
 
 impl RoleGauge {
-    const ALL: [Role; 6] =
-        [Role::Resuming, Role::Joining, Role::Follower, Role::Candidate, Role::Leader, Role::Removed];
+    const ALL: [Role; 7] =
+        [Role::Resuming, Role::Joining, Role::Follower, Role::Validator, Role::Candidate, Role::Leader, Role::Removed];
 
     fn write(&self, name: &str, help: &str, out: &mut String) {
         let _ = writeln!(out, "# HELP {name} {help}\n# TYPE {name} gauge");
@@ -188,6 +197,7 @@ metrics! {
     Counter failures "synod_failures_total" "Requests answered with an error of the node, not of an adapter.";
     Counter blocks "synod_blocks_committed_total" "Log entries that were committed.";
     Counter transactions "synod_transactions_committed_total" "Transactions that were committed.";
+    Counter reexecuted "synod_transactions_reexecuted_total" "Transactions of other nodes that gave the recorded results when this node executed them again.";
     Counter peer_messages_dropped "synod_peer_messages_dropped_total" "Messages to other nodes dropped because too many waited.";
     RoleGauge role "synod_role" "1 for the role of this node, else 0.";
     Gauge has_leader "synod_has_leader" "1 while this node knows the leader of its view, else 0.";

@@ -14,6 +14,7 @@ pub mod http;
 pub mod identity;
 pub mod metrics;
 pub mod monitor;
+pub mod proofs;
 pub mod purpose;
 pub mod queries;
 pub mod quota;

@@ -153,6 +153,7 @@ fn process(connection: &Arc<Connection>, incoming: IncomingRequest<'_>) -> Resul
         }
         Route::Metrics => now(metrics::reply(service, &actor, proof.valid_until), None),
         Route::Usage => now(usage::reply(service, &actor), None),
+        Route::Proofs => now(service.proofs.reply(), None),
     }
 }
 

@@ -30,6 +30,8 @@ pub enum Route<'a> {
     Metrics,
     /// `GET /node/usage`
     Usage,
+    /// `GET /node/proofs`
+    Proofs,
     /// `GET /node/service`
     Service,
     /// `GET /node/tx/<txid>`
@@ -89,6 +91,7 @@ pub fn route<'a>(
         "metrics" => Route::Metrics,
         "service" => Route::Service,
         "usage" => Route::Usage,
+        "proofs" => Route::Proofs,
         rest => match rest.split_once('/') {
             Some(("tx", txid)) => Route::Transaction(parse_txid(txid)?),
             Some(("seqno", seqno)) => Route::TransactionAt(Seqno(seqno.parse().map_err(|_| no_such_path())?)),
@@ -132,7 +135,7 @@ fn parse_nonce(text: &str) -> Result<Digest, Failure> {
 
 fn no_such_path() -> Failure {
     let hint = "paths are /app/<adapter>/…, /gov/… and \
-                /node/{status,commit,metrics,service,usage,tx/<txid>,seqno/<seqno>,receipt/<txid>,attestation/<nonce>,payloads/<id>}";
+                /node/{status,commit,metrics,service,usage,proofs,tx/<txid>,seqno/<seqno>,receipt/<txid>,attestation/<nonce>,payloads/<id>}";
     Failure::new(404, "NoSuchPath", "no such path", hint)
 }
 

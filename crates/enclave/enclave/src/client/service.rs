@@ -20,6 +20,7 @@ use crate::client::governance_tables::{GovernanceSnapshot, GovernanceTables};
 use crate::client::growth::Growth;
 use crate::client::http::error::Failure;
 use crate::client::metrics::Metrics;
+use crate::client::proofs::Proofs;
 use crate::client::purpose::Purpose;
 use crate::client::quota::{Permit, Quota};
 use crate::client::views::{VIEWS_MAX, Views};
@@ -66,6 +67,8 @@ pub struct Service {
     pub metrics: Metrics,
     /// How some of them have changed.
     pub growth: Growth,
+    /// The proofs of misbehaviour.
+    pub proofs: Proofs,
     /// Quotas of application sessions.
     applications: Quotas,
     /// Quotas of governance sessions.
@@ -136,6 +139,7 @@ impl Service {
             serving: Serving::default(),
             metrics: Metrics::default(),
             growth: Growth::default(),
+            proofs: Proofs::default(),
             applications: Quotas::new(BODIES_BYTES_MAX, BODIES_BYTES_PER_ACTOR_MAX),
             governance_sessions: Quotas::new(GOVERNANCE_BODIES_BYTES_MAX, GOVERNANCE_BODIES_BYTES_PER_ACTOR_MAX),
             governance_reads: Quota::new(GOVERNANCE_READS_MAX, GOVERNANCE_READS_PER_ACTOR_MAX),
@@ -166,7 +170,12 @@ impl Service {
     /// # Panics
     /// If the tables are malformed. The node validates them before it applies them.
     pub fn govern(&self, snapshot: GovernanceSnapshot) {
-        if !UnchangedTables::between(&self.tables.latest().state, &snapshot.state).actors() {
+        let before = self.tables.latest();
+        let unchanged = UnchangedTables::between(&before.state, &snapshot.state);
+        if !unchanged.convictions() {
+            self.proofs.add_convictions(Tables::new(&snapshot.state));
+        }
+        if !unchanged.actors() {
             let actors = Tables::new(&snapshot.state).actors().expect("the node has read these tables");
             self.actors.replace(actors.into_iter().map(|(id, actor)| ActorFacts { id, kind: kind(actor.role) }));
         }

@@ -9,7 +9,7 @@ use synod_crypto::x509::{Validity, node_certificate, organisation_certificate, p
 use synod_crypto::{ActorKey, Certificate, NodeKey, PlatformKey, ServiceKey};
 use synod_governance::bounded::{Blob, Name, TextBlob};
 use synod_governance::entries::{AdapterEntry, Address, CertificateDer, CodeEntry, CodeVerdict, NodeClaims};
-use synod_governance::{AddActor, Constitution, NodeEntry, Pins, Role};
+use synod_governance::{AddActor, Constitution, NodeEntry, NodeRole, Pins, Role};
 use synod_kv::State;
 use synod_tee::{Build, Platform};
 use synod_types::{ActorId, NodeId, Seqno, Time};
@@ -134,6 +134,7 @@ fn tables(operator: &ActorKey, nodes: &[&Machine]) -> State {
             public_key: Blob::new(node.key.verifying_key().to_spki_der()).unwrap(),
             address: Address::new(format!("127.0.0.1:{}", 7_000 + slot)).unwrap(),
             claims: Some(NodeClaims { platform_key: Some(node.platform.key_digest()), ..claims }),
+            role: NodeRole::Voter,
         };
         (NodeId(slot), entry)
     };

@@ -138,7 +138,7 @@ fn hint(error: &io::Error) -> &'static str {
             "the node list has this node's key under another slot than slot.crt: create a new key for that slot with `synod node join --id`"
         }
         Some(rustls::Error::AlertReceived(AlertDescription::CertificateRevoked)) => {
-            "members removed this node or replaced its key: if it was replaced, start the node with the new key"
+            "this node was removed or suspended, or its key was replaced: start it with its new key, or create one: synod node renew"
         }
         Some(rustls::Error::AlertReceived(AlertDescription::CertificateExpired)) => {
             "slot.crt is expired or not yet valid for the other node: check its dates and both clocks"

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use synod_governance::bounded::{Blob, Name};
 use synod_governance::entries::Address;
-use synod_governance::{Action, AddNode, RemoveNode};
+use synod_governance::{Action, AddNode, NodeRole, RemoveNode};
 use synod_types::NodeId;
 use tokio::time::{sleep, timeout};
 
@@ -20,6 +20,7 @@ pub fn newcomer(network: &mut Network, slot: u64) -> Action {
         public_key: Blob::new(network.add_slot()).unwrap(),
         address: Address::new(format!("127.0.0.1:{}", 7_000 + slot)).unwrap(),
         evidence: None,
+        role: NodeRole::Voter,
     })
 }
 

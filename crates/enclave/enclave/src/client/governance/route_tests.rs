@@ -1,5 +1,5 @@
 use serde_json::json;
-use synod_governance::{Action, AddNode, NodeEntry, RemoveNode, Tables};
+use synod_governance::{Action, AddNode, NodeEntry, NodeRole, RemoveNode, Tables};
 use synod_types::{AdapterId, NodeId};
 
 use super::testing::{Parliament, bytes};
@@ -99,7 +99,7 @@ async fn dry_runs_return_changes_or_reasons_and_write_nothing() {
         let snapshot = parliament.world.service.tables.latest();
         Tables(&snapshot.state).node(NodeId(1)).unwrap().unwrap()
     };
-    let node = AddNode { name, owner, public_key, address, evidence: None };
+    let node = AddNode { name, owner, public_key, address, evidence: None, role: NodeRole::Voter };
     let actions = [Action::RemoveNode(RemoveNode { node: NodeId(9) }), Action::AddNode(node)];
     let (status, refused) = run(serde_json::to_value(&actions).unwrap()).await;
     let reasons: Vec<_> =

@@ -8,7 +8,7 @@ use synod_governance::bounded::{Blob, List, Name, Note, TextBlob};
 use synod_governance::entries::{AdapterEntry, Address, CertificateDer};
 use synod_governance::statement::{Body, prepare};
 use synod_governance::{
-    Action, AddActor, BallotBody, Caller, Choice, Constitution, Env, NodeEntry, Outcome, Pins, ProposalBody,
+    Action, AddActor, BallotBody, Caller, Choice, Constitution, Env, NodeEntry, NodeRole, Outcome, Pins, ProposalBody,
     ProposalId, Refused, Request, Role, Scope, SetLease, Statement, Tables, execute,
 };
 use synod_kv::State;
@@ -80,6 +80,7 @@ impl Parliament {
             public_key: Blob::new(NodeKey::from_seed(&[1; 32]).verifying_key().to_spki_der()).unwrap(),
             address: Address::new("vn1.example.org:7001").unwrap(),
             claims: None,
+            role: NodeRole::Voter,
         };
         constitution.nodes = [(NodeId(1), node)].into();
         constitution.adapters = vec![AdapterEntry { name: Name::new("box").unwrap(), settings: TextBlob::default() }];
