@@ -48,6 +48,17 @@ impl Service {
         Ok(Self { certificate, history })
     }
 
+    /// The first key of the service, if the text has a key history; otherwise that of the certificate.
+    ///
+    /// # Errors
+    /// If the certificate is not a service certificate.
+    pub fn first_key(&self) -> Result<synod_crypto::VerifyingKey, ReceiptError> {
+        match self.history.as_ref().and_then(|history| history.terms().next()) {
+            Some((term, _)) => Ok(term.key.clone()),
+            None => Ok(self.certificate.verifying_key()?),
+        }
+    }
+
     /// Verifies a receipt under the certificate's key. With a key history, earlier keys are accepted for the
     /// transactions of their term.
     ///

@@ -102,6 +102,7 @@ impl<'c> Sections<'c> {
         let constitution = self.constitution;
         let (rules, epochs) = (constitution.rules.unwrap_or_default(), constitution.epochs.unwrap_or_default());
         let holders = constitution.share_holders().len();
+        let consequences = constitution.consequences.unwrap_or_default();
         let restart = match constitution.restart.unwrap_or_default() {
             Restart::Automatic => "the network continues at once",
             Restart::Vote => "members vote before the network continues",
@@ -123,7 +124,10 @@ impl<'c> Sections<'c> {
                 format!("{} of {holders}", shares_needed(constitution.share_threshold, holders)),
             ),
             ("After a stop of all nodes", restart.into()),
-            ("Nodes reauthenticate", or_never(constitution.lease_seconds, "every")),
+            ("Nodes restart and attest again", or_never(constitution.lease_seconds, "every")),
+            ("Blocks that followers execute again", format!("{} %", constitution.sample_percent.unwrap_or_default())),
+            ("A node that contradicts itself", consequences.contradiction.name().into()),
+            ("A node that signs an invalid block", consequences.invalid_block.name().into()),
             ("Blocks", format!("close after {} calls or {delay:?}", format::grouped(rules.block_calls_max))),
             ("Governance in the ledger's files", admin.into()),
         ];

@@ -41,6 +41,19 @@ pub fn lines(name: &str, data: &Value) -> Vec<String> {
             vec![format!("node {node} replaces all others in a recovery, approved by {}", members.join(", "))]
         }
         "paused" => vec![format!("network paused: all nodes were stopped after transaction number {}", data["after"])],
+        "node_convicted" => {
+            let consequence = match text("consequence") {
+                "eject" => "it is removed",
+                "suspend" => "it is suspended until members give it a new key",
+                _ => "members decide whether to remove it",
+            };
+            vec![format!("{} {}: {consequence}", node(data), text("deed")), format!("  proof {}", text("proof"))]
+        }
+        "service_key_replaced" => vec!["the service has a new key, because a convicted node knows the old one".into()],
+        "lease_renewed" => vec![format!("{} renewed its lease", node(data))],
+        "lease_ended" => {
+            vec![format!("{} did not renew its lease: it is suspended until members give it a new key", node(data))]
+        }
         "rule_set" => {
             vec![format!("{} registered the standing rule {}", who(data, "member"), text("rule"))]
         }
@@ -98,6 +111,12 @@ const YEAR_10000_US: u64 = 253_402_300_800_000_000;
 
 fn indented(lines: &Value) -> impl Iterator<Item = String> {
     lines.as_array().into_iter().flatten().filter_map(Value::as_str).map(|line| format!("  {line}"))
+}
+
+/// A node's slot and name.
+fn node(data: &Value) -> String {
+    let name = data["name"].as_str().map_or_else(String::new, |name| format!(" ({name:?})"));
+    format!("node {}{name}", data["node"])
 }
 
 /// An actor's name, or its id if it was removed.

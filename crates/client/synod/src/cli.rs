@@ -1,5 +1,6 @@
 //! The command line and its help. The commands' modules implement it.
 
+mod accountability;
 mod audit;
 mod evm;
 mod gateway;
@@ -11,6 +12,7 @@ use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::time::{Duration, UNIX_EPOCH};
 
+pub use accountability::*;
 pub use audit::*;
 pub use gateway::*;
 pub use governance::*;
@@ -163,6 +165,14 @@ pub enum VerifyCommand {
     /// platform.key states this time, and could state another one. Output and exit status are those of `synod verify node`, and
     /// 3 if the file is malformed or its constitution lists no nodes.
     Bundle(VerifyBundleArgs),
+    /// Verify a proof of misbehaviour, and print who did what. Needs no network.
+    ///
+    /// The service's certificate is enough for two signatures that contradict each other. An invalid block is executed again,
+    /// which needs --ledger and its keys; for a governance block, those of `synod node auditor-key` are enough.
+    ///
+    /// Exit status 0: the proof holds; 1: it does not, or cannot be checked; 3: it needs --ledger. With --json: {"proven", "node",
+    /// "key", "offence", "view", "digest", "transaction", "reason"}; the last two are null unless a block was executed.
+    Proof(VerifyProofArgs),
 }
 
 /// The nodes to verify.
@@ -323,6 +333,10 @@ pub enum NodeCommand {
     /// "endorsements": [PEM], "keys": [{"digest", "after", "until": transactions}], "nodes": [{"id", "service_digest",
     /// "at": transaction}]}.
     Service(NodeServiceArgs),
+    /// List the proofs of misbehaviour that the nodes know, and save them.
+    ///
+    /// With --json: {"proofs": [{"node", "offence", "view", "digest", "consequence": null before a conviction, "file"}]}.
+    Proofs(NodeProofsArgs),
     /// Show the role, view, last and committed transaction of every node.
     ///
     /// Below the nodes: the application state that this identity's actor uses, and its quota. Members see all actors.
@@ -435,6 +449,9 @@ pub struct SandboxArgs {
     /// The number of nodes. A resumed network keeps its number.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=9))]
     pub nodes: u64,
+    /// The number of further nodes that execute every block again, and never vote.
+    #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u64).range(0..=3))]
+    pub validators: u64,
     /// The number of members that govern the network. Each is a separate organisation, and they own the nodes in turn.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=99))]
     pub members: u64,
@@ -451,7 +468,7 @@ pub struct SandboxArgs {
     ///
     /// It lists the members and participants. It may list nodes, without their keys; otherwise, --nodes sets their
     /// number. `synod constitution check` reports errors in it.
-    #[arg(long, value_name = "FILE", requires = "identity", conflicts_with_all = ["members", "participants", "admin", "policy"])]
+    #[arg(long, value_name = "FILE", requires = "identity", conflicts_with_all = ["validators", "members", "participants", "admin", "policy"])]
     pub constitution: Option<PathBuf>,
     /// Authenticate the gateway and other commands as PATH.crt with the key PATH.key, of a member or participant. The
     /// network file stores the setting; choose another identity if members remove that actor.
@@ -510,6 +527,14 @@ pub enum LedgerCommand {
     /// "transactions": [{"txid", "time", "actor", "request", "proposal", "status", "events": [{"event",
     /// "data"}]}], "constitution"}, events as in GET /gov/events.
     Audit(AuditArgs),
+    /// Execute every transaction again, and compare the results with the recorded ones.
+    ///
+    /// Verifies the files like `verify`. Needs the keys of all epochs, and memory for the whole state. Exit status 1 if a block
+    /// has other results; the replay then continues with the recorded ones, like the nodes.
+    ///
+    /// With --json: {"ok", "transactions", "confirmed", "not_repeatable": those that adapters cannot repeat, "invalid":
+    /// [{"txid", "node", "offence", "reason"}]}.
+    Replay(ReplayArgs),
 }
 
 /// The ledger to show.

@@ -57,6 +57,7 @@ fn run(command: Command, json: bool) -> Result<ExitCode, Failure> {
         Command::Node(NodeCommand::Reseal(args)) => command::run_node::reseal(&args).map(|()| ExitCode::SUCCESS),
         Command::Measure(args) => command::verify::measure(&args, json).map(|()| ExitCode::SUCCESS),
         Command::Verify(VerifyCommand::Bundle(args)) => command::verify::bundle(&args, json),
+        Command::Verify(VerifyCommand::Proof(args)) => command::proof::verify(&args, json),
         Command::Ledger(command) => command::ledger::ledger(&command, json),
         Command::Identity(command) => command::identity::identity(&command, json).map(|()| ExitCode::SUCCESS),
         Command::Backup(args) => command::backup::backup(&args, json).map(|()| ExitCode::SUCCESS),
@@ -74,6 +75,7 @@ async fn dispatch(command: Command, json: bool) -> Result<ExitCode, Failure> {
         Command::Node(NodeCommand::Status(args)) => command::node::status(args, json).await,
         Command::Node(NodeCommand::Service(args)) => command::service::service(args, json).await.map(done),
         Command::Node(NodeCommand::AuditorKey(args)) => platform::export_auditor_key(&args).await.map(done),
+        Command::Node(NodeCommand::Proofs(args)) => command::proof::list(args, json).await.map(done),
         Command::Image(command) => image::image(command, json).await,
         Command::Gateway(args) => command::gateway::gateway(args, json).await.map(done),
         Command::Log(command) => command::log::log(command, json).await.map(done),
@@ -98,7 +100,7 @@ async fn dispatch(command: Command, json: bool) -> Result<ExitCode, Failure> {
             | NodeCommand::Reseal(_),
         )
         | Command::Measure(_)
-        | Command::Verify(VerifyCommand::Bundle(_))
+        | Command::Verify(VerifyCommand::Bundle(_) | VerifyCommand::Proof(_))
         | Command::Ledger(_)
         | Command::Identity(_)
         | Command::Audit(_)

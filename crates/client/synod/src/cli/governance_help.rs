@@ -35,6 +35,8 @@ Other actions, with their keys:
   set_proposers        kind, value: \"members\" or \"actors\"
   set_auto_vote        kind, value: { require = [PREDICATE, ..] }, see `synod rule set --help`
   set_proposal_expiry, set_lease: seconds
+  set_sample           percent: how many blocks of 100 a follower executes again
+  set_consequences     value: { contradiction, invalid_block }, each \"eject\", \"suspend\" or \"propose\"
   set_state_quota      bytes of the applications' state that one actor may use
   set_share_threshold  holders: how many organisations restore the network's keys
   set_restart          value: \"automatic\", or \"vote\" to pause after a stop of all nodes

@@ -23,6 +23,10 @@ pub struct NewNodeArgs {
     /// The address for nodes that join later: an IP address or DNS name, and a port.
     #[arg(long, value_name = "HOST:PORT")]
     pub peer_address: String,
+    /// The node executes every block again, and never votes.
+    #[arg(long)]
+    #[serde(default)]
+    pub validator: bool,
     /// The publisher's signed release of this build (COSE_Sign1), if members accept releases instead of votes.
     #[arg(long, value_name = "FILE")]
     #[serde(skip)]

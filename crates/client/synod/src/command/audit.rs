@@ -298,6 +298,10 @@ pub const fn request_name(request: &Request) -> &'static str {
         Request::CloseExpired => "close_expired",
         Request::Recover(_) => "recover",
         Request::Pause => "pause",
+        Request::Convict(_) => "convict",
+        Request::RotateServiceKey => "rotate_service_key",
+        Request::AdvanceLease(_) => "advance_lease",
+        Request::RenewLease(_) => "renew_lease",
     }
 }
 

@@ -7,14 +7,14 @@ use std::process::ExitCode;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use synod_crypto::{Certificate, NodeKey, VerifyingKey};
+use synod_crypto::{Certificate, LedgerKeys, NodeKey, SessionKeys, VerifyingKey};
 use synod_describe::events;
 use synod_enclave::seal_auditor_shares;
 use synod_governance::bounded::Blob;
 use synod_governance::{Request, statement};
 use synod_kv::WriteSet;
 use synod_ledger::{CallRecord, RequestRecord, SealedBlock, open_admin, open_application};
-use synod_node::{GrantedKeys, RecoveryRecord, open_grant};
+use synod_node::{GrantedKeys, KeyRecords, RecoveryRecord, open_grant};
 use synod_threshold::{PrivateKey, SealedSessionShares};
 use synod_types::{ActorId, Decode, Encode, Epoch, TxId};
 use zeroize::Zeroizing;
@@ -22,10 +22,11 @@ use zeroize::Zeroizing;
 use super::audit::request_name;
 use super::ledger::{walk, wrong};
 use super::recover::{DEVICE, own_key};
-use crate::cli::{AuditCommand, AuditDecryptArgs, AuditShareArgs};
+use crate::cli::{AuditCommand, AuditDecryptArgs, AuditShareArgs, LedgerKeyArgs};
 use crate::failure::{Failure, Hint, unreadable};
-use crate::output;
-use crate::sandbox::{Access, write_new};
+use crate::provision::{SlotKey, ask_running_nodes};
+use crate::sandbox::{Access, NODE_CONFIG, write_new};
+use crate::{output, platform};
 
 /// Decrypts a ledger, or gives a share to an auditor.
 ///
@@ -82,16 +83,45 @@ impl Granted {
             let found = found.hint("let this organisation give its share again, for this auditor and this ledger")?;
             let keys = recovery.keys.combine_session(&found);
             let keys = keys.hint("get the shares of more organisations: synod audit share")?;
-            granted.add(GrantedKeys {
-                epoch,
-                application: Some(keys.application.clone()),
-                admin: Some(keys.admin.clone()),
-            });
+            granted.add_session(&keys);
             opened.insert(epoch, found);
             Ok(())
         })?;
         read.map_err(|failure| wrong(&failure))?;
         Ok(granted)
+    }
+
+    /// The keys that the user has for the ledger in `dir`: see [`LedgerKeyArgs`]. Perhaps none.
+    ///
+    /// # Errors
+    /// If a file is unusable, or the ledger is damaged.
+    pub fn of_user(dir: &Path, args: &LedgerKeyArgs) -> Result<Self, Failure> {
+        let Some(file) = &args.key else { return Self::of_operator(dir) };
+        let pem = Zeroizing::new(fs::read_to_string(file).map_err(unreadable(file))?);
+        if let Ok(key) = NodeKey::from_pem(&pem) {
+            return Self::find(dir, &key, &args.shares);
+        }
+        let keys = super::audit::keys(Some(file), dir)?;
+        let admin_only = |epoch| (epoch, GrantedKeys { epoch, application: None, admin: keys.of(epoch).cloned() });
+        Ok(Self(keys.epochs().map(admin_only).collect()))
+    }
+
+    /// The keys that the operator of the node in `dir` can get.
+    fn of_operator(dir: &Path) -> Result<Self, Failure> {
+        let (mut granted, dir) = (Self::default(), fs::canonicalize(dir).map_err(unreadable(dir))?);
+        let is_node = |dir: &&Path| dir.join(NODE_CONFIG).exists();
+        let Some(node) = dir.ancestors().take(2).find(is_node) else { return Ok(granted) };
+        let keys = match crate::wait_for(ask_running_nodes(node)) {
+            Ok(keys) => Some(keys),
+            Err(_) => restored_beside(node)?,
+        };
+        keys.iter().flat_map(|keys| &keys.session).for_each(|keys| granted.add_session(keys));
+        Ok(granted)
+    }
+
+    /// The keys of an epoch.
+    pub fn of(&self, epoch: Epoch) -> Option<&GrantedKeys> {
+        self.0.get(&epoch)
     }
 
     /// The keys of the epochs whose governance the auditor may read.
@@ -105,11 +135,27 @@ impl Granted {
         keys
     }
 
+    fn add_session(&mut self, keys: &SessionKeys) {
+        let (application, admin) = (Some(keys.application.clone()), Some(keys.admin.clone()));
+        self.add(GrantedKeys { epoch: keys.epoch, application, admin });
+    }
+
     fn add(&mut self, keys: GrantedKeys) {
         let known = self.0.entry(keys.epoch).or_insert_with(|| keys.clone());
         known.application = known.application.take().or(keys.application);
         known.admin = known.admin.take().or(keys.admin);
     }
+}
+
+/// Restores the keys of a node's ledger from the shares of all nodes in its parent directory; `None` if they are too few.
+fn restored_beside(node: &Path) -> Result<Option<LedgerKeys>, Failure> {
+    let beside = node.parent().and_then(|parent| fs::read_dir(parent).ok()).into_iter().flatten().flatten();
+    let keys_of = |dir: PathBuf| SlotKey::read_all(&dir, &platform::of_node(&dir).ok()?).ok();
+    let nodes = beside.map(|entry| entry.path()).filter(|dir| dir.join(NODE_CONFIG).exists());
+    let keys: Vec<_> = nodes.filter_map(keys_of).flatten().map(|slot| slot.key).collect();
+    let mut records = KeyRecords::default();
+    let read = walk(node, |entry| entry.block.map_or(Ok(()), |block| records.note(block).hint(VERSION)))?;
+    Ok(records.restore(read.map_err(|failure| wrong(&failure))?.network, &keys))
 }
 
 fn read_share(file: &Path) -> Result<(Epoch, ActorId, SealedSessionShares), Failure> {
@@ -282,5 +328,6 @@ fn readable(bytes: &[u8]) -> String {
 /// More do not fit on a line; --json prints all.
 const BYTES_SHOWN: usize = 32;
 
-const VERSION: &str = "use the version of synod that the network runs";
+/// The hint for data that this program cannot decode.
+pub const VERSION: &str = "use the version of synod that the network runs";
 const AUDITOR_KEY: &str = "use the auditor's certificate and key from synod identity new";

@@ -13,7 +13,7 @@ use synod_crypto::{Certificate, NodeKey};
 use synod_governance::bounded::{Blob, Name};
 use synod_governance::entries::Address;
 use synod_governance::limits::EVIDENCE_BYTES_MAX;
-use synod_governance::{Action, AddNode, Admission, Owner, ReplaceNode};
+use synod_governance::{Action, AddNode, Admission, NodeRole, Owner, ReplaceNode};
 use synod_host::NodeConfig;
 use synod_ledger::{GenesisPublic, SealedBlock, check_genesis};
 use synod_tee::Platform;
@@ -128,7 +128,7 @@ fn replace_key(
     // The files are for a node on the machine of the template.
     make(&args.dir, |dir| write_slot(dir, key, &certificate, &like.platform))?;
     let note = format!("replace the key of node {id}");
-    let AddNode { name, owner, public_key, address, evidence } = entry;
+    let AddNode { name, owner, public_key, address, evidence, .. } = entry;
     let replace = ReplaceNode {
         node: id,
         name: Some(name),
@@ -237,6 +237,7 @@ pub fn entry(args: &NewNodeArgs, slot: Option<NodeId>, key: &NodeKey, platform: 
         public_key: Blob::new(key.verifying_key().to_spki_der()).expect("a key of ours fits"),
         address: Address::new(args.address.as_str()).hint("set the address with --address")?,
         evidence: Some(evidence),
+        role: if args.validator { NodeRole::Validator } else { NodeRole::Voter },
     })
 }
 

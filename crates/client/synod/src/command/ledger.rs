@@ -1,4 +1,4 @@
-//! `synod ledger verify|show|audit`.
+//! `synod ledger verify|show|audit|replay`.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -26,6 +26,7 @@ pub fn ledger(command: &LedgerCommand, json: bool) -> Result<ExitCode, Failure> 
         LedgerCommand::Verify(args) => verify(args, json),
         LedgerCommand::Show(args) => show(args, json),
         LedgerCommand::Audit(args) => audit::audit(args, json),
+        LedgerCommand::Replay(args) => super::replay::replay(args, json),
     }
 }
 

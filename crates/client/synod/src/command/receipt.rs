@@ -1,6 +1,7 @@
 //! `synod receipt get|verify`.
 
 use std::fs;
+use std::path::Path;
 
 use alloy_primitives::{B256, hex};
 use serde_json::{Value, json};
@@ -39,7 +40,7 @@ async fn get(args: ReceiptGetArgs, json: bool) -> Result<(), Failure> {
 }
 
 fn verify(args: &ReceiptVerifyArgs, json: bool) -> Result<(), Failure> {
-    let service = service(args)?;
+    let service = service(args.service.as_deref(), args.network.as_deref())?;
     let bytes = fs::read(&args.file).map_err(unreadable(&args.file))?;
     let Verification { receipt: verified, key, until } = service.verify(&unhex(bytes)).map_err(refused)?;
     let proven = proven(args, &verified)?;
@@ -159,9 +160,12 @@ fn refused(error: ReceiptError) -> Failure {
 }
 
 /// The service's certificate from the given file, or from the network file.
-fn service(args: &ReceiptVerifyArgs) -> Result<Service, Failure> {
+///
+/// # Errors
+/// If neither is set, or a file is unusable.
+pub fn service(file: Option<&Path>, network: Option<&Path>) -> Result<Service, Failure> {
     let hint = "set the service's certificate with --service";
-    let text = match (&args.service, &args.network) {
+    let text = match (file, network) {
         (Some(path), _) => fs::read_to_string(path).map_err(unreadable(path))?,
         (None, Some(network)) => service_text(network)?,
         (None, None) => return Err(Failure::new("the service's certificate is missing", hint)),

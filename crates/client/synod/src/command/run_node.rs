@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::io::{self, IsTerminal, Read};
+use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -10,7 +11,7 @@ use std::thread;
 
 use synod_enclave::{Enclave, EnclaveError, Setup, SnapshotSettings};
 use synod_host::{Host, HostError, LedgerError, NodeConfig, explained, terminated};
-use synod_types::boundary::Restart;
+use synod_types::boundary::{Restart, ToHost};
 use tokio::sync::oneshot;
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::filter::Targets;
@@ -79,7 +80,15 @@ pub fn run(args: &NodeRunArgs) -> Result<ExitCode, Failure> {
         times: None,
         removed_grace: None,
     };
-    let enclave = match Enclave::start(setup, move |message| to_host.send(message)) {
+    let restarts = Arc::new(AtomicBool::new(false));
+    let is_required = Arc::clone(&restarts);
+    let to_host = move |message| {
+        if matches!(message, ToHost::Stopped { restart: Restart::Required, .. }) {
+            is_required.store(true, Ordering::Relaxed);
+        }
+        to_host.send(message);
+    };
+    let enclave = match Enclave::start(setup, to_host) {
         Ok(enclave) => enclave,
         Err(error) if error.restart() == Restart::Refused => {
             return Err(host_failure(&host.refuse(error.to_string())));
@@ -99,12 +108,24 @@ pub fn run(args: &NodeRunArgs) -> Result<ExitCode, Failure> {
     if asked.load(Ordering::Relaxed) {
         return Ok(ExitCode::SUCCESS);
     }
+    // In a VM, the enclave is the whole machine.
+    if restarts.load(Ordering::Relaxed) && args.vm_disk.is_none() {
+        return Err(start_again());
+    }
     let hint = if dir.join(NEXT_SLOT_KEY_FILE.0).exists() {
         NEXT_KEY
     } else {
         "start the node again; if it stops again, see its log"
     };
     Err(Failure::new(format!("the node stopped: {reason}"), hint))
+}
+
+/// Replaces this process with a new start of the same program, which keeps its ID and its supervisor. Returns only if that fails.
+fn start_again() -> Failure {
+    // After an upgrade, the file is another version, which cannot read the node's key.
+    let program = std::env::current_exe().ok().filter(|file| file.exists()).unwrap_or_else(|| "/proc/self/exe".into());
+    let error = std::process::Command::new(program).args(std::env::args_os().skip(1)).exec();
+    Failure::new(format!("the node cannot restart itself: {error}"), "start the node again")
 }
 
 /// Seals the keys of a stopped node for this version of the program.

@@ -8,9 +8,9 @@ use serde_json::json;
 use synod_crypto::x509::{Validity, actor_certificate, organisation_certificate, service_certificate};
 use synod_crypto::{ActorKey, AuditorKeys, Certificate, NodeKey, ServiceKey, SessionKeys, random_bytes};
 
-use synod_governance::Role;
 use synod_governance::document::to_toml;
 use synod_governance::entries::AdminPart;
+use synod_governance::{NodeRole, Role};
 use synod_node::Genesis;
 use synod_types::chunk::file_name;
 use synod_types::{Epoch, NodeId};
@@ -29,6 +29,8 @@ use crate::platform;
 pub struct Plan {
     /// The number of nodes. Members own them in turn.
     pub nodes: u64,
+    /// The number of validators, in the slots after these.
+    pub validators: u64,
     /// The number of members, at least one.
     pub members: u64,
     /// The number of participants.
@@ -62,7 +64,7 @@ pub fn create(dir: &NetworkDir, plan: &Plan) -> Result<(), Failure> {
     }
     // The first member operates this machine.
     platform::for_new_node(dir.node(1).path(), organisations.first().map(|first| (&first.key, first.name.as_str())))?;
-    let keys: BTreeMap<_, _> = (1..=plan.nodes).map(|id| (NodeId(id), NodeKey::generate())).collect();
+    let keys: BTreeMap<_, _> = (1..=plan.nodes + plan.validators).map(|id| (NodeId(id), NodeKey::generate())).collect();
     for ((id, key), owner) in keys.iter().zip(organisations.iter().cycle()) {
         // Peers find each other through node.toml. The address in the constitution is informational.
         let address = format!("node-{id}.sandbox.invalid:7000");
@@ -70,6 +72,11 @@ pub fn create(dir: &NetworkDir, plan: &Plan) -> Result<(), Failure> {
             .add_node(*id, &format!("node-{id}"), owner.certificate.actor_id(), key.verifying_key(), &address)
             .hint(MISTAKE)?;
     }
+    genesis
+        .constitution
+        .nodes
+        .range_mut(NodeId(plan.nodes + 1)..)
+        .for_each(|(_, node)| node.role = NodeRole::Validator);
     let claims = platform::own_claims()?;
     genesis.constitution.nodes.values_mut().for_each(|node| node.claims = Some(claims.clone()));
     genesis.add_adapter(synod_log::NAME, "").hint(MISTAKE)?;
@@ -179,7 +186,14 @@ mod tests {
         let network = NetworkDir::lock(dir.path()).unwrap();
         create(
             &network,
-            &Plan { nodes: 3, members: 2, participants: 1, admin: AdminPart::Sealed, policy: ReadPolicy::Transparent },
+            &Plan {
+                validators: 0,
+                nodes: 3,
+                members: 2,
+                participants: 1,
+                admin: AdminPart::Sealed,
+                policy: ReadPolicy::Transparent,
+            },
         )
         .unwrap();
         for file in [

@@ -10,7 +10,7 @@ use synod_crypto::{Certificate, NodeKey, chain};
 use synod_governance::bounded::{Blob, Name};
 use synod_governance::document::{Document, FoundingFiles, Problem};
 use synod_governance::entries::{Address, CertificateDer};
-use synod_governance::{AddNode, Constitution, NodeEntry, Role};
+use synod_governance::{AddNode, Constitution, NodeEntry, NodeRole, Role};
 use synod_node::{Genesis, GenesisRefused};
 use synod_types::{ActorId, NodeId};
 
@@ -218,6 +218,7 @@ fn node(slot: u64, owner: ActorId, public_key: Blob<{ synod_governance::limits::
         public_key,
         address: Address::new(format!("node-{slot}.sandbox.invalid:7000")).expect("an address of the right form"),
         claims: None,
+        role: NodeRole::Voter,
     }
 }
 

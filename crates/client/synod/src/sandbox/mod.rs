@@ -159,14 +159,14 @@ fn prepare(dir: &NetworkDir, args: &SandboxArgs, founding: Option<Founding>) -> 
             let making = output::spinner("creating keys, certificates and the genesis block");
             create::create(dir, &plan(args))?;
             making.finish_and_clear();
-            (1..=args.nodes).map(|id| dir.node(id)).collect()
+            (1..=args.nodes + args.validators).map(|id| dir.node(id)).collect()
         }
     };
-    let count = nodes.len() as u64;
-    if count != args.nodes && args.nodes != DEFAULT_NODES {
+    let (count, wanted) = (nodes.len() as u64, args.nodes + args.validators);
+    if count != wanted && (args.nodes != DEFAULT_NODES || args.validators > 0) {
         return Err(Failure::new(
-            format!("the network in {} has {count} nodes, not {}", dir.path().display(), args.nodes),
-            "remove --nodes to keep their number, or choose another --dir",
+            format!("the network in {} has {count} nodes, not {wanted}", dir.path().display()),
+            "remove --nodes and --validators to keep their number, or choose another --dir",
         ));
     }
     dir.configure(nodes, args)
@@ -187,7 +187,14 @@ fn plan(args: &SandboxArgs) -> create::Plan {
         Admin::Public => AdminPart::Public,
     };
     let policy = args.policy.unwrap_or(ReadPolicy::Transparent);
-    create::Plan { nodes: args.nodes, members: args.members, participants: args.participants, admin, policy }
+    create::Plan {
+        nodes: args.nodes,
+        validators: args.validators,
+        members: args.members,
+        participants: args.participants,
+        admin,
+        policy,
+    }
 }
 
 /// Waits until the network serves clients and accepts the identity of the network file. If nodes refuse it, they keep
@@ -297,8 +304,11 @@ pub fn made_for_test(nodes: u64) -> tempfile::TempDir {
     let path = tempfile::tempdir().unwrap();
     let dir = NetworkDir::lock(path.path()).unwrap();
     let admin = synod_governance::entries::AdminPart::Sealed;
-    create::create(&dir, &create::Plan { nodes, members: 2, participants: 1, admin, policy: ReadPolicy::Transparent })
-        .unwrap();
+    create::create(
+        &dir,
+        &create::Plan { validators: 0, nodes, members: 2, participants: 1, admin, policy: ReadPolicy::Transparent },
+    )
+    .unwrap();
     dir.configure((1..=nodes).map(|id| dir.node(id)).collect(), &args_for_test()).unwrap();
     path
 }

@@ -1,0 +1,143 @@
+//! `synod ledger replay`: executes every transaction again.
+
+use std::process::ExitCode;
+
+use serde::Serialize;
+use synod_ledger::SealedBlock;
+use synod_node::{AuditRefused, Replay, ReplayError, ReplayKeys, Replayed};
+use synod_types::TxId;
+
+use super::decrypt::{Granted, VERSION};
+use super::ledger::{walk, wrong};
+use crate::cli::ReplayArgs;
+use crate::failure::Failure;
+use crate::{adapters, output};
+
+/// The result. Programs rely on the field names.
+#[derive(Default, Serialize)]
+struct Summary {
+    ok: bool,
+    transactions: u64,
+    /// Those in blocks that gave the recorded results.
+    confirmed: u64,
+    not_repeatable: u64,
+    invalid: Vec<Invalid>,
+}
+
+/// The first wrong transaction of a block.
+#[derive(Serialize)]
+struct Invalid {
+    txid: String,
+    /// The signer.
+    node: u64,
+    offence: &'static str,
+    reason: String,
+}
+
+/// Executes a ledger again. Exit status 1 if a block has other results.
+///
+/// # Errors
+/// If the files are damaged, or keys are missing.
+pub fn replay(args: &ReplayArgs, json: bool) -> Result<ExitCode, Failure> {
+    let keys = Granted::of_user(&args.dir, &args.keys)?;
+    let (mut state, mut summary) = (Replayer::new(&keys), Summary::default());
+    let read = walk(&args.dir, |entry| {
+        let Some(block) = entry.block.filter(|block| block.header.count > 0) else { return Ok(()) };
+        summary.add(block, state.check(block)?);
+        state.apply(block)
+    })?;
+    read.map_err(|failure| wrong(&failure))?;
+    summary.ok = summary.invalid.is_empty();
+    if json {
+        output::json(&summary)?
+    } else {
+        output::text(&summary.text())?
+    }
+    if summary.ok {
+        return Ok(ExitCode::SUCCESS);
+    }
+    eprintln!("hint: if this is the version that the network ran at that time, keep the files and inform the members");
+    Ok(ExitCode::FAILURE)
+}
+
+impl Summary {
+    fn add(&mut self, block: &SealedBlock, replayed: Replayed) {
+        let count = u64::from(block.header.count);
+        self.transactions += count;
+        match replayed {
+            Replayed::Same => self.confirmed += count,
+            Replayed::NotRepeatable => self.not_repeatable += count,
+            Replayed::Invalid { offence, txid, reason } => {
+                let node = block.header.signer.0;
+                self.invalid.push(Invalid { txid: txid.to_string(), node, offence: offence.name(), reason });
+            }
+        }
+    }
+
+    fn text(&self) -> String {
+        let Self { transactions, confirmed, not_repeatable, invalid, .. } = self;
+        let line =
+            |Invalid { txid, node, reason, .. }: &Invalid| format!("transaction {txid} by node {node}: {reason}\n");
+        let (lines, count) = (invalid.iter().map(line).collect::<String>(), invalid.len());
+        format!(
+            "{lines}transactions    {transactions}\nconfirmed       {confirmed}\nnot repeatable  {not_repeatable}\n\
+             invalid blocks  {count}\n"
+        )
+    }
+}
+
+/// A [`Replay`] with the user's keys, which begins with the first block that it applies.
+pub struct Replayer<'k> {
+    keys: &'k Granted,
+    replay: Option<Replay>,
+}
+
+impl<'k> Replayer<'k> {
+    /// Before the genesis block.
+    pub const fn new(keys: &'k Granted) -> Self {
+        Self { keys, replay: None }
+    }
+
+    /// As [`Replay::check`].
+    ///
+    /// # Errors
+    /// If the block cannot be decrypted or decoded.
+    pub fn check(&mut self, block: &SealedBlock) -> Result<Replayed, Failure> {
+        let keys = self.keys_for(block)?;
+        let replayed = match &mut self.replay {
+            Some(replay) => replay.check(block, keys).map_err(ReplayError::from),
+            None => Replay::new(&adapters::kits(), block, keys).map(|(_, replayed)| replayed),
+        };
+        replayed.map_err(|error| unusable(block, &error))
+    }
+
+    /// As [`Replay::apply`].
+    ///
+    /// # Errors
+    /// If the block cannot be decrypted or decoded.
+    pub fn apply(&mut self, block: &SealedBlock) -> Result<(), Failure> {
+        let keys = self.keys_for(block)?;
+        let applied = match &mut self.replay {
+            Some(replay) => replay.apply(block, keys).map_err(ReplayError::from),
+            None => Replay::new(&adapters::kits(), block, keys).map(|(replay, _)| self.replay = Some(replay)),
+        };
+        applied.map_err(|error| unusable(block, &error))
+    }
+
+    fn keys_for(&self, block: &SealedBlock) -> Result<ReplayKeys<'k>, Failure> {
+        let epoch = block.header.epoch;
+        let keys = self.keys.of(epoch).and_then(|keys| Some((keys.application.as_ref()?, keys.admin.as_ref())));
+        let missing = || Failure::new(format!("the key for the application data of epoch {epoch} is missing"), KEYS);
+        keys.map(|(application, admin)| ReplayKeys { application, admin }).ok_or_else(missing)
+    }
+}
+
+/// Explains why `block` cannot be executed.
+pub fn unusable(block: &SealedBlock, error: &ReplayError) -> Failure {
+    let txid = TxId::new(block.header.view, block.header.first_seqno);
+    let hint = if matches!(error, ReplayError::Block(AuditRefused::Open(_))) { KEYS } else { VERSION };
+    Failure::new(format!("transaction {txid}: {error}"), hint)
+}
+
+const KEYS: &str = "let members grant an auditor all epochs (grant_auditor, part = \"both\"), and set its key with --key; or use the \
+                    directory of a running node on this machine";
