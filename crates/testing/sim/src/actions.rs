@@ -15,7 +15,7 @@ use crate::disk::{Disk, Done, Ending, Job};
 use crate::fragile::journal;
 use crate::machine::{Fate, Item, Process, StartFacts};
 use crate::sabotage::Sabotage;
-use crate::swarm::Delay;
+use crate::swarm::{Delay, RuleSet};
 use crate::trace::short;
 use crate::world::{Local, ScheduledEvent, World};
 
@@ -54,6 +54,8 @@ impl World {
 
     fn perform_action(&mut self, node: NodeId, action: Action) -> Checked {
         match action {
+            // A liar has listed it.
+            Action::Send { to, .. } if !self.slots.contains(&to) && self.liar.is_some() => Ok(()),
             Action::Send { to, bytes } => {
                 let kind = u64::from(bytes.first().copied().unwrap_or(u8::MAX));
                 self.trace.note(self.now, node, "sends", &[("to", to.0), ("kind", kind), ("size", bytes.len() as u64)]);
@@ -72,10 +74,25 @@ impl World {
                 Ok(())
             }
             Action::Open(opening) => {
-                self.plan(OPENING_MICROSECONDS, node, Local::Opened(opening.run()));
+                self.plan(OPENING_MICROSECONDS, node, Local::Done(opening.run()));
                 Ok(())
             }
             Action::Worker(message) => self.hand_to_worker(node, message),
+            Action::Reexecute(blocks) => self.through_worker(node, Item::Reexecute(blocks)),
+            // Without rules for what nodes run, only the signature counts.
+            Action::Attest(binding) => {
+                self.plan(
+                    OPENING_MICROSECONDS,
+                    node,
+                    Local::Done(Event::Attested { binding, evidence: Some(Bytes::new()) }),
+                );
+                Ok(())
+            }
+            Action::RemoveSnapshots { from } => {
+                self.machine(node).disk.remove_snapshots(from);
+                Ok(())
+            }
+            Action::Report(report) => self.reported(node, report),
             Action::Snapshot(snapshot) => self.through_worker(node, Item::Snapshot(snapshot)),
             Action::StateCompared { is_equal: true, index, committed } => {
                 self.probes.states_compared += 1;
@@ -84,6 +101,7 @@ impl World {
                 }
                 Ok(())
             }
+            Action::StateCompared { index, .. } if self.truth.is_forked(index) => Ok(()),
             Action::StateCompared { index, .. } => {
                 violated("all nodes have the same state", format!("node {node} differs after entry {index}"))
             }
@@ -140,7 +158,7 @@ impl World {
         let cut = append.truncate_from.map_or(0, |from| from.0);
         self.trace.note(self.now, node, "files", &[("ticket", append.ticket.0), ("cut", cut), ("vote", view)]);
         if let Some(from) = append.truncate_from {
-            self.truth.truncated(node, from, &self.machines[&node].disk)?;
+            self.truth.truncated(node, from, &self.machines)?;
             self.probes.truncations += 1;
         }
         if let Some(process) = self.process(node) {
@@ -183,7 +201,7 @@ impl World {
             return violated("a block's calls see its own facts", seen);
         }
         // Governance blocks contain the members' signatures, which differ from run to run.
-        let is_governed = self.swarm.new_nodes > 0;
+        let is_governed = self.swarm.new_nodes > 0 || self.swarm.rules > RuleSet::Serial;
         Ok(if is_governed { 0 } else { short(&block.entry_digest().0) })
     }
 
@@ -341,6 +359,17 @@ impl World {
                 self.seal_snapshot(node, &snapshot);
                 Ok(())
             }
+            Item::Reexecute(blocks) => {
+                let Some(event) = self.process(node).map(|process| process.reexecute(blocks)).transpose()? else {
+                    return Ok(());
+                };
+                if let Event::Reexecuted(result) = &event {
+                    self.probes.reexecuted += result.confirmed;
+                }
+                let after = self.swarm.worker.draw(&mut self.chance);
+                self.plan(after, node, Local::Done(event));
+                Ok(())
+            }
             Item::Respond(responses, told) => {
                 self.check_readable(node, &responses, told)?;
                 responses.into_iter().try_for_each(|response| self.response(node, response))
@@ -385,7 +414,7 @@ impl World {
         self.trace.note(self.now, node, "has a snapshot", &[("index", checkpoint.index.0)]);
         self.probes.snapshots += 1;
         match self.states.insert(checkpoint.index, checkpoint.digest) {
-            Some(before) if before != checkpoint.digest => {
+            Some(before) if before != checkpoint.digest && !self.truth.is_forked(checkpoint.index) => {
                 let seen = format!("node {node} has another state after entry {}", checkpoint.index);
                 return violated("all nodes have the same state", seen);
             }
@@ -416,6 +445,7 @@ impl World {
             .iter()
             .try_for_each(|service| self.truth.rotated(node, service.decided.seqno, service.verifying_key()))?;
         let index = self.truth.index_of(last.seqno);
+        self.note_restored(index);
         if let Some(process) = self.process(node) {
             process.told = last.seqno;
             process.committed = index;
@@ -513,6 +543,8 @@ impl World {
             }
             _ if rolled_back => violated("only rolled-back disks are refused", reason.to_string()),
             _ => {
+                self.probes.branches_dropped += u64::from(matches!(reason, StopReason::BranchDropped { .. }));
+                self.probes.lease_restarts += u64::from(reason == StopReason::LeaseRenewal);
                 self.switch_off(node, Ending::Process);
                 let after = self.chance.between(1_000, 500_000);
                 self.plan_start(after, node);
@@ -549,6 +581,11 @@ impl World {
         if matches!(machine.fate, Fate::Forged) {
             return self.forged(node, &started);
         }
+        // Its own checks refuse the governance block that it has forged.
+        if self.liar() == Some(node) && started.as_ref().is_err_and(|refused| refused.seen.contains("WritesDiffer")) {
+            self.machine(node).fate = Fate::Refused;
+            return Ok(());
+        }
         let (actions, torn) = started?;
         if self.truth.sole_voter() == Some(node) {
             let machines = &self.machines;
@@ -565,7 +602,8 @@ impl World {
                 self.plan_dial(node, peer);
             }
         }
-        self.perform_actions(node)
+        self.perform_actions(node)?;
+        self.continue_to_lie(node)
     }
 
     /// Checks that a node rejects entries that its host has added to the log.

@@ -7,8 +7,8 @@ use synod_crypto::{
     ActorKey, AdminKey, ApplicationKey, AuditorKeys, Certificate, LedgerKeys, NodeKey, ServiceKey, SessionKeys,
     VerifyingKey,
 };
-use synod_governance::entries::Epochs;
-use synod_governance::{Role, Rules};
+use synod_governance::entries::{Consequence, Consequences, Epochs};
+use synod_governance::{NodeRole, Role, Rules};
 use synod_kv::State;
 use synod_ledger::SealedBlock;
 use synod_node::{Genesis, KeyRecords};
@@ -25,6 +25,8 @@ use crate::swarm::RuleSet;
 pub struct Consortium {
     /// The slots in the genesis block.
     pub nodes: Vec<NodeId>,
+    /// The one among them that never votes.
+    pub validator: Option<NodeId>,
     /// Slots for nodes that members can add.
     pub reserve: Vec<NodeId>,
     /// The members.
@@ -110,6 +112,15 @@ impl Consortium {
                 .add_node(*node, &name, owner(&actors, *node), node_keys[node].verifying_key(), &address)
                 .expect("a name");
         }
+        let validator = nodes.last().copied().filter(|_| matches!(rules, RuleSet::Validated | RuleSet::Sampled));
+        let constitution = &mut genesis.constitution;
+        if let Some(entry) = validator.and_then(|node| constitution.nodes.get_mut(&node)) {
+            entry.role = NodeRole::Validator;
+            constitution.consequences =
+                Some(Consequences { invalid_block: Consequence::Eject, ..Consequences::default() });
+        }
+        constitution.sample_percent = (rules == RuleSet::Sampled).then_some(50);
+        constitution.lease_seconds = (rules == RuleSet::Leased).then_some(60);
         genesis.add_adapter(synod_log::NAME, "").expect("a name");
         let genesis = genesis
             .seal(&kits(), &service_key, &session_keys(), seed(b'g', count))
@@ -118,12 +129,17 @@ impl Consortium {
         let mut audit = synod_node::Audit::new(AuditorKeys::new(&[session_keys()]));
         audit.block(&block).expect("the genesis block was just made");
         let (network, tables) = (block.header.network, audit.tables().clone());
-        Self { nodes, reserve, members, others, tables, actors, network, genesis, service_key, node_keys }
+        Self { nodes, validator, reserve, members, others, tables, actors, network, genesis, service_key, node_keys }
     }
 
     /// The actor that owns the node in a slot, if it is in the tables.
     pub fn owner(&self, node: NodeId) -> ActorId {
         owner(&self.actors, node)
+    }
+
+    /// The voters in the genesis block.
+    pub fn voters(&self) -> Vec<NodeId> {
+        self.nodes.iter().copied().filter(|node| Some(*node) != self.validator).collect()
     }
 
     /// The credential of a slot.
@@ -190,7 +206,7 @@ impl RuleSet {
 impl From<RuleSet> for Rules {
     fn from(rules: RuleSet) -> Self {
         match rules {
-            RuleSet::Default => Self::default(),
+            RuleSet::Default | RuleSet::Validated | RuleSet::Sampled | RuleSet::Leased => Self::default(),
             RuleSet::Tight => Self { block_calls_max: 4, blocks_uncommitted_max: 2, ..Self::default() },
             RuleSet::Serial => Self { blocks_uncommitted_max: 1, ..Self::default() },
         }

@@ -396,6 +396,11 @@ impl Disk {
         self.snapshots.truncate(SNAPSHOTS_KEPT);
     }
 
+    /// Removes the snapshots of the entry `from` and of later ones.
+    pub fn remove_snapshots(&mut self, from: LogIndex) {
+        self.snapshots.retain(|(index, _)| *index < from);
+    }
+
     /// Removes the newest snapshot, if there is one.
     pub fn remove_newest_snapshot(&mut self) {
         self.snapshots.pop_front();

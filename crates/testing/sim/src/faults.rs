@@ -52,6 +52,7 @@ impl World {
                     self.plan(lasts, node, Local::DiskSpaceAgain);
                 }
             }
+            Fault::Lie(lie) => self.begin_to_lie(lie)?,
             Fault::RollBack { target } => self.begin_roll_back(target),
             Fault::Forge { target } => {
                 let chosen = self.hit(target).into_iter().find(|node| self.may_be_rolled_back(*node));

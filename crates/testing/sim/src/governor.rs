@@ -9,8 +9,8 @@ use synod_governance::entries::{Address, CertificateDer};
 use synod_governance::entries::{Pause, Restart};
 use synod_governance::statement::{Body, prepare, proposal_digest};
 use synod_governance::{
-    Action, AddActor, BallotBody, Choice, Pins, ProposalBody, RemoveActor, RemoveNode, Request, ResumeNetwork,
-    RotateServiceIdentity, SetRestart, SetShareThreshold, Tables,
+    Action, AddActor, BallotBody, Choice, NodeRole, Pins, ProposalBody, RemoveActor, RemoveNode, Request,
+    ResumeNetwork, RotateServiceIdentity, SetRestart, SetShareThreshold, Tables,
 };
 use synod_kv::State;
 use synod_node::{Answer, ClientRequest, Refusal};
@@ -297,6 +297,7 @@ impl World {
             public_key: Blob::new(self.consortium.node_key(node).verifying_key().to_spki_der()).expect("a key"),
             address: Address::new(format!("127.0.0.1:{}", 7_000 + node.0)).expect("an address"),
             evidence: None,
+            role: NodeRole::Voter,
         }))
     }
 

@@ -8,17 +8,19 @@
 //! ```text
 //! cargo run -p synod-sim -- --seed 7 --log       replays one seed and prints its events
 //! cargo run -p synod-sim -- --count 10000        runs many seeds
+//! cargo run -p synod-sim -- --liars --count 500  runs seeds in which a node lies
 //! ```
 //!
 //! Real: nodes, consensus, ledger, sealing, worker, the log adapter, chunk files and their scan, the offline verifier,
 //! receipts. Modelled: authenticated and encrypted channels between nodes ([`network`]), the host's disk thread
 //! ([`disk`]), sessions (a token), and clocks.
 //!
-//! The design follows TigerBeetle's VOPR and FoundationDB's simulator. One difference: nodes are honest here. The
-//! adversary is the host, which may roll back a disk, return wrong records, and read everything that it stores. In
+//! The design follows TigerBeetle's VOPR and FoundationDB's simulator. With `--liars`, one node lies; otherwise, the
+//! adversary is only the host, which may roll back a disk, return wrong records, and read everything that it stores. In
 //! addition, a block may reach a follower with a changed byte. The channels exclude that, but the follower must reject
 //! the block anyway.
 
+mod accountability;
 mod actions;
 pub mod check;
 pub mod client;
@@ -45,6 +47,6 @@ pub mod trace;
 pub mod world;
 
 pub use recovery::RECOVERY_MAX;
-pub use report::{Failure, Probes, Report, simulate, simulate_swarm};
+pub use report::{Failure, Probes, Report, simulate, simulate_liar, simulate_swarm};
 pub use swarm::Swarm;
 pub use world::World;

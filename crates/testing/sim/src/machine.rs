@@ -7,10 +7,12 @@ use std::sync::Arc;
 use synod_kv::DiskMaps;
 use synod_ledger::SealedBlock;
 use synod_lsm::{ManifestRefused, Snapshots, Store};
-use synod_node::{Action, Config, Event, Node, QueryAnswer, Refusal, Response, Snapshot, Start, StopReason};
+use synod_node::{
+    Action, Config, Event, Node, QueryAnswer, Reexecution, Refusal, Response, Snapshot, Start, StopReason,
+};
 use synod_types::boundary::EntryKind;
 use synod_types::{Decode, Epoch, LogIndex, NodeId, RequestId, Seqno, Time, TxId, Untrusted, View};
-use synod_worker::{BlockEnv, Executed, Reader, ToWorker, Worker, WorkerSnapshot};
+use synod_worker::{BlockEnv, Executed, Reader, Reexecutor, ToWorker, Worker, WorkerSnapshot};
 
 use crate::check::{Checked, violated};
 use crate::clock::{Clock, Instant};
@@ -120,6 +122,8 @@ pub enum Item {
     Respond(Vec<Response>, Seqno),
     /// A snapshot to take.
     Snapshot(Box<Snapshot>),
+    /// Blocks to execute again.
+    Reexecute(Reexecution),
     /// An answer to a query.
     Answer(u64, Result<QueryAnswer, Refusal>),
     /// A commit notification.
@@ -155,6 +159,15 @@ pub enum Session {
 }
 
 impl Process {
+    /// Executes blocks again.
+    ///
+    /// # Errors
+    /// If that panics.
+    pub fn reexecute(&self, blocks: Reexecution) -> Checked<Event> {
+        let base = self.worker.snapshot_at(blocks.base());
+        caught(self.node.status().id, || blocks.run(&mut Reexecutor::new(&kits()), base))
+    }
+
     /// The committed state of the worker.
     pub fn snapshot_of_worker(&self) -> WorkerSnapshot {
         self.worker.snapshot()

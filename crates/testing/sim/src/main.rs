@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::process::ExitCode;
 
-use synod_sim::{Probes, simulate};
+use synod_sim::{Probes, simulate, simulate_liar};
 
 /// Prints a line. Ignores a closed pipe.
 macro_rules! say {
@@ -17,6 +17,7 @@ struct Options {
     seed: u64,
     count: u64,
     log: bool,
+    liars: bool,
 }
 
 /// How many failures end a run: the first few are enough.
@@ -24,13 +25,14 @@ const FAILURES_MAX: u64 = 10;
 
 fn main() -> ExitCode {
     let Some(options) = parse(std::env::args().skip(1)) else {
-        eprintln!("usage: synod-sim [--seed N] [--count N] [--log]");
+        eprintln!("usage: synod-sim [--seed N] [--count N] [--liars] [--log]");
         return ExitCode::from(2);
     };
     let mut total = Probes::default();
+    let run = if options.liars { simulate_liar } else { simulate };
     let (mut slowest, mut failures) = (0, 0);
     for seed in options.seed..options.seed + options.count {
-        match simulate(seed, options.log) {
+        match run(seed, options.log) {
             Ok(report) => {
                 total.add(&report.probes);
                 slowest = slowest.max(report.recovery);
@@ -53,12 +55,13 @@ fn main() -> ExitCode {
 }
 
 fn parse(mut arguments: impl Iterator<Item = String>) -> Option<Options> {
-    let mut options = Options { seed: 0, count: 1, log: false };
+    let mut options = Options { seed: 0, count: 1, log: false, liars: false };
     while let Some(argument) = arguments.next() {
         match argument.as_str() {
             "--seed" => options.seed = arguments.next()?.parse().ok()?,
             "--count" => options.count = arguments.next()?.parse().ok()?,
             "--log" => options.log = true,
+            "--liars" => options.liars = true,
             _ => return None,
         }
     }

@@ -17,6 +17,9 @@ use crate::world::World;
 /// two, a request that waits for [`synod_node::REQUEST_TIMEOUT`] at a node that has lost it, and slow links.
 pub const RECOVERY_MAX: u64 = 20_000_000;
 
+/// The property that a cluster violates if it makes no progress.
+pub const SERVES_EVERYONE: &str = "a cluster without faults serves everyone";
+
 impl World {
     /// Ends all faults and makes each client write once at each node. Returns how long that took.
     ///
@@ -34,18 +37,23 @@ impl World {
         let recovery = self.now.since(began);
         if self.swarm.new_nodes > 0 {
             // The configuration changes between transactions. It counts as committed after the next transaction.
-            let nodes = self.participants();
-            self.force_writes(1, &nodes[..1]);
-            self.settle()?;
+            self.write_and_settle()?;
         }
+        self.await_conviction()?;
         Ok(recovery)
+    }
+
+    pub(crate) fn write_and_settle(&mut self) -> Checked {
+        let nodes = self.participants();
+        self.force_writes(1, &nodes[..1]);
+        self.settle()
     }
 
     fn settle(&mut self) -> Checked {
         if self.run_while_not(RECOVERY_MAX, Self::is_settled)? {
             return Ok(());
         }
-        violated("a cluster without faults serves everyone", self.summary())
+        violated(SERVES_EVERYONE, self.summary())
     }
 
     /// Runs for longer than any request may wait, and checks that every request has a response.
@@ -205,14 +213,20 @@ impl World {
         let Self { consortium, truth, history, governor, .. } = self;
         let audit = Audit { consortium, truth, history, governor };
         self.sent_keys.check(truth.committed())?;
-        let (listed, configuration) = membership::check(truth.committed())?;
-        if listed != truth.listed() || configuration != Configuration::of(listed.iter().copied()) {
+        let (listed, configuration) = membership::check(truth.committed(), &consortium.voters())?;
+        let (learners, voters) = listed.iter().partition(|node| Some(**node) == consortium.validator);
+        if listed != truth.listed() || configuration != (Configuration { voters, learners }) {
             let seen = format!("{listed:?} are listed, and {configuration:?} take part");
             return violated("consensus follows the node list", seen);
         }
         let nodes = self.participants();
         for node in &nodes {
             audit.disk(*node, &self.machines[node].disk)?;
+        }
+        let last = truth.committed().last().expect("genesis is committed").index;
+        let last_block = |node| self.machines[node].disk.durable_at(last);
+        if let Some(node) = nodes.iter().find(|node| last_block(node) != last_block(&nodes[0])) {
+            return violated("all nodes end with the same ledger", format!("node {node} has another history"));
         }
         let all = seed.is_multiple_of(ALL_VERIFIED_EVERY);
         let chosen = nodes[(seed % nodes.len() as u64) as usize];

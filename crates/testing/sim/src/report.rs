@@ -4,7 +4,8 @@ use std::fmt;
 
 use crate::check::{Checked, Violation};
 use crate::clock::Instant;
-use crate::swarm::Swarm;
+use crate::recovery::SERVES_EVERYONE;
+use crate::swarm::{Fault, Swarm};
 use crate::world::World;
 
 macro_rules! probes {
@@ -126,6 +127,18 @@ probes! {
     network_pauses,
     /// Nodes that learned of their removal.
     removed,
+    /// Nodes against which another one held a proof.
+    lies_proven,
+    /// Those that were ejected.
+    liars_ejected,
+    /// Branches of a leader with two histories that nodes dropped.
+    branches_dropped,
+    /// Runs that ended with two histories, because the fork was no longer in memory.
+    forks_left_to_members,
+    /// Transactions that nodes executed again with the same result.
+    reexecuted,
+    /// Restarts to renew a lease.
+    lease_restarts,
     /// Disks rolled back.
     roll_backs,
     /// Disks of leaders rolled back.
@@ -154,14 +167,20 @@ pub struct Failure {
     pub seed: u64,
     /// The time of the violation.
     pub at: Instant,
+    /// Whether a node was to lie.
+    pub has_liar: bool,
     /// What does not hold.
     pub violation: Violation,
 }
 
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { seed, at, violation } = self;
-        write!(f, "seed {seed} at {at} s: {violation}\n  replay it: cargo run -p synod-sim -- --seed {seed} --log")
+        let Self { seed, at, has_liar, violation } = self;
+        let liars = if *has_liar { " --liars" } else { "" };
+        write!(
+            f,
+            "seed {seed} at {at} s: {violation}\n  replay it: cargo run -p synod-sim --{liars} --seed {seed} --log"
+        )
     }
 }
 
@@ -175,6 +194,14 @@ pub fn simulate(seed: u64, prints: bool) -> Result<Report, Failure> {
     simulate_swarm(seed, Swarm::draw(seed), prints)
 }
 
+/// Like [`simulate`], with a node that lies.
+///
+/// # Errors
+/// The first violation.
+pub fn simulate_liar(seed: u64, prints: bool) -> Result<Report, Failure> {
+    simulate_swarm(seed, Swarm::draw_with_liar(seed), prints)
+}
+
 /// How many seeds there are for each one that outlasts all timeouts: that doubles the virtual time of a run.
 const TIMEOUTS_OUTLASTED_EVERY: u64 = 4;
 
@@ -183,11 +210,18 @@ const TIMEOUTS_OUTLASTED_EVERY: u64 = 4;
 /// # Errors
 /// The first violation.
 pub fn simulate_swarm(seed: u64, swarm: Swarm, prints: bool) -> Result<Report, Failure> {
-    let faults_last = Instant(swarm.faults_last);
+    let (faults_last, has_liar) =
+        (Instant(swarm.faults_last), swarm.faults.iter().any(|(_, fault)| matches!(fault, Fault::Lie(_))));
     let mut world = World::new(seed, swarm, prints);
     let run = |world: &mut World| -> Checked<u64> {
         world.run_until(faults_last)?;
-        let recovery = world.recover()?;
+        let recovery = match world.recover() {
+            Err(violation) if violation.claim == SERVES_EVERYONE && world.may_wait_for_members() => {
+                world.probes.forks_left_to_members += 1;
+                return Ok(0);
+            }
+            recovery => recovery?,
+        };
         if seed.is_multiple_of(TIMEOUTS_OUTLASTED_EVERY) {
             world.outlast_timeouts()?;
         }
@@ -198,7 +232,7 @@ pub fn simulate_swarm(seed: u64, swarm: Swarm, prints: bool) -> Result<Report, F
         Ok(recovery) => Ok(Report { trace: world.trace_digest(), probes: world.final_probes(), recovery }),
         Err(violation) => {
             world.remark_violation(&violation);
-            Err(Failure { seed, at: world.now(), violation })
+            Err(Failure { seed, at: world.now(), has_liar, violation })
         }
     }
 }

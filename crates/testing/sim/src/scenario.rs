@@ -1,6 +1,7 @@
 //! Controls for scenarios: clusters without random faults, in which a test injects its own.
 
-use synod_node::{Answer, Status, StopReason};
+use synod_governance::Tables;
+use synod_node::{Answer, Lie, Status, StopReason};
 use synod_types::{LogIndex, NodeId, TxId, View};
 
 use crate::check::Checked;
@@ -9,7 +10,7 @@ use crate::consortium::RESERVE;
 use crate::disk::Ending;
 use crate::medium::Image;
 use crate::sabotage::Sabotage;
-use crate::swarm::{Delay, Swarm, Workload};
+use crate::swarm::{Delay, RuleSet, Swarm, Workload};
 use crate::world::{Local, Question, World};
 
 /// A cluster of `nodes` without faults. Clients do only what the test says.
@@ -20,6 +21,11 @@ pub fn calm(nodes: u64) -> World {
 /// Like [`calm`], with machines that members can add.
 pub fn calm_with_new_nodes(nodes: u64) -> World {
     world(Swarm { new_nodes: RESERVE, ..Swarm::calm(nodes) })
+}
+
+/// Like [`calm`], with other rules, and with all entries in memory.
+pub fn calm_with_rules(nodes: u64, rules: RuleSet) -> World {
+    world(Swarm { rules, retained_bytes_max: 64 << 20, ..Swarm::calm(nodes) })
 }
 
 /// A cluster with a deliberately broken part.
@@ -225,6 +231,21 @@ impl World {
     /// Sets the duration of a node's syncs.
     pub fn slow_syncs(&mut self, node: NodeId, micros: u64) {
         self.machine(node).disk.slow_syncs(micros);
+    }
+
+    /// Makes a node lie, and returns it.
+    ///
+    /// # Panics
+    /// On a violation, or if no node leads.
+    pub fn lie(&mut self, lie: Lie) -> NodeId {
+        let checked = self.begin_to_lie(lie);
+        self.must(checked);
+        self.liar().expect("a node leads")
+    }
+
+    /// The latest governance tables that any node has reported.
+    pub const fn tables(&self) -> Tables<'_> {
+        Tables::new(self.truth.tables())
     }
 
     /// Starts a machine.

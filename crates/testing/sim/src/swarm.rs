@@ -3,6 +3,8 @@
 //! A run with all faults at once explores little, because nothing makes progress. So each seed enables only some kinds
 //! (swarm testing: Groce et al., ISSTA 2012).
 
+use synod_node::Lie;
+
 use crate::consortium::{ACTORS, RESERVE};
 use crate::prng::Prng;
 use crate::sabotage::Sabotage;
@@ -98,6 +100,12 @@ pub enum RuleSet {
     Tight,
     /// One block at a time.
     Serial,
+    /// The last node is a validator, and every convicted node is ejected.
+    Validated,
+    /// The same, and followers execute half of the blocks again.
+    Sampled,
+    /// Leases of a minute.
+    Leased,
 }
 
 /// A decision of the members.
@@ -188,6 +196,8 @@ pub enum Fault {
         /// The duration.
         lasts: u64,
     },
+    /// A node begins to lie.
+    Lie(Lie),
     /// The disk of a node is rolled back while it is off.
     RollBack {
         /// The affected nodes.
@@ -307,6 +317,39 @@ impl Swarm {
         .with_decisions(seed)
         .with_low_disks(seed)
         .with_snapshots(seed)
+    }
+
+    /// Draws a swarm of four voters and a validator, in which a voter lies. Every fourth one has no other faults.
+    pub fn draw_with_liar(seed: u64) -> Self {
+        let (mut prng, drawn) = (Prng::new(seed, "liar"), Self::draw(seed));
+        let Self { faults_last, snapshot_interval, .. } = drawn;
+        let mut swarm = if prng.chance(250_000) {
+            Self { workload: drawn.workload, faults_last, snapshot_interval, ..Self::calm(0) }
+        } else {
+            drawn
+        };
+        // With the liar, no second node may be lost for good.
+        swarm.faults.retain(|(_, fault)| !matches!(fault, Fault::RollBack { .. } | Fault::Forge { .. }));
+        let lies =
+            [Lie::Equivocate, Lie::Equivocate, Lie::DenyAcknowledgement, Lie::ForgeWriteSet, Lie::ForgeAdmission];
+        swarm.faults.push((prng.between(500_000, faults_last * 2 / 3), Fault::Lie(*prng.pick(&lies))));
+        let rules = *prng.pick(&[RuleSet::Validated, RuleSet::Validated, RuleSet::Sampled]);
+        // Nodes compare and confirm only the entries that they have in memory.
+        Self { nodes: 5, rules, retained_bytes_max: 64 << 20, new_nodes: 0, decisions: Vec::new(), ..swarm }
+    }
+
+    /// Whether a lie is the only reason for which a node may fail.
+    pub fn is_only_lying(&self) -> bool {
+        let is_calm = self.links.stall_ppm
+            + self.disks.slow_ppm
+            + self.disks.crash_ppm
+            + self.crash_between_actions_ppm
+            + self.corrupted_ppm
+            == 0;
+        is_calm
+            && self.skew_max == 0
+            && matches!(self.links.manner, Manner::Stream)
+            && matches!(self.faults[..], [(_, Fault::Lie(_))])
     }
 
     /// Adds snapshots to most runs. All other draws stay the same.

@@ -11,6 +11,7 @@ use synod_types::boundary::LogRecord;
 use synod_types::{Digest, LogIndex, NodeId, RequestId, Time, TxId};
 use synod_worker::Executed;
 
+use crate::accountability::Liar;
 use crate::check::epochs::SentKeys;
 use crate::check::history::History;
 use crate::check::truth::Truth;
@@ -36,6 +37,7 @@ pub struct World {
     /// The slots with a machine.
     pub(crate) slots: Vec<NodeId>,
     pub(crate) governor: Governor,
+    pub(crate) liar: Option<Liar>,
     pub(crate) now: Instant,
     pub(crate) queue: Queue<ScheduledEvent>,
     pub(crate) trace: Trace,
@@ -104,8 +106,8 @@ pub(crate) enum Local {
     WorkerTurn,
     /// The worker finishes a long execution.
     Executed(Executed),
-    /// A block from the ledger is decrypted.
-    Opened(Event),
+    /// Another thread has a result for the node.
+    Done(Event),
     /// A snapshot is on disk.
     SnapshotStored(Checkpoint, Vec<Bytes>, State),
     /// A client's request arrives.
@@ -158,6 +160,7 @@ impl World {
             truth: Truth::new(&consortium),
             governor: Governor::new(Prng::new(seed, "governor")),
             history: History::default(),
+            liar: None,
             sent_keys: SentKeys::default(),
             states: BTreeMap::new(),
             probes: Probes::default(),
@@ -298,7 +301,7 @@ impl World {
             Local::DiskSpaceAgain => self.report_disk_space(node, false),
             Local::WorkerTurn => self.worker_turn(node),
             Local::Executed(executed) => self.executed(node, Some(executed)),
-            Local::Opened(event) => self.event(node, event),
+            Local::Done(event) => self.event(node, event),
             Local::SnapshotStored(checkpoint, parts, state) => self.snapshot_stored(node, checkpoint, parts, &state),
             Local::Ask { client, request } => self.ask_arrives(node, client, request),
             Local::Govern { request_id } => self.govern_arrives(node, request_id),

@@ -60,7 +60,7 @@ impl Audit<'_> {
         disk.durable().try_for_each(|record| secrecy::check_record(node, record))?;
         let mut filed = disk.durable();
         for committed in self.truth.committed() {
-            if filed.next() != Some(committed) {
+            if !filed.next().is_some_and(|filed| self.truth.is_same(filed, committed)) {
                 let seen = format!("the disk of node {node} does not hold entry {}", committed.index);
                 return violated("all nodes end with the same ledger", seen);
             }
@@ -198,10 +198,12 @@ impl<'a> Replay<'a> {
         let opened = self.open(block)?;
         let detail = opened.admin.map(|admin| admin.detail).unwrap_or_default();
         let request = RequestRecord::from_shared(&detail).map_err(|error| differs(error.to_string()))?;
-        // Leaders write pauses themselves.
-        let pause =
-            Asked { actor: request.actor.id, call: synod_governance::Request::Pause.to_bytes().into(), answer: None };
-        let asked = self.audit.governor.asked.get(&request.request_id).unwrap_or(&pause);
+        let call = request.calls.first().map(|call| call.input.clone()).unwrap_or_default();
+        let is_of_node = synod_governance::Request::from_bytes(&call)
+            .is_ok_and(|request| request.is_for_nodes() || request == synod_governance::Request::Pause);
+        let of_node =
+            Asked { actor: request.actor.id, call: if is_of_node { call } else { Bytes::new() }, answer: None };
+        let asked = self.audit.governor.asked.get(&request.request_id).unwrap_or(&of_node);
         if asked.actor != request.actor.id || !request.calls.iter().map(|call| &call.input).eq([&asked.call]) {
             return violated("only requested operations are executed", seen("no member sent this request".into()));
         }

@@ -9,11 +9,11 @@ use synod_types::{Configuration, ConfigurationChange, Decode, NodeId};
 use super::{Checked, Violation, violated};
 
 /// Checks the committed entries: at each transaction, all participants and signers are listed. Returns the final node
-/// list and configuration.
+/// list and configuration. `voters` are those of the genesis block.
 ///
 /// # Errors
 /// The first transaction with an unlisted participant or signer.
-pub fn check(committed: &[LogRecord]) -> Checked<(BTreeSet<NodeId>, Configuration)> {
+pub fn check(committed: &[LogRecord], voters: &[NodeId]) -> Checked<(BTreeSet<NodeId>, Configuration)> {
     let (mut listed, mut configuration) = (BTreeSet::new(), Configuration::default());
     for record in committed {
         let seen = |what: String| format!("entry {}: {what}", record.index);
@@ -36,7 +36,7 @@ pub fn check(committed: &[LogRecord]) -> Checked<(BTreeSet<NodeId>, Configuratio
                 let (public, _) = check_genesis(&block)
                     .map_err(|error| Violation { claim: "the ledger begins with genesis", seen: error.to_string() })?;
                 listed = public.keys.nodes.into_keys().collect();
-                configuration = Configuration::of(listed.iter().copied());
+                configuration = Configuration::of(voters.iter().copied());
             }
             BlockKind::ViewStart | BlockKind::Recovery => {}
             BlockKind::Application | BlockKind::Governance | BlockKind::EpochStart => {

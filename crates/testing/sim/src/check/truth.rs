@@ -6,6 +6,7 @@ use bytes::Bytes;
 use synod_crypto::VerifyingKey;
 use synod_governance::Tables;
 use synod_kv::{HistoryError, State, Value};
+use synod_ledger::SealedBlock;
 use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::{Configuration, ConfigurationChange, Decode, Digest, LogIndex, NodeId, Seqno, TxId, View};
 
@@ -13,10 +14,15 @@ use super::{Checked, violated};
 use crate::consortium::Consortium;
 use crate::disk::Disk;
 use crate::governor::READABLE;
+use crate::machine::Machine;
 
 /// All leaders, entries and commits so far.
 #[derive(Debug)]
 pub struct Truth {
+    /// The leader that may sign two blocks for one place in the log.
+    pub equivocator: Option<NodeId>,
+    /// The places where it has, and whether nodes have taken both blocks for committed.
+    twins: BTreeMap<(LogIndex, View), bool>,
     /// Each configuration with its first committed entry.
     configurations: Vec<(LogIndex, Configuration)>,
     /// The latest governance tables that any node has reported, their transaction, and the digests of all earlier ones.
@@ -40,8 +46,10 @@ impl Truth {
     /// The initial state: only the genesis block is committed.
     pub fn new(consortium: &Consortium) -> Self {
         let genesis = &consortium.genesis;
-        let first = Configuration::of(consortium.nodes.iter().copied());
+        let first = Configuration::of(consortium.voters());
         Self {
+            equivocator: None,
+            twins: BTreeMap::new(),
             configurations: vec![(genesis.index, first)],
             tables: consortium.tables.clone(),
             governed: BTreeMap::new(),
@@ -79,8 +87,27 @@ impl Truth {
         if known == record {
             return Ok(());
         }
+        if SealedBlock::from_shared(&record.payload).is_ok_and(|block| Some(block.header.signer) == self.equivocator) {
+            self.twins.entry((record.index, record.view)).or_default();
+            return Ok(());
+        }
         let seen = format!("node {node} files other bytes for entry {} of view {}", record.index, record.view);
         violated("an index and a view identify one entry", seen)
+    }
+
+    /// Whether two records are equal, or the two blocks of a leader that has equivocated.
+    pub fn is_same(&self, a: &LogRecord, b: &LogRecord) -> bool {
+        a == b || (a.index, a.view) == (b.index, b.view) && self.twins.contains_key(&(a.index, a.view))
+    }
+
+    /// Whether logs may differ at `index`, because a leader has equivocated there or earlier.
+    pub fn is_forked(&self, index: LogIndex) -> bool {
+        self.twins.keys().any(|(first, _)| *first <= index)
+    }
+
+    /// Whether nodes have taken two different blocks at one place for committed.
+    pub fn has_committed_twins(&self) -> bool {
+        self.twins.values().any(|both| *both)
     }
 
     /// The payloads of the last blocks that any node has written.
@@ -160,10 +187,16 @@ impl Truth {
     /// Checks that a node truncates its log at `from`.
     ///
     /// # Errors
-    /// If that entry is committed and on this node's disk.
-    pub fn truncated(&self, node: NodeId, from: LogIndex, disk: &Disk) -> Checked {
+    /// If that entry is committed and on this node's disk, unless it is the one of two blocks that no quorum has.
+    pub fn truncated(&self, node: NodeId, from: LogIndex, machines: &BTreeMap<NodeId, Machine>) -> Checked {
         let Some(committed) = self.committed_at(from) else { return Ok(()) };
-        if disk.durable_at(from).is_some_and(|own| own.view == committed.view) {
+        let Some(own) = machines[&node].disk.durable_at(from).filter(|own| own.view == committed.view) else {
+            return Ok(());
+        };
+        // A leader that equivocates has both blocks.
+        let has_own = |id: &&NodeId| Some(**id) == self.equivocator || machines[id].disk.durable_at(from) == Some(own);
+        let voters = &self.configurations[0].1.voters;
+        if !self.twins.contains_key(&(from, own.view)) || voters.iter().filter(has_own).count() > voters.len() / 2 {
             return violated(
                 "what is committed stays",
                 format!("node {node} cuts off entry {from}, which is committed"),
@@ -212,6 +245,10 @@ impl Truth {
     ) -> Checked {
         if let Some(committed) = self.committed_at(record.index) {
             if committed == record {
+                return Ok(());
+            }
+            if self.is_same(committed, record) {
+                self.twins.insert((record.index, record.view), true);
                 return Ok(());
             }
             let seen = format!(

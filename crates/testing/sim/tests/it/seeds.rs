@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 
 use synod_sim::swarm::{Decision, Delay, DiskFaults, Fault, Target, Workload};
-use synod_sim::{Failure, Probes, Swarm, simulate, simulate_swarm};
+use synod_sim::{Failure, Probes, Report, Swarm, simulate, simulate_liar, simulate_swarm};
 
 /// The range of seeds, from `SYNOD_SIM_SEED` and `SYNOD_SIM_SEEDS`.
 fn seeds() -> std::ops::Range<u64> {
@@ -17,7 +17,7 @@ fn seeds() -> std::ops::Range<u64> {
 }
 
 /// Runs seeds on as many threads as CI has cores. Returns the sum of the counters, or the first failure.
-fn run(seeds: std::ops::Range<u64>) -> Result<Probes, Failure> {
+fn run(seeds: std::ops::Range<u64>, simulate: fn(u64, bool) -> Result<Report, Failure>) -> Result<Probes, Failure> {
     const THREADS: usize = 2;
     let next = AtomicU64::new(seeds.start);
     let work = || {
@@ -50,9 +50,16 @@ fn run(seeds: std::ops::Range<u64>) -> Result<Probes, Failure> {
 fn two_thousand_seeds_pass_and_reach_every_fault() {
     let seeds = seeds();
     let count = seeds.end - seeds.start;
-    let total = run(seeds).unwrap_or_else(|failure| panic!("{failure}"));
+    let with_liars = seeds.start..seeds.start + count / 10;
+    let mut total = run(seeds, simulate).unwrap_or_else(|failure| panic!("{failure}"));
+    total.add(&run(with_liars, simulate_liar).unwrap_or_else(|failure| panic!("{failure}")));
     if count >= 1_000 {
-        let never: Vec<_> = total.named().filter(|(name, count)| *count == 0 && *name != "given_up").collect();
+        let never: Vec<_> = total
+            .named()
+            .filter(|(name, count)| {
+                *count == 0 && !["given_up", "lease_restarts", "forks_left_to_members"].contains(name)
+            })
+            .collect();
         assert!(never.is_empty(), "a simulation in which this never happens does not test it: {never:?}");
     }
 }

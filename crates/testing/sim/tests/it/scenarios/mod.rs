@@ -1,5 +1,6 @@
 //! Single faults at chosen moments. `SYNOD_SIM_LOG=1` prints the events.
 
+mod accountability;
 mod catching_up;
 mod disks;
 mod hostile;

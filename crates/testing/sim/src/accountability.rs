@@ -1,0 +1,121 @@
+//! A node that lies, and what the others must make of it.
+//!
+//! The second history of a leader that equivocates has the same transactions as the first. So the other checks hold for both,
+//! and the audit shows that all honest nodes end with the same one.
+
+use synod_kv::{Map, State};
+use synod_misbehaviour::Proof;
+use synod_node::{Event, Lie, Report};
+use synod_types::{LogIndex, NodeId};
+
+use crate::check::{Checked, violated};
+
+use crate::swarm::{Decision, Fault};
+use crate::world::{ScheduledEvent, World};
+
+/// The node that lies.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Liar {
+    node: NodeId,
+    lie: Lie,
+    /// Whether an honest node has held a proof against it.
+    is_proven: bool,
+    /// Whether a node has started from a snapshot after its fork, and so cannot find the fork.
+    hides_fork: bool,
+}
+
+/// How long the simulation waits for a leader that can lie, in microseconds.
+const LEADER_PAUSE: u64 = 100_000;
+
+/// Longer than an election and a conviction take without faults, in microseconds.
+const CONVICTION_TAKES: u64 = 3_000_000;
+
+impl World {
+    /// Makes the leader lie; another voter if the lie is in a vote.
+    pub(crate) fn begin_to_lie(&mut self, lie: Lie) -> Checked {
+        let Some(mut node) = self.leader() else {
+            self.queue.push(self.now.plus(LEADER_PAUSE), ScheduledEvent::Fault(Fault::Lie(lie)));
+            return Ok(());
+        };
+        match lie {
+            Lie::DenyAcknowledgement => node = *self.chance.pick(&self.consortium.voters()),
+            Lie::ForgeAdmission => self.decide(Decision::RotateService),
+            Lie::ForgeWriteSet | Lie::Equivocate => {}
+        }
+        self.liar = Some(Liar { node, lie, is_proven: false, hides_fork: false });
+        self.truth.equivocator = (lie == Lie::Equivocate).then_some(node);
+        self.event(node, Event::Lie(lie))
+    }
+
+    /// The node that lies.
+    pub fn liar(&self) -> Option<NodeId> {
+        self.liar.map(|liar| liar.node)
+    }
+
+    /// A node that denies its acknowledgements continues after a restart. The lies of a leader end with its process.
+    pub(crate) fn continue_to_lie(&mut self, node: NodeId) -> Checked {
+        match self.liar.filter(|liar| (liar.node, liar.lie) == (node, Lie::DenyAcknowledgement)) {
+            Some(Liar { lie, .. }) => self.event(node, Event::Lie(lie)),
+            None => Ok(()),
+        }
+    }
+
+    /// Notes that a node starts from its snapshot of the entry `index`.
+    pub(crate) fn note_restored(&mut self, index: LogIndex) {
+        if let Some(liar) = &mut self.liar {
+            liar.hides_fork |= self.truth.is_forked(index);
+        }
+    }
+
+    /// Whether the nodes may rightly wait until members choose a history.
+    pub(crate) fn may_wait_for_members(&self) -> bool {
+        self.liar.is_some_and(|liar| liar.is_proven && liar.hides_fork)
+    }
+
+    /// Checks what a node tells its operator.
+    pub(crate) fn reported(&mut self, node: NodeId, report: Report) -> Checked {
+        let proof: Proof = match report {
+            Report::Proof(proof) => *proof,
+            Report::RenewalRefused => return violated("a node that has restarted renews its lease", node.to_string()),
+        };
+        let seen = format!("node {node} accuses node {} of {}", proof.node, proof.evidence.offence().name());
+        self.trace.note(self.now, node, "holds a proof", &[("against", proof.node.0)]);
+        let Some(liar) = self.liar.as_mut().filter(|liar| liar.node == proof.node) else {
+            return violated("no honest node is accused", seen);
+        };
+        self.probes.lies_proven += u64::from(!std::mem::replace(&mut liar.is_proven, true));
+        proof
+            .verify(self.consortium.service())
+            .map(drop)
+            .or_else(|why| violated("proofs verify", format!("{seen}: {why}")))
+    }
+
+    /// After the faults, gives the nodes time to convict a liar, and checks that they have noticed it.
+    pub(crate) fn await_conviction(&mut self) -> Checked {
+        let Some(Liar { node, lie, .. }) = self.liar else { return Ok(()) };
+        let is_listed = |world: &Self| world.truth.listed().contains(&node);
+        for _ in 0..2 {
+            // The lie needs an election in which the liar votes. It may lead before the first one.
+            if let Some(leader) = self.leader().filter(|_| lie == Lie::DenyAcknowledgement && is_listed(self)) {
+                self.shut_down(leader)?;
+            }
+            self.run_until(self.now.plus(CONVICTION_TAKES))?;
+            self.write_and_settle()?;
+        }
+        let is_forged = |state: &State| Map::<u64, u64>::from_static("log.forged").has(state, &0);
+        let mut processes = self.machines.values().filter_map(|machine| machine.process.as_ref());
+        let has_committed_forgery = processes.any(|process| is_forged(&process.reader.latest().state));
+        let has_left_traces =
+            lie == Lie::DenyAcknowledgement || has_committed_forgery || self.truth.has_committed_twins();
+        let is_proven = self.liar.is_some_and(|liar| liar.is_proven);
+        if has_left_traces && !is_proven {
+            return violated("every lie that has an effect is proven", format!("{lie:?} of node {node} is not"));
+        }
+        // A restart may lose a proof, or the state on which a voter would confirm it.
+        if is_listed(self) && self.swarm.is_only_lying() {
+            return violated("a liar is ejected", format!("node {node} is listed after {lie:?}"));
+        }
+        self.probes.liars_ejected += u64::from(!is_listed(self));
+        Ok(())
+    }
+}
