@@ -89,7 +89,7 @@ impl Sandbox {
     /// If the sandbox is not ready within [`READY_TIME_MAX`].
     pub fn alone() -> Self {
         let turn = MACHINE.write().unwrap_or_else(PoisonError::into_inner);
-        Self::begin(Options::default(), MachineLock::Alone(turn))
+        Self::begin(Options::default(), MachineLock::Alone(turn), false)
     }
 
     /// Starts a sandbox with more arguments than those every test needs.
@@ -106,10 +106,30 @@ impl Sandbox {
     /// If the sandbox is not ready within [`READY_TIME_MAX`].
     pub fn with(options: Options) -> Self {
         // A test that failed leaves the lock poisoned, and its network stopped.
-        Self::begin(options, MachineLock::Shared(MACHINE.read().unwrap_or_else(PoisonError::into_inner)))
+        Self::begin(options, MachineLock::Shared(MACHINE.read().unwrap_or_else(PoisonError::into_inner)), false)
     }
 
-    fn begin(options: Options, turn: MachineLock) -> Self {
+    /// Starts four voters and a validator, which [`Self::lie`] can corrupt. No other sandbox runs meanwhile.
+    ///
+    /// # Panics
+    /// If it does not become ready.
+    pub fn with_liars() -> Self {
+        let arguments = ["--nodes", "4", "--validators", "1"].map(Into::into).into();
+        let turn = MACHINE.write().unwrap_or_else(PoisonError::into_inner);
+        Self::begin(Options { arguments, dir: None }, MachineLock::Alone(turn), true)
+    }
+
+    /// Makes a node begin to lie, for example with `equivocate`.
+    ///
+    /// # Panics
+    /// If the program was built without the feature `adversary`.
+    pub fn lie(&self, node: u64, lie: &str) {
+        let file = self.dir.join(node.to_string());
+        fs::write(&file, lie).expect("a file can be written");
+        crate::wait_until("the node begins to lie", || (!file.exists()).then_some(()));
+    }
+
+    fn begin(options: Options, turn: MachineLock, may_lie: bool) -> Self {
         let folder = options.dir.is_none().then(|| tempfile::tempdir().expect("a temporary folder can be made"));
         let dir = options.dir.unwrap_or_else(|| folder.as_ref().expect("made above").path().join("net"));
         let messages = dir.with_extension("stderr");
@@ -117,6 +137,7 @@ impl Sandbox {
             .args(["sandbox", "--rpc-port", "0", "--exec", HOLD, "--dir"])
             .arg(&dir)
             .args(&options.arguments)
+            .envs(may_lie.then_some(("SYNOD_TEST_ADVERSARY", &dir)))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(File::create(&messages).expect("a file for messages can be made"))

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "these are tests")]
 
+mod accountability;
 mod attestation;
 mod auditors;
 mod backup;

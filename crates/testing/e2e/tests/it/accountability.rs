@@ -1,0 +1,199 @@
+//! Nodes that lie are named and removed; nodes without a lease are suspended.
+
+use std::fs;
+use std::path::Path;
+use std::time::Instant;
+
+use serde_json::{Value, json};
+use synod_e2e::{Acknowledged, Finished, Load, Sandbox, decide, leader, run, status, wait_until};
+
+const WRITERS: u64 = 4;
+
+/// The validator of [`Sandbox::with_liars`].
+const VALIDATOR: usize = 4;
+
+fn set(sandbox: &Sandbox, action: &str) {
+    let file = sandbox.dir.join("proposal.toml");
+    fs::write(&file, format!("[[action]]\n{action}")).unwrap();
+    decide(&sandbox.dir, &file);
+}
+
+fn await_writes(load: &Load) {
+    let enough = load.count() + 100;
+    wait_until("writes are acknowledged", || (load.count() >= enough).then_some(()));
+}
+
+fn assert_none_lost(sandbox: &Sandbox, node: usize, acknowledged: &[Acknowledged]) {
+    let (mut client, last) =
+        (sandbox.client(node), acknowledged.iter().map(|write| write.txid).max().unwrap().to_string());
+    for Acknowledged { key, message, .. } in acknowledged {
+        let read = client.send("GET", &format!("/app/log/{key}"), &[("synod-at-least", &last)], b"").unwrap();
+        assert_eq!((read.status, &read.text()), (200, message), "key {key}");
+    }
+}
+
+/// A network that has ejected a liar under load.
+struct Ejected {
+    sandbox: Sandbox,
+    liar: u64,
+    /// The file with the proof.
+    proof: String,
+}
+
+impl Ejected {
+    /// Lets the leader, or a follower, lie. `provoke` gives it the occasion.
+    fn after(lie: &str, offence: &str, as_leader: bool, provoke: impl FnOnce(&Sandbox)) -> Self {
+        let sandbox = Sandbox::with_liars();
+        set(&sandbox, "action = 'set_consequences'\nvalue = { contradiction = 'eject', invalid_block = 'eject' }");
+        let load = Load::start(&sandbox, WRITERS);
+        await_writes(&load);
+        let liar = if as_leader { leader(&sandbox).id } else { leader(&sandbox).id % 4 + 1 };
+        let since = Instant::now();
+        sandbox.lie(liar, lie);
+        provoke(&sandbox);
+        let out = sandbox.dir.join("proofs").display().to_string();
+        let proof = wait_until("the liar is ejected", || {
+            let listed = sandbox.synod(&["node", "proofs", "--json", "--out", &out]).json();
+            Some(listed["proofs"][0].clone()).filter(|proof| proof["consequence"] == "eject")
+        });
+        eprintln!("{lie}: node {liar} is ejected after {:?}", since.elapsed());
+        assert_eq!((&proof["node"], &proof["offence"]), (&json!(liar), &json!(offence)));
+        await_writes(&load);
+        wait_until("the service has a new key", || {
+            (sandbox.synod(&["node", "service", "--json"]).json()["rotated"] == true).then_some(())
+        });
+        assert_none_lost(&sandbox, VALIDATOR, &load.stop());
+
+        let ledger = sandbox.nodes[VALIDATOR].dir.display().to_string();
+        let key = sandbox.dir.join("auditor.key").display().to_string();
+        sandbox.synod(&["node", "auditor-key", "--dir", &ledger, "--out", &key]).succeeded();
+        let audit = sandbox.synod(&["ledger", "audit", &ledger, "--key", &key]).succeeded().stdout;
+        assert!(
+            audit.contains(&format!("proof {}", proof["digest"].as_str().unwrap())) && audit.contains("it is removed"),
+            "{audit}"
+        );
+        Self { sandbox, liar, proof: proof["file"].as_str().unwrap().into() }
+    }
+
+    fn verify(&self, options: &[&str]) -> Finished {
+        self.sandbox.synod(&[&["verify", "proof", &self.proof], options].concat())
+    }
+
+    fn ledger(&self) -> &str {
+        self.sandbox.nodes[VALIDATOR].dir.to_str().unwrap()
+    }
+
+    fn assert_proves(&self, options: &[&str], deed: &str) {
+        let text = self.verify(options).succeeded().stdout;
+        assert!(text.starts_with(&format!("proves that node {} {deed}", self.liar)), "{text}");
+    }
+}
+
+#[test]
+fn a_leader_with_two_histories_is_ejected() {
+    let ejected = Ejected::after("equivocate", "equivocation", true, |_| {});
+    ejected.assert_proves(&[], "signed two different blocks");
+    ejected.assert_proves(&["--ledger", ejected.ledger()], "signed two different blocks");
+    wait_until("the deceived follower has the history of the others", || {
+        let nodes = status(&ejected.sandbox);
+        let mut honest = nodes.iter().filter(|node| node.id != ejected.liar);
+        honest.all(|node| node.committed == nodes[VALIDATOR].committed).then_some(())
+    });
+
+    let Ejected { sandbox, proof, .. } = ejected;
+    let _stopped = sandbox.stop();
+    let other = Sandbox::with_arguments(&["--nodes", "1"]);
+    for options in [&[][..], &["--ledger", other.nodes[0].dir.to_str().unwrap()]] {
+        let refused = other.synod(&[&["verify", "proof", &proof], options].concat());
+        assert!(refused.status == 1 && refused.stderr.contains("belongs to another"), "{}", refused.stderr);
+    }
+}
+
+#[test]
+fn a_follower_that_denies_its_acknowledgement_is_ejected() {
+    let elect = |sandbox: &Sandbox| drop(sandbox.shell(&format!("kill {}", leader(sandbox).pid.unwrap())).succeeded());
+    Ejected::after("deny-acknowledgement", "denial", false, elect).assert_proves(&[], "denied in a vote");
+}
+
+#[test]
+fn a_leader_that_forges_a_write_set_is_ejected_and_the_transaction_stays() {
+    let ejected = Ejected::after("forge-write-set", "wrong_execution", true, |_| {});
+    assert_eq!(ejected.verify(&[]).status, 3);
+    ejected.assert_proves(&["--ledger", ejected.ledger()], "signed a block with results");
+    let forged = ejected.verify(&["--ledger", ejected.ledger(), "--json"]).json()["transaction"].clone();
+    let replayed = ejected.sandbox.synod(&["ledger", "replay", ejected.ledger(), "--json"]);
+    let invalid = replayed.json()["invalid"].clone();
+    assert_eq!(
+        (replayed.status, &invalid[0]["txid"], &invalid[0]["node"], &invalid[1]),
+        (1, &forged, &json!(ejected.liar), &Value::Null)
+    );
+}
+
+#[test]
+fn a_leader_that_admits_a_node_by_itself_is_ejected() {
+    let govern = |sandbox: &Sandbox| set(sandbox, "action = 'begin_epoch'");
+    // This network has no rules for what nodes run.
+    let ejected = Ejected::after("forge-admission", "wrong_governance", true, govern);
+    let key = ejected.sandbox.dir.join("auditor.key");
+    ejected.assert_proves(
+        &["--ledger", ejected.ledger(), "--key", key.to_str().unwrap()],
+        "signed a governance transaction",
+    );
+}
+
+#[test]
+fn validators_samples_and_replays_confirm_honest_blocks() {
+    let sandbox = Sandbox::with_arguments(&["--validators", "1"]);
+    set(&sandbox, "action = 'set_sample'\npercent = 100");
+    for workload in ["log", "erc20"] {
+        sandbox.synod(&["bench", workload, "--transactions", "500"]).succeeded();
+    }
+    let leader = leader(&sandbox).id;
+    for (place, _) in sandbox.nodes.iter().enumerate().filter(|(_, node)| node.id != leader) {
+        wait_until("the node has executed the transactions again", || {
+            let metrics = sandbox.client(place).get("/node/metrics").unwrap().text();
+            let count = metrics.lines().find_map(|line| line.strip_prefix("synod_transactions_reexecuted_total "))?;
+            (count.parse::<u64>().unwrap() >= 1_000).then_some(())
+        });
+    }
+    assert_eq!(sandbox.synod(&["node", "proofs", "--json"]).json(), json!({"proofs": []}));
+
+    let stopped = sandbox.stop();
+    let replay = |dir: &Path| run(["ledger", "replay", "--json", dir.to_str().unwrap()]);
+    let replayed = replay(&stopped.nodes[0].dir).succeeded().json();
+    assert!(
+        replayed["confirmed"].as_u64() > Some(1_000) && replayed["confirmed"] == replayed["transactions"],
+        "{replayed}"
+    );
+    let copy = stopped.dir.with_file_name("copy");
+    fs::rename(stopped.nodes[0].dir.join("ledger"), &copy).unwrap();
+    let refused = replay(&copy);
+    assert!(refused.status == 1 && refused.stderr.contains("grant_auditor"), "{}", refused.stderr);
+}
+
+#[test]
+fn nodes_restart_to_renew_their_leases_and_one_that_cannot_is_suspended() {
+    let sandbox = Sandbox::alone();
+    // A node keeps its process when it restarts.
+    let pid = status(&sandbox)[2].pid.unwrap();
+    let log = |place: usize| fs::read_to_string(sandbox.nodes[place].dir.join("log")).unwrap();
+    let load = Load::start(&sandbox, 1);
+    set(&sandbox, "action = 'set_lease'\nseconds = 12");
+    for place in 0..3 {
+        wait_until("the node renews its lease", || log(place).contains("restarting to renew the lease").then_some(()));
+    }
+    await_writes(&load);
+    assert_none_lost(&sandbox, 0, &load.stop());
+
+    sandbox.shell(&format!("kill -STOP {pid}")).succeeded();
+    let is_suspended = || sandbox.synod(&["constitution", "show"]).stdout.contains("# Suspended").then_some(());
+    wait_until("the node is suspended", is_suspended);
+    let written = wait_until("the others write", || {
+        sandbox.client(0).put("/app/log/7", "after the lease").ok().filter(|response| response.status == 200)
+    });
+    sandbox.shell(&format!("kill -CONT {pid}")).succeeded();
+    wait_until("the others refuse the node", || log(2).contains("node identity not accepted").then_some(()));
+    let ledger = sandbox.synod(&["ledger", "verify", "--json", sandbox.nodes[2].dir.to_str().unwrap()]).json();
+    let txid = |text: Option<&str>| text.unwrap().parse::<synod_types::TxId>().unwrap();
+    assert!(txid(ledger["last_signed"].as_str()) < txid(written.header("synod-txid")), "{ledger}");
+}
