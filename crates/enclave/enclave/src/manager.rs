@@ -160,7 +160,7 @@ impl Manager {
                 Action::Report(Report::Proof(proof)) => self.service.proofs.hold(*proof),
                 Action::Report(Report::RenewalRefused) => {
                     let hint =
-                        "compare `synod node attest` with the rules for what nodes run, before the node is suspended";
+                        "compare `synod verify node` with the rules for what nodes run, before the node is suspended";
                     tracing::error!(hint, "the network does not accept the evidence for this node's lease");
                 }
                 Action::Worker(message) => {

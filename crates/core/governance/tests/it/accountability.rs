@@ -81,7 +81,7 @@ fn convict(proof: &Proof) -> Request {
 }
 
 #[test]
-fn the_constitution_decides_the_consequence_unless_no_quorum_would_remain() {
+fn the_constitution_decides_while_a_quorum_remains() {
     let org = Org::new("Alpha");
     for (voters, contradiction, expected) in [
         (4, Consequence::Eject, Consequence::Eject),
@@ -159,7 +159,7 @@ fn a_lease_is_renewed_by_a_new_enclave_with_approved_code() {
 }
 
 #[test]
-fn a_node_that_does_not_respond_is_suspended_while_a_quorum_remains() {
+fn silent_nodes_are_suspended_while_a_quorum_remains() {
     let org = Org::new("Alpha");
     let mut world = network(&org, 3, None);
     for (node, expected) in [(NodeId(1), Ok(())), (NodeId(2), Err(Refused::NoQuorumWithout { node: NodeId(2) }))] {

@@ -116,7 +116,7 @@ fn a_follower_that_denies_its_acknowledgement_is_ejected() {
 }
 
 #[test]
-fn a_leader_that_forges_a_write_set_is_ejected_and_the_transaction_stays() {
+fn a_forger_is_ejected_and_its_transaction_stays() {
     let ejected = Ejected::after("forge-write-set", "wrong_execution", true, |_| {});
     assert_eq!(ejected.verify(&[]).status, 3);
     ejected.assert_proves(&["--ledger", ejected.ledger()], "signed a block with results");
@@ -172,7 +172,7 @@ fn validators_samples_and_replays_confirm_honest_blocks() {
 }
 
 #[test]
-fn nodes_restart_to_renew_their_leases_and_one_that_cannot_is_suspended() {
+fn nodes_renew_their_leases_or_are_suspended() {
     let sandbox = Sandbox::alone();
     // A node keeps its process when it restarts.
     let pid = status(&sandbox)[2].pid.unwrap();

@@ -38,7 +38,7 @@ fn a_validator_counts_in_no_quorum_and_never_leads() {
 }
 
 #[test]
-fn commits_do_not_wait_for_the_validator_which_convicts_later() {
+fn a_late_validator_delays_no_commit_and_still_convicts() {
     let mut world = calm_with_rules(5, RuleSet::Validated);
     world.await_leader();
     world.isolate(VALIDATOR);
@@ -53,7 +53,7 @@ fn commits_do_not_wait_for_the_validator_which_convicts_later() {
 }
 
 #[test]
-fn of_three_voters_neither_drops_a_history_that_a_quorum_may_have_committed() {
+fn three_voters_drop_neither_of_two_histories() {
     let mut world = calm_with_rules(3, RuleSet::Default);
     world.await_leader();
     let liar = world.lie(Lie::Equivocate);
@@ -81,7 +81,7 @@ fn nodes_renew_their_leases_one_at_a_time() {
 }
 
 #[test]
-fn a_node_without_a_lease_gets_nothing_new_and_a_quorum_remains() {
+fn a_suspended_node_gets_nothing_and_a_quorum_remains() {
     let mut world = calm_with_rules(3, RuleSet::Leased);
     let leader = world.await_leader();
     let [first, second] = world.others(leader)[..] else { unreachable!("there are three") };
