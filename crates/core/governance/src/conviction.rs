@@ -34,7 +34,9 @@ impl Tables<'_> {
     /// Whether a conviction covers the offence in `proof`.
     pub fn is_convicted(&self, proof: &Proof) -> Read<bool> {
         let conviction = self.conviction(proof.node, proof.evidence.offence())?;
-        Ok(conviction.is_some_and(|conviction| conviction.view >= proof.evidence.view().0))
+        Ok(conviction.is_some_and(|conviction| {
+            conviction.key == proof.key.digest() && conviction.view >= proof.evidence.view().0
+        }))
     }
 
     /// The culprit's entry, if it is still listed with the key in `proof`.
@@ -48,6 +50,15 @@ impl Tables<'_> {
         voters.retain(|_, node| node.role.is_voter());
         let key_of = |node| VerifyingKey::from_spki_der(&voters.get(&node)?.public_key).ok();
         Ok(proof.evidence.offence().is_contradiction() || proof.witnesses(key_of).len() > voters.len() / 2)
+    }
+
+    /// What a conviction with `proof` does to the culprit. Members decide if no quorum would remain.
+    pub fn consequence(&self, proof: &Proof) -> Read<Consequence> {
+        Ok(match self.settings()?.consequences.of(proof.evidence.offence()) {
+            Consequence::Eject if self.may_remove(proof.node)? => Consequence::Eject,
+            Consequence::Suspend if self.may_suspend(proof.node)? => Consequence::Suspend,
+            _ => Consequence::Propose,
+        })
     }
 
     /// Whether a convicted node knows the service key.
@@ -85,12 +96,7 @@ pub(crate) fn convict(
     let proof = Proof::from_bytes(encoded).map_err(|_| Refused::Proof { why: ProofRefused::Malformed })?;
     let (node, offence, digest) = (proof.node, proof.evidence.offence(), proof.digest());
     let entry = check(work, &proof)?;
-    let tables = work.tables();
-    let consequence = match tables.settings()?.consequences.of(offence) {
-        Consequence::Eject if tables.may_remove(node)? => Consequence::Eject,
-        Consequence::Suspend if tables.may_suspend(node)? => Consequence::Suspend,
-        _ => Consequence::Propose,
-    };
+    let consequence = work.tables().consequence(&proof)?;
     let mut proposal = None;
     match consequence {
         Consequence::Eject => NODES.remove(&mut work.tx, &node),
@@ -108,7 +114,7 @@ pub(crate) fn convict(
     CONVICTIONS.put(
         &mut work.tx,
         &(node, offence as u8),
-        &Conviction { view, seqno, consequence, digest, proof: encoded.clone() },
+        &Conviction { key: proof.key.digest(), view, seqno, consequence, digest, proof: encoded.clone() },
     );
     work.events.push(Event::Convicted { node, offence, consequence, proof: digest });
     Ok(proposal)

@@ -376,11 +376,7 @@ impl Node {
             PeerMessage::Forward(_) | PeerMessage::Removed if !self.log.is_listed(from) => {}
             PeerMessage::Forward(_) | PeerMessage::Removed | PeerMessage::Synced { .. }
                 if self.membership.has_unlisted_key(&self.log, from) => {}
-            PeerMessage::Consensus(message) => {
-                if self.accepts_consensus(now, from, &message) {
-                    self.on_consensus_message(now, from, Untrusted::new(message.bytes));
-                }
-            }
+            PeerMessage::Consensus(message) => self.receive_consensus(now, from, message),
             PeerMessage::Forward(requests) => requests.into_iter().for_each(|request| {
                 self.admit(now, Origin::Peer(from, request.token), request);
             }),

@@ -80,6 +80,13 @@ pub struct ConsensusMessage {
     pub bytes: Bytes,
 }
 
+impl ConsensusMessage {
+    /// A message whose chain and statement were checked already.
+    pub const fn bare(bytes: Bytes) -> Self {
+        Self { chain: None, vote: None, bytes }
+    }
+}
+
 /// A signed acknowledgement.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Acknowledged {

@@ -183,7 +183,7 @@ mod tests {
         check(&Action::Send { to: NodeId(1), bytes: content() });
         check(&Action::Respond(vec![response.clone()]));
         check(&Action::Answer { token: 1, result: Ok(QueryAnswer::Receipt(content())) });
-        check(&PeerMessage::Consensus(crate::peer::ConsensusMessage { chain: None, vote: None, bytes: content() }));
+        check(&PeerMessage::Consensus(crate::peer::ConsensusMessage::bare(content())));
         check(&PeerMessage::Forward(vec![request]));
         check(&PeerMessage::ForwardReply(vec![response]));
     }

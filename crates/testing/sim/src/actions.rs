@@ -541,6 +541,11 @@ impl World {
                 self.machine(node).refusal = Some(reason);
                 Ok(())
             }
+            _ if matches!(reason, StopReason::Suspended { .. }) => {
+                self.switch_off(node, Ending::Process);
+                self.machine(node).fate = Fate::Refused;
+                Ok(())
+            }
             _ if rolled_back => violated("only rolled-back disks are refused", reason.to_string()),
             _ => {
                 self.probes.branches_dropped += u64::from(matches!(reason, StopReason::BranchDropped { .. }));

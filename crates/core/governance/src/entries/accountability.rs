@@ -61,7 +61,9 @@ pub type EncodedProof = Blob<PROOF_BYTES_MAX>;
 record! {
     /// The latest conviction of a node for one kind of offence.
     pub struct Conviction {
-        /// The view of the offence. The conviction also covers those of earlier views.
+        /// The digest of the culprit's key.
+        pub key: Digest,
+        /// The view of the offence. The conviction also covers those of earlier views with this key.
         pub view: u64,
         /// The transaction with the conviction.
         pub seqno: u64,

@@ -162,8 +162,8 @@ mod tests {
         let digest = Digest([2; 32]);
         let proof = Blob::new(&b"proof"[..]).unwrap();
         check(
-            Conviction { view: 3, seqno: 9, consequence: Consequence::Suspend, digest, proof },
-            "39dd67f0b706830238f0dd7af706d605",
+            Conviction { key: digest, view: 3, seqno: 9, consequence: Consequence::Suspend, digest, proof },
+            "cafac6616673f06f0e9854a368bfa79c",
         );
         let challenge = Some(Challenge { time: 7, root: digest });
         check(

@@ -25,8 +25,12 @@ pub struct Leases {
     started: Option<Time>,
     /// The binding for the open challenge of this node, and the response once the platform has reported.
     response: Option<(Binding, Option<Renewal>)>,
+    /// When to replace evidence that governance has refused.
+    attest_again_at: Option<Time>,
     /// What this node waits for in a view, and since when.
     waiting: Option<((View, Awaited), Time)>,
+    /// When it last looked at that.
+    looked: Time,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,10 +41,22 @@ enum Awaited {
     Leader,
 }
 
+/// The pause after refused evidence, in which the operator may renew the platform's collateral.
+const ATTEST_AGAIN_AFTER: Duration = Duration::from_secs(5);
+
+/// A wait begins again after this long without a review: members had turned leases off, or the machine stood still.
+const WAIT_INTERRUPTED_AFTER: Duration = Duration::from_secs(2);
+
 impl Leases {
+    /// Notes that governance has refused the response.
+    pub(super) fn refused(&mut self, now: Time) {
+        self.attest_again_at = Some(now.after(ATTEST_AGAIN_AFTER));
+    }
+
     /// For how long this node has been waiting for `awaited` in `view`.
     fn waited(&mut self, now: Time, view: View, awaited: Awaited) -> Duration {
-        self.waiting.take_if(|(other, _)| *other != (view, awaited));
+        let is_interrupted = now.since(std::mem::replace(&mut self.looked, now)) > WAIT_INTERRUPTED_AFTER;
+        self.waiting.take_if(|(other, _)| is_interrupted || *other != (view, awaited));
         now.since(self.waiting.get_or_insert(((view, awaited), now)).1)
     }
 }
@@ -75,12 +91,18 @@ impl Node {
         lease: &Lease,
         challenge: &Challenge,
     ) -> Option<Renewal> {
-        let Leases { launch, started, response, .. } = &mut self.accountability.leases;
+        let Leases { launch, started, response, attest_again_at, .. } = &mut self.accountability.leases;
         let binding = challenge.binding(self.log.chain.last().tip.network, lease.key, *launch);
         let is_new =
             lease.launch != Some(*launch) && started.is_some_and(|at| now.since(at) < Lease::response_time(length));
         match response {
-            Some((bound, renewal)) if *bound == binding => return renewal.clone(),
+            Some((bound, renewal)) if *bound == binding && attest_again_at.is_none() => return renewal.clone(),
+            Some((bound, renewal)) if *bound == binding => {
+                if attest_again_at.take_if(|at| *at <= now).is_some() {
+                    *renewal = None;
+                    self.actions.push_back(Action::Attest(binding));
+                }
+            }
             _ if is_new => {
                 *response = Some((binding, None));
                 self.actions.push_back(Action::Attest(binding));
@@ -120,7 +142,7 @@ impl Node {
         let voters = &consensus.configuration().voters;
         let active = || holders.iter().map(|(node, ..)| *node).filter(|node| voters.contains(node));
         let ready: Vec<_> = active().filter(|node| !is_down(*node) && !is_behind(*node)).collect();
-        // With one or two voters, every restart interrupts the network.
+        // With two voters, or three of which one is suspended, none can ever be spared.
         let can_spare_one = ready.len().saturating_sub(1) > voters.len() / 2 || ready.len() == active().count();
         let may_restart = |node| is_down(node) || !voters.contains(&node) || can_spare_one;
         let due = holders.iter().filter_map(|(node, _, lease)| Some((lease.as_ref()?.next_step_at(length), *node)));

@@ -42,6 +42,8 @@ pub struct Accountability {
     review_at: Time,
     /// Whether a request of this node waits for its response.
     is_requesting: bool,
+    /// The number of its requests so far.
+    turn: usize,
 }
 
 /// How often a node repeats its proofs and requests: short compared to an election and to the shortest useful lease.
@@ -71,8 +73,11 @@ impl Node {
         let rotation =
             (self.leader.term.is_some() && self.governance.is_rotation_due()).then_some(Request::RotateServiceKey);
         let lease = self.review_leases(now);
-        if let Some(request) = conviction.or(rotation).or(lease).filter(|_| !self.accountability.is_requesting) {
-            self.request(now, &request);
+        let due: Vec<_> = [conviction, rotation, lease].into_iter().flatten().collect();
+        if !due.is_empty() && !self.accountability.is_requesting {
+            // In turn, because governance may refuse one of them for a long time.
+            self.accountability.turn = self.accountability.turn.wrapping_add(1);
+            self.request(now, &due[self.accountability.turn % due.len()]);
         }
     }
 
@@ -103,6 +108,7 @@ impl Node {
             .ok()
             .and_then(|answer| serde_json::from_slice::<serde_json::Value>(&answer.replies.first()?.body).ok());
         if body.is_some_and(|body| matches!(body["error"]["code"].as_str(), Some("RenewalEvidence" | "NotRestarted"))) {
+            self.accountability.leases.refused(self.accountability.review_at);
             self.actions.push_back(Action::Report(Report::RenewalRefused));
         }
     }

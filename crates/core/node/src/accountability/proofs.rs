@@ -20,15 +20,22 @@ use crate::event::{Action, Report};
 use crate::node::Node;
 use crate::peer::PeerMessage;
 
-/// The latest proof against each node for each kind of offence.
+/// For each key of a node and each kind of offence: the latest proof, and the one about the view in which this log ends. The
+/// culprit can make up the former, and this node needs the latter to leave a fork.
 #[derive(Debug, Default)]
-pub struct Proofs(BTreeMap<(NodeId, Offence), Held>);
+pub struct Proofs(BTreeMap<(Charge, View), Held>);
+
+/// The culprit, the digest of its key, and what it did.
+type Charge = (NodeId, Digest, Offence);
+
+fn charge(proof: &Proof) -> Charge {
+    (proof.node, proof.key.digest(), proof.evidence.offence())
+}
 
 #[derive(Debug)]
 struct Held {
     proof: Proof,
-    /// The digest of the culprit's key.
-    key: Digest,
+
     /// Since when the proof is sufficient for a conviction.
     conclusive_since: Option<Time>,
     /// Whether the culprit is listed and not convicted.
@@ -53,18 +60,22 @@ impl Proofs {
         proofs.find(|proof| (proof.evidence.offence(), proof.evidence.view()) == (Offence::Equivocation, view))
     }
 
-    /// The held proof of the same offence as `proof`, or of a later one of its kind.
-    fn covering(&self, proof: &Proof) -> Option<&Proof> {
-        let held = self.0.get(&(proof.node, proof.evidence.offence()))?;
-        (held.proof.evidence.view() >= proof.evidence.view()).then_some(&held.proof)
+    /// Whether a proof about `view` would add nothing for a node whose log ends in `own_view`.
+    fn covers(&self, charge: Charge, view: View, own_view: View) -> bool {
+        let mut later = self.0.range((charge, view)..=(charge, View(u64::MAX)));
+        later.next().is_some_and(|((_, held), _)| *held == view || view != own_view)
     }
 }
 
 impl Node {
     /// Whether to ignore all messages of `peer`.
     pub(crate) fn ignores(&self, peer: NodeId) -> bool {
-        let has_key = |held: &Held| self.membership.peer_keys.get(&peer).is_none_or(|key| *key == held.key);
-        self.accountability.proofs.0.values().any(|held| held.proof.node == peer && held.is_ignored && has_key(held))
+        let has_key = |key| self.membership.peer_keys.get(&peer).is_none_or(|own| own == key);
+        self.accountability
+            .proofs
+            .0
+            .iter()
+            .any(|(((node, key, _), _), held)| *node == peer && held.is_ignored && has_key(key))
     }
 
     /// Whether the leader of `view` is known to have equivocated.
@@ -79,17 +90,25 @@ impl Node {
 
     /// Holds `evidence` against `node`, if it is signed with one of the node's keys.
     pub(crate) fn accuse(&mut self, now: Time, node: NodeId, evidence: Evidence) {
-        let held = self.accountability.proofs.0.get(&(node, evidence.offence()));
-        // Peers repeat their statements, and a leader its blocks.
-        if held.is_some_and(|held| held.proof.evidence.view() >= evidence.view()) {
-            return;
-        }
-        let accuse = |key: &VerifyingKey| self.log.seals.accuse(node, key.clone(), evidence.clone());
-        let Some(mut proof) = self.keys_of(node).map(accuse).find(|proof| proof.verify_evidence().is_ok()) else {
-            return;
+        let (proofs, view, own_view) =
+            (&self.accountability.proofs, evidence.view(), self.log.chain.last().tip.entry_view);
+        let charge_of = |key: &VerifyingKey| (node, key.digest(), evidence.offence());
+        // Voters can confirm only a recent block.
+        let outdated = |key: &VerifyingKey| match (proofs.0.get(&(charge_of(key), view))?, &evidence) {
+            (
+                Held { proof: Proof { evidence: Evidence::InvalidBlock(old), .. }, conclusive_since: None, .. },
+                Evidence::InvalidBlock(new),
+            ) if old.signed.header.index < new.signed.header.index => Some(old),
+            _ => None,
         };
-        let (finding, network) = (proof.finding(), proof.network);
+        // Peers repeat their statements, and a leader its blocks.
+        let keys =
+            self.keys_of(node).filter(|key| !proofs.covers(charge_of(key), view, own_view) || outdated(key).is_some());
+        let accuse = |key: &VerifyingKey| self.log.seals.accuse(node, key.clone(), evidence.clone());
+        let Some(mut proof) = keys.map(accuse).find(|proof| proof.verify_evidence().is_ok()) else { return };
+        let (finding, network, old) = (proof.finding(), proof.network, outdated(&proof.key));
         if let Evidence::InvalidBlock(invalid) = &mut proof.evidence {
+            invalid.findings.extend(old.into_iter().flat_map(|old| old.findings.clone()));
             invalid.findings.insert(self.id, finding.signature(network, self.log.chain.last().sealer.node_key()));
         }
         self.hold(now, proof);
@@ -107,7 +126,11 @@ impl Node {
         if !is_ours || self.key_of_peer(from).is_none() {
             return;
         }
-        if self.accountability.proofs.covering(&proof).is_some() {
+        if self.accountability.proofs.covers(
+            charge(&proof),
+            proof.evidence.view(),
+            self.log.chain.last().tip.entry_view,
+        ) {
             return self.add_findings(now, &proof);
         }
         if proof.verify(self.log.seals.service_key()).is_err() {
@@ -125,11 +148,8 @@ impl Node {
 
     /// Adds the valid findings in `other` to the held proof of the same offence.
     fn add_findings(&mut self, now: Time, other: &Proof) {
-        let Some(mut proof) =
-            self.accountability.proofs.covering(other).filter(|held| held.finding() == other.finding()).cloned()
-        else {
-            return;
-        };
+        let held = self.accountability.proofs.0.get(&(charge(other), other.evidence.view()));
+        let Some(mut proof) = held.map(|held| held.proof.clone()) else { return };
         let (Evidence::InvalidBlock(own), Evidence::InvalidBlock(theirs)) = (&mut proof.evidence, &other.evidence)
         else {
             return;
@@ -149,26 +169,31 @@ impl Node {
         }
         self.actions.push_back(Action::Report(Report::Proof(Box::new(proof.clone()))));
         let conclusive_since = self.committed_tables().is_conclusive(&proof).expect(READABLE).then_some(now);
-        let held = Held {
-            key: proof.key.digest(),
-            conclusive_since,
-            is_pending: true,
-            is_ignored: conclusive_since.is_some(),
-            proof,
-        };
-        self.accountability.proofs.0.insert((held.proof.node, held.proof.evidence.offence()), held);
+        let held = Held { conclusive_since, is_pending: true, is_ignored: conclusive_since.is_some(), proof };
+        let (charge, view, own_view) =
+            (charge(&held.proof), held.proof.evidence.view(), self.log.chain.last().tip.entry_view);
+        self.accountability
+            .proofs
+            .0
+            .retain(|(other, earlier), _| *other != charge || *earlier > view || *earlier == own_view);
+        self.accountability.proofs.0.insert((charge, view), held);
         self.accountability.review_at = now;
     }
 
     /// Sends the pending proofs to all peers. Returns the request for the next conviction.
     pub(super) fn review_proofs(&mut self, now: Time) -> Option<Request> {
         let tables = synod_governance::Tables::new(self.governance.committed());
-        let consequences = tables.settings().expect(READABLE).consequences;
+
         let (mut pending, mut conviction) = (Vec::new(), None);
         for held in self.accountability.proofs.0.values_mut() {
             let is_listed = tables.culprit(&held.proof).expect(READABLE).is_some();
             held.is_pending = is_listed && !tables.is_convicted(&held.proof).expect(READABLE);
-            let members_decide = consequences.of(held.proof.evidence.offence()) == Consequence::Propose;
+            if held.is_pending {
+                // The voters may have changed.
+                held.conclusive_since =
+                    tables.is_conclusive(&held.proof).expect(READABLE).then(|| held.conclusive_since.unwrap_or(now));
+            }
+            let members_decide = tables.consequence(&held.proof).expect(READABLE) == Consequence::Propose;
             let is_ignored =
                 |since| !is_listed || held.is_pending && !(members_decide && now.since(since) > DEPOSITION);
             held.is_ignored = held.conclusive_since.is_some_and(is_ignored);

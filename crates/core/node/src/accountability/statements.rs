@@ -19,7 +19,7 @@ use synod_crypto::VerifyingKey;
 use synod_ledger::{BlockHeader, chain_next, configuration_entry_digest, engine_entry_digest};
 use synod_misbehaviour::{Acknowledgement, EntryRef, Evidence, Signed, SignedHeader, Statement, VoteStatement};
 use synod_types::boundary::{EntryKind, LogRecord};
-use synod_types::{ConfigurationChange, Decode, Decoder, LogIndex, NodeId, Time, View};
+use synod_types::{ConfigurationChange, Decode, Decoder, Digest, LogIndex, NodeId, Time, Untrusted, View};
 
 use crate::node::{Engine, Node};
 use crate::peer::{Acknowledged, ConsensusMessage, PeerMessage};
@@ -30,8 +30,8 @@ use crate::replication::sealing::decode;
 pub struct Statements {
     /// The highest entry that this node has acknowledged, or may have before its start.
     pub own: EntryRef,
-    /// The highest acknowledgement of each peer, verified.
-    of_peers: BTreeMap<NodeId, Signed<Acknowledgement>>,
+    /// The highest acknowledgement of each peer, verified, by the digest of its key.
+    of_peers: BTreeMap<Digest, Signed<Acknowledgement>>,
 }
 
 impl Statements {
@@ -124,8 +124,14 @@ impl Node {
         Box::new(self.sign(VoteStatement { view, last, dropped: dropped.filter(|dropped| *dropped >= last.view) }))
     }
 
-    /// Whether the engine may see this message.
-    pub(crate) fn accepts_consensus(&mut self, now: Time, from: NodeId, message: &ConsensusMessage) -> bool {
+    /// Passes a peer's message on, if it agrees with this log and with the peer's earlier statements.
+    pub(crate) fn receive_consensus(&mut self, now: Time, from: NodeId, message: ConsensusMessage) {
+        if !self.accountability.validation.delays(from, &message) && self.accepts_consensus(now, from, &message) {
+            self.on_consensus_message(now, from, Untrusted::new(message.bytes));
+        }
+    }
+
+    fn accepts_consensus(&mut self, now: Time, from: NodeId, message: &ConsensusMessage) -> bool {
         let differs =
             |node: &Self, index| message.chain.zip(node.entry_at(index)).filter(|(chain, own)| *chain != own.chain);
         match Summary::of(&message.bytes) {
@@ -160,7 +166,7 @@ impl Node {
         let signed =
             message.vote.as_deref().filter(|signed| signed.statement.view == view && signed.is_by(network, &key));
         let Some(&signed @ Signed { statement: vote, .. }) = signed else { return false };
-        let acknowledged = self.accountability.statements.of_peers.get(&from).copied();
+        let acknowledged = self.accountability.statements.of_peers.get(&key.digest()).copied();
         if let Some(denied) = acknowledged.filter(|acknowledged| vote.denies(&acknowledged.statement)) {
             self.accuse(now, from, Evidence::Denial(Box::new((denied, signed))));
             return false;
@@ -183,17 +189,18 @@ impl Node {
         let entry = signed.statement.entry;
         let own = self.entry_at(entry.index);
         let is_conflict = own.is_some_and(|own| own.conflicts_with(&entry));
-        let highest = self.accountability.statements.of_peers.get(&from);
+        let Some(key) = self.key_of_peer(from) else { return false };
+        let highest = self.accountability.statements.of_peers.get(&key.digest());
         let is_highest = highest.is_none_or(|highest| highest.statement.entry.rank() < entry.rank());
         if !(is_highest || is_conflict || self.accountability.forks.includes(from)) {
             return false;
         }
         let network = self.log.chain.last().tip.network;
-        if !self.key_of_peer(from).is_some_and(|key| signed.is_by(network, &key)) {
+        if !signed.is_by(network, &key) {
             return false;
         }
         if is_highest {
-            self.accountability.statements.of_peers.insert(from, *signed);
+            self.accountability.statements.of_peers.insert(key.digest(), *signed);
         }
         if is_conflict && let Some((theirs, ours)) = block.clone().zip(self.header_at(entry.index)) {
             self.accuse(now, ours.header.signer, Evidence::Equivocation(Box::new([ours, theirs])));

@@ -16,21 +16,22 @@ use synod_ledger::{BlockHeader, BlockKind};
 use synod_misbehaviour::{EntryRef, Offence};
 use synod_types::boundary::LogRecord;
 use synod_types::limits::PEER_MESSAGE_BYTES_MAX;
-use synod_types::{Digest, LogIndex, NodeId, Seqno, Time, Untrusted};
+use synod_types::{Digest, LogIndex, NodeId, Seqno, Time};
 use synod_worker::{KEPT_STATES_MAX, ToWorker};
 
 use super::reexecution::{Purpose, Reexecuted, Reexecution, Step};
 use crate::event::Action;
 use crate::node::Node;
+use crate::peer::ConsensusMessage;
 use crate::replication::chain::Position;
 
 /// The executions in progress, and what they need.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub struct Validation {
     /// Whether a sample is being executed.
     is_sampling: bool,
     /// The append with that sample, and later ones, with their senders.
-    waiting: VecDeque<(NodeId, Bytes)>,
+    waiting: VecDeque<(NodeId, ConsensusMessage)>,
     waiting_bytes: usize,
     /// The chain after the last entry of the last sampled append.
     sampled: Digest,
@@ -38,7 +39,7 @@ pub struct Validation {
     invalid: BTreeSet<Digest>,
     /// Whether an accusation is being checked.
     is_confirming: bool,
-    /// Peers whose accusation this node could not confirm. Each could otherwise keep it busy.
+    /// Peers that have accused a valid block. Each could otherwise keep it busy.
     refuted: BTreeSet<NodeId>,
     /// The states that the worker keeps, oldest first.
     kept: VecDeque<Kept>,
@@ -77,10 +78,10 @@ const KEEP_EVERY: Duration = Duration::from_secs(60);
 
 impl Validation {
     /// Queues an append while a sample is being executed. Returns whether `message` is one.
-    pub fn delays(&mut self, from: NodeId, message: &Bytes) -> bool {
-        let delays = self.is_sampling && matches!(Summary::of(message), Summary::Append { .. });
-        if delays && self.waiting_bytes + message.len() <= WAITING_APPEND_BYTES_MAX {
-            self.waiting_bytes += message.len();
+    pub fn delays(&mut self, from: NodeId, message: &ConsensusMessage) -> bool {
+        let delays = self.is_sampling && matches!(Summary::of(&message.bytes), Summary::Append { .. });
+        if delays && self.waiting_bytes + message.bytes.len() <= WAITING_APPEND_BYTES_MAX {
+            self.waiting_bytes += message.bytes.len();
             self.waiting.push_back((from, message.clone()));
         }
         delays
@@ -128,7 +129,7 @@ impl Node {
         let steps = steps.collect();
         (validation.is_sampling, validation.sampled) = (true, end);
         validation.waiting_bytes += message.len();
-        validation.waiting.push_front((from, message.clone()));
+        validation.waiting.push_front((from, ConsensusMessage::bare(message.clone())));
         self.reexecute(Purpose::Sample, self.log.chain.committed().tip.seqno, steps);
         Verdict::Wait
     }
@@ -162,12 +163,12 @@ impl Node {
     }
 
     /// Accuses the signers of invalid blocks, and continues with the appends that have waited.
-    pub(crate) fn on_reexecuted(&mut self, now: Time, Reexecuted { purpose, invalid, .. }: Reexecuted) {
+    pub(crate) fn on_reexecuted(&mut self, now: Time, Reexecuted { purpose, invalid, confirmed }: Reexecuted) {
         invalid.iter().for_each(|block| self.accuse_signer(now, Offence::WrongExecution, block));
         let validation = &mut self.accountability.validation;
         if let Purpose::Confirm { accuser } = purpose {
             validation.is_confirming = false;
-            validation.refuted.extend(invalid.is_empty().then_some(accuser));
+            validation.refuted.extend((confirmed > 0).then_some(accuser));
             return;
         }
         validation.is_sampling = false;
@@ -178,9 +179,9 @@ impl Node {
             && !validation.is_sampling
             && let Some((from, message)) = validation.waiting.pop_front()
         {
-            validation.waiting_bytes -= message.len();
+            validation.waiting_bytes -= message.bytes.len();
             if !self.ignores(from) {
-                self.on_consensus_message(now, from, Untrusted::new(message));
+                self.receive_consensus(now, from, message);
             }
         }
     }

@@ -13,6 +13,7 @@ use crate::accountability::validation::Verdict;
 use crate::event::{Action, Answer, Refusal};
 use crate::governance::audit::offence_of;
 use crate::node::{Engine, Node};
+use crate::peer::ConsensusMessage;
 use crate::replication::chain::{Position, Readable};
 use crate::replication::layers::Done;
 use crate::replication::sealing::{CheckRefused, decode};
@@ -40,7 +41,7 @@ impl Node {
         let is_unlisted = self.membership.is_unlisted(&self.log, from);
         // A cheap copy, in case this node must ask for keys.
         let Ok(message) = bytes.clone().check(Ok::<_, std::convert::Infallible>);
-        if self.accountability.validation.delays(from, &message) {
+        if self.accountability.validation.delays(from, &ConsensusMessage::bare(message.clone())) {
             return;
         }
         let admitted = if is_unlisted {

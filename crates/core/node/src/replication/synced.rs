@@ -111,7 +111,9 @@ impl Node {
         if peers.is_empty() {
             return;
         }
-        let acknowledged = self.acknowledge(self.log.synced.end().0).expect("committed entries are synced");
+        let acknowledged = self
+            .acknowledge(self.log.synced.end().0)
+            .expect("the synced end is not before the last committed entry, which is in memory");
         let (space_low, continuous) = (self.requests.disk_space.is_low(self.id), self.continuous_prefix());
         let message = PeerMessage::Synced { acknowledged, space_low, continuous };
         peers.iter().for_each(|peer| self.send(*peer, &message));

@@ -29,7 +29,11 @@ impl Proofs {
     pub fn hold(&self, proof: Proof) {
         let mut known = self.0.lock();
         let (node, offence, view) = (proof.node, proof.evidence.offence(), proof.evidence.view());
-        match known.proofs.get(&(node, offence)).filter(|(held, _)| held.evidence.view() >= view) {
+        match known
+            .proofs
+            .get(&(node, offence))
+            .filter(|(held, _)| held.key == proof.key && held.evidence.view() >= view)
+        {
             Some((_, Some(_))) => return,
             // Another node has confirmed it.
             Some((_, None)) => {}
@@ -51,7 +55,9 @@ impl Proofs {
         for conviction in tables.convictions().expect("the node has read these tables") {
             let proof = Proof::from_bytes(&conviction.proof).expect("governance has verified the proof");
             let key = (proof.node, proof.evidence.offence());
-            if known.proofs.get(&key).is_none_or(|(held, _)| held.evidence.view() <= proof.evidence.view()) {
+            if known.proofs.get(&key).is_none_or(|(held, consequence)| {
+                consequence.is_some() || held.key == proof.key && held.evidence.view() <= proof.evidence.view()
+            }) {
                 known.proofs.insert(key, (proof, Some(conviction.consequence)));
             }
         }

@@ -31,6 +31,19 @@ pub struct Network {
     pub executed: Option<Executed>,
 }
 
+/// Executes the block again as a validator does. A difference would let a participant have an honest leader convicted.
+fn assert_repeatable(before: synod_worker::WorkerSnapshot, calls: Vec<Call>, executed: &Executed) {
+    use synod_types::Encode;
+    let (calls, recorded): (Vec<_>, Vec<_>) =
+        calls.into_iter().zip(&executed.outcomes).filter(|(_, outcome)| outcome.write_set.is_some()).unzip();
+    let mut validator = synod_worker::Reexecutor::new(&[synod_evm::kit()]);
+    validator.reset(before);
+    // Some tests make the disk fail.
+    let Ok(again) = validator.execute(executed.env, &calls) else { return };
+    let parts = |outcome: &synod_worker::Outcome| (outcome.write_set.clone(), outcome.claims, outcome.reply.to_bytes());
+    assert!(again.iter().map(parts).eq(recorded.into_iter().map(parts)), "another execution gives other results");
+}
+
 /// Networks of tests are transparent, unless their settings name a policy.
 fn with_policy(settings: &Value) -> Value {
     let mut settings = settings.clone();
@@ -96,8 +109,10 @@ impl Network {
     /// Executes the calls of several actors as one block, and leaves it uncommitted.
     pub fn execute_calls(&mut self, calls: Vec<Call>) -> Vec<Reply> {
         let env = BlockEnv { view: View(1), first_seqno: self.worker.tip().next(), time: self.time, seed: self.seed };
-        let execute = Execute { state_quota: self.state_quota, ..Execute::one(env, calls) };
+        let before = self.worker.snapshot_at(self.worker.tip());
+        let execute = Execute { state_quota: self.state_quota, ..Execute::one(env, calls.clone()) };
         let executed = self.worker.handle(ToWorker::Execute(execute)).unwrap();
+        before.into_iter().for_each(|before| assert_repeatable(before, calls.clone(), &executed));
         let replies = executed.outcomes.iter().map(|outcome| outcome.reply.clone()).collect();
         self.executed = Some(executed);
         replies
