@@ -238,7 +238,7 @@ pub fn event(event: &ServerEvent) -> String {
             format!("{} {:?} ({}): {what}", text("role"), text("name"), text("id"))
         }
         "rule_set" | "rule_removed" => format!("rule {} of {}", text("rule"), name()),
-        _ => event.data.clone(),
+        name => events::lines(name, &data).iter().map(|line| line.trim()).collect::<Vec<_>>().join("; "),
     };
     format!("{}  {}  {what}\n", text("txid"), event.event)
 }

@@ -20,6 +20,8 @@ pub(crate) struct Liar {
     lie: Lie,
     /// Whether an honest node has held a proof against it.
     is_proven: bool,
+    /// Whether the run has no other faults.
+    is_only_fault: bool,
     /// Whether a node has started from a snapshot after its fork, and so cannot find the fork.
     hides_fork: bool,
 }
@@ -42,7 +44,8 @@ impl World {
             Lie::ForgeAdmission => self.decide(Decision::RotateService),
             Lie::ForgeWriteSet | Lie::Equivocate => {}
         }
-        self.liar = Some(Liar { node, lie, is_proven: false, hides_fork: false });
+        self.liar =
+            Some(Liar { node, lie, is_proven: false, is_only_fault: self.swarm.is_only_lying(), hides_fork: false });
         self.truth.equivocator = (lie == Lie::Equivocate).then_some(node);
         self.event(node, Event::Lie(lie))
     }
@@ -92,7 +95,7 @@ impl World {
 
     /// After the faults, gives the nodes time to convict a liar, and checks that they have noticed it.
     pub(crate) fn await_conviction(&mut self) -> Checked {
-        let Some(Liar { node, lie, .. }) = self.liar else { return Ok(()) };
+        let Some(Liar { node, lie, is_only_fault, .. }) = self.liar else { return Ok(()) };
         let is_listed = |world: &Self| world.truth.listed().contains(&node);
         for _ in 0..2 {
             // The lie needs an election in which the liar votes. It may lead before the first one.
@@ -112,7 +115,7 @@ impl World {
             return violated("every lie that has an effect is proven", format!("{lie:?} of node {node} is not"));
         }
         // A restart may lose a proof, or the state on which a voter would confirm it.
-        if is_listed(self) && self.swarm.is_only_lying() {
+        if is_listed(self) && is_only_fault {
             return violated("a liar is ejected", format!("node {node} is listed after {lie:?}"));
         }
         self.probes.liars_ejected += u64::from(!is_listed(self));

@@ -116,6 +116,8 @@ struct Dashboard<'d> {
     /// Each organisation with a share, and whether one of its nodes responds.
     holders: Vec<(&'d str, bool)>,
     shares_needed: usize,
+    accusations: &'d [String],
+    suspended: Vec<NodeId>,
     /// The status of the most advanced node.
     status: Option<&'d NodeStatus>,
 }
@@ -161,6 +163,13 @@ impl<'d> Dashboard<'d> {
             shares_needed: shares_needed(constitution.and_then(|it| it.share_threshold), holders.len()),
             holders: holders.into_iter().map(|owner| (name(owner), responds(owner))).collect(),
             status: sample.most_advanced(),
+            accusations: &facts.accusations,
+            suspended: constitution
+                .iter()
+                .flat_map(|it| &it.nodes)
+                .filter(|(_, node)| node.is_suspended())
+                .map(|(id, _)| *id)
+                .collect(),
         }
     }
 }

@@ -322,8 +322,8 @@ pub enum GovCommand {
     /// Print governance events as they happen: one line each, exactly once, in order.
     ///
     /// With --json, one object per line: {"id", "event", "data"}. Kinds of events: proposed, voted, closed,
-    /// actor_added, actor_changed, actor_removed, rule_set, rule_removed. An interrupted stream resumes at another
-    /// node.
+    /// actor_added, actor_changed, actor_removed, rule_set, rule_removed, paused, recovered, node_convicted,
+    /// service_key_replaced, lease_renewed, lease_ended. An interrupted stream resumes at another node.
     Watch(GovWatchArgs),
 }
 

@@ -113,7 +113,11 @@ impl Granted {
         let Some(node) = dir.ancestors().take(2).find(is_node) else { return Ok(granted) };
         let keys = match crate::wait_for(ask_running_nodes(node)) {
             Ok(keys) => Some(keys),
-            Err(_) => restored_beside(node)?,
+            // Public governance needs no keys.
+            Err(failure) => restored_beside(node)?.or_else(|| {
+                eprint!("warning: the node's directory gives no keys\n{failure}");
+                None
+            }),
         };
         keys.iter().flat_map(|keys| &keys.session).for_each(|keys| granted.add_session(keys));
         Ok(granted)

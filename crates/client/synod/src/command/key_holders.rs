@@ -29,16 +29,16 @@ struct KeyHolder {
     is_listed: bool,
 }
 
-impl KeyHolders {
-    /// Reads the constitution; `None` if no node sends it soon. `responds` says whether a node has responded; `None`
-    /// for nodes that are not in the network file.
-    pub async fn ask(client: &Client, responds: impl Fn(NodeId) -> Option<bool>) -> Option<Self> {
-        let governance = Governance::new(client);
-        let constitution = timeout(WAIT_MAX, governance.constitution()).await.ok()?.ok()?;
-        Some(Self::of(Document::parse(&constitution.view.toml).ok()?.constitution(), responds))
-    }
+/// Reads the constitution; `None` if no node sends it soon.
+pub async fn constitution(client: &Client) -> Option<Constitution> {
+    let governance = Governance::new(client);
+    let constitution = timeout(WAIT_MAX, governance.constitution()).await.ok()?.ok()?;
+    Some(Document::parse(&constitution.view.toml).ok()?.constitution().clone())
+}
 
-    fn of(constitution: &Constitution, responds: impl Fn(NodeId) -> Option<bool>) -> Self {
+impl KeyHolders {
+    /// `responds` says whether a node has responded; `None` for nodes that are not in the network file.
+    pub fn of(constitution: &Constitution, responds: impl Fn(NodeId) -> Option<bool>) -> Self {
         let holder = |owner| {
             let nodes = constitution.nodes.iter().filter(|(_, node)| node.owner == owner);
             let found = nodes.filter_map(|(id, _)| responds(*id)).max();

@@ -6,12 +6,13 @@ use synod_client::{
     CertificateExpiring, Client, Growth, Identity, LinkError, NodeEntry, NodeStatus, StateUsage, Trend,
 };
 use synod_crypto::Certificate;
+use synod_governance::Constitution;
 use synod_governance::entries::Pause;
 use synod_governance::renewal::expires_soon;
 use synod_types::NodeId;
 use synod_types::limits::{STATE_QUOTA_WARNING_PERCENT, is_near_state_quota};
 
-use super::key_holders::KeyHolders;
+use super::key_holders::{self, KeyHolders};
 use crate::cli::NetworkArgs;
 use crate::failure::Failure;
 use crate::node_dir::now;
@@ -130,7 +131,10 @@ pub async fn status(args: NetworkArgs, json: bool) -> Result<ExitCode, Failure> 
     let mut nodes = ask(&client).await;
     nodes.certificates.extend(leaf);
     nodes.state = usage(&client, &nodes).await;
-    nodes.keys = key_holders(&client, &nodes).await;
+    let has_response = nodes.nodes.iter().any(|node| node.role.is_some());
+    let constitution = if has_response { key_holders::constitution(&client).await } else { None };
+    let responds = |id: NodeId| nodes.nodes.iter().find(|node| node.id == id.0).map(|node| node.role.is_some());
+    nodes.keys = constitution.as_ref().map(|constitution| KeyHolders::of(constitution, responds));
     if json {
         output::json(&nodes)?;
     } else {
@@ -141,6 +145,9 @@ pub async fn status(args: NetworkArgs, json: bool) -> Result<ExitCode, Failure> 
         output::text(&nodes.space_text())?;
         output::text(&certificates_text(&nodes.certificates, now().seconds()))?;
         nodes.keys.iter().try_for_each(|keys| output::text(&keys.text()))?;
+    }
+    if let Some(constitution) = &constitution {
+        warn_of_culprits(&client, constitution).await;
     }
     if let Some(warning) = nodes.state.as_ref().and_then(quota_warning) {
         eprintln!("{warning}");
@@ -188,13 +195,18 @@ pub async fn ask(client: &Client) -> Nodes {
     Nodes { nodes, state: None, certificates, keys: None, pause, refusal }
 }
 
-/// Reads who holds the network's keys, if a node responds.
-async fn key_holders(client: &Client, nodes: &Nodes) -> Option<KeyHolders> {
-    let responds = |id: NodeId| nodes.nodes.iter().find(|node| node.id == id.0).map(|node| node.role.is_some());
-    if !nodes.nodes.iter().any(|node| node.role.is_some()) {
-        return None;
+/// Warns of nodes that have misbehaved or are suspended.
+async fn warn_of_culprits(client: &Client, constitution: &Constitution) {
+    let accusations = client.accusations().await;
+    accusations.iter().for_each(|accusation| eprintln!("warning: {accusation}"));
+    if !accusations.is_empty() {
+        eprintln!("hint: synod node proofs lists the proofs; delete removed nodes from the network file");
     }
-    KeyHolders::ask(client, responds).await
+    for (node, _) in constitution.nodes.iter().filter(|(_, node)| node.is_suspended()) {
+        eprintln!(
+            "warning: node {node} is suspended\nhint: its owner reinstates it with a new key: synod node renew --dir DIR"
+        );
+    }
 }
 
 /// The client's own leaf certificate, if it expires soon. Nodes do not report it.

@@ -5,9 +5,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use serde_json::json;
-use synod_client::{Client, Request};
+use synod_client::{Client, ReportedProof};
 use synod_governance::entries::Consequence;
 use synod_ledger::{BlockKind, SealedBlock, Tip, check};
 use synod_misbehaviour::{InvalidBlock, Offence, Proof, ProofRefused, Verified};
@@ -23,18 +23,6 @@ use crate::failure::{Failure, Hint, unreadable};
 use crate::output;
 use crate::sandbox::{Access, write};
 
-/// The response to `GET /node/proofs`.
-#[derive(Deserialize)]
-struct Reported {
-    proofs: Vec<ReportedProof>,
-}
-
-#[derive(Deserialize)]
-struct ReportedProof {
-    pem: String,
-    consequence: Option<Consequence>,
-}
-
 /// A line of the list. Programs rely on the field names.
 #[derive(Serialize)]
 struct Listed {
@@ -46,21 +34,20 @@ struct Listed {
     file: Option<PathBuf>,
 }
 
-/// Lists the proofs that any node knows, because a culprit would hide its own.
+/// Lists the proofs that any node knows.
 ///
 /// # Errors
 /// If no node responds, or a file is not writable.
 pub async fn list(args: NodeProofsArgs, json: bool) -> Result<(), Failure> {
     let client = Client::with_options(args.network.load()?, output::client_options())?;
     let (mut proofs, mut has_response) = (BTreeMap::<Digest, (Proof, Option<Consequence>)>::new(), false);
-    for (node, response) in client.send_to_all(&Request::get("/node/proofs")).await {
-        let Some(reported) = response.ok().and_then(|response| serde_json::from_slice::<Reported>(&response.body).ok())
-        else {
+    for (node, reported) in client.proofs().await {
+        let Some(reported) = reported else {
             eprintln!("node {node} did not send its proofs");
             continue;
         };
         has_response = true;
-        for ReportedProof { pem, consequence } in reported.proofs {
+        for ReportedProof { pem, consequence, .. } in reported {
             let Some(proof) = Proof::from_pem(&pem).ok().filter(|proof| proof.verify_evidence().is_ok()) else {
                 continue;
             };

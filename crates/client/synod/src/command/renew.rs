@@ -36,7 +36,10 @@ pub fn renew(args: &NodeRenewArgs, json: bool) -> Result<(), Failure> {
     }
     output::text(&proposal)?;
     eprintln!("the next key of node {slot} is in {}", args.dir.display());
-    eprintln!("hint: submit the proposal. Once members accept it, the node stops: start it again with this version");
+    eprintln!(
+        "hint: submit the proposal. Once members accept it, the node stops: start it again with this version. \
+         A suspended node does not stop by itself"
+    );
     Ok(())
 }
 

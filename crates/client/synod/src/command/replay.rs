@@ -56,7 +56,10 @@ pub fn replay(args: &ReplayArgs, json: bool) -> Result<ExitCode, Failure> {
     if summary.ok {
         return Ok(ExitCode::SUCCESS);
     }
-    eprintln!("hint: if this is the version that the network ran at that time, keep the files and inform the members");
+    eprintln!(
+        "hint: if this is the version that the network ran at that time, keep the files and inform the members; \
+         synod audit decrypt shows the recorded writes"
+    );
     Ok(ExitCode::FAILURE)
 }
 
@@ -139,5 +142,5 @@ pub fn unusable(block: &SealedBlock, error: &ReplayError) -> Failure {
     Failure::new(format!("transaction {txid}: {error}"), hint)
 }
 
-const KEYS: &str = "let members grant an auditor all epochs (grant_auditor, part = \"both\"), and set its key with --key; or use the \
-                    directory of a running node on this machine";
+const KEYS: &str = "let members grant an auditor all epochs (grant_auditor, part = \"both\"), copy the ledger after that, and set the \
+                    auditor's key with --key; or use a node's directory on its machine, with the build that the node runs";

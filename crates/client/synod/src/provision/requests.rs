@@ -361,6 +361,6 @@ mod tests {
         config.peers.retain(|peer, _| *peer == NodeId(3));
         std::fs::write(first.join(NODE_CONFIG), config.to_toml()).unwrap();
         let refused = request_keys(&first).await.unwrap_err();
-        assert!(refused.to_string().contains("members removed this node"), "{refused}");
+        assert!(refused.to_string().contains("this node was removed"), "{refused}");
     }
 }

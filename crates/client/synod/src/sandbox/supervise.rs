@@ -164,7 +164,7 @@ async fn wait_or_stop(
 fn fatal_exit(status: ExitStatus) -> Option<&'static str> {
     match u8::try_from(status.code()?) {
         Ok(DISK_FAILED) => Some("stopped because a sync of its disk failed"),
-        Ok(REMOVED) => Some("was removed by the members, or has another key now"),
+        Ok(REMOVED) => Some("was removed or suspended, or has another key now"),
         Ok(REFUSED) => Some("stopped because its disk was rolled back, now or in an earlier run"),
         _ => None,
     }

@@ -76,9 +76,7 @@ impl Writer<'_> {
             self.key("address", &node.address);
             self.key_if("role", Some(&node.role).filter(|role| !role.is_voter()));
             if node.is_suspended() {
-                self.comment(
-                    "Suspended: the private key is unknown. The action replace_node gives the node a new key.",
-                );
+                self.comment("Suspended: its lease ended, or it was convicted. To reinstate it, run synod node renew.");
             }
             self.key("public_key", &node.public_key);
             self.key_if("claims", node.claims.as_ref());
@@ -167,7 +165,7 @@ impl Writer<'_> {
         self.key_if("blocks", constitution.rules.as_ref());
         self.comment(&format!("epochs = {}", value(&Epochs::default())));
         self.key_if("epochs", constitution.epochs.as_ref());
-        self.comment("lease_seconds: none (otherwise each node restarts and proves what it runs within this time)");
+        self.comment("lease_seconds: none by default (each node restarts and proves what it runs within this time)");
         self.key_if("lease_seconds", constitution.lease_seconds.as_ref());
         self.comment("proposal_expiry_seconds: none, members can vote at any time");
         self.key_if("proposal_expiry_seconds", constitution.proposal_expiry_seconds.as_ref());

@@ -80,7 +80,7 @@ pub enum ProvisionError {
     #[error("the node is not in the node list yet")]
     NotListed,
     /// The key was in the node list before.
-    #[error("members removed this node, or replaced its key")]
+    #[error("this node was removed or suspended, or its key was replaced")]
     Removed,
     /// The other node does not accept this node's evidence.
     #[error(transparent)]

@@ -64,6 +64,9 @@ impl Ejected {
         });
         assert_none_lost(&sandbox, VALIDATOR, &load.stop());
 
+        let warning = format!("node {liar} was ejected for {}", offence.replace('_', " "));
+        assert!(sandbox.synod(&["node", "status"]).stderr.contains(&warning));
+        assert!(sandbox.shell("curl -s $SYNOD_RPC_URL/console/").stdout.contains(&warning));
         let ledger = sandbox.nodes[VALIDATOR].dir.display().to_string();
         let key = sandbox.dir.join("auditor.key").display().to_string();
         sandbox.synod(&["node", "auditor-key", "--dir", &ledger, "--out", &key]).succeeded();
@@ -186,7 +189,7 @@ fn nodes_renew_their_leases_or_are_suspended() {
     assert_none_lost(&sandbox, 0, &load.stop());
 
     sandbox.shell(&format!("kill -STOP {pid}")).succeeded();
-    let is_suspended = || sandbox.synod(&["constitution", "show"]).stdout.contains("# Suspended").then_some(());
+    let is_suspended = || sandbox.synod(&["node", "status"]).stderr.contains("node 3 is suspended").then_some(());
     wait_until("the node is suspended", is_suspended);
     let written = wait_until("the others write", || {
         sandbox.client(0).put("/app/log/7", "after the lease").ok().filter(|response| response.status == 200)

@@ -122,7 +122,7 @@ fn nodes_removed_while_offline_learn_it_on_restart() {
     fs::rename(&kept, &ledger).expect("a folder can be renamed");
     kill(&node);
     wait_until("it is started again, and hears that it was removed", || {
-        read(&away.join("log")).contains("members removed this node").then_some(())
+        read(&away.join("log")).contains("this node was removed").then_some(())
     });
 }
 
