@@ -417,6 +417,7 @@ impl Node {
                     self.search_fork(from);
                 }
             }
+            PeerMessage::Challenge(lease) => self.on_challenge(from, *lease),
             PeerMessage::Proof(proof) => {
                 self.on_proof(now, from, *proof);
                 self.repeat_search(from);

@@ -5,6 +5,7 @@
 use bytes::Bytes;
 use synod_consensus::Promise;
 use synod_crypto::SessionKeys;
+use synod_governance::entries::Lease;
 use synod_misbehaviour::{Acknowledgement, Signed, SignedHeader, VoteStatement};
 use synod_threshold::SealedShare;
 use synod_types::codec::DecodeReason;
@@ -67,6 +68,8 @@ pub enum PeerMessage {
     Acknowledged(Box<Acknowledged>),
     /// A proof of misbehaviour that waits for its conviction.
     Proof(Box<synod_misbehaviour::Proof>),
+    /// The lease of a validator, with its open challenge. The validator's own log may be far behind.
+    Challenge(Box<Lease>),
 }
 
 /// A message of the engine, with what [`crate::accountability::statements`] checks.
@@ -160,6 +163,10 @@ impl Encode for PeerMessage {
                 12u8.encode(out);
                 acknowledged.encode(out);
             }
+            Self::Challenge(lease) => {
+                14u8.encode(out);
+                lease.encode(out);
+            }
             Self::Proof(proof) => {
                 13u8.encode(out);
                 proof.encode(out);
@@ -210,6 +217,7 @@ impl PeerMessage {
             }
             12 => Self::Acknowledged(Box::new(Decode::decode(&mut input)?)),
             13 => Self::Proof(Box::new(Decode::decode(&mut input)?)),
+            14 => Self::Challenge(Box::new(Decode::decode(&mut input)?)),
             _ => return Err(input.error(DecodeReason::ValueNotAllowed)),
         };
         input.finish()?;

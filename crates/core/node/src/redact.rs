@@ -115,6 +115,7 @@ impl fmt::Debug for PeerMessage {
                 f.debug_tuple("RequestAcknowledgement").field(view).field(index).finish()
             }
             Self::Acknowledged(acknowledged) => f.debug_tuple("Acknowledged").field(&acknowledged.signed).finish(),
+            Self::Challenge(_) => f.write_str("Challenge"),
             Self::Proof(proof) => f.debug_tuple("Proof").field(&proof.node).finish(),
             Self::Synced { acknowledged, space_low, continuous } => f
                 .debug_struct("Synced")

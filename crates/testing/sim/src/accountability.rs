@@ -63,6 +63,15 @@ impl World {
         }
     }
 
+    /// Restarts a leader that equivocates beside other faults. A follower that lags would refuse its second history for good, and
+    /// could prove nothing.
+    pub(crate) fn end_equivocation(&mut self) -> Checked {
+        match self.liar.filter(|liar| liar.lie == Lie::Equivocate && !liar.is_only_fault) {
+            Some(liar) => self.shut_down(liar.node),
+            None => Ok(()),
+        }
+    }
+
     /// Notes that a node starts from its snapshot of the entry `index`.
     pub(crate) fn note_restored(&mut self, index: LogIndex) {
         if let Some(liar) = &mut self.liar {

@@ -112,7 +112,10 @@ impl Consortium {
                 .add_node(*node, &name, owner(&actors, *node), node_keys[node].verifying_key(), &address)
                 .expect("a name");
         }
-        let validator = nodes.last().copied().filter(|_| matches!(rules, RuleSet::Validated | RuleSet::Sampled));
+        let validator = nodes
+            .last()
+            .copied()
+            .filter(|_| matches!((rules, count), (RuleSet::Validated | RuleSet::Sampled, _) | (RuleSet::Leased, 4)));
         let constitution = &mut genesis.constitution;
         if let Some(entry) = validator.and_then(|node| constitution.nodes.get_mut(&node)) {
             entry.role = NodeRole::Validator;

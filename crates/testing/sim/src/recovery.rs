@@ -113,6 +113,7 @@ impl World {
         }
         self.start_the_listed();
         self.end_suspensions()?;
+        self.end_equivocation()?;
         self.set_clocks_right()
     }
 

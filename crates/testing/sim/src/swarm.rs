@@ -104,7 +104,7 @@ pub enum RuleSet {
     Validated,
     /// The same, and followers execute half of the blocks again.
     Sampled,
-    /// Leases of a minute.
+    /// Leases of a minute. Of four nodes, the last is a validator.
     Leased,
 }
 

@@ -12,8 +12,8 @@ use std::collections::BTreeMap;
 
 use synod_consensus::{Consensus, Vote};
 use synod_misbehaviour::{EntryRef, Proof, VoteStatement};
-use synod_types::boundary::{Append, EntryKind, Ticket};
-use synod_types::{LogIndex, NodeId, View};
+use synod_types::boundary::{Append, EntryKind, LogRecord, Ticket};
+use synod_types::{ConfigurationChange, ConfigurationStep, Decode, LogIndex, NodeId, View};
 
 use crate::event::{Action, Event, StopReason};
 use crate::node::{Engine, Node};
@@ -147,6 +147,7 @@ impl Node {
         record.appended(&unsigned.collect::<Vec<_>>());
         record.synced =
             (last, consensus.view_at(last).expect("the log contains the entry before a fork")).min(record.synced);
+        record.committed = record.committed.min(last);
         (record.lock, record.dropped) = (EntryRef::default(), Some(proof));
         // Peers would take a missing entry for a rollback while this node is in the view in which it acknowledged it.
         if record.vote.view <= view {
@@ -166,13 +167,23 @@ impl Node {
         let is_dead = |from: &LogIndex| {
             // The culprit may have counted itself for both branches.
             let lacking = voters.iter().filter(|voter| **voter != proof.node && forks.lacks(**voter, view, *from));
-            let has_same_voters = record.committed < *from && !consensus.is_changing_configuration();
             consensus.view_at(*from) == Some(view)
-                && has_same_voters
                 && voters.len() - lacking.count() <= voters.len() / 2
+                && self.has_same_voters_from(*from)
         };
         let found = forks.peers.values().filter(|fork| fork.next().is_none()).map(|fork| fork.differs);
         Some((found.filter(is_dead).min()?, proof.clone()))
+    }
+
+    /// Whether the current voters decide on all entries from `from` on: neither these nor uncommitted entries change them.
+    fn has_same_voters_from(&self, from: LogIndex) -> bool {
+        let (first, last) = (from.min(self.log.chain.committed().tip.index.next()), self.log.chain.last().tip.index);
+        let keeps_voters = |record: LogRecord| {
+            record.kind != EntryKind::Configuration
+                || ConfigurationChange::from_bytes(&record.payload)
+                    .is_ok_and(|change| change.step == ConfigurationStep::AddLearner)
+        };
+        (first.0..=last.0).all(|index| self.record_at(LogIndex(index)).is_some_and(keeps_voters))
     }
 
     /// Handles an event while the branch is being dropped.

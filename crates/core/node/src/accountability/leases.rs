@@ -3,6 +3,9 @@
 //! The leader challenges one node at a time, and only while the others can commit without it. A challenged node restarts, unless
 //! it has just started, and then sends fresh evidence. Each new leader gives it the full time to respond again. So the nodes of a
 //! network that was down renew as they start.
+//!
+//! A voter reads its challenge in the ledger, so a leader cannot restart it at will. A validator gets it in a message, because
+//! load can put its log far behind.
 
 use std::time::Duration;
 
@@ -15,6 +18,7 @@ use super::READABLE;
 use crate::event::{Action, StopReason};
 use crate::membership::reconfigure::CAUGHT_UP_WITHIN;
 use crate::node::{Engine, Node};
+use crate::peer::PeerMessage;
 
 /// The state of this node's lease, and the timers of other nodes' leases.
 #[derive(Debug, Default)]
@@ -25,6 +29,8 @@ pub struct Leases {
     started: Option<Time>,
     /// The binding for the open challenge of this node, and the response once the platform has reported.
     response: Option<(Binding, Option<Renewal>)>,
+    /// As validator, the lease in the leader's last challenge.
+    challenged: Option<Lease>,
     /// When to replace evidence that governance has refused.
     attest_again_at: Option<Time>,
     /// What this node waits for in a view, and since when.
@@ -73,15 +79,33 @@ impl Node {
         let holders: Vec<Holder> =
             nodes.map(|(node, entry)| (node, entry.clone(), tables.lease(node, &entry).expect(READABLE))).collect();
         self.accountability.leases.started.get_or_insert(now);
-        let own = holders.iter().find(|(node, ..)| *node == self.id).and_then(|(.., lease)| *lease);
+        let is_validator = self.governance.validators().contains(&self.id);
+        let own = match is_validator {
+            true => self.accountability.leases.challenged.take(),
+            false => holders.iter().find(|(node, ..)| *node == self.id).and_then(|(.., lease)| *lease),
+        };
         if let Some((lease, challenge)) = own.and_then(|lease| Some((lease, lease.challenge?))) {
             return self.respond_to_challenge(now, length, &lease, &challenge).map(Request::RenewLease);
         }
         if self.leader.term.is_none() {
-            self.watch_leader(now, length, &holders);
+            if !is_validator {
+                self.watch_leader(now, length, &holders);
+            }
             return None;
         }
+        for (node, entry, lease) in &holders {
+            if let Some(lease) = lease.filter(|lease| lease.challenge.is_some() && !entry.role.is_voter()) {
+                self.send(*node, &PeerMessage::Challenge(Box::new(lease)));
+            }
+        }
         self.next_to_advance(now, length, &holders).map(Request::AdvanceLease)
+    }
+
+    /// Keeps a challenge of the leader for the next review.
+    pub(crate) fn on_challenge(&mut self, from: NodeId, lease: Lease) {
+        if self.listed_leader() == Some(from) {
+            self.accountability.leases.challenged = Some(lease);
+        }
     }
 
     fn respond_to_challenge(

@@ -121,3 +121,21 @@ fn a_network_that_was_down_renews_as_it_starts() {
     assert_eq!(world.probes().lease_restarts, 0);
     world.end_well();
 }
+
+#[test]
+fn a_validator_that_lags_behind_renews_its_lease() {
+    let (mut world, validator) = (calm_with_rules(4, RuleSet::Leased), NodeId(4));
+    world.await_leader();
+    world.run_for(SECOND);
+    let last = world.status(validator).unwrap().committed;
+    world.slow_syncs(validator, 3_600 * SECOND);
+    world.run_for(40 * SECOND);
+    let leader = world.await_listed_leader();
+    write(&mut world, leader);
+    assert_eq!(world.status(validator).unwrap().committed, last);
+
+    world.run_to("the validator restarts", |world| world.status(validator).is_none());
+    world.slow_syncs(validator, 1_000);
+    world.run_for(30 * SECOND);
+    assert!(!is_suspended(&world, validator));
+}
