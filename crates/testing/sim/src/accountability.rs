@@ -6,7 +6,7 @@
 use synod_kv::{Map, State};
 use synod_misbehaviour::Proof;
 use synod_node::{Event, Lie, Report};
-use synod_types::{LogIndex, NodeId};
+use synod_types::NodeId;
 
 use crate::check::{Checked, violated};
 
@@ -22,8 +22,6 @@ pub(crate) struct Liar {
     is_proven: bool,
     /// Whether the run has no other faults.
     is_only_fault: bool,
-    /// Whether a node has started from a snapshot after its fork, and so cannot find the fork.
-    hides_fork: bool,
 }
 
 /// How long the simulation waits for a leader that can lie, in microseconds.
@@ -44,8 +42,7 @@ impl World {
             Lie::ForgeAdmission => self.decide(Decision::RotateService),
             Lie::ForgeWriteSet | Lie::Equivocate => {}
         }
-        self.liar =
-            Some(Liar { node, lie, is_proven: false, is_only_fault: self.swarm.is_only_lying(), hides_fork: false });
+        self.liar = Some(Liar { node, lie, is_proven: false, is_only_fault: self.swarm.is_only_lying() });
         self.truth.equivocator = (lie == Lie::Equivocate).then_some(node);
         self.event(node, Event::Lie(lie))
     }
@@ -72,16 +69,10 @@ impl World {
         }
     }
 
-    /// Notes that a node starts from its snapshot of the entry `index`.
-    pub(crate) fn note_restored(&mut self, index: LogIndex) {
-        if let Some(liar) = &mut self.liar {
-            liar.hides_fork |= self.truth.is_forked(index);
-        }
-    }
-
-    /// Whether the nodes may rightly wait until members choose a history.
+    /// Whether the nodes may rightly wait until members choose a history. After crashes, they may lack the entries or the
+    /// statements that decide it.
     pub(crate) fn may_wait_for_members(&self) -> bool {
-        self.liar.is_some_and(|liar| liar.is_proven && liar.hides_fork)
+        self.liar.is_some_and(|liar| liar.lie == Lie::Equivocate && liar.is_proven && !liar.is_only_fault)
     }
 
     /// Checks what a node tells its operator.

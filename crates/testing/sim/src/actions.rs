@@ -445,7 +445,7 @@ impl World {
             .iter()
             .try_for_each(|service| self.truth.rotated(node, service.decided.seqno, service.verifying_key()))?;
         let index = self.truth.index_of(last.seqno);
-        self.note_restored(index);
+
         if let Some(process) = self.process(node) {
             process.told = last.seqno;
             process.committed = index;

@@ -1,7 +1,7 @@
 //! The simulated networks: keys, names and genesis blocks, created once for all seeds.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use synod_crypto::{
     ActorKey, AdminKey, ApplicationKey, AuditorKeys, Certificate, LedgerKeys, NodeKey, ServiceKey, SessionKeys,
@@ -10,7 +10,7 @@ use synod_crypto::{
 use synod_governance::entries::{Consequence, Consequences, Epochs};
 use synod_governance::{NodeRole, Role, Rules};
 use synod_kv::State;
-use synod_ledger::SealedBlock;
+use synod_ledger::{BlockKind, SealedBlock};
 use synod_node::{Genesis, KeyRecords};
 use synod_types::boundary::LogRecord;
 use synod_types::{ActorId, Decode, Digest, Epoch, NodeId};
@@ -42,6 +42,7 @@ pub struct Consortium {
     /// The genesis block.
     pub genesis: LogRecord,
     service_key: ServiceKey,
+    first_keys: OnceLock<Option<LedgerKeys>>,
     node_keys: BTreeMap<NodeId, NodeKey>,
 }
 
@@ -132,7 +133,20 @@ impl Consortium {
         let mut audit = synod_node::Audit::new(AuditorKeys::new(&[session_keys()]));
         audit.block(&block).expect("the genesis block was just made");
         let (network, tables) = (block.header.network, audit.tables().clone());
-        Self { nodes, validator, reserve, members, others, tables, actors, network, genesis, service_key, node_keys }
+        Self {
+            nodes,
+            validator,
+            reserve,
+            members,
+            others,
+            tables,
+            actors,
+            network,
+            genesis,
+            service_key,
+            node_keys,
+            first_keys: OnceLock::new(),
+        }
     }
 
     /// The actor that owns the node in a slot, if it is in the tables.
@@ -152,6 +166,16 @@ impl Consortium {
 
     /// The keys that open a ledger with these blocks, restored from the shares of the actors that own nodes.
     pub fn ledger_keys<'b>(&self, blocks: impl IntoIterator<Item = &'b SealedBlock>) -> Option<LedgerKeys> {
+        let blocks: Vec<_> = blocks.into_iter().collect();
+        // Most starts need only the first keys, and restoring them takes a sixth of a run.
+        if blocks.iter().skip(1).all(|block| matches!(block.header.kind, BlockKind::ViewStart | BlockKind::Application))
+        {
+            return self.first_keys.get_or_init(|| self.restore_keys(blocks)).clone();
+        }
+        self.restore_keys(blocks)
+    }
+
+    fn restore_keys(&self, blocks: Vec<&SealedBlock>) -> Option<LedgerKeys> {
         let mut records = KeyRecords::default();
         blocks.into_iter().try_for_each(|block| records.note(block)).ok()?;
         records.restore(self.network, &self.node_keys.values().cloned().collect::<Vec<_>>())

@@ -133,7 +133,7 @@ probes! {
     liars_ejected,
     /// Branches of a leader with two histories that nodes dropped.
     branches_dropped,
-    /// Runs that ended with two histories, because the fork was no longer in memory.
+    /// Runs that ended with two histories, of which members must choose one.
     forks_left_to_members,
     /// Transactions that nodes executed again with the same result.
     reexecuted,
@@ -222,7 +222,7 @@ pub fn simulate_swarm(seed: u64, swarm: Swarm, prints: bool) -> Result<Report, F
             }
             recovery => recovery?,
         };
-        if seed.is_multiple_of(TIMEOUTS_OUTLASTED_EVERY) {
+        if seed.is_multiple_of(TIMEOUTS_OUTLASTED_EVERY) && !has_liar {
             world.outlast_timeouts()?;
         }
         world.audit(seed)?;

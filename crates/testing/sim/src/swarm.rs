@@ -334,8 +334,16 @@ impl Swarm {
             [Lie::Equivocate, Lie::Equivocate, Lie::DenyAcknowledgement, Lie::ForgeWriteSet, Lie::ForgeAdmission];
         swarm.faults.push((prng.between(500_000, faults_last * 2 / 3), Fault::Lie(*prng.pick(&lies))));
         let rules = *prng.pick(&[RuleSet::Validated, RuleSet::Validated, RuleSet::Sampled]);
+        // Five nodes verify many signatures for each block, and a lie needs only a few blocks.
+        let (clients, operations) = (swarm.workload.clients.min(3), swarm.workload.operations.min(10));
+        let workload = Workload {
+            clients,
+            operations,
+            think: Delay { min: 0, max: 3 * faults_last / operations as u64 },
+            ..swarm.workload
+        };
         // Nodes compare and confirm only the entries that they have in memory.
-        Self { nodes: 5, rules, retained_bytes_max: 64 << 20, new_nodes: 0, decisions: Vec::new(), ..swarm }
+        Self { nodes: 5, rules, workload, retained_bytes_max: 64 << 20, new_nodes: 0, decisions: Vec::new(), ..swarm }
     }
 
     /// Whether a lie is the only reason for which a node may fail.

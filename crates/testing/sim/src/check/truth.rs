@@ -30,6 +30,7 @@ pub struct Truth {
     governed: BTreeMap<Seqno, (NodeId, Digest)>,
     /// The new service keys, by the transaction that decided each.
     rotated: BTreeMap<Seqno, (NodeId, VerifyingKey)>,
+    listed: BTreeSet<NodeId>,
     last_listed: NodeId,
     leaders: BTreeMap<View, NodeId>,
     entries: BTreeMap<(LogIndex, View), LogRecord>,
@@ -54,6 +55,7 @@ impl Truth {
             tables: consortium.tables.clone(),
             governed: BTreeMap::new(),
             rotated: BTreeMap::new(),
+            listed: consortium.nodes.iter().copied().collect(),
             last_listed: NodeId(consortium.nodes.len() as u64),
             leaders: BTreeMap::new(),
             entries: BTreeMap::from([((genesis.index, genesis.view), genesis.clone())]),
@@ -136,6 +138,7 @@ impl Truth {
         }
         if self.governed.last_key_value().is_some_and(|(last, _)| *last == seqno) {
             self.tables = state.clone();
+            self.listed = Tables::new(state).nodes().expect(READABLE).into_keys().collect();
             self.last_listed =
                 self.listed().last().copied().map_or(self.last_listed, |last| last.max(self.last_listed));
         }
@@ -181,7 +184,7 @@ impl Truth {
 
     /// The listed nodes in the latest tables.
     pub fn listed(&self) -> BTreeSet<NodeId> {
-        Tables::new(&self.tables).nodes().expect(READABLE).into_keys().collect()
+        self.listed.clone()
     }
 
     /// Checks that a node truncates its log at `from`.

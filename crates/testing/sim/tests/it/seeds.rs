@@ -54,6 +54,7 @@ fn two_thousand_seeds_pass_and_reach_every_fault() {
     let mut total = run(seeds, simulate).unwrap_or_else(|failure| panic!("{failure}"));
     total.add(&run(with_liars, simulate_liar).unwrap_or_else(|failure| panic!("{failure}")));
     if count >= 1_000 {
+        assert!(total.forks_left_to_members * 20 < total.lies_proven, "nodes resolve most forks themselves: {total:?}");
         let never: Vec<_> = total
             .named()
             .filter(|(name, count)| {
