@@ -11,6 +11,7 @@
 #[cfg(feature = "adversary")]
 pub mod adversary;
 pub mod forks;
+pub mod headers;
 pub mod leases;
 pub mod proofs;
 pub mod reexecution;
@@ -33,6 +34,7 @@ use crate::requests::inbox::Origin;
 pub struct Accountability {
     pub statements: statements::Statements,
     pub forks: forks::Forks,
+    pub headers: headers::Headers,
     pub proofs: proofs::Proofs,
     pub validation: validation::Validation,
     pub leases: leases::Leases,

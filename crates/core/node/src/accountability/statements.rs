@@ -17,13 +17,12 @@ use bytes::Bytes;
 use synod_consensus::Summary;
 use synod_crypto::VerifyingKey;
 use synod_ledger::{BlockHeader, chain_next, configuration_entry_digest, engine_entry_digest};
-use synod_misbehaviour::{Acknowledgement, EntryRef, Evidence, Signed, SignedHeader, Statement, VoteStatement};
+use synod_misbehaviour::{Acknowledgement, EntryRef, Evidence, Signed, Statement, VoteStatement};
 use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::{ConfigurationChange, Decode, Decoder, Digest, LogIndex, NodeId, Time, Untrusted, View};
 
 use crate::node::{Engine, Node};
 use crate::peer::{Acknowledged, ConsensusMessage, PeerMessage};
-use crate::replication::sealing::decode;
 
 /// The statements that a node remembers.
 #[derive(Debug, Default)]
@@ -32,6 +31,8 @@ pub struct Statements {
     pub own: EntryRef,
     /// The highest acknowledgement of each peer, verified, by the digest of its key.
     of_peers: BTreeMap<Digest, Signed<Acknowledgement>>,
+    /// The highest one from an earlier view than that. Only a vote in a later view can deny an acknowledgement.
+    earlier: BTreeMap<Digest, Signed<Acknowledgement>>,
 }
 
 impl Statements {
@@ -75,10 +76,6 @@ impl Node {
     pub(crate) fn record_at(&self, index: LogIndex) -> Option<LogRecord> {
         let Engine::Running(consensus) = &self.engine else { return None };
         consensus.record(index)
-    }
-
-    fn header_at(&self, index: LogIndex) -> Option<SignedHeader> {
-        decode(&self.record_at(index)?).ok().as_ref().map(SignedHeader::of)
     }
 
     fn sign<S: Statement>(&self, statement: S) -> Signed<S> {
@@ -166,8 +163,11 @@ impl Node {
         let signed =
             message.vote.as_deref().filter(|signed| signed.statement.view == view && signed.is_by(network, &key));
         let Some(&signed @ Signed { statement: vote, .. }) = signed else { return false };
-        let acknowledged = self.accountability.statements.of_peers.get(&key.digest()).copied();
-        if let Some(denied) = acknowledged.filter(|acknowledged| vote.denies(&acknowledged.statement)) {
+        let Statements { of_peers, earlier, .. } = &self.accountability.statements;
+        let acknowledged = [of_peers, earlier].map(|known| known.get(&key.digest()).copied());
+        if let Some(denied) =
+            acknowledged.into_iter().flatten().find(|acknowledged| vote.denies(&acknowledged.statement))
+        {
             self.accuse(now, from, Evidence::Denial(Box::new((denied, signed))));
             return false;
         }
@@ -192,6 +192,13 @@ impl Node {
         let Some(key) = self.key_of_peer(from) else { return false };
         let highest = self.accountability.statements.of_peers.get(&key.digest());
         let is_highest = highest.is_none_or(|highest| highest.statement.entry.rank() < entry.rank());
+        // A peer on another branch stays at its last entry, however old that becomes.
+        if (is_conflict || own.is_none() && !is_highest)
+            && let Some(theirs) = block
+            && let Some(ours) = self.header_at(entry.index).filter(|ours| ours.contradicts(theirs))
+        {
+            self.accuse(now, ours.header.signer, Evidence::Equivocation(Box::new([ours, theirs.clone()])));
+        }
         if !(is_highest || is_conflict || self.accountability.forks.includes(from)) {
             return false;
         }
@@ -200,11 +207,12 @@ impl Node {
             return false;
         }
         if is_highest {
-            self.accountability.statements.of_peers.insert(key.digest(), *signed);
+            let Statements { of_peers, earlier, .. } = &mut self.accountability.statements;
+            let replaced =
+                of_peers.insert(key.digest(), *signed).filter(|old| old.statement.view < signed.statement.view);
+            earlier.extend(replaced.map(|old| (key.digest(), old)));
         }
-        if is_conflict && let Some((theirs, ours)) = block.clone().zip(self.header_at(entry.index)) {
-            self.accuse(now, ours.header.signer, Evidence::Equivocation(Box::new([ours, theirs])));
-        }
+
         own.is_some_and(|own| self.accountability.forks.note(from, &own, &entry))
     }
 

@@ -135,6 +135,12 @@ impl Node {
         records: Result<Vec<Untrusted<LogRecord>>, ReadFailed>,
     ) {
         if let Some(from) = self.reads.ledger.take_for_peer(ticket) {
+            if self.accountability.headers.reading == Some(ticket) {
+                return self
+                    .accountability
+                    .headers
+                    .on_read(from, records.ok().and_then(|records| records.into_iter().next()));
+            }
             return self.on_peer_records(from, records.unwrap_or_default());
         }
         if let Err(ReadFailed::Archived(upto)) = records

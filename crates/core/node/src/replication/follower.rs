@@ -220,7 +220,7 @@ impl Node {
             self.actions.push_back(Action::Worker(ToWorker::Apply(apply.clone())));
         }
         self.log.history.commit(upto.view, position.record.first_seqno, upto.seqno);
-        self.snapshots.note_block(position.record.payload.len(), position.announced);
+        self.snapshots.note_block(position.record.payload.len(), position.announced, self.governance.lease());
         self.compare_state(position);
         self.requests.table.forget(position.age);
         self.actions.push_back(Action::Worker(ToWorker::Commit { upto: upto.seqno }));

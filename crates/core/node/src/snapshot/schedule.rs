@@ -3,6 +3,8 @@
 //! Nodes with the same interval take snapshots after the same blocks. The leader announces the digest of its state in the ledger, and the
 //! others compare theirs.
 
+use std::time::Duration;
+
 use synod_ledger::Checkpoint;
 use synod_types::LogIndex;
 
@@ -21,6 +23,9 @@ pub struct Schedule {
     compared: Option<(LogIndex, bool)>,
 }
 
+/// A start applies some 10 MB of the smallest blocks a second. With this growth, it needs a fortieth of a lease for them.
+const BYTES_PER_SECOND_OF_LEASE: u64 = 256 << 10;
+
 impl Schedule {
     /// Sets the minimum growth between snapshots, in bytes.
     pub const fn set_interval(&mut self, interval: Option<u64>) {
@@ -30,9 +35,11 @@ impl Schedule {
     /// Notes a committed block with `size` bytes. `announced` is the last checkpoint in the ledger.
     ///
     /// The log must first grow by the size of a snapshot. So snapshots are at most half of what a node writes, and a start replays little
-    /// more than the state is large.
-    pub fn note_block(&mut self, size: usize, announced: Option<Checkpoint>) {
+    /// more than the state is large. A short `lease` shortens the interval, because a node must start within a quarter of it.
+    pub fn note_block(&mut self, size: usize, announced: Option<Checkpoint>, lease: Option<Duration>) {
         let Some(interval) = self.interval else { return };
+        let interval =
+            lease.map_or(interval, |lease| interval.min(lease.as_secs().saturating_mul(BYTES_PER_SECOND_OF_LEASE)));
         self.grown = self.grown.saturating_add(size as u64);
         if self.grown >= interval.max(announced.map_or(0, |checkpoint| checkpoint.size)) {
             self.grown = 0;
@@ -101,20 +108,30 @@ mod tests {
     #[test]
     fn snapshots_wait_for_the_log_to_grow() {
         let mut schedule = Schedule::default();
-        schedule.note_block(1_000, None);
+        schedule.note_block(1_000, None, None);
         assert!(!schedule.begin_if_due(), "by default, there are none");
         schedule.set_interval(Some(1_001));
-        schedule.note_block(1_000, None);
+        schedule.note_block(1_000, None, None);
         assert!(!schedule.begin_if_due());
-        schedule.note_block(1, None);
+        schedule.note_block(1, None, None);
         assert!(schedule.begin_if_due() && !schedule.begin_if_due());
-        schedule.note_block(5_000, None);
+        schedule.note_block(5_000, None, None);
         assert!(!schedule.begin_if_due(), "one at a time");
         schedule.ended(None);
-        schedule.note_block(5_000, checkpoint(1, 1, 10_000));
+        schedule.note_block(5_000, checkpoint(1, 1, 10_000), None);
         assert!(!schedule.begin_if_due(), "a large one is due later");
-        schedule.note_block(5_000, checkpoint(1, 1, 10_000));
+        schedule.note_block(5_000, checkpoint(1, 1, 10_000), None);
         assert!(schedule.begin_if_due());
+    }
+
+    #[test]
+    fn short_leases_shorten_the_interval() {
+        let mut schedule = Schedule::default();
+        schedule.set_interval(Some(64 << 20));
+        for (seconds, is_due) in [(86_400, false), (60, true)] {
+            schedule.note_block(16 << 20, None, Some(Duration::from_secs(seconds)));
+            assert_eq!(schedule.begin_if_due(), is_due);
+        }
     }
 
     #[test]
