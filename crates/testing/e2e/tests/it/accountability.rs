@@ -42,8 +42,7 @@ struct Ejected {
 
 impl Ejected {
     /// Lets the leader, or a follower, lie. `provoke` gives it the occasion.
-    fn after(lie: &str, offence: &str, as_leader: bool, provoke: impl FnOnce(&Sandbox)) -> Self {
-        let sandbox = Sandbox::with_liars();
+    fn after(sandbox: Sandbox, lie: &str, offence: &str, as_leader: bool, provoke: impl FnOnce(&Sandbox)) -> Self {
         set(&sandbox, "action = 'set_consequences'\nvalue = { contradiction = 'eject', invalid_block = 'eject' }");
         let load = Load::start(&sandbox, WRITERS);
         await_writes(&load);
@@ -94,7 +93,7 @@ impl Ejected {
 
 #[test]
 fn a_leader_with_two_histories_is_ejected() {
-    let ejected = Ejected::after("equivocate", "equivocation", true, |_| {});
+    let ejected = Ejected::after(Sandbox::with_liars(), "equivocate", "equivocation", true, |_| {});
     ejected.assert_proves(&[], "signed two different blocks");
     ejected.assert_proves(&["--ledger", ejected.ledger()], "signed two different blocks");
     wait_until("the deceived follower has the history of the others", || {
@@ -115,12 +114,13 @@ fn a_leader_with_two_histories_is_ejected() {
 #[test]
 fn a_follower_that_denies_its_acknowledgement_is_ejected() {
     let elect = |sandbox: &Sandbox| drop(sandbox.shell(&format!("kill {}", leader(sandbox).pid.unwrap())).succeeded());
-    Ejected::after("deny-acknowledgement", "denial", false, elect).assert_proves(&[], "denied in a vote");
+    Ejected::after(Sandbox::with_liars(), "deny-acknowledgement", "denial", false, elect)
+        .assert_proves(&[], "denied in a vote");
 }
 
 #[test]
 fn a_forger_is_ejected_and_its_transaction_stays() {
-    let ejected = Ejected::after("forge-write-set", "wrong_execution", true, |_| {});
+    let ejected = Ejected::after(Sandbox::with_liars(), "forge-write-set", "wrong_execution", true, |_| {});
     assert_eq!(ejected.verify(&[]).status, 3);
     ejected.assert_proves(&["--ledger", ejected.ledger()], "signed a block with results");
     let forged = ejected.verify(&["--ledger", ejected.ledger(), "--json"]).json()["transaction"].clone();
@@ -135,12 +135,13 @@ fn a_forger_is_ejected_and_its_transaction_stays() {
 #[test]
 fn a_leader_that_admits_a_node_by_itself_is_ejected() {
     let govern = |sandbox: &Sandbox| set(sandbox, "action = 'begin_epoch'");
-    // This network has no rules for what nodes run.
-    let ejected = Ejected::after("forge-admission", "wrong_governance", true, govern);
+    let sandbox = Sandbox::with_liars();
+    set(&sandbox, "action = 'set_tee_rule'\nplatform = 'software'\nvalue = { allowed = true }");
+    let ejected = Ejected::after(sandbox, "forge-admission", "wrong_admission", true, govern);
     let key = ejected.sandbox.dir.join("auditor.key");
     ejected.assert_proves(
         &["--ledger", ejected.ledger(), "--key", key.to_str().unwrap()],
-        "signed a governance transaction",
+        "admitted a node against the rules",
     );
 }
 
