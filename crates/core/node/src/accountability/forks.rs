@@ -131,6 +131,16 @@ impl Node {
         }
     }
 
+    /// Acknowledges the last block up to `index` to a leader whose next block was refused. The leader may have another one there,
+    /// and no longer in memory.
+    pub(crate) fn show_last_block(&mut self, leader: NodeId, index: LogIndex) {
+        let mut records =
+            (1..=index.min(self.log.synced.end().0).0).rev().map_while(|index| self.record_at(LogIndex(index)));
+        if let Some(block) = records.find(|record| record.kind == EntryKind::Block) {
+            self.on_request_acknowledgement(leader, block.view, block.index);
+        }
+    }
+
     /// Drops this node's branch if no quorum has committed it. Must be the last step of an event.
     pub(crate) fn drop_dead_branch(&mut self) {
         let Engine::Running(consensus) = &self.engine else { return };

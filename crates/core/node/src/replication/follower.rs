@@ -114,6 +114,7 @@ impl Node {
                             {
                                 self.accuse_signer(now, offence, &block);
                             }
+                            self.show_last_block(from, entries.after);
                             self.membership.suspended_leader.refuse(now, from, view, record.index);
                             return Err(Refused);
                         }
