@@ -1,7 +1,7 @@
 //! Nodes that start from a snapshot.
 
 use bytes::Bytes;
-use synod_governance::{Action, RotateServiceIdentity, SetLease};
+use synod_governance::{Action, RotateServiceIdentity, SetProposalExpiry};
 use synod_node::{SnapshotRefused, StartError};
 use synod_types::NodeId;
 use synod_types::boundary::{EntryKind, LogRecord};
@@ -23,7 +23,8 @@ fn nodes_continue_from_snapshots() {
     let (mut cluster, leader) = cluster();
     let first = cluster.write(leader, 1, put(7, "before")).unwrap();
     decide(&mut cluster, leader, (2, 3), vec![Action::RotateServiceIdentity(RotateServiceIdentity {})]).unwrap();
-    decide(&mut cluster, leader, (4, 5), vec![Action::SetLease(SetLease { seconds: Some(60) })]).unwrap();
+    decide(&mut cluster, leader, (4, 5), vec![Action::SetProposalExpiry(SetProposalExpiry { seconds: Some(60) })])
+        .unwrap();
     cluster.write(leader, 6, put(8, "after")).unwrap();
     cluster.run_idle();
     let before = cluster.nodes().map(|node| (cluster.tables(node).digest(), cluster.used(node))).collect::<Vec<_>>();

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use synod_governance::bounded::{Blob, List, Note};
 use synod_governance::statement::{Body, prepare, proposal_digest};
-use synod_governance::{Action, BallotBody, Choice, ProposalBody, Request, SetLease, Statement};
+use synod_governance::{Action, BallotBody, Choice, ProposalBody, Request, SetProposalExpiry, Statement};
 use synod_types::{Digest, Encode, Time};
 
 use crate::world::{Client, MemoryHost, Network};
@@ -39,7 +39,7 @@ impl<'a> Member<'a> {
         let body = ProposalBody {
             proposer: self.network.actor.0.actor_id(),
             nonce: Blob::new(vec![7; 16]).unwrap(),
-            actions: List::new(vec![Action::SetLease(SetLease { seconds: Some(seconds) })]).unwrap(),
+            actions: List::new(vec![Action::SetProposalExpiry(SetProposalExpiry { seconds: Some(seconds) })]).unwrap(),
             expires: None,
             note: Note::new(note).unwrap(),
         };
@@ -87,7 +87,7 @@ async fn members_govern_over_http_and_the_host_learns_only_the_time() {
     let (_, head, shown) = member.client.get("/gov/proposals/1", "synod-consistency: linearizable\r\n").await;
     assert!(head.contains(&format!("synod-txid: {decided}")) && shown.contains(planted), "{head}{shown}");
     let (_, _, shown) = member.client.get("/gov/constitution", "").await;
-    assert!(shown.contains("lease_seconds = 60"));
+    assert!(shown.contains("proposal_expiry_seconds = 60"));
     assert_eq!(member.client.get("/app/log/7", "").await.0, 421);
 
     let live = early.read_until("event: closed").await;
@@ -97,7 +97,7 @@ async fn members_govern_over_http_and_the_host_learns_only_the_time() {
     assert_eq!(ids(&live).len(), 3);
 
     // The host learns no content.
-    assert!(!host.saw(planted.as_bytes()) && !host.saw(b"set_lease"));
+    assert!(!host.saw(planted.as_bytes()) && !host.saw(b"set_proposal_expiry"));
 
     host.stop().await;
     early.ended().await;

@@ -127,7 +127,7 @@ fn a_crash_before_any_step_of_any_disk_loses_nothing() {
 #[test]
 fn a_power_loss_before_any_step_of_a_copy_loses_nothing() {
     // One seed, so that each run has the same steps. The new node starts when the faults end.
-    let run = |crash_at_copy_step| {
+    let run = |seed, crash_at_copy_step| {
         let swarm = Swarm {
             crash_at_copy_step,
             snapshot_interval: Some(1),
@@ -136,12 +136,14 @@ fn a_power_loss_before_any_step_of_a_copy_loses_nothing() {
             workload: Workload { think: Delay { min: 400_000, max: 700_000 }, ..small(3).workload },
             ..small(3)
         };
-        let report = simulate_swarm(1, swarm, false);
+        let report = simulate_swarm(seed, swarm, false);
         report.unwrap_or_else(|failure| panic!("step {crash_at_copy_step:?}: {failure}")).probes
     };
-    let complete = run(None);
+    // The new node copies only if its peer has a confirmed snapshot at that moment.
+    let seed = (1..20).find(|seed| run(*seed, None).copies == 1).expect("most seeds have a copy");
+    let complete = run(seed, None);
     assert!(complete.copies == 1 && complete.copy_steps > 20, "{complete:?}");
     for step in 1..=complete.copy_steps {
-        assert_eq!(run(Some(step)).copies_interrupted, 1);
+        assert_eq!(run(seed, Some(step)).copies_interrupted, 1);
     }
 }

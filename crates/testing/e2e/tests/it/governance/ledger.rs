@@ -21,7 +21,7 @@ fn ledger_show_opens_governance_with_the_auditors_key() {
     let world = World::start();
     let mut expected: Vec<(&str, u64, &str)> = Vec::new();
     let seqno = |printed: &str| printed.trim().rsplit(['.', ' ']).next().unwrap().parse().unwrap();
-    let file = world.write("proposal.toml", "[[action]]\naction = 'set_lease'\nseconds = 60\n");
+    let file = world.write("proposal.toml", "[[action]]\naction = 'set_proposal_expiry'\nseconds = 60\n");
     let steps: [(&[&str], u64, &str); 3] = [
         (&["proposal", "submit", file.to_str().unwrap()], 1, "proposal 1 by \"member-1\""),
         (&["ballot", "submit", "1", "accept"], 1, "\"member-1\" accepts proposal 1"),
