@@ -21,6 +21,7 @@ use crate::probe::Probe;
 use crate::reads::Reads;
 use crate::replication::Log;
 use crate::replication::leader::Leader;
+use crate::replication::synced::REPEAT_DELAY;
 use crate::requests::Requests;
 use crate::requests::inbox::Origin;
 use crate::resume::continuity::Continuity;
@@ -474,6 +475,8 @@ impl Node {
             consensus.stop_campaigning();
         }
         self.engine = Engine::Running(Box::new(consensus));
+        // A node on another branch accepts no append, so only the repeated announcement shows its log to the peers.
+        self.log.synced.announce_by(now.after(REPEAT_DELAY));
         // The next start should not have to apply as much of the ledger as this one.
         self.take_snapshot_if_due();
     }

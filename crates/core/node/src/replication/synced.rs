@@ -19,7 +19,7 @@ pub const ANNOUNCE_DELAY: Duration = Duration::from_millis(100);
 
 /// How long after an announcement to repeat it. If one is lost, the leader may refuse writes for lack of disk space, and
 /// without writes there is nothing new to announce.
-const REPEAT_DELAY: Duration = Duration::from_secs(2);
+pub const REPEAT_DELAY: Duration = Duration::from_secs(2);
 
 /// The index and the view of the last entry of a log.
 pub type LogEnd = (LogIndex, View);

@@ -65,6 +65,14 @@ fn two_thousand_seeds_pass_and_reach_every_fault() {
     }
 }
 
+/// In these runs, a leader restarts on a history that it has shown to no other node.
+#[test]
+fn a_node_that_accepts_no_append_keeps_announcing_its_log() {
+    for seed in [7_704, 9_953, 16_338] {
+        simulate_liar(seed, false).unwrap_or_else(|failure| panic!("{failure}"));
+    }
+}
+
 #[test]
 fn the_same_seed_gives_the_same_event_log() {
     for seed in 0..40 {
