@@ -109,12 +109,12 @@ impl Sandbox {
         Self::begin(options, MachineLock::Shared(MACHINE.read().unwrap_or_else(PoisonError::into_inner)), false)
     }
 
-    /// Starts four voters and a validator, which [`Self::lie`] can corrupt. No other sandbox runs meanwhile.
+    /// Starts nodes that [`Self::lie`] can corrupt. No other sandbox runs meanwhile.
     ///
     /// # Panics
     /// If it does not become ready.
-    pub fn with_liars() -> Self {
-        let arguments = ["--nodes", "4", "--validators", "1"].map(Into::into).into();
+    pub fn with_liars(voters: usize, validators: usize) -> Self {
+        let arguments = vec![format!("--nodes={voters}").into(), format!("--validators={validators}").into()];
         let turn = MACHINE.write().unwrap_or_else(PoisonError::into_inner);
         Self::begin(Options { arguments, dir: None }, MachineLock::Alone(turn), true)
     }

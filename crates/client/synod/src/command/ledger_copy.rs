@@ -70,7 +70,7 @@ impl LedgerCopy {
             if other.committed > common {
                 return Err(Failure::new(
                     format!("{both} continue the same ledger in different ways after transaction number {common}"),
-                    "a recovery continued an earlier copy: leave out the disks of the nodes from before",
+                    "after a recovery, leave out the disks of the nodes from before; after an equivocation, choose the copies of one history",
                 ));
             }
         }

@@ -5,11 +5,14 @@ use std::path::Path;
 use std::time::Instant;
 
 use serde_json::{Value, json};
-use synod_e2e::{Acknowledged, Finished, Load, Sandbox, decide, leader, run, status, wait_until};
+use synod_e2e::{
+    Acknowledged, Client, Finished, Load, RunningNode, Sandbox, decide, free_ports, leader, run, shell, status,
+    wait_until,
+};
 
 const WRITERS: u64 = 4;
 
-/// The validator of [`Sandbox::with_liars`].
+/// The place of the validator, after four voters.
 const VALIDATOR: usize = 4;
 
 fn set(sandbox: &Sandbox, action: &str) {
@@ -93,7 +96,7 @@ impl Ejected {
 
 #[test]
 fn a_leader_with_two_histories_is_ejected() {
-    let ejected = Ejected::after(Sandbox::with_liars(), "equivocate", "equivocation", true, |_| {});
+    let ejected = Ejected::after(Sandbox::with_liars(4, 1), "equivocate", "equivocation", true, |_| {});
     ejected.assert_proves(&[], "signed two different blocks");
     ejected.assert_proves(&["--ledger", ejected.ledger()], "signed two different blocks");
     wait_until("the deceived follower has the history of the others", || {
@@ -114,13 +117,13 @@ fn a_leader_with_two_histories_is_ejected() {
 #[test]
 fn a_follower_that_denies_its_acknowledgement_is_ejected() {
     let elect = |sandbox: &Sandbox| drop(sandbox.shell(&format!("kill {}", leader(sandbox).pid.unwrap())).succeeded());
-    Ejected::after(Sandbox::with_liars(), "deny-acknowledgement", "denial", false, elect)
+    Ejected::after(Sandbox::with_liars(4, 1), "deny-acknowledgement", "denial", false, elect)
         .assert_proves(&[], "denied in a vote");
 }
 
 #[test]
 fn a_forger_is_ejected_and_its_transaction_stays() {
-    let ejected = Ejected::after(Sandbox::with_liars(), "forge-write-set", "wrong_execution", true, |_| {});
+    let ejected = Ejected::after(Sandbox::with_liars(4, 1), "forge-write-set", "wrong_execution", true, |_| {});
     assert_eq!(ejected.verify(&[]).status, 3);
     ejected.assert_proves(&["--ledger", ejected.ledger()], "signed a block with results");
     let forged = ejected.verify(&["--ledger", ejected.ledger(), "--json"]).json()["transaction"].clone();
@@ -135,7 +138,7 @@ fn a_forger_is_ejected_and_its_transaction_stays() {
 #[test]
 fn a_leader_that_admits_a_node_by_itself_is_ejected() {
     let govern = |sandbox: &Sandbox| set(sandbox, "action = 'begin_epoch'");
-    let sandbox = Sandbox::with_liars();
+    let sandbox = Sandbox::with_liars(4, 1);
     set(&sandbox, "action = 'set_tee_rule'\nplatform = 'software'\nvalue = { allowed = true }");
     let ejected = Ejected::after(sandbox, "forge-admission", "wrong_admission", true, govern);
     let key = ejected.sandbox.dir.join("auditor.key");
@@ -143,6 +146,59 @@ fn a_leader_that_admits_a_node_by_itself_is_ejected() {
         &["--ledger", ejected.ledger(), "--key", key.to_str().unwrap()],
         "admitted a node against the rules",
     );
+}
+
+#[test]
+fn a_forger_can_be_suspended_instead() {
+    let sandbox = Sandbox::with_liars(4, 1);
+    set(&sandbox, "action = 'set_consequences'\nvalue = { contradiction = 'suspend', invalid_block = 'suspend' }");
+    let load = Load::start(&sandbox, 1);
+    let liar = leader(&sandbox).id;
+    sandbox.lie(liar, "forge-write-set");
+    wait_until("the liar is suspended", || {
+        (sandbox.synod(&["node", "proofs", "--json"]).json()["proofs"][0]["consequence"] == "suspend").then_some(())
+    });
+    await_writes(&load);
+    assert_none_lost(&sandbox, VALIDATOR, &load.stop());
+    let warnings = sandbox.synod(&["node", "status"]).stderr;
+    assert!(warnings.contains(&format!("node {liar} is suspended")), "{warnings}");
+}
+
+/// Of three voters, the leader can commit a history with each follower.
+#[test]
+fn members_choose_one_of_two_committed_histories() {
+    let sandbox = Sandbox::with_liars(3, 0);
+    let liar = leader(&sandbox).id;
+    let chosen = liar % 3 + 1;
+    sandbox.lie(liar, "equivocate");
+    assert_eq!(sandbox.client(liar as usize - 1).put("/app/log/2", "in both histories").unwrap().status, 200);
+    wait_until("a follower holds the proof", || {
+        let log = fs::read_to_string(sandbox.nodes[chosen as usize - 1].dir.join("log")).unwrap();
+        log.contains("equivocation").then_some(())
+    });
+    let identity = sandbox.identity.clone();
+    let stopped = sandbox.stop();
+
+    let [client, peer] = free_ports().map(|port| format!("127.0.0.1:{port}"));
+    let member = |line: &str| shell(&format!("synod {line}"), &stopped.dir, &[]);
+    member("node vouch --dir rescue --issuer members/member-1").succeeded();
+    let addresses = format!("--address {client} --client-address {client} --peer-address {peer}");
+    member(&format!("node init --dir rescue --name rescue --owner members/member-1.crt {addresses} >rescue.toml"))
+        .succeeded();
+    member(&format!("recover plan --ledger node-{chosen} --node rescue.toml --out recovery.json")).succeeded();
+    let copy = format!("recovery.json --ledger node-{chosen}");
+    for n in 1..=2 {
+        let keys = format!("--identity members/member-{n} --share-key members/member-{n}.share");
+        member(&format!("recover approve {copy} {keys} --out {n}.json")).succeeded();
+    }
+    member(&format!("recover finish {copy} --dir rescue 1.json 2.json")).succeeded();
+
+    let _rescue = RunningNode::start(&stopped.dir.join("rescue"));
+    let mut client = wait_until("the new node takes writes", || {
+        let mut client = Client::connect(&client, &identity).ok()?;
+        (client.put("/app/log/3", "after the recovery").ok()?.status == 200).then_some(client)
+    });
+    assert_eq!(client.get("/app/log/2").unwrap().text(), "in both histories");
 }
 
 #[test]
