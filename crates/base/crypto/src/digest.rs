@@ -1,4 +1,4 @@
-//! SHA-256 (FIPS 180-4), HMAC (RFC 2104) and HKDF (RFC 5869).
+//! SHA-256 and SHA-512 (FIPS 180-4), HMAC (RFC 2104) and HKDF (RFC 5869).
 
 use aws_lc_rs::{digest, hkdf, hmac};
 use synod_types::Digest;
@@ -28,6 +28,15 @@ pub fn sha256(parts: &[&[u8]]) -> Digest {
         end += part.len();
     }
     one_shot(&gathered[..end])
+}
+
+/// The SHA-512 digest of `bytes`, for protocols that prescribe it.
+///
+/// ```
+/// assert_eq!(synod_crypto::sha512(b"abc")[..4], [0xdd, 0xaf, 0x35, 0xa1]);
+/// ```
+pub fn sha512(bytes: &[u8]) -> [u8; 64] {
+    digest::digest(&digest::SHA512, bytes).as_ref().try_into().expect("SHA-512 gives 64 bytes")
 }
 
 /// Short inputs are joined on the stack: creating an incremental digest costs more than hashing them.

@@ -27,7 +27,7 @@ pub mod x509;
 
 pub use any_key::Algorithm;
 pub use certificate::{Certificate, CertificateRefused};
-pub use digest::{Hasher, HmacKey, derive, sha256};
+pub use digest::{Hasher, HmacKey, derive, sha256, sha512};
 pub use request_ids::RequestIds;
 pub use seal::{OpenError, SEAL_OVERHEAD, SealingKey};
 pub use secret::{

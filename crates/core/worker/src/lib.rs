@@ -11,6 +11,7 @@ mod adapter;
 mod block;
 mod failure;
 mod message;
+mod names;
 mod reader;
 mod readers;
 mod redact;
@@ -28,6 +29,7 @@ pub use block::{
     BLOCK_BYTES_FULL, BLOCK_GAS_FULL, CALL_BYTES_MAX, CALL_GAS, CALL_GAS_MAX, REQUEST_BYTES_MAX, REQUEST_GAS_FULL,
 };
 pub use message::{Apply, Call, Execute, Executed, Outcome, ToWorker};
+pub use names::ActorNames;
 pub use reader::{Committed, Reader};
 pub use readers::{Group, Readers, may_read};
 pub use reexecutor::{Inconclusive, Reexecutor};
