@@ -10,7 +10,7 @@
 //! - **Transactions may arrive out of order**: early ones wait in a pool.
 //! - **Filters** (`eth_newFilter`) and **subscriptions** over WebSocket, which the stateless nodes do not support.
 //!
-//! It can also serve the [web console](Gateway::with_console).
+//! It can also serve the [web console](Gateway::with_console), and other [protocols](Protocol) on further ports.
 //!
 //! The gateway runs outside the enclaves. Its operator can read all requests and responses, so run it next to its
 //! clients. Every program that can use it acts as its participant; [`Access`] limits which ones can, and
@@ -32,16 +32,19 @@
 mod access;
 mod batch;
 mod console;
+mod corda;
 mod endpoint;
 mod error;
 mod filters;
 mod forward;
+mod front;
 mod idle;
 mod item;
 mod pool;
 mod quota;
 mod reload;
 mod retry;
+mod sawtooth;
 mod sender;
 mod server;
 mod subscriptions;
@@ -80,6 +83,13 @@ pub enum Protocol {
     Ethereum,
     /// Tessera's API for clients of GoQuorum.
     Tessera,
+    /// Sawtooth's REST API.
+    Sawtooth,
+    /// Sawtooth's component endpoint, for transaction processors and subscribers of events. It speaks ZeroMQ, without
+    /// TLS and without access control.
+    SawtoothComponent,
+    /// Corda 5's uniqueness service.
+    Corda,
 }
 
 /// An open port, for a gateway whose network does not exist yet.
@@ -197,7 +207,8 @@ impl Gateway {
 
     /// The URL of a protocol, if the gateway has a port for it.
     pub fn url_of(&self, protocol: Protocol) -> Option<String> {
-        let token = self.access.token.as_ref().map(|token| format!("/{}", token.expose_secret()));
+        let token = self.access.token.as_ref().filter(|_| protocol != Protocol::SawtoothComponent);
+        let token = token.map(|token| format!("/{}", token.expose_secret()));
         Some(self.origin(protocol)? + &token.unwrap_or_default())
     }
 
@@ -208,7 +219,11 @@ impl Gateway {
 
     fn origin(&self, protocol: Protocol) -> Option<String> {
         let (_, port) = self.ports.iter().find(|(spoken, _)| *spoken == protocol)?;
-        let scheme = if self.certificate.is_some() { "https" } else { "http" };
+        let scheme = match (protocol, &self.certificate) {
+            (Protocol::SawtoothComponent, _) => "tcp",
+            (_, Some(_)) => "https",
+            (_, None) => "http",
+        };
         Some(format!("{scheme}://{}", port.address))
     }
 
@@ -221,8 +236,13 @@ impl Gateway {
             tls,
             ..GatewayState::new(self.client, self.access)
         });
-        let serve = |(protocol, port): (_, Port)| server::serve(port.listener, protocol, Arc::clone(&state));
-        let _servers: JoinSet<()> = self.ports.into_iter().map(serve).collect();
+        let mut servers = JoinSet::new();
+        for (protocol, Port { listener, .. }) in self.ports {
+            match protocol {
+                Protocol::SawtoothComponent => servers.spawn(sawtooth::serve(listener, Arc::clone(&state.sawtooth))),
+                _ => servers.spawn(server::serve(listener, protocol, Arc::clone(&state))),
+            };
+        }
         let follow_the_users = async {
             if let Some(users) = &state.users {
                 tokio::join!(reload::forever(|| users.reload()), reload::forever(|| users.refresh()));
@@ -292,6 +312,7 @@ struct GatewayState {
     console: Option<GuardedConsole>,
     tls: Option<TlsAcceptor>,
     payloads: tessera::Payloads,
+    sawtooth: Arc<sawtooth::Sawtooth>,
     filters: Filters,
     subscriptions: subscriptions::Subscriptions,
     websockets: quota::Quota,
@@ -308,6 +329,7 @@ struct GatewayState {
 impl GatewayState {
     fn new(client: Client, access: Access) -> Self {
         Self {
+            sawtooth: Arc::new(sawtooth::Sawtooth::new(client.clone())),
             client,
             access,
             users: None,

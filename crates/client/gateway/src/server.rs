@@ -18,13 +18,12 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, Semaphore, oneshot};
 
 use crate::console::GuardedConsole;
-use crate::endpoint::endpoint;
 use crate::forward::{ForwardedResponse, LIMIT_EXCEEDED, SERVER_ERROR, UNAUTHORIZED, error_answer};
 use crate::idle::IdleConnections;
 use crate::quota::Permit;
 use crate::users::{Refused, User};
 use crate::websocket::{self, Upgrade};
-use crate::{GatewayState, Protocol, batch, tessera};
+use crate::{GatewayState, Protocol, batch, front};
 
 pub(crate) type Answer = Response<Bytes>;
 
@@ -150,13 +149,6 @@ async fn answer(mut request: Request<Incoming>, protocol: Protocol, state: &Gate
     };
     let answer = match (protocol, &head.method) {
         (_, &Method::OPTIONS) => text(StatusCode::NO_CONTENT, ""),
-        (_, &Method::POST) => match authenticate(state, &head.headers, path) {
-            Ok((user, permit, path)) => {
-                held = Held::Permit(permit);
-                post(protocol, user, (path, &head.headers), body, state).await.unwrap_or_else(refusal)
-            }
-            Err(refused) => refusal(refused),
-        },
         (Protocol::Ethereum, &Method::GET) if head.headers.contains_key(header::SEC_WEBSOCKET_KEY) => {
             match websocket::accept(state, upgrading, &head.headers, path) {
                 Ok((answer, upgrade)) => return (answer, Held::Upgrade(Box::new(upgrade))),
@@ -164,9 +156,22 @@ async fn answer(mut request: Request<Incoming>, protocol: Protocol, state: &Gate
             }
         }
         (Protocol::Ethereum, &Method::GET) => text(StatusCode::OK, "Synod gateway: send Ethereum JSON-RPC by POST\n"),
-        (Protocol::Ethereum, _) => text(StatusCode::METHOD_NOT_ALLOWED, "send Ethereum JSON-RPC by POST\n"),
+        (Protocol::Ethereum, method) if method != Method::POST => {
+            text(StatusCode::METHOD_NOT_ALLOWED, "send Ethereum JSON-RPC by POST\n")
+        }
         (Protocol::Tessera, &Method::GET) if path.ends_with("/upcheck") => text(StatusCode::OK, "I'm up!"),
-        (Protocol::Tessera, _) => text(StatusCode::NOT_FOUND, TESSERA_PATHS),
+        _ => match authenticate(state, &head.headers, path) {
+            Ok((user, permit, path)) => {
+                held = Held::Permit(permit);
+                match read(body).await {
+                    Ok(body) => front::answer(protocol, front::Request { head: &head, path, user, body }, state)
+                        .await
+                        .unwrap_or_else(refusal),
+                    Err(answer) => answer,
+                }
+            }
+            Err(refused) => refusal(refused),
+        },
     };
     (with_cors(answer, allowed), held)
 }
@@ -181,35 +186,12 @@ pub(crate) fn authenticate<'p>(
     users.authenticate(headers, path).map(|(user, permit, path)| (Some(user), Some(permit), path))
 }
 
-async fn post(
-    protocol: Protocol,
-    user: Option<User>,
-    (path, headers): (&str, &HeaderMap),
-    body: Incoming,
-    state: &GatewayState,
-) -> Result<Answer, Refused> {
+async fn read(body: Incoming) -> Result<Bytes, Answer> {
     let reading = tokio::time::timeout(BODY_TIME_MAX, Limited::new(body, REQUEST_BODY_BYTES_MAX).collect());
-    let body = match reading.await.unwrap_or_else(|elapsed| Err(elapsed.into())) {
-        Ok(body) => body.to_bytes(),
-        Err(error) if error.is::<http_body_util::LengthLimitError>() => return Ok(too_large()),
-        Err(_) => {
-            return Ok(json(StatusCode::BAD_REQUEST, error_answer(b"", SERVER_ERROR, "the request is incomplete")));
-        }
-    };
-    match protocol {
-        Protocol::Ethereum => match endpoint(path, headers) {
-            Some(endpoint) => json_rpc(user.as_ref(), &endpoint, body, state).await,
-            None => Ok(text(StatusCode::NOT_FOUND, ETHEREUM_PATHS)),
-        },
-        Protocol::Tessera if path == "/storeraw" => {
-            user.as_ref().map_or(Ok(()), |user| user.check_method(tessera::SEND))?;
-            let stored = state
-                .payloads
-                .store(&user.map(|user| user.subject).unwrap_or_default(), &body)
-                .map(|key| json(StatusCode::OK, key.to_string().into()));
-            Ok(stored.unwrap_or_else(|reason| text(StatusCode::BAD_REQUEST, reason)))
-        }
-        Protocol::Tessera => Ok(text(StatusCode::NOT_FOUND, TESSERA_PATHS)),
+    match reading.await.unwrap_or_else(|elapsed| Err(elapsed.into())) {
+        Ok(body) => Ok(body.to_bytes()),
+        Err(error) if error.is::<http_body_util::LengthLimitError>() => Err(too_large()),
+        Err(_) => Err(json(StatusCode::BAD_REQUEST, error_answer(b"", SERVER_ERROR, "the request is incomplete"))),
     }
 }
 
@@ -255,17 +237,16 @@ pub(crate) fn refused_answer(body: &[u8], refused: &Refused) -> Bytes {
 
 pub(crate) const ETHEREUM_PATHS: &str =
     "the path must be /, /INSTANCE, /t/TOKEN, /INSTANCE/t/TOKEN or /INSTANCE/audit\n";
-const TESSERA_PATHS: &str = "this port serves POST /storeraw and GET /upcheck\n";
 
 pub(crate) fn text(status: StatusCode, text: &'static str) -> Answer {
     build(status, "text/plain; charset=utf-8", Bytes::from_static(text.as_bytes()))
 }
 
-fn json(status: StatusCode, body: Bytes) -> Answer {
+pub(crate) fn json(status: StatusCode, body: Bytes) -> Answer {
     build(status, "application/json", body)
 }
 
-fn build(status: StatusCode, kind: &'static str, body: Bytes) -> Answer {
+pub(crate) fn build(status: StatusCode, kind: &'static str, body: Bytes) -> Answer {
     let mut answer = Response::new(body);
     *answer.status_mut() = status;
     answer.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(kind));
@@ -273,7 +254,7 @@ fn build(status: StatusCode, kind: &'static str, body: Bytes) -> Answer {
 }
 
 /// Adds the ledger transaction in the same header as the nodes, for `synod receipt get`.
-fn with_txid(mut answer: Answer, txid: Option<TxId>) -> Answer {
+pub(crate) fn with_txid(mut answer: Answer, txid: Option<TxId>) -> Answer {
     if let Some(txid) = txid.and_then(|txid| HeaderValue::try_from(txid.to_string()).ok()) {
         answer.headers_mut().insert(HeaderName::from_static("synod-txid"), txid);
     }
@@ -309,7 +290,7 @@ const SOCKET_BUFFER_BYTES: usize = 16 << 10;
 pub(crate) const BODY_TIME_MAX: Duration = Duration::from_secs(30);
 
 /// The pause after a failed accept.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+pub(crate) const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 /// The timeout for a complete request head. Also closes idle connections.
 const HEADER_WITHIN: Duration = Duration::from_secs(600);

@@ -10,16 +10,31 @@ use alloy_eips::eip2718::Decodable2718 as _;
 use alloy_primitives::hex;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
+use hyper::{Method, StatusCode};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Map, Value, json};
 use synod_crypto::random_bytes;
 use synod_types::limits::REQUEST_BODY_BYTES_MAX;
 
+use crate::front::Request;
 use crate::item::{Body, Item, mentions, split};
+use crate::server::{self, Answer, text};
+use crate::users::Refused;
 
 /// The method that sends a transaction with the key of a payload.
 pub(crate) const SEND: &str = "eth_sendRawPrivateTransaction";
+
+pub(crate) fn answer(request: &Request<'_>, payloads: &Payloads) -> Result<Answer, Refused> {
+    if (&request.head.method, request.path) != (&Method::POST, "/storeraw") {
+        return Ok(text(StatusCode::NOT_FOUND, "this port serves POST /storeraw and GET /upcheck\n"));
+    }
+    request.check(SEND)?;
+    Ok(match payloads.store(request.subject().unwrap_or_default(), &request.body) {
+        Ok(key) => server::json(StatusCode::OK, key.to_string().into()),
+        Err(reason) => text(StatusCode::BAD_REQUEST, reason),
+    })
+}
 
 /// The stored payloads. They stay after their transaction, because the client may send it again.
 #[derive(Default)]

@@ -594,15 +594,15 @@ pub enum ReceiptCommand {
     Get(ReceiptGetArgs),
     /// Verify a receipt with only the service's certificate.
     ///
-    /// A receipt contains digests, no content. To check whether the receipt proves a message or an Ethereum
-    /// transaction, pass it as an option: if not, the exit status is 1. With --json: {"txid", "write_set", "claims":
+    /// A receipt contains digests, no content. To check whether the receipt proves a message, a
+    /// transaction or a batch, pass it as an option: if not, the exit status is 1. With --json: {"txid", "write_set", "claims":
     /// digest or null, "root",
-    /// "service_digest", "key_until": transaction or null, "proves": null, {"key", "message"} or {"instance",
-    /// "transaction", "succeeded", "imported"}}.
+    /// "service_digest", "key_until": transaction or null, "proves": null, {"key", "message"}, {"instance",
+    /// "transaction", "succeeded", "imported"}, {"batch"} or {"notary", "group", "transaction", "result"}}.
     ///
     /// A file from synod node service --out also lists earlier keys, which are accepted for the transactions of their
     /// term only. A single certificate does not contain the term of its key.
-    Verify(ReceiptVerifyArgs),
+    Verify(Box<ReceiptVerifyArgs>),
 }
 
 /// The receipt to fetch.
@@ -644,6 +644,18 @@ pub struct ReceiptVerifyArgs {
     /// The Ethereum transaction's instance.
     #[arg(long, value_name = "NAME", default_value = "main", requires = "transaction")]
     pub instance: String,
+    /// Check that the transaction has committed the Sawtooth batch with this ID.
+    #[arg(long, value_name = "ID", conflicts_with_all = ["key", "transaction"])]
+    pub batch: Option<String>,
+    /// Check that the transaction has decided on the Corda transaction with this ID, such as SHA-256D:4F….
+    #[arg(long, value_name = "ID", conflicts_with_all = ["key", "transaction", "batch"], requires_all = ["notary", "group"])]
+    pub corda_transaction: Option<String>,
+    /// The X.500 name of the Corda notary.
+    #[arg(long, value_name = "NAME", requires = "corda_transaction")]
+    pub notary: Option<String>,
+    /// The ID of the notary's group.
+    #[arg(long, value_name = "ID", requires = "corda_transaction")]
+    pub group: Option<String>,
 }
 
 /// The workloads.

@@ -39,6 +39,8 @@ const MAY_NAME: &[(&str, &[&str])] = &[
     ("synod-log", &["synod-types", "synod-crypto", "synod-kv", "synod-worker"]),
     ("synod-evm", &["synod-types", "synod-crypto", "synod-kv", "synod-worker"]),
     ("synod-payloads", &["synod-types", "synod-crypto", "synod-kv", "synod-worker"]),
+    ("synod-sawtooth", &["synod-types", "synod-crypto", "synod-kv", "synod-worker"]),
+    ("synod-corda", &["synod-types", "synod-crypto", "synod-kv", "synod-worker"]),
     ("synod-tee", &["synod-types", "synod-crypto", "synod-attest"]),
     ("synod-encapsulation", &["synod-types", "synod-crypto"]),
     (
@@ -73,7 +75,7 @@ const MAY_NAME: &[(&str, &[&str])] = &[
         "synod-console",
         &["synod-types", "synod-crypto", "synod-attest", "synod-governance", "synod-client", "synod-describe"],
     ),
-    ("synod-gateway", &["synod-types", "synod-crypto", "synod-evm", "synod-client", "synod-console"]),
+    ("synod-gateway", &["synod-types", "synod-crypto", "synod-evm", "synod-sawtooth", "synod-client", "synod-console"]),
     (
         "synod",
         &[
@@ -89,6 +91,8 @@ const MAY_NAME: &[(&str, &[&str])] = &[
             "synod-log",
             "synod-evm",
             "synod-payloads",
+            "synod-sawtooth",
+            "synod-corda",
             "synod-attest",
             "synod-tee",
             "synod-enclave",
@@ -141,6 +145,8 @@ const CORE: &[&str] = &[
     "synod-log",
     "synod-evm",
     "synod-payloads",
+    "synod-sawtooth",
+    "synod-corda",
 ];
 
 /// Crates that the core must not use: runtimes, sockets, clocks, entropy.

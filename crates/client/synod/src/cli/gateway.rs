@@ -1,6 +1,6 @@
 //! The options of `synod gateway` and of its console.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
 use clap::Args;
@@ -19,6 +19,16 @@ pub struct GatewayArgs {
     /// Also serve /storeraw and /upcheck of Tessera on this port, for clients of GoQuorum; 0 selects a free one.
     #[arg(long, value_name = "PORT")]
     pub tessera_port: Option<u16>,
+    /// Also serve Sawtooth's REST API on this port, usually 8008; 0 selects a free one.
+    #[arg(long, value_name = "PORT")]
+    pub sawtooth_port: Option<u16>,
+    /// Where Sawtooth's transaction processors and event subscribers connect. They do not authenticate: every program that can
+    /// connect can read all Sawtooth data, and decide what transactions write.
+    #[arg(long, default_value = "127.0.0.1:4004", value_name = "ADDRESS:PORT", requires = "sawtooth_port")]
+    pub sawtooth_component: SocketAddr,
+    /// Also serve Corda 5's uniqueness service on this port; 0 selects a free one.
+    #[arg(long, value_name = "PORT")]
+    pub corda_port: Option<u16>,
     /// The address to listen on. Addresses other than loopback need --token-file or --users.
     #[arg(long, default_value = "127.0.0.1", value_name = "ADDRESS")]
     pub listen: IpAddr,

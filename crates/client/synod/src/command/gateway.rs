@@ -46,9 +46,21 @@ pub async fn gateway(args: GatewayArgs, json: bool) -> Result<(), Failure> {
     };
     let network = args.network.load()?;
     let mut gateway = Gateway::bind((args.listen, args.rpc_port).into(), network.clone(), access).await?;
-    if let Some(port) = args.tessera_port {
-        let port = Port::open((args.listen, port).into()).await.hint("choose another --tessera-port")?;
-        gateway = gateway.with_port(Protocol::Tessera, port);
+    let on_listen = |port: Option<u16>| port.map(|port| (args.listen, port).into());
+    for (protocol, address, option) in [
+        (Protocol::Tessera, on_listen(args.tessera_port), "--tessera-port"),
+        (Protocol::Sawtooth, on_listen(args.sawtooth_port), "--sawtooth-port"),
+        (Protocol::SawtoothComponent, args.sawtooth_port.and(Some(args.sawtooth_component)), "--sawtooth-component"),
+        (Protocol::Corda, on_listen(args.corda_port), "--corda-port"),
+    ] {
+        let Some(address) = address else { continue };
+        gateway = gateway.with_port(protocol, Port::open(address).await.hint(format!("choose another {option}"))?);
+    }
+    if !args.sawtooth_component.ip().is_loopback() {
+        eprintln!(
+            "warning: every program that can reach {} can act as a transaction processor; restrict it with a firewall",
+            args.sawtooth_component
+        );
     }
     if args.console {
         let token = args.console_token_file.as_deref().map(load_token).transpose()?.unwrap_or_else(Token::generate);
@@ -59,19 +71,32 @@ pub async fn gateway(args: GatewayArgs, json: bool) -> Result<(), Failure> {
     }
     let gateway = gateway.requiring(args.trust.requirement(&network).await?).with_users(users).with_tls(certificate);
     let gateway = gateway.following(args.network.network).acting_as(args.network.identity);
-    let (url, tessera_url, console_url) = (gateway.url(), gateway.url_of(Protocol::Tessera), gateway.console_url());
-    if json {
-        output::json(&json!({"url": url, "tessera_url": tessera_url, "console_url": console_url}))?;
-    } else {
-        let tessera = tessera_url.map(|url| format!("Tessera's API at {url}\n")).unwrap_or_default();
-        let console = console_url.map(|url| format!("console at {url}\n")).unwrap_or_default();
-        output::text(&format!("Ethereum JSON-RPC at {url}\n{tessera}{console}"))?;
-        eprintln!("press Ctrl-C to stop");
-    }
+    print_urls(&gateway, json)?;
     tokio::select! {
         () = gateway.serve() => {}
         () = signals::stop() => {}
     }
+    Ok(())
+}
+
+fn print_urls(gateway: &Gateway, json: bool) -> Result<(), Failure> {
+    let urls = [
+        ("url", "Ethereum JSON-RPC", gateway.url_of(Protocol::Ethereum)),
+        ("tessera_url", "Tessera's API", gateway.url_of(Protocol::Tessera)),
+        ("sawtooth_url", "Sawtooth's REST API", gateway.url_of(Protocol::Sawtooth)),
+        ("sawtooth_component_url", "Sawtooth's processors and events", gateway.url_of(Protocol::SawtoothComponent)),
+        ("corda_url", "Corda's uniqueness service", gateway.url_of(Protocol::Corda)),
+        ("console_url", "console", gateway.console_url()),
+    ];
+    if json {
+        return output::json(
+            &urls.into_iter().map(|(field, _, url)| (field, json!(url))).collect::<serde_json::Value>(),
+        );
+    }
+    output::text(
+        &urls.into_iter().filter_map(|(_, what, url)| Some(format!("{what} at {}\n", url?))).collect::<String>(),
+    )?;
+    eprintln!("press Ctrl-C to stop");
     Ok(())
 }
 

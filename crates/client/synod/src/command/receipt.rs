@@ -57,7 +57,9 @@ fn verify(args: &ReceiptVerifyArgs, json: bool) -> Result<(), Failure> {
         }));
     }
     if proven.is_none() && claims.is_some() {
-        eprintln!("hint: to verify the content, add --key KEY --message TEXT, or --transaction HASH");
+        eprintln!(
+            "hint: to verify the content, add --key KEY --message TEXT, --transaction HASH, or another option from --help"
+        );
     }
     let words =
         proven.map_or_else(|| format!("transaction {} is in the ledger", verified.txid), |statement| statement.words);
@@ -96,7 +98,19 @@ fn proven(args: &ReceiptVerifyArgs, receipt: &VerifiedReceipt) -> Result<Option<
             format!("anything about the transaction {hash} on instance {}", args.instance),
             "check the hash, and set the transaction's instance with --instance",
         ),
-        _ => return Ok(None),
+        _ => match (&args.batch, &args.corda_transaction, &args.notary, &args.group) {
+            (Some(batch), ..) => (
+                batch_committed(batch).into_iter().collect(),
+                format!("that the batch {batch} was committed"),
+                "check the ID of the batch",
+            ),
+            (_, Some(transaction), Some(notary), Some(group)) => (
+                transaction_decided(notary, group, transaction),
+                format!("a decision on the transaction {transaction}"),
+                "check the ID, and that the notary and the group are spelled as in the constitution",
+            ),
+            _ => return Ok(None),
+        },
     };
     let proven = statements.into_iter().find(|statement| receipt.claims == Some(statement.claims));
     proven.map(Some).ok_or_else(|| {
@@ -142,6 +156,24 @@ fn transaction_executed(instance: &str, hash: B256) -> Vec<Statement> {
         }
     };
     ways.map(statement).into()
+}
+
+fn batch_committed(batch: &str) -> Option<Statement> {
+    Some(Statement {
+        claims: adapter_claims(synod_sawtooth::NAME, synod_sawtooth::claims(synod_sawtooth::Id::parse(batch)?)),
+        words: format!("the batch {batch} was committed"),
+        facts: json!({"batch": batch}),
+    })
+}
+
+/// The statements for each possible result of a uniqueness check.
+fn transaction_decided(notary: &str, group: &str, transaction: &str) -> Vec<Statement> {
+    let statement = |(result, claims)| Statement {
+        claims: adapter_claims(synod_corda::NAME, claims),
+        words: format!("the uniqueness check of {transaction} for {notary:?} had the result {result}"),
+        facts: json!({"notary": notary, "group": group, "transaction": transaction, "result": result}),
+    };
+    synod_corda::claims(notary, group, transaction).into_iter().map(statement).collect()
 }
 
 /// Converts a receipt error to a failure with a hint.

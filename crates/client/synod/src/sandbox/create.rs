@@ -82,8 +82,20 @@ pub fn create(dir: &NetworkDir, plan: &Plan) -> Result<(), Failure> {
     genesis.add_adapter(synod_log::NAME, "").hint(MISTAKE)?;
     genesis.add_adapter(synod_evm::NAME, &evm_settings(plan.policy)).hint(MISTAKE)?;
     genesis.add_adapter(synod_payloads::NAME, r#"{"quota_mib": 1024}"#).hint(MISTAKE)?;
+    genesis.add_adapter(synod_sawtooth::NAME, &sawtooth_settings(&genesis)).hint(MISTAKE)?;
+    genesis.add_adapter(synod_corda::NAME, r#"{"notaries": []}"#).hint(MISTAKE)?;
     found(dir, &Founding { genesis, keys }, MISTAKE)?;
     write(&dir.path().join(ACCOUNTS), accounts().as_bytes(), Access::Secret)
+}
+
+/// Lets all actors execute the two families of Sawtooth's tutorials.
+fn sawtooth_settings(genesis: &Genesis) -> String {
+    let executors: Vec<_> = genesis.constitution.names().into_keys().map(|id| id.to_hex()).collect();
+    let family = |namespace| serde_json::json!({"namespaces": [namespace], "executors": executors});
+    format!(
+        "{:#}",
+        serde_json::json!({"families": {"intkey": family("1cf126"), "xo": family("5b7349")}, "readers": []})
+    )
 }
 
 /// Creates a network with this constitution.

@@ -1,0 +1,251 @@
+//! Reads. Each answer comes from one state, and begins with its [`Head`].
+
+use std::ops::Bound::Included;
+
+use bytes::Bytes;
+use synod_kv::{Key, Lookup, Order, State, Value};
+use synod_types::{ActorId, Decode, DecodeError, Decoder, Encode, Encoder, Seqno};
+
+use crate::chain::{self, STATE};
+use crate::codec::{Field, records};
+use crate::refusal::Refusal;
+use crate::{Address, Block, Head, Id, Kind, Prefix, Read, settings};
+
+/// The most blocks, entries or IDs in an answer of the Sawtooth adapter: Sawtooth's largest page, and the start of the next.
+pub const FOUND_MAX: usize = 1_001;
+
+/// The size at which a list in an answer of the Sawtooth adapter ends early, in bytes. It still has two items, so that paging proceeds.
+const ANSWER_BYTES_FULL: usize = 4 << 20;
+
+/// The body of a `POST` to `/app/sawtooth/<PATH>`.
+pub trait Query: Encode + Decode {
+    /// The last segment of the path.
+    const PATH: &str;
+
+    /// What follows the head in the answer.
+    type Found: Field;
+}
+
+/// Decodes the answer to a query.
+///
+/// # Errors
+/// If it is malformed.
+pub fn decode<Q: Query>(answer: &Bytes) -> Result<(Head, Q::Found), DecodeError> {
+    struct Answer<T>(Head, T);
+    impl<T: Field> Decode for Answer<T> {
+        fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
+            Ok(Self(Head::decode(input.reading("answer"))?, T::read(input)?))
+        }
+    }
+    Answer::from_shared(answer).map(|Answer(head, found)| (head, found))
+}
+
+/// The families that the actor may execute.
+pub struct Families {}
+
+/// The value at an address.
+pub struct ValueAt {
+    /// The address.
+    pub address: Address,
+    /// The number of the block after which to read; `None` for the latest.
+    pub block: Option<u64>,
+}
+
+/// The entries whose addresses have a prefix.
+pub struct Entries {
+    /// The prefix.
+    pub prefix: Prefix,
+    /// The address to begin at; `None` for the first in the order.
+    pub start: Option<Address>,
+    /// Whether the addresses descend.
+    pub is_reversed: bool,
+    /// How many to list, up to [`FOUND_MAX`].
+    pub limit: u64,
+    /// The number of the block after which to read; `None` for the latest. An earlier one takes a pass over the whole state.
+    pub block: Option<u64>,
+}
+
+/// A value with its address.
+pub struct Entry {
+    /// The address.
+    pub address: Address,
+    /// The value.
+    pub data: Bytes,
+}
+
+/// The blocks from one number to another, both inclusive, in either direction. Numbers after the head are left out.
+pub struct Blocks {
+    /// The number to begin at.
+    pub first: u64,
+    /// The number to end at.
+    pub last: u64,
+    /// How many to list, up to [`FOUND_MAX`].
+    pub limit: u64,
+}
+
+/// The first items of a list.
+pub struct Page<T> {
+    /// As many as were asked for, unless they are large or the list ends.
+    pub items: Vec<T>,
+    /// Whether the list ends with them.
+    pub is_last: bool,
+}
+
+/// For each ID, the number of the block that has or contains it.
+pub struct Find {
+    /// What the IDs name.
+    pub kind: Kind,
+    /// At most [`FOUND_MAX`].
+    pub ids: Vec<Id>,
+}
+
+/// Whether these values are all current.
+pub struct AreCurrent {
+    /// The values.
+    pub reads: Vec<Read>,
+}
+
+records! {
+    Families {}
+    ValueAt { address, block }
+    Entries { prefix, start, is_reversed, limit, block }
+    Entry { address, data }
+    Blocks { first, last, limit }
+    Find { kind, ids }
+    AreCurrent { reads }
+}
+
+macro_rules! queries {
+    ($($path:literal: $query:ident -> $found:ty),*) => {
+        $(impl Query for $query {
+            const PATH: &str = $path;
+            type Found = $found;
+        })*
+
+        /// The answer to the query in `body`.
+        pub(crate) fn answer(state: &State, actor: ActorId, path: &str, body: &[u8]) -> Result<Vec<u8>, Refusal> {
+            settings::check_reader(state, actor)?;
+            let (head, mut out) = (chain::head(state)?, Encoder::default());
+            head.encode(&mut out);
+            match path {
+                $($path => {
+                    let query = $query::from_bytes(body).map_err(|_| Refusal::RequestNotValid)?;
+                    <$found>::write(&query.run(&Snapshot { state, head, actor })?, &mut out);
+                })*
+                _ => return Err(Refusal::RequestNotValid),
+            }
+            Ok(out.finish())
+        }
+    };
+}
+
+queries! {
+    "families": Families -> Vec<String>,
+    "value": ValueAt -> Option<Bytes>,
+    "entries": Entries -> Page<Entry>,
+    "blocks": Blocks -> Page<Block>,
+    "find": Find -> Vec<Option<u64>>,
+    "current": AreCurrent -> bool
+}
+
+struct Snapshot<'a> {
+    state: &'a State,
+    head: Head,
+    actor: ActorId,
+}
+
+impl Snapshot<'_> {
+    /// The first transaction after an earlier block; `None` for the latest block.
+    fn after(&self, block: Option<u64>) -> Result<Option<Seqno>, Refusal> {
+        let earlier = block.filter(|number| *number != self.head.number);
+        earlier.map(|number| Ok(chain::block(self.state, number)?.0.head.txid.seqno.next())).transpose()
+    }
+}
+
+impl Families {
+    fn run(self, at: &Snapshot<'_>) -> Result<Vec<String>, Refusal> {
+        Ok(settings::EXECUTORS.of(at.state, at.actor).collect())
+    }
+}
+
+impl ValueAt {
+    fn run(self, at: &Snapshot<'_>) -> Result<Option<Bytes>, Refusal> {
+        Ok(match at.after(self.block)? {
+            None => at.state.get(&STATE, &self.address.0).map(chain::data),
+            Some(seqno) => at.state.get_before(&STATE, &self.address.0, seqno)?.as_ref().map(chain::data),
+        })
+    }
+}
+
+impl Entries {
+    fn run(self, at: &Snapshot<'_>) -> Result<Page<Entry>, Refusal> {
+        let [mut low, mut high] = self.prefix.bounds();
+        match self.start {
+            Some(start) if self.is_reversed => high = high.min(start),
+            Some(start) => low = low.max(start),
+            None => {}
+        }
+        let entry = |(address, stored): (&[u8], &Value)| {
+            let address = Address(address.try_into().map_err(|_| Refusal::HistoryUnavailable)?);
+            Ok((Entry { address, data: chain::data(stored) }, stored.size()))
+        };
+        let Some(seqno) = at.after(self.block)?.filter(|_| low <= high) else {
+            let order = if self.is_reversed { Order::Descending } else { Order::Ascending };
+            return Page::of(
+                at.state.scan(&STATE, (Included(&low.0), Included(&high.0)), order).map(entry),
+                self.limit,
+            );
+        };
+        let earlier = at.state.entries_before(&STATE, seqno)?;
+        let range =
+            earlier.range(Key::new(&low.0)..=Key::new(&high.0)).map(|(key, stored)| entry((key.as_slice(), stored)));
+        if self.is_reversed { Page::of(range.rev(), self.limit) } else { Page::of(range, self.limit) }
+    }
+}
+
+impl Blocks {
+    fn run(self, at: &Snapshot<'_>) -> Result<Page<Block>, Refusal> {
+        let numbers = self.first.min(self.last)..=self.first.max(self.last).min(at.head.number);
+        let blocks = numbers.map(|number| chain::block(at.state, number));
+        if self.first > self.last { Page::of(blocks.rev(), self.limit) } else { Page::of(blocks, self.limit) }
+    }
+}
+
+impl Find {
+    fn run(self, at: &Snapshot<'_>) -> Result<Vec<Option<u64>>, Refusal> {
+        if self.ids.len() > FOUND_MAX {
+            return Err(Refusal::RequestNotValid);
+        }
+        self.ids.into_iter().map(|id| chain::find(at.state, self.kind, id)).collect()
+    }
+}
+
+impl AreCurrent {
+    fn run(self, at: &Snapshot<'_>) -> Result<bool, Refusal> {
+        Ok(Read::are_current(at.state, &self.reads))
+    }
+}
+
+impl<T> Page<T> {
+    /// Takes items, each with its size in bytes.
+    fn of(mut all: impl Iterator<Item = Result<(T, usize), Refusal>>, limit: u64) -> Result<Self, Refusal> {
+        let (mut items, mut bytes, limit) = (Vec::new(), 0, limit.min(FOUND_MAX as u64) as usize);
+        while items.len() < limit && (bytes < ANSWER_BYTES_FULL || items.len() < 2) {
+            let Some((item, size)) = all.next().transpose()? else { return Ok(Self { items, is_last: true }) };
+            items.push(item);
+            bytes += size;
+        }
+        Ok(Self { items, is_last: all.next().is_none() })
+    }
+}
+
+impl<T: Field> Field for Page<T> {
+    fn write(&self, out: &mut Encoder) {
+        self.items.write(out);
+        self.is_last.write(out);
+    }
+
+    fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
+        Ok(Self { items: Vec::read(input)?, is_last: bool::read(input)? })
+    }
+}

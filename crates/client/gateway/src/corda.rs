@@ -1,0 +1,44 @@
+//! Corda 5's uniqueness service. The adapter speaks Avro itself, so this front only passes bodies on.
+//!
+//! A flow worker repeats a request after status 503, and fails its flow after other errors.
+
+use hyper::{Method, StatusCode};
+use serde_json::json;
+use synod_client::{Client, ClientError};
+
+use crate::front::Request;
+use crate::server::{Answer, build, json, text, with_txid};
+use crate::users::Refused;
+
+pub(crate) async fn answer(request: Request<'_>, client: &Client) -> Result<Answer, Refused> {
+    let (path, method, content_type) = match (&request.head.method, request.path) {
+        (&Method::POST, "/api/5.2/uniqueness-checker" | "/api/5.3/uniqueness-checker") => {
+            ("/app/corda/uniqueness-checker", "corda_check", "application/octet-stream")
+        }
+        (&Method::POST, "/decision") => ("/app/corda/decision", "corda_decision", "application/json"),
+        _ => return Ok(text(StatusCode::NOT_FOUND, PATHS)),
+    };
+    request.check(method)?;
+    Ok(match client.send(synod_client::Request::post(path, request.body)).await {
+        Ok(response) if response.is_success() => {
+            with_txid(build(StatusCode::OK, content_type, response.body), response.txid)
+        }
+        Ok(response) => {
+            let status =
+                StatusCode::from_u16(response.status).ok().filter(|status| *status != StatusCode::TOO_MANY_REQUESTS);
+            json(status.unwrap_or(StatusCode::SERVICE_UNAVAILABLE), response.body)
+        }
+        Err(error) => {
+            let (status, code) = match error {
+                ClientError::Refused { .. } => (StatusCode::FORBIDDEN, "NotAuthorized"),
+                _ => (StatusCode::SERVICE_UNAVAILABLE, "NoNodeAnswered"),
+            };
+            json(
+                status,
+                json!({"error": {"code": code, "message": error.to_string(), "hint": error.hint()}}).to_string().into(),
+            )
+        }
+    })
+}
+
+const PATHS: &str = "this port serves POST /api/5.2/uniqueness-checker, the same for 5.3, and POST /decision\n";

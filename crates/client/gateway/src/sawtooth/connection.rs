@@ -1,0 +1,155 @@
+//! A connection to the component port: a transaction processor, a subscriber of events, or both.
+
+use std::io::{self, ErrorKind};
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use prost::Message as _;
+use tokio::net::TcpStream;
+use tokio::sync::mpsc;
+use tokio::time::sleep_until;
+
+use super::Sawtooth;
+use super::context::Context;
+use super::events::{self, Subscription};
+use super::messages::{
+    Addresses, Entries, EventAdd, Message, OK, REFUSED, ReceiptAddData, Register, Registered, StateSet, Status,
+    Written, kind,
+};
+use super::processors::Job;
+use super::zmtp::{Socket, invalid};
+
+struct Connection {
+    socket: Socket<TcpStream>,
+    sawtooth: Arc<Sawtooth>,
+    /// The sender in this connection's registrations.
+    jobs: mpsc::Sender<Job>,
+    job: Option<Job>,
+    subscription: Option<Subscription>,
+}
+
+pub(super) async fn serve(stream: TcpStream, peer: SocketAddr, sawtooth: Arc<Sawtooth>) {
+    let _ = stream.set_nodelay(true);
+    let (jobs, incoming) = mpsc::channel(1);
+    let served = async {
+        let (socket, sawtooth, jobs) = (Socket::accept(stream).await?, Arc::clone(&sawtooth), jobs.clone());
+        Connection { socket, sawtooth, jobs, job: None, subscription: None }.run(incoming).await
+    };
+    let served: io::Result<()> = served.await;
+    sawtooth.processors.remove(&jobs);
+    match served {
+        Err(error) if matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::TimedOut | ErrorKind::Other) => {
+            eprintln!("warning: closing the connection of the processor or subscriber at {peer}: {error}");
+        }
+        _ => {}
+    }
+}
+
+impl Connection {
+    async fn run(mut self, mut jobs: mpsc::Receiver<Job>) -> io::Result<()> {
+        loop {
+            let (is_idle, poll_at) = (self.job.is_none(), self.subscription.as_ref().map(Subscription::poll_at));
+            tokio::select! {
+                frame = self.socket.receive() => self.on_message(decode(frame?)?).await?,
+                Some(job) = jobs.recv(), if is_idle => {
+                    self.send(kind::PROCESS, job.request.context_id.clone(), job.request.encode_to_vec()).await?;
+                    self.job = Some(job);
+                }
+                Some(()) = async { self.job.as_mut()?.done.closed().await; Some(()) } => {
+                    return Err(io::Error::new(ErrorKind::TimedOut, "it has not finished a transaction in time"));
+                }
+                Some(()) = async { sleep_until(poll_at?).await; Some(()) } => self.send_events().await?,
+            }
+        }
+    }
+
+    async fn on_message(&mut self, Message { kind, correlation_id, content }: Message) -> io::Result<()> {
+        let ledger = &self.sawtooth.ledger;
+        let response = match kind {
+            kind::REGISTER => self.register(decode(content)?).encode_to_vec(),
+            kind::UNREGISTER => {
+                self.sawtooth.processors.remove(&self.jobs);
+                Status { status: OK, ..Status::default() }.encode_to_vec()
+            }
+            kind::PROCESSED => {
+                if let Some(Job { context, done, .. }) =
+                    self.job.take_if(|job| job.request.context_id == correlation_id)
+                {
+                    let _ = done.send((context, decode(content)?));
+                }
+                return Ok(());
+            }
+            kind::STATE_GET => self.get(decode(content)?).await.encode_to_vec(),
+            kind::STATE_SET => {
+                let StateSet { context_id, entries } = decode(content)?;
+                let values = entries.into_iter().map(|entry| (entry.address, Some(entry.data)));
+                self.write(&context_id, |context| context.write(values))
+            }
+            kind::STATE_DELETE => {
+                let Addresses { context_id, addresses } = decode(content)?;
+                self.write(&context_id, |context| context.write(addresses.into_iter().map(|address| (address, None))))
+            }
+            kind::RECEIPT_ADD_DATA => {
+                let ReceiptAddData { context_id, data } = decode(content)?;
+                self.write(&context_id, |context| context.add_receipt_data(&data).map(|()| Vec::new()))
+            }
+            kind::EVENT_ADD => {
+                let EventAdd { context_id, event } = decode(content)?;
+                self.write(&context_id, |context| context.add_event(event?).map(|()| Vec::new()))
+            }
+            kind::SUBSCRIBE => {
+                let (status, subscription) =
+                    Subscription::new(ledger, decode(content)?).await.map_err(io::Error::other)?;
+                self.subscription = subscription;
+                status.encode_to_vec()
+            }
+            kind::UNSUBSCRIBE => {
+                self.subscription = None;
+                Status { status: OK, ..Status::default() }.encode_to_vec()
+            }
+            kind::EVENTS_GET => events::get(ledger, decode(content)?).await.encode_to_vec(),
+            kind::PING => Vec::new(),
+            _ => return Err(invalid(format!("messages of type {kind} are not supported; use the REST API"))),
+        };
+        self.send(kind + 1, correlation_id, response).await
+    }
+
+    fn register(&self, request: Register) -> Registered {
+        let (protocol_version, family) =
+            (request.protocol_version, format!("{:.64} {:.16}", request.family, request.version));
+        let is_accepted = self.sawtooth.processors.add(request, &self.jobs);
+        eprintln!("{} a processor for {family:?}", if is_accepted { "registered" } else { "warning: refused" });
+        Registered { status: if is_accepted { OK } else { REFUSED }, protocol_version }
+    }
+
+    async fn get(&mut self, Addresses { context_id, addresses }: Addresses) -> Entries {
+        let entries = async { self.context(&context_id)?.get(addresses).await }.await;
+        Entries { status: if entries.is_some() { OK } else { REFUSED }, entries: entries.unwrap_or_default() }
+    }
+
+    fn write(&mut self, context_id: &str, write: impl FnOnce(&mut Context) -> Option<Vec<String>>) -> Vec<u8> {
+        let addresses = self.context(context_id).and_then(write);
+        Written { status: if addresses.is_some() { OK } else { REFUSED }, addresses: addresses.unwrap_or_default() }
+            .encode_to_vec()
+    }
+
+    fn context(&mut self, id: &str) -> Option<&mut Context> {
+        self.job.as_mut().map(|job| &mut job.context).filter(|context| context.id() == id)
+    }
+
+    async fn send_events(&mut self) -> io::Result<()> {
+        let Some(subscription) = &mut self.subscription else { return Ok(()) };
+        for (number, events) in subscription.poll(&self.sawtooth.ledger).await.map_err(io::Error::other)? {
+            self.send(kind::EVENTS, format!("block-{number}"), events.encode_to_vec()).await?;
+        }
+        Ok(())
+    }
+
+    async fn send(&mut self, kind: u32, correlation_id: String, content: Vec<u8>) -> io::Result<()> {
+        self.socket.send(&Message { kind, correlation_id, content: content.into() }.encode_to_vec()).await
+    }
+}
+
+fn decode<M: prost::Message + Default>(bytes: bytes::Bytes) -> io::Result<M> {
+    M::decode(bytes).map_err(|_| invalid("a message is malformed"))
+}

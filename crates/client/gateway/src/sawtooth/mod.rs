@@ -1,0 +1,66 @@
+//! Sawtooth's front. It takes the place of Sawtooth's REST API, and of the validator for transaction processors.
+//!
+//! ```text
+//! client ── rest ──▶ queue ──▶ executor ◀── connection, context ──▶ processor
+//!                                 │                 │
+//!                                 ▼ execution       ▼ reads           events ──▶ subscriber
+//!                               ledger: the adapter on the nodes ───────▲
+//! ```
+//! The queue is in memory. After a restart, the status of a batch that was not committed is `UNKNOWN`, and its client sends it again.
+
+mod connection;
+mod context;
+mod events;
+mod executor;
+mod ledger;
+mod messages;
+mod processors;
+mod queue;
+pub(crate) mod rest;
+mod zmtp;
+
+use std::sync::Arc;
+
+use synod_client::Client;
+use tokio::net::TcpListener;
+use tokio::task::JoinSet;
+
+use self::ledger::Ledger;
+use self::processors::Processors;
+use self::queue::Queue;
+use crate::server::ACCEPT_PAUSE;
+
+/// What the two ports share.
+pub(crate) struct Sawtooth {
+    ledger: Ledger,
+    queue: Queue,
+    processors: Processors,
+}
+
+/// The most processors and subscribers of a gateway for Sawtooth. Each subscriber polls the nodes.
+const CONNECTIONS_MAX: usize = 64;
+
+impl Sawtooth {
+    pub(crate) fn new(client: Client) -> Self {
+        Self { ledger: Ledger(client), queue: Queue::new(), processors: Processors::default() }
+    }
+}
+
+/// Serves processors and subscribers, and executes batches, until the task is dropped.
+pub(crate) async fn serve(listener: TcpListener, sawtooth: Arc<Sawtooth>) {
+    let accept = async {
+        let mut connections = JoinSet::new();
+        loop {
+            let accepted = listener.accept().await;
+            while connections.try_join_next().is_some() {}
+            match accepted {
+                Ok((stream, peer)) if connections.len() < CONNECTIONS_MAX => {
+                    connections.spawn(connection::serve(stream, peer, Arc::clone(&sawtooth)));
+                }
+                // ZeroMQ connects again by itself.
+                Ok(_) | Err(_) => tokio::time::sleep(ACCEPT_PAUSE).await,
+            }
+        }
+    };
+    tokio::join!(accept, executor::run(&sawtooth));
+}

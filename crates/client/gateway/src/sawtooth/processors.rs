@@ -1,0 +1,88 @@
+//! The registered transaction processors.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use synod_sawtooth::{Transaction, TransactionHeader};
+use tokio::sync::{mpsc, oneshot};
+
+use super::context::Context;
+use super::messages::{Process, Register, Status};
+
+/// One entry for each family and version of each connection.
+#[derive(Default)]
+pub(super) struct Processors(Mutex<Vec<Processor>>);
+
+/// A registration.
+#[derive(Clone)]
+pub(super) struct Processor {
+    registered: Register,
+    connection: mpsc::Sender<Job>,
+}
+
+/// A transaction for a connection. The connection closes if the executor stops waiting.
+pub(super) struct Job {
+    pub request: Process,
+    pub context: Context,
+    pub done: oneshot::Sender<(Context, Status)>,
+}
+
+/// The most registrations of Sawtooth processors at a gateway. Each waiting batch is compared with all of them.
+const REGISTRATIONS_MAX: usize = 256;
+
+/// How long a Sawtooth processor may take for a transaction. All other batches of the gateway wait meanwhile.
+const PROCESS_TIME_MAX: Duration = Duration::from_secs(10);
+
+/// The latest version of the protocol: it has added `request_header_style`.
+const PROTOCOL_VERSION: u32 = 1;
+const RAW_HEADER_STYLE: u32 = 2;
+
+impl Processors {
+    /// Returns whether the registration is accepted.
+    pub fn add(&self, registered: Register, connection: &mpsc::Sender<Job>) -> bool {
+        let mut all = self.lock();
+        let is_accepted = registered.protocol_version <= PROTOCOL_VERSION && all.len() < REGISTRATIONS_MAX;
+        all.extend(is_accepted.then(|| Processor { registered, connection: connection.clone() }));
+        is_accepted
+    }
+
+    pub fn remove(&self, connection: &mpsc::Sender<Job>) {
+        self.lock().retain(|processor| !processor.connection.same_channel(connection));
+    }
+
+    pub fn has(&self, header: &TransactionHeader) -> bool {
+        self.lock().iter().any(|processor| processor.handles(header))
+    }
+
+    /// A processor for the transaction. If there are several, each `attempt` gets the next one.
+    pub fn select(&self, header: &TransactionHeader, attempt: usize) -> Option<Processor> {
+        self.lock().iter().filter(|processor| processor.handles(header)).cycle().nth(attempt).cloned()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Vec<Processor>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Processor {
+    /// The processor's response; `None` if it is gone or too slow.
+    pub async fn process(&self, transaction: &Transaction, context: Context) -> Option<(Context, Status)> {
+        let (payload, signature) = (transaction.payload.clone(), transaction.id.to_string());
+        let mut request = Process { payload, signature, context_id: context.id().into(), ..Process::default() };
+        if self.registered.request_header_style == RAW_HEADER_STYLE {
+            request.header_bytes = transaction.header.clone();
+        } else {
+            request.header = transaction.header.clone();
+        }
+        let (done, response) = oneshot::channel();
+        let processed = async {
+            self.connection.send(Job { request, context, done }).await.ok()?;
+            response.await.ok()
+        };
+        tokio::time::timeout(PROCESS_TIME_MAX, processed).await.ok()?
+    }
+
+    fn handles(&self, header: &TransactionHeader) -> bool {
+        self.registered.family == header.family_name && self.registered.version == header.family_version
+    }
+}

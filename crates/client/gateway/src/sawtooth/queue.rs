@@ -1,0 +1,154 @@
+//! The batches that are not committed: those that wait for the executor, and those that were refused.
+
+use std::collections::{HashMap, HashSet, VecDeque};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use bytes::Bytes;
+use synod_sawtooth::{Batch, Declared, Id, Invalid};
+use tokio::sync::Notify;
+
+use crate::quota::{Permit, Quota};
+
+/// The statuses of batches, and the way from the REST API to the executor.
+pub(super) struct Queue {
+    batches: Mutex<Batches>,
+    bytes: Quota,
+    arrived: Notify,
+    decided: Notify,
+}
+
+#[derive(Default)]
+struct Batches {
+    /// Those that the executor has not taken yet.
+    new: Vec<Submitted>,
+    pending: HashSet<Id>,
+    refused: HashMap<Id, Refusal>,
+    /// The keys of `refused`, oldest first.
+    order: VecDeque<Id>,
+}
+
+/// A verified batch.
+pub(super) struct Submitted {
+    pub batch: Batch,
+    pub declared: Vec<Declared>,
+    pub _bytes: Permit,
+}
+
+/// Why a batch is invalid.
+#[derive(Clone)]
+pub(super) struct Refusal {
+    pub invalid: Invalid,
+    /// From the processor.
+    pub extended_data: Bytes,
+}
+
+/// What the gateway knows of a batch. The ledger may know more.
+pub(super) enum Status {
+    Pending,
+    Invalid(Refusal),
+    Unknown,
+}
+
+/// The Sawtooth batches that wait in a gateway, in bytes. Their parsed headers come on top.
+const QUEUE_BYTES_MAX: usize = 128 << 20;
+
+/// The most Sawtooth batches that wait in a gateway: about a minute of work.
+const PENDING_MAX: usize = 16_384;
+
+/// The most invalid Sawtooth batches whose status a gateway remembers: as many as can wait.
+const REFUSED_MAX: usize = PENDING_MAX;
+
+/// The longest message and the longest data of an invalid Sawtooth batch, in bytes. Longer ones are cut.
+const REFUSAL_BYTES_MAX: usize = 2 << 10;
+
+impl Queue {
+    pub fn new() -> Self {
+        Self {
+            batches: Mutex::default(),
+            bytes: Quota::new(QUEUE_BYTES_MAX),
+            arrived: Notify::new(),
+            decided: Notify::new(),
+        }
+    }
+
+    /// A place for a batch; `None` if the queue or the user's share of it is full.
+    pub fn reserve(&self, user: Option<&str>, batch: &Batch) -> Option<Permit> {
+        self.bytes.take(user, batch.size().max(QUEUE_BYTES_MAX / PENDING_MAX))
+    }
+
+    /// Adds the batches that are not pending already.
+    pub fn push(&self, submitted: Vec<Submitted>) {
+        let Batches { new, pending, .. } = &mut *self.lock();
+        new.extend(submitted.into_iter().filter(|submitted| pending.insert(submitted.batch.id)));
+        self.arrived.notify_one();
+    }
+
+    /// The batches that were added since the last call, in their order.
+    pub fn take(&self) -> Vec<Submitted> {
+        std::mem::take(&mut self.lock().new)
+    }
+
+    /// Waits until [`Self::take`] may return a batch.
+    pub async fn arrival(&self) {
+        self.arrived.notified().await;
+    }
+
+    /// Ends the wait of a batch. Without a refusal, it is committed.
+    pub fn decide(&self, id: Id, refusal: Option<Refusal>) {
+        let Batches { pending, refused, order, .. } = &mut *self.lock();
+        pending.remove(&id);
+        if let Some(refusal) = refusal
+            && refused.insert(id, refusal.cut()).is_none()
+        {
+            order.push_back(id);
+        }
+        if order.len() > REFUSED_MAX
+            && let Some(oldest) = order.pop_front()
+        {
+            refused.remove(&oldest);
+        }
+        self.decided.notify_waiters();
+    }
+
+    pub fn status(&self, id: Id) -> Status {
+        let batches = self.lock();
+        match batches.refused.get(&id) {
+            _ if batches.pending.contains(&id) => Status::Pending,
+            Some(refusal) => Status::Invalid(refusal.clone()),
+            None => Status::Unknown,
+        }
+    }
+
+    /// Waits until none of the batches is pending.
+    pub async fn decision(&self, ids: &[Id]) {
+        for id in ids {
+            loop {
+                let decided = self.decided.notified();
+                if !self.lock().pending.contains(id) {
+                    break;
+                }
+                decided.await;
+            }
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Batches> {
+        self.batches.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Refusal {
+    /// Copies the first bytes, and frees the rest.
+    fn cut(self) -> Self {
+        let Self { invalid: Invalid { transaction, message }, extended_data: data } = self;
+        let message = message[..message.floor_char_boundary(REFUSAL_BYTES_MAX)].to_owned();
+        let extended_data = Bytes::copy_from_slice(&data[..data.len().min(REFUSAL_BYTES_MAX)]);
+        Self { invalid: Invalid { transaction, message }, extended_data }
+    }
+}
+
+impl From<Invalid> for Refusal {
+    fn from(invalid: Invalid) -> Self {
+        Self { invalid, extended_data: Bytes::new() }
+    }
+}

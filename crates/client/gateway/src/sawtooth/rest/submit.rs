@@ -1,0 +1,73 @@
+//! `POST /batches`. A list is queued as a whole, or refused.
+
+use bytes::Bytes;
+use hyper::StatusCode;
+use prost::Message as _;
+use serde_json::json;
+use synod_sawtooth::query::Families;
+use synod_sawtooth::{BATCH_IDS_MAX, Batch, Id, Invalid, Transaction};
+
+use super::{Call, Error, LISTED_MAX};
+use crate::sawtooth::messages::{self, BatchList, ListShape, ListShapes};
+use crate::sawtooth::queue::Submitted;
+use crate::server::{self, Answer};
+
+/// The most transactions in one request to Sawtooth's REST API: more than signed ones can fill a request with.
+const TRANSACTIONS_MAX: usize = 32 * BATCH_IDS_MAX;
+
+impl Call<'_> {
+    pub(super) async fn submit(&self) -> Result<Answer, Error> {
+        if !self.has_content_type("application/octet-stream") {
+            return Err(Error::NotOctetStream);
+        }
+        let (batches, queue) = (decode(&self.request.body)?, &self.sawtooth.queue);
+        let ids: Vec<_> = batches.iter().map(|batch| batch.id.to_string()).collect();
+        let permits: Option<Vec<_>> =
+            batches.iter().map(|batch| queue.reserve(self.request.subject(), batch)).collect();
+        let permits = permits.ok_or(Error::QueueFull)?;
+        let (_, families) = self.sawtooth.ledger.ask(&Families {}).await?;
+        let verify = move |(batch, _bytes): (Batch, _)| {
+            let declared = batch.verify()?;
+            let other =
+                batch.transactions.iter().zip(&declared).find(|(_, it)| !families.contains(&it.header.family_name));
+            if let Some((transaction, declared)) = other {
+                let message =
+                    format!("the gateway's actor is not an executor of the family {:.64}", declared.header.family_name);
+                return Err(Invalid::transaction(transaction.id, message));
+            }
+            Ok(Submitted { batch, declared, _bytes })
+        };
+        let verified =
+            tokio::task::spawn_blocking(move || batches.into_iter().zip(permits).map(verify).collect::<Result<_, _>>());
+        queue.push(verified.await.expect("verification does not panic")?);
+        let link = format!("{}/batch_statuses?id={}", self.base_url, ids.join(","));
+        Ok(server::json(StatusCode::ACCEPTED, json!({"link": link}).to_string().into()))
+    }
+}
+
+/// Counts the items first: an empty one takes two bytes in the body, and a hundred in memory.
+fn decode(body: &Bytes) -> Result<Vec<Batch>, Error> {
+    let too_many =
+        || Invalid::batch(format!("a request has at most {LISTED_MAX} batches and {TRANSACTIONS_MAX} transactions"));
+    match ListShape::decode(body.clone())?.batches.len() {
+        0 => return Err(Error::NoBatches),
+        1..=LISTED_MAX => {}
+        _ => return Err(too_many().into()),
+    }
+    if ListShapes::decode(body.clone())?.batches.iter().map(|batch| batch.transactions.len()).sum::<usize>()
+        > TRANSACTIONS_MAX
+    {
+        return Err(too_many().into());
+    }
+    // Each batch gets bytes of its own, so that the quota counts what the queue keeps.
+    let batches: Option<_> = BatchList::decode(&body[..])?.batches.into_iter().map(batch).collect();
+    batches.ok_or_else(|| Invalid::batch("a header_signature does not have 128 lower-case hexadecimal digits").into())
+}
+
+fn batch(messages::Batch { header, header_signature, transactions }: messages::Batch) -> Option<Batch> {
+    let transaction = |messages::Transaction { header, header_signature, payload }| {
+        Some(Transaction { header, id: Id::parse(&header_signature)?, payload })
+    };
+    let transactions = transactions.into_iter().map(transaction).collect::<Option<_>>()?;
+    Some(Batch { header, id: Id::parse(&header_signature)?, transactions })
+}
