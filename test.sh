@@ -7,7 +7,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")"
 
 missing=()
 while read -r program package; do
-    command -v "$program" >/dev/null || missing+=("$package")
+    command -v "$program" >/dev/null || [ -f "$program" ] || missing+=("$package")
 done <crates/testing/tools/debian.txt
 # Debian's python3 comes without the means to make a virtual environment.
 ! command -v python3 >/dev/null || python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)

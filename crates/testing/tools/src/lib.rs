@@ -68,6 +68,32 @@ pub fn openid() -> PathBuf {
     install("openid", &["package.json", "package-lock.json", "logins.test.mjs"], |folder| vec![npm_ci(folder)])
 }
 
+/// The folder with Sawtooth's SDKs: that for JavaScript in `node_modules`, and that for Python in `venv`, with schemathesis.
+///
+/// # Panics
+/// If npm or pip cannot install them.
+pub fn sawtooth() -> PathBuf {
+    install("sawtooth", SAWTOOTH_INPUTS, |folder| [npm_ci(folder)].into_iter().chain(pip_install(folder)).collect())
+}
+
+/// A command that runs the scenarios for Corda's uniqueness service, with Debian's Apache Avro.
+///
+/// # Panics
+/// If they cannot be compiled.
+pub fn corda() -> Command {
+    let jars = ["avro", "jackson-core-asl", "jackson-mapper-asl", "slf4j-api", "slf4j-nop"];
+    let class_path = jars.map(|jar| format!("/usr/share/java/{jar}.jar:")).concat() + ".";
+    let sources = ["Client.java", "Scenarios.java"];
+    let folder = install("corda", &sources, |folder| {
+        let mut javac = command("javac");
+        javac.args(["-cp", &class_path]).args(sources).current_dir(folder);
+        vec![javac]
+    });
+    let mut java = Command::new("java");
+    java.args(["-cp", &class_path, "Scenarios"]).current_dir(folder);
+    java
+}
+
 /// The script of a proxy that ends TLS, for `node`.
 pub fn proxy() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("proxy.mjs")
@@ -85,18 +111,17 @@ fn npm_ci(folder: &Path) -> Command {
 /// If Python's venv is missing or pip cannot install the packages.
 pub fn python() -> &'static Path {
     static PYTHON: OnceLock<PathBuf> = OnceLock::new();
-    PYTHON.get_or_init(|| {
-        let folder = install("python", PYTHON_INPUTS, |folder| {
-            let mut venv = command("python3");
-            venv.args(["-m", "venv", "venv"]).current_dir(folder);
-            let mut pip = Command::new(folder.join("venv/bin/pip"));
-            // `ccf` asks for Python 3.12; what is used of it here runs on 3.11 too, which Debian 12 has.
-            pip.args(["install", "--quiet", "--disable-pip-version-check", "--ignore-requires-python", "--no-deps"]);
-            pip.args(["--requirement", "requirements.txt"]).current_dir(folder);
-            vec![venv, pip]
-        });
-        folder.join("venv/bin/python")
-    })
+    PYTHON.get_or_init(|| install("python", PYTHON_INPUTS, pip_install).join("venv/bin/python"))
+}
+
+fn pip_install(folder: &Path) -> Vec<Command> {
+    let mut venv = command("python3");
+    venv.args(["-m", "venv", "venv"]).current_dir(folder);
+    let mut pip = Command::new(folder.join("venv/bin/pip"));
+    // `ccf` asks for Python 3.12; what is used of it here runs on 3.11 too, which Debian 12 has.
+    pip.args(["install", "--quiet", "--disable-pip-version-check", "--ignore-requires-python", "--no-deps"]);
+    pip.args(["--requirement", "requirements.txt"]).current_dir(folder);
+    vec![venv, pip]
 }
 
 /// A folder that later runs of the tests find again, such as for downloads: `target/tools/<name>`.
@@ -151,7 +176,7 @@ fn read(path: &Path) -> String {
     fs::read_to_string(path).unwrap_or_else(|error| panic!("cannot read {}: {error}", path.display()))
 }
 
-/// A line for each program that tests start: its name, and the Debian package that holds it. `test.sh` reads it too.
+/// A line for each program or library that tests use: its name or path, and the Debian package that holds it. `test.sh` reads it too.
 const PACKAGES: &str = include_str!("../debian.txt");
 
 const NPM_INPUTS: &[&str] = &[
@@ -170,5 +195,19 @@ const NPM_INPUTS: &[&str] = &[
 ];
 
 const QUORUM_INPUTS: &[&str] = &["package.json", "package-lock.json", "clients.test.mjs", "redirect.cjs"];
+
+const SAWTOOTH_INPUTS: &[&str] = &[
+    "package.json",
+    "package-lock.json",
+    "requirements.txt",
+    "asyncio_compat.py",
+    "client.py",
+    "processor.cjs",
+    "processor.py",
+    "sdk.mjs",
+    "sdk.test.mjs",
+    "zeromq/index.js",
+    "zeromq/package.json",
+];
 
 const PYTHON_INPUTS: &[&str] = &["requirements.txt", "verify-receipt.py"];

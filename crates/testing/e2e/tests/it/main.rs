@@ -24,6 +24,7 @@ mod monitoring;
 mod pause;
 mod payloads;
 mod privacy_groups;
+mod protocols;
 mod provisioning;
 mod proxy;
 mod readers;
