@@ -1,5 +1,6 @@
 //! The rules. A transaction gets one decision, which may be a refusal, and every later request gets the same again. The first of these
-//! refusals applies: an unknown input, an unknown reference, a spent input, a spent reference, the time window.
+//! refusals applies: an unknown input, an unknown reference, a spent input, a spent reference, the time window. Unlike Corda, it looks only at the
+//! first [`REPORTED_STATES_MAX`] unusable states of each list, so it may report a conflict although a later state is unknown.
 //!
 //! Unspent states are in memory, and decisions move to disk. A state is spent if it is not in memory, but its transaction has succeeded.
 

@@ -85,16 +85,26 @@ impl Adapter for Corda {
 
     fn execute(&mut self, tx: &mut Tx<'_>, context: &CallContext<'_>, input: &[u8]) -> Reply {
         let reply = Request::decode(input).and_then(|request| {
-            authorise(tx, context.actor.id, request.notary)?;
+            authorise(tx, context.actor.id, request.notary)
+                .map_err(|_| Refusal::NotaryNotAllowed(request.describe_notary()))?;
             // The frontend has answered malformed requests.
             checker::execute(tx, context, &request, &request.check().map_err(|_| Refusal::RequestNotValid)?)
         });
-        reply.unwrap_or_else(Refusal::reply)
+        let reply = reply.unwrap_or_else(Refusal::reply);
+        let gas = reply.gas + BYTE_GAS * input.len() as u64;
+        reply.with_gas(gas)
     }
 }
 
+/// The gas for parsing a byte of a call.
+const BYTE_GAS: u64 = 10;
+
 fn authorise(view: &impl Lookup, actor: ActorId, notary: Notary) -> Result<(), Refusal> {
-    if NOTARIES.has(view, actor, &notary.0.to_hex()) { Ok(()) } else { Err(Refusal::NotaryNotAllowed) }
+    if NOTARIES.has(view, actor, &notary.0.to_hex()) {
+        Ok(())
+    } else {
+        Err(Refusal::NotaryNotAllowed("this notary".into()))
+    }
 }
 
 #[cfg(test)]

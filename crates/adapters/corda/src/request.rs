@@ -25,6 +25,8 @@ const OUTPUTS_MAX: u32 = 32_767;
 /// A request as it was sent.
 pub struct Request<'a> {
     pub notary: Notary,
+    /// Its name and its group.
+    identity: (&'a str, &'a str),
     pub request_id: &'a str,
     pub flow_id: &'a str,
     pub transaction: &'a str,
@@ -72,7 +74,8 @@ impl<'a> Request<'a> {
             return Err(Refusal::RequestTooLarge);
         }
         let mut avro = Reader::open(envelope, FINGERPRINT)?;
-        let notary = Notary::new(avro.string()?, avro.string()?);
+        let identity = (avro.string()?, avro.string()?);
+        let notary = Notary::new(identity.0, identity.1);
         let (request_id, flow_id) = (avro.string()?, avro.string()?);
         let _context_properties =
             avro.array(|pair| pair.bytes().and_then(|_| pair.optional(Reader::bytes)).map(drop))?;
@@ -85,7 +88,12 @@ impl<'a> Request<'a> {
             _ => return Err(Refusal::RequestNotValid),
         };
         avro.finish()?;
-        Ok(Self { notary, request_id, flow_id, transaction, inputs, references, outputs, window, is_read })
+        Ok(Self { notary, identity, request_id, flow_id, transaction, inputs, references, outputs, window, is_read })
+    }
+
+    /// The notary as it is spelled here, for errors.
+    pub fn describe_notary(&self) -> String {
+        format!("the notary {:?} of the group {:?}", self.identity.0, self.identity.1)
     }
 
     /// Parses the IDs. The error is the text for a malformed request.

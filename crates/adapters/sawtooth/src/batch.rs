@@ -92,7 +92,7 @@ pub struct TransactionHeader {
 }
 
 /// What the header of a transaction declares.
-pub struct Declared {
+pub struct ParsedHeader {
     /// The header.
     pub header: TransactionHeader,
     /// Those that are not earlier in the batch.
@@ -105,7 +105,7 @@ pub struct Declared {
 
 /// Why a batch cannot be committed.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Invalid {
+pub struct InvalidBatch {
     /// The transaction at fault, if it is a single one.
     pub transaction: Option<Id>,
     /// For the batch's submitter.
@@ -115,7 +115,7 @@ pub struct Invalid {
 records! {
     Batch { header, id, transactions }
     Transaction { header, id, payload }
-    Invalid { transaction, message }
+    InvalidBatch { transaction, message }
 }
 
 impl Batch {
@@ -123,16 +123,21 @@ impl Batch {
     ///
     /// # Errors
     /// If one is not valid, or above a limit.
-    pub fn verify(&self) -> Result<Vec<Declared>, Invalid> {
-        let declared = self.declarations()?;
-        let header: BatchHeader = parse(&self.header).map_err(Invalid::batch)?;
-        if !header.transaction_ids.iter().map(|id| Id::parse(id)).eq(self.transactions.iter().map(|it| Some(it.id))) {
-            return Err(Invalid::batch("the header does not list the transactions in their order"));
+    pub fn verify(&self) -> Result<Vec<ParsedHeader>, InvalidBatch> {
+        let declared = self.parse_headers()?;
+        let header: BatchHeader = parse(&self.header).map_err(InvalidBatch::batch)?;
+        // The first fields of a transaction's header have the same numbers and types. Its signature must not pass for that of a batch
+        // of its dependencies.
+        if prost::Message::encoded_len(&header) != self.header.len() {
+            return Err(InvalidBatch::batch("the header has fields that a BatchHeader does not have"));
         }
-        verify(&self.header, self.id, &header.signer_public_key).map_err(Invalid::batch)?;
+        if !header.transaction_ids.iter().map(|id| Id::parse(id)).eq(self.transactions.iter().map(|it| Some(it.id))) {
+            return Err(InvalidBatch::batch("the header does not list the transactions in their order"));
+        }
+        verify(&self.header, self.id, &header.signer_public_key).map_err(InvalidBatch::batch)?;
         for (transaction, declared) in self.transactions.iter().zip(&declared) {
             let verified = transaction.verify(&declared.header, &header.signer_public_key);
-            verified.map_err(|message| Invalid::transaction(transaction.id, message))?;
+            verified.map_err(|message| InvalidBatch::transaction(transaction.id, message))?;
         }
         Ok(declared)
     }
@@ -143,21 +148,25 @@ impl Batch {
     }
 
     /// Parses the headers of the transactions, and checks the limits.
-    pub(crate) fn declarations(&self) -> Result<Vec<Declared>, Invalid> {
+    ///
+    /// # Errors
+    /// If one is malformed, or the batch is above a limit.
+    pub fn parse_headers(&self) -> Result<Vec<ParsedHeader>, InvalidBatch> {
         if self.transactions.is_empty() || self.size() > BATCH_BYTES_MAX {
-            return Err(Invalid::batch(format!(
+            return Err(InvalidBatch::batch(format!(
                 "a batch has at least one transaction, and at most {BATCH_BYTES_MAX} bytes"
             )));
         }
         let (mut all, mut earlier, mut ids) = (Vec::new(), BTreeSet::new(), 0);
         for Transaction { header, id, .. } in &self.transactions {
-            let declared = Declared::parse(header, &earlier).map_err(|message| Invalid::transaction(*id, message))?;
+            let declared =
+                ParsedHeader::parse(header, &earlier).map_err(|message| InvalidBatch::transaction(*id, message))?;
             if !earlier.insert(*id) {
-                return Err(Invalid::transaction(*id, "the batch contains the transaction twice"));
+                return Err(InvalidBatch::transaction(*id, "the batch contains the transaction twice"));
             }
             ids += 1 + declared.dependencies.len();
             if ids > BATCH_IDS_MAX {
-                return Err(Invalid::batch(format!(
+                return Err(InvalidBatch::batch(format!(
                     "a batch has at most {BATCH_IDS_MAX} transactions and dependencies"
                 )));
             }
@@ -179,7 +188,7 @@ impl Transaction {
     }
 }
 
-impl Declared {
+impl ParsedHeader {
     fn parse(header: &[u8], earlier: &BTreeSet<Id>) -> Result<Self, String> {
         let header: TransactionHeader = parse(header)?;
         if header.inputs.len() + header.outputs.len() > PREFIXES_MAX {
@@ -196,7 +205,7 @@ impl Declared {
     }
 }
 
-impl Invalid {
+impl InvalidBatch {
     /// A fault of the whole batch.
     pub fn batch(message: impl Into<String>) -> Self {
         Self { transaction: None, message: message.into() }

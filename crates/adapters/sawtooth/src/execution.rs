@@ -1,18 +1,23 @@
 //! What an executor submits, and the rules for committing it.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 
-use synod_kv::{Lookup, Tx};
+use synod_kv::{Lookup, Tx, Value};
 use synod_types::codec::DecodeReason;
 use synod_types::{ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, TxId};
 use synod_worker::{CallContext, ContentType, Reply};
 
 use crate::codec::{ITEMS_MAX, records};
 use crate::refusal::Refusal;
-use crate::{Address, Batch, Declared, Invalid, Kind, Prefix, chain, settings};
+use crate::{Address, Batch, InvalidBatch, Kind, ParsedHeader, Prefix, chain, settings};
 
 /// The largest Sawtooth batch together with its reads and receipts, in bytes. Values are stored twice, and must fit into one call.
 pub const EXECUTION_BYTES_MAX: usize = 4 << 20;
+
+/// The most that a Sawtooth batch may overwrite or delete, in bytes: twice what it can write. Every node copies these values to its history.
+const REPLACED_BYTES_MAX: usize = 8 << 20;
 
 /// The gas of an ID that may be on disk, and that of an address.
 const ID_GAS: u64 = 100_000;
@@ -102,7 +107,7 @@ pub enum Outcome {
     /// A value has changed since it was read. Execute the batch again.
     Conflict,
     /// The batch is refused.
-    Invalid(Invalid),
+    Invalid(InvalidBatch),
 }
 
 impl Execution {
@@ -112,9 +117,9 @@ impl Execution {
     /// Writes the batch if all rules allow it.
     pub(crate) fn commit(self, tx: &mut Tx<'_>, context: &CallContext<'_>) -> Result<Reply, Refusal> {
         // The frontend has answered invalid batches.
-        let declared = self.batch.declarations().map_err(|_| Refusal::RequestNotValid)?;
-        let gas = self.gas(&declared);
-        if let Some(outcome) = self.obstacle(tx, context.actor.id, &declared)? {
+        let declared = self.batch.parse_headers().map_err(|_| Refusal::RequestNotValid)?;
+        let gas = self.gas(&declared) + self.replaced_bytes(tx).min(REPLACED_BYTES_MAX) as u64;
+        if let Some(outcome) = self.check(tx, context.actor.id, &declared)? {
             return Ok(outcome.reply().with_gas(gas));
         }
         let claims = crate::claims(self.batch.id);
@@ -123,15 +128,15 @@ impl Execution {
     }
 
     /// Checks what needs no state.
-    pub(crate) fn verify(&self) -> Result<(), Invalid> {
-        if self.receipts.len() != self.batch.transactions.len() || self.changes() > ITEMS_MAX {
-            return Err(Invalid::batch(format!(
-                "a batch has a receipt for each transaction, and at most {ITEMS_MAX} writes"
+    pub(crate) fn verify(&self) -> Result<(), InvalidBatch> {
+        if self.receipts.len() != self.batch.transactions.len() || self.items() > ITEMS_MAX {
+            return Err(InvalidBatch::batch(format!(
+                "a batch has a receipt for each transaction, and at most {ITEMS_MAX} writes, events and attributes"
             )));
         }
         let declared = self.batch.verify()?;
         for ((transaction, declared), receipt) in self.batch.transactions.iter().zip(declared).zip(&self.receipts) {
-            let invalid = |message| Err(Invalid::transaction(transaction.id, message));
+            let invalid = |message| Err(InvalidBatch::transaction(transaction.id, message));
             if let Some(address) = receipt.write_outside(&declared.outputs) {
                 return invalid(format!("the address {address} is not among the outputs"));
             }
@@ -144,15 +149,19 @@ impl Execution {
     }
 
     /// The outcome, if the batch must not be written.
-    fn obstacle(&self, view: &impl Lookup, actor: ActorId, declared: &[Declared]) -> Result<Option<Outcome>, Refusal> {
+    fn check(&self, view: &impl Lookup, actor: ActorId, declared: &[ParsedHeader]) -> Result<Option<Outcome>, Refusal> {
         if chain::find(view, Kind::Batch, self.batch.id)?.is_some() {
             return Ok(Some(Outcome::Committed));
         }
         if !Read::are_current(view, &self.reads) {
             return Ok(Some(Outcome::Conflict));
         }
+        if self.replaced_bytes(view) > REPLACED_BYTES_MAX {
+            let message = format!("a batch overwrites or deletes at most {REPLACED_BYTES_MAX} bytes");
+            return Ok(Some(Outcome::Invalid(InvalidBatch::batch(message))));
+        }
         for ((transaction, declared), receipt) in self.batch.transactions.iter().zip(declared).zip(&self.receipts) {
-            let invalid = |message| Ok(Some(Outcome::Invalid(Invalid::transaction(transaction.id, message))));
+            let invalid = |message| Ok(Some(Outcome::Invalid(InvalidBatch::transaction(transaction.id, message))));
             let family = &declared.header.family_name;
             let Some(namespaces) = settings::namespaces(view, actor, family) else {
                 return invalid(format!("this actor is not an executor of the family {family:.256}"));
@@ -172,13 +181,24 @@ impl Execution {
         Ok(None)
     }
 
-    fn changes(&self) -> usize {
-        self.receipts.iter().map(|receipt| receipt.changes.len()).sum()
+    fn replaced_bytes(&self, view: &impl Lookup) -> usize {
+        let written: BTreeSet<_> =
+            self.receipts.iter().flat_map(|receipt| &receipt.changes).map(|change| change.address).collect();
+        written.iter().filter_map(|address| view.get(&chain::STATE, &address.0)).map(Value::size).sum()
     }
 
-    fn gas(&self, declared: &[Declared]) -> u64 {
+    /// Writes, events with their attributes, and receipt data.
+    fn items(&self) -> usize {
+        let of_events = |events: &[Event]| events.iter().map(|event| 1 + event.attributes.len()).sum::<usize>();
+        self.receipts
+            .iter()
+            .map(|receipt| receipt.changes.len() + of_events(&receipt.events) + receipt.data.len())
+            .sum()
+    }
+
+    fn gas(&self, declared: &[ParsedHeader]) -> u64 {
         let ids = 1 + declared.iter().map(|declared| 1 + declared.dependencies.len()).sum::<usize>();
-        ID_GAS * ids as u64 + ADDRESS_GAS * (self.reads.len() + self.changes()) as u64
+        ID_GAS * ids as u64 + ADDRESS_GAS * (self.reads.len() + self.items()) as u64
     }
 }
 
@@ -218,7 +238,7 @@ impl Decode for Outcome {
         match u8::decode(input.reading("outcome"))? {
             0 => Ok(Self::Committed),
             1 => Ok(Self::Conflict),
-            2 => Invalid::decode(input).map(Self::Invalid),
+            2 => InvalidBatch::decode(input).map(Self::Invalid),
             _ => Err(input.error(DecodeReason::ValueNotAllowed)),
         }
     }

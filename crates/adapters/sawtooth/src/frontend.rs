@@ -5,7 +5,7 @@ use synod_kv::State;
 use synod_types::Decode as _;
 use synod_worker::{ActorFacts, ContentType, Frontend, Method, Plan, Reply, Request, Then};
 
-use crate::query::{self, Families, Query as _};
+use crate::query::{self, Families, Query as _, ValueAt};
 use crate::refusal::Refusal;
 use crate::{EXECUTION_BYTES_MAX, Execution, Outcome};
 
@@ -34,7 +34,7 @@ impl Frontend for SawtoothFrontend {
     }
 
     fn takes_long(&self, query: &[u8]) -> bool {
-        split(query).0 != Families::PATH
+        ![Families::PATH, ValueAt::PATH].contains(&split(query).0)
     }
 }
 

@@ -35,7 +35,7 @@ use synod_types::{Decode as _, Digest};
 use synod_worker::{Adapter, AdapterKit, CallContext, Reply, SetupError};
 
 pub use crate::batch::{
-    BATCH_BYTES_MAX, BATCH_IDS_MAX, Batch, BatchHeader, Declared, Invalid, Transaction, TransactionHeader,
+    BATCH_BYTES_MAX, BATCH_IDS_MAX, Batch, BatchHeader, InvalidBatch, ParsedHeader, Transaction, TransactionHeader,
 };
 pub use crate::chain::{Block, Head, Kind};
 pub use crate::codec::{Field, ITEMS_MAX};

@@ -3,7 +3,7 @@
 use std::ops::Bound::Included;
 
 use bytes::Bytes;
-use synod_kv::{Key, Lookup, Order, State, Value};
+use synod_kv::{Lookup, Order, State, Value};
 use synod_types::{ActorId, Decode, DecodeError, Decoder, Encode, Encoder, Seqno};
 
 use crate::chain::{self, STATE};
@@ -61,7 +61,7 @@ pub struct Entries {
     pub is_reversed: bool,
     /// How many to list, up to [`FOUND_MAX`].
     pub limit: u64,
-    /// The number of the block after which to read; `None` for the latest. An earlier one takes a pass over the whole state.
+    /// The number of the block after which to read; `None` for the latest. An earlier one takes a pass over all addresses with the prefix.
     pub block: Option<u64>,
 }
 
@@ -189,16 +189,15 @@ impl Entries {
             let address = Address(address.try_into().map_err(|_| Refusal::HistoryUnavailable)?);
             Ok((Entry { address, data: chain::data(stored) }, stored.size()))
         };
-        let Some(seqno) = at.after(self.block)?.filter(|_| low <= high) else {
+        let Some(seqno) = at.after(self.block)? else {
             let order = if self.is_reversed { Order::Descending } else { Order::Ascending };
             return Page::of(
                 at.state.scan(&STATE, (Included(&low.0), Included(&high.0)), order).map(entry),
                 self.limit,
             );
         };
-        let earlier = at.state.entries_before(&STATE, seqno)?;
-        let range =
-            earlier.range(Key::new(&low.0)..=Key::new(&high.0)).map(|(key, stored)| entry((key.as_slice(), stored)));
+        let earlier = at.state.range_before(&STATE, &low.0, &high.0, seqno)?;
+        let range = earlier.iter().map(|(key, stored)| entry((key.as_slice(), stored)));
         if self.is_reversed { Page::of(range.rev(), self.limit) } else { Page::of(range, self.limit) }
     }
 }
@@ -231,7 +230,11 @@ impl<T> Page<T> {
     fn of(mut all: impl Iterator<Item = Result<(T, usize), Refusal>>, limit: u64) -> Result<Self, Refusal> {
         let (mut items, mut bytes, limit) = (Vec::new(), 0, limit.min(FOUND_MAX as u64) as usize);
         while items.len() < limit && (bytes < ANSWER_BYTES_FULL || items.len() < 2) {
-            let Some((item, size)) = all.next().transpose()? else { return Ok(Self { items, is_last: true }) };
+            let (item, size) = match all.next() {
+                None => return Ok(Self { items, is_last: true }),
+                Some(Err(Refusal::ReadTooLarge)) if items.len() >= 2 => return Ok(Self { items, is_last: false }),
+                Some(next) => next?,
+            };
             items.push(item);
             bytes += size;
         }

@@ -231,3 +231,42 @@ fn pages_of_large_blocks_end_early() {
     assert_eq!(numbers(3, u64::MAX), (vec![3, 4], true));
     assert_eq!(numbers(5, u64::MAX), (vec![], true));
 }
+
+#[test]
+fn stored_blocks_and_claims_match_their_vectors() {
+    let (mut world, execution) = (World::new(), write(1, "a"));
+    let claims = world.post(EXECUTOR, Execution::PATH, &execution.to_bytes()).claims.unwrap();
+    let block = world.ask(&Blocks { first: 1, last: 1, limit: 1 }).items.remove(0);
+    assert!(block.batch == Some(execution.batch) && block.receipts == execution.receipts);
+    assert_eq!(
+        [sha256(&[&block.to_bytes()]), claims].map(|digest| digest.to_hex()),
+        [
+            "141b8042ca3330594785eb3e0d7ba7fc70246a51b20598d626ca1f39c3a79425",
+            "f4770b26420e2148413ba5f219e2e1cc74044eba479dfafa43b682e4f17e74d4"
+        ]
+    );
+}
+
+#[test]
+fn a_transaction_does_not_sign_a_batch_of_its_dependencies() {
+    let first = transaction("pay", |_| {});
+    let second = transaction("deliver", |header| header.dependencies = vec![first.id.to_string()]);
+    let batch = Batch { header: second.header, id: second.id, transactions: vec![first] };
+    World::new().check(&Execution { batch, ..write(1, "a") }, "fields that a BatchHeader does not have");
+}
+
+#[test]
+fn small_calls_cause_little_work() {
+    let (mut world, mut deletion) = (World::new(), write(1, ""));
+    for address in 1..=3 {
+        let mut large = write(address, "a");
+        large.receipts[0].changes[0].value = Some(vec![0; 3 << 20].into());
+        world.check(&large, "written");
+        deletion.receipts[0].changes.push(Change { address: Address([address; 35]), value: None });
+    }
+    world.check(&deletion, "overwrites or deletes at most");
+    let event = Event { attributes: vec![Attribute::default(); ITEMS_MAX / 2], ..Event::default() };
+    let mut noisy = write(1, "b");
+    noisy.receipts[0].events = vec![event; 2];
+    world.check(&noisy, "events and attributes");
+}

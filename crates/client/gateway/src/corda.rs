@@ -6,7 +6,7 @@ use hyper::{Method, StatusCode};
 use serde_json::json;
 use synod_client::{Client, ClientError};
 
-use crate::front::Request;
+use crate::front::{Request, is_transient};
 use crate::server::{Answer, build, json, text, with_txid};
 use crate::users::Refused;
 
@@ -19,15 +19,17 @@ pub(crate) async fn answer(request: Request<'_>, client: &Client) -> Result<Answ
         _ => return Ok(text(StatusCode::NOT_FOUND, PATHS)),
     };
     request.check(method)?;
-    Ok(match client.send(synod_client::Request::post(path, request.body)).await {
+    // Another gateway may have got the decision a moment ago.
+    let forwarded = synod_client::Request {
+        linearizable: request.path == "/decision",
+        ..synod_client::Request::post(path, request.body)
+    };
+    Ok(match client.send(forwarded).await {
         Ok(response) if response.is_success() => {
             with_txid(build(StatusCode::OK, content_type, response.body), response.txid)
         }
-        Ok(response) => {
-            let status =
-                StatusCode::from_u16(response.status).ok().filter(|status| *status != StatusCode::TOO_MANY_REQUESTS);
-            json(status.unwrap_or(StatusCode::SERVICE_UNAVAILABLE), response.body)
-        }
+        Ok(response) if is_transient(&response) => json(StatusCode::SERVICE_UNAVAILABLE, response.body),
+        Ok(response) => json(StatusCode::from_u16(response.status).unwrap_or(StatusCode::BAD_GATEWAY), response.body),
         Err(error) => {
             let (status, code) = match error {
                 ClientError::Refused { .. } => (StatusCode::FORBIDDEN, "NotAuthorized"),

@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use hyper::StatusCode;
 use hyper::http::request::Parts;
+use synod_client::Response;
 
 use crate::endpoint::endpoint;
 use crate::server::{Answer, ETHEREUM_PATHS, json_rpc, text};
@@ -38,6 +39,13 @@ pub(crate) async fn answer(protocol: Protocol, request: Request<'_>, state: &Gat
     }
 }
 
+/// Whether a node has refused a request because of its own condition, so that the same request may succeed later.
+pub(crate) fn is_transient(response: &Response) -> bool {
+    let is_final =
+        || response.error().is_some_and(|error| ["AdapterFailed", "StateQuotaExceeded"].contains(&&*error.code));
+    matches!(response.status, 423 | 429 | 500..) && !is_final()
+}
+
 impl Request<'_> {
     /// Checks that the user's rules list `method`.
     pub(crate) fn check(&self, method: &str) -> Result<(), Refused> {
@@ -55,5 +63,25 @@ impl Request<'_> {
         let is_secure = state.tls.is_some() || header("x-forwarded-proto") == Some("https");
         let (scheme, host) = (if is_secure { "https" } else { "http" }, header("host").unwrap_or("localhost"));
         format!("{scheme}://{host}{}", self.head.uri.path().strip_suffix(self.path).unwrap_or_default())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_condition_of_a_node_is_no_verdict() {
+        for (status, code, expected) in [
+            (423, "NetworkPaused", true),
+            (503, "NoLeader", true),
+            (507, "DiskSpaceLow", true),
+            (507, "StateQuotaExceeded", false),
+            (500, "AdapterFailed", false),
+            (403, "NotAuthorized", false),
+        ] {
+            let body = format!(r#"{{"error": {{"code": "{code}", "message": ""}}}}"#).into();
+            assert_eq!(is_transient(&Response { status, txid: None, body }), expected, "{code}");
+        }
     }
 }

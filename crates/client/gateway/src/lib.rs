@@ -237,6 +237,7 @@ impl Gateway {
             ..GatewayState::new(self.client, self.access)
         });
         let mut servers = JoinSet::new();
+        servers.spawn(sawtooth::execute(Arc::clone(&state.sawtooth)));
         for (protocol, Port { listener, .. }) in self.ports {
             match protocol {
                 Protocol::SawtoothComponent => servers.spawn(sawtooth::serve(listener, Arc::clone(&state.sawtooth))),

@@ -14,7 +14,6 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use synod_types::Seqno;
-use synod_types::limits::KEY_BYTES_MAX;
 
 use crate::encoded::Entries;
 use crate::table::{Merged, Table};
@@ -248,12 +247,15 @@ impl History {
     pub(crate) fn undo(
         &self,
         name: &MapName,
+        (first, last): (&[u8], &[u8]),
         before: Seqno,
         entries: &mut BTreeMap<Key, Value>,
     ) -> Result<(), HistoryError> {
         let disk = self.disk.as_ref().filter(|disk| before <= disk.upto());
-        let (mut from, end) = (KeyBuffer::new(), [u8::MAX; KEY_BYTES_MAX]);
+        let (mut from, end) = (KeyBuffer::from_slice(first), earlier_key(last, Seqno(u64::MAX)));
         while let Some((found, value)) = self.first((name, disk), &from, &end)? {
+            // The copy stays in memory, so a read holds at most a hundred bytes for each step.
+            self.budget.spend(value.size() as u64 / 100)?;
             let (key, version) = found.as_slice().split_last_chunk().ok_or(HistoryError::Unreadable)?;
             if Seqno(u64::from_be_bytes(*version)) < before {
                 from = earlier_key(key, before);

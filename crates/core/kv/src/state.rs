@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::ops::RangeBounds;
+use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
 
 use imbl::OrdMap;
 use synod_crypto::Hasher;
+use synod_types::limits::KEY_BYTES_MAX;
 use synod_types::{Digest, Seqno};
 
 use crate::history::{self, History};
@@ -211,10 +212,27 @@ impl State {
     /// # Errors
     /// If the disk or the budget does not allow it.
     pub fn entries_before(&self, map: &MapName, before: Seqno) -> Result<BTreeMap<Key, Value>, HistoryError> {
-        self.budget().spend(self.len(map) as u64)?;
-        let mut entries: BTreeMap<_, _> =
-            self.range(map, ..).map(|(key, value)| (Key::new(key), value.clone())).collect();
-        self.history.undo(&history::earlier_name(map.as_str()), before, &mut entries)?;
+        self.range_before(map, &[], &[u8::MAX; KEY_BYTES_MAX - history::EARLIER_BYTES], before)
+    }
+
+    /// Like [`Self::entries_before`], for the keys from `from` to `to`, inclusive.
+    ///
+    /// # Errors
+    /// If the disk or the budget does not allow it.
+    pub fn range_before(
+        &self,
+        map: &MapName,
+        from: &[u8],
+        to: &[u8],
+        before: Seqno,
+    ) -> Result<BTreeMap<Key, Value>, HistoryError> {
+        if from > to {
+            return Ok(BTreeMap::new());
+        }
+        let current = self.range(map, (Bound::Included(from), Bound::Included(to)));
+        let copy = |(key, value): (_, &Value)| self.budget().spend(1).map(|()| (Key::new(key), value.clone()));
+        let mut entries = current.map(copy).collect::<Result<_, _>>()?;
+        self.history.undo(&history::earlier_name(map.as_str()), (from, to), before, &mut entries)?;
         Ok(entries)
     }
 

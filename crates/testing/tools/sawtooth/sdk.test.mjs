@@ -4,8 +4,9 @@
 // the working directory. SAWTOOTH_OPENAPI names Sawtooth's description of its REST API.
 import assert from "node:assert/strict";
 import { execFile, spawnSync } from "node:child_process";
-import { existsSync, mkdtempSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { test } from "node:test";
+import { setTimeout } from "node:timers/promises";
 import { promisify } from "node:util";
 import { Gateway, batch, sha512, start, synod, transaction } from "./sdk.mjs";
 
@@ -72,6 +73,26 @@ test("two organisations change one value, and each batch counts once", async () 
   assert.equal(await bank.value(address("shared")), "100");
 });
 
+test("a batch runs again if its value changes meanwhile", async () => {
+  const [value, marker] = [address("contested"), `${folder}/read`];
+  const slow = bank.run(batch(script([["count", value], ["pause", marker]])));
+  while (!existsSync(marker)) await setTimeout(10);
+  assert.deepEqual(await port.run(batch(script([["set", value, "10"]]))), [COMMITTED]);
+  writeFileSync(`${marker}.continue`, "");
+  assert.deepEqual([await slow, await bank.value(value)], [[COMMITTED], "11"]);
+});
+
+test("batches keep their order when a processor dies in a transaction", async () => {
+  const [value, marker, gateway] = [address("survivor"), `${folder}/dying`, await Gateway.start(1)];
+  const dying = start("node", ["processor.cjs", gateway.component]);
+  const statuses = gateway.run(batch(script([["set", value, "1"], ["pause", marker]])), batch(script([["count", value]])));
+  while (!existsSync(marker)) await setTimeout(10);
+  dying.kill("SIGKILL");
+  writeFileSync(`${marker}.continue`, "");
+  start("node", ["processor.cjs", gateway.component]);
+  assert.deepEqual([await statuses, await gateway.value(value)], [[COMMITTED, COMMITTED], "2"]);
+});
+
 test("a batch with too large results is refused", async () => {
   const fill = (name) => ["fill", address(name), 3 << 20];
   const [once, twice] = await bank.run(batch(script([fill("a"), fill("a"), ["delete", address("a")]])), batch(script([fill("a"), fill("b")])));
@@ -133,6 +154,7 @@ test("errors have Sawtooth's codes", async () => {
     [bank.get(`/batches/${id}`), 71],
     [bank.get(`/transactions/${id}`), 72],
     [bank.get(`/receipts?id=${id}`), 80],
+    [bank.get("/receipts"), 83],
   ]) {
     assert.equal((await response).error.code, code);
   }
@@ -166,7 +188,7 @@ test("Sawtooth's own processors run", { skip: !hasRust && "intkey-tp-rust and xo
 // In each of these, Sawtooth itself differs from its description.
 const REVIEWED = [
   // The description allows any text for IDs, addresses and orders, any limit, empty lists, and JSON in place of protobuf.
-  /^ST202 .*"code":(34|35|46|53|54|57|60|62|66),/s,
+  /^ST202 .*"code":(34|35|46|53|54|57|60|62|66|82|83),/s,
   // Protobuf's JSON has 64-bit numbers as strings.
   /^ST108 .*Schema at \/definitions\/BlockHeader\/properties\/block_num:/s,
   // It does not list status 404 for an unknown head or receipt.

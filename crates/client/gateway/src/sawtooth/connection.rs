@@ -3,21 +3,31 @@
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use prost::Message as _;
+use socket2::{SockRef, TcpKeepalive};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
-use tokio::time::sleep_until;
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::Sawtooth;
 use super::context::Context;
 use super::events::{self, Subscription};
+use super::ledger::{LedgerError, RETRY_PAUSE};
 use super::messages::{
     Addresses, Entries, EventAdd, Message, OK, REFUSED, ReceiptAddData, Register, Registered, StateSet, Status,
-    Written, kind,
+    Subscribe, Written, kind,
 };
 use super::processors::Job;
 use super::zmtp::{Socket, invalid};
+
+/// How long a Sawtooth processor may take for a transaction, without the time that it waits for the nodes. All other batches of the
+/// gateway wait meanwhile.
+const PROCESS_TIME_MAX: Duration = Duration::from_secs(10);
+
+/// The silence after which TCP checks whether the peer still exists. Otherwise it would keep its connection for ever.
+const KEEPALIVE_AFTER: Duration = Duration::from_secs(60);
 
 struct Connection {
     socket: Socket<TcpStream>,
@@ -25,15 +35,20 @@ struct Connection {
     /// The sender in this connection's registrations.
     jobs: mpsc::Sender<Job>,
     job: Option<Job>,
+    /// When the job must be done.
+    deadline: Instant,
     subscription: Option<Subscription>,
 }
 
 pub(super) async fn serve(stream: TcpStream, peer: SocketAddr, sawtooth: Arc<Sawtooth>) {
     let _ = stream.set_nodelay(true);
+    let _ = SockRef::from(&stream).set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE_AFTER));
     let (jobs, incoming) = mpsc::channel(1);
     let served = async {
         let (socket, sawtooth, jobs) = (Socket::accept(stream).await?, Arc::clone(&sawtooth), jobs.clone());
-        Connection { socket, sawtooth, jobs, job: None, subscription: None }.run(incoming).await
+        Connection { socket, sawtooth, jobs, job: None, deadline: Instant::now(), subscription: None }
+            .run(incoming)
+            .await
     };
     let served: io::Result<()> = served.await;
     sawtooth.processors.remove(&jobs);
@@ -53,9 +68,9 @@ impl Connection {
                 frame = self.socket.receive() => self.on_message(decode(frame?)?).await?,
                 Some(job) = jobs.recv(), if is_idle => {
                     self.send(kind::PROCESS, job.request.context_id.clone(), job.request.encode_to_vec()).await?;
-                    self.job = Some(job);
+                    (self.job, self.deadline) = (Some(job), Instant::now() + PROCESS_TIME_MAX);
                 }
-                Some(()) = async { self.job.as_mut()?.done.closed().await; Some(()) } => {
+                () = sleep_until(self.deadline), if !is_idle => {
                     return Err(io::Error::new(ErrorKind::TimedOut, "it has not finished a transaction in time"));
                 }
                 Some(()) = async { sleep_until(poll_at?).await; Some(()) } => self.send_events().await?,
@@ -97,12 +112,7 @@ impl Connection {
                 let EventAdd { context_id, event } = decode(content)?;
                 self.write(&context_id, |context| context.add_event(event?).map(|()| Vec::new()))
             }
-            kind::SUBSCRIBE => {
-                let (status, subscription) =
-                    Subscription::new(ledger, decode(content)?).await.map_err(io::Error::other)?;
-                self.subscription = subscription;
-                status.encode_to_vec()
-            }
+            kind::SUBSCRIBE => self.subscribe(decode(content)?).await?.encode_to_vec(),
             kind::UNSUBSCRIBE => {
                 self.subscription = None;
                 Status { status: OK, ..Status::default() }.encode_to_vec()
@@ -123,7 +133,9 @@ impl Connection {
     }
 
     async fn get(&mut self, Addresses { context_id, addresses }: Addresses) -> Entries {
+        let asked_at = Instant::now();
         let entries = async { self.context(&context_id)?.get(addresses).await }.await;
+        self.deadline += asked_at.elapsed();
         Entries { status: if entries.is_some() { OK } else { REFUSED }, entries: entries.unwrap_or_default() }
     }
 
@@ -135,6 +147,20 @@ impl Connection {
 
     fn context(&mut self, id: &str) -> Option<&mut Context> {
         self.job.as_mut().map(|job| &mut job.context).filter(|context| context.id() == id)
+    }
+
+    /// Waits for the nodes: ZeroMQ would hide a closed connection from the subscriber.
+    async fn subscribe(&mut self, request: Subscribe) -> io::Result<Status> {
+        loop {
+            match Subscription::new(&self.sawtooth.ledger, request.clone()).await {
+                Ok((status, subscription)) => {
+                    self.subscription = subscription;
+                    return Ok(status);
+                }
+                Err(LedgerError::Unavailable(_)) => sleep(RETRY_PAUSE).await,
+                Err(refused) => return Err(io::Error::other(refused)),
+            }
+        }
     }
 
     async fn send_events(&mut self) -> io::Result<()> {

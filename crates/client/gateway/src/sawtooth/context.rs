@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use synod_crypto::{random_bytes, sha256};
 use synod_sawtooth::query::ValueAt;
-use synod_sawtooth::{Address, Change, Declared, EXECUTION_BYTES_MAX, Event, ITEMS_MAX, Prefix, Read, Receipt};
+use synod_sawtooth::{Address, Change, EXECUTION_BYTES_MAX, Event, ITEMS_MAX, ParsedHeader, Prefix, Read, Receipt};
 
 use super::ledger::{Ledger, LedgerError};
 use super::messages::Entry;
@@ -54,7 +54,7 @@ impl Context {
     }
 
     /// Begins the next transaction.
-    pub fn begin(&mut self, Declared { inputs, outputs, .. }: &Declared) {
+    pub fn begin(&mut self, ParsedHeader { inputs, outputs, .. }: &ParsedHeader) {
         let context_id = u128::from_le_bytes(random_bytes()).to_string();
         self.current = Current { context_id, inputs: inputs.clone(), outputs: outputs.clone(), ..Current::default() };
     }
@@ -135,6 +135,9 @@ impl Context {
     }
 
     async fn read(&mut self, address: Address) -> Option<Option<Bytes>> {
+        if self.interruption.is_some() {
+            return None;
+        }
         self.require(self.reads.len() < ITEMS_MAX && self.read_bytes <= READ_BYTES_MAX)?;
         let answer = self.ledger.ask(&ValueAt { address, block: None }).await;
         let (_, value) = answer.map_err(|error| self.interruption = Some(Interruption::Ledger(error))).ok()?;

@@ -1,6 +1,7 @@
 //! Events for subscribers (Sawtooth 1.2, "Events and Transaction Receipts"). They are derived from committed blocks, which never fork.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use prost::Message as _;
@@ -31,7 +32,7 @@ const EVENTS_BYTES_MAX: usize = 32 << 20;
 
 /// What a subscriber wants, and where it is.
 pub(super) struct Subscription {
-    selection: Selection,
+    selection: Arc<Selection>,
     next_block: u64,
     poll_at: Instant,
 }
@@ -58,7 +59,7 @@ impl Subscription {
         const UNKNOWN_BLOCK: u32 = 3;
         let status = |status, message| Status { status, message, ..Status::default() };
         let selection = match Selection::new(request.subscriptions) {
-            Ok(selection) => selection,
+            Ok(selection) => Arc::new(selection),
             Err(reason) => return Ok((status(INVALID_FILTER, reason), None)),
         };
         let Some(next_block) = block_after(ledger, &request.block_ids).await? else {
@@ -81,9 +82,7 @@ impl Subscription {
         };
         self.poll_at = Instant::now() + if is_last { POLL_EVERY } else { Duration::ZERO };
         self.next_block += blocks.len() as u64;
-        let lists =
-            blocks.into_iter().map(|block| (block.head.number, EventList { events: self.selection.events(block) }));
-        Ok(lists.filter(|(_, list)| !list.events.is_empty()).collect())
+        Ok(self.selection.lists(blocks).await)
     }
 }
 
@@ -103,11 +102,12 @@ pub(super) async fn get(ledger: &Ledger, request: Subscribe) -> FoundEvents {
     const INVALID_FILTER: u32 = 3;
     const UNKNOWN_BLOCK: u32 = 4;
     let found = async {
-        let selection = Selection::new(request.subscriptions).map_err(|_| INVALID_FILTER)?;
+        let selection = Arc::new(Selection::new(request.subscriptions).map_err(|_| INVALID_FILTER)?);
         let (mut events, mut bytes) = (Vec::new(), 0);
         for id in &request.block_ids {
             let block = ledger.block_of(Kind::Block, Id::parse(id).ok_or(UNKNOWN_BLOCK)?).await;
-            let selected = selection.events(block.map_err(|_| INTERNAL_ERROR)?.ok_or(UNKNOWN_BLOCK)?);
+            let block = block.map_err(|_| INTERNAL_ERROR)?.ok_or(UNKNOWN_BLOCK)?;
+            let selected = selection.lists(vec![block]).await.pop().map(|(_, list)| list.events).unwrap_or_default();
             bytes += selected.iter().map(|event| size_of::<Event>() + event.encoded_len()).sum::<usize>();
             if bytes > EVENTS_BYTES_MAX {
                 return Err(INTERNAL_ERROR);
@@ -128,6 +128,18 @@ impl Selection {
             Ok((event_type, filters.into_iter().map(Filter::new).collect::<Result<_, String>>()?))
         };
         subscriptions.into_iter().map(entry).collect::<Result<_, _>>().map(Self)
+    }
+
+    /// The selected events of the blocks that have some. On another thread, because filters may take seconds.
+    async fn lists(self: &Arc<Self>, blocks: Vec<Block>) -> Vec<(u64, EventList)> {
+        if blocks.is_empty() {
+            return Vec::new();
+        }
+        let selection = Arc::clone(self);
+        let lists =
+            blocks.into_iter().map(move |block| (block.head.number, EventList { events: selection.events(block) }));
+        let lists = tokio::task::spawn_blocking(|| lists.filter(|(_, list)| !list.events.is_empty()).collect());
+        lists.await.expect("filters do not panic")
     }
 
     /// In Sawtooth's order: the block, the events of the transactions, the changes of the state.

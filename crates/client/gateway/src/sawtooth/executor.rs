@@ -1,186 +1,156 @@
-//! Runs the batches through their processors, one at a time and in the order of arrival, and submits the results.
-//!
-//! Later batches overtake one that waits for a processor or a dependency. Sawtooth would keep it for a long time; here it becomes
-//! invalid, with the reason, and its client may send it again.
+//! Runs the batches through their processors, one at a time, and submits the results.
 
-use std::collections::VecDeque;
 use std::time::Duration;
 
-use synod_sawtooth::{EXECUTION_BYTES_MAX, Execution, ITEMS_MAX, Id, Invalid, Kind, Outcome};
+use synod_sawtooth::{EXECUTION_BYTES_MAX, Execution, ITEMS_MAX, Id, InvalidBatch, Kind, Outcome};
 use synod_types::Encode as _;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Sawtooth;
 use super::context::{Context, Interruption};
-use super::ledger::LedgerError;
+use super::ledger::{LedgerError, RETRY_PAUSE};
 use super::messages::{OK, REFUSED};
-use super::queue::{Refusal, Submitted};
-
-/// How long a Sawtooth batch waits for a processor: enough to restart one.
-const PROCESSOR_WAIT_MAX: Duration = Duration::from_secs(60);
-
-/// How long a Sawtooth batch waits for a dependency, which may come through another gateway.
-const DEPENDENCY_WAIT_MAX: Duration = Duration::from_secs(10);
+use super::queue::{Rejection, Submitted};
+use super::schedule::{Next, Schedule, Waiting, family};
 
 /// How long a Sawtooth batch is executed again because other gateways change what it reads.
 const CONFLICT_TIME_MAX: Duration = Duration::from_secs(30);
 
-/// How often processors may fail on a Sawtooth batch. It may be the reason, and then it must not stop them for ever.
-const FAILURES_MAX: usize = 3;
+/// How often the schedule is checked while all its batches wait.
+const TICK: Duration = Duration::from_millis(50);
 
-/// The pause before a waiting batch is checked again, and the one before the nodes are asked again.
-const SHORT_PAUSE: Duration = Duration::from_millis(50);
-const LONG_PAUSE: Duration = Duration::from_millis(500);
+/// The pause between searches for missing dependencies, which may come through another gateway.
+const SEARCH_PAUSE: Duration = Duration::from_millis(500);
 
-struct Waiting {
-    submitted: Submitted,
-    /// Since when it has lacked a processor.
-    without_processor: Option<Instant>,
-    missing: Option<Missing>,
-    failures: usize,
-}
-
-/// A dependency that is not committed.
-struct Missing {
-    id: Id,
-    since: Instant,
-    check_at: Instant,
-}
-
-/// The result of one attempt.
+/// The result of running a batch.
 enum Attempt {
     Committed,
-    Refused(Refusal),
+    Refused(Rejection),
     Conflict,
-    /// The batch returns to its place.
+    /// The batch stays in the schedule.
     Postponed,
 }
 
 pub(super) async fn run(sawtooth: &Sawtooth) {
-    let mut queue = VecDeque::new();
+    let (mut schedule, mut search_at) = (Schedule::new(), Instant::now());
     loop {
-        let new = sawtooth.queue.take().into_iter();
-        queue.extend(new.map(|submitted| Waiting { submitted, without_processor: None, missing: None, failures: 0 }));
-        let now = Instant::now();
-        let Some(place) = queue.iter_mut().position(|waiting| waiting.is_due(sawtooth, now)) else {
-            let _ = timeout(if queue.is_empty() { Duration::MAX } else { SHORT_PAUSE }, sawtooth.queue.arrival()).await;
-            continue;
-        };
-        let Some(verdict) = queue[place].execute(sawtooth).await else { continue };
-        let batch = queue.remove(place).expect("it was found there").submitted.batch;
-        for missing in queue.iter_mut().filter_map(|waiting| waiting.missing.as_mut()) {
-            if batch.transactions.iter().any(|transaction| transaction.id == missing.id) {
-                missing.check_at = now;
+        for mut submitted in sawtooth.queue.take() {
+            let families = std::mem::take(&mut submitted.families);
+            if let Some((name, version)) = families.iter().find(|family| !sawtooth.processors.has(family)) {
+                sawtooth.warnings.warn("a batch waits for a processor", &format!("{name} {version:.64}"));
             }
+            schedule.push(submitted, families);
         }
-        sawtooth.queue.decide(batch.id, verdict.err());
+        if search_at <= Instant::now() {
+            search_dependencies(sawtooth, &mut schedule).await;
+            search_at = Instant::now() + SEARCH_PAUSE;
+        }
+        let (index, rejection) = match schedule.next(Instant::now(), |family| sawtooth.processors.has(family)) {
+            None => {
+                let _ = timeout(if schedule.is_empty() { Duration::MAX } else { TICK }, sawtooth.queue.arrival()).await;
+                continue;
+            }
+            Some(Next::Refuse(index, reason)) => (index, Some(InvalidBatch::batch(reason).into())),
+            Some(Next::Run(index)) => match execute(sawtooth, schedule.get(index)).await {
+                Attempt::Committed => (index, None),
+                Attempt::Refused(rejection) => (index, Some(rejection)),
+                Attempt::Conflict => {
+                    (index, Some(InvalidBatch::batch("other batches keep changing the values that it reads").into()))
+                }
+                Attempt::Postponed => continue,
+            },
+        };
+        let Submitted { batch, .. } = schedule.remove(index);
+        if rejection.is_none() {
+            schedule.note_committed(&batch.transactions.iter().map(|transaction| transaction.id).collect());
+        }
+        sawtooth.queue.decide(batch.id, rejection);
         // Many batches in a row may be refused without a wait.
         tokio::task::yield_now().await;
     }
 }
 
-impl Waiting {
-    /// Whether the batch can be executed, or has waited too long.
-    fn is_due(&mut self, sawtooth: &Sawtooth, now: Instant) -> bool {
-        if self.submitted.declared.iter().all(|declared| sawtooth.processors.has(&declared.header)) {
-            self.without_processor = None;
-            return self.missing.as_ref().is_none_or(|missing| missing.check_at <= now);
-        }
-        now - *self.without_processor.get_or_insert(now) >= PROCESSOR_WAIT_MAX
-    }
-
-    /// Returns the verdict, or `None` if the batch waits again.
-    async fn execute(&mut self, sawtooth: &Sawtooth) -> Option<Result<(), Refusal>> {
-        let refused = |message| Some(Err(Invalid::batch(message).into()));
-        let mut first_conflict = None;
-        loop {
-            match self.attempt(sawtooth).await {
-                Ok(Attempt::Committed) => return Some(Ok(())),
-                Ok(Attempt::Refused(refusal)) => return Some(Err(refusal)),
-                Ok(Attempt::Postponed) => return None,
-                Ok(Attempt::Conflict)
-                    if first_conflict.get_or_insert_with(Instant::now).elapsed() < CONFLICT_TIME_MAX => {}
-                Ok(Attempt::Conflict) => return refused("other batches keep changing the values that it reads".into()),
-                Err(LedgerError::Refused(_, message)) => return refused(message),
-                Err(LedgerError::Unavailable(message)) => {
-                    eprintln!("warning: Sawtooth's batches wait: {message}");
-                    sleep(LONG_PAUSE).await;
-                }
-            }
-        }
-    }
-
-    async fn attempt(&mut self, sawtooth: &Sawtooth) -> Result<Attempt, LedgerError> {
-        let dependencies: Vec<_> = self.submitted.declared.iter().flat_map(|it| &it.dependencies).copied().collect();
-        let found = sawtooth.ledger.find(Kind::Transaction, &dependencies).await?;
-        if let Some((id, _)) = dependencies.into_iter().zip(found).find(|(_, block)| block.is_none()) {
-            return Ok(self.await_dependency(id));
-        }
-        let mut context = Context::new(sawtooth.ledger.clone());
-        for (transaction, declared) in self.submitted.batch.transactions.iter().zip(&self.submitted.declared) {
-            let (id, header) = (transaction.id, &declared.header);
-            let Some(processor) = sawtooth.processors.select(header, self.failures) else {
-                let message = format!("no processor for {} {} is connected", header.family_name, header.family_version);
-                return Ok(if self.without_processor.is_some() { refuse(id, message) } else { Attempt::Postponed });
-            };
-            context.begin(declared);
-            let Some((after, response)) = processor.process(transaction, context).await else {
-                return Ok(self.count_failure(id, "it has stopped, or taken too long").await);
-            };
-            context = after;
-            match (context.end(), response.status) {
-                (Err(Interruption::Ledger(error)), _) => return Err(error),
-                (Err(Interruption::TooLarge), _) => return Ok(too_large()),
-                (Ok(()), OK) => {}
-                // The values may have come from different blocks, or from a node that lags.
-                (Ok(()), REFUSED) if !sawtooth.ledger.are_current(context.reads()).await? => {
-                    return Ok(Attempt::Conflict);
-                }
-                (Ok(()), REFUSED) => {
-                    let invalid = Invalid::transaction(id, response.message);
-                    return Ok(Attempt::Refused(Refusal { invalid, extended_data: response.extended_data }));
-                }
-                (Ok(()), _) => return Ok(self.count_failure(id, &response.message).await),
-            }
-        }
-        let (batch, reads) = (self.submitted.batch.clone(), context.reads());
-        let execution = Execution { batch, reads, receipts: context.into_receipts() }.to_bytes();
-        if execution.len() > EXECUTION_BYTES_MAX {
-            return Ok(too_large());
-        }
-        Ok(match sawtooth.ledger.submit(execution).await? {
-            Outcome::Committed => Attempt::Committed,
-            Outcome::Conflict => Attempt::Conflict,
-            Outcome::Invalid(invalid) => Attempt::Refused(invalid.into()),
-        })
-    }
-
-    fn await_dependency(&mut self, id: Id) -> Attempt {
-        let now = Instant::now();
-        let since = self.missing.as_ref().map_or(now, |missing| missing.since);
-        self.missing = Some(Missing { id, since, check_at: now + LONG_PAUSE });
-        if now - since < DEPENDENCY_WAIT_MAX {
-            return Attempt::Postponed;
-        }
-        Attempt::Refused(Invalid::batch(format!("the dependency {id} is not committed")).into())
-    }
-
-    async fn count_failure(&mut self, transaction: Id, reason: &str) -> Attempt {
-        self.failures += 1;
-        if self.failures >= FAILURES_MAX {
-            return refuse(transaction, format!("the processor has failed {FAILURES_MAX} times: {reason}"));
-        }
-        // Also lets a closed connection withdraw its registrations.
-        sleep(SHORT_PAUSE).await;
-        Attempt::Postponed
+async fn search_dependencies(sawtooth: &Sawtooth, schedule: &mut Schedule<Submitted>) {
+    let missing = schedule.missing();
+    if let Ok(blocks) = sawtooth.ledger.find(Kind::Transaction, &missing).await {
+        schedule
+            .note_committed(&missing.into_iter().zip(blocks).filter_map(|(id, block)| block.and(Some(id))).collect());
     }
 }
 
-fn refuse(transaction: Id, message: String) -> Attempt {
-    Attempt::Refused(Invalid::transaction(transaction, message).into())
+/// Repeats attempts after conflicts, and while the nodes are unavailable.
+async fn execute(sawtooth: &Sawtooth, waiting: &mut Waiting<Submitted>) -> Attempt {
+    let (mut first_conflict, mut has_warned) = (None, false);
+    loop {
+        match attempt(sawtooth, waiting).await {
+            Ok(Attempt::Conflict) if first_conflict.get_or_insert_with(Instant::now).elapsed() < CONFLICT_TIME_MAX => {}
+            Ok(attempt) => return attempt,
+            Err(LedgerError::Refused(_, message)) => return Attempt::Refused(InvalidBatch::batch(message).into()),
+            Err(LedgerError::Unavailable(message)) => {
+                if !std::mem::replace(&mut has_warned, true) {
+                    eprintln!("warning: Sawtooth's batches wait for the network: {message}");
+                }
+                sleep(RETRY_PAUSE).await;
+            }
+        }
+    }
+}
+
+async fn attempt(sawtooth: &Sawtooth, waiting: &mut Waiting<Submitted>) -> Result<Attempt, LedgerError> {
+    let batch = &waiting.batch.batch;
+    let declared = batch.parse_headers().ok().expect("the batch was verified");
+    let dependencies: Vec<_> = declared.iter().flat_map(|it| &it.dependencies).copied().collect();
+    let blocks = sawtooth.ledger.find(Kind::Transaction, &dependencies).await?;
+    if let Some((id, _)) = dependencies.into_iter().zip(blocks).find(|(_, block)| block.is_none()) {
+        waiting.await_dependency(id);
+        return Ok(Attempt::Postponed);
+    }
+    let mut context = Context::new(sawtooth.ledger.clone());
+    for (transaction, declared) in batch.transactions.iter().zip(&declared) {
+        let Some(processor) = sawtooth.processors.select(&family(&declared.header), waiting.failures()) else {
+            return Ok(Attempt::Postponed);
+        };
+        let id = transaction.id;
+        context.begin(declared);
+        // Without a pause, so that the batch is the first again when a processor returns.
+        let Some((after, response)) = processor.process(transaction, context).await else {
+            return Ok(retry(waiting, None, id, "it has stopped, or taken too long"));
+        };
+        context = after;
+        match (context.end(), response.status) {
+            (Err(Interruption::Ledger(error)), _) => return Err(error),
+            (Err(Interruption::TooLarge), _) => return Ok(too_large()),
+            (Ok(()), OK) => {}
+            // The values may have come from different blocks, or from a node that lags.
+            _ if !sawtooth.ledger.are_current(context.reads()).await? => return Ok(Attempt::Conflict),
+            (Ok(()), REFUSED) => {
+                let invalid = InvalidBatch::transaction(id, response.message);
+                return Ok(Attempt::Refused(Rejection { invalid, extended_data: response.extended_data }));
+            }
+            (Ok(()), _) => return Ok(retry(waiting, Some(Instant::now()), id, &response.message)),
+        }
+    }
+    let execution =
+        Execution { batch: batch.clone(), reads: context.reads(), receipts: context.into_receipts() }.to_bytes();
+    if execution.len() > EXECUTION_BYTES_MAX {
+        return Ok(too_large());
+    }
+    Ok(match sawtooth.ledger.submit(execution).await? {
+        Outcome::Committed => Attempt::Committed,
+        Outcome::Conflict => Attempt::Conflict,
+        Outcome::Invalid(invalid) => Attempt::Refused(invalid.into()),
+    })
+}
+
+fn retry(waiting: &mut Waiting<Submitted>, pause_from: Option<Instant>, transaction: Id, reason: &str) -> Attempt {
+    if waiting.retry(pause_from) {
+        return Attempt::Postponed;
+    }
+    let message = format!("the processor has failed {} times: {reason}", waiting.failures());
+    Attempt::Refused(InvalidBatch::transaction(transaction, message).into())
 }
 
 fn too_large() -> Attempt {
     let limits = format!("{EXECUTION_BYTES_MAX} bytes with its results, {ITEMS_MAX} reads and {ITEMS_MAX} writes");
-    Attempt::Refused(Invalid::batch(format!("the batch reads or writes too much: it may have {limits}")).into())
+    Attempt::Refused(InvalidBatch::batch(format!("the batch reads or writes too much: it may have {limits}")).into())
 }

@@ -1,10 +1,20 @@
 //! The adapter on the nodes, with types.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use synod_client::{Client, ClientError, Request};
 use synod_sawtooth::query::{self, AreCurrent, Blocks, Families, Find, Query};
 use synod_sawtooth::{Block, Execution, Head, Id, Kind, Outcome, Read};
 use synod_types::{Decode as _, DecodeError, Encode as _};
+
+use crate::front::is_transient;
+
+/// The pause before the nodes are asked again after [`LedgerError::Unavailable`].
+pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(500);
+
+/// The most IDs that a gateway looks up in one request to the Sawtooth adapter. All of them on disk fit into the budget of a read.
+const FIND_IDS_MAX: usize = 250;
 
 /// Shared by cloning.
 #[derive(Clone)]
@@ -32,10 +42,11 @@ impl Ledger {
 
     /// The numbers of the blocks that have or contain these IDs.
     pub async fn find(&self, kind: Kind, ids: &[Id]) -> Result<Vec<Option<u64>>, LedgerError> {
-        if ids.is_empty() {
-            return Ok(Vec::new());
+        let mut found = Vec::new();
+        for ids in ids.chunks(FIND_IDS_MAX) {
+            found.extend(self.ask(&Find { kind, ids: ids.to_vec() }).await?.1);
         }
-        Ok(self.ask(&Find { kind, ids: ids.to_vec() }).await?.1)
+        Ok(found)
     }
 
     /// The block that has or contains `id`.
@@ -67,9 +78,10 @@ impl Ledger {
             Ok(response) => {
                 let hint = response.error().and_then(|error| error.hint).map(|hint| format!("; {hint}"));
                 let message = response.summary() + &hint.unwrap_or_default();
-                Err(match response.status {
-                    429 | 503 => LedgerError::Unavailable(message),
-                    status => LedgerError::Refused(status, message),
+                Err(if is_transient(&response) {
+                    LedgerError::Unavailable(message)
+                } else {
+                    LedgerError::Refused(response.status, message)
                 })
             }
             Err(error @ ClientError::Refused { status, .. }) => Err(LedgerError::Refused(status, error.to_string())),

@@ -75,7 +75,7 @@ pub struct Transaction {
 /// Counts the batches of a [`BatchList`] without memory.
 #[derive(Clone, prost::Message)]
 #[prost(skip_debug)]
-pub struct ListShape {
+pub struct BatchCount {
     #[prost(message, repeated, tag = "1")]
     pub batches: Vec<()>,
 }
@@ -83,15 +83,15 @@ pub struct ListShape {
 /// Counts the transactions of each batch.
 #[derive(Clone, prost::Message)]
 #[prost(skip_debug)]
-pub struct ListShapes {
+pub struct ListOutline {
     #[prost(message, repeated, tag = "1")]
-    pub batches: Vec<BatchShape>,
+    pub batches: Vec<BatchOutline>,
 }
 
-/// A part of [`ListShapes`].
+/// A part of [`ListOutline`].
 #[derive(Clone, prost::Message)]
 #[prost(skip_debug)]
-pub struct BatchShape {
+pub struct BatchOutline {
     #[prost(message, repeated, tag = "3")]
     pub transactions: Vec<()>,
 }

@@ -17,9 +17,11 @@ mod messages;
 mod processors;
 mod queue;
 pub(crate) mod rest;
+mod schedule;
 mod zmtp;
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
 
 use synod_client::Client;
 use tokio::net::TcpListener;
@@ -35,6 +37,21 @@ pub(crate) struct Sawtooth {
     ledger: Ledger,
     queue: Queue,
     processors: Processors,
+    warnings: Warnings,
+}
+
+/// Limits the warnings that clients can cause to one a second.
+#[derive(Default)]
+struct Warnings(Mutex<Option<Instant>>);
+
+impl Warnings {
+    fn warn(&self, what: &str, why: &impl ToString) {
+        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if last.is_none_or(|last| last.elapsed() >= Duration::from_secs(1)) {
+            *last = Some(Instant::now());
+            eprintln!("warning: {what}: {}", why.to_string().escape_debug());
+        }
+    }
 }
 
 /// The most processors and subscribers of a gateway for Sawtooth. Each subscriber polls the nodes.
@@ -42,25 +59,32 @@ const CONNECTIONS_MAX: usize = 64;
 
 impl Sawtooth {
     pub(crate) fn new(client: Client) -> Self {
-        Self { ledger: Ledger(client), queue: Queue::new(), processors: Processors::default() }
+        Self {
+            ledger: Ledger(client),
+            queue: Queue::new(),
+            processors: Processors::default(),
+            warnings: Warnings::default(),
+        }
     }
 }
 
-/// Serves processors and subscribers, and executes batches, until the task is dropped.
+/// Executes the batches from the REST API, until the task is dropped.
+pub(crate) async fn execute(sawtooth: Arc<Sawtooth>) {
+    executor::run(&sawtooth).await;
+}
+
+/// Serves processors and subscribers, until the task is dropped.
 pub(crate) async fn serve(listener: TcpListener, sawtooth: Arc<Sawtooth>) {
-    let accept = async {
-        let mut connections = JoinSet::new();
-        loop {
-            let accepted = listener.accept().await;
-            while connections.try_join_next().is_some() {}
-            match accepted {
-                Ok((stream, peer)) if connections.len() < CONNECTIONS_MAX => {
-                    connections.spawn(connection::serve(stream, peer, Arc::clone(&sawtooth)));
-                }
-                // ZeroMQ connects again by itself.
-                Ok(_) | Err(_) => tokio::time::sleep(ACCEPT_PAUSE).await,
+    let mut connections = JoinSet::new();
+    loop {
+        let accepted = listener.accept().await;
+        while connections.try_join_next().is_some() {}
+        match accepted {
+            Ok((stream, peer)) if connections.len() < CONNECTIONS_MAX => {
+                connections.spawn(connection::serve(stream, peer, Arc::clone(&sawtooth)));
             }
+            // ZeroMQ connects again by itself.
+            Ok(_) | Err(_) => tokio::time::sleep(ACCEPT_PAUSE).await,
         }
-    };
-    tokio::join!(accept, executor::run(&sawtooth));
+    }
 }

@@ -1,13 +1,13 @@
 //! The registered transaction processors.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
-use synod_sawtooth::{Transaction, TransactionHeader};
+use synod_sawtooth::Transaction;
 use tokio::sync::{mpsc, oneshot};
 
 use super::context::Context;
 use super::messages::{Process, Register, Status};
+use super::schedule::Family;
 
 /// One entry for each family and version of each connection.
 #[derive(Default)]
@@ -20,7 +20,7 @@ pub(super) struct Processor {
     connection: mpsc::Sender<Job>,
 }
 
-/// A transaction for a connection. The connection closes if the executor stops waiting.
+/// A transaction for a connection.
 pub(super) struct Job {
     pub request: Process,
     pub context: Context,
@@ -29,9 +29,6 @@ pub(super) struct Job {
 
 /// The most registrations of Sawtooth processors at a gateway. Each waiting batch is compared with all of them.
 const REGISTRATIONS_MAX: usize = 256;
-
-/// How long a Sawtooth processor may take for a transaction. All other batches of the gateway wait meanwhile.
-const PROCESS_TIME_MAX: Duration = Duration::from_secs(10);
 
 /// The latest version of the protocol: it has added `request_header_style`.
 const PROTOCOL_VERSION: u32 = 1;
@@ -50,13 +47,13 @@ impl Processors {
         self.lock().retain(|processor| !processor.connection.same_channel(connection));
     }
 
-    pub fn has(&self, header: &TransactionHeader) -> bool {
-        self.lock().iter().any(|processor| processor.handles(header))
+    pub fn has(&self, family: &Family) -> bool {
+        self.lock().iter().any(|processor| processor.handles(family))
     }
 
-    /// A processor for the transaction. If there are several, each `attempt` gets the next one.
-    pub fn select(&self, header: &TransactionHeader, attempt: usize) -> Option<Processor> {
-        self.lock().iter().filter(|processor| processor.handles(header)).cycle().nth(attempt).cloned()
+    /// A processor for the family. If there are several, each `attempt` gets the next one.
+    pub fn select(&self, family: &Family, attempt: usize) -> Option<Processor> {
+        self.lock().iter().filter(|processor| processor.handles(family)).cycle().nth(attempt).cloned()
     }
 
     fn lock(&self) -> MutexGuard<'_, Vec<Processor>> {
@@ -75,14 +72,13 @@ impl Processor {
             request.header = transaction.header.clone();
         }
         let (done, response) = oneshot::channel();
-        let processed = async {
-            self.connection.send(Job { request, context, done }).await.ok()?;
-            response.await.ok()
-        };
-        tokio::time::timeout(PROCESS_TIME_MAX, processed).await.ok()?
+        self.connection.send(Job { request, context, done }).await.ok()?;
+        response.await.ok()
     }
 
-    fn handles(&self, header: &TransactionHeader) -> bool {
-        self.registered.family == header.family_name && self.registered.version == header.family_version
+    fn handles(&self, family: &Family) -> bool {
+        let Register { family: name, version, .. } = &self.registered;
+        // A connection that has ended withdraws its registrations a moment later.
+        (name, version) == (&family.0, &family.1) && !self.connection.is_closed()
     }
 }

@@ -1,12 +1,13 @@
 //! The batches that are not committed: those that wait for the executor, and those that were refused.
 
-use std::collections::{HashMap, HashSet, VecDeque};
+use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
-use synod_sawtooth::{Batch, Declared, Id, Invalid};
+use synod_sawtooth::{Batch, Id, InvalidBatch};
 use tokio::sync::Notify;
 
+use super::schedule::Family;
 use crate::quota::{Permit, Quota};
 
 /// The statuses of batches, and the way from the REST API to the executor.
@@ -22,7 +23,7 @@ struct Batches {
     /// Those that the executor has not taken yet.
     new: Vec<Submitted>,
     pending: HashSet<Id>,
-    refused: HashMap<Id, Refusal>,
+    refused: HashMap<Id, Rejection>,
     /// The keys of `refused`, oldest first.
     order: VecDeque<Id>,
 }
@@ -30,26 +31,27 @@ struct Batches {
 /// A verified batch.
 pub(super) struct Submitted {
     pub batch: Batch,
-    pub declared: Vec<Declared>,
+    /// Parsed headers take up to twenty times their size, so only these are kept.
+    pub families: BTreeSet<Family>,
     pub _bytes: Permit,
 }
 
 /// Why a batch is invalid.
 #[derive(Clone)]
-pub(super) struct Refusal {
-    pub invalid: Invalid,
+pub(super) struct Rejection {
+    pub invalid: InvalidBatch,
     /// From the processor.
     pub extended_data: Bytes,
 }
 
 /// What the gateway knows of a batch. The ledger may know more.
-pub(super) enum Status {
+pub(super) enum BatchStatus {
     Pending,
-    Invalid(Refusal),
+    Invalid(Rejection),
     Unknown,
 }
 
-/// The Sawtooth batches that wait in a gateway, in bytes. Their parsed headers come on top.
+/// The Sawtooth batches that wait in a gateway, in bytes.
 const QUEUE_BYTES_MAX: usize = 128 << 20;
 
 /// The most Sawtooth batches that wait in a gateway: about a minute of work.
@@ -71,15 +73,15 @@ impl Queue {
         }
     }
 
-    /// A place for a batch; `None` if the queue or the user's share of it is full.
+    /// A permit for a batch; `None` if the queue or the user's share of it is full.
     pub fn reserve(&self, user: Option<&str>, batch: &Batch) -> Option<Permit> {
         self.bytes.take(user, batch.size().max(QUEUE_BYTES_MAX / PENDING_MAX))
     }
 
     /// Adds the batches that are not pending already.
-    pub fn push(&self, submitted: Vec<Submitted>) {
+    pub fn push(&self, submitted: impl Iterator<Item = Submitted>) {
         let Batches { new, pending, .. } = &mut *self.lock();
-        new.extend(submitted.into_iter().filter(|submitted| pending.insert(submitted.batch.id)));
+        new.extend(submitted.filter(|submitted| pending.insert(submitted.batch.id)));
         self.arrived.notify_one();
     }
 
@@ -93,12 +95,12 @@ impl Queue {
         self.arrived.notified().await;
     }
 
-    /// Ends the wait of a batch. Without a refusal, it is committed.
-    pub fn decide(&self, id: Id, refusal: Option<Refusal>) {
+    /// Ends the wait of a batch. Without a rejection, it is committed.
+    pub fn decide(&self, id: Id, rejection: Option<Rejection>) {
         let Batches { pending, refused, order, .. } = &mut *self.lock();
         pending.remove(&id);
-        if let Some(refusal) = refusal
-            && refused.insert(id, refusal.cut()).is_none()
+        if let Some(rejection) = rejection
+            && refused.insert(id, rejection.cut()).is_none()
         {
             order.push_back(id);
         }
@@ -110,12 +112,12 @@ impl Queue {
         self.decided.notify_waiters();
     }
 
-    pub fn status(&self, id: Id) -> Status {
+    pub fn status(&self, id: Id) -> BatchStatus {
         let batches = self.lock();
         match batches.refused.get(&id) {
-            _ if batches.pending.contains(&id) => Status::Pending,
-            Some(refusal) => Status::Invalid(refusal.clone()),
-            None => Status::Unknown,
+            _ if batches.pending.contains(&id) => BatchStatus::Pending,
+            Some(rejection) => BatchStatus::Invalid(rejection.clone()),
+            None => BatchStatus::Unknown,
         }
     }
 
@@ -137,18 +139,18 @@ impl Queue {
     }
 }
 
-impl Refusal {
+impl Rejection {
     /// Copies the first bytes, and frees the rest.
     fn cut(self) -> Self {
-        let Self { invalid: Invalid { transaction, message }, extended_data: data } = self;
+        let Self { invalid: InvalidBatch { transaction, message }, extended_data: data } = self;
         let message = message[..message.floor_char_boundary(REFUSAL_BYTES_MAX)].to_owned();
         let extended_data = Bytes::copy_from_slice(&data[..data.len().min(REFUSAL_BYTES_MAX)]);
-        Self { invalid: Invalid { transaction, message }, extended_data }
+        Self { invalid: InvalidBatch { transaction, message }, extended_data }
     }
 }
 
-impl From<Invalid> for Refusal {
-    fn from(invalid: Invalid) -> Self {
+impl From<InvalidBatch> for Rejection {
+    fn from(invalid: InvalidBatch) -> Self {
         Self { invalid, extended_data: Bytes::new() }
     }
 }

@@ -1,6 +1,6 @@
 //! The options of `synod gateway` and of its console.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::{AddrParseError, IpAddr, SocketAddr};
 use std::path::PathBuf;
 
 use clap::Args;
@@ -24,7 +24,7 @@ pub struct GatewayArgs {
     pub sawtooth_port: Option<u16>,
     /// Where Sawtooth's transaction processors and event subscribers connect. They do not authenticate: every program that can
     /// connect can read all Sawtooth data, and decide what transactions write.
-    #[arg(long, default_value = "127.0.0.1:4004", value_name = "ADDRESS:PORT", requires = "sawtooth_port")]
+    #[arg(long, default_value = "127.0.0.1:4004", value_name = "ADDRESS:PORT", requires = "sawtooth_port", value_parser = endpoint)]
     pub sawtooth_component: SocketAddr,
     /// Also serve Corda 5's uniqueness service on this port; 0 selects a free one.
     #[arg(long, value_name = "PORT")]
@@ -64,6 +64,11 @@ pub struct GatewayArgs {
     pub abis: AbiArgs,
     #[command(flatten)]
     pub trust: TrustArgs,
+}
+
+/// Sawtooth's programs write `tcp://` before the address.
+fn endpoint(text: &str) -> Result<SocketAddr, AddrParseError> {
+    text.strip_prefix("tcp://").unwrap_or(text).parse()
 }
 
 /// The interfaces of contracts for a console.

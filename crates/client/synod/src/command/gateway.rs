@@ -69,7 +69,16 @@ pub async fn gateway(args: GatewayArgs, json: bool) -> Result<(), Failure> {
         }
         gateway = gateway.with_console(Some(token), Options { abis, sandbox: None });
     }
-    let gateway = gateway.requiring(args.trust.requirement(&network).await?).with_users(users).with_tls(certificate);
+    let requirement = args.trust.requirement(&network).await?;
+    for (name, port) in [(synod_sawtooth::NAME, args.sawtooth_port), (synod_corda::NAME, args.corda_port)] {
+        if port.is_some() && !requirement.constitution.adapters.iter().any(|adapter| adapter.name.as_str() == name) {
+            return Err(Failure::new(
+                format!("--{name}-port needs the adapter {name}, which this network lacks"),
+                "only the founding constitution can list adapters",
+            ));
+        }
+    }
+    let gateway = gateway.requiring(requirement).with_users(users).with_tls(certificate);
     let gateway = gateway.following(args.network.network).acting_as(args.network.identity);
     print_urls(&gateway, json)?;
     tokio::select! {

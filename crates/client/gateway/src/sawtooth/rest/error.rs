@@ -2,7 +2,7 @@
 
 use hyper::StatusCode;
 use serde_json::json;
-use synod_sawtooth::{Invalid, Kind};
+use synod_sawtooth::{InvalidBatch, Kind};
 
 use super::LISTED_MAX;
 use crate::sawtooth::ledger::LedgerError;
@@ -58,7 +58,9 @@ pub(super) enum Error {
 }
 
 impl Error {
-    pub fn answer(self) -> Answer {
+    /// The response to a request for `path`.
+    pub fn answer(self, path: &str) -> Answer {
+        let or_for_receipts = |code, other| if path == "/receipts" { other } else { code };
         let (status, code, title) = match &self {
             Self::Ledger(LedgerError::Refused(status, _)) => (*status, 10, "Request Refused"),
             Self::Ledger(LedgerError::Unavailable(_)) => (503, 18, "Network Unavailable"),
@@ -69,15 +71,15 @@ impl Error {
             Self::NoBatches => (400, 34, "No Batches"),
             Self::NotABatchList(_) => (400, 35, "Body Not Valid"),
             Self::NotOctetStream => (400, 42, "Content Type Not Valid"),
-            Self::NotJson => (400, 43, "Content Type Not Valid"),
-            Self::IdListNotValid | Self::ReceiptsTooLarge => (400, 46, "Body Not Valid"),
+            Self::NotJson => (400, or_for_receipts(43, 81), "Content Type Not Valid"),
+            Self::IdListNotValid | Self::ReceiptsTooLarge => (400, or_for_receipts(46, 82), "Body Not Valid"),
             Self::HeadNotFound => (404, 50, "Head Not Found"),
             Self::LimitNotValid => (400, 53, "Limit Not Valid"),
             Self::StartNotValid => (400, 54, "Start Not Valid"),
             Self::ReverseNotValid => (400, 57, "Order Not Valid"),
             Self::IdNotValid => (400, 60, "ID Not Valid"),
             Self::AddressNotValid => (400, 62, "Address Not Valid"),
-            Self::IdQueryNotValid | Self::IdFilterNotSupported => (400, 66, "Query Not Valid"),
+            Self::IdQueryNotValid | Self::IdFilterNotSupported => (400, or_for_receipts(66, 83), "Query Not Valid"),
             Self::NotFound(Kind::Block) => (404, 70, "Block Not Found"),
             Self::NotFound(Kind::Batch) => (404, 71, "Batch Not Found"),
             Self::NotFound(Kind::Transaction) => (404, 72, "Transaction Not Found"),
@@ -89,8 +91,8 @@ impl Error {
     }
 }
 
-impl From<Invalid> for Error {
-    fn from(Invalid { transaction, message }: Invalid) -> Self {
+impl From<InvalidBatch> for Error {
+    fn from(InvalidBatch { transaction, message }: InvalidBatch) -> Self {
         Self::BatchNotValid(transaction.map(|id| format!("transaction {id}: ")).unwrap_or_default() + &message)
     }
 }

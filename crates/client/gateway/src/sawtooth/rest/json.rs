@@ -7,7 +7,7 @@ use synod_sawtooth::query::Entry;
 use synod_sawtooth::{Batch, BatchHeader, Block, Change, Event, Id, Kind, Receipt, Transaction, TransactionHeader};
 
 use crate::sawtooth::events::NULL_BLOCK_ID;
-use crate::sawtooth::queue::{Refusal, Status};
+use crate::sawtooth::queue::{BatchStatus, Rejection};
 
 /// A block, or a part of one.
 pub(super) enum Item<'a> {
@@ -112,12 +112,12 @@ pub(super) fn receipt(id: Id, receipt: &Receipt) -> Value {
 }
 
 /// The status of a batch; `None` if it is committed. A fault of a whole batch is listed under the batch's ID.
-pub(super) fn status(id: Id, status: Option<Status>) -> Value {
+pub(super) fn status(id: Id, status: Option<BatchStatus>) -> Value {
     let (name, invalid) = match status {
         None => ("COMMITTED", json!([])),
-        Some(Status::Pending) => ("PENDING", json!([])),
-        Some(Status::Unknown) => ("UNKNOWN", json!([])),
-        Some(Status::Invalid(Refusal { invalid, extended_data })) => {
+        Some(BatchStatus::Pending) => ("PENDING", json!([])),
+        Some(BatchStatus::Unknown) => ("UNKNOWN", json!([])),
+        Some(BatchStatus::Invalid(Rejection { invalid, extended_data })) => {
             let id = invalid.transaction.unwrap_or(id).to_string();
             ("INVALID", json!([{"id": id, "message": invalid.message, "extended_data": base64(&extended_data)}]))
         }

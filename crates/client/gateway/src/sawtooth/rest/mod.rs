@@ -14,6 +14,7 @@ use percent_encoding::percent_decode_str;
 use serde_json::{Value, json};
 use synod_sawtooth::query::ValueAt;
 use synod_sawtooth::{Address, Head, Id, Kind};
+use synod_types::Encode as _;
 
 use self::error::Error;
 use super::Sawtooth;
@@ -27,7 +28,7 @@ const LISTED_MAX: usize = 1_000;
 /// How long a request for statuses of Sawtooth batches waits at most: Sawtooth's own default.
 const WAIT_MAX: Duration = Duration::from_secs(285);
 
-/// The most receipts in one response of Sawtooth's REST API, in bytes of JSON: those of several full blocks.
+/// The most receipts in one response of Sawtooth's REST API, in bytes of their JSON and their blocks: those of several full blocks.
 const RECEIPTS_BYTES_MAX: usize = 32 << 20;
 
 /// A request with its parsed query.
@@ -46,7 +47,10 @@ pub(crate) async fn answer(request: &Request<'_>, base_url: &str, sawtooth: &Saw
     let pairs =
         request.head.uri.query().unwrap_or_default().split('&').map(|pair| pair.split_once('=').unwrap_or((pair, "")));
     let parameters = pairs.map(|(name, value)| (decode(name), decode(value))).collect();
-    Ok(Call { request, base_url, parameters, sawtooth }.route().await.unwrap_or_else(Error::answer))
+    Ok(Call { request, base_url, parameters, sawtooth }
+        .route()
+        .await
+        .unwrap_or_else(|error| error.answer(request.path)))
 }
 
 impl Call<'_> {
@@ -60,12 +64,16 @@ impl Call<'_> {
         };
         let method = &self.request.head.method;
         if !allowed.split(", ").any(|allowed| allowed == method) {
-            let mut answer = Error::MethodNotAllowed.answer();
+            let mut answer = Error::MethodNotAllowed.answer(self.request.path);
             answer.headers_mut().insert(ALLOW, HeaderValue::from_static(allowed));
             return Ok(answer);
         }
         match segments[..] {
-            ["batches"] if method == Method::POST => self.submit().await,
+            // Sawtooth's commands show only the status of an error.
+            ["batches"] if method == Method::POST => self
+                .submit()
+                .await
+                .inspect_err(|error| self.sawtooth.warnings.warn("a list of batches is refused", error)),
             ["batch_statuses"] => self.statuses().await,
             ["receipts"] => self.receipts().await,
             ["state"] => self.list_state().await,
@@ -76,15 +84,13 @@ impl Call<'_> {
             ["batches", id] => self.one(Kind::Batch, id).await,
             ["transactions"] => self.list(Kind::Transaction).await,
             ["transactions", id] => self.one(Kind::Transaction, id).await,
-            // The nodes are no peers that a Sawtooth program could connect to.
+            // The nodes are not peers that a Sawtooth program could connect to.
             ["peers"] => Ok(self.ok(json!({"data": []}))),
-            _ => self
-                .sawtooth
-                .ledger
-                .head()
-                .await
-                .map_err(Error::from)
-                .map(|_| self.ok(json!({"data": {"endpoint": "", "peers": []}}))),
+            ["status"] => {
+                self.sawtooth.ledger.head().await?;
+                Ok(self.ok(json!({"data": {"endpoint": "", "peers": []}})))
+            }
+            _ => Err(Error::NoSuchPath),
         }
     }
 
@@ -106,25 +112,31 @@ impl Call<'_> {
         Ok(self.ok(json!({"data": statuses.collect::<Value>()})))
     }
 
+    /// Loads each block once, and keeps only the text of receipts: their JSON trees take thirty times as much.
     async fn receipts(&self) -> Result<Answer, Error> {
         let (ids, ledger) = (self.ids()?, &self.sawtooth.ledger);
-        let (mut receipts, mut bytes, mut loaded) = (Vec::new(), 0, None::<synod_sawtooth::Block>);
-        for (id, number) in ids.iter().zip(ledger.find(Kind::Transaction, &ids).await?) {
-            let number = number.ok_or(Error::ReceiptNotFound)?;
-            if loaded.as_ref().is_none_or(|block| block.head.number != number) {
-                loaded = ledger.block(number).await?;
-            }
-            let mut all = loaded
-                .iter()
-                .flat_map(|block| block.batch.iter().flat_map(|batch| &batch.transactions).zip(&block.receipts));
-            let (_, receipt) = all.find(|(transaction, _)| transaction.id == *id).ok_or(Error::ReceiptNotFound)?;
-            receipts.push(json::receipt(*id, receipt));
-            bytes += receipts.last().map_or(0, |receipt| receipt.to_string().len());
-            if bytes > RECEIPTS_BYTES_MAX {
-                return Err(Error::ReceiptsTooLarge);
+        let mut by_block = BTreeMap::<_, Vec<_>>::new();
+        for (index, number) in ledger.find(Kind::Transaction, &ids).await?.into_iter().enumerate() {
+            by_block.entry(number.ok_or(Error::ReceiptNotFound)?).or_default().push(index);
+        }
+        let (mut texts, mut bytes) = (vec![String::new(); ids.len()], 0);
+        for (number, indexes) in by_block {
+            let block = ledger.block(number).await?.ok_or(Error::ReceiptNotFound)?;
+            bytes += block.to_bytes().len();
+            for index in indexes {
+                let mut all = block.batch.iter().flat_map(|batch| &batch.transactions).zip(&block.receipts);
+                let (_, receipt) =
+                    all.find(|(transaction, _)| transaction.id == ids[index]).ok_or(Error::ReceiptNotFound)?;
+                texts[index] = json::receipt(ids[index], receipt).to_string();
+                bytes += texts[index].len();
+                if bytes > RECEIPTS_BYTES_MAX {
+                    return Err(Error::ReceiptsTooLarge);
+                }
+                tokio::task::yield_now().await;
             }
         }
-        Ok(self.ok(json!({"data": receipts})))
+        let link = self.link().map(|link| format!(r#","link":{}"#, json!(link))).unwrap_or_default();
+        Ok(server::json(StatusCode::OK, format!(r#"{{"data":[{}]{link}}}"#, texts.join(",")).into()))
     }
 
     async fn value(&self, address: &str) -> Result<Answer, Error> {
@@ -176,13 +188,17 @@ impl Call<'_> {
             .is_some_and(|text| text.trim().eq_ignore_ascii_case(expected))
     }
 
-    /// Status 200. The response to a `GET` also has its own URL as `link`.
     fn ok(&self, mut body: Value) -> Answer {
-        let head = self.request.head;
-        if head.method == Method::GET {
-            let query = head.uri.query().map(|query| format!("?{query}")).unwrap_or_default();
-            body["link"] = format!("{}{}{query}", self.base_url, self.request.path).into();
+        if let Some(link) = self.link() {
+            body["link"] = link.into();
         }
         server::json(StatusCode::OK, body.to_string().into())
+    }
+
+    /// The URL of the request, if it is a `GET`.
+    fn link(&self) -> Option<String> {
+        let head = self.request.head;
+        let query = head.uri.query().map(|query| format!("?{query}")).unwrap_or_default();
+        (head.method == Method::GET).then(|| format!("{}{}{query}", self.base_url, self.request.path))
     }
 }

@@ -5,14 +5,15 @@ use hyper::StatusCode;
 use prost::Message as _;
 use serde_json::json;
 use synod_sawtooth::query::Families;
-use synod_sawtooth::{BATCH_IDS_MAX, Batch, Id, Invalid, Transaction};
+use synod_sawtooth::{BATCH_IDS_MAX, Batch, Id, InvalidBatch, Kind, Transaction};
 
 use super::{Call, Error, LISTED_MAX};
-use crate::sawtooth::messages::{self, BatchList, ListShape, ListShapes};
+use crate::sawtooth::messages::{self, BatchCount, BatchList, ListOutline};
 use crate::sawtooth::queue::Submitted;
+use crate::sawtooth::schedule::family;
 use crate::server::{self, Answer};
 
-/// The most transactions in one request to Sawtooth's REST API: more than signed ones can fill a request with.
+/// The most transactions in one request to Sawtooth's REST API: more than fit into a request when signed.
 const TRANSACTIONS_MAX: usize = 32 * BATCH_IDS_MAX;
 
 impl Call<'_> {
@@ -21,7 +22,7 @@ impl Call<'_> {
             return Err(Error::NotOctetStream);
         }
         let (batches, queue) = (decode(&self.request.body)?, &self.sawtooth.queue);
-        let ids: Vec<_> = batches.iter().map(|batch| batch.id.to_string()).collect();
+        let ids: Vec<_> = batches.iter().map(|batch| batch.id).collect();
         let permits: Option<Vec<_>> =
             batches.iter().map(|batch| queue.reserve(self.request.subject(), batch)).collect();
         let permits = permits.ok_or(Error::QueueFull)?;
@@ -31,15 +32,23 @@ impl Call<'_> {
             let other =
                 batch.transactions.iter().zip(&declared).find(|(_, it)| !families.contains(&it.header.family_name));
             if let Some((transaction, declared)) = other {
-                let message =
-                    format!("the gateway's actor is not an executor of the family {:.64}", declared.header.family_name);
-                return Err(Invalid::transaction(transaction.id, message));
+                let message = format!(
+                    "the constitution has no family {:.64} with the gateway's actor as an executor; see synod constitution show --adapter sawtooth",
+                    declared.header.family_name
+                );
+                return Err(InvalidBatch::transaction(transaction.id, message));
             }
-            Ok(Submitted { batch, declared, _bytes })
+            Ok(Submitted { batch, families: declared.iter().map(|it| family(&it.header)).collect(), _bytes })
         };
         let verified =
             tokio::task::spawn_blocking(move || batches.into_iter().zip(permits).map(verify).collect::<Result<_, _>>());
-        queue.push(verified.await.expect("verification does not panic")?);
+        let verified: Vec<Submitted> = verified.await.expect("verification does not panic")?;
+        // A client may send a batch again. If it is committed, it must not wait for a processor.
+        let blocks = self.sawtooth.ledger.find(Kind::Batch, &ids).await?;
+        queue.push(
+            verified.into_iter().zip(blocks).filter_map(|(submitted, block)| block.is_none().then_some(submitted)),
+        );
+        let ids: Vec<_> = ids.iter().map(Id::to_string).collect();
         let link = format!("{}/batch_statuses?id={}", self.base_url, ids.join(","));
         Ok(server::json(StatusCode::ACCEPTED, json!({"link": link}).to_string().into()))
     }
@@ -47,21 +56,23 @@ impl Call<'_> {
 
 /// Counts the items first: an empty one takes two bytes in the body, and a hundred in memory.
 fn decode(body: &Bytes) -> Result<Vec<Batch>, Error> {
-    let too_many =
-        || Invalid::batch(format!("a request has at most {LISTED_MAX} batches and {TRANSACTIONS_MAX} transactions"));
-    match ListShape::decode(body.clone())?.batches.len() {
+    let too_many = || {
+        InvalidBatch::batch(format!("a request has at most {LISTED_MAX} batches and {TRANSACTIONS_MAX} transactions"))
+    };
+    match BatchCount::decode(body.clone())?.batches.len() {
         0 => return Err(Error::NoBatches),
         1..=LISTED_MAX => {}
         _ => return Err(too_many().into()),
     }
-    if ListShapes::decode(body.clone())?.batches.iter().map(|batch| batch.transactions.len()).sum::<usize>()
+    if ListOutline::decode(body.clone())?.batches.iter().map(|batch| batch.transactions.len()).sum::<usize>()
         > TRANSACTIONS_MAX
     {
         return Err(too_many().into());
     }
     // Each batch gets bytes of its own, so that the quota counts what the queue keeps.
     let batches: Option<_> = BatchList::decode(&body[..])?.batches.into_iter().map(batch).collect();
-    batches.ok_or_else(|| Invalid::batch("a header_signature does not have 128 lower-case hexadecimal digits").into())
+    batches
+        .ok_or_else(|| InvalidBatch::batch("a header_signature does not have 128 lower-case hexadecimal digits").into())
 }
 
 fn batch(messages::Batch { header, header_signature, transactions }: messages::Batch) -> Option<Batch> {
