@@ -1,6 +1,7 @@
 //! The maps of one instance.
 
 use std::borrow::Cow;
+use std::cell::RefCell;
 
 use synod_kv::{AppendOnly, MapName};
 use synod_types::Digest;
@@ -47,7 +48,19 @@ pub(crate) struct Maps {
 impl Maps {
     /// The maps of the instance with this name, which [`crate::instance::is_name`] accepted.
     pub(crate) fn of(name: &str, instance: &Instance) -> Self {
+        thread_local! {
+        /// The instance of this thread's last request. Making the names takes a twentieth of an `eth_call`.
+        static LAST: RefCell<Option<(&'static str, String, Maps)>> = const { RefCell::new(None) };
+        }
         let space = if instance.is_live_at(0) { "evm" } else { "evm.import" };
+        let maps = LAST.with_borrow_mut(|last| {
+            last.take_if(|last| (last.0, &*last.1) != (space, name));
+            last.get_or_insert_with(|| (space, name.into(), Self::named(space, name))).2.clone()
+        });
+        Self { has_full_words: instance.is_confidential(), ..maps }
+    }
+
+    fn named(space: &str, name: &str) -> Self {
         let map = |thing: &str| {
             MapName::new(&format!("{space}.{name}.{thing}")).expect("instance names have at most 32 allowed characters")
         };
@@ -55,7 +68,7 @@ impl Maps {
             prefix: None,
             accounts: map("accounts_"),
             storage: map("storage_"),
-            has_full_words: instance.is_confidential(),
+            has_full_words: false,
             code: map("code"),
             blocks: AppendOnly::new(map("_blocks")),
             numbers: AppendOnly::new(map("_numbers")),

@@ -278,7 +278,7 @@ impl History {
     pub(crate) fn end_block(&mut self) {
         if !self.open.is_empty() {
             let entries = self.open.iter().map(|(key, value)| (&key[..], value.as_slice()));
-            self.recent.add(entries.collect());
+            self.recent.add(Table::of(entries.clone(), Table::size_of(entries)));
             self.open.clear();
         }
     }
@@ -342,7 +342,8 @@ impl Memtable {
         {
             let merged = tables.split_off(begin);
             let entries = Merged::new(merged.iter().map(|(_, table)| table.entries())).map(|Ok(entry)| entry);
-            tables.push((merged[0].0 + 1, Arc::new(entries.collect())));
+            let size_max = merged.iter().map(|(_, table)| table.size()).sum();
+            tables.push((merged[0].0 + 1, Arc::new(Table::of(entries, size_max))));
         }
     }
 
@@ -377,7 +378,7 @@ pub const EARLIER_BYTES: usize = size_of::<Seqno>();
 /// The append-only map with the earlier values of a map.
 pub fn earlier_name(map: &str) -> MapName {
     let (owner, last) = map.rsplit_once('.').unwrap_or(("", map));
-    MapName::new(&format!("{owner}._{last}")).expect("a valid name, and a short one")
+    MapName::new(&[owner, "._", last].concat()).expect("a valid name, and a short one")
 }
 
 /// The key of the value that the transaction `version` has replaced.

@@ -145,12 +145,26 @@ impl TableBuilder {
     }
 }
 
-/// A table without a prefix, for memory.
-impl<'e> FromIterator<(&'e [u8], &'e [u8])> for Table {
-    fn from_iter<I: IntoIterator<Item = (&'e [u8], &'e [u8])>>(entries: I) -> Self {
-        let mut builder = TableBuilder::default();
-        entries.into_iter().for_each(|(key, value)| builder.add(key, value));
-        Self(builder.write(0))
+impl Table {
+    /// A table without a prefix, for memory. `size_max` is the size of a table with at least these entries, so that they are
+    /// copied only once.
+    pub(crate) fn of<'e>(entries: impl Iterator<Item = (&'e [u8], &'e [u8])>, size_max: usize) -> Self {
+        let (mut table, mut offsets) = (Vec::with_capacity(size_max), Vec::new());
+        put(&mut table, &[]);
+        for (key, value) in entries {
+            offsets.push(size(table.len()));
+            put(&mut table, key);
+            put(&mut table, value);
+        }
+        table.extend_from_slice(offsets.as_flattened());
+        table.extend_from_slice(&size(offsets.len()));
+        table.shrink_to_fit();
+        Self(table)
+    }
+
+    /// The size of a table without a prefix that has these entries.
+    pub(crate) fn size_of<'e>(entries: impl Iterator<Item = (&'e [u8], &'e [u8])>) -> usize {
+        8 + entries.map(|(key, value)| 12 + key.len() + value.len()).sum::<usize>()
     }
 }
 
@@ -224,7 +238,10 @@ mod tests {
             let (first, bytes) = builder.finish();
             prop_assert!(builder.is_empty());
             prop_assert_eq!(Some(&first), entries.keys().next());
-            for table in [Table::new(bytes), entries.iter().map(|(key, value)| (&key[..], &value[..])).collect()] {
+            let slices = entries.iter().map(|(key, value)| (&key[..], &value[..]));
+            let in_memory = Table::of(slices.clone(), 0);
+            prop_assert_eq!(in_memory.size(), Table::size_of(slices));
+            for table in [Table::new(bytes), in_memory] {
                 let read: Vec<_> = (0..table.count()).map(|at| (table.key(at), table.value(at).to_vec())).collect();
                 prop_assert!(read.iter().map(|(key, value)| (key, value)).eq(&entries));
                 let found = table.find(&sought);
