@@ -28,6 +28,10 @@ use command::governance;
 use cli::{Cli, Command, NetworkCommand, NodeCommand, VerifyCommand, misuse};
 use failure::{Failure, Hint};
 
+/// Most memory of a node is freed by another thread than the one that has allocated it, which is slow with glibc's allocator.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() -> ExitCode {
     if image::init::is_init() {
         image::init::init();
