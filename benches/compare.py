@@ -1,0 +1,27 @@
+#!/usr/bin/env python3
+"""Compares builds in turn: compare.py ROUNDS WORKLOAD,... SYNOD...
+
+The workloads are log, one, erc20, call and mainnet. Prints medians, and the median ratio to the first build in the same round.
+"""
+
+import contextlib
+import statistics
+import sys
+
+from sandbox import WORKLOADS, Sandbox
+
+rounds, workloads, builds = int(sys.argv[1]), sys.argv[2].split(","), sys.argv[3:]
+for workload in workloads:
+    with contextlib.ExitStack() as stack:
+        options = ["--policy", "confidential"] if workload == "call" else []
+        sandboxes = [stack.enter_context(Sandbox(build, *options)) for build in builds]
+        results = {sandbox: [] for sandbox in sandboxes}
+        for number in range(rounds):
+            first = number % len(sandboxes)
+            for sandbox in sandboxes[first:] + sandboxes[:first]:
+                results[sandbox].append(sandbox.bench(*WORKLOADS[workload]))
+    for sandbox, own in results.items():
+        def column(name):
+            ratio = statistics.median(ours[name] / theirs[name] for ours, theirs in zip(own, results[sandboxes[0]]))
+            return f"{name} {statistics.median(ours[name] for ours in own):9.2f} x{ratio:.2f}"
+        print(f"{workload:8}", *map(column, ["per_s", "p50_ms", "cpu_us"]), sandbox.synod, sep="  ", flush=True)

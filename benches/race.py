@@ -1,0 +1,110 @@
+#!/usr/bin/env python3
+"""Measures Synod beside PostgreSQL and anvil, and draws its curves: race.py SYNOD DIRECTORY_FOR_PICTURES
+
+Takes five minutes. Needs Debian's postgresql-15, and what ./test.sh installs.
+"""
+
+import json
+import pathlib
+import socket
+import statistics
+import subprocess
+import sys
+import time
+import urllib.request
+
+from sandbox import MAINNET, WORKLOADS, Sandbox
+
+HERE = pathlib.Path(__file__).resolve().parent
+WIDTH, HEIGHT, MARGIN, COLOURS = 640, 300, 60, ["#3b6ea5", "#c2571a"]
+
+
+def output(*command):
+    return subprocess.run(command, capture_output=True, text=True, check=True).stdout
+
+
+def median_of(rounds, sandbox, arguments):
+    results = [sandbox.bench(*arguments) for _ in range(rounds)]
+    return {name: round(statistics.median(result[name] for result in results), 2) for name in results[0]}
+
+
+def beside_postgres():
+    """Synod runs before and after PostgreSQL, whose lines are: mode, clients, transactions a second, mean latency."""
+    with Sandbox(synod) as sandbox:
+        measure = lambda: [median_of(3, sandbox, WORKLOADS[name])["per_s"] for name in ("one", "log")]
+        before, lines, after = measure(), output(HERE / "postgres.sh", "3").splitlines(), measure()
+    theirs = [float(line.split()[-2]) for line in lines if line.startswith("ANY 1")]
+    for what, ours, theirs in zip(["one in flight", "at the peak"], map(statistics.mean, zip(before, after)), [theirs[0], max(theirs)]):
+        print(f"writes/s {what}: Synod {ours:.0f}, PostgreSQL {theirs:.0f}, ratio {ours / theirs:.2f}")
+
+
+def beside_anvil():
+    """anvil is one process without a disk, and makes ten blocks a second. Synod has three nodes behind a gateway."""
+    with Sandbox(synod) as sandbox, socket.socket() as free:
+        request = urllib.request.Request(sandbox.rpc_url, b'{"jsonrpc": "2.0", "id": 1, "method": "eth_chainId"}')
+        chain = int(json.load(urllib.request.urlopen(request))["result"], 16)
+        free.bind(("127.0.0.1", 0))
+        port = free.getsockname()[1]
+        free.close()
+        program = next((HERE.parent / "target/tools/npm/node_modules/@foundry-rs").glob("anvil-linux-*/bin/anvil"))
+        options = f"--silent --port {port} --chain-id {chain} --base-fee 0 --gas-price 0 --block-time 0.1 --disable-block-gas-limit --prune-history"
+        with subprocess.Popen([program, *options.split()]) as anvil:
+            try:
+                time.sleep(1)
+                ours, theirs = json.loads(output("node", HERE / "transfers.mjs", sandbox.rpc_url, f"http://127.0.0.1:{port}"))
+            finally:
+                anvil.kill()
+    print(f"ERC-20 transfers/s through JSON-RPC in batches of 100: Synod {ours}, anvil {theirs}, ratio {ours / theirs:.2f}")
+
+
+def draw(file, title, across, curves):
+    """`curves` maps names to points. Both axes begin at zero."""
+    right, top = (max(point[axis] for points in curves.values() for point in points) * 1.05 for axis in (0, 1))
+    place = lambda x, y: (MARGIN + x / right * (WIDTH - 2 * MARGIN), HEIGHT - MARGIN - y / top * (HEIGHT - 2 * MARGIN))
+    text = lambda x, y, words, more='text-anchor="middle"': f'<text x="{x:.0f}" y="{y:.0f}" {more}>{words}</text>'
+    bottom = HEIGHT - MARGIN
+    parts = [f'<rect width="{WIDTH}" height="{HEIGHT}" fill="#fff"/>', text(WIDTH / 2, 24, title), text(WIDTH / 2, bottom + 40, across)]
+    parts.append(f'<path d="M{MARGIN},{MARGIN} V{bottom} H{WIDTH - MARGIN}" fill="none" stroke="#888"/>')
+    parts += [text(place(x, 0)[0], bottom + 18, f"{x:,.0f}") for x, _ in next(iter(curves.values()))]
+    for y in (float(f"{top * part / 4:.2g}") for part in range(5)):
+        parts.append(text(MARGIN - 6, place(0, y)[1] + 4, f"{y:,g}", 'text-anchor="end"'))
+    for index, (colour, (name, points)) in enumerate(zip(COLOURS, curves.items())):
+        placed = [place(*point) for point in points]
+        parts.append(f'<polyline points="{" ".join(f"{x:.1f},{y:.1f}" for x, y in placed)}" fill="none" stroke="{colour}" stroke-width="1.5"/>')
+        parts += [f'<circle cx="{x:.1f}" cy="{y:.1f}" r="2.5" fill="{colour}"/>' for x, y in placed]
+        parts.append(text(MARGIN + 10 + 130 * index, MARGIN - 14, name, f'fill="{colour}"'))
+        print(file, name, points)
+    head = f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {HEIGHT}" font-family="sans-serif" font-size="11">'
+    pathlib.Path(pictures, file).write_text("\n".join([head, *parts, "</svg>\n"]))
+
+
+def latency_curve(peak):
+    rates = [round(peak * part, -3) for part in (0.02, 0.15, 0.3, 0.45, 0.6, 0.75, 0.9)]
+    with Sandbox(synod) as sandbox:
+        results = [median_of(3, sandbox, ["log", "--depth", "1000", "--duration", "1", "--rate", f"{rate:.0f}"]) for rate in rates]
+    curves = {name: [(rate, result[f"{name}_ms"]) for rate, result in zip(rates, results)] for name in ("p50", "p99")}
+    draw("latency.svg", "Milliseconds until a write is committed: three nodes on two cores", "log writes a second", curves)
+
+
+def nodes_curve():
+    curves = {"log writes": [], "ERC-20 transfers": []}
+    for nodes in (1, 3, 5, 7):
+        with Sandbox(synod, "--nodes", str(nodes)) as sandbox:
+            for points, workload in zip(curves.values(), ("log", "erc20")):
+                points.append((nodes, median_of(3, sandbox, WORKLOADS[workload])["per_s"]))
+    draw("nodes.svg", "Transactions a second", "nodes, all on the same two cores", curves)
+
+
+if len(sys.argv) != 3:
+    sys.exit(__doc__)
+synod, pictures = sys.argv[1:]
+print("P-256 signatures/s:", output("openssl", "speed", "-seconds", "2", "ecdsap256").split()[-2])
+table = {}
+for name in (name for name in WORKLOADS if name != "mainnet" or MAINNET):
+    with Sandbox(synod, "--policy", "confidential" if name == "call" else "transparent") as sandbox:
+        table[name] = median_of(5, sandbox, WORKLOADS[name])
+    print(name, table[name], flush=True)
+beside_postgres()
+beside_anvil()
+latency_curve(table["log"]["per_s"])
+nodes_curve()

@@ -1,0 +1,41 @@
+"""What the scripts for speed share: a sandbox that stays, and the workloads."""
+
+import json
+import pathlib
+import subprocess
+
+MAINNET = sorted(map(str, pathlib.Path(__file__).resolve().parents[2].glob("shared/mainnet/*.json.gz")))
+
+# Each takes a second or two. The machine's speed drifts, so many short rounds in turn compare better than a few long ones.
+WORKLOADS = {
+    "log": "log --connections 1 --depth 1000 --duration 2".split(),
+    "one": "log --connections 1 --depth 1 --duration 1".split(),
+    "erc20": "erc20 --transactions 10000".split(),
+    "call": "call --duration 1".split(),
+    "mainnet": ["replay", *MAINNET, "--batch", "100"],
+}
+
+
+class Sandbox:
+    """Runs until the end of a `with` block."""
+
+    def __init__(self, synod, *options):
+        hold = 'echo "ready $SYNOD_NODES $SYNOD_RPC_URL"; cat'
+        self.synod, pipe = synod, subprocess.PIPE
+        self.process = subprocess.Popen(
+            [synod, "sandbox", "--rpc-port", "0", *options, "--exec", hold], stdin=pipe, stdout=pipe, stderr=subprocess.DEVNULL, text=True)
+        _, self.nodes, self.rpc_url = next(line for line in self.process.stdout if line.startswith("ready ")).split()
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.process.communicate()
+
+    def bench(self, *arguments):
+        """Transactions a second, the median and the p99 to a quorum in ms, and the CPU of all nodes for each in µs."""
+        done = subprocess.run([self.synod, "bench", *arguments, "--json", "--nodes", self.nodes], capture_output=True, check=True)
+        result = json.loads(done.stdout)
+        assert result["errors"] == 0, result
+        cpu = sum(result["cpu_s"]["nodes"]) / result["transactions"] * 1e6
+        return {"per_s": result["committed_per_s"], "p50_ms": result["quorum_commit_ms"]["p50"], "p99_ms": result["quorum_commit_ms"]["p99"], "cpu_us": cpu}
