@@ -8,7 +8,7 @@ use synod_types::Untrusted;
 use synod_types::boundary::{Append, LedgerRange, ReadFailed, Ticket, ToEnclave};
 
 use crate::archive_reads::ArchiveReads;
-use crate::disk_space::{MEASURE_EVERY, SpaceMonitor};
+use crate::disk_space::{MEASURE_IDLE_EVERY, SpaceMonitor};
 use crate::error::explained;
 use crate::ledger::{Ledger, LedgerError};
 use crate::network::Sink;
@@ -39,7 +39,7 @@ pub fn run(
             sink(ToEnclave::FreeSpace(space));
         }
         archive.expire();
-        let mut next = match jobs.recv_timeout(MEASURE_EVERY) {
+        let mut next = match jobs.recv_timeout(MEASURE_IDLE_EVERY) {
             Ok(job) => job,
             Err(RecvTimeoutError::Timeout) => continue,
             // All senders are gone: the enclave has ended.
