@@ -2,27 +2,26 @@
 //! connection.
 
 use std::cell::RefCell;
-use std::collections::VecDeque;
+
 use std::future::poll_fn;
-use std::io::{self, IoSlice};
+use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::task::{Context, Poll, ready};
 
-use bytes::{Buf, Bytes};
+use bytes::Bytes;
 use synod_types::Untrusted;
 use synod_types::boundary::{CONNECTION_WINDOW_BYTES, ConnectionId, ToEnclave};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, ReadBuf};
 use tokio::sync::mpsc::UnboundedReceiver;
 
 use crate::network::Sink;
+use crate::outbox::Outbox;
 
 /// Commands to a connection.
 #[derive(Debug)]
 pub enum Command {
-    /// Send bytes.
-    Write(Bytes),
     /// The enclave has consumed this many received bytes.
     Consumed(usize),
     /// Send the remaining bytes, then close.
@@ -32,13 +31,13 @@ pub enum Command {
 }
 
 /// The activity of a connection, shared with the sweep that closes idle ones.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Activity {
+    /// The current tick of the sweep.
+    tick: Arc<AtomicU64>,
     /// The tick of the last transfer.
-    pub moved: AtomicU64,
+    moved: AtomicU64,
     stage: AtomicU8,
-    /// Whether bytes wait to be sent.
-    pub unsent: AtomicBool,
 }
 
 /// Which idle timeout applies.
@@ -54,6 +53,21 @@ pub enum Stage {
 }
 
 impl Activity {
+    /// Starts as if bytes had just been transferred.
+    pub fn new(tick: Arc<AtomicU64>) -> Self {
+        Self { moved: tick.load(Ordering::Relaxed).into(), tick, stage: AtomicU8::default() }
+    }
+
+    /// The ticks since the last transfer.
+    pub fn idle_ticks(&self) -> u64 {
+        self.tick.load(Ordering::Relaxed).saturating_sub(self.moved.load(Ordering::Relaxed))
+    }
+
+    /// Restarts the idle timeout.
+    pub fn note_transfer(&self) {
+        self.moved.store(self.tick.load(Ordering::Relaxed), Ordering::Relaxed);
+    }
+
     /// The idle timeout that applies now.
     pub fn stage(&self) -> Stage {
         match self.stage.load(Ordering::Relaxed) {
@@ -67,19 +81,20 @@ impl Activity {
 /// Transfers bytes between a stream and the enclave until one side closes.
 pub struct Pump<S> {
     pub id: ConnectionId,
+    /// The receiving direction.
     pub stream: S,
+    pub outbox: Arc<Outbox>,
     pub commands: UnboundedReceiver<Command>,
     pub sink: Sink,
     pub activity: Arc<Activity>,
-    pub tick: Arc<AtomicU64>,
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin> Pump<S> {
+impl<S: AsyncRead + Unpin> Pump<S> {
     /// Runs until the connection has closed. Notifies the enclave, unless the enclave closed it.
     pub async fn run(self) {
         let mut state = State {
             pump: self,
-            queue: VecDeque::new(),
+            has_unsent: false,
             credit: CONNECTION_WINDOW_BYTES,
             ending: Ending::No,
             has_read_all: false,
@@ -94,7 +109,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Pump<S> {
 
 struct State<S> {
     pump: Pump<S>,
-    queue: VecDeque<Bytes>,
+    /// Whether bytes wait in the outbox.
+    has_unsent: bool,
     /// Bytes that may be read before the enclave consumes some.
     credit: usize,
     ending: Ending,
@@ -114,7 +130,7 @@ enum Ending {
     Lingering,
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin> State<S> {
+impl<S: AsyncRead + Unpin> State<S> {
     /// Ready when the connection is closed, for any reason.
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         loop {
@@ -122,7 +138,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> State<S> {
                 return Poll::Ready(Ok(()));
             }
             self.write(cx)?;
-            self.end(cx)?;
+
             self.pump.activity.stage.store(self.stage() as u8, Ordering::Relaxed);
             let read = match self.ending {
                 Ending::Lingering if self.has_read_all => return Poll::Ready(Ok(())),
@@ -134,7 +150,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> State<S> {
             if let Read::End = ready!(read)? {
                 self.has_read_all = true;
                 if self.ending == Ending::No {
-                    self.moved();
+                    self.pump.activity.note_transfer();
                     (self.pump.sink)(ToEnclave::Ended { connection: self.pump.id });
                 }
             }
@@ -144,7 +160,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> State<S> {
     fn stage(&self) -> Stage {
         match self.ending {
             Ending::Lingering => Stage::Lingering,
-            Ending::No if self.queue.is_empty() && !self.has_read_all => Stage::Quiet,
+            Ending::No if !self.has_unsent && !self.has_read_all => Stage::Quiet,
             Ending::No | Ending::Draining => Stage::Waiting,
         }
     }
@@ -157,8 +173,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin> State<S> {
             }
             for command in self.batch.drain(..) {
                 match command {
-                    Command::Write(bytes) if self.ending == Ending::No => self.queue.push_back(bytes),
-                    Command::Write(_) => {}
                     Command::Consumed(size) => self.credit = (self.credit + size).min(CONNECTION_WINDOW_BYTES),
                     Command::Close if self.ending == Ending::No => self.ending = Ending::Draining,
                     Command::Close => {}
@@ -169,50 +183,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> State<S> {
         Poll::Pending
     }
 
-    /// Writes as much as possible to the socket, and reports it to the enclave.
+    /// Sends queued bytes. Shuts down the sending direction after the last, if the enclave has closed the connection.
     fn write(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
-        let mut written = 0;
-        let mut result = Ok(());
-        while !self.queue.is_empty() && result.is_ok() {
-            let mut slices = [IoSlice::new(&[]); SLICES_AT_ONCE];
-            let count = self.queue.iter().zip(&mut slices).map(|(bytes, slice)| *slice = IoSlice::new(bytes)).count();
-            match Pin::new(&mut self.pump.stream).poll_write_vectored(cx, &slices[..count]) {
-                Poll::Pending => break,
-                Poll::Ready(Ok(size)) => {
-                    self.advance(size);
-                    written += size;
-                }
-                Poll::Ready(Err(error)) => result = Err(error),
-            }
-        }
-        self.pump.activity.unsent.store(!self.queue.is_empty(), Ordering::Relaxed);
-        if written > 0 {
-            self.moved();
-            (self.pump.sink)(ToEnclave::Written { connection: self.pump.id, size: written });
-        }
-        result
-    }
-
-    fn advance(&mut self, mut size: usize) {
-        while let Some(front) = self.queue.front_mut() {
-            if front.len() > size {
-                front.advance(size);
-                return;
-            }
-            size -= front.len();
-            self.queue.pop_front();
-        }
-    }
-
-    /// Shuts down the sending direction after everything is sent.
-    fn end(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
-        if self.ending == Ending::Draining
-            && self.queue.is_empty()
-            && let Poll::Ready(result) = Pin::new(&mut self.pump.stream).poll_shutdown(cx)
-        {
-            result?;
+        self.has_unsent = self.pump.outbox.poll_flush(cx)?.is_pending();
+        if self.ending == Ending::Draining && !self.has_unsent && self.pump.outbox.poll_shutdown(cx)?.is_ready() {
             self.ending = Ending::Lingering;
-            self.moved();
+            self.pump.activity.note_transfer();
         }
         Ok(())
     }
@@ -226,8 +202,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> State<S> {
             return Poll::Ready(Ok(Read::End));
         }
         self.credit -= bytes.len();
-        if self.queue.is_empty() {
-            self.moved();
+        if !self.has_unsent {
+            self.pump.activity.note_transfer();
         }
         (self.pump.sink)(ToEnclave::Received { connection: self.pump.id, bytes: Untrusted::new(bytes) });
         Poll::Ready(Ok(Read::More))
@@ -236,10 +212,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin> State<S> {
     fn poll_discard(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Read>> {
         let size = ready!(read_scratch(&mut self.pump.stream, cx, SCRATCH_BYTES, <[u8]>::len))?;
         Poll::Ready(Ok(if size == 0 { Read::End } else { Read::More }))
-    }
-
-    fn moved(&self) {
-        self.pump.activity.moved.store(self.pump.tick.load(Ordering::Relaxed), Ordering::Relaxed);
     }
 }
 
@@ -272,9 +244,6 @@ const SCRATCH_BYTES: usize = 256 << 10;
 
 /// Commands taken from the queue at once. The rest follows in the same poll.
 const COMMANDS_AT_ONCE: usize = 64;
-
-/// Slices per system call: 64 TLS records of 16 KiB are a megabyte.
-const SLICES_AT_ONCE: usize = 64;
 
 #[cfg(test)]
 mod tests;

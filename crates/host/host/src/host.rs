@@ -20,6 +20,7 @@ use crate::disk_space::SpaceMonitor;
 use crate::ledger::device::is_device;
 use crate::ledger::{Ledger, RecordReader, Records};
 use crate::network::{self, Network, Sink};
+use crate::outbox::Outboxes;
 use crate::peer_addresses::PeerAddresses;
 use crate::record::Recorder;
 use crate::sealed::Kind;
@@ -46,18 +47,22 @@ pub struct Host {
 #[derive(Clone, Debug)]
 pub struct HostPort {
     network: UnboundedSender<ToHost>,
+    outboxes: Outboxes,
     disk: Sender<Job>,
     recorder: Option<Arc<Recorder>>,
 }
 
 impl HostPort {
     /// Sends a message. Messages after the end of the host are dropped.
+    ///
+    /// For [`ToHost::Write`], the enclave may get [`ToEnclave::Written`] on the calling thread, before this returns.
     pub fn send(&self, message: ToHost) {
         if let Some(recorder) = &self.recorder {
             recorder.to_host(&message);
         }
         // A send fails only after the host has ended, when the result no longer matters.
         let _ = match message {
+            ToHost::Write { connection, bytes } => return self.outboxes.send(connection, bytes),
             ToHost::Append(append) => self.disk.send(Job::Append(append)).ok(),
             ToHost::ReadLedger { ticket, range } => self.disk.send(Job::Read(ticket, range)).ok(),
             other => self.network.send(other).ok(),
@@ -86,7 +91,7 @@ impl Host {
         let recorder = config.record_boundary.as_deref().map(Recorder::create).transpose()?.map(Arc::new);
         let (network, from_enclave) = unbounded_channel();
         let (disk, jobs) = mpsc::channel();
-        let port = HostPort { network, disk, recorder: recorder.clone() };
+        let port = HostPort { network, outboxes: Outboxes::default(), disk, recorder: recorder.clone() };
         let addresses = PeerAddresses::new(&config);
         Ok(Self { config, addresses, ledger, snapshots, history, clients, peers, recorder, port, from_enclave, jobs })
     }
@@ -257,7 +262,7 @@ impl Host {
 
         let runtime = Builder::new_current_thread().enable_all().build().map_err(failed("the runtime"))?;
         let end = runtime.block_on(async {
-            let network = Network::new(&config, addresses, Arc::clone(&sink));
+            let network = Network::new(&config, addresses, port.outboxes.clone(), Arc::clone(&sink));
             for (socket, listener) in [(clients, Listener::Client), (peers, Listener::Peer)] {
                 let socket = tokio::net::TcpListener::from_std(socket).map_err(failed("a listener"))?;
                 tokio::spawn(network.clone().accept(socket, listener));

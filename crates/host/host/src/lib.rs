@@ -32,6 +32,7 @@ mod host;
 mod ledger;
 mod memory;
 mod network;
+mod outbox;
 mod peer_addresses;
 mod quarantine;
 mod rate_limit;

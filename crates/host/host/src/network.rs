@@ -16,6 +16,7 @@ use tokio::time::{sleep, timeout};
 use crate::connection::{Activity, Command, Pump, Stage};
 use crate::connection_limits::{ConnectionLimits, Permit};
 use crate::hello::{HELLO_BYTES_MAX, asks_for};
+use crate::outbox::{Outbox, Outboxes};
 use crate::peer_addresses::{ChangedFile, PeerAddresses};
 use crate::rate_limit::RateLimit;
 use crate::{HostError, NodeConfig};
@@ -31,6 +32,7 @@ pub struct Network {
 
 struct Shared {
     sink: Sink,
+    outboxes: Outboxes,
     addresses: Mutex<PeerAddresses>,
     /// Notified when the addresses have changed.
     moved: Notify,
@@ -55,11 +57,12 @@ struct Entry {
 
 impl Network {
     /// Starts without connections.
-    pub fn new(config: &NodeConfig, addresses: PeerAddresses, sink: Sink) -> Self {
+    pub fn new(config: &NodeConfig, addresses: PeerAddresses, outboxes: Outboxes, sink: Sink) -> Self {
         let mut limits = ConnectionLimits::new(config.connections_max, config.connections_per_address_max);
         list(addresses.peers(), &mut limits);
         let shared = Shared {
             sink,
+            outboxes,
             addresses: Mutex::new(addresses),
             moved: Notify::new(),
             idle_ticks_max: config.idle_max().as_secs() / TICK.as_secs(),
@@ -118,20 +121,21 @@ impl Network {
 
     fn begin(&self, stream: TcpStream, permit: Permit, listener: Listener) {
         let connection = ConnectionId(self.shared.next_id.fetch_add(2, Ordering::Relaxed));
-        let commands = self.enter(connection, Some((listener, permit)));
+        let (commands, activity) = self.enter(connection, Some((listener, permit)));
+        let pump = self.pump(connection, stream, commands, activity);
         (self.shared.sink)(ToEnclave::Accepted { connection, listener });
-        tokio::spawn(self.clone().pump(connection, stream, commands));
+        tokio::spawn(pump);
     }
 
     /// Handles a message from the enclave about a connection.
     pub fn handle(&self, message: ToHost) {
         match message {
             ToHost::Connect { connection, node } => self.connect(connection, node),
-            ToHost::Write { connection, bytes } => self.command(connection, Command::Write(bytes)),
+
             ToHost::Consumed { connection, size } => self.command(connection, Command::Consumed(size)),
             ToHost::Close { connection } => self.command(connection, Command::Close),
-            ToHost::Append(_) | ToHost::ReadLedger { .. } | ToHost::Stopped { .. } => {
-                unreachable!("the port sends these to other threads")
+            ToHost::Write { .. } | ToHost::Append(_) | ToHost::ReadLedger { .. } | ToHost::Stopped { .. } => {
+                unreachable!("the port and its caller handle these")
             }
         }
     }
@@ -144,7 +148,7 @@ impl Network {
             let tick = self.shared.tick.fetch_add(1, Ordering::Relaxed) + 1;
             let mut table = self.table();
             for entry in table.entries.values() {
-                if entry.is_overdue(tick, self.shared.idle_ticks_max) {
+                if entry.is_overdue(self.shared.idle_ticks_max) {
                     let _ = entry.commands.send(Command::Kill);
                 }
             }
@@ -180,17 +184,18 @@ impl Network {
 
     /// Whether any connection has unsent bytes.
     pub fn has_unsent(&self) -> bool {
-        self.table().entries.values().any(|entry| entry.activity.unsent.load(Ordering::Relaxed))
+        self.shared.outboxes.has_unsent()
     }
 
     fn connect(&self, connection: ConnectionId, node: NodeId) {
         let network = self.clone();
-        let commands = self.enter(connection, None);
+        let (commands, activity) = self.enter(connection, None);
         tokio::spawn(async move {
             match network.reach(node).await {
                 Some(stream) => {
+                    let pump = network.pump(connection, stream, commands, activity);
                     (network.shared.sink)(ToEnclave::Connected { connection });
-                    network.pump(connection, stream, commands).await;
+                    pump.await;
                 }
                 None => {
                     network.leave(connection);
@@ -229,34 +234,46 @@ impl Network {
         self.shared.addresses.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    async fn pump(self, id: ConnectionId, stream: TcpStream, commands: UnboundedReceiver<Command>) {
+    /// Returns the task of a connection. The enclave can write as soon as this returns, before the task runs.
+    fn pump(
+        &self,
+        id: ConnectionId,
+        stream: TcpStream,
+        commands: UnboundedReceiver<Command>,
+        activity: Arc<Activity>,
+    ) -> impl Future<Output = ()> + use<> {
         // Disable Nagle's algorithm: responses are already written in batches.
         let _ = stream.set_nodelay(true);
-        let activity = self.table().entries.get(&id).map(|entry| Arc::clone(&entry.activity)).unwrap_or_default();
-        let tick = Arc::clone(&self.shared.tick);
-        Pump { id, stream, commands, sink: Arc::clone(&self.shared.sink), activity, tick }.run().await;
-        self.leave(id);
+        let (stream, writer) = stream.into_split();
+        let (network, sink) = (self.clone(), Arc::clone(&self.shared.sink));
+        let outbox = Arc::new(Outbox::new(id, writer, Arc::clone(&sink), Arc::clone(&activity)));
+        self.shared.outboxes.insert(&outbox);
+        async move {
+            Pump { id, stream, outbox, commands, sink, activity }.run().await;
+            network.leave(id);
+        }
     }
 
     fn command(&self, connection: ConnectionId, command: Command) {
         if let Some(entry) = self.table().entries.get(&connection) {
-            if let Command::Write(_) = &command {
-                entry.activity.unsent.store(true, Ordering::Relaxed);
-            }
             // A closing connection ignores commands. The enclave is notified when it has closed.
             let _ = entry.commands.send(command);
         }
     }
 
-    fn enter(&self, connection: ConnectionId, arrived: Option<(Listener, Permit)>) -> UnboundedReceiver<Command> {
+    fn enter(
+        &self,
+        connection: ConnectionId,
+        arrived: Option<(Listener, Permit)>,
+    ) -> (UnboundedReceiver<Command>, Arc<Activity>) {
         let (commands, receiver) = mpsc::unbounded_channel();
-        let activity = Arc::new(Activity::default());
-        activity.moved.store(self.shared.tick.load(Ordering::Relaxed), Ordering::Relaxed);
-        self.table().entries.insert(connection, Entry { commands, activity, arrived });
-        receiver
+        let activity = Arc::new(Activity::new(Arc::clone(&self.shared.tick)));
+        self.table().entries.insert(connection, Entry { commands, activity: Arc::clone(&activity), arrived });
+        (receiver, activity)
     }
 
     fn leave(&self, connection: ConnectionId) {
+        self.shared.outboxes.remove(connection);
         let mut table = self.table();
         if let Some((_, permit)) = table.entries.remove(&connection).and_then(|entry| entry.arrived) {
             table.limits.release(permit);
@@ -279,7 +296,7 @@ fn list(peers: &BTreeMap<NodeId, String>, limits: &mut ConnectionLimits) {
 
 impl Entry {
     /// Whether the connection was idle for longer than allowed.
-    fn is_overdue(&self, tick: u64, idle_ticks_max: u64) -> bool {
+    fn is_overdue(&self, idle_ticks_max: u64) -> bool {
         let allowed = match (self.activity.stage(), &self.arrived) {
             (Stage::Quiet, Some((Listener::Client, _))) => idle_ticks_max,
             // Peers exchange heartbeats, and the enclave closes silent channels itself.
@@ -287,7 +304,7 @@ impl Entry {
             (Stage::Waiting, _) => STALL_TICKS_MAX,
             (Stage::Lingering, _) => LINGER_TICKS_MAX,
         };
-        tick.saturating_sub(self.activity.moved.load(Ordering::Relaxed)) > allowed
+        self.activity.idle_ticks() > allowed
     }
 }
 

@@ -9,6 +9,7 @@ use super::*;
 struct World {
     far: DuplexStream,
     commands: UnboundedSender<Command>,
+    outbox: Arc<Outbox>,
     seen: Arc<Mutex<Vec<ToEnclave>>>,
     activity: Arc<Activity>,
     done: JoinHandle<()>,
@@ -20,16 +21,14 @@ fn world(pipe: usize) -> World {
     let (commands, receiver) = mpsc::unbounded_channel();
     let seen = Arc::new(Mutex::new(Vec::new()));
     let sink_seen = Arc::clone(&seen);
-    let activity = Arc::new(Activity::default());
-    let pump = Pump {
-        id: ConnectionId(2),
-        stream,
-        commands: receiver,
-        sink: Arc::new(move |message| sink_seen.lock().unwrap().push(message)),
-        activity: Arc::clone(&activity),
-        tick: Arc::new(AtomicU64::new(7)),
-    };
-    World { far, commands, seen, activity, done: tokio::spawn(pump.run()) }
+    let sink: Sink = Arc::new(move |message| sink_seen.lock().unwrap().push(message));
+    let (id, activity) = (ConnectionId(2), Arc::new(Activity::new(Arc::default())));
+    activity.tick.store(7, Ordering::Relaxed);
+    let (stream, writer) = tokio::io::split(stream);
+    let outbox = Arc::new(Outbox::new(id, writer, Arc::clone(&sink), Arc::clone(&activity)));
+    let pump =
+        Pump { id, stream, outbox: Arc::clone(&outbox), commands: receiver, sink, activity: Arc::clone(&activity) };
+    World { far, commands, outbox, seen, activity, done: tokio::spawn(pump.run()) }
 }
 
 impl World {
@@ -79,8 +78,8 @@ async fn reads_stop_when_the_window_is_full() {
 #[tokio::test]
 async fn only_accepted_bytes_are_reported_as_written() {
     let mut world = world(100);
-    world.commands.send(Command::Write(Bytes::from(vec![1; 150]))).unwrap();
-    world.commands.send(Command::Write(Bytes::from(vec![2; 50]))).unwrap();
+    world.outbox.send(Bytes::from(vec![1; 150]));
+    world.outbox.send(Bytes::from(vec![2; 50]));
     settle().await;
     assert_eq!(world.written(), 100);
     assert_eq!(world.activity.stage(), Stage::Waiting);
@@ -93,9 +92,20 @@ async fn only_accepted_bytes_are_reported_as_written() {
 }
 
 #[tokio::test]
+async fn writes_need_no_task_until_the_socket_is_full() {
+    let world = world(100);
+    settle().await;
+    world.outbox.send(Bytes::from(vec![1; 60]));
+    assert_eq!(world.written(), 60);
+    world.outbox.send(Bytes::from(vec![1; 60]));
+    settle().await;
+    assert_eq!((world.written(), world.activity.stage()), (100, Stage::Waiting), "the task has started the timeout");
+}
+
+#[tokio::test]
 async fn closing_sends_the_rest_and_discards_input() {
     let mut world = world(100);
-    world.commands.send(Command::Write(Bytes::from(vec![1; 150]))).unwrap();
+    world.outbox.send(Bytes::from(vec![1; 150]));
     world.commands.send(Command::Close).unwrap();
     let mut all = Vec::new();
     world.far.read_to_end(&mut all).await.unwrap();
@@ -119,7 +129,7 @@ async fn half_closed_connections_still_receive_data() {
     assert_eq!(world.received(), 13);
     assert!(world.is_closed());
     assert_eq!(world.activity.stage(), Stage::Waiting, "a timeout applies");
-    world.commands.send(Command::Write(Bytes::from(vec![1; 150]))).unwrap();
+    world.outbox.send(Bytes::from(vec![1; 150]));
     world.commands.send(Command::Close).unwrap();
     let mut all = Vec::new();
     world.far.read_to_end(&mut all).await.unwrap();
@@ -135,7 +145,7 @@ async fn lost_clients_are_detected_when_writing() {
     drop(std::mem::replace(&mut world.far, tokio::io::duplex(1).0));
     settle().await;
     assert!(world.is_closed());
-    world.commands.send(Command::Write(Bytes::from_static(b"answer"))).unwrap();
+    world.outbox.send(Bytes::from_static(b"answer"));
     world.done.await.unwrap();
     assert!(matches!(world.seen.lock().unwrap().last(), Some(ToEnclave::Closed { .. })));
 }

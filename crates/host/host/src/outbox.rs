@@ -1,0 +1,139 @@
+//! The sending direction of connections.
+//!
+//! The thread that has bytes to send writes them to the socket itself, which never blocks. That saves waking the
+//! host's thread for each message. The connection's task takes over only what the socket does not accept at once.
+
+use std::collections::{HashMap, VecDeque};
+use std::io::{self, IoSlice};
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::task::{Context, Poll, Waker, ready};
+
+use bytes::{Buf, Bytes};
+use synod_types::boundary::{ConnectionId, ToEnclave};
+use tokio::io::AsyncWrite;
+
+use crate::connection::Activity;
+use crate::network::Sink;
+
+/// The outboxes of all open connections. The task of each connection owns its outbox.
+#[derive(Clone, Debug, Default)]
+pub struct Outboxes(Arc<Mutex<HashMap<ConnectionId, Weak<Outbox>>>>);
+
+impl Outboxes {
+    /// Sends `bytes`, or drops them if the connection has closed.
+    pub fn send(&self, connection: ConnectionId, bytes: Bytes) {
+        let outbox = lock(&self.0).get(&connection).and_then(Weak::upgrade);
+        if let Some(outbox) = outbox {
+            outbox.send(bytes);
+        }
+    }
+
+    pub fn insert(&self, outbox: &Arc<Outbox>) {
+        lock(&self.0).insert(outbox.id, Arc::downgrade(outbox));
+    }
+
+    pub fn remove(&self, connection: ConnectionId) {
+        lock(&self.0).remove(&connection);
+    }
+
+    /// Whether any connection has unsent bytes.
+    pub fn has_unsent(&self) -> bool {
+        let outboxes: Vec<_> = lock(&self.0).values().filter_map(Weak::upgrade).collect();
+        outboxes.iter().any(|outbox| !outbox.is_empty())
+    }
+}
+
+/// The bytes that wait for one socket. The enclave's flow-control window bounds them.
+pub struct Outbox {
+    id: ConnectionId,
+    sink: Sink,
+    activity: Arc<Activity>,
+    state: Mutex<State>,
+}
+
+struct State {
+    socket: Pin<Box<dyn AsyncWrite + Send>>,
+    queue: VecDeque<Bytes>,
+    /// Wakes the connection's task.
+    task: Waker,
+    /// Why a write failed. No write is tried after that.
+    failure: Option<io::ErrorKind>,
+}
+
+impl Outbox {
+    pub fn new(
+        id: ConnectionId,
+        socket: impl AsyncWrite + Send + 'static,
+        sink: Sink,
+        activity: Arc<Activity>,
+    ) -> Self {
+        let state =
+            State { socket: Box::pin(socket), queue: VecDeque::new(), task: Waker::noop().clone(), failure: None };
+        Self { id, sink, activity, state: Mutex::new(state) }
+    }
+
+    /// Writes `bytes` after all earlier ones, and queues what the socket does not accept. Any thread may call this.
+    pub fn send(&self, bytes: Bytes) {
+        let mut state = lock(&self.state);
+        let is_first = state.queue.is_empty();
+        state.queue.push_back(bytes);
+        // Otherwise the task is already waiting for the socket.
+        if is_first {
+            let task = state.task.clone();
+            if !matches!(self.write(&mut state, &mut Context::from_waker(&task)), Poll::Ready(Ok(()))) {
+                task.wake();
+            }
+        }
+    }
+
+    /// Ready when all bytes are written. Only the connection's task calls this: [`Self::send`] wakes it.
+    pub fn poll_flush(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let mut state = lock(&self.state);
+        state.task.clone_from(cx.waker());
+        self.write(&mut state, cx)
+    }
+
+    /// Closes the sending direction of the socket.
+    pub fn poll_shutdown(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        lock(&self.state).socket.as_mut().poll_shutdown(cx)
+    }
+
+    fn is_empty(&self) -> bool {
+        lock(&self.state).queue.is_empty()
+    }
+
+    /// Writes as much as the socket accepts, and reports it to the enclave.
+    fn write(&self, state: &mut State, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        while !state.queue.is_empty() && state.failure.is_none() {
+            let mut slices = [IoSlice::new(&[]); SLICES_AT_ONCE];
+            let count = state.queue.iter().zip(&mut slices).map(|(bytes, slice)| *slice = IoSlice::new(bytes)).count();
+            match ready!(state.socket.as_mut().poll_write_vectored(cx, &slices[..count])) {
+                Ok(size) => {
+                    advance(&mut state.queue, size);
+                    self.activity.note_transfer();
+                    (self.sink)(ToEnclave::Written { connection: self.id, size });
+                }
+                Err(error) => state.failure = Some(error.kind()),
+            }
+        }
+        Poll::Ready(state.failure.map_or(Ok(()), |kind| Err(kind.into())))
+    }
+}
+
+fn advance(queue: &mut VecDeque<Bytes>, mut size: usize) {
+    while let Some(front) = queue.front_mut() {
+        if front.len() > size {
+            return front.advance(size);
+        }
+        size -= front.len();
+        queue.pop_front();
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Slices per system call: 64 TLS records of 16 KiB are a megabyte.
+const SLICES_AT_ONCE: usize = 64;
