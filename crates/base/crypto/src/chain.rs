@@ -4,111 +4,34 @@
 //! revocation (RFC 5280, section 6). It trusts the anchor without checks, so this module checks the anchor's own
 //! dates, CA flag and path length. It also checks the leaf's key usage, which `webpki` ignores.
 
+mod leaf;
+mod refusal;
+mod usage;
+
 use std::collections::BTreeMap;
 
 use rustls_pki_types::{CertificateDer, UnixTime};
-use synod_types::{Digest, Time};
+use synod_types::Time;
 use webpki::{BorrowedCertRevocationList, CertRevocationList, EndEntityCert, VerifiedPath, anchor_from_trusted_cert};
 use x509_parser::certificate::X509Certificate;
-use x509_parser::extensions::{GeneralName, ParsedExtension};
 use x509_parser::prelude::FromDer;
 use x509_parser::public_key::PublicKey;
 
-use crate::any_key::{Algorithm, verify_x509};
+use self::leaf::describe;
+use self::usage::{
+    basic_constraints, check_client_usage, check_is_code_signer, check_is_monitor, check_key, check_usage,
+};
+use crate::any_key::verify_x509;
 use crate::crl::revokes;
 use crate::digest::sha256;
 
-/// The contents of a verified leaf certificate.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Leaf {
-    /// Its SubjectPublicKeyInfo, DER.
-    pub spki: Vec<u8>,
-    /// The time until which the whole chain is valid.
-    pub valid_until: Time,
-    /// Its subject alternative names, with a prefix for the type: `dns:`, `email:`, `uri:`.
-    pub names: Vec<String>,
-    /// The organisational units of its subject.
-    pub units: Vec<String>,
-    /// Its certificate policies, as dotted numbers.
-    pub policies: Vec<String>,
-    /// SHA-256 of the public keys of the CAs between the anchor and the leaf.
-    pub sub_cas: Vec<Digest>,
-}
+pub use self::leaf::Leaf;
+pub use self::refusal::ChainRefused;
+pub(crate) use self::refusal::refused;
+pub(crate) use self::usage::{check_is_authority, key_usage};
 
 /// The owner of the registered certificate, in messages of [`ChainRefused`].
 pub const ACTORS: &str = "the actor's";
-
-/// Why a chain or a revocation list was rejected.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ChainRefused {
-    /// There is no certificate.
-    #[error("there is no certificate")]
-    Empty,
-    /// A certificate or revocation list is malformed.
-    #[error("not a valid {what} in DER")]
-    Malformed {
-        /// The expected type.
-        what: &'static str,
-    },
-    /// A certificate has expired.
-    #[error("{whose} certificate has expired")]
-    Expired {
-        /// [`ACTORS`] or `the leaf's`, which also stands for intermediate certificates.
-        whose: &'static str,
-    },
-    /// A certificate is not valid yet.
-    #[error("{whose} certificate is not valid yet")]
-    NotValidYet {
-        /// As above.
-        whose: &'static str,
-    },
-    /// Verifying the chain would take long.
-    #[error(
-        "two certificates have the same subject and different keys, or an RSA key is unusual: use at most {RSA_BITS_MAX} bits and the exponent 65537"
-    )]
-    Costly,
-    /// The chain does not lead to the actor's certificate.
-    #[error("the actor has not issued the certificate")]
-    OtherAuthority,
-    /// A signature in the chain is not valid.
-    #[error("a signature in the chain is not valid")]
-    Signature,
-    /// A revocation list has no number, or one above 64 bits.
-    #[error("the revocation list has no valid number (the extension crlNumber)")]
-    ListNumber,
-    /// A revocation list is not complete.
-    #[error("the revocation list covers only some of the certificates that were issued; register a complete one")]
-    PartialList,
-    /// A revocation list contains the certificate of the actor that registers it.
-    #[error("the revocation list contains the actor's own certificate, which only members can replace or remove")]
-    RevokesActor,
-    /// A certificate was revoked.
-    #[error("the certificate was revoked")]
-    Revoked,
-    /// The key usage of a certificate does not allow this use.
-    #[error("{whose} certificate is not for {usage}")]
-    Usage {
-        /// As above.
-        whose: &'static str,
-        /// The intended use.
-        usage: &'static str,
-    },
-    /// The type of the signing key is not supported.
-    #[error("the key type is not supported: use P-256, P-384 or Ed25519")]
-    KeyKind,
-    /// A constraint of a CA excludes the leaf.
-    #[error("a constraint of a CA excludes the leaf: {what}")]
-    Constraint {
-        /// The constraint.
-        what: &'static str,
-    },
-    /// Another error of the verifier.
-    #[error("the chain is not valid: {what}")]
-    Other {
-        /// The verifier's message.
-        what: String,
-    },
-}
 
 /// Verifies that the first certificate of `presented` was issued under `anchor`, or has the same key, and may
 /// authenticate and sign at `at`.
@@ -371,26 +294,6 @@ fn read_list(crl: Option<&[u8]>) -> Result<Option<CertRevocationList<'_>>, Chain
     Ok(crl.map(BorrowedCertRevocationList::from_der).transpose().map_err(refused)?.map(CertRevocationList::from))
 }
 
-pub(crate) fn refused(error: webpki::Error) -> ChainRefused {
-    use webpki::Error;
-    match error {
-        Error::CertExpired { .. } => ChainRefused::Expired { whose: "the leaf's" },
-        Error::CertNotValidYet { .. } => ChainRefused::NotValidYet { whose: "the leaf's" },
-        Error::CertRevoked => ChainRefused::Revoked,
-        Error::UnknownIssuer => ChainRefused::OtherAuthority,
-        Error::InvalidSignatureForPublicKey => ChainRefused::Signature,
-        Error::RequiredEkuNotFoundContext(_) => {
-            ChainRefused::Usage { whose: "the leaf's", usage: "authenticating a client" }
-        }
-        Error::CaUsedAsEndEntity => ChainRefused::Usage { whose: "the leaf's", usage: "end entities: it is a CA" },
-        Error::EndEntityUsedAsCa => ChainRefused::Usage { whose: "an issuer's", usage: "issuing certificates" },
-        Error::NameConstraintViolation => ChainRefused::Constraint { what: "names" },
-        Error::PathLenConstraintViolated => ChainRefused::Constraint { what: "path length" },
-        Error::BadDer | Error::BadDerTime | Error::TrailingData(_) => ChainRefused::Malformed { what: "certificate" },
-        other => ChainRefused::Other { what: other.to_string() },
-    }
-}
-
 pub(crate) fn parse(der: &[u8]) -> Result<X509Certificate<'_>, ChainRefused> {
     match X509Certificate::from_der(der) {
         Ok(([], certificate)) => Ok(certificate),
@@ -421,105 +324,6 @@ fn valid_until(certificate: &X509Certificate<'_>) -> Time {
 /// Times before 1970 become 0.
 pub(crate) fn seconds(timestamp: i64) -> u64 {
     u64::try_from(timestamp).unwrap_or(0)
-}
-
-/// Rejects keys that may only encrypt or only issue certificates (RFC 5280, section 4.2.1.3).
-fn check_usage(leaf: &X509Certificate<'_>) -> Result<(), ChainRefused> {
-    match key_usage(leaf)? {
-        Some(usage) if !usage.digital_signature() => {
-            Err(ChainRefused::Usage { whose: "the leaf's", usage: "digital signatures" })
-        }
-        _ => Ok(()),
-    }
-}
-
-/// Checks the type of the leaf's key, which signs statements. CAs may have other keys, such as RSA.
-fn check_key(leaf: &X509Certificate<'_>) -> Result<(), ChainRefused> {
-    Algorithm::of_spki(leaf.public_key().raw).map(|_| ()).ok_or(ChainRefused::KeyKind)
-}
-
-/// The checks that `webpki` does for a leaf under an anchor, for a certificate that is its own anchor.
-fn check_client_usage(leaf: &X509Certificate<'_>) -> Result<(), ChainRefused> {
-    let usage = leaf.extended_key_usage().map_err(|_| ChainRefused::Malformed { what: "certificate" })?;
-    match usage {
-        Some(usage) if !usage.value.client_auth && !usage.value.any => {
-            Err(ChainRefused::Usage { whose: "the leaf's", usage: "authenticating a client" })
-        }
-        _ => Ok(()),
-    }
-}
-
-/// `webpki` accepts leaves without an extended key usage.
-fn check_is_code_signer(leaf: &X509Certificate<'_>) -> Result<(), ChainRefused> {
-    let usage = leaf.extended_key_usage().map_err(|_| ChainRefused::Malformed { what: "certificate" })?;
-    match usage {
-        Some(usage) if usage.value.code_signing && !usage.value.client_auth => Ok(()),
-        _ => Err(ChainRefused::Usage { whose: "the leaf's", usage: "signing code" }),
-    }
-}
-
-fn check_is_monitor(leaf: &X509Certificate<'_>) -> Result<(), ChainRefused> {
-    let usage = leaf.extended_key_usage().map_err(|_| ChainRefused::Malformed { what: "certificate" })?;
-    match usage.map(|usage| usage.value) {
-        Some(usage) if usage.other.iter().any(|oid| oid.as_bytes() == MONITORING_DER) && !usage.client_auth => Ok(()),
-        _ => Err(ChainRefused::Usage { whose: "the leaf's", usage: "monitoring" }),
-    }
-}
-
-pub(crate) fn check_is_authority(actor: &X509Certificate<'_>) -> Result<(), ChainRefused> {
-    let is_ca = basic_constraints(actor)?.is_some_and(|constraints| constraints.ca);
-    let may_issue = key_usage(actor)?.is_none_or(|usage| usage.key_cert_sign());
-    if !is_ca || !may_issue {
-        return Err(ChainRefused::OtherAuthority);
-    }
-    Ok(())
-}
-
-pub(crate) fn key_usage<'c>(
-    certificate: &'c X509Certificate<'_>,
-) -> Result<Option<&'c x509_parser::extensions::KeyUsage>, ChainRefused> {
-    let usage = certificate.key_usage().map_err(|_| ChainRefused::Malformed { what: "certificate" })?;
-    Ok(usage.map(|usage| usage.value))
-}
-
-fn basic_constraints<'c>(
-    certificate: &'c X509Certificate<'_>,
-) -> Result<Option<&'c x509_parser::extensions::BasicConstraints>, ChainRefused> {
-    let constraints = certificate.basic_constraints().map_err(|_| ChainRefused::Malformed { what: "certificate" })?;
-    Ok(constraints.map(|constraints| constraints.value))
-}
-
-fn describe(leaf: &X509Certificate<'_>, valid_until: Time, sub_cas: Vec<Digest>) -> Leaf {
-    let units = leaf.subject().iter_organizational_unit();
-    let mut described = Leaf {
-        spki: leaf.public_key().raw.to_vec(),
-        valid_until,
-        names: Vec::new(),
-        units: units.filter_map(|unit| unit.as_str().ok().map(str::to_owned)).collect(),
-        policies: Vec::new(),
-        sub_cas,
-    };
-    for extension in leaf.extensions() {
-        match extension.parsed_extension() {
-            ParsedExtension::SubjectAlternativeName(names) => {
-                described.names.extend(names.general_names.iter().filter_map(name_of));
-            }
-            ParsedExtension::CertificatePolicies(policies) => {
-                described.policies.extend(policies.iter().map(|policy| policy.policy_id.to_id_string()));
-            }
-            _ => {}
-        }
-    }
-    described
-}
-
-fn name_of(name: &GeneralName<'_>) -> Option<String> {
-    match name {
-        GeneralName::DNSName(text) => Some(format!("dns:{text}")),
-        GeneralName::RFC822Name(text) => Some(format!("email:{text}")),
-        GeneralName::URI(text) => Some(format!("uri:{text}")),
-        _ => None,
-    }
 }
 
 #[cfg(test)]

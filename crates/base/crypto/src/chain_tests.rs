@@ -4,7 +4,7 @@ use rcgen::{
     GeneralSubtree, IsCa, Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose, NameConstraints, PKCS_ECDSA_P384_SHA384,
     RevokedCertParams, SanType, SerialNumber, date_time_ymd,
 };
-use synod_types::Time;
+use synod_types::{Digest, Time};
 
 use super::*;
 use crate::crl::RevocationList;
