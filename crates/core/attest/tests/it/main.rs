@@ -7,3 +7,9 @@ mod quotes;
 mod releases;
 mod snp_reports;
 mod software_reports;
+
+use synod_attest::Roots;
+
+fn production() -> Roots {
+    Roots::production(Vec::new())
+}

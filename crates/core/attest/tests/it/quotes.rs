@@ -1,9 +1,11 @@
 //! Quotes of TDX and SGX.
 
-use synod_attest::{CodeVerdict, Evidence, EvidenceRefused, Platform, PlatformRule, Policy, Reason, Roots, TcbStatus};
+use synod_attest::{CodeVerdict, Evidence, EvidenceRefused, Platform, PlatformRule, Policy, Reason, TcbStatus};
 use synod_pki::genuine::read_sample;
 use synod_pki::machine::Machine;
 use synod_types::Time;
+
+use crate::production;
 
 const SECOND: u64 = 1_000_000;
 
@@ -23,10 +25,6 @@ const SAMPLES: [Sample; 3] = [
 fn sample(name: &str, platform: Platform) -> Option<Evidence> {
     let endorsements = vec![read_sample(&format!("{name}_collateral.json"))?];
     Some(Evidence { platform, report: read_sample(name)?, endorsements, release: None })
-}
-
-fn production() -> Roots {
-    Roots::production(Vec::new())
 }
 
 #[test]

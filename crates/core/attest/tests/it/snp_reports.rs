@@ -1,7 +1,9 @@
-use synod_attest::{CodeId, Evidence, EvidenceRefused, Platform, PlatformRule, Policy, Reason, ReportData, Roots};
+use synod_attest::{CodeId, Evidence, EvidenceRefused, Platform, PlatformRule, Policy, Reason, ReportData};
 use synod_pki::chip::Chip;
 use synod_pki::genuine;
 use synod_types::Time;
+
+use crate::production;
 
 const SECOND: u64 = 1_000_000;
 
@@ -17,10 +19,6 @@ fn recorded(name: &str) -> Option<(Evidence, ReportData)> {
     let endorsements = vec![certificate("vcek")?, certificate("ask")?, certificate("ark")?];
     let report_data = report[0x50..0x90].try_into().unwrap();
     Some((Evidence { platform: Platform::SevSnp, report, endorsements, release: None }, report_data))
-}
-
-fn production() -> Roots {
-    Roots::production(Vec::new())
 }
 
 #[test]
