@@ -1,16 +1,22 @@
 //! The simulation: an event queue, and nodes that perform their effects.
 
+mod effects;
+mod outages;
+mod tally;
+
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
-use synod_consensus::{Append, Config, Consensus, Effect, EntryKind, LogRecord, Promise, Restored, Role};
+use synod_consensus::{Consensus, EntryKind, LogRecord, Promise};
 use synod_types::{ConfigurationChange, ConfigurationStep, LogIndex, NodeId, Seqno, Time, Untrusted, View};
 
-use super::checks::{Chain, Promises, fnv, known_committed};
+use super::checks::{Chain, Promises, fnv};
 use super::disk::Disk;
 use super::faults::Faults;
+
+pub use self::tally::Tally;
 
 pub struct Sim {
     /// The number of initial voters.
@@ -26,34 +32,6 @@ pub struct Sim {
     promises: Promises,
     trace: u64,
     tally: Tally,
-}
-
-/// Event counters.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub struct Tally {
-    pub events: u64,
-    pub elections: u64,
-    pub committed: u64,
-    pub truncations: u64,
-    pub crashes: u64,
-    pub ledger_reads: u64,
-    pub reads_answered: u64,
-    pub transfers: u64,
-    pub changes: u64,
-}
-
-impl Tally {
-    pub fn add(&mut self, other: &Self) {
-        self.events += other.events;
-        self.elections += other.elections;
-        self.committed += other.committed;
-        self.truncations += other.truncations;
-        self.crashes += other.crashes;
-        self.ledger_reads += other.ledger_reads;
-        self.reads_answered += other.reads_answered;
-        self.transfers += other.transfers;
-        self.changes += other.changes;
-    }
 }
 
 struct Node {
@@ -309,159 +287,6 @@ impl Sim {
         let done = what(self.node_mut(node).running.as_mut()?);
         self.handle_ready(node);
         Some(done)
-    }
-
-    fn handle_ready(&mut self, node: NodeId) {
-        let mut truncated = None;
-        while let Some(effect) = self.node_mut(node).running.as_mut().and_then(|r| r.consensus.poll_effect()) {
-            match &effect {
-                Effect::Send { to, bytes } => self.note(node.0 << 32 | to.0, bytes),
-                other => self.note(node.0, format!("{other:?}").as_bytes()),
-            }
-            match effect {
-                Effect::Send { to, bytes } => self.send(node, to, bytes),
-                Effect::Truncated { from } => {
-                    self.tally.truncations += 1;
-                    truncated = Some(from);
-                    self.chain(node).truncate(from);
-                }
-                Effect::Append(append) => {
-                    assert_eq!(append.truncate_from, truncated.take(), "a truncation is reported before its append");
-                    self.append(node, append);
-                }
-                Effect::RoleChanged { role: Role::Leader, view, leader } => {
-                    assert_eq!(leader, Some(node));
-                    self.promises.leads(view, node);
-                }
-                Effect::RoleChanged { .. } => {}
-                Effect::Committed { records } => records.iter().for_each(|record| self.commit(node, record)),
-                Effect::ReadReady { context, index } => {
-                    self.tally.reads_answered += 1;
-                    let committed = self.node_mut(node).running.as_mut().and_then(|r| r.reads.remove(&context));
-                    assert!(index.0 >= committed.expect("a read is answered once"), "a stale read");
-                }
-                Effect::NeedRecords { from, to } => {
-                    let (life, wait) = (self.node(node).life, self.draw(20_000));
-                    self.after(wait, Event::LedgerRead { node, life, from, to });
-                }
-            }
-        }
-    }
-
-    fn append(&mut self, node: NodeId, append: Append) {
-        for record in &append.records {
-            self.chain(node).push(record.clone());
-        }
-        let (number, life) = (append.number, self.node(node).life);
-        let sync = self.now.after(micros(100 + self.draw(self.faults.sync_max)));
-        let this = self.node_mut(node);
-        this.disk.write(append);
-        this.last_sync = this.last_sync.max(sync);
-        let wait = this.last_sync.since(self.now).as_micros() as u64;
-        self.after(wait, Event::Synced { node, life, number });
-    }
-
-    fn commit(&mut self, node: NodeId, record: &LogRecord) {
-        assert!(self.node(node).disk.holds(record), "committed before the own sync");
-        self.promises.commits(record);
-        let is_safe = self.promises.deciding(record.index).iter().any(|configuration| {
-            let voters = || configuration.voters.iter().map(|id| self.node(*id));
-            2 * voters().filter(|node| node.disk.holds(record)).count() > voters().count()
-        });
-        assert!(is_safe, "entry {} is committed and not on a majority's disks", record.index);
-        self.chain(node).commits(record);
-    }
-
-    fn send(&mut self, from: NodeId, to: NodeId, bytes: Bytes) {
-        self.check_synced(from, to, &bytes);
-        if self.cut.contains(&(from, to)) || self.draw(1_000) < u64::from(self.faults.lost) {
-            return;
-        }
-        let copies = if self.draw(1_000) < u64::from(self.faults.doubled) { 2 } else { 1 };
-        for _ in 0..copies {
-            let wait = 50 + self.draw(self.faults.delay_max);
-            self.after(wait, Event::Deliver { from, to, bytes: bytes.clone() });
-        }
-    }
-
-    /// Checks that acknowledgements and votes match the disk. The offsets are those of the format's vectors.
-    fn check_synced(&mut self, from: NodeId, to: NodeId, bytes: &[u8]) {
-        let number = |at: usize| u64::from_le_bytes(bytes[at..at + 8].try_into().unwrap());
-        let disk = &self.node(from).disk;
-        match bytes[1] {
-            2 => assert!(number(10) <= disk.records.len() as u64, "{from} acknowledges what it has not synced"),
-            5 if bytes[26..] == [1, 1] => self.check_vote(from, View(number(2)), to),
-            // A candidate votes for itself first.
-            4 if bytes[42] != 0 => self.check_vote(from, View(number(2)), from),
-            _ => {}
-        }
-    }
-
-    fn check_vote(&mut self, node: NodeId, view: View, candidate: NodeId) {
-        let vote = self.node(node).disk.vote.expect("a vote is on disk before it is given");
-        assert_eq!((vote.view, vote.voted_for), (view, Some(candidate)));
-        self.promises.votes(node, view, candidate);
-    }
-
-    fn start(&mut self, node: NodeId) {
-        let voters = (1..=self.voters).map(NodeId);
-        let mut config = Config::new(node, voters, self.rng.next_u64());
-        config.retained_bytes_max = self.faults.retained_bytes_max;
-        let now = self.now;
-        let promises: Vec<_> =
-            self.running().filter_map(|peer| Some((peer.consensus.id(), *peer.promises.get(&node)?))).collect();
-        let this = self.node_mut(node);
-        let mut restored = Restored::new(&this.disk.records[0]).unwrap();
-        for record in &this.disk.records[1..] {
-            restored.push(record).unwrap();
-            if let Some(seqno) = known_committed(record) {
-                restored.committed_up_to(seqno);
-            }
-        }
-        this.disk.vote.into_iter().for_each(|vote| restored.set_vote(vote));
-        for (witness, promise) in promises {
-            let broken = promise.broken_by(witness, restored.vote(), |index| restored.view(index));
-            assert_eq!(broken, None, "a sound disk breaks {promise:?} to {witness}");
-        }
-        this.life += 1;
-        this.last_sync = now;
-        let chain = Chain::new(this.disk.records.clone(), restored.committed());
-        let consensus = Consensus::new(&config, restored, now).unwrap();
-        this.running = Some(Running { consensus, chain, promises: BTreeMap::new(), reads: BTreeMap::new() });
-        self.handle_ready(node);
-    }
-
-    fn crash(&mut self) {
-        let all = self.draw(8) == 0;
-        let chosen = self.any_node();
-        let mut rng = self.rng.clone();
-        for i in 0..self.nodes.len() {
-            let node = &mut self.nodes[i];
-            if node.running.is_some() && (all || node.id == chosen) {
-                node.running = None;
-                node.disk.crash(&mut rng);
-                self.tally.crashes += 1;
-                let wait = 1_000 + rng.next_u64() % 1_500_000;
-                self.after(wait, Event::Start { node: NodeId(i as u64 + 1) });
-            }
-        }
-        self.rng = rng;
-    }
-
-    /// Draws a new partition: none, one direction between two nodes, or two groups.
-    fn cut(&mut self) {
-        self.cut.clear();
-        let (kind, a, b, sides) = (self.draw(3), self.any_node(), self.any_node(), self.rng.next_u32());
-        let side = |node: NodeId| sides >> node.0 & 1;
-        let nodes: Vec<_> = self.nodes.iter().map(|node| node.id).collect();
-        match kind {
-            0 => {}
-            1 => self.cut.push((a, b)),
-            _ => {
-                let links = nodes.iter().flat_map(|from| nodes.iter().map(move |to| (*from, *to)));
-                self.cut.extend(links.filter(|(from, to)| side(*from) != side(*to)));
-            }
-        }
     }
 
     fn chain(&mut self, node: NodeId) -> &mut Chain {
