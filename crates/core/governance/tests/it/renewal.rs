@@ -7,7 +7,7 @@ use synod_governance::entries::CertificateDer;
 use synod_governance::*;
 use synod_types::Time;
 
-use crate::world::{NETWORK, Org, START, World, constitution, name};
+use crate::world::{NETWORK, Org, START, World, constitution, name, rotate};
 
 /// Three days after genesis, when certificates of two days have expired.
 const LATER: Time = Time(START.0 + 3 * 86_400_000_000);
@@ -33,10 +33,6 @@ fn world() -> (World, [Org; 4], [Org; 4]) {
     let mut world = World::of(&constitution);
     world.time = LATER;
     (world, old, new)
-}
-
-fn rotate() -> Vec<Action> {
-    vec![Action::RotateServiceIdentity(RotateServiceIdentity {})]
 }
 
 #[test]

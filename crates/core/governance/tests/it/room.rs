@@ -10,11 +10,7 @@ use synod_governance::*;
 use synod_kv::Lookup;
 use synod_types::{Time, TxId, View};
 
-use crate::world::{NETWORK, Org, START, World, constitution, name, new_node};
-
-fn rotate() -> Vec<Action> {
-    vec![Action::RotateServiceIdentity(RotateServiceIdentity {})]
-}
+use crate::world::{NETWORK, Org, START, World, constitution, name, new_node, rotate};
 
 #[test]
 fn participants_cannot_use_up_the_quota_of_members() {

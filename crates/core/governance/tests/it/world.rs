@@ -275,3 +275,7 @@ pub fn constitution(members: &[&Org]) -> Constitution {
     constitution.adapters = vec![AdapterEntry { name: name("log"), settings: Default::default() }];
     constitution
 }
+
+pub fn rotate() -> Vec<Action> {
+    vec![Action::RotateServiceIdentity(RotateServiceIdentity {})]
+}
