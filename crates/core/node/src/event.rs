@@ -1,23 +1,30 @@
 //! The events and actions of a node.
 
+mod query;
+mod request;
+mod status;
+mod stop_reason;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use synod_attest::Binding;
 use synod_crypto::{SessionKeys, VerifyingKey};
-use synod_governance::entries::Pause;
 use synod_kv::State;
 use synod_ledger::{Checkpoint, ServiceIdentity};
-use synod_types::boundary::{Append, FreeSpace, LedgerRange, LogRecord, ReadFailed, Restart, Ticket};
-use synod_types::{
-    ActorId, AdapterId, Digest, Epoch, LogIndex, NodeId, RequestId, Seqno, Time, TxId, Untrusted, View, encode_variants,
-};
-use synod_worker::{Executed, Reply, ToWorker};
+use synod_types::boundary::{Append, FreeSpace, LedgerRange, LogRecord, ReadFailed, Ticket};
+use synod_types::{Digest, Epoch, LogIndex, NodeId, Time, TxId, Untrusted};
+use synod_worker::{Executed, ToWorker};
 
 use crate::accountability::reexecution::{Reexecuted, Reexecution};
 use crate::reads::opening::{Found, Opening};
 use crate::snapshot::Snapshot;
+
+pub use self::query::{Query, QueryAnswer, TxStatus};
+pub use self::request::{Answer, ClientRequest, Proof, Refusal, Response};
+pub use self::status::{Availability, Role, Status};
+pub use self::stop_reason::StopReason;
 
 /// An event. [`crate::Node::handle`] takes its time as a separate argument.
 #[derive(Debug)]
@@ -92,152 +99,6 @@ pub enum Event {
     Shutdown,
 }
 
-/// A write, authenticated and planned, not yet authorized.
-#[derive(Clone, PartialEq, Eq)]
-pub struct ClientRequest {
-    /// Identifies the response.
-    pub token: u64,
-    /// The authenticated actor.
-    pub actor: ActorId,
-    /// The validity of that authentication.
-    pub proof: Proof,
-    /// Identifies the request: a retry has the same ID.
-    pub request_id: RequestId,
-    /// The adapter to call.
-    pub adapter: AdapterId,
-    /// The calls that [`synod_worker::Frontend::plan`] created from the request, at least one.
-    pub calls: Vec<Bytes>,
-}
-
-impl ClientRequest {
-    /// The size of the request in memory, in bytes.
-    pub(crate) fn size(&self) -> usize {
-        self.calls.iter().map(Bytes::len).sum()
-    }
-}
-
-/// The validity of a session's authentication. The node that orders a request may know newer governance decisions than
-/// the node with the session, so it compares them.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Proof {
-    /// The last governance transaction in the tables that authenticated the actor.
-    pub seqno: Seqno,
-    /// The earliest expiry of the certificates.
-    pub valid_until: Time,
-}
-
-impl Proof {
-    /// For requests that a node makes itself. No session has it.
-    pub const OF_NODE: Self = Self { seqno: Seqno(u64::MAX), valid_until: Time(u64::MAX) };
-}
-
-/// A query about this node or its ledger.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Query {
-    /// The status of the node.
-    Status,
-    /// The status of a transaction.
-    Transaction(TxId),
-    /// The id of the committed transaction with this seqno.
-    TransactionAt(Seqno),
-    /// The receipt of a committed transaction, for this actor.
-    Receipt(TxId, ActorId),
-    /// The committed transaction from which on a read that begins now is linearizable.
-    ReadIndex,
-}
-
-/// The answer to a [`Query`].
-#[derive(Clone, PartialEq, Eq)]
-pub enum QueryAnswer {
-    /// To [`Query::Status`].
-    Status(Status),
-    /// To [`Query::Transaction`].
-    Transaction(TxStatus),
-    /// To [`Query::TransactionAt`].
-    TransactionAt(TxId),
-    /// To [`Query::Receipt`]: a COSE receipt.
-    Receipt(Bytes),
-    /// To [`Query::Receipt`]: transactions up to this one are archived, and this node cannot read the archive.
-    Archived(TxId),
-    /// Only the actor that has sent the transaction gets its receipt.
-    Private,
-    /// To [`Query::ReadIndex`]: a snapshot with this transaction is recent enough.
-    ReadIndex(TxId),
-}
-
-/// The status of a node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Status {
-    /// The node's slot.
-    pub id: NodeId,
-    /// Its role.
-    pub role: Role,
-    /// Its current view.
-    pub view: View,
-    /// The leader of that view, if known.
-    pub leader: Option<NodeId>,
-    /// The last transaction in its log.
-    pub last: TxId,
-    /// The last transaction that it knows to be committed.
-    pub committed: TxId,
-    /// The epoch of its last block.
-    pub epoch: Epoch,
-    /// Whether less disk space is free than the operator's reserve.
-    pub disk_low: bool,
-    /// Whether less memory is free than the operator's reserve.
-    pub memory_low: bool,
-    /// The pause, while the network waits for a vote after a stop of all nodes.
-    pub pause: Option<Pause>,
-}
-
-/// The role of a node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Role {
-    /// Waits until peers confirm its disk.
-    Resuming,
-    /// Follows a leader without a vote: it is not in the node list, or it has not caught up.
-    Joining,
-    /// Follows a leader, or waits for one.
-    Follower,
-    /// Follows a leader without a vote, and executes every block again.
-    Validator,
-    /// Requests votes.
-    Candidate,
-    /// Orders and executes requests.
-    Leader,
-    /// No longer participates: members have removed it.
-    Removed,
-}
-
-impl Role {
-    /// The name of the role in user output.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Resuming => "resuming",
-            Self::Joining => "joining",
-            Self::Follower => "follower",
-            Self::Validator => "validator",
-            Self::Candidate => "candidate",
-            Self::Leader => "leader",
-            Self::Removed => "removed",
-        }
-    }
-}
-
-/// Whether a node serves clients. Its own status is always available.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Availability {
-    /// The node is not in the node list, or has not caught up. It may not know the current actors.
-    #[default]
-    Joining,
-    /// The node serves clients.
-    Available,
-    /// The node serves everything except applications, which get this refusal.
-    GovernanceOnly(Refusal),
-    /// Members have removed the node. It no longer receives their decisions.
-    Removed,
-}
-
 /// A new service identity.
 #[derive(Clone, Debug)]
 pub struct NewService {
@@ -253,31 +114,6 @@ impl NewService {
     /// The public key.
     pub fn verifying_key(&self) -> &VerifyingKey {
         self.identity.verifying_key()
-    }
-}
-
-/// The status of a transaction ID. `Committed` and `Invalid` are final.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TxStatus {
-    /// This node does not know the transaction.
-    Unknown,
-    /// The transaction is in this node's log and not yet committed.
-    Pending,
-    /// The transaction is committed.
-    Committed,
-    /// The transaction can never commit: its seqno or its view was superseded.
-    Invalid,
-}
-
-impl TxStatus {
-    /// The name of the status in user output.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Unknown => "Unknown",
-            Self::Pending => "Pending",
-            Self::Committed => "Committed",
-            Self::Invalid => "Invalid",
-        }
     }
 }
 
@@ -439,167 +275,4 @@ pub struct GovernanceCommitted {
     pub state: State,
     /// Its events, in order.
     pub events: Vec<synod_governance::Event>,
-}
-
-/// The answer to a [`ClientRequest`].
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Response {
-    /// The request's token.
-    pub token: u64,
-    /// One reply per call, or a refusal.
-    pub result: Result<Answer, Refusal>,
-}
-
-/// The result of a request.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Answer {
-    /// The request's last transaction, which is committed. For a read-only request, the last transaction that it saw.
-    pub txid: TxId,
-    /// One reply per call, in order.
-    pub replies: Vec<Reply>,
-}
-
-/// Why a request was refused. The client may send the same request again with the same ID.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[repr(u8)]
-pub enum Refusal {
-    /// The limit of waiting requests is reached.
-    #[error("too many requests are waiting")]
-    TooManyPending = 0,
-    /// The actor was neither a member nor a participant when the request was ordered.
-    #[error("the actor is neither a member nor a participant of this network")]
-    NotAuthorized = 1,
-    /// No leader responded in time, or a lost leader may have executed the request.
-    #[error("no leader answered in time")]
-    NoLeader = 2,
-    /// The request contains no call, or too many.
-    #[error("the request has no calls or too many")]
-    CallCountNotAllowed = 3,
-    /// The transaction is not committed, so it has no receipt.
-    #[error("the transaction is not committed")]
-    NotCommitted = 4,
-    /// The ledger could not be read at that position.
-    #[error("the ledger could not be read")]
-    LedgerUnreadable = 5,
-    /// The node is stopping.
-    #[error("the node is stopping")]
-    Stopping = 6,
-    /// The network does not have the requested adapter.
-    #[error("the network has no such adapter")]
-    NoSuchAdapter = 7,
-    /// The writes and replies of the request alone exceed the size of a block.
-    #[error("the writes and replies of the request exceed the size of a block")]
-    TooLarge = 8,
-    /// The actor has used this request ID for another request.
-    #[error("the request id was used for another request")]
-    RequestIdReused = 9,
-    /// Members have removed the node.
-    #[error("this node was removed from the network")]
-    NodeRemoved = 10,
-    /// Peers have not yet confirmed this node's disk.
-    #[error("the node is starting; its peers have not confirmed its disk yet")]
-    Starting = 11,
-    /// Governance has changed since the session was authenticated, or its certificates have expired.
-    #[error("the caller's authorization may have changed; retry the request")]
-    Reauthenticate = 12,
-    /// Too many nodes have little disk space. The rest is reserved for governance, with a share for each actor.
-    #[error("too many nodes are low on disk space or memory; the rest is reserved for governance")]
-    DiskSpaceLow = 13,
-    /// The node has forgotten keys that the request needs, and too few share holders have responded.
-    #[error("the request needs the keys of an old epoch, and the nodes of too few organisations respond")]
-    KeysUnavailable = 14,
-    /// All nodes have stopped, and the constitution asks for a vote before applications continue.
-    #[error("the network is paused, because all nodes were stopped")]
-    NetworkPaused = 15,
-}
-
-impl Refusal {
-    /// The refusal to send if the request may have been executed.
-    pub(crate) const fn in_doubt(self) -> Self {
-        match self {
-            Self::Stopping | Self::LedgerUnreadable | Self::KeysUnavailable => self,
-            _ => Self::NoLeader,
-        }
-    }
-}
-
-encode_variants! {
-    Refusal {
-        TooManyPending, NotAuthorized, NoLeader, CallCountNotAllowed, NotCommitted, LedgerUnreadable, Stopping, NoSuchAdapter,
-        TooLarge, RequestIdReused, NodeRemoved, Starting, Reauthenticate, DiskSpaceLow, KeysUnavailable,
-        NetworkPaused
-    }
-}
-
-/// Why a node stopped. [`StopReason::restart`] says whether it may be restarted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum StopReason {
-    /// The operator stopped the node.
-    #[error("shut down as asked")]
-    Shutdown,
-    /// A peer saw this node acknowledge an entry that is missing on its disk.
-    #[error(
-        "the disk of node {node} was rolled back: node {witness} saw it acknowledge entry {seen_index} of view {seen_view}, but its log ends at entry {own_index} of view {own_view}"
-    )]
-    DiskRolledBack {
-        /// This node.
-        node: NodeId,
-        /// The peer that saw the acknowledgement.
-        witness: NodeId,
-        /// The view of the acknowledged entry.
-        seen_view: u64,
-        /// The index of the acknowledged entry.
-        seen_index: u64,
-        /// The view of the last entry on disk.
-        own_view: u64,
-        /// The index of the last entry on disk.
-        own_index: u64,
-    },
-    /// A peer saw this node in a later view than the one on its disk, or saw a vote that is missing there.
-    #[error(
-        "the disk of node {node} was rolled back: node {witness} saw it in view {seen_view}, but its vote record ends at view {own_view}"
-    )]
-    VoteRolledBack {
-        /// This node.
-        node: NodeId,
-        /// The peer that saw the view or the vote.
-        witness: NodeId,
-        /// The view that the peer saw.
-        seen_view: u64,
-        /// The view on disk.
-        own_view: u64,
-    },
-    /// Members have replaced the credential of this node's slot.
-    #[error("members replaced the key of node {node}; start the node with its new key")]
-    CredentialReplaced {
-        /// This node.
-        node: NodeId,
-    },
-    /// The node has not renewed its lease, or was convicted.
-    #[error("node {node} is suspended; it needs a new key, on which members vote")]
-    Suspended {
-        /// This node.
-        node: NodeId,
-    },
-    /// The node renews its lease with a new enclave.
-    #[error("restarting to renew the lease")]
-    LeaseRenewal,
-    /// A leader has shown this node a history that no quorum has committed.
-    #[error("restarting without the entries from {from} on, which a leader has shown to too few nodes")]
-    BranchDropped {
-        /// The first dropped entry.
-        from: LogIndex,
-    },
-}
-
-impl StopReason {
-    /// Whether the node may be restarted with the same disk.
-    pub const fn restart(&self) -> Restart {
-        match self {
-            Self::Shutdown => Restart::Allowed,
-            Self::DiskRolledBack { .. } | Self::VoteRolledBack { .. } => Restart::Refused,
-            Self::CredentialReplaced { .. } | Self::Suspended { .. } => Restart::Allowed,
-            Self::LeaseRenewal | Self::BranchDropped { .. } => Restart::Required,
-        }
-    }
 }

@@ -1,5 +1,7 @@
 //! The node's cryptographic operations: sealing, checking and opening blocks, and sealing the vote record.
 
+mod checking;
+
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -9,27 +11,25 @@ use synod_crypto::{
 use synod_governance::Tables;
 use synod_kv::{EntryRefused, State};
 use synod_ledger::{
-    AdminRecord, BlockKind, BlockRefused, BlockTooLarge, CHAIN_START, Content, EpochPublic, GenesisPublic,
-    GovernancePublic, KeyHistory, Moment, OpenRefused, PublicChange, Sealed, SealedBlock, Sealer, ServiceIdentity, Tip,
-    check, check_alone, check_genesis, open,
+    AdminRecord, BlockTooLarge, CHAIN_START, Content, EpochPublic, GenesisPublic, KeyHistory, Moment, PublicChange,
+    Sealed, Sealer, ServiceIdentity, Tip, check_genesis,
 };
 use synod_misbehaviour::{Evidence, Proof};
-use synod_types::boundary::{EntryKind, LogRecord};
-use synod_types::{
-    ConfigurationChange, ConfigurationStep, Decode, DecodeError, Digest, Encode, Epoch, NodeId, Seqno, Time,
-};
+use synod_types::boundary::LogRecord;
+use synod_types::{Decode, Digest, Encode, Epoch, NodeId, Seqno, Time};
 use synod_worker::BlockEnv;
 
 use crate::epochs::KeyRing;
-use crate::governance::audit::{AuditRefused, reexecute};
+use crate::governance::Governance;
 use crate::governance::auditors::Place;
 use crate::governance::recovery::{HistoryShares, RecoveryRecord, needs_new_record};
-use crate::governance::settings::is_as_decided;
-use crate::governance::{self, Governance, rotates};
 use crate::probe::{Probe, Stage};
 use crate::reads::opening::BlockKeys;
-use crate::replication::chain::{Position, Readable};
+use crate::replication::chain::Position;
 use crate::resume::vote_record::VoteRecord;
+
+pub use self::checking::CheckRefused;
+pub(crate) use self::checking::decode;
 
 /// The private keys of this node and the public keys of all nodes.
 #[derive(Clone, Debug)]
@@ -43,55 +43,6 @@ pub struct Seals {
     keys: Arc<KeyHistory>,
     own_key: VerifyingKey,
     network: Digest,
-}
-
-/// Why an entry is invalid.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum CheckRefused {
-    /// The payload is not a block.
-    #[error("the entry is not a block")]
-    NotABlock(#[from] DecodeError),
-    /// The block does not extend the ledger, or its signature is invalid.
-    #[error("the block does not extend the ledger")]
-    Block(#[from] BlockRefused),
-    /// The block was sealed with other keys, or its content does not match its header.
-    #[error("the block cannot be decrypted")]
-    Sealed(#[from] OpenRefused),
-    /// The number of write sets differs from the number of transactions.
-    #[error("the block lacks the write set of a transaction")]
-    WithoutContent,
-    /// A write set of the block cannot be decoded.
-    #[error("a write set of the block cannot be decoded")]
-    WriteSet(#[source] DecodeError),
-    /// The governance request leads to another result.
-    #[error("the block contradicts its governance request")]
-    Governance(#[from] AuditRefused),
-    /// The block applies settings that members did not decide, or that the adapter already has.
-    #[error("the block applies settings that are not the next decided ones")]
-    SettingsNotDue,
-    /// The block announces another service key than the derived one.
-    #[error("the block announces an unexpected service key")]
-    ServiceDiffers,
-    /// None of this node's keys opens the genesis block.
-    #[error("this node does not have the first session keys")]
-    FirstKeysUnknown,
-    /// The epoch's keys are unknown to this node.
-    #[error("this node does not have the session keys of epoch {epoch}")]
-    KeysUnknown {
-        /// The epoch that begins with the block, or the first one if the block needs the history key.
-        epoch: Epoch,
-        /// The check value of its keys.
-        check: Digest,
-    },
-    /// The shares of the network's keys differ from those that this node computes.
-    #[error("the block contains wrong shares of the network's keys")]
-    SharesDiffer,
-    /// The entry would let a validator vote.
-    #[error("the entry would let a validator vote")]
-    ValidatorPromoted,
-    /// The record contradicts the header of its block.
-    #[error("the record contradicts the header of its block")]
-    RecordDiffers,
 }
 
 impl Seals {
@@ -303,137 +254,6 @@ impl Seals {
         Arc::make_mut(&mut self.keys).note(tip.signers.keys())
     }
 
-    /// Checks that `record` extends `parent`: its signatures, its encoding, and the result of a governance request. So
-    /// the node rejects a block that it could not apply before it acknowledges it, and opens each block only once.
-    ///
-    /// # Errors
-    /// If a check fails.
-    pub fn check(&self, record: &LogRecord, parent: &Position) -> Result<Position, CheckRefused> {
-        let (tip, block) = match record.kind {
-            EntryKind::Engine => (parent.tip.after_engine_entry(record.index, record.view)?, None),
-            EntryKind::Configuration => {
-                let change = ConfigurationChange::from_bytes(&record.payload)?;
-                let entry =
-                    Tables::new(&parent.tables).node(change.node).expect("governance has read and written the tables");
-                if change.step == ConfigurationStep::Promote && entry.is_some_and(|entry| !entry.role.is_voter()) {
-                    return Err(CheckRefused::ValidatorPromoted);
-                }
-                (parent.tip.after_configuration_entry(record.index, record.view, change)?, None)
-            }
-            EntryKind::Block => {
-                let block = decode(record)?;
-                (check(&block, &parent.tip)?, Some(block))
-            }
-        };
-        let position = Position::after(parent, tip, record.clone(), block);
-        match position.block.clone() {
-            Some(block) if record.count > 0 => self.opened(&block, parent, position),
-            Some(block) if block.header.kind == BlockKind::EpochStart => self.epoch_started(&block, parent, position),
-            _ => Ok(position),
-        }
-    }
-
-    /// Checks the first block of an epoch against its keys.
-    fn epoch_started(
-        &self,
-        block: &SealedBlock,
-        parent: &Position,
-        position: Position,
-    ) -> Result<Position, CheckRefused> {
-        let public = EpochPublic::from_bytes(&block.public)?;
-        let unknown = CheckRefused::KeysUnknown { epoch: block.header.epoch, check: public.check };
-        let keys = self.ring.find(public.check).ok_or(unknown)?;
-        if keys.epoch != block.header.epoch {
-            return Err(CheckRefused::SharesDiffer);
-        }
-        Ok(position.with_epoch(parent.sealer.with_keys(keys.clone())))
-    }
-
-    /// Like [`Self::check`], for a record that this node has not acknowledged yet: also checks the shares of the network's
-    /// keys. This takes milliseconds.
-    ///
-    /// # Errors
-    /// If a check fails.
-    pub fn check_new(&self, record: &LogRecord, parent: &Position) -> Result<Position, CheckRefused> {
-        let position = self.check(record, parent)?;
-        self.check_shares(&position, parent)?;
-        Ok(position)
-    }
-
-    fn check_shares(&self, position: &Position, parent: &Position) -> Result<(), CheckRefused> {
-        let Some(block) = &position.block else { return Ok(()) };
-        let is_right = match block.header.kind {
-            BlockKind::EpochStart => {
-                EpochPublic::from_bytes(&block.public)?
-                    == self.epoch_public(parent, position.sealer.keys(), block.header.time)
-            }
-            BlockKind::Governance | BlockKind::Recovery => {
-                let recovery = match self.recovery_after(parent, &position.tables, block.header.time) {
-                    // This node may get no keys any more, but must learn that members have removed its key.
-                    Err(_) if self.is_listed(parent) && !self.is_listed(position) => {
-                        RecoveryRecord::from_bytes(&position.recovery)?;
-                        return Ok(());
-                    }
-                    recovery => recovery?.map(|recovery| recovery.to_bytes().into()),
-                };
-                GovernancePublic::from_bytes(&block.public)?.recovery == recovery
-            }
-            BlockKind::Genesis | BlockKind::ViewStart | BlockKind::Application => true,
-        };
-        if is_right { Ok(()) } else { Err(CheckRefused::SharesDiffer) }
-    }
-
-    fn is_listed(&self, position: &Position) -> bool {
-        position.tip.signers.keys().node(self.id) == Some(&self.own_key)
-    }
-
-    /// Adds the decrypted content of its block to the position.
-    fn opened(&self, block: &SealedBlock, parent: &Position, position: Position) -> Result<Position, CheckRefused> {
-        let opened = open(block, parent.sealer.keys())?;
-        let (content, governance) = match (opened.content, opened.admin) {
-            (Some(content), _) if !is_as_decided(&content, &parent.settings, &parent.tables) => {
-                return Err(CheckRefused::SettingsNotDue);
-            }
-            (Some(content), _) => (content, None),
-            (None, Some(admin)) => {
-                let (audited, tables) = reexecute(&parent.tables, block, &admin)?;
-                let service = rotates(&parent.tables, &tables).then(|| self.next_service(parent, &block.header.salt));
-                let expected = service.as_ref().unwrap_or(parent.sealer.service()).verifying_key();
-                if position.tip.signers.keys().service != *expected {
-                    return Err(CheckRefused::ServiceDiffers);
-                }
-                (governance::content(&admin)?, Some(Governance { tables, events: audited.events, service }))
-            }
-            (None, None) => return Err(CheckRefused::WithoutContent),
-        };
-        let readable = Readable::new(block.header.first_seqno, content).map_err(CheckRefused::WriteSet)?;
-        if readable.apply.write_sets.len() != block.header.count as usize {
-            return Err(CheckRefused::WithoutContent);
-        }
-        let position = position.with_content(&readable.content);
-        let position = Position { content: Some(Arc::new(readable)), ..position };
-        Ok(match governance {
-            Some(governance) => position.with_governance(governance),
-            None => position,
-        })
-    }
-
-    /// Whether a record from the host's disk is the entry with this index and view. `opens_view` says whether the
-    /// previous entry has an earlier view. `change` is the configuration change that this node knows at this index, if
-    /// any.
-    ///
-    /// The first entry of a view is an unsigned engine entry. Configuration changes are unsigned too, but known. All
-    /// other entries are signed blocks. So the host cannot replace a block with an unsigned entry.
-    pub fn is_authentic(&self, record: &LogRecord, opens_view: bool, change: Option<ConfigurationChange>) -> bool {
-        match record.kind {
-            EntryKind::Engine => opens_view,
-            EntryKind::Configuration => change.is_some_and(|change| record.payload == change.to_bytes()),
-            EntryKind::Block => {
-                !opens_view && decode(record).is_ok_and(|block| check_alone(&block, &*self.keys).is_ok())
-            }
-        }
-    }
-
     /// The keys for opening committed blocks on another thread.
     pub fn block_keys(&self) -> BlockKeys {
         BlockKeys { ring: self.ring.clone(), history: Arc::clone(&self.keys), network: self.network }
@@ -472,18 +292,6 @@ pub fn first_recovery(
     RecoveryRecord::new(tables, keys, HistoryShares::Split(&history), network, CHAIN_START, grants)
 }
 
-/// Decodes the block of a record and checks the record against its header.
-pub(crate) fn decode(record: &LogRecord) -> Result<SealedBlock, CheckRefused> {
-    let block = SealedBlock::from_shared(&record.payload)?;
-    let header = &block.header;
-    let facts = (header.index, header.view, header.first_seqno, header.count, EntryKind::Block);
-    if facts == (record.index, record.view, record.first_seqno, record.count, record.kind) {
-        Ok(block)
-    } else {
-        Err(CheckRefused::RecordDiffers)
-    }
-}
-
 fn position(parent: &Position, sealed: Sealed) -> Position {
     let record = sealed.block.to_record();
     Position::after(parent, sealed.tip, record, Some(sealed.block))
@@ -495,61 +303,4 @@ pub const fn moment(env: &BlockEnv, committed: Seqno) -> Moment {
 }
 
 #[cfg(test)]
-mod tests {
-    use synod_crypto::{AdminKey, ApplicationKey};
-    use synod_ledger::{AdminRecord, CallRecord, GenesisParts, RequestRecord, seal_genesis};
-    use synod_types::{AdapterId, Epoch, RequestId, Time, View};
-
-    use super::*;
-
-    fn session_keys(application: u8) -> SessionKeys {
-        let (application, admin) = (ApplicationKey::new([application; 32]), AdminKey::new([9; 32]));
-        SessionKeys { epoch: Epoch(1), application, admin }
-    }
-
-    /// A checker, and the first block with transactions of an elected leader, sealed with `keys`.
-    fn block_under(keys: SessionKeys, written: Vec<u8>) -> (Seals, Position, LogRecord) {
-        let (service_key, node_key) = (ServiceKey::from_seed(&[1; 32]), NodeKey::from_seed(&[2; 32]));
-        let nodes = [(NodeId(1), node_key.verifying_key().clone())].into();
-        let (content, admin) = (Content { setup: Some(Bytes::new()), ..Content::default() }, AdminRecord::default());
-        let parts = GenesisParts { content: &content, admin: &admin, admin_is_public: false };
-        let genesis =
-            seal_genesis(&service_key, nodes, &session_keys(1), [3; 32], Time(1), parts, |_| Bytes::new()).unwrap();
-        let genesis = genesis.block.to_record();
-
-        let ledger_keys = LedgerKeys { service: service_key, session: vec![session_keys(1)] };
-        let (checker, _, first) = Seals::new(NodeId(1), &genesis, node_key, ledger_keys).unwrap();
-        let own = first.clone();
-        let first = Position { sealer: Arc::new(first.sealer.with_keys(keys)), ..first };
-        let elected = first.tip.after_engine_entry(first.tip.index.next(), View(2)).unwrap();
-        let elected = Position::after(&first, elected, genesis.clone(), None);
-        let moment = Moment { view: View(2), time: Time(2), committed: Seqno(1) };
-        let opened = checker.seal_view_start(&elected, moment, [4; 32]);
-        let call = CallRecord { write_set: Some(Bytes::from(written)), ..CallRecord::default() };
-        let request = RequestRecord {
-            adapter: AdapterId(0),
-            actor: synod_ledger::ActorRecord::default(),
-            request_id: RequestId([5; 16]),
-            calls: vec![call],
-        };
-        let content = Content { requests: vec![request], ..Content::default() };
-        let block = checker.seal(&opened, moment, &content, &mut crate::probe::NoProbe).unwrap();
-        (checker, Position { sealer: own.sealer, ..opened }, block.record)
-    }
-
-    #[test]
-    fn checking_rejects_blocks_that_cannot_be_decrypted_or_decoded() {
-        let (checker, parent, record) = block_under(session_keys(1), synod_kv::WriteSet::default().to_bytes());
-        let checked = checker.check(&record, &parent).unwrap();
-        assert_eq!(checked.content.unwrap().content.requests[0].request_id, RequestId([5; 16]));
-
-        let (checker, parent, record) = block_under(session_keys(7), synod_kv::WriteSet::default().to_bytes());
-        assert!(
-            matches!(checker.check(&record, &parent), Err(CheckRefused::Sealed(_))),
-            "all of its signatures are right"
-        );
-
-        let (checker, parent, record) = block_under(session_keys(1), b"no write set".to_vec());
-        assert!(matches!(checker.check(&record, &parent), Err(CheckRefused::WriteSet(_))));
-    }
-}
+mod tests;

@@ -7,10 +7,7 @@ use synod_types::{ActorId, NodeId, View};
 
 use crate::harness::disks::Image;
 use crate::harness::{Cluster, put};
-
-fn others(cluster: &Cluster, than: &[NodeId]) -> Vec<NodeId> {
-    cluster.nodes().filter(|node| !than.contains(node)).collect()
-}
+use crate::membership::others;
 
 /// Disconnects the nodes in `apart` from all others and from each other.
 fn isolate(cluster: &mut Cluster, apart: &[NodeId]) {

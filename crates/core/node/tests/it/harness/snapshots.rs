@@ -8,8 +8,10 @@ use synod_crypto::NetworkKeys;
 use synod_kv::DiskMaps;
 use synod_ledger::Checkpoint;
 use synod_node::{
-    PublicState, ReceivedState, Snapshot, SnapshotCopy, SnapshotRefused, follower_vote, open_snapshot, public_state,
+    Config, PublicState, ReceivedState, Snapshot, SnapshotCopy, SnapshotRefused, Start, StartError, follower_vote,
+    open_snapshot, public_state,
 };
+use synod_types::Untrusted;
 
 use super::*;
 

@@ -1,0 +1,65 @@
+//! The queries that a node answers without a transaction, and their answers.
+
+use bytes::Bytes;
+use synod_types::{ActorId, Seqno, TxId};
+
+use super::Status;
+
+/// A query about this node or its ledger.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Query {
+    /// The status of the node.
+    Status,
+    /// The status of a transaction.
+    Transaction(TxId),
+    /// The id of the committed transaction with this seqno.
+    TransactionAt(Seqno),
+    /// The receipt of a committed transaction, for this actor.
+    Receipt(TxId, ActorId),
+    /// The committed transaction from which on a read that begins now is linearizable.
+    ReadIndex,
+}
+
+/// The answer to a [`Query`].
+#[derive(Clone, PartialEq, Eq)]
+pub enum QueryAnswer {
+    /// To [`Query::Status`].
+    Status(Status),
+    /// To [`Query::Transaction`].
+    Transaction(TxStatus),
+    /// To [`Query::TransactionAt`].
+    TransactionAt(TxId),
+    /// To [`Query::Receipt`]: a COSE receipt.
+    Receipt(Bytes),
+    /// To [`Query::Receipt`]: transactions up to this one are archived, and this node cannot read the archive.
+    Archived(TxId),
+    /// Only the actor that has sent the transaction gets its receipt.
+    Private,
+    /// To [`Query::ReadIndex`]: a snapshot with this transaction is recent enough.
+    ReadIndex(TxId),
+}
+
+/// The status of a transaction ID. `Committed` and `Invalid` are final.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TxStatus {
+    /// This node does not know the transaction.
+    Unknown,
+    /// The transaction is in this node's log and not yet committed.
+    Pending,
+    /// The transaction is committed.
+    Committed,
+    /// The transaction can never commit: its seqno or its view was superseded.
+    Invalid,
+}
+
+impl TxStatus {
+    /// The name of the status in user output.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Unknown => "Unknown",
+            Self::Pending => "Pending",
+            Self::Committed => "Committed",
+            Self::Invalid => "Invalid",
+        }
+    }
+}

@@ -1,0 +1,134 @@
+//! A client's write request, and the node's answer or refusal.
+
+use bytes::Bytes;
+use synod_types::{ActorId, AdapterId, RequestId, Seqno, Time, TxId, encode_variants};
+use synod_worker::Reply;
+
+/// A write, authenticated and planned, not yet authorized.
+#[derive(Clone, PartialEq, Eq)]
+pub struct ClientRequest {
+    /// Identifies the response.
+    pub token: u64,
+    /// The authenticated actor.
+    pub actor: ActorId,
+    /// The validity of that authentication.
+    pub proof: Proof,
+    /// Identifies the request: a retry has the same ID.
+    pub request_id: RequestId,
+    /// The adapter to call.
+    pub adapter: AdapterId,
+    /// The calls that [`synod_worker::Frontend::plan`] created from the request, at least one.
+    pub calls: Vec<Bytes>,
+}
+
+impl ClientRequest {
+    /// The size of the request in memory, in bytes.
+    pub(crate) fn size(&self) -> usize {
+        self.calls.iter().map(Bytes::len).sum()
+    }
+}
+
+/// The validity of a session's authentication. The node that orders a request may know newer governance decisions than
+/// the node with the session, so it compares them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Proof {
+    /// The last governance transaction in the tables that authenticated the actor.
+    pub seqno: Seqno,
+    /// The earliest expiry of the certificates.
+    pub valid_until: Time,
+}
+
+impl Proof {
+    /// For requests that a node makes itself. No session has it.
+    pub const OF_NODE: Self = Self { seqno: Seqno(u64::MAX), valid_until: Time(u64::MAX) };
+}
+
+/// The answer to a [`ClientRequest`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Response {
+    /// The request's token.
+    pub token: u64,
+    /// One reply per call, or a refusal.
+    pub result: Result<Answer, Refusal>,
+}
+
+/// The result of a request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Answer {
+    /// The request's last transaction, which is committed. For a read-only request, the last transaction that it saw.
+    pub txid: TxId,
+    /// One reply per call, in order.
+    pub replies: Vec<Reply>,
+}
+
+/// Why a request was refused. The client may send the same request again with the same ID.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[repr(u8)]
+pub enum Refusal {
+    /// The limit of waiting requests is reached.
+    #[error("too many requests are waiting")]
+    TooManyPending = 0,
+    /// The actor was neither a member nor a participant when the request was ordered.
+    #[error("the actor is neither a member nor a participant of this network")]
+    NotAuthorized = 1,
+    /// No leader responded in time, or a lost leader may have executed the request.
+    #[error("no leader answered in time")]
+    NoLeader = 2,
+    /// The request contains no call, or too many.
+    #[error("the request has no calls or too many")]
+    CallCountNotAllowed = 3,
+    /// The transaction is not committed, so it has no receipt.
+    #[error("the transaction is not committed")]
+    NotCommitted = 4,
+    /// The ledger could not be read at that position.
+    #[error("the ledger could not be read")]
+    LedgerUnreadable = 5,
+    /// The node is stopping.
+    #[error("the node is stopping")]
+    Stopping = 6,
+    /// The network does not have the requested adapter.
+    #[error("the network has no such adapter")]
+    NoSuchAdapter = 7,
+    /// The writes and replies of the request alone exceed the size of a block.
+    #[error("the writes and replies of the request exceed the size of a block")]
+    TooLarge = 8,
+    /// The actor has used this request ID for another request.
+    #[error("the request id was used for another request")]
+    RequestIdReused = 9,
+    /// Members have removed the node.
+    #[error("this node was removed from the network")]
+    NodeRemoved = 10,
+    /// Peers have not yet confirmed this node's disk.
+    #[error("the node is starting; its peers have not confirmed its disk yet")]
+    Starting = 11,
+    /// Governance has changed since the session was authenticated, or its certificates have expired.
+    #[error("the caller's authorization may have changed; retry the request")]
+    Reauthenticate = 12,
+    /// Too many nodes have little disk space. The rest is reserved for governance, with a share for each actor.
+    #[error("too many nodes are low on disk space or memory; the rest is reserved for governance")]
+    DiskSpaceLow = 13,
+    /// The node has forgotten keys that the request needs, and too few share holders have responded.
+    #[error("the request needs the keys of an old epoch, and the nodes of too few organisations respond")]
+    KeysUnavailable = 14,
+    /// All nodes have stopped, and the constitution asks for a vote before applications continue.
+    #[error("the network is paused, because all nodes were stopped")]
+    NetworkPaused = 15,
+}
+
+impl Refusal {
+    /// The refusal to send if the request may have been executed.
+    pub(crate) const fn in_doubt(self) -> Self {
+        match self {
+            Self::Stopping | Self::LedgerUnreadable | Self::KeysUnavailable => self,
+            _ => Self::NoLeader,
+        }
+    }
+}
+
+encode_variants! {
+    Refusal {
+        TooManyPending, NotAuthorized, NoLeader, CallCountNotAllowed, NotCommitted, LedgerUnreadable, Stopping, NoSuchAdapter,
+        TooLarge, RequestIdReused, NodeRemoved, Starting, Reauthenticate, DiskSpaceLow, KeysUnavailable,
+        NetworkPaused
+    }
+}

@@ -1,0 +1,79 @@
+//! A node's status: its role, its progress, and whether it serves clients.
+
+use synod_governance::entries::Pause;
+use synod_types::{Epoch, NodeId, TxId, View};
+
+use super::Refusal;
+
+/// The status of a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Status {
+    /// The node's slot.
+    pub id: NodeId,
+    /// Its role.
+    pub role: Role,
+    /// Its current view.
+    pub view: View,
+    /// The leader of that view, if known.
+    pub leader: Option<NodeId>,
+    /// The last transaction in its log.
+    pub last: TxId,
+    /// The last transaction that it knows to be committed.
+    pub committed: TxId,
+    /// The epoch of its last block.
+    pub epoch: Epoch,
+    /// Whether less disk space is free than the operator's reserve.
+    pub disk_low: bool,
+    /// Whether less memory is free than the operator's reserve.
+    pub memory_low: bool,
+    /// The pause, while the network waits for a vote after a stop of all nodes.
+    pub pause: Option<Pause>,
+}
+
+/// The role of a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Role {
+    /// Waits until peers confirm its disk.
+    Resuming,
+    /// Follows a leader without a vote: it is not in the node list, or it has not caught up.
+    Joining,
+    /// Follows a leader, or waits for one.
+    Follower,
+    /// Follows a leader without a vote, and executes every block again.
+    Validator,
+    /// Requests votes.
+    Candidate,
+    /// Orders and executes requests.
+    Leader,
+    /// No longer participates: members have removed it.
+    Removed,
+}
+
+impl Role {
+    /// The name of the role in user output.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Resuming => "resuming",
+            Self::Joining => "joining",
+            Self::Follower => "follower",
+            Self::Validator => "validator",
+            Self::Candidate => "candidate",
+            Self::Leader => "leader",
+            Self::Removed => "removed",
+        }
+    }
+}
+
+/// Whether a node serves clients. Its own status is always available.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Availability {
+    /// The node is not in the node list, or has not caught up. It may not know the current actors.
+    #[default]
+    Joining,
+    /// The node serves clients.
+    Available,
+    /// The node serves everything except applications, which get this refusal.
+    GovernanceOnly(Refusal),
+    /// Members have removed the node. It no longer receives their decisions.
+    Removed,
+}

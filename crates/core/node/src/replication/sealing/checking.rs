@@ -1,0 +1,211 @@
+//! Checks and opens the entries that a node receives from a leader or reads from its disk.
+
+use std::sync::Arc;
+
+use synod_governance::Tables;
+use synod_ledger::{
+    BlockKind, BlockRefused, EpochPublic, GovernancePublic, OpenRefused, SealedBlock, check, check_alone, open,
+};
+use synod_types::boundary::{EntryKind, LogRecord};
+use synod_types::{ConfigurationChange, ConfigurationStep, Decode, DecodeError, Digest, Encode, Epoch};
+
+use super::Seals;
+use crate::governance::audit::{AuditRefused, reexecute};
+use crate::governance::recovery::RecoveryRecord;
+use crate::governance::settings::is_as_decided;
+use crate::governance::{self, Governance, rotates};
+use crate::replication::chain::{Position, Readable};
+
+/// Why an entry is invalid.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum CheckRefused {
+    /// The payload is not a block.
+    #[error("the entry is not a block")]
+    NotABlock(#[from] DecodeError),
+    /// The block does not extend the ledger, or its signature is invalid.
+    #[error("the block does not extend the ledger")]
+    Block(#[from] BlockRefused),
+    /// The block was sealed with other keys, or its content does not match its header.
+    #[error("the block cannot be decrypted")]
+    Sealed(#[from] OpenRefused),
+    /// The number of write sets differs from the number of transactions.
+    #[error("the block lacks the write set of a transaction")]
+    WithoutContent,
+    /// A write set of the block cannot be decoded.
+    #[error("a write set of the block cannot be decoded")]
+    WriteSet(#[source] DecodeError),
+    /// The governance request leads to another result.
+    #[error("the block contradicts its governance request")]
+    Governance(#[from] AuditRefused),
+    /// The block applies settings that members did not decide, or that the adapter already has.
+    #[error("the block applies settings that are not the next decided ones")]
+    SettingsNotDue,
+    /// The block announces another service key than the derived one.
+    #[error("the block announces an unexpected service key")]
+    ServiceDiffers,
+    /// None of this node's keys opens the genesis block.
+    #[error("this node does not have the first session keys")]
+    FirstKeysUnknown,
+    /// The epoch's keys are unknown to this node.
+    #[error("this node does not have the session keys of epoch {epoch}")]
+    KeysUnknown {
+        /// The epoch that begins with the block, or the first one if the block needs the history key.
+        epoch: Epoch,
+        /// The check value of its keys.
+        check: Digest,
+    },
+    /// The shares of the network's keys differ from those that this node computes.
+    #[error("the block contains wrong shares of the network's keys")]
+    SharesDiffer,
+    /// The entry would let a validator vote.
+    #[error("the entry would let a validator vote")]
+    ValidatorPromoted,
+    /// The record contradicts the header of its block.
+    #[error("the record contradicts the header of its block")]
+    RecordDiffers,
+}
+
+impl Seals {
+    /// Checks that `record` extends `parent`: its signatures, its encoding, and the result of a governance request. So
+    /// the node rejects a block that it could not apply before it acknowledges it, and opens each block only once.
+    ///
+    /// # Errors
+    /// If a check fails.
+    pub fn check(&self, record: &LogRecord, parent: &Position) -> Result<Position, CheckRefused> {
+        let (tip, block) = match record.kind {
+            EntryKind::Engine => (parent.tip.after_engine_entry(record.index, record.view)?, None),
+            EntryKind::Configuration => {
+                let change = ConfigurationChange::from_bytes(&record.payload)?;
+                let entry =
+                    Tables::new(&parent.tables).node(change.node).expect("governance has read and written the tables");
+                if change.step == ConfigurationStep::Promote && entry.is_some_and(|entry| !entry.role.is_voter()) {
+                    return Err(CheckRefused::ValidatorPromoted);
+                }
+                (parent.tip.after_configuration_entry(record.index, record.view, change)?, None)
+            }
+            EntryKind::Block => {
+                let block = decode(record)?;
+                (check(&block, &parent.tip)?, Some(block))
+            }
+        };
+        let position = Position::after(parent, tip, record.clone(), block);
+        match position.block.clone() {
+            Some(block) if record.count > 0 => self.opened(&block, parent, position),
+            Some(block) if block.header.kind == BlockKind::EpochStart => self.epoch_started(&block, parent, position),
+            _ => Ok(position),
+        }
+    }
+
+    /// Checks the first block of an epoch against its keys.
+    fn epoch_started(
+        &self,
+        block: &SealedBlock,
+        parent: &Position,
+        position: Position,
+    ) -> Result<Position, CheckRefused> {
+        let public = EpochPublic::from_bytes(&block.public)?;
+        let unknown = CheckRefused::KeysUnknown { epoch: block.header.epoch, check: public.check };
+        let keys = self.ring.find(public.check).ok_or(unknown)?;
+        if keys.epoch != block.header.epoch {
+            return Err(CheckRefused::SharesDiffer);
+        }
+        Ok(position.with_epoch(parent.sealer.with_keys(keys.clone())))
+    }
+
+    /// Like [`Self::check`], for a record that this node has not acknowledged yet: also checks the shares of the network's
+    /// keys. This takes milliseconds.
+    ///
+    /// # Errors
+    /// If a check fails.
+    pub fn check_new(&self, record: &LogRecord, parent: &Position) -> Result<Position, CheckRefused> {
+        let position = self.check(record, parent)?;
+        self.check_shares(&position, parent)?;
+        Ok(position)
+    }
+
+    fn check_shares(&self, position: &Position, parent: &Position) -> Result<(), CheckRefused> {
+        let Some(block) = &position.block else { return Ok(()) };
+        let is_right = match block.header.kind {
+            BlockKind::EpochStart => {
+                EpochPublic::from_bytes(&block.public)?
+                    == self.epoch_public(parent, position.sealer.keys(), block.header.time)
+            }
+            BlockKind::Governance | BlockKind::Recovery => {
+                let recovery = match self.recovery_after(parent, &position.tables, block.header.time) {
+                    // This node may get no keys any more, but must learn that members have removed its key.
+                    Err(_) if self.is_listed(parent) && !self.is_listed(position) => {
+                        RecoveryRecord::from_bytes(&position.recovery)?;
+                        return Ok(());
+                    }
+                    recovery => recovery?.map(|recovery| recovery.to_bytes().into()),
+                };
+                GovernancePublic::from_bytes(&block.public)?.recovery == recovery
+            }
+            BlockKind::Genesis | BlockKind::ViewStart | BlockKind::Application => true,
+        };
+        if is_right { Ok(()) } else { Err(CheckRefused::SharesDiffer) }
+    }
+
+    fn is_listed(&self, position: &Position) -> bool {
+        position.tip.signers.keys().node(self.id) == Some(&self.own_key)
+    }
+
+    /// Adds the decrypted content of its block to the position.
+    fn opened(&self, block: &SealedBlock, parent: &Position, position: Position) -> Result<Position, CheckRefused> {
+        let opened = open(block, parent.sealer.keys())?;
+        let (content, governance) = match (opened.content, opened.admin) {
+            (Some(content), _) if !is_as_decided(&content, &parent.settings, &parent.tables) => {
+                return Err(CheckRefused::SettingsNotDue);
+            }
+            (Some(content), _) => (content, None),
+            (None, Some(admin)) => {
+                let (audited, tables) = reexecute(&parent.tables, block, &admin)?;
+                let service = rotates(&parent.tables, &tables).then(|| self.next_service(parent, &block.header.salt));
+                let expected = service.as_ref().unwrap_or(parent.sealer.service()).verifying_key();
+                if position.tip.signers.keys().service != *expected {
+                    return Err(CheckRefused::ServiceDiffers);
+                }
+                (governance::content(&admin)?, Some(Governance { tables, events: audited.events, service }))
+            }
+            (None, None) => return Err(CheckRefused::WithoutContent),
+        };
+        let readable = Readable::new(block.header.first_seqno, content).map_err(CheckRefused::WriteSet)?;
+        if readable.apply.write_sets.len() != block.header.count as usize {
+            return Err(CheckRefused::WithoutContent);
+        }
+        let position = position.with_content(&readable.content);
+        let position = Position { content: Some(Arc::new(readable)), ..position };
+        Ok(match governance {
+            Some(governance) => position.with_governance(governance),
+            None => position,
+        })
+    }
+
+    /// Whether a record from the host's disk is the entry with this index and view. `opens_view` says whether the
+    /// previous entry has an earlier view. `change` is the configuration change that this node knows at this index, if
+    /// any.
+    ///
+    /// The first entry of a view is an unsigned engine entry. Configuration changes are unsigned too, but known. All
+    /// other entries are signed blocks. So the host cannot replace a block with an unsigned entry.
+    pub fn is_authentic(&self, record: &LogRecord, opens_view: bool, change: Option<ConfigurationChange>) -> bool {
+        match record.kind {
+            EntryKind::Engine => opens_view,
+            EntryKind::Configuration => change.is_some_and(|change| record.payload == change.to_bytes()),
+            EntryKind::Block => {
+                !opens_view && decode(record).is_ok_and(|block| check_alone(&block, &*self.keys).is_ok())
+            }
+        }
+    }
+}
+
+/// Decodes the block of a record and checks the record against its header.
+pub(crate) fn decode(record: &LogRecord) -> Result<SealedBlock, CheckRefused> {
+    let block = SealedBlock::from_shared(&record.payload)?;
+    let header = &block.header;
+    let facts = (header.index, header.view, header.first_seqno, header.count, EntryKind::Block);
+    if facts == (record.index, record.view, record.first_seqno, record.count, record.kind) {
+        Ok(block)
+    } else {
+        Err(CheckRefused::RecordDiffers)
+    }
+}

@@ -1,0 +1,55 @@
+//! Tests that checking a block also decrypts and decodes it.
+
+use synod_crypto::{AdminKey, ApplicationKey};
+use synod_ledger::{AdminRecord, CallRecord, GenesisParts, RequestRecord, seal_genesis};
+use synod_types::{AdapterId, Epoch, RequestId, Time, View};
+
+use super::*;
+
+fn session_keys(application: u8) -> SessionKeys {
+    let (application, admin) = (ApplicationKey::new([application; 32]), AdminKey::new([9; 32]));
+    SessionKeys { epoch: Epoch(1), application, admin }
+}
+
+/// A checker, and the first block with transactions of an elected leader, sealed with `keys`.
+fn block_under(keys: SessionKeys, written: Vec<u8>) -> (Seals, Position, LogRecord) {
+    let (service_key, node_key) = (ServiceKey::from_seed(&[1; 32]), NodeKey::from_seed(&[2; 32]));
+    let nodes = [(NodeId(1), node_key.verifying_key().clone())].into();
+    let (content, admin) = (Content { setup: Some(Bytes::new()), ..Content::default() }, AdminRecord::default());
+    let parts = GenesisParts { content: &content, admin: &admin, admin_is_public: false };
+    let genesis =
+        seal_genesis(&service_key, nodes, &session_keys(1), [3; 32], Time(1), parts, |_| Bytes::new()).unwrap();
+    let genesis = genesis.block.to_record();
+
+    let ledger_keys = LedgerKeys { service: service_key, session: vec![session_keys(1)] };
+    let (checker, _, first) = Seals::new(NodeId(1), &genesis, node_key, ledger_keys).unwrap();
+    let own = first.clone();
+    let first = Position { sealer: Arc::new(first.sealer.with_keys(keys)), ..first };
+    let elected = first.tip.after_engine_entry(first.tip.index.next(), View(2)).unwrap();
+    let elected = Position::after(&first, elected, genesis.clone(), None);
+    let moment = Moment { view: View(2), time: Time(2), committed: Seqno(1) };
+    let opened = checker.seal_view_start(&elected, moment, [4; 32]);
+    let call = CallRecord { write_set: Some(Bytes::from(written)), ..CallRecord::default() };
+    let request = RequestRecord {
+        adapter: AdapterId(0),
+        actor: synod_ledger::ActorRecord::default(),
+        request_id: RequestId([5; 16]),
+        calls: vec![call],
+    };
+    let content = Content { requests: vec![request], ..Content::default() };
+    let block = checker.seal(&opened, moment, &content, &mut crate::probe::NoProbe).unwrap();
+    (checker, Position { sealer: own.sealer, ..opened }, block.record)
+}
+
+#[test]
+fn checking_rejects_blocks_that_cannot_be_decrypted_or_decoded() {
+    let (checker, parent, record) = block_under(session_keys(1), synod_kv::WriteSet::default().to_bytes());
+    let checked = checker.check(&record, &parent).unwrap();
+    assert_eq!(checked.content.unwrap().content.requests[0].request_id, RequestId([5; 16]));
+
+    let (checker, parent, record) = block_under(session_keys(7), synod_kv::WriteSet::default().to_bytes());
+    assert!(matches!(checker.check(&record, &parent), Err(CheckRefused::Sealed(_))), "all of its signatures are right");
+
+    let (checker, parent, record) = block_under(session_keys(1), b"no write set".to_vec());
+    assert!(matches!(checker.check(&record, &parent), Err(CheckRefused::WriteSet(_))));
+}
