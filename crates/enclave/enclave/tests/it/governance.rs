@@ -54,7 +54,7 @@ impl<'a> Member<'a> {
     }
 }
 
-async fn govern(network: &Network, host: &Arc<MemoryHost>) -> Client {
+pub async fn govern(network: &Network, host: &Arc<MemoryHost>) -> Client {
     network.connect_to_govern(vec![network.actor.0.der().to_vec()], &network.actor.1, host).await
 }
 

@@ -6,6 +6,7 @@ use synod_governance::{Action, RemoveNode};
 use synod_types::NodeId;
 use tokio::time::timeout;
 
+use crate::governance::govern;
 use crate::membership::{SOON, newcomer, until_it_is};
 use crate::removal::decide;
 use crate::world::{Client, MemoryHost, Network};
@@ -14,14 +15,10 @@ async fn for_applications(network: &Network, host: &Arc<MemoryHost>) -> Client {
     network.connect(host).await
 }
 
-async fn for_governance(network: &Network, host: &Arc<MemoryHost>) -> Client {
-    network.connect_to_govern(vec![network.actor.0.der().to_vec()], &network.actor.1, host).await
-}
-
 /// Checks that a node serves only its own status, and responds to other requests with this error code.
 async fn check_serves_only_its_status(network: &Network, host: &Arc<MemoryHost>, code: &str) {
     let mut client = for_applications(network, host).await;
-    let mut member = for_governance(network, host).await;
+    let mut member = govern(network, host).await;
     let mut unauthenticated = network.connect_unauthenticated(host).await;
     let answers = [
         client.put(1, "to a removed node").await,
@@ -47,9 +44,9 @@ async fn removed_nodes_end_sessions_and_serve_only_their_status() {
     let hosts: Vec<_> = (1..=3).map(|id| network.start(id)).collect();
     let mut going_on = for_applications(&network, &hosts[0]).await;
     assert_eq!(going_on.put(1, "before").await.0, 200);
-    let mut open = [for_applications(&network, &hosts[2]).await, for_governance(&network, &hosts[2]).await];
+    let mut open = [for_applications(&network, &hosts[2]).await, govern(&network, &hosts[2]).await];
     assert_eq!(open[0].get("/app/log/1", "synod-consistency: linearizable\r\n").await.2, "before");
-    let mut watching = for_governance(&network, &hosts[2]).await;
+    let mut watching = govern(&network, &hosts[2]).await;
     assert_eq!(watching.begin_stream("/gov/events").await, 200);
 
     let remove = Action::RemoveNode(RemoveNode { node: NodeId(3) });
@@ -78,6 +75,6 @@ async fn joining_nodes_serve_only_their_status_until_they_have_joined() {
     timeout(SOON, decide(&network, &hosts[0], vec![add])).await.unwrap();
     timeout(SOON, until_it_is(&network, &hosts[1], "follower")).await.unwrap();
     assert_eq!(early.get("/app/log/1", "synod-consistency: linearizable\r\n").await.2, "before");
-    let mut member = for_governance(&network, &hosts[1]).await;
+    let mut member = govern(&network, &hosts[1]).await;
     assert_eq!(member.get("/gov/constitution", "").await.0, 200);
 }

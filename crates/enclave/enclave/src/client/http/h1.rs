@@ -201,7 +201,6 @@ const OUTPUT_BYTES_MAX: usize = 64 << 10;
 const ROUNDS_MAX: usize = 4;
 
 #[cfg(test)]
-#[path = "h1_tests.rs"]
 mod tests;
 
 #[cfg(test)]

@@ -1,0 +1,135 @@
+//! The write path of a request: submits its calls to the node, waits for their commit, and combines the replies.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use bytes::Bytes;
+use synod_kv::ReadBudget;
+use synod_node::{Answer, ClientRequest, Proof, Refusal};
+use synod_types::{AdapterId, TxId};
+use synod_worker::{Reply, Then};
+
+use super::reads::{budget, without_disk};
+use super::{Exchange, Failed, INLINE_BYTES_MAX, internal, no_such_adapter, not_yet_applied};
+use crate::client::calls::{Call, Submitted};
+use crate::client::connection::Connection;
+use crate::client::http::response::Response;
+use crate::client::service::Service;
+use crate::client::waits::Expired;
+
+/// A write that the node is processing.
+pub(super) struct Submission {
+    result: Call<Submitted>,
+    at: Instant,
+}
+
+impl Exchange {
+    /// Submits a write to the node, which executes it when its turn comes.
+    pub(super) fn submit(&self, adapter: AdapterId, calls: Vec<Bytes>) -> Submission {
+        self.connection.service.metrics.writes.count();
+        let (actor, proof, request_id) = (self.actor.id, self.proof, self.request_id);
+        let request = ClientRequest { token: 0, actor, proof, request_id, adapter, calls };
+        Submission { result: self.send(request), at: Instant::now() }
+    }
+
+    fn send(&self, request: ClientRequest) -> Call<Submitted> {
+        let Connection { service, writes, .. } = &*self.connection;
+        let result = service.submissions.open(self.kept.clone());
+        writes.submit(self.number, ClientRequest { token: result.token, ..request });
+        result
+    }
+
+    /// Waits for the commit of a write, and combines the replies.
+    #[expect(
+        clippy::manual_async_fn,
+        reason = "an async fn would hold its arguments twice, and a thousand writes wait at once"
+    )]
+    pub(super) fn answer(
+        self,
+        adapter: AdapterId,
+        mut submission: Submission,
+        then: Then,
+    ) -> impl Future<Output = Result<Response, Failed>> + Send {
+        async move {
+            let service = &self.connection.service;
+            let mut reauthentications = 0;
+            let Answer { txid, mut replies } = loop {
+                match (&mut submission.result).await {
+                    Submitted::Answered(answer) => break answer?,
+                    Submitted::Reauthenticate(request) if reauthentications < REAUTHENTICATIONS_MAX => {
+                        reauthentications += 1;
+                        let proof = Box::pin(self.reauthenticate(adapter)).await?;
+                        submission.result = self.send(ClientRequest { proof, ..*request });
+                    }
+                    Submitted::Reauthenticate(_) => return Err(Refusal::Reauthenticate.into()),
+                }
+            };
+            service.metrics.commit.observe(submission.at.elapsed());
+            // Clients may read their own writes: the response waits until reads can see the write.
+            let is_readable =
+                service.latest_seqno() >= txid.seqno || Box::pin(service.reached(txid.seqno)).await.is_ok();
+            match then {
+                Then::Reply => {
+                    let reply = replies.pop().ok_or_else(|| internal("the node returned no reply"))?;
+                    Ok(Response { reply, txid: Some(txid) })
+                }
+                Then::Finish(_) if !is_readable => Err(not_yet_applied(service)),
+                Then::Finish(token) => Box::pin(self.finish(adapter, token, replies, txid)).await,
+            }
+        }
+    }
+
+    /// Authenticates the client again, with tables that contain all committed transactions. Later writes of the
+    /// connection wait.
+    async fn reauthenticate(&self, adapter: AdapterId) -> Result<Proof, Failed> {
+        let Connection { service, client, writes, .. } = &*self.connection;
+        let _place = writes.reserve(self.number, false);
+        let committed = service.read_index(self.kept.clone()).await.map_err(|_| Refusal::Reauthenticate)?;
+        service.reached(committed.seqno).await.map_err(|Expired| Refusal::Reauthenticate)?;
+        let proof = client.reauthenticate(service)?;
+        // The actor's certificate may have expired in the meantime.
+        if adapter != AdapterId::GOVERNANCE {
+            client.check_scope()?;
+        }
+        Ok(proof)
+    }
+
+    /// Combines the replies of committed calls into one response.
+    async fn finish(
+        &self,
+        adapter: AdapterId,
+        token: Bytes,
+        replies: Vec<Reply>,
+        txid: TxId,
+    ) -> Result<Response, Failed> {
+        let (service, actor) = (&self.connection.service, self.actor);
+        let size = token.len() + replies.iter().map(|reply| reply.body.len()).sum::<usize>();
+        let takes_long = service.reader.frontend(adapter).is_some_and(|frontend| frontend.takes_long(&token));
+        let is_quick = replies.len() <= FINISH_INLINE_REPLIES_MAX && size <= INLINE_BYTES_MAX && !takes_long;
+        let shared_token = token.clone();
+        let finish = move |service: &Service, budget: &Arc<ReadBudget>| match service.reader.frontend(adapter) {
+            Some(frontend) => {
+                let state = service.reader.latest().state.with_budget(Arc::clone(budget));
+                frontend.finish(&state, &actor, &token, replies.clone())
+            }
+            None => no_such_adapter(),
+        };
+        if is_quick && let Some(reply) = without_disk(|budget| finish(service, budget)) {
+            return Ok(Response { reply, txid: Some(txid) });
+        }
+        let read = move |service: &Service| (finish(service, &budget()), txid);
+        if !service.reader.frontend(adapter).is_some_and(|frontend| frontend.only_reports(&shared_token)) {
+            return self.read_in_pool(Some(txid), read).await;
+        }
+        // The response to writes is a part of them. It must not wait for the turns of slow reads.
+        let turn = self.turn(&self.connection.plans).await;
+        self.read_in(service.pools.reads(self.connection.purpose), turn, Some(txid), read).await
+    }
+}
+
+/// How often a write is reauthenticated before the client has to send it again. Each time, the actors' authorization
+/// changed, or a clock was ahead.
+const REAUTHENTICATIONS_MAX: u8 = 3;
+
+/// Up to this many replies are combined on the sessions thread.
+const FINISH_INLINE_REPLIES_MAX: usize = 16;

@@ -1,0 +1,200 @@
+//! The sender of a copy: reads the keys, the snapshot, the ledger and the history, and sends them as frames.
+
+use std::io::{self, ErrorKind};
+use std::sync::{Arc, OnceLock};
+
+use bytes::Bytes;
+use synod_crypto::{NetworkKeys, SealingKey, SessionKeys};
+use synod_lsm::{CopyEnd, Latest};
+use synod_node::{Refusal, open_snapshot};
+use synod_types::boundary::EntryKind;
+use synod_types::chunk::{FileHeader, append_record};
+use synod_types::{Digest, Encoder, LogIndex};
+use tokio::io::AsyncWrite;
+use tokio::sync::Semaphore;
+use tokio::sync::mpsc::{Sender, channel};
+use tokio::task::spawn_blocking;
+use tokio::time::timeout;
+use zeroize::Zeroizing;
+
+use super::{BUSY, END, FRAME_BYTES, HISTORY, KEYS, Pace, RECORDS, SILENCE_MAX, STATE};
+use crate::lock::Lock;
+use crate::peer::provisioning::{KeyProvider, write_frame};
+use crate::stored::{RecordSource, StoredSnapshots};
+
+/// What a node copies to others.
+pub struct CopySource {
+    records: RecordSource,
+    snapshots: StoredSnapshots,
+    history: OnceLock<Latest>,
+    /// The entry of a snapshot whose digest is in the committed ledger.
+    confirmed: Lock<Option<LogIndex>>,
+    /// A committed block, and the chain up to it: that with the digest, the last governance transaction, or a later one.
+    committed: Lock<(LogIndex, Digest)>,
+    /// One copy at a time: it takes much of a disk and a core.
+    turn: Semaphore,
+}
+
+type Frame = io::Result<Bytes>;
+
+impl CopySource {
+    /// The ledger and the snapshots of this node.
+    pub fn new(records: RecordSource, snapshots: StoredSnapshots) -> Self {
+        let (history, confirmed) = (OnceLock::new(), Lock::new(None));
+        Self {
+            records,
+            snapshots,
+            history,
+            confirmed,
+            committed: Lock::new(Default::default()),
+            turn: Semaphore::new(1),
+        }
+    }
+
+    /// Sets where the older entries of append-only maps are.
+    pub fn set_history(&self, latest: Latest) {
+        // Called once.
+        let _ = self.history.set(latest);
+    }
+
+    /// The digest of the state after entry `index` is in the committed ledger.
+    pub fn confirm(&self, index: LogIndex) {
+        *self.confirmed.lock() = Some(index);
+    }
+
+    /// This block is committed, with this chain over all entries up to it.
+    pub fn note_committed(&self, block: (LogIndex, Digest)) {
+        *self.committed.lock() = block;
+    }
+}
+
+impl KeyProvider {
+    /// Sends a copy to a node that joins, on the connection with this `tls-exporter` value; nothing if this node has no snapshot yet.
+    /// `check_receiver` fails if members have removed that node.
+    ///
+    /// # Errors
+    /// If the connection fails or is too slow, or the files of this node are not readable.
+    pub async fn provide_copy<S>(
+        self: &Arc<Self>,
+        exporter: [u8; 32],
+        check_receiver: impl FnOnce() -> io::Result<()>,
+        tls: &mut S,
+    ) -> io::Result<()>
+    where
+        S: AsyncWrite + Unpin,
+    {
+        let confirmed = *self.copy.confirmed.lock();
+        if let Some(confirmed) = confirmed {
+            let Ok(_turn) = self.copy.turn.try_acquire() else { return write_frame(tls, &[BUSY]).await };
+            // Before the keys, so that these include all epochs up to that block.
+            let committed = *self.copy.committed.lock();
+            let session = self.session.all().await.ok_or_else(|| io::Error::other(Refusal::KeysUnavailable))?;
+            check_receiver()?;
+            tracing::info!("a joining node copies the ledger and the state");
+            let (sender, mut frames) = channel(FRAMES_AHEAD);
+            let provider = Arc::clone(self);
+            spawn_blocking(move || {
+                if let Err(error) = provider.send_copy(confirmed, committed, session, &exporter, &sender) {
+                    // If the receiver is gone, the connection has failed.
+                    let _ = sender.blocking_send(Err(error));
+                }
+            });
+            let mut pace = Pace::begin();
+            while let Some(frame) = frames.recv().await {
+                let frame = frame?;
+                timeout(SILENCE_MAX, write_frame(tls, &frame))
+                    .await
+                    .map_err(|_| io::Error::from(ErrorKind::TimedOut))??;
+                pace.add(frame.len())?;
+            }
+        }
+        write_frame(tls, &[]).await
+    }
+
+    /// Reads the copy and sends it frame by frame.
+    fn send_copy(
+        &self,
+        index: LogIndex,
+        (committed, chain): (LogIndex, Digest),
+        session: Vec<SessionKeys>,
+        exporter: &[u8; 32],
+        sender: &Sender<Frame>,
+    ) -> io::Result<()> {
+        if !self.copy.snapshots.list()?.contains(&index) {
+            // Newer ones have replaced it, and the ledger does not contain their digests yet.
+            return Ok(());
+        }
+        let send_frame =
+            |frame: Bytes| sender.blocking_send(Ok(frame)).map_err(|_| io::Error::from(ErrorKind::BrokenPipe));
+        let send = |kind: u8, content: &[u8]| send_frame([&[kind], content].concat().into());
+        // Now, because a receiver that members remove during the copy gets nothing from afterwards.
+        let Some(history) = self.copy.history.get().map(Latest::get) else {
+            return Err(io::Error::other("this node keeps history in memory"));
+        };
+        // Growth would leave copies of the keys in memory.
+        let mut exposed = Vec::with_capacity(chain.0.len() + session.len() * SessionKeys::SIZE);
+        exposed.extend_from_slice(&chain.0);
+        session.iter().for_each(|keys| exposed.extend_from_slice(&keys.expose_bytes()));
+        send(KEYS, &SealingKey::copy(&self.service, exporter).seal(0, 0, &[], exposed))?;
+        let find = |check: Digest| {
+            let session = session.iter().find(|session| session.check_value() == check)?.clone();
+            Some(NetworkKeys { service: self.service.clone(), session })
+        };
+        // Before the ledger, because newer snapshots replace it.
+        let parts = open_snapshot(self.copy.snapshots.parts(index), self.network, &self.own, find);
+        for part in parts.map_err(io::Error::other)? {
+            // The first part contains the service's keys.
+            let frame = Zeroizing::new([&[STATE], &part.map_err(io::Error::other)?[..]].concat());
+            send_frame(Bytes::from_owner(frame))?;
+        }
+
+        // The rest may take minutes.
+        drop(session);
+
+        // `signed` is the size up to the last block: no signature covers later entries.
+        let (mut records, mut signed) = (Vec::new(), 0);
+        for record in (self.copy.records)(LogIndex(2)) {
+            let record = record?.check(Ok::<_, io::Error>)?;
+            if record.index > committed {
+                break;
+            }
+            if records.is_empty() {
+                records.push(RECORDS);
+                records.extend(FileHeader { network: self.network, first_index: record.index }.to_bytes());
+            }
+            append_record(&record, &mut records);
+            if record.kind == EntryKind::Block {
+                signed = records.len();
+            }
+            if signed >= FRAME_BYTES {
+                send_frame(std::mem::replace(&mut records, Vec::with_capacity(2 * FRAME_BYTES)).into())?;
+                signed = 0;
+            }
+        }
+        if signed > 0 {
+            records.truncate(signed);
+            send_frame(records.into())?;
+        }
+
+        let begin = || {
+            let mut frame = Encoder::with_capacity(2 * FRAME_BYTES);
+            frame.raw(&[HISTORY]);
+            frame
+        };
+        let mut entries = begin();
+        for entry in history.entries() {
+            let (key, value) = entry.map_err(io::Error::other)?;
+            entries.bytes(&key);
+            entries.bytes(&value);
+            if entries.size() >= FRAME_BYTES {
+                send_frame(std::mem::replace(&mut entries, begin()).finish().into())?;
+            }
+        }
+        send_frame(entries.finish().into())?;
+        let CopyEnd { upto, level } = history.copy_end();
+        send(END, &[&upto.0.to_le_bytes()[..], &[level]].concat())
+    }
+}
+
+/// How many frames are read from disk before they are sent.
+const FRAMES_AHEAD: usize = 2;

@@ -1,0 +1,366 @@
+//! The receiver of a copy: requests it, checks the frames and their sender, and stores the content.
+
+use std::future::ready;
+use std::io::{self, ErrorKind};
+use std::panic::resume_unwind;
+use std::sync::Arc;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use bytes::{Bytes, BytesMut};
+use synod_crypto::{NetworkKeys, SealingKey, SessionKeys, VerifyingKey, random_bytes};
+use synod_lsm::{CopyEnd, FilesCopy};
+use synod_node::{ReceivedState, SnapshotCopy, check_peer, follower_vote};
+use synod_types::boundary::{Append, LogRecord, SealedFiles};
+use synod_types::codec::DecodeReason;
+use synod_types::limits::{BLOCK_BYTES_MAX, VALUE_BYTES_MAX};
+use synod_types::{Decode, Decoder, Digest, LogIndex, Seqno, View};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
+use zeroize::Zeroizing;
+
+use super::checked_ledger::CheckedLedger;
+use super::{ASK_FOR_COPY, BUSY, END, FRAME_BYTES, HISTORY, KEYS, Pace, RECORDS, SILENCE_MAX, STATE, invalid};
+use crate::peer::attestation::{binding, exchange, exporter};
+use crate::peer::locked::LockedNode;
+use crate::peer::provisioning::{
+    PROVISION_TIME_MAX, Provision, ProvisionError, read_frame, read_frame_into, report, write_frame,
+};
+use crate::stored::StoredSnapshots;
+use crate::tls::{applicant_tls, dial_name, key_id};
+
+/// Where a new node stores a copy.
+pub struct CopyTarget<'h> {
+    /// The snapshots.
+    pub snapshots: StoredSnapshots,
+    /// The files with older entries of append-only maps.
+    pub history: Arc<dyn SealedFiles>,
+    /// Writes to the ledger, which has only the genesis block. Records must be on disk before anything of the next call. A call without
+    /// records precedes the history, so the ledger is on disk before the snapshot is.
+    pub append: &'h mut (dyn FnMut(Append) -> io::Result<()> + Send),
+}
+
+impl LockedNode {
+    /// Copies the ledger and the state of a running node, which has sent `provision`. Without a snapshot, it sends nothing. After a failure, the
+    /// ledger is complete or has only the genesis block.
+    ///
+    /// # Errors
+    /// If the other node sends something invalid, the connection fails, or the disk is full.
+    pub async fn copy<'c, S>(
+        &'c self,
+        io: S,
+        provision: &'c Provision,
+        target: CopyTarget<'c>,
+    ) -> Result<(), ProvisionError>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        let connected = timeout(PROVISION_TIME_MAX, self.request_copy(io)).await;
+        let (mut tls, sending) = connected.map_err(|_| io::Error::from(ErrorKind::TimedOut))??;
+        let mut receiving = Receiving::new(self, provision, target, sending)?;
+        let received = receiving.run(&mut tls).await;
+        if received.is_err() && !receiving.is_sender_checked {
+            receiving.discard_ledger()?;
+        }
+        received
+    }
+
+    /// Proves what this node runs, and asks for a copy.
+    async fn request_copy<S>(&self, io: S) -> Result<(TlsStream<S>, Sending), ProvisionError>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        let tls = applicant_tls(self.certificate(), self.key()).map_err(io::Error::other)?;
+        let mut tls = TlsConnector::from(Arc::new(tls)).connect(dial_name(), io).await?;
+        let connection = tls.get_ref().1;
+        let exporter = exporter(connection)?;
+        let sender = connection.peer_certificates().and_then(|certificates| certificates.first());
+        let sender = key_id(sender.ok_or_else(|| io::Error::other("the node sent no certificate"))?);
+        let key = Digest(sender.map_err(io::Error::other)?.0);
+        let own = binding(exporter, self.network(), self.key().verifying_key().digest());
+        let mut evidence = Vec::new();
+        let keep = |theirs| {
+            evidence = theirs;
+            ready(Ok(Ok(())))
+        };
+        exchange(&mut tls, &report(self.platform(), own).await?, keep).await?;
+        write_frame(&mut tls, ASK_FOR_COPY).await?;
+        Ok((tls, Sending { exporter, key, evidence }))
+    }
+}
+
+/// The connection on which a copy arrives, and the node that sends it.
+struct Sending {
+    exporter: [u8; 32],
+    /// The digest of the node's key.
+    key: Digest,
+    evidence: Vec<u8>,
+}
+
+/// A copy that arrives.
+struct Receiving<'c> {
+    node: &'c LockedNode,
+    provision: &'c Provision,
+    sending: Sending,
+    snapshots: StoredSnapshots,
+    append: &'c mut (dyn FnMut(Append) -> io::Result<()> + Send),
+    /// Verified records. They are written while the next ones are verified, because the disk takes as long.
+    unwritten: Option<Append>,
+    /// The vote record on disk, once `unwritten` is.
+    vote: Bytes,
+    /// The session keys of all epochs.
+    session: Vec<SessionKeys>,
+    /// `None` before the keys.
+    ledger: Option<CheckedLedger>,
+    /// The entry of the snapshot.
+    index: LogIndex,
+    snapshot: Option<Parts>,
+    history: Option<FilesCopy>,
+    /// Whether the sender was checked, with the complete ledger.
+    is_sender_checked: bool,
+    /// The snapshot and the manifest for its last part.
+    ended: Option<(Parts, Vec<u8>)>,
+}
+
+type Parts = SnapshotCopy<Box<dyn FnMut(Bytes) -> io::Result<()>>>;
+
+impl<'c> Receiving<'c> {
+    fn new(
+        node: &'c LockedNode,
+        provision: &'c Provision,
+        target: CopyTarget<'c>,
+        sending: Sending,
+    ) -> Result<Self, ProvisionError> {
+        let CopyTarget { snapshots, history, append } = target;
+        Ok(Self {
+            node,
+            provision,
+            sending,
+            snapshots,
+            append,
+            unwritten: None,
+            vote: Bytes::new(),
+            session: Vec::new(),
+            ledger: None,
+            index: LogIndex(0),
+            snapshot: None,
+            history: Some(FilesCopy::begin(history, random_bytes().into())),
+            is_sender_checked: false,
+            ended: None,
+        })
+    }
+
+    /// Reads all frames.
+    async fn run(&mut self, tls: &mut (impl AsyncRead + Unpin)) -> Result<(), ProvisionError> {
+        let (mut pace, mut logged) = (Pace::begin(), Instant::now());
+        // Unwritten records still use the buffer of the frame before.
+        let mut buffers = [(); 2].map(|()| BytesMut::with_capacity(2 * FRAME_BYTES));
+        loop {
+            buffers.reverse();
+            let reading = timeout(SILENCE_MAX, async {
+                match self.snapshot {
+                    // The first part of the state contains the service's keys.
+                    None => read_frame(tls, FRAME_BYTES_MAX).await.map(Bytes::from_owner),
+                    Some(_) => read_frame_into(tls, FRAME_BYTES_MAX, &mut buffers[0]).await,
+                }
+            });
+            let frame = reading.await.map_err(|_| io::Error::from(ErrorKind::TimedOut))??;
+            let Some(kind) = frame.first() else { break };
+            if pace.bytes == 0 {
+                tracing::info!("copying the ledger and the state of another node");
+            }
+            pace.add(frame.len())?;
+            self.frame(*kind, &frame.slice(1..))?;
+            if logged.elapsed() >= PROGRESS_EVERY {
+                tracing::info!(mib = pace.bytes >> 20, "copying the ledger and the state of another node");
+                logged = Instant::now();
+            }
+        }
+        let Some((snapshot, manifest)) = self.ended.take() else {
+            return if pace.bytes == 0 { Ok(()) } else { Err(out_of_order()) };
+        };
+        snapshot.finish(&manifest)?;
+        self.snapshots.complete(self.index, usize::MAX)?;
+        let seconds = pace.begun.elapsed().as_secs();
+        tracing::info!(mib = pace.bytes >> 20, seconds, "copied the ledger and the state of another node");
+        Ok(())
+    }
+
+    fn frame(&mut self, kind: u8, content: &Bytes) -> Result<(), ProvisionError> {
+        match kind {
+            KEYS => self.keys(content),
+            STATE => self.state(content),
+            RECORDS => self.records(content),
+            HISTORY => self.entries(content),
+            END => self.end(content),
+            BUSY => Err(ProvisionError::Busy),
+            _ => Err(Decoder::new(content).reading("kind of frame").error(DecodeReason::ValueNotAllowed).into()),
+        }
+    }
+
+    fn keys(&mut self, content: &[u8]) -> Result<(), ProvisionError> {
+        if self.ledger.is_some() {
+            return Err(out_of_order());
+        }
+        let key = SealingKey::copy(&self.provision.keys.service, &self.sending.exporter);
+        let opened =
+            key.open(0, 0, &[], content).map_err(|_| invalid("the sender does not have the network's keys"))?;
+        let opened = Zeroizing::new(opened);
+        let (chain, session) = opened.split_first_chunk().ok_or_else(out_of_order)?;
+        let session = session.chunks(SessionKeys::SIZE).map(SessionKeys::from_bytes).collect::<Result<_, _>>();
+        self.session = session.map_err(invalid)?;
+        self.ledger = Some(CheckedLedger::begin(&self.provision.genesis, &self.session, Digest(*chain))?);
+        Ok(())
+    }
+
+    fn state(&mut self, part: &[u8]) -> Result<(), ProvisionError> {
+        if let Some(snapshot) = &mut self.snapshot {
+            return Ok(snapshot.write(part.to_vec())?);
+        }
+        let ledger = self.ledger.as_mut().filter(|_| self.ended.is_none()).ok_or_else(out_of_order)?;
+        let state = ReceivedState::new(part)?;
+        let session = state.session_keys(&self.session).ok_or_else(|| invalid("the snapshot has other keys"))?;
+        let keys = NetworkKeys { service: self.provision.keys.service.clone(), session: session.clone() };
+        let (snapshots, index) = (self.snapshots.clone(), state.index());
+        // A failed attempt may have left one.
+        snapshots.remove(index);
+        let write = Box::new(move |part: Bytes| snapshots.write(index, &part));
+        self.snapshot = Some(SnapshotCopy::begin(&state, &keys, self.node.key(), random_bytes(), write as _)?);
+        self.index = index;
+        ledger.expected = Some(state);
+        Ok(())
+    }
+
+    /// Verifies records, and writes the previous ones to the ledger meanwhile.
+    fn records(&mut self, file: &Bytes) -> Result<(), ProvisionError> {
+        let Some(ledger) = self.ledger.as_mut().filter(|_| !self.is_sender_checked) else {
+            return Err(out_of_order());
+        };
+        let (append, previous) = (&mut *self.append, self.unwritten.take());
+        let (written, records) = in_parallel(|| previous.map_or(Ok(()), append), || ledger.check(file.clone()));
+        self.check_written(written)?;
+        self.unwritten = Some(self.prepare(Append { records: records?, ..Append::default() }, self.genesis())?);
+        Ok(())
+    }
+
+    fn genesis(&self) -> (LogIndex, View) {
+        let LogRecord { index, view, .. } = self.provision.genesis;
+        (index, view)
+    }
+
+    /// Makes `append` the next write, after a vote record according to which the entries up to `committed` are committed.
+    fn prepare(&mut self, append: Append, committed: (LogIndex, View)) -> Result<Append, ProvisionError> {
+        let Provision { keys, slot, .. } = self.provision;
+        let view = self.ledger.as_ref().ok_or_else(out_of_order)?.tip.entry_view;
+        let vote = follower_vote(&keys.service, *slot, self.node.network(), view, committed, &append.records);
+        // It rarely changes, and replacing it takes two syncs. Equal records have equal ciphertexts.
+        let has_changed = std::mem::replace(&mut self.vote, vote.clone()) != vote;
+        Ok(Append { vote: has_changed.then_some(vote), ..append })
+    }
+
+    /// Writes the unwritten records, and then `append` with its vote record.
+    fn write(&mut self, append: Append, committed: (LogIndex, View)) -> Result<(), ProvisionError> {
+        let append = self.prepare(append, committed)?;
+        let written = self.unwritten.take().into_iter().chain([append]).try_for_each(&mut *self.append);
+        self.check_written(written)
+    }
+
+    fn check_written(&mut self, written: io::Result<()>) -> Result<(), ProvisionError> {
+        if written.is_err() {
+            // The content of this disk is unknown now, so nothing else may be written.
+            self.ledger = None;
+        }
+        Ok(written?)
+    }
+
+    /// Removes all records but the genesis block.
+    fn discard_ledger(&mut self) -> Result<(), ProvisionError> {
+        let genesis = self.genesis();
+        if self.ledger.as_ref().is_none_or(|ledger| ledger.tip.index == genesis.0) {
+            return Ok(());
+        }
+        // The disk may be full, and the vote record of these never gets there.
+        (self.unwritten, self.vote) = (None, Bytes::new());
+        self.write(Append { truncate_from: Some(genesis.0.next()), ..Append::default() }, genesis)
+    }
+
+    fn entries(&mut self, content: &[u8]) -> Result<(), ProvisionError> {
+        if !self.is_sender_checked {
+            let last = self.check_sender()?;
+            self.write(Append::default(), last)?;
+            self.is_sender_checked = true;
+        }
+        let mut input = Decoder::new(content);
+        let history = self.history.as_mut().ok_or_else(out_of_order)?;
+        while !input.reading("history").rest().is_empty() {
+            history.add(input.bytes(HISTORY_KEY_BYTES_MAX)?, input.bytes(VALUE_BYTES_MAX + 1)?)?;
+        }
+        Ok(())
+    }
+
+    fn end(&mut self, content: &[u8]) -> Result<(), ProvisionError> {
+        let mut input = Decoder::new(content);
+        let end = CopyEnd { upto: Seqno::decode(input.reading("end of a copy"))?, level: u8::decode(&mut input)? };
+        let (snapshot, history) = self.snapshot.take().zip(self.history.take()).ok_or_else(out_of_order)?;
+        if !self.is_sender_checked {
+            return Err(out_of_order());
+        }
+        self.ended = Some((snapshot, history.finish(end)?));
+        Ok(())
+    }
+
+    /// Checks the sender with the node list and the rules at the end of the ledger, which is complete. Returns its last entry.
+    fn check_sender(&self) -> Result<(LogIndex, View), ProvisionError> {
+        let ledger = self.ledger.as_ref().ok_or_else(out_of_order)?;
+        if ledger.expected.is_some() {
+            return Err(invalid("the ledger ends before the snapshot"));
+        }
+        if ledger.tip.chain != ledger.chain {
+            return Err(invalid("the disk of the other node contains another ledger"));
+        }
+        let Sending { exporter, key: sender, evidence } = &self.sending;
+        let nodes = &ledger.tip.signers.keys().nodes;
+        if !nodes.values().any(|key| key == self.node.key().verifying_key()) {
+            return Err(invalid("the ledger ends before this node was added to the network"));
+        }
+        let slot = nodes.iter().find(|(_, key): &(_, &VerifyingKey)| key.digest() == *sender);
+        let (slot, _) = slot.ok_or_else(|| invalid("the sender is not a node of the network"))?;
+        let binding = binding(*exporter, self.node.network(), *sender);
+        let checked = check_peer(ledger.audit.tables(), *slot, evidence, &binding, self.node.now());
+        checked.map_err(invalid)?.map_err(invalid)?;
+        Ok((ledger.tip.index, ledger.tip.entry_view))
+    }
+}
+
+impl Drop for Receiving<'_> {
+    fn drop(&mut self) {
+        // Has no effect on a complete one.
+        if self.ended.is_some() || self.snapshot.is_some() {
+            self.snapshots.remove(self.index);
+        }
+    }
+}
+
+/// Runs `write` on another thread, and `work` on this one.
+fn in_parallel<T>(write: impl FnOnce() -> io::Result<()> + Send, work: impl FnOnce() -> T) -> (io::Result<()>, T) {
+    thread::scope(|scope| {
+        let writing = scope.spawn(write);
+        let result = work();
+        (writing.join().unwrap_or_else(|panic| resume_unwind(panic)), result)
+    })
+}
+
+fn out_of_order() -> ProvisionError {
+    invalid("its frames are out of order")
+}
+
+/// The largest frame: almost complete, with another block.
+const FRAME_BYTES_MAX: usize = FRAME_BYTES + BLOCK_BYTES_MAX + (1 << 20);
+
+/// The largest key of an entry, with the name of its map and a version.
+const HISTORY_KEY_BYTES_MAX: usize = 2 << 10;
+
+/// How often the log reports progress.
+const PROGRESS_EVERY: Duration = Duration::from_secs(10);
