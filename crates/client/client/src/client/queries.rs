@@ -1,0 +1,109 @@
+//! Asks nodes for their status, and for the outcomes and receipts of transactions.
+
+use bytes::Bytes;
+use serde::Deserialize;
+use synod_types::{NodeId, Seqno, TxId};
+use tokio::time::{Instant, sleep_until};
+
+use super::{Client, PAUSE_FIRST};
+use crate::{ClientError, LinkError, NodeStatus, Outcome, Request, Response, StateUsage};
+
+impl Client {
+    /// The status of each node, in the order of the network file.
+    ///
+    /// # Panics
+    /// If it is not called within a tokio runtime.
+    pub async fn statuses(&self) -> Vec<(NodeId, Result<NodeStatus, LinkError>)> {
+        let answers = self.send_to_all(&Request::get("/node/status")).await;
+        answers.into_iter().map(|(node, answer)| (node, answer.and_then(|response| status(&response)))).collect()
+    }
+
+    /// The status of one node.
+    ///
+    /// # Errors
+    /// If the node does not respond, or refuses.
+    pub async fn status(&self, node: NodeId) -> Result<NodeStatus, LinkError> {
+        status(&self.send_to(node, &Request::get("/node/status")).await?)
+    }
+
+    /// The application state that the client's actor uses; for a member, that of all actors.
+    ///
+    /// # Errors
+    /// If the node does not respond, or refuses.
+    pub async fn usage(&self, node: NodeId) -> Result<StateUsage, LinkError> {
+        let response = self.send_to(node, &Request::get("/node/usage")).await?;
+        serde_json::from_slice(&response.body).map_err(|_| LinkError::MalformedResponse("a malformed usage report"))
+    }
+
+    /// Waits until the outcome of `txid` is final, for as long as requests are retried. Responses to writes arrive
+    /// after their commit; this is for transaction ids from other sources.
+    ///
+    /// # Errors
+    /// If no node responds, or the response is malformed.
+    pub async fn outcome(&self, txid: TxId) -> Result<Outcome, ClientError> {
+        let give_up_at = Instant::now() + self.inner.options.retry_for;
+        loop {
+            let outcome = self.current_outcome(txid).await?;
+            if outcome.is_final() || Instant::now() >= give_up_at {
+                return Ok(outcome);
+            }
+            sleep_until(Instant::now() + PAUSE_FIRST).await;
+        }
+    }
+
+    /// Like [`Self::outcome`], but does not wait until it is final.
+    ///
+    /// # Errors
+    /// If no node responds, or the response is malformed.
+    pub async fn current_outcome(&self, txid: TxId) -> Result<Outcome, ClientError> {
+        #[derive(Deserialize)]
+        struct Answer {
+            status: Outcome,
+        }
+        let response = self.send(Request::get(format!("/node/tx/{txid}"))).await?;
+        let invalid = |_| ClientError::InvalidResponse { node: self.preferred(), what: response.summary() };
+        serde_json::from_slice(&response.body).map(|Answer { status }| status).map_err(invalid)
+    }
+
+    /// The id of the committed transaction with this seqno.
+    ///
+    /// # Errors
+    /// If no node responds, or no such transaction is committed.
+    pub async fn transaction_at(&self, seqno: Seqno) -> Result<TxId, ClientError> {
+        #[derive(Deserialize)]
+        struct Answer {
+            txid: String,
+        }
+        let response = self.send(Request::get(format!("/node/seqno/{seqno}"))).await?;
+        let txid = serde_json::from_slice(&response.body).ok().and_then(|Answer { txid }| txid.parse().ok());
+        txid.ok_or_else(|| ClientError::refused(self.preferred(), &response))
+    }
+
+    /// Fetches the receipt of a committed transaction. [`crate::verify_receipt`] verifies it.
+    ///
+    /// # Errors
+    /// If no node responds, or the transaction is not committed.
+    pub async fn receipt(&self, txid: TxId) -> Result<Bytes, ClientError> {
+        let request = Request::get(format!("/node/receipt/{txid}"));
+        let response = self.send(request.clone()).await?;
+        if response.is_success() {
+            return Ok(response.body);
+        }
+        // The node cannot read its archive, or its disk. Others may.
+        if matches!(response.status, 410 | 500) {
+            let mut answers = self.send_to_all(&request).await.into_iter().filter_map(|(_, answer)| answer.ok());
+            if let Some(found) = answers.find(Response::is_success) {
+                return Ok(found.body);
+            }
+        }
+        Err(ClientError::refused(self.preferred(), &response))
+    }
+}
+
+fn status(response: &Response) -> Result<NodeStatus, LinkError> {
+    if !response.is_success() {
+        let hint = response.error().and_then(|error| error.hint);
+        return Err(LinkError::Refused { message: response.summary(), hint });
+    }
+    serde_json::from_slice(&response.body).map_err(|_| LinkError::MalformedResponse("a malformed status"))
+}
