@@ -3,12 +3,10 @@
 use std::path::Path;
 use std::process::{Command, Output};
 
+use crate::text;
+
 fn synod(arguments: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_synod")).args(arguments).env_remove("SYNOD_NODES").output().unwrap()
-}
-
-fn text(bytes: &[u8]) -> String {
-    String::from_utf8(bytes.to_vec()).unwrap()
 }
 
 /// Runs a command that must fail: it prints nothing to standard output, and the reason and a hint to standard error.

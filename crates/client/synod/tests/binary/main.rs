@@ -6,3 +6,7 @@ mod cli;
 mod hardening;
 mod identity;
 mod sandbox;
+
+fn text(bytes: &[u8]) -> String {
+    String::from_utf8(bytes.to_vec()).unwrap()
+}

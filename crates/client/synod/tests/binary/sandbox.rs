@@ -8,6 +8,8 @@ use std::time::{Duration, Instant};
 
 use synod_tools::kill;
 
+use crate::text;
+
 fn sandbox(arguments: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_synod"));
     command.arg("sandbox").args(arguments).env_remove("SYNOD_NODES");
@@ -17,10 +19,6 @@ fn sandbox(arguments: &[&str]) -> Command {
 /// Runs `line` in a sandbox of one node in `dir`.
 fn exec(dir: &Path, line: &str) -> Output {
     sandbox(&["--nodes", "1", "--dir", dir.to_str().unwrap(), "--exec", line]).output().unwrap()
-}
-
-fn text(bytes: &[u8]) -> String {
-    String::from_utf8(bytes.to_vec()).unwrap()
 }
 
 /// Waits for a condition.

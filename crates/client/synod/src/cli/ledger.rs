@@ -1,0 +1,90 @@
+//! The command lines of `synod ledger` and `synod backup`.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+
+use super::ReplayArgs;
+
+/// The commands for ledgers.
+#[derive(Debug, Subcommand)]
+pub enum LedgerCommand {
+    /// Verify every byte: framing, chain, roots, signatures. Exit status 1, with the position, if one is wrong.
+    ///
+    /// A torn tail after a crash is not tampering. Prints the last signed and the last known committed transaction
+    /// separately.
+    Verify(LedgerArgs),
+    /// Print one line per log entry, with the data that is visible without keys.
+    ///
+    /// Application and governance transactions appear in their common order. Governance events are included if they are
+    /// public, or if --key opens them.
+    Show(ShowArgs),
+    /// Execute every governance transaction again, and report proposals, votes and policies.
+    ///
+    /// Verifies the files like `verify`, opens the administrative parts, and executes each recorded request again. Exit
+    /// status 1 if a block contains other changes than the members decided. Needs no running node, and no key if the
+    /// network's governance is public.
+    ///
+    /// With --json: {"ok", "governance_transactions", "last", "last_is_known_committed", "tables_digest",
+    /// "transactions": [{"txid", "time", "actor", "request", "proposal", "status", "events": [{"event",
+    /// "data"}]}], "constitution"}, events as in GET /gov/events.
+    Audit(AuditArgs),
+    /// Execute every transaction again, and compare the results with the recorded ones.
+    ///
+    /// Verifies the files like `verify`. Needs the keys of all epochs, and memory for the whole state. Exit status 1 if a block
+    /// has other results; the replay then continues with the recorded ones, like the nodes.
+    ///
+    /// With --json: {"ok", "transactions", "confirmed", "not_repeatable": those that adapters cannot repeat, "invalid":
+    /// [{"txid", "node", "offence", "reason"}]}.
+    Replay(ReplayArgs),
+}
+
+/// The ledger to show.
+#[derive(Debug, Args)]
+pub struct ShowArgs {
+    /// A node's directory, or its ledger directory, or a directory of chunk files.
+    pub dir: PathBuf,
+    /// The auditor's key.
+    #[arg(long, value_name = "FILE")]
+    pub key: Option<PathBuf>,
+}
+
+/// The ledger to audit.
+#[derive(Debug, Args)]
+pub struct AuditArgs {
+    /// A node's directory, or its ledger directory, or a directory of chunk files.
+    pub dir: PathBuf,
+    /// The auditor's key. Not needed if governance is public.
+    #[arg(long, value_name = "FILE")]
+    pub key: Option<PathBuf>,
+    /// Print the constitution after this transaction, of any kind, instead of the report.
+    #[arg(long, value_name = "TXID")]
+    pub at: Option<synod_types::TxId>,
+    /// Write the report and the constitution to this file, as one web page that needs nothing else. It contains the names and
+    /// votes of members in plaintext.
+    #[arg(long, value_name = "FILE")]
+    pub html: Option<PathBuf>,
+}
+
+/// The ledger to copy.
+#[derive(Debug, Args)]
+pub struct BackupArgs {
+    /// The directory for the copy. Use another one for each node.
+    pub dir: PathBuf,
+    /// The directory of the node [default: the first node in the network file that is on this machine].
+    #[arg(long, value_name = "DIR")]
+    pub node: Option<PathBuf>,
+    /// The network file.
+    #[arg(long = "nodes", env = "SYNOD_NODES", value_name = "FILE")]
+    pub network: Option<PathBuf>,
+}
+
+/// The ledger to verify.
+#[derive(Debug, Args)]
+pub struct LedgerArgs {
+    /// A node's directory, or its ledger directory, or a directory of chunk files.
+    pub dir: PathBuf,
+    /// Continue after the part that an earlier call has verified, and note the new end in this file. The first call creates it.
+    #[arg(long = "continue", value_name = "FILE")]
+    pub verified: Option<PathBuf>,
+}

@@ -1,0 +1,79 @@
+//! The command line of `synod receipt`.
+
+use std::path::PathBuf;
+
+use alloy_primitives::B256;
+use clap::{Args, Subcommand};
+
+use super::NetworkArgs;
+
+/// The commands for receipts.
+#[derive(Debug, Subcommand)]
+pub enum ReceiptCommand {
+    /// Fetch the receipt of a committed transaction (COSE, RFC 9942).
+    Get(ReceiptGetArgs),
+    /// Verify a receipt with only the service's certificate.
+    ///
+    /// A receipt contains digests, no content. To check whether the receipt proves a message, a
+    /// transaction or a batch, pass it as an option: if not, the exit status is 1. With --json: {"txid", "write_set", "claims":
+    /// digest or null, "root",
+    /// "service_digest", "key_until": transaction or null, "proves": null, {"key", "message"}, {"instance",
+    /// "transaction", "succeeded", "imported"}, {"batch"} or {"notary", "group", "transaction", "result"}}.
+    ///
+    /// A file from synod node service --out also lists earlier keys, which are accepted for the transactions of their
+    /// term only. A single certificate does not contain the term of its key.
+    Verify(Box<ReceiptVerifyArgs>),
+}
+
+/// The receipt to fetch.
+#[derive(Debug, Args)]
+pub struct ReceiptGetArgs {
+    /// The network.
+    #[command(flatten)]
+    pub network: NetworkArgs,
+    /// The transaction, as in 2.14.
+    pub txid: synod_types::TxId,
+    /// Write the receipt to this file instead of printing it in hexadecimal.
+    #[arg(long)]
+    pub out: Option<PathBuf>,
+}
+
+/// The receipt to verify.
+#[derive(Debug, Args)]
+pub struct ReceiptVerifyArgs {
+    /// The receipt: COSE bytes, or their hexadecimal form.
+    pub file: PathBuf,
+    /// The service's certificate [default: the one that the network file names].
+    #[arg(long, value_name = "FILE")]
+    pub service: Option<PathBuf>,
+    /// The network file that names the service's certificate.
+    #[arg(long = "nodes", env = "SYNOD_NODES", value_name = "FILE")]
+    pub network: Option<PathBuf>,
+    /// Check that the transaction wrote a message at this key.
+    #[arg(long, requires = "message")]
+    pub key: Option<u64>,
+    /// The message.
+    #[arg(long, requires = "key", value_name = "TEXT")]
+    pub message: Option<String>,
+    /// The ID of the actor that has written the message, if it is private.
+    #[arg(long, requires = "key", value_name = "ID")]
+    pub author: Option<B256>,
+    /// Check that the transaction was the Ethereum transaction with this hash.
+    #[arg(long, value_name = "HASH", conflicts_with = "key")]
+    pub transaction: Option<B256>,
+    /// The Ethereum transaction's instance.
+    #[arg(long, value_name = "NAME", default_value = "main", requires = "transaction")]
+    pub instance: String,
+    /// Check that the transaction has committed the Sawtooth batch with this ID.
+    #[arg(long, value_name = "ID", conflicts_with_all = ["key", "transaction"])]
+    pub batch: Option<String>,
+    /// Check that the transaction has decided on the Corda transaction with this ID, such as SHA-256D:4F….
+    #[arg(long, value_name = "ID", conflicts_with_all = ["key", "transaction", "batch"], requires_all = ["notary", "group"])]
+    pub corda_transaction: Option<String>,
+    /// The X.500 name of the Corda notary.
+    #[arg(long, value_name = "NAME", requires = "corda_transaction")]
+    pub notary: Option<String>,
+    /// The ID of the notary's group.
+    #[arg(long, value_name = "ID", requires = "corda_transaction")]
+    pub group: Option<String>,
+}

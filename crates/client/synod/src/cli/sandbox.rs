@@ -1,0 +1,97 @@
+//! The options of `synod sandbox`.
+
+use std::path::PathBuf;
+
+use clap::{Args, ValueEnum};
+
+use super::AbiArgs;
+
+/// Who can read governance in the ledger's files.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
+pub enum Admin {
+    /// Holders of the auditor's keys: see synod node auditor-key.
+    #[default]
+    Sealed,
+    /// Everyone with access to the files.
+    Public,
+}
+
+/// What organisations can read of each other's Ethereum data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, serde::Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum ReadPolicy {
+    /// Their own transactions, and what contracts allow.
+    Confidential,
+    /// Everything.
+    Transparent,
+}
+
+/// The options of a sandbox.
+#[derive(Debug, Args)]
+#[command(after_help = SANDBOX_EXAMPLES)]
+pub struct SandboxArgs {
+    /// The number of nodes. A resumed network keeps its number.
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=9))]
+    pub nodes: u64,
+    /// The number of further nodes that execute every block again, and never vote.
+    #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u64).range(0..=3))]
+    pub validators: u64,
+    /// The number of members that govern the network. Each is a separate organisation, and they own the nodes in turn.
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=99))]
+    pub members: u64,
+    /// The number of participants: organisations that transact but cannot vote. With 0, commands act as member 1.
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(0..=99))]
+    pub participants: u64,
+    /// Who can read governance in the ledger's files. Cannot change after the network is created.
+    #[arg(long, value_enum, default_value_t)]
+    pub admin: Admin,
+    /// What organisations can read of each other's Ethereum data in a new network [default: transparent].
+    #[arg(long, value_enum)]
+    pub policy: Option<ReadPolicy>,
+    /// Create the network with this constitution: TOML, as `synod constitution show` prints it.
+    ///
+    /// It lists the members and participants. It may list nodes, without their keys; otherwise, --nodes sets their
+    /// number. `synod constitution check` reports errors in it.
+    #[arg(long, value_name = "FILE", requires = "identity", conflicts_with_all = ["validators", "members", "participants", "admin", "policy"])]
+    pub constitution: Option<PathBuf>,
+    /// Authenticate the gateway and other commands as PATH.crt with the key PATH.key, of a member or participant. The
+    /// network file stores the setting; choose another identity if members remove that actor.
+    #[arg(long, value_name = "PATH")]
+    pub identity: Option<PathBuf>,
+    /// The network's directory: keys, certificates, ledgers. An existing network in it is resumed. By default, a
+    /// temporary directory that is removed at the end.
+    #[arg(long)]
+    pub dir: Option<PathBuf>,
+    /// Acknowledge transactions before they are synced to disk. A power failure then destroys the network.
+    #[arg(long)]
+    pub unsafe_no_fsync: bool,
+    /// Run this command with sh -c, then stop and exit with its status.
+    ///
+    /// The environment contains SYNOD_RPC_URL (Ethereum JSON-RPC, if the network has the adapter evm), SYNOD_NODES (the
+    /// network file), SYNOD_DIR (the network's directory), SYNOD_CONSOLE_URL, and synod's own directory first in PATH.
+    #[arg(long, value_name = "CMD")]
+    pub exec: Option<String>,
+    /// The port of the Ethereum JSON-RPC URL and of the console; 0 selects a free one [default: 8545; with --exec, or without
+    /// the adapter evm: 0].
+    #[arg(long, value_name = "PORT")]
+    pub rpc_port: Option<u16>,
+    /// For test suites of contracts: serve the Ethereum URL with Foundry's anvil, which must be in PATH.
+    ///
+    /// It has evm_snapshot, evm_mine, time travel, impersonation and unlocked accounts. Its chain is in memory, beside the
+    /// ledger, and has no rules for reading.
+    #[arg(long, conflicts_with_all = ["policy", "constitution"])]
+    pub dev: bool,
+    #[command(flatten)]
+    pub abis: AbiArgs,
+    /// For tests: every node writes all data between its host and its enclave to DIR/node-N/boundary.
+    #[arg(long)]
+    pub record_boundary: bool,
+}
+
+const SANDBOX_EXAMPLES: &str = "\
+Examples:
+  synod                                  # three nodes, until Ctrl-C
+  synod sandbox --dir net                # the same, kept in net/; run it again to continue
+  synod sandbox --members 5 --participants 0 --dir net      # a network of members only
+  synod sandbox --exec 'synod bench log --connections 1 --depth 1000'
+  synod sandbox --exec 'cast block-number --rpc-url $SYNOD_RPC_URL'";
