@@ -1,0 +1,129 @@
+//! Stops nodes, starts them again, and connects them to their peers.
+
+use synod_node::{Action, StopReason};
+use synod_types::NodeId;
+
+use crate::check::{Checked, violated};
+use crate::disk::Ending;
+use crate::machine::{Fate, StartFacts};
+use crate::world::{Local, ScheduledEvent, World};
+
+impl World {
+    pub(super) fn stopped(&mut self, node: NodeId, reason: StopReason) -> Checked {
+        self.trace.note(self.now, node, "stops", &[("asked", u64::from(reason == StopReason::Shutdown))]);
+        self.trace.remark(self.now, node, || reason.to_string());
+        let rolled_back = matches!(reason, StopReason::DiskRolledBack { .. } | StopReason::VoteRolledBack { .. });
+        match self.machines[&node].fate {
+            Fate::RolledBack if rolled_back => {
+                self.probes.roll_backs_refused += 1;
+                self.switch_off(node, Ending::Process);
+                self.machine(node).fate = Fate::Refused;
+                self.machine(node).refusal = Some(reason);
+                Ok(())
+            }
+            _ if matches!(reason, StopReason::Suspended { .. }) => {
+                self.switch_off(node, Ending::Process);
+                self.machine(node).fate = Fate::Refused;
+                Ok(())
+            }
+            _ if rolled_back => violated("only rolled-back disks are refused", reason.to_string()),
+            _ => {
+                self.probes.branches_dropped += u64::from(matches!(reason, StopReason::BranchDropped { .. }));
+                self.probes.lease_restarts += u64::from(reason == StopReason::LeaseRenewal);
+                self.switch_off(node, Ending::Process);
+                let after = self.chance.between(1_000, 500_000);
+                self.plan_start(after, node);
+                Ok(())
+            }
+        }
+    }
+
+    /// Starts the machine, unless it is already running.
+    pub(crate) fn start_if_down(&mut self, node: NodeId, incarnation: u64) -> Checked {
+        let machine = &self.machines[&node];
+        if machine.incarnation != incarnation || machine.process.is_some() || !machine.participates() {
+            return Ok(());
+        }
+        if !self.copy_to(node)? {
+            self.plan_start(1_000, node);
+            return Ok(());
+        }
+        let retained_bytes_max = self.swarm.retained_bytes_max;
+        let facts = StartFacts {
+            seed: self.node_seeds.bytes(),
+            retained_bytes_max,
+            snapshot_interval: self.swarm.snapshot_interval,
+            is_snapshot_damaged: self.chance.chance(self.swarm.snapshots_damaged_ppm),
+        };
+        let (now, consortium) = (self.now, self.consortium.clone());
+        let clock = crate::world::clock(&self.swarm, &mut self.chance);
+        let is_healed = self.healed_at.is_some();
+        let machine = self.machine(node);
+        if !is_healed {
+            machine.clock = clock;
+        }
+        let started = machine.start(now, &consortium, facts);
+        if matches!(machine.fate, Fate::Forged) {
+            return self.forged(node, &started);
+        }
+        // Its own checks refuse the governance block that it has forged.
+        if self.liar() == Some(node) && started.as_ref().is_err_and(|refused| refused.seen.contains("WritesDiffer")) {
+            self.machine(node).fate = Fate::Refused;
+            return Ok(());
+        }
+        let (actions, torn) = started?;
+        if self.truth.sole_voter() == Some(node) {
+            let machines = &self.machines;
+            self.truth.forget_unseen(|| machines.values().map(|machine| &machine.disk));
+        }
+        self.probes.starts += 1;
+        self.probes.torn_tails += u64::from(torn);
+        self.trace.note(self.now, node, "starts", &[("torn", u64::from(torn))]);
+        for action in actions {
+            self.perform_action(node, action)?;
+        }
+        for peer in self.slots.clone() {
+            if peer != node {
+                self.plan_dial(node, peer);
+            }
+        }
+        self.perform_actions(node)?;
+        self.continue_to_lie(node)
+    }
+
+    /// Checks that a node rejects entries that its host has added to the log.
+    fn forged(&mut self, node: NodeId, started: &Checked<(Vec<Action>, bool)>) -> Checked {
+        if started.is_ok() {
+            return violated("a node does not start from a forged log", format!("node {node} does"));
+        }
+        self.probes.forgeries_refused += 1;
+        self.machine(node).fate = Fate::Refused;
+        Ok(())
+    }
+
+    /// Tries to connect two nodes. If that fails while both are running, tries again later.
+    pub(crate) fn dial(&mut self, a: NodeId, b: NodeId) {
+        let runs = |node: NodeId| self.machines[&node].process.is_some();
+        if !runs(a) || !runs(b) || self.network.stands(a, b) {
+            return;
+        }
+        if !self.network.connect(a, b) {
+            return self.plan_dial(a, b);
+        }
+        self.trace.note(self.now, a, "has a channel", &[("to", b.0)]);
+        for (node, peer) in [(a, b), (b, a)] {
+            let after = self.chance.below(300);
+            self.plan(after, node, Local::PeerUp(peer));
+        }
+    }
+
+    pub(crate) fn plan_dial(&mut self, a: NodeId, b: NodeId) {
+        let after = self.network.dialling_time();
+        self.queue.push(self.now.plus(after), ScheduledEvent::Dial(a, b));
+    }
+
+    pub(crate) fn plan_start(&mut self, after: u64, node: NodeId) {
+        let incarnation = self.machines[&node].incarnation;
+        self.queue.push(self.now.plus(after), ScheduledEvent::Start { node, incarnation });
+    }
+}

@@ -1,0 +1,92 @@
+//! Seals and stores the snapshots of nodes, and checks those from which nodes start.
+
+use bytes::Bytes;
+use synod_kv::State;
+use synod_ledger::Checkpoint;
+use synod_node::{Event, RestoredHistory, Snapshot};
+use synod_types::NodeId;
+
+use crate::check::{Checked, secrecy, violated};
+use crate::swarm::Delay;
+use crate::world::{Local, World};
+
+impl World {
+    pub(super) fn seal_snapshot(&mut self, node: NodeId, snapshot: &Snapshot) {
+        let Some(process) = self.process(node) else { return };
+        let mut parts = Vec::new();
+        let worker = process.snapshot_of_worker();
+        let Ok(checkpoint) = snapshot.seal(&worker, Vec::new(), |part| {
+            parts.push(part);
+            Ok::<_, std::convert::Infallible>(())
+        });
+        let takes = SNAPSHOT_TAKES.draw(&mut self.chance);
+        self.plan(takes, node, Local::SnapshotStored(checkpoint, parts, worker.state));
+    }
+
+    /// Counts a step of a snapshot like one of the ledger, and crashes the node if the run has chosen this step.
+    fn crashes_at_step(&mut self, node: NodeId, what: &'static str) -> bool {
+        self.probes.disk_steps += 1;
+        let crashes = self.swarm.crash_at_disk_step == Some(self.probes.disk_steps);
+        if crashes {
+            self.probes.crashes_at_disk_steps += 1;
+            self.crash(node, what);
+        }
+        crashes
+    }
+
+    /// A snapshot is on disk. A crash before this leaves none.
+    pub(crate) fn snapshot_stored(
+        &mut self,
+        node: NodeId,
+        checkpoint: Checkpoint,
+        parts: Vec<Bytes>,
+        state: &State,
+    ) -> Checked {
+        secrecy::check_snapshot(node, &parts)?;
+        secrecy::check_history(node, &self.machines[&node].disk.history)?;
+        self.trace.note(self.now, node, "has a snapshot", &[("index", checkpoint.index.0)]);
+        self.probes.snapshots += 1;
+        match self.states.insert(checkpoint.index, checkpoint.digest) {
+            Some(before) if before != checkpoint.digest && !self.truth.is_forked(checkpoint.index) => {
+                let seen = format!("node {node} has another state after entry {}", checkpoint.index);
+                return violated("all nodes have the same state", seen);
+            }
+            _ => {}
+        }
+        if self.crashes_at_step(node, "crashes before its snapshot is complete") {
+            return Ok(());
+        }
+        self.machine(node).disk.store_snapshot(checkpoint.index, parts);
+        if self.crashes_at_step(node, "crashes before it removes older history") {
+            return Ok(());
+        }
+        if let Some(process) = self.process(node) {
+            state.disk_maps().into_iter().for_each(|files| process.store.snapshot_completed(&**files));
+        }
+        // Without a size, the next one does not wait for the log to grow by as much.
+        self.event(node, Event::SnapshotEnded(Some(Checkpoint { size: 0, ..checkpoint })))
+    }
+
+    /// Checks what a snapshot says about earlier transactions.
+    pub(super) fn restored(&mut self, node: NodeId, earlier: &RestoredHistory) -> Checked {
+        self.probes.starts_from_snapshots += 1;
+        let last = *earlier.views.last().expect("a snapshot contains the genesis transaction");
+        earlier.views.iter().try_for_each(|txid| self.truth.must_be_committed(node, *txid))?;
+        self.truth.governed(node, earlier.governed.txid.seqno, &earlier.governed.state)?;
+        earlier
+            .services
+            .iter()
+            .try_for_each(|service| self.truth.rotated(node, service.decided.seqno, service.verifying_key()))?;
+        let index = self.truth.index_of(last.seqno);
+
+        if let Some(process) = self.process(node) {
+            process.told = last.seqno;
+            process.committed = index;
+            process.epoch = earlier.session_keys.last().map_or(process.epoch, |keys| keys.epoch);
+        }
+        Ok(())
+    }
+}
+
+/// How long it takes to write a snapshot.
+const SNAPSHOT_TAKES: Delay = Delay { min: 1_000, max: 500_000 };
