@@ -49,8 +49,8 @@ impl Maps {
     /// The maps of the instance with this name, which [`crate::instance::is_name`] accepted.
     pub(crate) fn of(name: &str, instance: &Instance) -> Self {
         thread_local! {
-        /// The instance of this thread's last request. Making the names takes a twentieth of an `eth_call`.
-        static LAST: RefCell<Option<(&'static str, String, Maps)>> = const { RefCell::new(None) };
+            /// The instance of this thread's last request. Making the names takes a twentieth of an `eth_call`.
+            static LAST: RefCell<Option<(&'static str, String, Maps)>> = const { RefCell::new(None) };
         }
         let space = if instance.is_live_at(0) { "evm" } else { "evm.import" };
         let maps = LAST.with_borrow_mut(|last| {

@@ -2,7 +2,6 @@
 //! connection.
 
 use std::cell::RefCell;
-
 use std::future::poll_fn;
 use std::io;
 use std::pin::Pin;
@@ -91,7 +90,7 @@ pub struct Pump<S> {
 
 impl<S: AsyncRead + Unpin> Pump<S> {
     /// Runs until the connection has closed. Notifies the enclave, unless the enclave closed it.
-    pub async fn run(self) {
+    pub async fn run(self) -> Self {
         let mut state = State {
             pump: self,
             has_unsent: false,
@@ -104,6 +103,7 @@ impl<S: AsyncRead + Unpin> Pump<S> {
         if state.ending == Ending::No {
             (state.pump.sink)(ToEnclave::Closed { connection: state.pump.id });
         }
+        state.pump
     }
 }
 

@@ -105,7 +105,7 @@ const fn is_low(was_low: bool, free_mib: u64, reserve_mib: u64) -> bool {
 /// The interval between measurements. A fast disk writes a few hundred MiB in it, less than the default reserve.
 const MEASURE_EVERY: Duration = Duration::from_millis(250);
 
-/// The interval while the node writes nothing. The first write afterwards causes a measurement.
+/// The interval while the ledger does not grow. The first append afterwards causes a measurement.
 pub const MEASURE_IDLE_EVERY: Duration = Duration::from_secs(2);
 
 /// The default reserve, in MiB; a quarter of the disk if that is less: snapshots need twice as much. It is four times the largest blocks in flight when

@@ -270,7 +270,7 @@ impl Host {
             tokio::spawn(network.clone().sweep());
             tokio::spawn(network.clone().look_up_peers());
             let end = serve(&network, &mut from_enclave, &sink, stop, &mut disk_ended).await?;
-            finish(&network, &mut from_enclave).await;
+            finish(&network, &port.outboxes, &mut from_enclave).await;
             Ok::<_, HostError>(end)
         })?;
         // If the receiver is gone, the thread has ended, and the join returns.
@@ -371,15 +371,20 @@ async fn serve(
 }
 
 /// Lets connections send the enclave's last bytes.
-async fn finish(network: &Network, from_enclave: &mut UnboundedReceiver<ToHost>) {
+async fn finish(network: &Network, outboxes: &Outboxes, from_enclave: &mut UnboundedReceiver<ToHost>) {
+    let outboxes = outboxes.take_all();
     while let Ok(message) = from_enclave.try_recv() {
         if !matches!(message, ToHost::Stopped { .. }) {
             network.handle(message);
         }
     }
     let end = Instant::now() + FLUSH_TIME_MAX;
-    while network.has_unsent() && Instant::now() < end {
+    loop {
+        // At least once: closing connections must discard their input, or a reset could destroy the last response.
         sleep(Duration::from_millis(5)).await;
+        if !outboxes.iter().any(|outbox| outbox.has_unsent()) || Instant::now() >= end {
+            return;
+        }
     }
 }
 

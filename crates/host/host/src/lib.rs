@@ -29,6 +29,7 @@ mod disk_space;
 mod error;
 mod hello;
 mod host;
+mod kernel_queue;
 mod ledger;
 mod memory;
 mod network;

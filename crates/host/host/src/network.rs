@@ -16,6 +16,7 @@ use tokio::time::{sleep, timeout};
 use crate::connection::{Activity, Command, Pump, Stage};
 use crate::connection_limits::{ConnectionLimits, Permit};
 use crate::hello::{HELLO_BYTES_MAX, asks_for};
+use crate::kernel_queue;
 use crate::outbox::{Outbox, Outboxes};
 use crate::peer_addresses::{ChangedFile, PeerAddresses};
 use crate::rate_limit::RateLimit;
@@ -122,7 +123,7 @@ impl Network {
     fn begin(&self, stream: TcpStream, permit: Permit, listener: Listener) {
         let connection = ConnectionId(self.shared.next_id.fetch_add(2, Ordering::Relaxed));
         let (commands, activity) = self.enter(connection, Some((listener, permit)));
-        let pump = self.pump(connection, stream, commands, activity);
+        let pump = self.pump(connection, stream, commands, activity, listener);
         (self.shared.sink)(ToEnclave::Accepted { connection, listener });
         tokio::spawn(pump);
     }
@@ -131,7 +132,6 @@ impl Network {
     pub fn handle(&self, message: ToHost) {
         match message {
             ToHost::Connect { connection, node } => self.connect(connection, node),
-
             ToHost::Consumed { connection, size } => self.command(connection, Command::Consumed(size)),
             ToHost::Close { connection } => self.command(connection, Command::Close),
             ToHost::Write { .. } | ToHost::Append(_) | ToHost::ReadLedger { .. } | ToHost::Stopped { .. } => {
@@ -182,18 +182,13 @@ impl Network {
         }
     }
 
-    /// Whether any connection has unsent bytes.
-    pub fn has_unsent(&self) -> bool {
-        self.shared.outboxes.has_unsent()
-    }
-
     fn connect(&self, connection: ConnectionId, node: NodeId) {
         let network = self.clone();
         let (commands, activity) = self.enter(connection, None);
         tokio::spawn(async move {
             match network.reach(node).await {
                 Some(stream) => {
-                    let pump = network.pump(connection, stream, commands, activity);
+                    let pump = network.pump(connection, stream, commands, activity, Listener::Peer);
                     (network.shared.sink)(ToEnclave::Connected { connection });
                     pump.await;
                 }
@@ -241,15 +236,25 @@ impl Network {
         stream: TcpStream,
         commands: UnboundedReceiver<Command>,
         activity: Arc<Activity>,
+        kind: Listener,
     ) -> impl Future<Output = ()> + use<> {
         // Disable Nagle's algorithm: responses are already written in batches.
         let _ = stream.set_nodelay(true);
+        if kind == Listener::Client {
+            kernel_queue::limit(&stream);
+        }
         let (stream, writer) = stream.into_split();
         let (network, sink) = (self.clone(), Arc::clone(&self.shared.sink));
         let outbox = Arc::new(Outbox::new(id, writer, Arc::clone(&sink), Arc::clone(&activity)));
         self.shared.outboxes.insert(&outbox);
         async move {
-            Pump { id, stream, outbox, commands, sink, activity }.run().await;
+            let Pump { stream, outbox, .. } = Pump { id, stream, outbox, commands, sink, activity }.run().await;
+            let written = outbox.written();
+            // This closes the sending direction.
+            drop(outbox);
+            if kind == Listener::Client {
+                kernel_queue::drain(stream.as_ref(), written).await;
+            }
             network.leave(id);
         }
     }

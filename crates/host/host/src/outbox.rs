@@ -2,10 +2,14 @@
 //!
 //! The thread that has bytes to send writes them to the socket itself, which never blocks. That saves waking the
 //! host's thread for each message. The connection's task takes over only what the socket does not accept at once.
+//!
+//! An outbox stays locked while it reports to the enclave, so that the reports are in order. The enclave must therefore
+//! hold no lock of its connections while it sends.
 
 use std::collections::{HashMap, VecDeque};
 use std::io::{self, IoSlice};
 use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::task::{Context, Poll, Waker, ready};
 
@@ -37,10 +41,9 @@ impl Outboxes {
         lock(&self.0).remove(&connection);
     }
 
-    /// Whether any connection has unsent bytes.
-    pub fn has_unsent(&self) -> bool {
-        let outboxes: Vec<_> = lock(&self.0).values().filter_map(Weak::upgrade).collect();
-        outboxes.iter().any(|outbox| !outbox.is_empty())
+    /// Removes all outboxes, so that later bytes are dropped. Their tasks continue to send what is queued.
+    pub fn take_all(&self) -> Vec<Arc<Outbox>> {
+        lock(&self.0).drain().filter_map(|(_, outbox)| outbox.upgrade()).collect()
     }
 }
 
@@ -49,16 +52,21 @@ pub struct Outbox {
     id: ConnectionId,
     sink: Sink,
     activity: Arc<Activity>,
+    /// Whether the task has anything to do. If not, it need not wait for the lock, which a preempted sender may hold.
+    needs_task: AtomicBool,
     state: Mutex<State>,
 }
 
 struct State {
     socket: Pin<Box<dyn AsyncWrite + Send>>,
     queue: VecDeque<Bytes>,
-    /// Wakes the connection's task.
+    /// Wakes the connection's task. Tokio never changes the waker of a task.
     task: Waker,
     /// Why a write failed. No write is tried after that.
     failure: Option<io::ErrorKind>,
+    is_shut_down: bool,
+    /// The number of bytes that the socket has accepted.
+    written: usize,
 }
 
 impl Outbox {
@@ -68,20 +76,31 @@ impl Outbox {
         sink: Sink,
         activity: Arc<Activity>,
     ) -> Self {
-        let state =
-            State { socket: Box::pin(socket), queue: VecDeque::new(), task: Waker::noop().clone(), failure: None };
-        Self { id, sink, activity, state: Mutex::new(state) }
+        let state = State {
+            socket: Box::pin(socket),
+            queue: VecDeque::new(),
+            task: Waker::noop().clone(),
+            failure: None,
+            is_shut_down: false,
+            written: 0,
+        };
+        // The first poll of the task leaves its waker.
+        Self { id, sink, activity, needs_task: true.into(), state: Mutex::new(state) }
     }
 
     /// Writes `bytes` after all earlier ones, and queues what the socket does not accept. Any thread may call this.
     pub fn send(&self, bytes: Bytes) {
         let mut state = lock(&self.state);
+        if bytes.is_empty() || state.is_shut_down || state.failure.is_some() {
+            return;
+        }
         let is_first = state.queue.is_empty();
         state.queue.push_back(bytes);
         // Otherwise the task is already waiting for the socket.
         if is_first {
             let task = state.task.clone();
             if !matches!(self.write(&mut state, &mut Context::from_waker(&task)), Poll::Ready(Ok(()))) {
+                self.needs_task.store(true, Ordering::Release);
                 task.wake();
             }
         }
@@ -89,18 +108,31 @@ impl Outbox {
 
     /// Ready when all bytes are written. Only the connection's task calls this: [`Self::send`] wakes it.
     pub fn poll_flush(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let mut state = lock(&self.state);
-        state.task.clone_from(cx.waker());
-        self.write(&mut state, cx)
+        if self.needs_task.load(Ordering::Acquire) {
+            let mut state = lock(&self.state);
+            state.task.clone_from(cx.waker());
+            ready!(self.write(&mut state, cx))?;
+            self.needs_task.store(false, Ordering::Release);
+        }
+        Poll::Ready(Ok(()))
     }
 
     /// Closes the sending direction of the socket.
     pub fn poll_shutdown(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        lock(&self.state).socket.as_mut().poll_shutdown(cx)
+        let mut state = lock(&self.state);
+        state.is_shut_down = true;
+        state.socket.as_mut().poll_shutdown(cx)
     }
 
-    fn is_empty(&self) -> bool {
-        lock(&self.state).queue.is_empty()
+    /// The number of bytes that the socket has accepted.
+    pub fn written(&self) -> usize {
+        lock(&self.state).written
+    }
+
+    /// Whether bytes wait that can still be sent.
+    pub fn has_unsent(&self) -> bool {
+        let state = lock(&self.state);
+        !state.queue.is_empty() && state.failure.is_none()
     }
 
     /// Writes as much as the socket accepts, and reports it to the enclave.
@@ -109,8 +141,10 @@ impl Outbox {
             let mut slices = [IoSlice::new(&[]); SLICES_AT_ONCE];
             let count = state.queue.iter().zip(&mut slices).map(|(bytes, slice)| *slice = IoSlice::new(bytes)).count();
             match ready!(state.socket.as_mut().poll_write_vectored(cx, &slices[..count])) {
+                Ok(0) => state.failure = Some(io::ErrorKind::WriteZero),
                 Ok(size) => {
                     advance(&mut state.queue, size);
+                    state.written = state.written.saturating_add(size);
                     self.activity.note_transfer();
                     (self.sink)(ToEnclave::Written { connection: self.id, size });
                 }

@@ -28,7 +28,7 @@ fn world(pipe: usize) -> World {
     let outbox = Arc::new(Outbox::new(id, writer, Arc::clone(&sink), Arc::clone(&activity)));
     let pump =
         Pump { id, stream, outbox: Arc::clone(&outbox), commands: receiver, sink, activity: Arc::clone(&activity) };
-    World { far, commands, outbox, seen, activity, done: tokio::spawn(pump.run()) }
+    World { far, commands, outbox, seen, activity, done: tokio::spawn(async { drop(pump.run().await) }) }
 }
 
 impl World {

@@ -1,12 +1,13 @@
 //! Data transfer and closing of connections.
 
 use std::io::{Read, Write};
-use std::net::{Shutdown, TcpListener};
+use std::net::{Shutdown, TcpListener, TcpStream};
+use std::time::Duration;
 
 use synod_types::NodeId;
-use synod_types::boundary::{CONNECTION_WINDOW_BYTES, ConnectionId, Listener, ToEnclave, ToHost};
+use synod_types::boundary::{CONNECTION_WINDOW_BYTES, ConnectionId, Listener, Restart, ToEnclave, ToHost};
 
-use crate::world::{start, start_from_file, write_settings};
+use crate::world::{is_ended, start, start_from_file, write_settings};
 
 #[test]
 fn bytes_flow_both_ways_and_closing_sends_the_rest() {
@@ -20,6 +21,66 @@ fn bytes_flow_both_ways_and_closing_sends_the_rest() {
     let mut all = String::new();
     client.read_to_string(&mut all).unwrap();
     assert_eq!(all, "answer, and more");
+}
+
+/// More than a socket holds, so that the sender and the connection's task take turns.
+#[test]
+fn bytes_keep_their_order_when_the_socket_fills() {
+    let world = start("");
+    let (mut client, connection) = world.connect();
+    let all: Vec<u8> = (0..4_000_000_u32).flat_map(u32::to_le_bytes).collect();
+    let (first, rest) = all.split_at(all.len() / 2);
+    first.chunks(9_001).for_each(|part| world.write(connection, part.to_vec()));
+    let reader = std::thread::spawn(move || {
+        let mut received = Vec::new();
+        client.read_to_end(&mut received).map(|_| received)
+    });
+    rest.chunks(1_009).for_each(|part| world.write(connection, part.to_vec()));
+    world.port.send(ToHost::Close { connection });
+    assert!(reader.join().unwrap().unwrap() == all);
+}
+
+#[test]
+fn the_kernel_holds_little_for_a_client_that_does_not_read() {
+    let world = start("");
+    let (_client, connection) = world.connect();
+    world.write(connection, vec![7; 4 << 20]);
+    let mut written = 0;
+    while let Ok(ToEnclave::Written { size, .. }) = world.messages.recv_timeout(Duration::from_millis(300)) {
+        written += size;
+    }
+    assert!(written < 1 << 20, "the socket has accepted {written} bytes");
+}
+
+#[test]
+fn closed_connections_keep_their_permit_while_bytes_wait() {
+    let world = start("connections_per_address_max = 1");
+    let (mut client, connection) = world.connect();
+    client.shutdown(Shutdown::Write).unwrap();
+    assert!(matches!(world.next(), ToEnclave::Ended { .. }));
+    // More than the client's socket receives, and less than both sockets hold.
+    let size = 180 << 10;
+    world.write(connection, vec![7; size]);
+    world.port.send(ToHost::Close { connection });
+    std::thread::sleep(Duration::from_millis(300));
+    assert!(is_ended(&mut TcpStream::connect(world.clients).unwrap()), "the address has no permit left");
+    assert_eq!(client.read_to_end(&mut Vec::new()).unwrap(), size);
+    world.connect_until_accepted(world.clients, 1);
+}
+
+#[test]
+fn a_stopping_host_closes_connections_without_a_reset() {
+    let world = start("");
+    let (mut client, connection) = world.connect();
+    client.write_all(&vec![7; CONNECTION_WINDOW_BYTES + 1_000]).unwrap();
+    world.received(connection, CONNECTION_WINDOW_BYTES);
+    world.write(connection, "last");
+    world.port.send(ToHost::Close { connection });
+    world.port.send(ToHost::Stopped { reason: "as asked".into(), restart: Restart::Allowed });
+    world.ended.join().unwrap().unwrap();
+    let mut all = String::new();
+    client.read_to_string(&mut all).unwrap();
+    assert_eq!((all.as_str(), client.take_error().unwrap().map(|error| error.kind())), ("last", None));
 }
 
 #[test]
