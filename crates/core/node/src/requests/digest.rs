@@ -1,14 +1,15 @@
 //! A short digest of a request's content, to distinguish a retry from another request with the same ID.
 
-use std::hash::{DefaultHasher, Hasher};
+use std::hash::Hasher;
 
+use siphasher::sip::SipHasher13;
 use synod_ledger::RequestRecord;
 use synod_types::{AdapterId, Decode, DecodeError, Decoder, Encode, Encoder};
 
 use crate::event::ClientRequest;
 
-/// A hash of adapter and calls. It leaves the process only in snapshots: if another version computes it differently, a
-/// retry across the upgrade is refused.
+/// A hash of adapter and calls. SipHash-1-3 with a key of zeros. It is part of the state whose digest nodes compare, so it
+/// must never change.
 ///
 /// Eight bytes are enough, and a cryptographic hash is not needed: millions of digests are stored, and each request
 /// needs two. An actor that finds a collision only harms itself: one of its requests gets the response of the other.
@@ -39,11 +40,11 @@ impl RequestDigest {
     }
 
     fn of_calls<'a>(adapter: AdapterId, calls: impl Iterator<Item = &'a [u8]>) -> Self {
-        let mut hasher = DefaultHasher::new();
+        let mut hasher = SipHasher13::new();
         hasher.write_u8(adapter.0);
         for call in calls {
             // The length separates the calls.
-            hasher.write_usize(call.len());
+            hasher.write(&(call.len() as u64).to_le_bytes());
             hasher.write(call);
         }
         Self(hasher.finish())
@@ -75,6 +76,12 @@ mod tests {
         let proof = Proof { seqno: Seqno(3), valid_until: Time(4) };
         let elsewhere = ClientRequest { token: 9, actor: ActorId([3; 32]), proof, ..asked };
         assert_eq!(RequestDigest::of(&elsewhere), digest);
+    }
+
+    /// The value is that of the standard library's SipHash-1-3.
+    #[test]
+    fn digests_match_their_vector() {
+        assert_eq!(RequestDigest::of(&request(3, &["ab", "", "a longer call"])).0, 0x1172_cc2c_fea5_6b16);
     }
 
     #[test]

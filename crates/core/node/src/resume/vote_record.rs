@@ -136,8 +136,11 @@ pub fn follower_vote(
     record.seal(&SealingKey::vote(service, node), network)
 }
 
+const FORMAT: u8 = 1;
+
 impl Encode for VoteRecord {
     fn encode(&self, out: &mut Encoder) {
+        FORMAT.encode(out);
         self.vote.view.encode(out);
         self.vote.voted_for.encode(out);
         self.synced.0.encode(out);
@@ -157,6 +160,7 @@ impl Encode for VoteRecord {
 
 impl Decode for VoteRecord {
     fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
+        input.reading("vote record").constant(FORMAT)?;
         let view = View::decode(input.reading("vote"))?;
         let vote = Vote { view, voted_for: Option::decode(input)? };
         let synced = (LogIndex::decode(input.reading("synced log end"))?, View::decode(input)?);
