@@ -38,6 +38,18 @@ pub struct NodeStatus {
     /// Actors' certificates that expire within three months, or have expired.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub certificates_expiring: Vec<CertificateExpiring>,
+    /// Settings that members have decided and an adapter has refused. Its earlier settings stay in force.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub settings_refused: Vec<SettingsRefused>,
+}
+
+/// Why an adapter has refused its latest settings.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SettingsRefused {
+    /// The name of the adapter.
+    pub adapter: String,
+    /// The adapter's message.
+    pub reason: String,
 }
 
 /// What a node uses and has left, and how that has changed.

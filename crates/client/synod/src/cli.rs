@@ -17,6 +17,7 @@ mod node;
 mod payload;
 mod receipt;
 mod recover;
+mod release;
 mod sandbox;
 mod verify;
 
@@ -40,6 +41,7 @@ pub use node::*;
 pub use payload::*;
 pub use receipt::*;
 pub use recover::*;
+pub use release::*;
 pub use sandbox::*;
 pub use verify::*;
 
@@ -128,6 +130,9 @@ pub enum Command {
     ///
     /// With --json: {"platform", "code"}.
     Measure(MeasureArgs),
+    /// Sign a release as its publisher, or show what a publisher has signed.
+    #[command(subcommand)]
+    Release(ReleaseCommand),
     /// Generate load and measure the throughput of a network.
     #[command(subcommand)]
     Bench(BenchCommand),

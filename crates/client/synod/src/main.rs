@@ -60,6 +60,7 @@ fn run(command: Command, json: bool) -> Result<ExitCode, Failure> {
         Command::Node(NodeCommand::Renew(args)) => command::renew::renew(&args, json).map(|()| ExitCode::SUCCESS),
         Command::Node(NodeCommand::Reseal(args)) => command::run_node::reseal(&args).map(|()| ExitCode::SUCCESS),
         Command::Measure(args) => command::verify::measure(&args, json).map(|()| ExitCode::SUCCESS),
+        Command::Release(command) => command::release::release(&command, json).map(|()| ExitCode::SUCCESS),
         Command::Verify(VerifyCommand::Bundle(args)) => command::verify::bundle(&args, json),
         Command::Verify(VerifyCommand::Proof(args)) => command::proof::verify(&args, json),
         Command::Ledger(command) => command::ledger::ledger(&command, json),
@@ -104,6 +105,7 @@ async fn dispatch(command: Command, json: bool) -> Result<ExitCode, Failure> {
             | NodeCommand::Reseal(_),
         )
         | Command::Measure(_)
+        | Command::Release(_)
         | Command::Verify(VerifyCommand::Bundle(_) | VerifyCommand::Proof(_))
         | Command::Ledger(_)
         | Command::Identity(_)

@@ -24,10 +24,11 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use coset::cbor::Value;
 use coset::cbor::de::from_reader_with_recursion_limit;
+use coset::cbor::ser::into_writer;
 use rustls_pki_types::{CertificateDer, UnixTime};
 use synod_crypto::chain::check_cost;
 use synod_crypto::cose::to_be_signed;
-use synod_crypto::{Algorithm, SignatureInvalid, sha256};
+use synod_crypto::{ActorKey, Algorithm, SignatureInvalid, sha256};
 use webpki::{EndEntityCert, ExtendedKeyUsageValidator, KeyPurposeIdIter, anchor_from_trusted_cert};
 use x509_parser::asn1_rs::Oid;
 use x509_parser::certificate::X509Certificate;
@@ -59,6 +60,13 @@ pub struct Publisher {
     pub issuer: String,
     /// The name of the product.
     pub feed: String,
+}
+
+impl Publisher {
+    /// The publisher whose `root` certificate (DER) issues certificates for code signing.
+    pub fn with_root(root: &[u8], feed: String) -> Self {
+        Self { issuer: format!("{DID_PREFIX}{}::eku:{CODE_SIGNING}", URL_SAFE_NO_PAD.encode(sha256(&[root]).0)), feed }
+    }
 }
 
 /// Why a release was refused.
@@ -94,6 +102,26 @@ pub enum ReleaseRefused {
 }
 
 impl Release {
+    /// Signs the release. `chain` has the certificates (DER) from that of `key` to the publisher's root.
+    ///
+    /// # Errors
+    /// If [`Self::verify`] would refuse the result.
+    pub fn sign(&self, key: &ActorKey, chain: &[CertificateDer<'_>]) -> Result<Vec<u8>, ReleaseRefused> {
+        let protected = write_value(&Value::Map(vec![
+            (ALGORITHM.into(), ES256.into()),
+            (CONTENT_TYPE.into(), CBOR_CONTENT.into()),
+            (X5CHAIN.into(), Value::Array(chain.iter().map(|der| der.as_ref().into()).collect())),
+            ("iss".into(), self.publisher.issuer.as_str().into()),
+            ("feed".into(), self.publisher.feed.as_str().into()),
+        ]));
+        let code = Value::Array(self.code.iter().map(|id| id.0.as_slice().into()).collect());
+        let payload = write_value(&Value::Map(vec![("svn".into(), self.svn.into()), ("code".into(), code)]));
+        let signature = key.sign(&to_be_signed(&protected, &payload));
+        let items = vec![protected.into(), Value::Map(Vec::new()), payload.into(), signature.0.as_slice().into()];
+        let message = write_value(&Value::Tag(COSE_SIGN1, Box::new(Value::Array(items))));
+        Self::verify(&message).map(|_| message)
+    }
+
     /// Verifies a release.
     ///
     /// # Errors
@@ -107,7 +135,7 @@ impl Release {
         let signed = to_be_signed(&message.protected, &message.payload);
         verify_signature(signer, &signed, &message.signature).map_err(|_| ReleaseRefused::Signature)?;
         let content = match message.content_type.as_str() {
-            "application/vnd.synod.release+cbor" => read_cbor(&message.payload),
+            CBOR_CONTENT => read_cbor(&message.payload),
             "application/json" => read_json(&message.payload),
             _ => return Err(ReleaseRefused::Malformed { what: "content type" }),
         };
@@ -183,6 +211,12 @@ fn read_value(mut bytes: &[u8]) -> Option<Value> {
     bytes.is_empty().then_some(value)
 }
 
+fn write_value(value: &Value) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    into_writer(value, &mut bytes).expect("a vector accepts all bytes");
+    bytes
+}
+
 /// The first valid second of a leaf certificate, and its extended key usages.
 fn read_leaf(der: &[u8]) -> Option<(UnixTime, Vec<String>)> {
     let (_, certificate) = X509Certificate::from_der(der).ok()?;
@@ -240,9 +274,15 @@ fn read_hex(text: &str) -> Option<[u8; 48]> {
 }
 
 const COSE_SIGN1: u64 = 18;
+const ALGORITHM: u64 = 1;
+const ES256: i64 = -7;
 const CONTENT_TYPE: u64 = 3;
+const CBOR_CONTENT: &str = "application/vnd.synod.release+cbor";
 const X5CHAIN: u64 = 33;
 const DID_PREFIX: &str = "did:x509:0:sha256:";
+
+/// The extended key usage `id-kp-codeSigning` (RFC 5280, section 4.2.1.12).
+const CODE_SIGNING: &str = "1.3.6.1.5.5.7.3.3";
 
 /// The most certificates of a publisher: leaf, root, and three between them.
 const CHAIN_CERTIFICATES_MAX: usize = 5;

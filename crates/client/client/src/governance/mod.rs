@@ -66,6 +66,11 @@ impl Governance {
         Self { client: client.governance() }
     }
 
+    /// The client with the connections for governance.
+    pub const fn client(&self) -> &Client {
+        &self.client
+    }
+
     /// Shares the connections of `client`, which must be a result of [`Client::governance`].
     pub fn on(client: &Client) -> Self {
         Self { client: client.clone() }

@@ -20,6 +20,7 @@ pub mod payload;
 pub mod proof;
 pub mod receipt;
 pub mod recover;
+pub mod release;
 pub mod renew;
 pub mod replay;
 pub mod run_node;

@@ -23,6 +23,16 @@ fn monitoring_guide_commands_work() {
     run_examples_of(&["docs/src/guides/monitoring.md"]);
 }
 
+#[test]
+fn releases_guide_commands_work() {
+    run_examples_of(&["docs/src/guides/releases.md"]);
+}
+
+/// The first commands that a document marks.
+pub fn first_example_of(document: &str) -> String {
+    examples(&read(document)).swap_remove(0).script
+}
+
 /// Every documented output line must be printed, in this order, possibly among others.
 fn run_examples_of(documents: &[&str]) {
     let sandbox = Sandbox::start();

@@ -4,7 +4,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use synod_e2e::{Finished, RunningNode, free_ports, next_build, synod, wait_until};
+use synod_e2e::{Finished, RunningNode, free_ports, next_build, shell, synod, wait_until};
+
+use crate::documents::first_example_of;
 
 const ORGANISATIONS: [&str; 4] = ["north", "south", "east", "west"];
 
@@ -393,4 +395,32 @@ fn a_living_network_is_upgraded_node_by_node() {
         assert!(read.stdout.contains("meanwhile"), "{}", read.stdout);
     }
     nodes.iter_mut().for_each(RunningNode::stop);
+}
+
+/// The keys come from OpenSSL, with the commands of the guide.
+#[test]
+fn signed_releases_replace_the_approval_of_each_build() {
+    let (world, founders, _, _nodes) = founded();
+    accept_upgrades(&world);
+    shell(&first_example_of("docs/src/guides/releases.md"), world.0.path(), &[]).succeeded();
+    let next = next_build(&world.path("synod-2"));
+    let sign = |key: &str, svn: &str, out: &str| {
+        let code = world.synod(&["measure", "synod-2"]).stdout;
+        let files = ["--key", key, "--certificates", "signer.crt", "--out", out];
+        world.synod(&[&["release", "sign", code.trim(), "--svn", svn], &files[..]].concat())
+    };
+    assert!(sign("root.key", "2", "none.cose").stderr.contains("the signature is not valid"));
+    sign("signer.key", "1", "old.cose").succeeded();
+    fs::write(world.path("publisher.toml"), sign("signer.key", "2", "new.cose").succeeded().stdout).unwrap();
+    world.decide("publisher.toml");
+
+    let renew = |release: &str| {
+        let mut renew = Command::new(&next);
+        renew.args(["node", "renew", "--dir"]).arg(&founders[0].dir).arg("--release").arg(world.path(release));
+        fs::write(world.path("renewal.toml"), Finished::from(renew.output().unwrap()).succeeded().stdout).unwrap();
+        world.synod(&["proposal", "submit", "renewal.toml", "--json", "--identity", "north"])
+    };
+    let refused = renew("old.cose");
+    assert!(refused.status == 1 && refused.stderr.contains("security version"), "{refused:?}");
+    assert_eq!(renew("new.cose").succeeded().json()["status"], "Accepted", "without a ballot");
 }

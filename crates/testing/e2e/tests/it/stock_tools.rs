@@ -4,7 +4,7 @@ use std::fs;
 use std::process::Command;
 
 use serde_json::{Value, json};
-use synod_e2e::{Finished, Sandbox};
+use synod_e2e::{Finished, Sandbox, wait_until};
 
 #[test]
 fn unmodified_ethers_works() {
@@ -166,4 +166,29 @@ fn cast(sandbox: &Sandbox, arguments: &[&str]) -> Finished {
     let mut cast = Command::new(synod_tools::npm().join("node_modules/.bin/cast"));
     cast.args(arguments).env("ETH_RPC_URL", &sandbox.rpc_url);
     cast.output().expect("cast runs").into()
+}
+
+/// Two proposals begin with the same settings, and each adds another instance.
+#[test]
+fn members_notice_settings_that_another_proposal_has_overtaken() {
+    let sandbox = Sandbox::start();
+    let script = r#"cd "$SYNOD_DIR"
+member() { number=$1; shift; synod "$@" --identity "members/member-$number"; }
+for chain in 2 3; do
+    synod constitution show --adapter evm | sed "s/\"instances\": \[/&{\"name\": \"c$chain\", \"chain_id\": $chain},/" > evm.json
+    printf "[[action]]\naction = 'set_adapter'\nname = 'evm'\nsettings_file = 'evm.json'\n" > proposal.toml
+    member 1 proposal submit proposal.toml
+done
+member 1 ballot submit 2 accept
+member 2 ballot prepare 2 accept --out early
+member 1 ballot submit 1 accept
+member 2 ballot submit 1 accept
+! member 2 ballot submit 2 accept 2> refused
+grep 'instance c2 is missing' refused
+openssl dgst -sha256 -sign members/member-2.key -out signature early
+member 2 ballot submit --prepared early.json --signature signature | grep accepted"#;
+    sandbox.shell(script).succeeded();
+    for command in [&["node", "status"][..], &["constitution", "show", "--adapter", "evm"]] {
+        wait_until("the command warns", || sandbox.synod(command).stderr.contains("are not in force").then_some(()));
+    }
 }

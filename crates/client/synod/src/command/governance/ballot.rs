@@ -1,9 +1,9 @@
 //! `synod ballot submit|prepare`.
 
-use synod_client::governance::{Signer, check_proposal, statement};
+use synod_client::governance::{GovernanceError, Signer, check_proposal, statement};
 use synod_describe::proposal as show;
 use synod_governance::view::ProposalView;
-use synod_governance::{BallotBody, Choice, Request};
+use synod_governance::{Action, BallotBody, Choice, Request};
 
 use crate::cli::{self, BallotCommand, BallotPrepareArgs, BallotSubmitArgs};
 use crate::failure::{Failure, Hint};
@@ -81,10 +81,26 @@ async fn body(
         eprint!("{}", show::what(&view.summary, Some((&proposal, &signer.constitution))));
     }
     let choice = match choice {
-        cli::Choice::Accept => Choice::Accept,
+        cli::Choice::Accept => {
+            check_settings(session, &proposal.actions).await?;
+            Choice::Accept
+        }
         cli::Choice::Reject => Choice::Reject,
     };
     signer.ballot(&view, choice).hint(DO_NOT_VOTE)
+}
+
+/// Checks that adapters still accept the proposed settings. Governance would record them even if another proposal has made them invalid.
+async fn check_settings(session: &Session, actions: &[Action]) -> Result<(), Failure> {
+    if actions.iter().any(|action| matches!(action, Action::SetAdapter(_)))
+        && let Err(GovernanceError::Refused(refusal)) = session.governance.dry_run(actions).await
+        && let Some(reason) = refusal.reasons.iter().find(|reason| reason.code == "AdapterRefuses")
+    {
+        let hint =
+            "the settings have changed since this proposal: reject it, and propose its change to the current ones";
+        return Err(Failure::new(reason.message.clone(), hint));
+    }
+    Ok(())
 }
 
 /// Checks that the proposal is open.

@@ -13,6 +13,7 @@ use synod_governance::renewal::{Expiring, expiring};
 use synod_governance::{Constitution, Role};
 
 use crate::cli::{ConstitutionCommand, ConstitutionDiffArgs};
+use crate::command::node::warn_of_refused_settings;
 use crate::failure::{Failure, Hint};
 use crate::output;
 use crate::sandbox::{Founding, Refused, read_expected};
@@ -29,7 +30,9 @@ pub async fn constitution(command: ConstitutionCommand, json: bool) -> Result<()
         ConstitutionCommand::Check(args) => return check(&args.file, json),
         ConstitutionCommand::Diff(args) => return compare(&args, json).await,
     };
-    let answer = Session::open(&args.govern)?.governance.constitution().await?;
+    let session = Session::open(&args.govern)?;
+    let answer = session.governance.constitution().await?;
+    warn_of_refused_settings(session.governance.client()).await;
     match &args.adapter {
         Some(adapter) => output::text(&settings(&answer.view.toml, adapter)?),
         None if json => output::verbatim(&answer.body),

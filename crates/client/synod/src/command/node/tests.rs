@@ -1,0 +1,136 @@
+use synod_client::ActorUsage;
+
+use super::*;
+
+fn line(role: Option<&str>) -> NodeLine {
+    let entry = NodeEntry {
+        is_encapsulated: false,
+        id: NodeId(2),
+        url: "https://127.0.0.1:7".into(),
+        address: "127.0.0.1:7".parse().unwrap(),
+        dir: None,
+    };
+    let status = role.map(|role| NodeStatus {
+        id: 2,
+        role: role.into(),
+        view: 3,
+        leader: None,
+        last: "3.9".into(),
+        committed: "3.8".into(),
+        epoch: 1,
+        disk_low: true,
+        memory_low: false,
+        pause: None,
+        growth: None,
+        certificates_expiring: Vec::new(),
+        settings_refused: Vec::new(),
+    });
+    NodeLine::new(&entry, status.ok_or(LinkError::TimedOut))
+}
+
+fn nodes(nodes: Vec<NodeLine>) -> Nodes {
+    Nodes { nodes, state: None, certificates: Vec::new(), keys: None, pause: None, refusal: None }
+}
+
+fn expiring(holder: &str, name: &str, expires: u64) -> CertificateExpiring {
+    CertificateExpiring { holder: holder.into(), name: name.into(), expires }
+}
+
+#[test]
+fn certificates_are_shown_with_their_remaining_days() {
+    let all =
+        [expiring("member", "North", 99), expiring("member", "South", 101), expiring("leaf", "desk", 100 + 3 * 86_400)];
+    let text = certificates_text(&all, 100);
+    let expected = "\ncertificates to renew\n         has expired  member North\nexpires within a day  member South\n\
+                    \x20  expires in 3 days  leaf desk\n";
+    assert_eq!(text, expected);
+    assert_eq!(certificate_hints(&all).count(), 2);
+    assert_eq!((certificates_text(&[], 100).as_str(), certificate_hints(&[]).count()), ("", 0));
+}
+
+#[test]
+fn certificates_come_from_the_most_advanced_node() {
+    let status = |committed: &str, told: Vec<CertificateExpiring>| {
+        let status = NodeStatus {
+            id: 1,
+            role: "follower".into(),
+            view: 2,
+            leader: None,
+            last: committed.into(),
+            committed: committed.into(),
+            epoch: 1,
+            disk_low: false,
+            memory_low: false,
+            pause: None,
+            growth: None,
+            certificates_expiring: told,
+            settings_refused: Vec::new(),
+        };
+        (NodeId(1), Ok(status))
+    };
+    let lagging = vec![expiring("member", "North", 5)];
+    let answers = [
+        status("2.4", lagging),
+        (NodeId(2), Err(LinkError::TimedOut)),
+        status("2.9", vec![expiring("member", "South", 6)]),
+    ];
+    assert_eq!(latest(&answers).unwrap().certificates_expiring, [expiring("member", "South", 6)]);
+}
+
+#[test]
+fn the_json_has_exactly_the_documented_fields() {
+    let json = |line| serde_json::to_string(&nodes(vec![line])).unwrap();
+    assert_eq!(
+        json(line(Some("leader"))),
+        r#"{"nodes":[{"id":2,"url":"https://127.0.0.1:7","pid":null,"role":"leader","view":3,"last":"3.9","committed":"3.8","disk_low":true,"memory_low":false,"growth":null,"dir":null,"problem":null}],"state":null,"certificates":[],"keys":null}"#
+    );
+    assert_eq!(
+        json(line(None)),
+        r#"{"nodes":[{"id":2,"url":"https://127.0.0.1:7","pid":null,"role":null,"view":null,"last":null,"committed":null,"disk_low":null,"memory_low":null,"growth":null,"dir":null,"problem":"the response timed out"}],"state":null,"certificates":[],"keys":null}"#
+    );
+}
+
+#[test]
+fn usage_is_shown_by_name_in_units_for_people() {
+    let actor = |name: Option<&str>, used| ActorUsage { id: "5f0c".into(), name: name.map(Into::into), used };
+    let actors = vec![actor(Some("Alpha"), 3 << 29), actor(None, 1_000)];
+    assert_eq!(
+        usage_text(&StateUsage { quota: 16 << 30, actors }),
+        "\nstate used by actors, of 16.0 GiB each\n     1.5 GiB  Alpha\n      1000 B  5f0c\n"
+    );
+    assert_eq!(usage_text(&StateUsage { quota: 16 << 30, actors: Vec::new() }), "", "no heading without a line");
+}
+
+#[test]
+fn actors_near_their_quota_are_named_in_a_warning() {
+    let actor = |name: &str, used| ActorUsage { id: "5f0c".into(), name: Some(name.into()), used };
+    let actors = vec![actor("Alpha", 950), actor("Beta", 801), actor("Gamma", 800)];
+    let warning = quota_warning(&StateUsage { quota: 1_000, actors: actors.clone() }).unwrap();
+    assert!(warning.starts_with("warning: more than 80 % of the state quota is used by Alpha, Beta\n"), "{warning}");
+    assert!(warning.contains("\nhint: ") && warning.contains("set_state_quota"), "{warning}");
+    assert_eq!(quota_warning(&StateUsage { quota: 10_000, actors }), None);
+}
+
+#[test]
+fn nodes_with_low_disk_space_are_named() {
+    let text = |roles: &[Option<&str>]| nodes(roles.iter().map(|role| line(*role)).collect()).space_text();
+    let two = "\nlow on disk space: node 2, 2; if a majority needs them, applications cannot write\n";
+    assert_eq!(text(&[Some("leader"), None, Some("follower")]), two);
+    assert_eq!(text(&[None]), "");
+}
+
+#[test]
+fn a_network_is_ready_once_all_answer_and_one_leads() {
+    let nodes = |roles: &[Option<&str>]| nodes(roles.iter().map(|role| line(*role)).collect());
+    let ready = |roles: &[Option<&str>]| nodes(roles).is_ready_but_for(0);
+    assert!(ready(&[Some("leader"), Some("follower"), Some("follower")]));
+    assert!(ready(&[Some("leader")]));
+    assert!(!ready(&[Some("follower"), Some("follower")]));
+    assert!(!ready(&[Some("leader"), None]));
+    assert!(!ready(&[Some("leader"), Some("resuming")]));
+    assert!(ready(&[Some("removed"), Some("leader"), Some("joining")]));
+    assert!(!ready(&[Some("removed")]));
+    assert!(nodes(&[Some("leader"), Some("follower"), None]).is_ready_but_for(1));
+    assert!(!nodes(&[Some("leader"), None, None]).is_ready_but_for(1));
+    assert!(!nodes(&[Some("follower"), Some("follower"), None]).is_ready_but_for(1));
+}

@@ -1,0 +1,53 @@
+//! `synod release`: publishers sign which builds they released, and members read what they signed.
+
+use std::fs;
+
+use serde_json::json;
+use synod_attest::{CodeId, Publisher, Release};
+use synod_crypto::ActorKey;
+use zeroize::Zeroizing;
+
+use super::governance::certificates;
+use crate::cli::{ReleaseCommand, ReleaseSignArgs};
+use crate::failure::{Failure, Hint, unreadable, unwritable};
+use crate::output;
+
+/// Signs or verifies a release, and prints it.
+///
+/// # Errors
+/// If a file is not readable or writable, or nodes would refuse the release.
+pub fn release(command: &ReleaseCommand, json: bool) -> Result<(), Failure> {
+    let Release { publisher: Publisher { issuer, feed }, svn, code } = match command {
+        ReleaseCommand::Sign(args) => sign(args)?,
+        ReleaseCommand::Show(args) => {
+            let message = fs::read(&args.file).map_err(unreadable(&args.file))?;
+            let refused = |why| format!("{} is not a valid release: {why}", args.file.display());
+            Release::verify(&message).map_err(refused).hint("get release.cose from the publisher again")?
+        }
+    };
+    let code: Vec<_> = code.iter().map(CodeId::to_string).collect();
+    if json {
+        return output::json(&json!({"issuer": issuer, "feed": feed, "svn": svn, "code": code}));
+    }
+    // The signer chooses the texts. Escaped, they can neither add an action nor control the terminal.
+    let released: String = code.iter().map(|id| format!("# released: {id}\n")).collect();
+    let rule = format!("issuer = {issuer:?}\nfeed = {feed:?}\nvalue = {{ svn_min = {svn} }}\n");
+    output::text(&format!("{released}[[action]]\naction = \"set_release_rule\"\n{rule}"))
+}
+
+fn sign(args: &ReleaseSignArgs) -> Result<Release, Failure> {
+    let pem = Zeroizing::new(fs::read_to_string(&args.key).map_err(unreadable(&args.key))?);
+    let key = ActorKey::from_pem(&pem).map_err(|_| format!("{} contains no P-256 key", args.key.display()));
+    let key = key.hint("openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 creates one")?;
+    let chain = certificates(&args.certificates)?;
+    let [_, .., root] = &chain[..] else {
+        return Err(Failure::new(format!("{} has fewer than two certificates", args.certificates.display()), CHAIN));
+    };
+    let code = args.code.iter().map(|id| CodeId(id.0)).collect();
+    let release = Release { publisher: Publisher::with_root(root, args.feed.clone()), svn: args.svn, code };
+    let message = release.sign(&key, &chain).map_err(|why| format!("nodes would refuse the release: {why}"));
+    fs::write(&args.out, message.hint(CHAIN)?).map_err(unwritable(&args.out))?;
+    Ok(release)
+}
+
+const CHAIN: &str = "list the key's certificate first, with the extended key usage codeSigning, and your root last";
