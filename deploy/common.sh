@@ -4,14 +4,26 @@ umask 022
 SYNOD_PGO=${SYNOD_PGO:+$(realpath -e "$SYNOD_PGO")}
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-# SYNOD_RUSTFLAGS apply to the program. With --target, they leave build scripts and macros alone.
-profile=${SYNOD_CARGO_PROFILE:-archive} flags=${SYNOD_RUSTFLAGS:-${SYNOD_PGO:+-Cprofile-use=$SYNOD_PGO}}
-triple=${flags:+$(rustc --print host-tuple)}
-env ${flags:+"RUSTFLAGS=$flags"} cargo build --locked --profile "$profile" ${triple:+--target "$triple"}
+mkdir -p "${CARGO_TARGET_DIR:-target}"
 target=$(cd "${CARGO_TARGET_DIR:-target}" && pwd)
+profile=${SYNOD_CARGO_PROFILE:-archive}
+if [ "$profile" = archive ]; then
+    # With a target, the flags leave build scripts and macros alone.
+    export CARGO_BUILD_TARGET=${CARGO_BUILD_TARGET:-$(rustc --print host-tuple)}
+    # The program must not depend on the time or the place of its build.
+    export SOURCE_DATE_EPOCH=0 RUSTFLAGS=${SYNOD_RUSTFLAGS:-${SYNOD_PGO:+-Cprofile-use=$SYNOD_PGO}} CFLAGS=
+    for place in "${CARGO_HOME:-$HOME/.cargo}=/cargo" "$(rustc --print sysroot)=/rust" "$target=/target"; do
+        RUSTFLAGS+=" --remap-path-prefix=$place" CFLAGS+=" -ffile-prefix-map=$place"
+    done
+elif [ -n "$SYNOD_PGO${SYNOD_RUSTFLAGS:-}" ]; then
+    echo "error: only the profile archive is optimised with a profile"$'\n'"hint: unset SYNOD_CARGO_PROFILE" >&2
+    exit 1
+fi
+cargo build --locked --profile "$profile"
+triple=${CARGO_BUILD_TARGET:-}
 synod=$target/$triple/$profile/synod
-version=$("$synod" --version | cut -d' ' -f2)
-name=synod-$version-$(uname -m)-linux
+version=$(sed -n 's/^version = "\(.*\)"$/\1/p' Cargo.toml)
+name=synod-$version-$(cut -d- -f1 <<<"${triple:-$(uname -m)}")-linux
 dist=$target/dist
 mkdir -p "$dist"
 work=$(mktemp -d)
@@ -20,10 +32,4 @@ trap 'rm -rf "$work"' EXIT
 # pack DIRECTORY ENTRY... prints an archive that depends only on the names, modes and content of the files.
 pack() {
     tar --create --format=gnu --sort=name --mtime=@0 --owner=0 --group=0 --numeric-owner --directory "$@"
-}
-
-# publish FILE writes the checksum of a file in $dist, and prints its path.
-publish() {
-    (cd "$dist" && sha256sum "$1" >"$1.sha256")
-    echo "$dist/$1"
 }
