@@ -13,10 +13,10 @@ import sys
 import time
 import urllib.request
 
+import chart
 from sandbox import MAINNET, WORKLOADS, Sandbox
 
 HERE = pathlib.Path(__file__).resolve().parent
-WIDTH, HEIGHT, MARGIN, COLOURS = 640, 300, 60, ["#3b6ea5", "#c2571a"]
 
 
 def output(*command):
@@ -58,24 +58,8 @@ def beside_anvil():
 
 
 def draw(file, title, across, curves):
-    """`curves` maps names to points. Both axes begin at zero."""
-    right, top = (max(point[axis] for points in curves.values() for point in points) * 1.05 for axis in (0, 1))
-    place = lambda x, y: (MARGIN + x / right * (WIDTH - 2 * MARGIN), HEIGHT - MARGIN - y / top * (HEIGHT - 2 * MARGIN))
-    text = lambda x, y, words, more='text-anchor="middle"': f'<text x="{x:.0f}" y="{y:.0f}" {more}>{words}</text>'
-    bottom = HEIGHT - MARGIN
-    parts = [f'<rect width="{WIDTH}" height="{HEIGHT}" fill="#fff"/>', text(WIDTH / 2, 24, title), text(WIDTH / 2, bottom + 40, across)]
-    parts.append(f'<path d="M{MARGIN},{MARGIN} V{bottom} H{WIDTH - MARGIN}" fill="none" stroke="#888"/>')
-    parts += [text(place(x, 0)[0], bottom + 18, f"{x:,.0f}") for x, _ in next(iter(curves.values()))]
-    for y in (float(f"{top * part / 4:.2g}") for part in range(5)):
-        parts.append(text(MARGIN - 6, place(0, y)[1] + 4, f"{y:,g}", 'text-anchor="end"'))
-    for index, (colour, (name, points)) in enumerate(zip(COLOURS, curves.items())):
-        placed = [place(*point) for point in points]
-        parts.append(f'<polyline points="{" ".join(f"{x:.1f},{y:.1f}" for x, y in placed)}" fill="none" stroke="{colour}" stroke-width="1.5"/>')
-        parts += [f'<circle cx="{x:.1f}" cy="{y:.1f}" r="2.5" fill="{colour}"/>' for x, y in placed]
-        parts.append(text(MARGIN + 10 + 130 * index, MARGIN - 14, name, f'fill="{colour}"'))
-        print(file, name, points)
-    head = f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {HEIGHT}" font-family="sans-serif" font-size="11">'
-    pathlib.Path(pictures, file).write_text("\n".join([head, *parts, "</svg>\n"]))
+    print(file, curves)
+    chart.draw(pathlib.Path(pictures, file), title, across, curves)
 
 
 def latency_curve(peak):

@@ -3,6 +3,7 @@
 import json
 import pathlib
 import subprocess
+import tempfile
 
 MAINNET = sorted(map(str, pathlib.Path(__file__).resolve().parents[2].glob("shared/mainnet/*.json.gz")))
 
@@ -22,9 +23,14 @@ class Sandbox:
     def __init__(self, synod, *options):
         hold = 'echo "ready $SYNOD_NODES $SYNOD_RPC_URL"; cat'
         self.synod, pipe = synod, subprocess.PIPE
-        self.process = subprocess.Popen(
-            [synod, "sandbox", "--rpc-port", "0", *options, "--exec", hold], stdin=pipe, stdout=pipe, stderr=subprocess.DEVNULL, text=True)
-        _, self.nodes, self.rpc_url = next(line for line in self.process.stdout if line.startswith("ready ")).split()
+        with tempfile.TemporaryFile("w+") as said:
+            self.process = subprocess.Popen(
+                [synod, "sandbox", "--rpc-port", "0", *options, "--exec", hold], stdin=pipe, stdout=pipe, stderr=said, text=True)
+            ready = next((line for line in self.process.stdout if line.startswith("ready ")), None)
+            if not ready:
+                said.seek(0)
+                raise SystemExit(f"the sandbox of {synod} did not start:\n{said.read()}")
+        _, self.nodes, self.rpc_url = ready.split()
 
     def __enter__(self):
         return self

@@ -31,11 +31,16 @@ pub struct Acknowledged {
     pub txid: TxId,
     /// How many times it was sent.
     pub attempts: u32,
+    /// When it was first sent.
+    pub sent: Instant,
+    /// How long it took, with all attempts.
+    pub latency: Duration,
 }
 
 struct Shared {
     nodes: Vec<Node>,
     identity: Identity,
+    interval: Duration,
     stop: AtomicBool,
     view: AtomicU64,
     count: AtomicU64,
@@ -45,14 +50,15 @@ struct Shared {
 impl Load {
     /// Begins to write.
     pub fn start(sandbox: &Sandbox, writers: u64) -> Self {
-        Self::at(&sandbox.nodes, &sandbox.identity, writers)
+        Self::at(&sandbox.nodes, &sandbox.identity, writers, Duration::ZERO)
     }
 
-    /// Begins to write to nodes that no sandbox runs.
-    pub fn at(nodes: &[Node], identity: &Identity, writers: u64) -> Self {
+    /// Begins to write to nodes that no sandbox runs. Each writer begins at most one write in each `interval`.
+    pub fn at(nodes: &[Node], identity: &Identity, writers: u64, interval: Duration) -> Self {
         let shared = Arc::new(Shared {
             nodes: nodes.to_vec(),
             identity: identity.clone(),
+            interval,
             stop: AtomicBool::new(false),
             view: AtomicU64::new(0),
             count: AtomicU64::new(0),
@@ -106,7 +112,9 @@ impl Writer {
             if self.shared.stop.load(Ordering::SeqCst) {
                 break;
             }
-            acknowledged.push(self.write(number));
+            let write = self.write(number);
+            thread::sleep(self.shared.interval.saturating_sub(write.latency));
+            acknowledged.push(write);
         }
         acknowledged
     }
@@ -120,20 +128,20 @@ impl Writer {
         id[8..].copy_from_slice(&number.to_be_bytes());
         let request_id = RequestId(id);
 
-        let end = Instant::now() + PATIENCE;
+        let sent = Instant::now();
         for attempts in 1.. {
             match self.attempt(key, &message, request_id) {
                 Ok(txid) => {
                     self.shared.view.fetch_max(txid.view.0, Ordering::SeqCst);
                     self.shared.count.fetch_add(1, Ordering::SeqCst);
-                    return Acknowledged { key, message, request_id, txid, attempts };
+                    return Acknowledged { key, message, request_id, txid, attempts, sent, latency: sent.elapsed() };
                 }
                 Err(reason) => {
                     let mut refusals = self.shared.refusals.lock().unwrap_or_else(PoisonError::into_inner);
                     *refusals.entry(reason).or_default() += 1;
                 }
             }
-            assert!(Instant::now() < end, "key {key} could not be written within {PATIENCE:?}");
+            assert!(sent.elapsed() < PATIENCE, "key {key} could not be written within {PATIENCE:?}");
             self.connection = None;
             self.node += 1;
             thread::sleep(PAUSE);

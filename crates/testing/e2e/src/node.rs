@@ -37,6 +37,11 @@ impl RunningNode {
         Self { child: child.expect("the synod binary starts"), log }
     }
 
+    /// The ID of the process.
+    pub fn pid(&self) -> u32 {
+        self.child.id()
+    }
+
     /// Kills the process.
     ///
     /// # Panics

@@ -1,12 +1,13 @@
 //! A file system that can lose power.
 
 use std::fs::{self, File};
+use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use tempfile::TempDir;
 
-use crate::Finished;
+use crate::{Finished, Node, shell};
 
 /// An ext4 file system in a file. It is unmounted when this is dropped.
 #[derive(Debug)]
@@ -17,14 +18,14 @@ pub struct Volume {
 }
 
 impl Volume {
-    /// Creates and mounts one. `None` if this process may not mount: that needs root and loop devices.
+    /// Creates one in a sparse file, and mounts it. `None` if this process may not mount: that needs root and loop devices.
     ///
     /// # Panics
     /// If the files cannot be created.
-    pub fn mount() -> Option<Self> {
+    pub fn mount(size_gib: u64) -> Option<Self> {
         let folder = tempfile::tempdir().expect("a temporary folder can be made");
         let (image, mounted) = (folder.path().join("image"), folder.path().join("mounted"));
-        File::create(&image).and_then(|file| file.set_len(SIZE)).expect("a file can be created");
+        File::create(&image).and_then(|file| file.set_len(size_gib << 30)).expect("a file can be created");
         fs::create_dir(&mounted).expect("a directory can be created");
         let volume = Self { image, mounted, _folder: folder };
         (succeeds(Command::new("mkfs.ext4").arg(&volume.image)) && volume.attach()).then_some(volume)
@@ -33,6 +34,16 @@ impl Volume {
     /// Its root.
     pub fn path(&self) -> &Path {
         &self.mounted
+    }
+
+    /// Moves the ledger of a stopped node to the volume, and leaves a link.
+    ///
+    /// # Panics
+    /// If the files cannot be moved.
+    pub fn take_ledger(&self, node: &Node) {
+        let moved = self.mounted.join(node.id.to_string());
+        shell(&format!("mv ledger '{}' && sync", moved.display()), &node.dir, &[]).succeeded();
+        symlink(moved, node.dir.join("ledger")).expect("a link can be created");
     }
 
     /// Drops all writes that were not synced, and lets every later operation fail. The kernel's own tests simulate a power loss with
@@ -70,6 +81,3 @@ impl Drop for Volume {
 fn succeeds(command: &mut Command) -> bool {
     command.output().is_ok_and(|output| output.status.success())
 }
-
-/// Enough for three ledgers and their reserve. The file is sparse.
-const SIZE: u64 = 1 << 30;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::os::unix::fs::symlink;
+
 use std::time::{Duration, Instant};
 
 use synod_e2e::{
@@ -27,20 +27,16 @@ fn killing_all_nodes_loses_and_duplicates_nothing() {
 /// A killed process leaves its unsynced writes in the kernel. Here, they are lost too.
 #[test]
 fn twenty_power_losses_lose_and_duplicate_nothing() {
-    let Some(volume) = Volume::mount() else {
+    let Some(volume) = Volume::mount(1) else {
         return eprintln!("skipped: power losses need root, mkfs.ext4 and a loop device");
     };
     let sandbox = Sandbox::start();
     let (before, identity) = (settled(&sandbox), sandbox.identity.clone());
     let stopped = sandbox.stop();
-    for node in &stopped.nodes {
-        let (ledger, moved) = (node.dir.join("ledger"), volume.path().join(node.id.to_string()));
-        synod_e2e::shell(&format!("mv ledger '{}' && sync", moved.display()), &node.dir, &[]).succeeded();
-        symlink(moved, ledger).expect("a link can be created");
-    }
+    stopped.nodes.iter().for_each(|node| volume.take_ledger(node));
     let alone = reserve_machine();
     let start = || stopped.nodes.iter().map(|node| RunningNode::start(&node.dir)).collect::<Vec<_>>();
-    let (mut nodes, load) = (start(), Load::at(&stopped.nodes, &identity, WRITERS));
+    let (mut nodes, load) = (start(), Load::at(&stopped.nodes, &identity, WRITERS, Duration::ZERO));
     for round in 1..=20 {
         let enough = load.count() + WRITES_BETWEEN_KILLS;
         wait_until("writes are acknowledged", || (load.count() >= enough).then_some(()));
@@ -86,7 +82,7 @@ fn check(rounds: usize, victims: fn(&NodeStatus, &[NodeStatus]) -> Vec<NodeStatu
 }
 
 /// The ledgers contain exactly the acknowledged writes after the seqno `before`.
-fn assert_written_once(sandbox: Sandbox, before: u64, acknowledged: &[Acknowledged]) {
+pub fn assert_written_once(sandbox: Sandbox, before: u64, acknowledged: &[Acknowledged]) {
     let after = settled(&sandbox);
     let written = after - before;
     assert_eq!(
@@ -146,7 +142,7 @@ fn assert_ledgers_agree(sandbox: Sandbox) {
 }
 
 /// The seqno up to which everything is committed on every node, once nothing is on its way.
-fn settled(sandbox: &Sandbox) -> u64 {
+pub fn settled(sandbox: &Sandbox) -> u64 {
     wait_until("all nodes have committed the same", || {
         let nodes = status(sandbox);
         let seqnos: BTreeSet<_> = nodes.iter().flat_map(|node| [node.last, node.committed]).collect();

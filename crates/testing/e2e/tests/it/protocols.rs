@@ -20,7 +20,7 @@ fn participant(sandbox: &Sandbox, number: u8) -> String {
     format!("{}/participants/participant-{number}", sandbox.dir.display())
 }
 
-fn configure(sandbox: &Sandbox) {
+pub fn configure(sandbox: &Sandbox) {
     let actors = [1, 2].map(|number| {
         sandbox.synod(&["identity", "show", "--json", &participant(sandbox, number)]).json()["certificates"][0]["id"].clone()
     });
@@ -45,7 +45,7 @@ impl Drop for Gateway {
 }
 
 /// The gateway of one organisation and a direct connection of another use the same notaries.
-fn run_corda(sandbox: &Sandbox) {
+pub fn run_corda(sandbox: &Sandbox) {
     let mut command = Command::new(synod());
     command.args(["gateway", "--json", "--rpc-port", "0", "--corda-port", "0", "--identity", &participant(sandbox, 1)]);
     let mut gateway =
