@@ -31,13 +31,17 @@ impl Adapter for Auctions {
     }
 
     fn execute(&mut self, tx: &mut Tx<'_>, context: &CallContext<'_>, input: &[u8]) -> Reply {
-        let Ok(Call { auction, act }) = Call::from_bytes(input) else { return Refusal::CallMalformed.reply() };
+        let Ok(Call { auction, act }) = Call::from_bytes(input) else {
+            return Refusal::CallMalformed.reply().with_gas(CALL_GAS);
+        };
         let done = match act {
             Act::Open(seconds) => open(tx, context, auction, seconds),
             Act::Bid(amount) => bid(tx, context, auction, amount),
             Act::Close => close(tx, context, auction),
         };
-        done.unwrap_or_else(Refusal::reply)
+        let reply = done.unwrap_or_else(Refusal::reply);
+        let gas = CALL_GAS + reply.gas;
+        reply.with_gas(gas)
     }
 }
 
@@ -60,7 +64,8 @@ fn bid(tx: &mut Tx<'_>, context: &CallContext<'_>, id: u64, amount: u64) -> Resu
         return Err(Refusal::SellerMayNotBid);
     }
     BIDS.put(tx, &(id, context.actor.id), &amount);
-    Ok(Reply::text(200, amount.to_string()).with_writes())
+    // The digests in a receipt would let other actors confirm a guess of the amount.
+    Ok(Reply::text(200, amount.to_string()).with_writes().private())
 }
 
 fn close(tx: &mut Tx<'_>, context: &CallContext<'_>, id: u64) -> Result<Reply, Refusal> {
@@ -72,9 +77,11 @@ fn close(tx: &mut Tx<'_>, context: &CallContext<'_>, id: u64) -> Result<Reply, R
         return Err(Refusal::AuctionIsNotOver);
     }
     auction.is_closed = true;
-    auction.sale = settle(bids(tx, id));
+    let bids = bids(tx, id);
+    let gas = BID_GAS * bids.len() as u64;
+    auction.sale = settle(bids);
     AUCTIONS.put(tx, &id, &auction);
-    Ok(Reply::json(200, auction.to_json()).with_writes())
+    Ok(Reply::json(200, auction.to_json()).with_writes().with_gas(gas))
 }
 
 fn find(tx: &Tx<'_>, id: u64) -> Result<Auction, Refusal> {
@@ -94,3 +101,9 @@ fn settle(mut bids: Vec<(ActorId, u64)>) -> Option<Sale> {
     let price = bids.get(1).map_or(highest, |(_, second)| *second);
     Some(Sale { winner, price })
 }
+
+/// A billion gas corresponds to a second. A call reads and writes a few entries, which takes some microseconds.
+const CALL_GAS: u64 = 5_000;
+
+/// For each bid that closing an auction reads and sorts.
+const BID_GAS: u64 = 300;
