@@ -76,6 +76,16 @@ fn every_invariant_names_an_existing_test() {
 }
 
 #[test]
+fn format_md_names_existing_tests() {
+    let sources: String = repository::files_below("crates", ".rs").iter().map(repository::read).collect();
+    let page = repository::read("FORMAT.md");
+    let is_test = |name: &&str| name.matches('_').count() > 1 && name.chars().all(|c| !c.is_uppercase());
+    let names = page.split('`').skip(1).step_by(2).filter(is_test);
+    let missing: Vec<_> = names.filter(|name| !sources.contains(&format!("fn {name}("))).collect();
+    assert!(missing.is_empty(), "FORMAT.md names tests that do not exist: {missing:#?}");
+}
+
+#[test]
 fn the_readme_starts_with_a_command() {
     let readme = repository::read("README.md");
     let first_block = readme.lines().position(|line| line.starts_with("```")).expect("the README has a code block");

@@ -5,6 +5,7 @@
 
 mod dependencies;
 mod documents;
+mod libraries;
 mod limits;
 mod repository;
 mod sources;

@@ -15,17 +15,7 @@ fn limits_md_lists_every_limit() {
         limits.iter().filter(|limit| limit.reason.is_empty()).map(|limit| &limit.name).collect();
     assert!(without_reason.is_empty(), "a limit has its reason beside it, as a doc comment: {without_reason:?}");
 
-    let document = repository::read("LIMITS.md");
-    let (before, rest) = document.split_once(BEGIN).expect("LIMITS.md has the opening marker");
-    let (table, after) = rest.split_once(END).expect("LIMITS.md has the closing marker");
-    let expected = table_of(&limits);
-    if std::env::var_os("SYNOD_FIX").is_some() {
-        let fixed = format!("{before}{BEGIN}{expected}{END}{after}");
-        fs::write(repository::root().join("LIMITS.md"), fixed).expect("LIMITS.md can be written");
-    } else if table != expected {
-        let differing = expected.lines().filter(|line| !table.contains(line)).collect::<Vec<_>>().join("\n");
-        panic!("LIMITS.md is behind the sources; run SYNOD_FIX=1 cargo test -p synod-checks\n{differing}");
-    }
+    repository::check_generated("LIMITS.md", [BEGIN, END], &table_of(&limits));
 }
 
 struct Limit {

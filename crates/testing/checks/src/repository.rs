@@ -14,6 +14,20 @@ pub fn read(path: impl AsRef<Path>) -> String {
     fs::read_to_string(&path).unwrap_or_else(|error| panic!("cannot read {}: {error}", path.display()))
 }
 
+/// Checks that a document has `expected` between two markers. With `SYNOD_FIX`, writes it there.
+pub fn check_generated(path: &str, [begin, end]: [&str; 2], expected: &str) {
+    let document = read(path);
+    let (before, rest) = document.split_once(begin).expect("the document has the opening marker");
+    let (written, after) = rest.split_once(end).expect("the document has the closing marker");
+    if std::env::var_os("SYNOD_FIX").is_some() {
+        fs::write(root().join(path), format!("{before}{begin}{expected}{end}{after}"))
+            .expect("the document can be written");
+    } else if written != expected {
+        let differing = expected.lines().filter(|line| !written.contains(line)).collect::<Vec<_>>().join("\n");
+        panic!("{path} is behind the sources; run SYNOD_FIX=1 cargo test -p synod-checks\n{differing}");
+    }
+}
+
 /// Every file below `folder` whose name ends in `ending`, in order; build products left out.
 pub fn files_below(folder: &str, ending: &str) -> Vec<PathBuf> {
     let mut found = Vec::new();
