@@ -301,8 +301,8 @@ pub fn dial_name() -> ServerName<'static> {
 
 /// The ALPN protocol of peer connections: clients and peers cannot use each other's listener.
 ///
-/// Nodes refuse peers with another number. Increase it, and that of [`KEYS_PROTOCOL`], with every change of blocks, of messages
-/// between nodes, or of what a governance request writes: followers compute the same writes, and would reject the block.
+/// Nodes refuse peers that do not offer it. A change of messages between nodes needs a new number, which a release offers beside the
+/// previous one: see "Compatibility" in FORMAT.md.
 const PEER_PROTOCOL: &[u8] = b"synod-peer/5";
 
 /// The ALPN protocol with which new nodes request the network's keys.
