@@ -22,7 +22,7 @@ use crate::reads::opening::{Found, Opening};
 use crate::snapshot::Snapshot;
 
 pub use self::query::{Query, QueryAnswer, TxStatus};
-pub use self::request::{Answer, ClientRequest, Proof, Refusal, Response};
+pub use self::request::{Answer, ClientRequest, Refusal, Response, SessionValidity};
 pub use self::status::{Availability, Role, Status};
 pub use self::stop_reason::StopReason;
 

@@ -44,8 +44,8 @@ pub use accountability::adversary::Lie;
 pub use accountability::reexecution::{Reexecuted, Reexecution};
 pub use accountability::replay::{Replay, ReplayError, ReplayKeys, Replayed};
 pub use event::{
-    Action, Answer, Availability, ClientRequest, Event, GovernanceCommitted, NewService, OldKeys, Proof, Query,
-    QueryAnswer, Refusal, Report, Response, RestoredHistory, Role, Status, StopReason, TxStatus,
+    Action, Answer, Availability, ClientRequest, Event, GovernanceCommitted, NewService, OldKeys, Query, QueryAnswer,
+    Refusal, Report, Response, RestoredHistory, Role, SessionValidity, Status, StopReason, TxStatus,
 };
 pub use forgetting::SHARES_TIMEOUT;
 pub use governance::audit::{Audit, AuditRefused, Audited};
@@ -54,7 +54,7 @@ pub use governance::genesis::{Genesis, GenesisRefused, adapters_named};
 pub use governance::recovery::{HistoryShares, KeyRecords, RecoveryRecord};
 pub use governance::{refusal as governance_refusal, tables as governance_tables};
 pub use membership::attestation::{AttestationRefused, check_peer};
-pub use membership::suspended_leader::BLOCK_TIME_AHEAD_MAX;
+pub use membership::ignored_leader::BLOCK_TIME_AHEAD_MAX;
 pub use node::Node;
 pub use probe::{NoProbe, Probe, Stage};
 pub use reads::ledger::{CLIENT_READS_AT_ONCE_MAX, CLIENT_READS_WAITING_MAX};

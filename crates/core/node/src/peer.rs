@@ -15,7 +15,7 @@ use synod_types::{
 };
 use synod_worker::Reply;
 
-use crate::event::{Answer, ClientRequest, Proof, Refusal, Response};
+use crate::event::{Answer, ClientRequest, Refusal, Response, SessionValidity};
 use crate::requests::batch::FORWARDED_MAX;
 use crate::resume::KnownNodes;
 use crate::resume::continuity::Prefix;
@@ -232,7 +232,7 @@ impl Encode for ClientRequest {
     fn encode(&self, out: &mut Encoder) {
         self.token.encode(out);
         self.actor.encode(out);
-        self.proof.encode(out);
+        self.validity.encode(out);
         self.request_id.encode(out);
         self.adapter.encode(out);
         out.list(&self.calls);
@@ -243,18 +243,18 @@ impl Decode for ClientRequest {
     fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
         let token = u64::decode(input.reading("forwarded request"))?;
         let actor = ActorId::decode(input)?;
-        let proof = Proof::decode(input)?;
+        let validity = SessionValidity::decode(input)?;
         let request_id = RequestId::decode(input)?;
         let adapter = AdapterId::decode(input)?;
         let count = input.count(limits::REQUEST_CALLS_MAX)?;
         let calls = (0..count)
             .map(|_| input.bytes(limits::PEER_MESSAGE_BYTES_MAX).map(Bytes::copy_from_slice))
             .collect::<Result<_, _>>()?;
-        Ok(Self { token, actor, proof, request_id, adapter, calls })
+        Ok(Self { token, actor, validity, request_id, adapter, calls })
     }
 }
 
-encode_fields! { Proof { seqno, valid_until } }
+encode_fields! { SessionValidity { seqno, valid_until } }
 
 impl Encode for Response {
     fn encode(&self, out: &mut Encoder) {
@@ -295,7 +295,7 @@ mod tests {
         let request = ClientRequest {
             token: 7,
             actor: ActorId([1; 32]),
-            proof: Proof { seqno: Seqno(14), valid_until: Time(99) },
+            validity: SessionValidity { seqno: Seqno(14), valid_until: Time(99) },
             request_id: RequestId([2; 16]),
             adapter: AdapterId(1),
             calls: vec![Bytes::from_static(b"a"), Bytes::new()],

@@ -148,7 +148,7 @@ mod tests {
     use synod_worker::Reply;
 
     use super::*;
-    use crate::event::{Answer, Event, Proof, Response};
+    use crate::event::{Answer, Event, Response, SessionValidity};
 
     /// 32 bytes that the tests search for as text, as numbers and in hexadecimal.
     const MARKER: &str = "the-planted-marker-of-this-test!";
@@ -167,7 +167,7 @@ mod tests {
         let request = ClientRequest {
             token: 1,
             actor: ActorId(marker),
-            proof: Proof::default(),
+            validity: SessionValidity::default(),
             request_id: RequestId(*marker.first_chunk().unwrap()),
             adapter: AdapterId(0),
             calls: vec![content()],

@@ -27,7 +27,7 @@ use crate::governance::recovery::KeyRecords;
 use crate::governance::settings::SettingsProgress;
 use crate::governance::tables::GovernanceTables;
 use crate::membership::Membership;
-use crate::membership::suspended_leader::SuspendedLeader;
+use crate::membership::ignored_leader::IgnoredLeader;
 use crate::membership::unlisted_peers::UnlistedPeers;
 use crate::node::{Engine, Node};
 use crate::probe::NoProbe;
@@ -365,7 +365,7 @@ impl Start {
         }
         config.retained_bytes_max = self.retained_bytes_max.unwrap_or(config.retained_bytes_max);
         config.check()?;
-        self.node.membership.suspended_leader = SuspendedLeader::new(config.election_timeout.1);
+        self.node.membership.ignored_leader = IgnoredLeader::new(config.election_timeout.1);
         self.node.membership.unlisted_peers = UnlistedPeers::new(config.election_timeout.1);
         self.node.membership.removed = self.node.log.was_removed(id) && known_nodes.nodes().all(|node| node != id);
         let resuming = Resuming::new(now, id, known_nodes, self.disk);

@@ -400,15 +400,21 @@ const MESSAGES_AT_ONCE: usize = 256;
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use synod_node::{ClientRequest, Proof};
+    use synod_node::{ClientRequest, SessionValidity};
     use synod_types::{ActorId, RequestId};
 
     use super::*;
 
     fn requests(adapter: AdapterId, count: usize) -> Vec<ClientRequest> {
         let (actor, request_id) = (ActorId::default(), RequestId::default());
-        let request =
-            ClientRequest { token: 1, actor, proof: Proof::default(), request_id, adapter, calls: vec![Bytes::new()] };
+        let request = ClientRequest {
+            token: 1,
+            actor,
+            validity: SessionValidity::default(),
+            request_id,
+            adapter,
+            calls: vec![Bytes::new()],
+        };
         vec![request; count]
     }
 

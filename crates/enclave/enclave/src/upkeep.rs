@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use synod_crypto::RequestIds;
-use synod_node::{ClientRequest, Event, Proof};
+use synod_node::{ClientRequest, Event, SessionValidity};
 use synod_types::AdapterId;
 use synod_worker::Due;
 use tokio::time::{MissedTickBehavior, interval};
@@ -42,7 +42,7 @@ fn request((adapter, Due { actor, call }): (AdapterId, Due), ids: &mut RequestId
     ClientRequest {
         token: NO_SESSION,
         actor,
-        proof: Proof::OF_NODE,
+        validity: SessionValidity::OF_NODE,
         request_id: ids.next_id(),
         adapter,
         calls: vec![call],

@@ -186,7 +186,7 @@ impl Node {
         match consensus.leader().filter(|leader| has_expired(leader) && !is_blocked) {
             Some(leader) if leases.waited(now, consensus.view(), Awaited::Leader) >= length => {
                 leases.waiting = None;
-                self.membership.suspended_leader.suspend(now, leader, consensus.view());
+                self.membership.ignored_leader.ignore(now, leader, consensus.view());
             }
             Some(_) => {}
             None => leases.waiting = None,

@@ -25,7 +25,7 @@ use rand_chacha::rand_core::Rng;
 use synod_governance::{Request, Tables};
 use synod_types::{AdapterId, Encode, RequestId, Time};
 
-use crate::event::{Action, ClientRequest, Proof, Report, Response};
+use crate::event::{Action, ClientRequest, Report, Response, SessionValidity};
 use crate::node::{Engine, Node};
 use crate::requests::inbox::Origin;
 
@@ -89,8 +89,14 @@ impl Node {
         self.rng.fill_bytes(&mut request_id.0);
         let (adapter, calls) = (AdapterId::GOVERNANCE, vec![request.to_bytes().into()]);
         self.accountability.is_requesting = true;
-        let request =
-            ClientRequest { token: OWN_TOKEN, actor: own.owner, proof: Proof::OF_NODE, request_id, adapter, calls };
+        let request = ClientRequest {
+            token: OWN_TOKEN,
+            actor: own.owner,
+            validity: SessionValidity::OF_NODE,
+            request_id,
+            adapter,
+            calls,
+        };
         self.admit(now, Origin::Client(OWN_TOKEN), request);
     }
 

@@ -12,7 +12,7 @@ pub struct ClientRequest {
     /// The authenticated actor.
     pub actor: ActorId,
     /// The validity of that authentication.
-    pub proof: Proof,
+    pub validity: SessionValidity,
     /// Identifies the request: a retry has the same ID.
     pub request_id: RequestId,
     /// The adapter to call.
@@ -31,14 +31,14 @@ impl ClientRequest {
 /// The validity of a session's authentication. The node that orders a request may know newer governance decisions than
 /// the node with the session, so it compares them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Proof {
+pub struct SessionValidity {
     /// The last governance transaction in the tables that authenticated the actor.
     pub seqno: Seqno,
     /// The earliest expiry of the certificates.
     pub valid_until: Time,
 }
 
-impl Proof {
+impl SessionValidity {
     /// For requests that a node makes itself. No session has it.
     pub const OF_NODE: Self = Self { seqno: Seqno(u64::MAX), valid_until: Time(u64::MAX) };
 }

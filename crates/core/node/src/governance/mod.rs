@@ -28,7 +28,7 @@ use synod_ledger::{ActorRecord, AdminRecord, CallRecord, Content, PublicChange, 
 use synod_types::{AdapterId, Decode, DecodeError, Digest, Encode, RequestId, Time, TxId};
 use synod_worker::{ActorFacts, ActorKind, Apply, Reply, ToWorker};
 
-use crate::event::{Action, Answer, ClientRequest, GovernanceCommitted, NewService, Proof, Refusal};
+use crate::event::{Action, Answer, ClientRequest, GovernanceCommitted, NewService, Refusal, SessionValidity};
 use crate::governance::audit::node_keys;
 use crate::membership::quorum_check::QuorumUnavailable;
 use crate::node::Node;
@@ -153,7 +153,7 @@ fn carry_out(state: &State, env: &Env, actor: ActorFacts, request: &ClientReques
     let [call] = &request.calls[..] else { return Err(malformed()) };
     let asked = match Request::from_bytes(call) {
         Ok(Request::Recover(_) | Request::Pause) | Err(_) => return Err(malformed()),
-        Ok(asked) if asked.is_for_nodes() && request.proof != Proof::OF_NODE => return Err(malformed()),
+        Ok(asked) if asked.is_for_nodes() && request.validity != SessionValidity::OF_NODE => return Err(malformed()),
         Ok(asked) => asked,
     };
     // The session has authenticated the actor, and the leader has checked that this is still valid.

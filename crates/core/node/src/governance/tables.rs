@@ -14,7 +14,7 @@ use synod_kv::{EntryRefused, State, WriteSet};
 use synod_types::{ActorId, AdapterId, LogIndex, NodeId, Seqno, Time};
 use synod_worker::{ActorFacts, ActorKind};
 
-use crate::event::Proof;
+use crate::event::SessionValidity;
 
 /// The tables at the committed entry and after each uncommitted governance block.
 #[derive(Default)]
@@ -93,9 +93,9 @@ impl GovernanceTables {
 
     /// Whether the authentication of `actor` is still valid at the tip, for a transaction at `time`. [`Self::actor`]
     /// says whether it is an actor at all.
-    pub fn holds(&self, proof: &Proof, actor: &ActorId, time: Time) -> bool {
+    pub fn holds(&self, validity: &SessionValidity, actor: &ActorId, time: Time) -> bool {
         let tip = self.tip();
-        time <= proof.valid_until && !tip.last_change.is_after(proof.seqno, &tip.state, actor)
+        time <= validity.valid_until && !tip.last_change.is_after(validity.seqno, &tip.state, actor)
     }
 
     /// All committed actors, in no particular order.

@@ -11,7 +11,7 @@ use synod_ledger::{EpochPublic, Moment};
 use synod_types::{ActorId, Epoch, NodeId, RequestId, Seqno, View};
 
 use super::*;
-use crate::event::Proof;
+use crate::event::SessionValidity;
 use crate::governance::audit::AuditRefused;
 use crate::governance::genesis::Genesis;
 use crate::replication::sealing::{CheckRefused, Seals};
@@ -99,7 +99,7 @@ impl World {
         let request = ClientRequest {
             token: 1,
             actor: self.member,
-            proof: Proof::default(),
+            validity: SessionValidity::default(),
             request_id: RequestId([8; 16]),
             adapter: AdapterId::GOVERNANCE,
             calls: vec![self.proposal.clone()],

@@ -12,9 +12,9 @@
 //! know of the removal may depend on it.
 
 pub mod attestation;
+pub mod ignored_leader;
 pub mod quorum_check;
 pub mod reconfigure;
-pub mod suspended_leader;
 pub mod unlisted_peers;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,8 +27,8 @@ use synod_types::boundary::{Append, LogRecord};
 use synod_types::{ConfigurationChange, Decode, Digest, LogIndex, NodeId, Time};
 
 use crate::event::{Action, Availability, Refusal, StopReason};
+use crate::membership::ignored_leader::IgnoredLeader;
 use crate::membership::reconfigure::{PeerLiveness, ReconfigurationInput, Step};
-use crate::membership::suspended_leader::SuspendedLeader;
 use crate::membership::unlisted_peers::UnlistedPeers;
 use crate::node::{Engine, Node};
 use crate::peer::PeerMessage;
@@ -49,7 +49,7 @@ pub struct Membership {
     /// The limits on leaders that are not in the node list.
     pub unlisted_peers: UnlistedPeers,
     /// The leader that this node ignores.
-    pub suspended_leader: SuspendedLeader,
+    pub ignored_leader: IgnoredLeader,
     /// The nodes in the last [`Action::PeersChanged`].
     pub announced_peers: BTreeSet<NodeId>,
     /// The state in the last [`Action::Availability`].

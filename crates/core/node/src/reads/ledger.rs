@@ -216,7 +216,7 @@ mod tests {
     use synod_types::{RequestId, Seqno};
 
     use super::*;
-    use crate::event::{ClientRequest, Proof};
+    use crate::event::{ClientRequest, SessionValidity};
     use crate::requests::inbox::{Inbox, Origin, REQUEST_TIMEOUT};
 
     fn read(token: u64) -> ClientRead {
@@ -257,7 +257,7 @@ mod tests {
         let request = ClientRequest {
             token: 0,
             actor: ActorId::default(),
-            proof: Proof::default(),
+            validity: SessionValidity::default(),
             request_id: RequestId::default(),
             adapter: AdapterId::GOVERNANCE,
             calls: vec![Bytes::new()],

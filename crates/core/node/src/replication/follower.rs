@@ -53,7 +53,7 @@ impl Node {
         if is_known && consensus.configuration().contains(from) {
             self.membership.last_heard.insert(from, now);
         }
-        if admitted.view().is_some_and(|view| self.membership.suspended_leader.ignores(now, from, view)) {
+        if admitted.view().is_some_and(|view| self.membership.ignored_leader.ignores(now, from, view)) {
             return;
         }
         if is_unlisted && admitted.is_from_leader() && !self.accepts_unlisted_leader(now) {
@@ -71,7 +71,7 @@ impl Node {
         match (self.validate(from, admitted.entries(), &message), admitted.view()) {
             (Verdict::Accept, _) => {}
             (Verdict::Reject(index), Some(view)) => {
-                return self.membership.suspended_leader.refuse(now, from, view, index);
+                return self.membership.ignored_leader.refuse(now, from, view, index);
             }
             _ => return,
         }
@@ -115,11 +115,11 @@ impl Node {
                                 self.accuse_signer(now, offence, &block);
                             }
                             self.show_last_block(from, entries.after);
-                            self.membership.suspended_leader.refuse(now, from, view, record.index);
+                            self.membership.ignored_leader.refuse(now, from, view, record.index);
                             return Err(Refused);
                         }
                     };
-                    if self.membership.suspended_leader.refuses_time(now, from, view, position.tip.time) {
+                    if self.membership.ignored_leader.refuses_time(now, from, view, position.tip.time) {
                         return Err(Refused);
                     }
                     position

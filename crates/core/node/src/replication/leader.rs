@@ -271,7 +271,7 @@ impl Node {
             self.refuse(waiting, Refusal::NotAuthorized);
             return None;
         };
-        if !self.governance.holds(&waiting.request.proof, &waiting.request.actor, executing.env.time) {
+        if !self.governance.holds(&waiting.request.validity, &waiting.request.actor, executing.env.time) {
             self.respond_after_commit(waiting, Err(Refusal::Reauthenticate));
             return None;
         }
@@ -469,7 +469,7 @@ mod tests {
     use synod_worker::{ActorKind, Reply};
 
     use super::*;
-    use crate::event::Proof;
+    use crate::event::SessionValidity;
 
     #[test]
     fn claims_include_the_adapter() {
@@ -477,7 +477,7 @@ mod tests {
         let request = ClientRequest {
             token: 1,
             actor: actor.id,
-            proof: Proof::default(),
+            validity: SessionValidity::default(),
             request_id: RequestId([2; 16]),
             adapter: AdapterId(0),
             calls: vec!["call".into()],

@@ -80,14 +80,14 @@ mod tests {
     use synod_worker::Reply;
 
     use super::*;
-    use crate::event::{Answer, Proof};
+    use crate::event::{Answer, SessionValidity};
     use crate::peer::PeerMessage;
 
     fn request(token: u64, calls: &[usize]) -> ClientRequest {
         let calls = calls.iter().map(|size| Bytes::from(vec![7; *size])).collect();
         let (actor, request_id) = (ActorId([1; 32]), RequestId([2; 16]));
-        let proof = Proof { seqno: Seqno(u64::MAX), valid_until: Time(u64::MAX) };
-        ClientRequest { token, actor, proof, request_id, adapter: AdapterId(3), calls }
+        let validity = SessionValidity { seqno: Seqno(u64::MAX), valid_until: Time(u64::MAX) };
+        ClientRequest { token, actor, validity, request_id, adapter: AdapterId(3), calls }
     }
 
     fn response(token: u64, replies: &[usize]) -> Response {

@@ -95,14 +95,14 @@ mod tests {
     use synod_types::{AdapterId, RequestId};
 
     use super::*;
-    use crate::event::Proof;
+    use crate::event::SessionValidity;
 
     #[test]
     fn each_actor_has_a_share_of_the_reserve_for_governance() {
         let request = |actor, adapter| ClientRequest {
             token: 1,
             actor: ActorId([actor; 32]),
-            proof: Proof::default(),
+            validity: SessionValidity::default(),
             request_id: RequestId::default(),
             adapter,
             calls: Vec::new(),

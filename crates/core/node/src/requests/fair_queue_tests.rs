@@ -2,7 +2,7 @@ use bytes::Bytes;
 use synod_types::{AdapterId, NodeId, RequestId};
 
 use super::*;
-use crate::event::{Proof, Refusal};
+use crate::event::{Refusal, SessionValidity};
 use crate::requests::inbox::{Inbox, Lane};
 
 const FLOODING: u8 = 1;
@@ -12,7 +12,7 @@ fn request(actor: u8, token: u64, size: usize) -> ClientRequest {
     ClientRequest {
         token,
         actor: ActorId([actor; 32]),
-        proof: Proof::default(),
+        validity: SessionValidity::default(),
         request_id: RequestId([0; 16]),
         adapter: AdapterId(0),
         calls: vec![Bytes::from(vec![0; size])],

@@ -2,14 +2,14 @@ use bytes::Bytes;
 use synod_types::RequestId;
 
 use super::*;
-use crate::event::Proof;
+use crate::event::SessionValidity;
 use crate::requests::fair_queue::{WAITING_BYTES_MAX, WAITING_REQUESTS_MAX};
 
 fn request(token: u64, size: usize) -> ClientRequest {
     ClientRequest {
         token,
         actor: ActorId([1; 32]),
-        proof: Proof::default(),
+        validity: SessionValidity::default(),
         request_id: RequestId([0; 16]),
         adapter: AdapterId(0),
         calls: vec![Bytes::from(vec![0; size])],

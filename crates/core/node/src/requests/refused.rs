@@ -73,7 +73,7 @@ impl Node {
         let done = self.requests.inbox.take_governance(|request| {
             governance_tables
                 .actor(&request.actor)
-                .filter(|actor| governance_tables.holds(&request.proof, &actor.id, time))?;
+                .filter(|actor| governance_tables.holds(&request.validity, &actor.id, time))?;
             let key = requests.key(request.actor, request.request_id);
             requests.done(key, request).map(|seqno| (key, seqno))
         });

@@ -24,8 +24,8 @@ use synod_crypto::{
 };
 use synod_ledger::{Receipt, SealedBlock};
 use synod_node::{
-    Answer, Availability, Event, Genesis, GovernanceCommitted, KeyRecords, Node, OldKeys, Opening, Proof, QueryAnswer,
-    Refusal, Role, Status, StopReason,
+    Answer, Availability, Event, Genesis, GovernanceCommitted, KeyRecords, Node, OldKeys, Opening, QueryAnswer,
+    Refusal, Role, SessionValidity, Status, StopReason,
 };
 use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::{ActorId, AdapterId, Decode, Digest, Epoch, NodeId, Seqno, Time, TxId};
@@ -88,7 +88,7 @@ pub struct Cluster {
     service: VerifyingKey,
     member: ActorId,
     /// The authentication of later writes.
-    pub proof: Proof,
+    pub validity: SessionValidity,
     /// The member's key and certificate.
     pub founder: (ActorKey, Certificate),
     /// The governance events of each node since its last start, including the replay.
@@ -196,7 +196,7 @@ impl Cluster {
             network,
             service: service_key.verifying_key().clone(),
             member,
-            proof: ALWAYS_VALID,
+            validity: ALWAYS_VALID,
             founder: (actor_key, certificate),
             governed: BTreeMap::new(),
             announced_peers: BTreeMap::new(),
@@ -364,4 +364,4 @@ impl Cluster {
 }
 
 /// An authentication that is always valid.
-pub const ALWAYS_VALID: Proof = Proof { seqno: Seqno(u64::MAX), valid_until: Time(u64::MAX) };
+pub const ALWAYS_VALID: SessionValidity = SessionValidity { seqno: Seqno(u64::MAX), valid_until: Time(u64::MAX) };

@@ -8,7 +8,7 @@
 //! - when a governance transaction removes the actor or invalidates the chain: a replaced certificate, changed pins,
 //!   a revocation, or a nearer certificate that belongs to another actor.
 //!
-//! This node may lag behind the leader. Each request therefore carries a [`Proof`]: the seqno of the governance
+//! This node may lag behind the leader. Each request therefore carries a [`SessionValidity`]: the seqno of the governance
 //! tables used for authentication, and the time until which it is valid. If the leader knows of later changes, it
 //! asks for reauthentication. The session then checks the chain against up-to-date tables and submits the request
 //! again.
@@ -24,7 +24,7 @@ use std::time::Duration;
 use synod_crypto::Certificate;
 use synod_crypto::chain::{ACTORS, ChainRefused};
 use synod_governance::{AuthDependencies, Caller, IdentityRefused, Read, Scope, Tables, identify};
-use synod_node::{Proof, Refusal};
+use synod_node::{Refusal, SessionValidity};
 use synod_types::{ActorId, Time};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
@@ -54,7 +54,7 @@ pub struct AuthenticatedClient {
 /// The result of the last check.
 struct Authentication {
     grounds: AuthDependencies,
-    proof: Proof,
+    validity: SessionValidity,
     scope: Scope,
 }
 
@@ -71,9 +71,9 @@ impl Identity {
         let id =
             |der: &Vec<u8>| Certificate::from_der(der.clone()).map_or_else(|_| ActorId::default(), |it| it.actor_id());
         let ids: Vec<_> = presented.iter().map(id).collect();
-        let proof = Proof { seqno: snapshot.txid.seqno, valid_until: caller.valid_until };
+        let validity = SessionValidity { seqno: snapshot.txid.seqno, valid_until: caller.valid_until };
         let grounds = AuthDependencies::of(&snapshot.state, &ids);
-        let authentication = Lock::new(Authentication { grounds, proof, scope: caller.scope });
+        let authentication = Lock::new(Authentication { grounds, validity, scope: caller.scope });
         Ok(Self {
             client: Arc::new(AuthenticatedClient { presented, exporter, ids, actor: caller.actor, authentication }),
             tables,
@@ -88,7 +88,7 @@ impl Identity {
     /// Completes when the authentication ends, with the reason.
     pub async fn ended(mut self, service: &Service) -> &'static str {
         loop {
-            let expired = expired(&service.calendar, self.client.proof().valid_until);
+            let expired = expired(&service.calendar, self.client.validity().valid_until);
             tokio::select! {
                 biased;
                 changed = self.tables.changed() => {
@@ -113,9 +113,9 @@ impl AuthenticatedClient {
         self.exporter
     }
 
-    /// The proof to submit with requests.
-    pub fn proof(&self) -> Proof {
-        self.authentication.lock().proof
+    /// The validity to submit with requests.
+    pub fn validity(&self) -> SessionValidity {
+        self.authentication.lock().validity
     }
 
     /// Checks that the client may access more than governance and the node's status.
@@ -133,30 +133,30 @@ impl AuthenticatedClient {
     ///
     /// # Errors
     /// If the client no longer authenticates as its actor.
-    pub fn reauthenticate(&self, service: &Service) -> Result<Proof, Failure> {
+    pub fn reauthenticate(&self, service: &Service) -> Result<SessionValidity, Failure> {
         let mut authentication = self.authentication.lock();
         let snapshot = service.tables.latest();
         let grounds = AuthDependencies::of(&snapshot.state, &self.ids);
         // Skip the chain validation if nothing that it depends on has changed.
-        if grounds != authentication.grounds || authentication.proof.valid_until < service.calendar.now() {
+        if grounds != authentication.grounds || authentication.validity.valid_until < service.calendar.now() {
             let caller = look_up(&snapshot, &service.calendar, &self.presented)?;
             if caller.actor != self.actor {
                 return Err(Refusal::NotAuthorized.into());
             }
-            authentication.proof.valid_until = caller.valid_until;
+            authentication.validity.valid_until = caller.valid_until;
             authentication.scope = caller.scope;
             authentication.grounds = grounds;
         }
-        authentication.proof.seqno = snapshot.txid.seqno;
-        Ok(authentication.proof)
+        authentication.validity.seqno = snapshot.txid.seqno;
+        Ok(authentication.validity)
     }
 
     /// A client that is authenticated without certificates.
     #[cfg(test)]
     pub fn known(actor: ActorId) -> Arc<Self> {
-        let proof = Proof { valid_until: Time(u64::MAX), ..Proof::default() };
+        let validity = SessionValidity { valid_until: Time(u64::MAX), ..SessionValidity::default() };
         let grounds = AuthDependencies::of(&synod_kv::State::default(), &[]);
-        let authentication = Lock::new(Authentication { grounds, proof, scope: Scope::Full });
+        let authentication = Lock::new(Authentication { grounds, validity, scope: Scope::Full });
         Arc::new(Self { presented: Vec::new(), exporter: [0; 32], ids: Vec::new(), actor, authentication })
     }
 }

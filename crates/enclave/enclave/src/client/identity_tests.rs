@@ -152,18 +152,18 @@ fn reauthentication_uses_the_current_tables() {
     let clerk = leaf("clerk", &house.treasury, "gov");
     let identity = Identity::authenticate(&world.service, house.chain(&clerk, &house.treasury), [0; 32]).unwrap();
     let client = identity.client();
-    assert_eq!(client.proof().seqno.0, 1);
-    assert!(client.proof().valid_until > world.service.calendar.now());
+    assert_eq!(client.validity().seqno.0, 1);
+    assert!(client.validity().valid_until > world.service.calendar.now());
 
     let other = first.with(Role::Participant, &make("other", None, |_| ()).certificate, Pins::default());
     world.govern(&other);
-    assert_eq!(client.proof().seqno.0, 1, "as it was looked at");
+    assert_eq!(client.validity().seqno.0, 1, "as it was looked at");
     assert_eq!(client.reauthenticate(&world.service).unwrap().seqno.0, 2);
-    assert_eq!(client.proof().seqno.0, 2);
+    assert_eq!(client.validity().seqno.0, 2);
 
     world.govern(&other.with_crl(&house.actor.certificate, 1, house.actor.crl(1, &[&house.treasury])));
     assert_eq!(client.reauthenticate(&world.service).unwrap_err().code, "CertificateRevoked");
-    assert_eq!(client.proof().seqno.0, 2, "a leader refuses that");
+    assert_eq!(client.validity().seqno.0, 2, "a leader refuses that");
 }
 
 #[tokio::test(start_paused = true)]
@@ -225,9 +225,9 @@ async fn expired_actors_can_only_use_governance() {
 
     world.service.calendar.note(soon.after(Duration::from_secs(2)));
     assert_eq!(prove(&world, vec![old.der()]), Err((403, "CertificateExpired")));
-    let proof = client.reauthenticate(&world.service).unwrap();
+    let validity = client.reauthenticate(&world.service).unwrap();
     assert_eq!(client.check_scope().unwrap_err().code, "CertificateExpired");
-    assert!(proof.valid_until > soon.after(Duration::from_secs(2)), "long enough to renew it");
+    assert!(validity.valid_until > soon.after(Duration::from_secs(2)), "long enough to renew it");
 
     // The members accept the new certificate, and the session has full access again.
     world.govern(&first.with(Role::Member, &new.certificate, Pins::default()));

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
-use synod_node::{Proof, Query, Refusal};
+use synod_node::{Query, Refusal, SessionValidity};
 use synod_types::{AdapterId, RequestId, Seqno, TxId};
 use synod_worker::{ActorFacts, Method, Plan, Reply, Request};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -95,9 +95,9 @@ fn process(connection: &Arc<Connection>, incoming: IncomingRequest<'_>) -> Resul
     if let Some(failure) = service.serving.refusal().filter(|_| !route.is_about_the_node()) {
         return Err(failure.into());
     }
-    // Read before the scope. If the scope narrows in between, the older proof makes the leader ask for
+    // Read before the scope. If the scope narrows in between, the older validity makes the leader ask for
     // reauthentication.
-    let proof = connection.client.proof();
+    let validity = connection.client.validity();
     // The holder of an expired certificate needs governance access to renew it.
     if !matches!(route, Route::Governance(_) | Route::Status) {
         connection.client.check_scope()?;
@@ -109,7 +109,7 @@ fn process(connection: &Arc<Connection>, incoming: IncomingRequest<'_>) -> Resul
         connection: Arc::clone(connection),
         number,
         actor,
-        proof,
+        validity,
         at_least,
         linearizable,
         request_id,
@@ -146,7 +146,7 @@ fn process(connection: &Arc<Connection>, incoming: IncomingRequest<'_>) -> Resul
             let txid = service.snapshot().1;
             now(queries::committed(&txid), Some(txid))
         }
-        Route::Metrics => now(metrics::reply(service, &actor, proof.valid_until), None),
+        Route::Metrics => now(metrics::reply(service, &actor, validity.valid_until), None),
         Route::Usage => now(usage::reply(service, &actor), None),
         Route::Proofs => now(service.proofs.reply(), None),
     }
@@ -161,7 +161,7 @@ struct Exchange {
     connection: Arc<Connection>,
     number: u64,
     actor: ActorFacts,
-    proof: Proof,
+    validity: SessionValidity,
     /// Reads need a snapshot with this transaction.
     at_least: Option<Seqno>,
     /// Reads need a snapshot with everything that was committed when the request arrived.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use synod_node::{Answer, ClientRequest, Proof, Refusal, TxStatus};
+use synod_node::{Answer, ClientRequest, Refusal, SessionValidity, TxStatus};
 use synod_types::{AdapterId, NodeId, RequestId, Seqno, Time, TxId};
 use synod_worker::{ActorFacts, Frontend, Method, Plan, Reply, Request};
 
@@ -13,7 +13,7 @@ use super::{Checked, violated};
 use crate::fragile;
 
 /// The authentication of all clients: always valid, because they have no certificates.
-pub const PROOF: Proof = Proof { seqno: Seqno(u64::MAX), valid_until: Time(u64::MAX) };
+pub const VALIDITY: SessionValidity = SessionValidity { seqno: Seqno(u64::MAX), valid_until: Time(u64::MAX) };
 
 /// A call of the log adapter.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -107,7 +107,7 @@ impl History {
         let asked = &mut self.asked[number];
         asked.times += 1;
         let (actor, request_id, calls) = (asked.actor.id, asked.request_id, asked.planned.clone());
-        ClientRequest { token, actor, proof: PROOF, request_id, adapter: AdapterId(0), calls }
+        ClientRequest { token, actor, validity: VALIDITY, request_id, adapter: AdapterId(0), calls }
     }
 
     /// The last transaction in any response.

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use synod_kv::ReadBudget;
-use synod_node::{Answer, ClientRequest, Proof, Refusal};
+use synod_node::{Answer, ClientRequest, Refusal, SessionValidity};
 use synod_types::{AdapterId, TxId};
 use synod_worker::{Reply, Then};
 
@@ -27,8 +27,8 @@ impl Exchange {
     /// Submits a write to the node, which executes it when its turn comes.
     pub(super) fn submit(&self, adapter: AdapterId, calls: Vec<Bytes>) -> Submission {
         self.connection.service.metrics.writes.count();
-        let (actor, proof, request_id) = (self.actor.id, self.proof, self.request_id);
-        let request = ClientRequest { token: 0, actor, proof, request_id, adapter, calls };
+        let (actor, validity, request_id) = (self.actor.id, self.validity, self.request_id);
+        let request = ClientRequest { token: 0, actor, validity, request_id, adapter, calls };
         Submission { result: self.send(request), at: Instant::now() }
     }
 
@@ -58,8 +58,8 @@ impl Exchange {
                     Submitted::Answered(answer) => break answer?,
                     Submitted::Reauthenticate(request) if reauthentications < REAUTHENTICATIONS_MAX => {
                         reauthentications += 1;
-                        let proof = Box::pin(self.reauthenticate(adapter)).await?;
-                        submission.result = self.send(ClientRequest { proof, ..*request });
+                        let validity = Box::pin(self.reauthenticate(adapter)).await?;
+                        submission.result = self.send(ClientRequest { validity, ..*request });
                     }
                     Submitted::Reauthenticate(_) => return Err(Refusal::Reauthenticate.into()),
                 }
@@ -81,17 +81,17 @@ impl Exchange {
 
     /// Authenticates the client again, with tables that contain all committed transactions. Later writes of the
     /// connection wait.
-    async fn reauthenticate(&self, adapter: AdapterId) -> Result<Proof, Failed> {
+    async fn reauthenticate(&self, adapter: AdapterId) -> Result<SessionValidity, Failed> {
         let Connection { service, client, writes, .. } = &*self.connection;
         let _place = writes.reserve(self.number, false);
         let committed = service.read_index(self.kept.clone()).await.map_err(|_| Refusal::Reauthenticate)?;
         service.reached(committed.seqno).await.map_err(|Expired| Refusal::Reauthenticate)?;
-        let proof = client.reauthenticate(service)?;
+        let validity = client.reauthenticate(service)?;
         // The actor's certificate may have expired in the meantime.
         if adapter != AdapterId::GOVERNANCE {
             client.check_scope()?;
         }
-        Ok(proof)
+        Ok(validity)
     }
 
     /// Combines the replies of committed calls into one response.

@@ -44,7 +44,7 @@ async fn linearizable_reads_share_a_later_read_index() {
     let request = ClientRequest {
         token: 0,
         actor: ACTOR,
-        proof: Default::default(),
+        validity: Default::default(),
         request_id: Default::default(),
         adapter: synod_types::AdapterId(0),
         calls: vec![Bytes::from_static(b"a=1")],

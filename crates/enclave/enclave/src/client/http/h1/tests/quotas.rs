@@ -124,7 +124,7 @@ async fn reads_pause_while_the_client_does_not_read() {
             let request = ClientRequest {
                 token: 0,
                 actor: ACTOR,
-                proof: Default::default(),
+                validity: Default::default(),
                 request_id: Default::default(),
                 adapter: synod_types::AdapterId(0),
                 calls: vec![Bytes::from_static(b"b=1")],

@@ -29,7 +29,7 @@ async fn reauthentication_uses_current_tables_and_keeps_write_order() {
     assert_eq!(sent, [b"a=1", b"b=2", b"c=3"]);
     for (first, again) in requests.iter().zip(&again) {
         assert_eq!(again.request_id, first.request_id);
-        assert_eq!((first.proof.seqno, again.proof.seqno), (Seqno(0), Seqno(2)));
+        assert_eq!((first.validity.seqno, again.validity.seqno), (Seqno(0), Seqno(2)));
     }
     again.iter().for_each(|request| world.commit(request));
     assert_eq!(client.answers().await, [ok("kept a"), ok("kept b"), ok("kept c")]);

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use synod_governance::Action;
-use synod_node::{Proof, Refusal};
+use synod_node::{Refusal, SessionValidity};
 use synod_types::{NodeId, Seqno, Time};
 
 use crate::harness::{Cluster, put};
@@ -14,7 +14,7 @@ fn three() -> (Cluster, NodeId, NodeId) {
     let leader = cluster.run_until_leader();
     let follower = cluster.nodes().find(|node| *node != leader).unwrap();
     // As in sessions that were authenticated with the genesis tables.
-    cluster.proof.seqno = Seqno(1);
+    cluster.validity.seqno = Seqno(1);
     (cluster, leader, follower)
 }
 
@@ -32,7 +32,7 @@ fn writes_need_authentication_newer_than_the_last_actor_change() {
         assert_eq!(cluster.write(node, id, put(7, "by genesis still")), Err(Refusal::Reauthenticate), "{node}");
     }
     assert_eq!(cluster.status(leader).last, decided.txid, "nothing was done");
-    cluster.proof.seqno = decided.txid.seqno;
+    cluster.validity.seqno = decided.txid.seqno;
     for (node, id) in [(leader, 5), (follower, 6)] {
         cluster.write(node, id, put(7, "looked at again")).unwrap();
     }
@@ -44,7 +44,7 @@ fn writes_need_authentication_newer_than_the_last_actor_change() {
 #[test]
 fn writes_are_rejected_after_certificate_expiry() {
     let (mut cluster, leader, follower) = three();
-    cluster.proof.valid_until = cluster.now().after(Duration::from_secs(1));
+    cluster.validity.valid_until = cluster.now().after(Duration::from_secs(1));
     cluster.write(follower, 1, put(7, "in time")).unwrap();
     cluster.run_for(Duration::from_secs(2));
     for (node, id) in [(leader, 2), (follower, 3)] {
@@ -69,6 +69,6 @@ fn refusals_wait_for_the_commit_they_depend_on() {
     let decided = cluster.answer(100).unwrap();
     assert_eq!(cluster.answer(101), Err(Refusal::Reauthenticate));
     cluster.run_idle();
-    cluster.proof = Proof { seqno: decided.txid.seqno, valid_until: Time(u64::MAX) };
+    cluster.validity = SessionValidity { seqno: decided.txid.seqno, valid_until: Time(u64::MAX) };
     cluster.write(follower, 3, put(7, "meanwhile")).unwrap();
 }

@@ -1,15 +1,15 @@
-//! Suspends a leader whose blocks this follower cannot acknowledge.
+//! Ignores a leader whose blocks this follower cannot acknowledge.
 //!
 //! If a quorum rejects the blocks of a leader but still answers its heartbeats, the leader stays in office and no write
 //! commits. A follower therefore ignores such a leader completely, heartbeats included. If a quorum does so, the leader
 //! loses contact with its quorum (CheckQuorum), steps down, and an election follows. If only a few followers do so, the
 //! fault is theirs, and only they fall behind.
 //!
-//! - Invalid blocks: the follower suspends the leader for longer than an election takes, after it has rejected two
+//! - Invalid blocks: the follower ignores the leader for longer than an election takes, after it has rejected two
 //!   blocks at the same index. A single invalid block may be a transient fault; the leader sends the block again after
 //!   the next heartbeat.
 //! - Block times too far in the future: contracts depend on block time, and block time never decreases. The follower
-//!   suspends the leader until its own clock has caught up.
+//!   ignores the leader until its own clock has caught up.
 
 use std::time::Duration;
 
@@ -19,31 +19,31 @@ use synod_types::{LogIndex, NodeId, Time, View};
 /// compared to the times that contracts and epochs depend on.
 pub const BLOCK_TIME_AHEAD_MAX: Duration = Duration::from_secs(60);
 
-/// How long to suspend a leader, in maximum election timeouts. The leader needs two minimum timeouts to step down; the
+/// How long to ignore a leader, in maximum election timeouts. The leader needs two minimum timeouts to step down; the
 /// election takes one timeout, or two after a split vote.
-const SUSPENSION_TIMEOUTS: u32 = 3;
+const IGNORE_TIMEOUTS: u32 = 3;
 
 /// The leader that this follower ignores, if any.
 #[derive(Debug, Default)]
-pub struct SuspendedLeader {
+pub struct IgnoredLeader {
     leader: Option<(NodeId, View)>,
     until: Time,
     /// The last invalid block.
     refused: Option<(NodeId, View, LogIndex)>,
-    suspension: Duration,
+    duration: Duration,
 }
 
-impl SuspendedLeader {
-    /// No leader is suspended. `election_timeout_max` is the longest election timeout.
+impl IgnoredLeader {
+    /// No leader is ignored. `election_timeout_max` is the longest election timeout.
     pub fn new(election_timeout_max: Duration) -> Self {
-        Self { suspension: election_timeout_max * SUSPENSION_TIMEOUTS, ..Self::default() }
+        Self { duration: election_timeout_max * IGNORE_TIMEOUTS, ..Self::default() }
     }
 
     /// Notes that the block at `index` from the leader of `view` is invalid.
     pub fn refuse(&mut self, now: Time, leader: NodeId, view: View, index: LogIndex) {
         let refused = Some((leader, view, index));
         if self.refused == refused {
-            self.suspend(now, leader, view);
+            self.ignore(now, leader, view);
             self.refused = None;
         } else {
             self.refused = refused;
@@ -51,11 +51,11 @@ impl SuspendedLeader {
     }
 
     /// Ignores the leader of `view` for longer than an election takes.
-    pub fn suspend(&mut self, now: Time, leader: NodeId, view: View) {
-        (self.leader, self.until) = (Some((leader, view)), now.after(self.suspension));
+    pub fn ignore(&mut self, now: Time, leader: NodeId, view: View) {
+        (self.leader, self.until) = (Some((leader, view)), now.after(self.duration));
     }
 
-    /// Whether `block_time` is too far ahead of `now`. If so, suspends the leader of `view`.
+    /// Whether `block_time` is too far ahead of `now`. If so, ignores the leader of `view`.
     pub fn refuses_time(&mut self, now: Time, leader: NodeId, view: View, block_time: Time) -> bool {
         let is_too_far_ahead = block_time > now.after(BLOCK_TIME_AHEAD_MAX);
         if is_too_far_ahead {
@@ -78,21 +78,21 @@ mod tests {
     const LEADER: NodeId = NodeId(1);
     const VIEW: View = View(3);
 
-    fn check(suspended_leader: &SuspendedLeader, rows: &[(Time, NodeId, View, bool)]) {
+    fn check(ignored_leader: &IgnoredLeader, rows: &[(Time, NodeId, View, bool)]) {
         for (now, from, view, expected) in rows {
-            assert_eq!(suspended_leader.ignores(*now, *from, *view), *expected, "{from} in {view} at {now:?}");
+            assert_eq!(ignored_leader.ignores(*now, *from, *view), *expected, "{from} in {view} at {now:?}");
         }
     }
 
     #[test]
-    fn leaders_with_future_block_times_are_suspended() {
-        let mut suspended_leader = SuspendedLeader::default();
+    fn leaders_with_future_block_times_are_ignored() {
+        let mut ignored_leader = IgnoredLeader::default();
         let block_time = Time(1).after(BLOCK_TIME_AHEAD_MAX);
-        assert!(!suspended_leader.refuses_time(Time(1), LEADER, VIEW, block_time));
-        check(&suspended_leader, &[(Time(0), LEADER, VIEW, false)]);
-        assert!(suspended_leader.refuses_time(Time(0), LEADER, VIEW, block_time));
+        assert!(!ignored_leader.refuses_time(Time(1), LEADER, VIEW, block_time));
+        check(&ignored_leader, &[(Time(0), LEADER, VIEW, false)]);
+        assert!(ignored_leader.refuses_time(Time(0), LEADER, VIEW, block_time));
         check(
-            &suspended_leader,
+            &ignored_leader,
             &[
                 (Time(0), LEADER, VIEW, true),
                 (Time(1), LEADER, VIEW, false),
@@ -103,13 +103,13 @@ mod tests {
     }
 
     #[test]
-    fn rejecting_a_block_twice_suspends_its_leader() {
-        let mut suspended_leader = SuspendedLeader::new(Duration::from_micros(10));
+    fn rejecting_a_block_twice_ignores_its_leader() {
+        let mut ignored_leader = IgnoredLeader::new(Duration::from_micros(10));
         for (at, index) in [(0, 7), (1, 8), (2, 7)] {
-            suspended_leader.refuse(Time(at), LEADER, VIEW, LogIndex(index));
-            check(&suspended_leader, &[(Time(at), LEADER, VIEW, false)]);
+            ignored_leader.refuse(Time(at), LEADER, VIEW, LogIndex(index));
+            check(&ignored_leader, &[(Time(at), LEADER, VIEW, false)]);
         }
-        suspended_leader.refuse(Time(3), LEADER, VIEW, LogIndex(7));
-        check(&suspended_leader, &[(Time(32), LEADER, VIEW, true), (Time(33), LEADER, VIEW, false)]);
+        ignored_leader.refuse(Time(3), LEADER, VIEW, LogIndex(7));
+        check(&ignored_leader, &[(Time(32), LEADER, VIEW, true), (Time(33), LEADER, VIEW, false)]);
     }
 }
