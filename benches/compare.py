@@ -10,6 +10,8 @@ import sys
 
 from sandbox import WORKLOADS, Sandbox
 
+if len(sys.argv) < 4 or not sys.argv[1].isdigit() or not set(sys.argv[2].split(",")) <= set(WORKLOADS):
+    sys.exit(__doc__)
 rounds, workloads, builds = int(sys.argv[1]), sys.argv[2].split(","), sys.argv[3:]
 for workload in workloads:
     with contextlib.ExitStack() as stack:

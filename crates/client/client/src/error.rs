@@ -49,12 +49,12 @@ pub enum ClientError {
     /// The client knows no node that may get a payload.
     #[error("the network file lists no node of the payload's holders")]
     NoHolderListed,
-    /// No node responded before the retries ended.
-    #[error("no node responded within {within:?}; the last one tried was node {node}")]
+    /// No node served the request before the retries ended.
+    #[error("no node served the request{}; node {node} failed", after(*within))]
     NoNodeAnswered {
         /// The time spent on retries.
         within: std::time::Duration,
-        /// The last node.
+        /// The last node that gave a reason, or else the last one tried.
         node: NodeId,
         /// The error of that node.
         source: LinkError,
@@ -114,11 +114,16 @@ impl ClientError {
             Self::NoHolderListed => {
                 "name a holder that owns a node, and list that node in the network file; synod constitution show has the owners"
             }
-            Self::NoNodeAnswered { source, .. } => source
+            Self::NoNodeAnswered { source: LinkError::Busy(_), .. } => "remove the cause that the node names, and try again; synod node status shows all nodes",
+Self::NoNodeAnswered { source, .. } => source
                 .proxy_hint()
-                .unwrap_or("see which nodes are running with synod node status; start them with synod sandbox --dir"),
+                .unwrap_or("see which nodes are running with synod node status; start them with synod node run, or a sandbox with synod sandbox --dir"),
             Self::Refused { hint, .. } => hint.as_deref().unwrap_or("see the message of the node"),
             Self::InvalidResponse { .. } => "check that client and nodes have the same version",
         }
     }
+}
+
+fn after(retries: std::time::Duration) -> String {
+    if retries.is_zero() { String::new() } else { format!(" within {retries:?}") }
 }

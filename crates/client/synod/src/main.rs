@@ -4,6 +4,20 @@
 //! crates do the work: `synod-enclave` and `synod-host` implement nodes, `synod-client` clients, `synod-gateway` the
 //! Ethereum gateway, and `synod-bench` the benchmarks.
 
+/// Replaces the standard macro, which panics if the reader of standard error has gone, as in `2>&1 | head`.
+macro_rules! eprint {
+    ($($arguments:tt)*) => {
+        drop(std::io::Write::write_fmt(&mut std::io::stderr(), format_args!($($arguments)*)))
+    };
+}
+
+/// See [`eprint`].
+macro_rules! eprintln {
+    ($($arguments:tt)+) => {
+        eprint!("{}\n", format_args!($($arguments)+))
+    };
+}
+
 mod adapters;
 mod cli;
 mod command;

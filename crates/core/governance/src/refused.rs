@@ -52,13 +52,13 @@ coded! {
             id: ActorId,
         } => "only members vote; a participant can ask a member",
         /// The caller may not propose this action.
-        #[error("action {place}: participants may not propose {kind} for others")]
+        #[error("action {place}: participants may not propose this {kind}")]
         MayNotPropose {
             /// The position of the action, from 1.
             place: usize,
             /// Its kind.
             kind: ActionKind,
-        } => "ask a member to propose it; participants can only propose their own nodes",
+        } => "ask a member to propose it; participants can only propose their own nodes and the renewal of their certificate",
         /// The proposal has no actions.
         #[error("the proposal has no actions")]
         NoActions => "add at least one action",
@@ -166,7 +166,7 @@ coded! {
         Crl {
             /// The reason.
             why: IdentityRefused,
-        } => "sign the list with the actor's own certificate, and use a higher number",
+        } => "submit the list with --identity of the organisation that signed it, and give it a higher number than the last",
         /// The members approved the recovery of a ledger with another end.
         #[error("the members approved another history than that of this ledger")]
         OtherHistory => "use the copy of the ledger for which the recovery was planned",

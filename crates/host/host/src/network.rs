@@ -157,7 +157,12 @@ impl Network {
             {
                 silent_until = tick + REFUSED_TOLD_EVERY_TICKS;
                 let (clients, peers, last) = (refused.clients, refused.peers, refused.last);
-                tracing::warn!(clients, peers, ?last, "connection limit reached: new connections were closed");
+                tracing::warn!(
+                    clients,
+                    peers,
+                    last = last.map(tracing::field::display),
+                    "connection limit reached: new connections were closed"
+                );
             }
         }
     }

@@ -47,6 +47,8 @@ impl Client {
 
     async fn send_until(&self, mut request: Request, give_up_at: Instant) -> Result<Response, ClientError> {
         let (mut pause, mut refusing) = (PAUSE_FIRST, BTreeSet::new());
+        // The reason of a node that takes part explains more than the silence of another.
+        let mut reason = None;
         loop {
             if self.inner.options.reads_own_writes {
                 request.at_least = request.at_least.max(self.mark());
@@ -67,8 +69,10 @@ impl Client {
                     return Err(ClientError::Refused { node, status: 403, message, hint });
                 }
                 source if is_hopeless || again_at >= give_up_at => {
+                    let (node, source) = reason.filter(|_| !is_reason(&source)).unwrap_or((node, source));
                     return Err(ClientError::NoNodeAnswered { within: self.retry_for(), node, source });
                 }
+                source if is_reason(&source) => reason = Some((node, source)),
                 _ => {}
             }
             sleep_until(again_at).await;
@@ -157,6 +161,11 @@ impl Client {
 /// Whether the node cannot serve the request now, so that the client may retry it.
 pub(crate) const fn is_unavailable(response: &Response) -> bool {
     matches!(response.status, 429 | 503)
+}
+
+/// Whether a node of the network has said why it cannot serve the request.
+fn is_reason(error: &LinkError) -> bool {
+    matches!(error, LinkError::Busy(message) if !message.contains("NodeRemoved"))
 }
 
 /// The longest pause between retries: an election takes about this long.

@@ -147,7 +147,7 @@ async fn requests_carry_the_high_water_mark_and_time_out() {
     };
     let client = Client::with_options(world.network(&[&silent]), options).unwrap();
     let error = client.send(Request::get("/x")).await.unwrap_err();
-    assert!(error.to_string().starts_with("no node responded within 200ms; the last one tried was node 1"), "{error}");
+    assert!(error.to_string().starts_with("no node served the request within 200ms; node 1"), "{error}");
 }
 
 #[tokio::test]
