@@ -11,11 +11,12 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 use synod_crypto::x509::{Validity, actor_certificate, organisation_certificate};
 use synod_crypto::{ActorKey, PlatformKey, sha256};
-use synod_e2e::{Options, Sandbox, decide, run, shell, wait_until};
-use synod_types::Time;
+use synod_e2e::{Options, Sandbox, decide, run, shell};
+use synod_types::{Digest, Time};
 
 use crate::confidential::quoted;
 use crate::protocols;
+use crate::snapshots::{has_confirmed_state, write_until_copies_are_offered};
 
 #[test]
 fn networks_of_all_releases_continue() {
@@ -35,8 +36,9 @@ fn networks_of_all_releases_continue() {
             let answer = ask(&sandbox, &command);
             assert!(contains(&answer, &expected), "{}: {command}\n{answer:#}", release.display());
         }
+        assert!(has_confirmed_state(&mut sandbox.client(0)), "states have the digests that the release has recorded");
         sandbox.shell(&format!("{PRELUDE}\n{CONTINUE}")).succeeded();
-        // Node 1 has started from the release's snapshot. The others have compared their replay with its digest.
+        // Node 1 has started from the release's snapshot. The others have applied the whole ledger.
         let logs = [1, 2, 3].map(|node| fs::read_to_string(dir.join(format!("node-{node}/log"))).unwrap());
         assert!(logs[0].contains("starting from a snapshot"), "{}", logs[0]);
         assert!(logs.iter().all(|log| !log.contains("ERROR")), "{logs:#?}");
@@ -64,13 +66,7 @@ fn record_the_network_of_this_release() {
     let answers: BTreeMap<_, _> = QUESTIONS.lines().map(|command| (command, ask(&sandbox, command))).collect();
     fs::write(release.join("answers.json"), format!("{:#}\n", serde_json::json!(answers))).unwrap();
     drop(sandbox.stop());
-    let clean =
-        "cd net && rm -rf auditor members participants platform.* node-*/log node-[23]/ledger/*.sealed && cd ..";
-    let pack = format!(
-        "{clean} && ! grep -rl 'PRIVATE KEY' net && tar --create --xz --file {} net",
-        quoted(&release.join("network.tar.xz"))
-    );
-    shell(&pack, folder.path(), &[]).succeeded();
+    shell(PACK, folder.path(), &[("RELEASE", release.as_os_str())]).succeeded();
 }
 
 fn releases() -> PathBuf {
@@ -110,24 +106,37 @@ fn found(dir: &Path) -> Sandbox {
     Sandbox::with(Options { dir: Some(dir.into()), arguments })
 }
 
-/// Uses every adapter and every kind of block. Needs Corda's schemas.
+/// Uses every adapter and every kind of block.
 fn fill(sandbox: &Sandbox) {
     let node_test = |tools: &Path, pattern: &str, file: &str| {
         sandbox.shell(&format!("cd {} && node --test-name-pattern '{pattern}' {file}", quoted(tools))).succeeded();
     };
-    protocols::configure(sandbox);
-    protocols::run_corda(sandbox);
-    node_test(&synod_tools::sawtooth(), "js: a transaction sees", "sdk.test.mjs");
     node_test(synod_tools::quorum(), "the quickstart", "clients.test.mjs");
+    protocols::configure(sandbox);
+    for (transaction, input) in [("AA", None), ("BB", Some("SHA-256:AA:0")), ("CC", Some("SHA-256:AA:0"))] {
+        let answer =
+            sandbox.client(0).post("/app/corda/uniqueness-checker", uniqueness_check(transaction, input)).unwrap();
+        assert_eq!(answer.status, 200);
+    }
+    node_test(&synod_tools::sawtooth(), "js: a transaction sees", "sdk.test.mjs");
     sandbox.shell(&format!("{PRELUDE}\n{WRITE}")).succeeded();
     for file in ["auditor.toml", "share.toml", "epoch.toml", "rotate.toml"] {
         decide(&sandbox.dir, &sandbox.dir.with_file_name(file));
     }
-    wait_until("the ledger has the digest of a state", || {
-        let write = "synod log put --key 9 --message \"$(seq 9000)\" >/dev/null; synod ledger show $SYNOD_DIR/node-1";
-        sandbox.shell(write).succeeded().stdout.contains("digest of the state").then_some(())
-    });
-    sandbox.shell("synod log put --key 9 --message last").succeeded();
+    write_until_copies_are_offered(sandbox);
+    sandbox.shell("synod log put --key 2 --message last").succeeded();
+}
+
+/// The request of a Corda flow worker, in Avro, for a transaction with one output.
+fn uniqueness_check(transaction: &str, input: Option<&str>) -> Vec<u8> {
+    let size = |size: usize| u8::try_from(2 * size).unwrap();
+    let text = |text: &str| [&[size(text.len())], text.as_bytes()].concat();
+    let inputs = input.map_or(Vec::new(), |input| [vec![2], text(input)].concat());
+    let holder = ["O=Notary, L=London, C=GB", "g", "r", "f"].map(text).concat();
+    let rest = b"\0\0\x02\0\x80\x80\x80\x80\x80\x80\x04\0".to_vec();
+    let body = [holder, vec![0], text(&format!("SHA-256:{transaction}")), text("O=Alice"), inputs, rest].concat();
+    let schema = Digest::from_hex("6ee34fa9f74c29313cd07a3bc2349b5f3e7b6c0f69fd160c9243b11b9fe32cd1").unwrap();
+    [&b"corda\x01\0\0"[..], &schema.0, &[0, size(body.len()) | 0x80, size(body.len()) >> 7], &body].concat()
 }
 
 /// The output of a command, as JSON if it is that.
@@ -168,7 +177,7 @@ member() { number=$1; shift; synod "$@" --identity "net/members/member-$number";
 const WRITE: &str = r#"
 synod receipt get "$(synod log put --key 1 --message public)" --out net/receipt.cose
 synod log group banks member-2
-synod log put --key 2 --message private --group banks
+synod log put --key 3 --message private --group banks
 echo content > file && synod payload put file --holder member-1 --holder member-2 > net/payload
 synod bench erc20 --transactions 2 --connections 1 --depth 1
 synod identity new --name Eve --out eve
@@ -178,22 +187,29 @@ synod share new --owner net/members/member-1.crt --out member-1.share > share.to
 action begin_epoch > epoch.toml
 action rotate_service_identity > rotate.toml
 action set_state_quota 'bytes = 1000000000' > open.toml
-member 1 proposal submit open.toml && member 1 ballot submit 2 accept"#;
+member 1 proposal submit open.toml && member 1 ballot submit 3 accept"#;
 
 const QUESTIONS: &str = r#"synod log get --key 1
-member 2 log get --key 2 --author participant-1
-synod log get --key 9
+member 2 log get --key 3 --author participant-1
+synod log get --key 2
 member 2 payload get "$(cat net/payload)"
 synod payload list --json
 synod receipt verify net/receipt.cose --key 1 --message public --json
-synod proposal show 2 --json
+synod proposal show 3 --json
 synod constitution show --adapter corda
 rpc eth_getBlockByNumber '"0x1", true'
 rpc eth_getBlockReceipts '"0x1"'"#;
 
 /// The open proposal is decided, and both writes and new keys follow.
 const CONTINUE: &str = r#"
-member 2 ballot submit 2 accept | grep accepted
+member 2 ballot submit 3 accept | grep accepted
 printf "[[action]]\naction = 'begin_epoch'\n" > epoch.toml
-member 1 proposal submit epoch.toml && member 1 ballot submit 7 accept && member 3 ballot submit 7 accept | grep accepted
+member 1 proposal submit epoch.toml && member 1 ballot submit 8 accept && member 3 ballot submit 8 accept | grep accepted
 synod bench erc20 --transactions 10"#;
+
+/// Only node 1 keeps its snapshot.
+const PACK: &str = r#"
+(cd net && rm -rf auditor members participants platform.* node-*/log node-[23]/ledger/*.sealed)
+sed -i "s|$PWD/net/||" net/network.json
+test -z "$(grep -rl -e 'PRIVATE KEY' -e "$PWD" net)"
+tar --create --xz --owner=0 --group=0 --file "$RELEASE/network.tar.xz" net"#;

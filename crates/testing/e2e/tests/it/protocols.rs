@@ -45,7 +45,7 @@ impl Drop for Gateway {
 }
 
 /// The gateway of one organisation and a direct connection of another use the same notaries.
-pub fn run_corda(sandbox: &Sandbox) {
+fn run_corda(sandbox: &Sandbox) {
     let mut command = Command::new(synod());
     command.args(["gateway", "--json", "--rpc-port", "0", "--corda-port", "0", "--identity", &participant(sandbox, 1)]);
     let mut gateway =

@@ -160,15 +160,17 @@ fn new_nodes_copy_the_state() {
 /// Writes until all nodes have a snapshot whose digest is in the ledger. The leader adds the digest to a later block.
 pub fn write_until_copies_are_offered(sandbox: &Sandbox) {
     let mut clients = all_clients(sandbox);
-    let offers_copy = |client: &mut Client| {
-        let metrics = client.get("/node/metrics").expect("the node answers").text();
-        let entry = metrics.lines().find_map(|line| line.strip_prefix("synod_state_confirmed_entry "));
-        entry.expect("nodes have this metric") != "0"
-    };
     wait_until("all nodes offer a copy", || {
         assert_eq!(clients[0].put("/app/log/2", vec![b'x'; 60_000]).expect("the node answers").status, 200);
-        clients.iter_mut().all(offers_copy).then_some(())
+        clients.iter_mut().all(has_confirmed_state).then_some(())
     });
+}
+
+/// Whether the node has computed a digest of its state that is also in the ledger.
+pub fn has_confirmed_state(client: &mut Client) -> bool {
+    let metrics = client.get("/node/metrics").expect("the node answers").text();
+    let entry = metrics.lines().find_map(|line| line.strip_prefix("synod_state_confirmed_entry "));
+    entry.expect("nodes have this metric") != "0"
 }
 
 fn all_clients(sandbox: &Sandbox) -> Vec<Client> {
