@@ -67,6 +67,11 @@ impl Activity {
         self.moved.store(self.tick.load(Ordering::Relaxed), Ordering::Relaxed);
     }
 
+    /// Sets the idle timeout that applies.
+    pub fn set_stage(&self, stage: Stage) {
+        self.stage.store(stage as u8, Ordering::Relaxed);
+    }
+
     /// The idle timeout that applies now.
     pub fn stage(&self) -> Stage {
         match self.stage.load(Ordering::Relaxed) {
@@ -139,7 +144,7 @@ impl<S: AsyncRead + Unpin> State<S> {
             }
             self.write(cx)?;
 
-            self.pump.activity.stage.store(self.stage() as u8, Ordering::Relaxed);
+            self.pump.activity.set_stage(self.stage());
             let read = match self.ending {
                 Ending::Lingering if self.has_read_all => return Poll::Ready(Ok(())),
                 // The enclave or the sweep will close it.

@@ -372,7 +372,7 @@ async fn serve(
 
 /// Lets connections send the enclave's last bytes.
 async fn finish(network: &Network, outboxes: &Outboxes, from_enclave: &mut UnboundedReceiver<ToHost>) {
-    let outboxes = outboxes.take_all();
+    outboxes.clear();
     while let Ok(message) = from_enclave.try_recv() {
         if !matches!(message, ToHost::Stopped { .. }) {
             network.handle(message);
@@ -380,9 +380,9 @@ async fn finish(network: &Network, outboxes: &Outboxes, from_enclave: &mut Unbou
     }
     let end = Instant::now() + FLUSH_TIME_MAX;
     loop {
-        // At least once: closing connections must discard their input, or a reset could destroy the last response.
+        // Closing connections must also discard their input, or a reset could destroy the last response.
         sleep(Duration::from_millis(5)).await;
-        if !outboxes.iter().any(|outbox| outbox.has_unsent()) || Instant::now() >= end {
+        if !network.is_sending() || Instant::now() >= end {
             return;
         }
     }

@@ -9,6 +9,8 @@ use socket2::SockRef;
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
+use crate::connection::Stage;
+
 /// Lets the socket accept little more than it can send. A slow reader then also makes visible progress: by default, a
 /// socket is writable again only after a third of its buffer has drained.
 pub fn limit(stream: &TcpStream) {
@@ -16,19 +18,26 @@ pub fn limit(stream: &TcpStream) {
     let _ = SockRef::from(stream).set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
 }
 
-/// Waits until the connection has ended in both directions, so that the caller keeps its permit while the kernel may
-/// hold bytes. If that takes too long, dropping the stream resets the connection, which frees them.
-pub async fn drain(stream: &TcpStream, written: usize) {
-    let ended = async {
-        let mut pause = Duration::from_millis(1);
-        // No event reports the end, but the socket then has no peer.
-        while stream.peer_addr().is_ok() {
-            sleep(pause).await;
-            pause = Duration::from_secs(1).min(2 * pause);
-        }
+/// Returns when the caller may drop the stream and its permit. `stage` is the last one of the connection, and `written` all that it has sent.
+pub async fn release(stream: &TcpStream, stage: Stage, written: usize) {
+    let holds_bytes = match stage {
+        // It has held its permit for the whole idle timeout, or the client has reset it.
+        Stage::Quiet => false,
+        Stage::Waiting => true,
+        Stage::Lingering => written > WRITTEN_BYTES_SMALL && timeout(DRAIN_TIME_MAX, ended(stream)).await.is_err(),
     };
-    if written > WRITTEN_BYTES_SMALL && timeout(DRAIN_TIME_MAX, ended).await.is_err() {
+    if holds_bytes {
+        // Dropping the stream then resets the connection, which frees them.
         let _ = stream.set_zero_linger();
+    }
+}
+
+/// Completes when the connection has ended in both directions. No event reports this, but the socket then has no peer.
+async fn ended(stream: &TcpStream) {
+    let mut pause = Duration::from_millis(1);
+    while stream.peer_addr().is_ok() {
+        sleep(pause).await;
+        pause = Duration::from_secs(1).min(2 * pause);
     }
 }
 
@@ -40,5 +49,5 @@ const UNSENT_BYTES_MAX: u32 = 128 << 10;
 /// a certificate cannot hold permits longer.
 const WRITTEN_BYTES_SMALL: usize = 16 << 10;
 
-/// The time for a client to read the rest of a closed connection.
-const DRAIN_TIME_MAX: Duration = Duration::from_secs(30);
+/// The time for a client to read the rest of a closed connection: enough at 20 KiB a second.
+const DRAIN_TIME_MAX: Duration = Duration::from_secs(10);

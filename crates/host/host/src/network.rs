@@ -187,6 +187,11 @@ impl Network {
         }
     }
 
+    /// Whether any connection still has to send bytes or to close.
+    pub fn is_sending(&self) -> bool {
+        self.table().entries.values().any(|entry| entry.activity.stage() == Stage::Waiting)
+    }
+
     fn connect(&self, connection: ConnectionId, node: NodeId) {
         let network = self.clone();
         let (commands, activity) = self.enter(connection, None);
@@ -253,12 +258,13 @@ impl Network {
         let outbox = Arc::new(Outbox::new(id, writer, Arc::clone(&sink), Arc::clone(&activity)));
         self.shared.outboxes.insert(&outbox);
         async move {
-            let Pump { stream, outbox, .. } = Pump { id, stream, outbox, commands, sink, activity }.run().await;
+            let Pump { stream, outbox, activity, .. } =
+                Pump { id, stream, outbox, commands, sink, activity }.run().await;
             let written = outbox.written();
             // This closes the sending direction.
             drop(outbox);
             if kind == Listener::Client {
-                kernel_queue::drain(stream.as_ref(), written).await;
+                kernel_queue::release(stream.as_ref(), activity.stage(), written).await;
             }
             network.leave(id);
         }
@@ -266,6 +272,10 @@ impl Network {
 
     fn command(&self, connection: ConnectionId, command: Command) {
         if let Some(entry) = self.table().entries.get(&connection) {
+            if matches!(command, Command::Close) && entry.activity.stage() == Stage::Quiet {
+                // A stopping host waits for the task to execute this.
+                entry.activity.set_stage(Stage::Waiting);
+            }
             // A closing connection ignores commands. The enclave is notified when it has closed.
             let _ = entry.commands.send(command);
         }

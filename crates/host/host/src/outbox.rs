@@ -42,8 +42,8 @@ impl Outboxes {
     }
 
     /// Removes all outboxes, so that later bytes are dropped. Their tasks continue to send what is queued.
-    pub fn take_all(&self) -> Vec<Arc<Outbox>> {
-        lock(&self.0).drain().filter_map(|(_, outbox)| outbox.upgrade()).collect()
+    pub fn clear(&self) {
+        lock(&self.0).clear();
     }
 }
 
@@ -127,12 +127,6 @@ impl Outbox {
     /// The number of bytes that the socket has accepted.
     pub fn written(&self) -> usize {
         lock(&self.state).written
-    }
-
-    /// Whether bytes wait that can still be sent.
-    pub fn has_unsent(&self) -> bool {
-        let state = lock(&self.state);
-        !state.queue.is_empty() && state.failure.is_none()
     }
 
     /// Writes as much as the socket accepts, and reports it to the enclave.

@@ -43,7 +43,7 @@ fn bytes_keep_their_order_when_the_socket_fills() {
 #[test]
 fn the_kernel_holds_little_for_a_client_that_does_not_read() {
     let world = start("");
-    let (_client, connection) = world.connect();
+    let (_client, connection) = world.connect_with_small_buffer();
     world.write(connection, vec![7; 4 << 20]);
     let mut written = 0;
     while let Ok(ToEnclave::Written { size, .. }) = world.messages.recv_timeout(Duration::from_millis(300)) {
@@ -55,15 +55,17 @@ fn the_kernel_holds_little_for_a_client_that_does_not_read() {
 #[test]
 fn closed_connections_keep_their_permit_while_bytes_wait() {
     let world = start("connections_per_address_max = 1");
-    let (mut client, connection) = world.connect();
+    let (mut client, connection) = world.connect_with_small_buffer();
     client.shutdown(Shutdown::Write).unwrap();
     assert!(matches!(world.next(), ToEnclave::Ended { .. }));
     // More than the client's socket receives, and less than both sockets hold.
-    let size = 180 << 10;
+    let size = 40 << 10;
     world.write(connection, vec![7; size]);
     world.port.send(ToHost::Close { connection });
     std::thread::sleep(Duration::from_millis(300));
-    assert!(is_ended(&mut TcpStream::connect(world.clients).unwrap()), "the address has no permit left");
+    let mut second = TcpStream::connect(world.clients).unwrap();
+    second.set_read_timeout(Some(Duration::from_secs(5))).unwrap();
+    assert!(is_ended(&mut second), "the address has no permit left");
     assert_eq!(client.read_to_end(&mut Vec::new()).unwrap(), size);
     world.connect_until_accepted(world.clients, 1);
 }

@@ -7,6 +7,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use socket2::{Domain, Socket, Type};
 use synod_host::{Host, HostError, HostPort, NodeConfig};
 use synod_types::boundary::{ConnectionId, EntryKind, Listener, LogRecord, Restart, ToEnclave, ToHost};
 use synod_types::{LogIndex, Seqno, View};
@@ -82,15 +83,22 @@ impl World {
 
     /// Connects a client, and returns its connection id.
     pub fn connect(&self) -> (TcpStream, ConnectionId) {
-        let stream = TcpStream::connect(self.clients).unwrap();
-        match self.next() {
-            ToEnclave::Accepted { connection, listener: Listener::Client } => (stream, connection),
-            other => panic!("{other:?}"),
-        }
+        self.accepted(TcpStream::connect(self.clients).unwrap())
+    }
+
+    /// Connects a client whose kernel takes only a few KiB that it has not read.
+    pub fn connect_with_small_buffer(&self) -> (TcpStream, ConnectionId) {
+        let socket = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
+        socket.set_recv_buffer_size(4 << 10).unwrap();
+        socket.connect(&self.clients.into()).unwrap();
+        self.accepted(socket.into())
     }
 
     pub fn connect_from(&self, address: [u8; 4]) -> (TcpStream, ConnectionId) {
-        let stream = connect_from(address, self.clients);
+        self.accepted(connect_from(address, self.clients))
+    }
+
+    fn accepted(&self, stream: TcpStream) -> (TcpStream, ConnectionId) {
         match self.next() {
             ToEnclave::Accepted { connection, listener: Listener::Client } => (stream, connection),
             other => panic!("{other:?}"),
