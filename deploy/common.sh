@@ -1,11 +1,15 @@
 # What the scripts for releases share. Builds the program, and sets $synod, $name, $version, $dist and $work.
 set -euo pipefail
+shopt -s inherit_errexit
 umask 022
 SYNOD_PGO=${SYNOD_PGO:+$(realpath -e "$SYNOD_PGO")}
+SYNOD_FIRMWARE=${SYNOD_FIRMWARE:+$(realpath -e "$SYNOD_FIRMWARE")}
+SYNOD_KERNEL=${SYNOD_KERNEL:+$(realpath "$SYNOD_KERNEL")}
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 mkdir -p "${CARGO_TARGET_DIR:-target}"
 target=$(cd "${CARGO_TARGET_DIR:-target}" && pwd)
+kernel=${SYNOD_KERNEL:-$target/kernel.deb}
 profile=${SYNOD_CARGO_PROFILE:-archive}
 if [ "$profile" = archive ]; then
     # With a target, the flags leave build scripts and macros alone.
@@ -15,6 +19,8 @@ if [ "$profile" = archive ]; then
     for place in "${CARGO_HOME:-$HOME/.cargo}=/cargo" "$(rustc --print sysroot)=/rust" "$target=/target"; do
         RUSTFLAGS+=" --remap-path-prefix=$place" CFLAGS+=" -ffile-prefix-map=$place"
     done
+    # With the component rust-src, the standard library has local paths in place of these.
+    RUSTFLAGS+=" --remap-path-prefix=$(rustc --print sysroot)/lib/rustlib/src/rust=/rustc/$(rustc -vV | sed -n 's/^commit-hash: //p')"
 elif [ -n "$SYNOD_PGO${SYNOD_RUSTFLAGS:-}" ]; then
     echo "error: only the profile archive is optimised with a profile"$'\n'"hint: unset SYNOD_CARGO_PROFILE" >&2
     exit 1
