@@ -33,7 +33,7 @@ pub struct ReleaseSignArgs {
     pub certificates: PathBuf,
     /// The security version. Increase it when a release fixes a vulnerability, so that members can refuse older ones.
     #[arg(long, value_name = "NUMBER")]
-    pub svn: u64,
+    pub svn: u32,
     /// The name of the product.
     #[arg(long, value_name = "NAME", default_value = "synod")]
     pub feed: String,

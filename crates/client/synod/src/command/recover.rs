@@ -167,7 +167,8 @@ impl Plan {
         Err(Failure::new(
             "the members' rules do not allow this node",
             "if an organisation vouches for its software, set --constitution to a saved output of synod constitution show, \
-             which contains the organisation's certificate",
+             which contains the organisation's certificate; if members have not approved its build, create the node again \
+             with one that they have, or with synod node init --release FILE",
         ))
     }
 }

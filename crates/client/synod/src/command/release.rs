@@ -30,8 +30,12 @@ pub fn release(command: &ReleaseCommand, json: bool) -> Result<(), Failure> {
         return output::json(&json!({"issuer": issuer, "feed": feed, "svn": svn, "code": code}));
     }
     // The signer chooses the texts. Escaped, they can neither add an action nor control the terminal.
+    eprintln!(
+        "hint: this proposal admits all releases from security version {svn} on; it must not lower the svn_min in force"
+    );
     let released: String = code.iter().map(|id| format!("# released: {id}\n")).collect();
-    let rule = format!("issuer = {issuer:?}\nfeed = {feed:?}\nvalue = {{ svn_min = {svn} }}\n");
+    let [issuer, feed] = [issuer, feed].map(|text| toml::Value::from(text.escape_debug().to_string()));
+    let rule = format!("issuer = {issuer}\nfeed = {feed}\nvalue = {{ svn_min = {svn} }}\n");
     output::text(&format!("{released}[[action]]\naction = \"set_release_rule\"\n{rule}"))
 }
 
@@ -44,7 +48,7 @@ fn sign(args: &ReleaseSignArgs) -> Result<Release, Failure> {
         return Err(Failure::new(format!("{} has fewer than two certificates", args.certificates.display()), CHAIN));
     };
     let code = args.code.iter().map(|id| CodeId(id.0)).collect();
-    let release = Release { publisher: Publisher::with_root(root, args.feed.clone()), svn: args.svn, code };
+    let release = Release { publisher: Publisher::with_root(root, args.feed.clone()), svn: args.svn.into(), code };
     let message = release.sign(&key, &chain).map_err(|why| format!("nodes would refuse the release: {why}"));
     fs::write(&args.out, message.hint(CHAIN)?).map_err(unwritable(&args.out))?;
     Ok(release)

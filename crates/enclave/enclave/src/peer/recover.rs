@@ -25,7 +25,7 @@ pub enum ContinueError {
     #[error("the ledger could not be read")]
     Unreadable(#[from] io::Error),
     /// More share holders must send their shares.
-    #[error("the network's keys cannot be restored: {0}")]
+    #[error("the network's keys cannot be restored")]
     Locked(#[from] TooFewShares),
     /// The keys do not open those of earlier epochs.
     #[error("the network's keys do not open its earlier epochs")]

@@ -38,7 +38,7 @@ fn networks_of_all_releases_continue() {
         }
         assert!(has_confirmed_state(&mut sandbox.client(0)), "states have the digests that the release has recorded");
         sandbox.shell(&format!("{PRELUDE}\n{CONTINUE}")).succeeded();
-        // Node 1 has started from the release's snapshot. The others have applied the whole ledger.
+        // Only node 1 has the release's snapshot. If a version ignores such snapshots, it needs another check of the digest.
         let logs = [1, 2, 3].map(|node| fs::read_to_string(dir.join(format!("node-{node}/log"))).unwrap());
         assert!(logs[0].contains("starting from a snapshot"), "{}", logs[0]);
         assert!(logs.iter().all(|log| !log.contains("ERROR")), "{logs:#?}");
@@ -178,7 +178,8 @@ const WRITE: &str = r#"
 synod receipt get "$(synod log put --key 1 --message public)" --out net/receipt.cose
 synod log group banks member-2
 synod log put --key 3 --message private --group banks
-echo content > file && synod payload put file --holder member-1 --holder member-2 > net/payload
+echo content > file
+synod payload put file --holder member-1 --holder member-2 > net/payload
 synod bench erc20 --transactions 2 --connections 1 --depth 1
 synod identity new --name Eve --out eve
 action() { printf "[[action]]\naction = '%s'\n$2\n" "$1"; }
@@ -187,7 +188,8 @@ synod share new --owner net/members/member-1.crt --out member-1.share > share.to
 action begin_epoch > epoch.toml
 action rotate_service_identity > rotate.toml
 action set_state_quota 'bytes = 1000000000' > open.toml
-member 1 proposal submit open.toml && member 1 ballot submit 3 accept"#;
+member 1 proposal submit open.toml
+member 1 ballot submit 3 accept"#;
 
 const QUESTIONS: &str = r#"synod log get --key 1
 member 2 log get --key 3 --author participant-1
@@ -204,7 +206,9 @@ rpc eth_getBlockReceipts '"0x1"'"#;
 const CONTINUE: &str = r#"
 member 2 ballot submit 3 accept | grep accepted
 printf "[[action]]\naction = 'begin_epoch'\n" > epoch.toml
-member 1 proposal submit epoch.toml && member 1 ballot submit 8 accept && member 3 ballot submit 8 accept | grep accepted
+member 1 proposal submit epoch.toml
+member 1 ballot submit 8 accept
+member 3 ballot submit 8 accept | grep accepted
 synod bench erc20 --transactions 10"#;
 
 /// Only node 1 keeps its snapshot.

@@ -183,7 +183,7 @@ member 1 ballot submit 2 accept
 member 2 ballot prepare 2 accept --out early
 member 1 ballot submit 1 accept
 member 2 ballot submit 1 accept
-! member 2 ballot submit 2 accept 2> refused
+if member 2 ballot submit 2 accept 2> refused; then exit 1; fi
 grep 'instance c2 is missing' refused
 openssl dgst -sha256 -sign members/member-2.key -out signature early
 member 2 ballot submit --prepared early.json --signature signature | grep accepted"#;
