@@ -64,6 +64,7 @@ impl Volume {
     /// If a process still uses it.
     pub fn restore_power(&self) {
         assert!(succeeds(Command::new("umount").arg(&self.mounted)) && self.attach(), "the volume is mounted again");
+        fs::write(self.mounted.join("usable"), "").expect("no other mount namespace keeps the old, failed mount");
     }
 
     fn attach(&self) -> bool {
