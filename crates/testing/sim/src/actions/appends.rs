@@ -63,7 +63,7 @@ impl World {
             return violated("no block with a time far ahead is acknowledged", seen);
         }
         let facts = (header.view, header.first_seqno, header.time);
-        let is_own = header.signer == node && header.kind == BlockKind::Application;
+        let is_own = process.is_some_and(is_sealing) && header.kind == BlockKind::Application;
         if is_own && executes.is_some_and(|env| (env.view, env.first_seqno, env.time) != facts) {
             let seen = format!("node {node}, entry {}: {executes:?} became {facts:?}", record.index);
             return violated("a block's calls see its own facts", seen);
