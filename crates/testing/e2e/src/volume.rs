@@ -7,7 +7,7 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
-use crate::{Finished, Node, shell};
+use crate::{Finished, Node, RunningNode, shell};
 
 /// An ext4 file system in a file. It is unmounted when this is dropped.
 #[derive(Debug)]
@@ -42,19 +42,22 @@ impl Volume {
     /// If the files cannot be moved.
     pub fn take_ledger(&self, node: &Node) {
         let moved = self.mounted.join(node.id.to_string());
-        shell(&format!("mv ledger '{}' && sync", moved.display()), &node.dir, &[]).succeeded();
+        shell(&format!("mv ledger '{0}' && sync --file-system '{0}'", moved.display()), &node.dir, &[]).succeeded();
         symlink(moved, node.dir.join("ledger")).expect("a link can be created");
     }
 
-    /// Drops all writes that were not synced, and lets every later operation fail. The kernel's own tests simulate a power loss with
+    /// Kills the nodes, drops all writes that were not synced, and lets every later operation fail. The kernel's own tests simulate a power loss with
     /// the same request: `EXT4_IOC_SHUTDOWN` with `EXT4_GOING_FLAGS_NOLOGFLUSH`.
     ///
     /// # Panics
     /// If the kernel refuses.
-    pub fn lose_power(&self) {
+    pub fn lose_power(&self, nodes: &mut [RunningNode]) {
+        // Processors stop together with the disk. Otherwise, nodes would act on syncs that ext4 confirms while it shuts down, and loses.
+        synod_tools::kill("-STOP", nodes.iter().map(RunningNode::pid));
         let request =
             "import fcntl, os, struct, sys; fcntl.ioctl(os.open(sys.argv[1], 0), 0x8004587D, struct.pack('I', 2))";
         let output = synod_tools::command("python3").args(["-c", request]).arg(&self.mounted).output();
+        nodes.iter_mut().for_each(RunningNode::kill);
         Finished::from(output.expect("Python runs")).succeeded();
     }
 

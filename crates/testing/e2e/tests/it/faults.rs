@@ -42,8 +42,7 @@ fn twenty_power_losses_lose_and_duplicate_nothing() {
         wait_until("writes are acknowledged", || (load.count() >= enough).then_some(()));
         let unsynced = volume.path().join(format!("unsynced-{round}"));
         fs::write(&unsynced, "content").expect("a file can be written");
-        volume.lose_power();
-        nodes.iter_mut().for_each(RunningNode::kill);
+        volume.lose_power(&mut nodes);
         volume.restore_power();
         assert_eq!(fs::read(&unsynced).unwrap_or_default(), b"", "the volume drops unsynced writes");
 

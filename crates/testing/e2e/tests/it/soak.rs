@@ -93,8 +93,7 @@ impl Network<'_> {
             }
             Fault::StopLeader => self.running[leader].stop(),
             Fault::PowerLoss => {
-                self.volume.lose_power();
-                self.running.iter_mut().for_each(RunningNode::kill);
+                self.volume.lose_power(&mut self.running);
                 self.volume.restore_power();
             }
             Fault::KillLeader | Fault::KillFollower | Fault::KillLeaderAndFollower => {
