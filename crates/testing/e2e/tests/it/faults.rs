@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use synod_e2e::{
     Acknowledged, Load, NodeStatus, RunningNode, Sandbox, Volume, leader, reserve_machine, run, status, wait_until,
 };
+use synod_types::limits::RETRY_TIME_MAX;
 
 #[test]
 fn ten_killed_leaders_lose_and_duplicate_nothing() {
@@ -89,8 +90,8 @@ pub fn assert_written_once(sandbox: Sandbox, before: u64, acknowledged: &[Acknow
         acknowledged.len() as u64,
         "one transaction for each acknowledged write, however often it was sent"
     );
-    assert_read_back(&sandbox, acknowledged);
     assert_retries_are_recognised(&sandbox, acknowledged);
+    assert_read_back(&sandbox, acknowledged);
     assert_eq!(settled(&sandbox), after, "a retry writes nothing");
     assert_ledgers_agree(sandbox);
 }
@@ -112,7 +113,9 @@ fn assert_read_back(sandbox: &Sandbox, acknowledged: &[Acknowledged]) {
 /// The same request under the same id, sent to every node, is answered with the transaction of the first time.
 fn assert_retries_are_recognised(sandbox: &Sandbox, acknowledged: &[Acknowledged]) {
     let repeated = acknowledged.iter().filter(|write| write.attempts > 1);
-    let sample: Vec<_> = repeated.chain(acknowledged.last()).rev().take(20).collect();
+    // Nodes forget older request ids.
+    let is_recent = |write: &&Acknowledged| write.sent.elapsed() < RETRY_TIME_MAX;
+    let sample: Vec<_> = repeated.chain(acknowledged.last()).filter(is_recent).rev().take(20).collect();
     for node in 0..sandbox.nodes.len() {
         let mut client = sandbox.client(node);
         for write in &sample {
