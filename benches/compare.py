@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Compares builds in turn: compare.py ROUNDS WORKLOAD,... SYNOD...
 
-The workloads are log, one, erc20, call and mainnet. Prints medians, and the median ratio to the first build in the same round.
+The workloads are log, one, many, erc20, call and mainnet. Prints medians, and the median ratio to the first build in the same round.
 """
 
 import contextlib

@@ -11,6 +11,7 @@ MAINNET = sorted(map(str, pathlib.Path(__file__).resolve().parents[2].glob("shar
 WORKLOADS = {
     "log": "log --connections 1 --depth 1000 --duration 2".split(),
     "one": "log --connections 1 --depth 1 --duration 1".split(),
+    "many": "log --connections 64 --depth 1 --duration 1".split(),
     "erc20": "erc20 --transactions 10000".split(),
     "call": "call --duration 1".split(),
     "mainnet": ["replay", *MAINNET, "--batch", "100"],
