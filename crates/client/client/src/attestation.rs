@@ -41,7 +41,7 @@ impl Link {
         let nonce = random_bytes();
         let response = self.ask(&Request::get(format!("/node/attestation/{}", Digest(nonce).to_hex()))).await?;
         if crate::client::is_unavailable(&response) {
-            return Err(LinkError::Busy(response.summary()));
+            return Err(LinkError::unavailable(&response));
         }
         if !response.is_success() {
             let hint = response.error().and_then(|error| error.hint);

@@ -36,7 +36,7 @@ impl Client {
                 let answer = client.ask(&node, request, give_up_at).await;
                 let error = match answer {
                     Ok(response) if !is_unavailable(&response) => return Ok((place, response)),
-                    Ok(response) => LinkError::Busy(response.summary()),
+                    Ok(response) => LinkError::unavailable(&response),
                     Err(error) => error,
                 };
                 Err(Failed { place, node: node.entry.id, error })

@@ -69,6 +69,9 @@ pub enum LinkError {
     /// The node cannot serve the request now.
     #[error("the node responded: {0}")]
     Busy(String),
+    /// Members have removed the node from the network.
+    #[error("the node responded: {0}")]
+    Removed(String),
 }
 
 impl LinkError {
@@ -76,6 +79,12 @@ impl LinkError {
     pub fn proxy_hint(&self) -> Option<&'static str> {
         let Self::Proxy { reason, .. } = self else { return None };
         PROXY_HINTS.iter().find(|(words, _)| reason.contains(words)).map(|(_, hint)| *hint)
+    }
+
+    /// The error for a response with status 429 or 503.
+    pub(crate) fn unavailable(response: &Response) -> Self {
+        let is_removed = response.error().is_some_and(|error| error.code == "NodeRemoved");
+        if is_removed { Self::Removed(response.summary()) } else { Self::Busy(response.summary()) }
     }
 
     /// Whether a retry at the same node is useless.

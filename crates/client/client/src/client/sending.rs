@@ -165,7 +165,7 @@ pub(crate) const fn is_unavailable(response: &Response) -> bool {
 
 /// Whether a node of the network has said why it cannot serve the request.
 fn is_reason(error: &LinkError) -> bool {
-    matches!(error, LinkError::Busy(message) if !message.contains("NodeRemoved"))
+    matches!(error, LinkError::Busy(_))
 }
 
 /// The longest pause between retries: an election takes about this long.

@@ -124,7 +124,7 @@ impl OpenStream {
         }
         let response = Response { status: head.status, txid: None, body: input.split_to(size).freeze() };
         match head.status {
-            429 | 503 => Err(GovernanceError::Events(LinkError::Busy(response.summary()))),
+            429 | 503 => Err(GovernanceError::Events(LinkError::unavailable(&response))),
             _ => Err(Refusal::of(&response).into()),
         }
     }

@@ -129,6 +129,22 @@ async fn lost_writes_are_retried_under_the_same_id() {
 }
 
 #[tokio::test]
+async fn failures_name_the_reason_of_a_listed_node() {
+    let world = World::new();
+    let refuse = |code: &'static str| {
+        move |_: &_| Reaction::Answer(503, "", format!(r#"{{"error":{{"code":"{code}","message":"no"}}}}"#).into())
+    };
+    let full = Server::start(&world, refuse("DiskSpaceLow")).await;
+    let removed = Server::start(&world, refuse("NodeRemoved")).await;
+    let dead = Server::start(&world, |_| Reaction::Close).await;
+    let options = synod_client::ClientOptions { retry_for: std::time::Duration::from_secs(1), ..Default::default() };
+    let client = Client::with_options(world.network(&[&full, &removed, &dead, &removed]), options).unwrap();
+    let error = client.send(Request::get("/x")).await.unwrap_err();
+    let reason = std::error::Error::source(&error).unwrap().to_string();
+    assert!(reason.contains("DiskSpaceLow"), "{error}: {reason}");
+}
+
+#[tokio::test]
 async fn requests_carry_the_high_water_mark_and_time_out() {
     let world = World::new();
     let server = Server::start(&world, echo()).await;

@@ -39,6 +39,15 @@ fn help_goes_to_standard_output() {
 }
 
 #[test]
+fn a_closed_standard_error_keeps_the_exit_status() {
+    let (reader, writer) = std::io::pipe().unwrap();
+    drop(reader);
+    let mut command = Command::new(env!("CARGO_BIN_EXE_synod"));
+    let status = command.args(["constitution", "check", "missing.toml"]).stderr(writer).status().unwrap();
+    assert_eq!(status.code(), Some(1));
+}
+
+#[test]
 fn invalid_command_lines_exit_with_status_2() {
     for arguments in [["sandbox", "--nodes", "none"].as_slice(), &["bench", "log"], &["fly"]] {
         let output = synod(arguments);
