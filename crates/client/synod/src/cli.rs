@@ -216,7 +216,7 @@ mod tests {
     fn documented_command_lines_parse() {
         for line in [
             "synod sandbox",
-            "synod sandbox --nodes 3 --members 3 --dir d --unsafe-no-fsync --exec x",
+            "synod sandbox --nodes 3 --members 3 --dir d --exec x",
             "synod sandbox --members 5 --participants 0 --admin public",
             "synod node run --dir d",
             "synod node join --dir d --like e --id 4 --name n --owner o --address a:1 --client-address b:2 --peer-address c:3",

@@ -62,9 +62,7 @@ pub struct SandboxArgs {
     /// temporary directory that is removed at the end.
     #[arg(long)]
     pub dir: Option<PathBuf>,
-    /// Acknowledge transactions before they are synced to disk. A power failure then destroys the network.
-    #[arg(long)]
-    pub unsafe_no_fsync: bool,
+
     /// Run this command with sh -c, then stop and exit with its status.
     ///
     /// The environment contains SYNOD_RPC_URL (Ethereum JSON-RPC, if the network has the adapter evm), SYNOD_NODES (the

@@ -119,7 +119,7 @@ impl NetworkDir {
             let mut config = earlier.clone().unwrap_or_else(|| NodeConfig::new(network, "", "", LEDGER));
             config.client_address.clone_from(&place.client);
             config.peer_address.clone_from(&place.peer);
-            config.unsafe_no_fsync = args.unsafe_no_fsync;
+
             config.record_boundary = args.record_boundary.then(|| "boundary".into());
             let local = nodes.iter().zip(&listen_addresses).filter(|(peer, _)| peer.id != node.id);
             config.peers.extend(local.map(|(peer, place)| (peer.id, place.peer.clone())));
@@ -348,16 +348,16 @@ mod tests {
         let made = crate::sandbox::made_for_test(2);
         let file = made.path().join("node-1").join(NODE_CONFIG);
         let text = fs::read_to_string(&file).unwrap() + "7 = \"port.example:7000\"  # the new node\n";
-        fs::write(&file, format!("disk_reserve_mib = 100\n{text}")).unwrap();
+        fs::write(&file, format!("disk_reserve_mib = 100\nunsafe_no_fsync = true\n{text}")).unwrap();
         let dir = NetworkDir::lock(made.path()).unwrap();
         let mut args = crate::sandbox::args_for_test();
-        for unsafe_no_fsync in [false, true] {
-            args.unsafe_no_fsync = unsafe_no_fsync;
+        for record_boundary in [false, true] {
+            args.record_boundary = record_boundary;
             dir.configure(dir.nodes().unwrap(), &args).unwrap();
             let text = fs::read_to_string(&file).unwrap();
-            assert_eq!(text.contains("# the new node"), !unsafe_no_fsync, "rewritten only if something changes");
+            assert_eq!(text.contains("# the new node"), !record_boundary, "rewritten only if something changes");
             let config = NodeConfig::parse(&text).unwrap();
-            assert_eq!((config.disk_reserve_mib, config.unsafe_no_fsync), (Some(100), unsafe_no_fsync));
+            assert_eq!((config.disk_reserve_mib, config.unsafe_no_fsync), (Some(100), true));
             assert_eq!(config.peers.into_keys().collect::<Vec<_>>(), [NodeId(2), NodeId(7)]);
         }
     }
