@@ -20,7 +20,7 @@ pub use binary::{Finished, next_build, run, shell, synod};
 pub use client::{Client, Identity, Response, Tls};
 pub use load::{Acknowledged, Load};
 pub use members::{decide, free_ports, join_node, join_node_like};
-pub use node::RunningNode;
+pub use node::{RunningNode, copy_files};
 pub use sandbox::{Node, Options, Sandbox, Stopped, reserve_machine};
 pub use status::{NodeStatus, leader, status, wait_until};
 pub use volume::Volume;

@@ -84,3 +84,15 @@ impl Drop for RunningNode {
         }
     }
 }
+
+/// Copies the files of a directory, such as a node's ledger, and creates the target if needed.
+///
+/// # Panics
+/// If a file cannot be copied.
+pub fn copy_files(from: &Path, to: &Path) {
+    fs::create_dir_all(to).expect("a folder can be made");
+    for entry in fs::read_dir(from).expect("a folder can be read") {
+        let entry = entry.expect("an entry can be read");
+        fs::copy(entry.path(), to.join(entry.file_name())).expect("a file can be copied");
+    }
+}

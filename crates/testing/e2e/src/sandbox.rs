@@ -194,6 +194,12 @@ impl Sandbox {
         shell(line, self.dir.parent().expect("the network has a parent folder"), &environment)
     }
 
+    /// Writes a message of the log at any node that accepts it, and returns the ID of the transaction.
+    pub fn put(&self, key: u64, message: &str) -> String {
+        let put = self.synod(&["log", "put", "--key", &key.to_string(), "--message", message]).succeeded();
+        put.stdout.trim().to_owned()
+    }
+
     /// Runs `synod` against this network.
     pub fn synod(&self, arguments: &[&str]) -> Finished {
         let mut command = Command::new(synod());

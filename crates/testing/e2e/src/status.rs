@@ -32,6 +32,16 @@ pub struct NodeStatus {
     pub dir: Option<PathBuf>,
 }
 
+impl NodeStatus {
+    /// Sends SIGKILL to the node. Its sandbox then starts it again.
+    ///
+    /// # Panics
+    /// If it does not run.
+    pub fn kill(&self) {
+        synod_tools::kill("-9", [self.pid.expect("a running node has a process")]);
+    }
+}
+
 /// Asks every node of the sandbox.
 ///
 /// # Panics

@@ -3,14 +3,16 @@
 use std::fs;
 use std::path::Path;
 
-use synod_e2e::{Client, Load, NodeStatus, RunningNode, Sandbox, decide, join_node, leader, run, status, wait_until};
+use synod_e2e::{
+    Client, Load, NodeStatus, RunningNode, Sandbox, copy_files, decide, join_node, leader, run, status, wait_until,
+};
 
 /// Uses the command line and the public API only. The output of `synod node join` is submitted unchanged, and the files
 /// of other nodes stay untouched.
 #[test]
 fn nodes_join_lead_and_leave_by_vote() {
     let sandbox = Sandbox::start();
-    let first = write(&sandbox, 1, "before it joined");
+    let first = sandbox.put(1, "before it joined");
 
     let (node_4, proposal) = join_node(&sandbox, 4, "the-new-node.example.org:7000");
     let configurations: Vec<_> = sandbox.nodes.iter().map(|node| read(&node.dir.join("node.toml"))).collect();
@@ -38,7 +40,7 @@ fn nodes_join_lead_and_leave_by_vote() {
         let refused = refused.expect("it answers");
         assert_eq!((refused.status, refused.error_code().as_str()), (503, "NodeRemoved"), "{}", refused.text());
     }
-    let after = write(&sandbox, 4, "after the removal");
+    let after = sandbox.put(4, "after the removal");
     assert_eq!(message(&mut at_4, 4, &after), "after the removal");
 
     lead(&sandbox, 4);
@@ -58,7 +60,7 @@ fn nodes_join_lead_and_leave_by_vote() {
     let sandbox = stopped.resume();
     wait_until("the network is as it was", || agree(&sandbox).then_some(()));
     assert_eq!(role(&sandbox, 1), None, "it gets no keys any more");
-    let last = write(&sandbox, 6, "after a restart of all");
+    let last = sandbox.put(6, "after a restart of all");
     let mut at_4 = Client::connect(&address_of(&sandbox, 4), &sandbox.identity).expect("the new node is back");
     assert_eq!(message(&mut at_4, 6, &last), "after a restart of all");
 }
@@ -78,7 +80,7 @@ fn membership_changes_under_load_lose_nothing() {
     decide(&sandbox.dir, &proposal);
     node_4.kill();
     node_4 = RunningNode::start(&dir);
-    kill(&leader(&sandbox));
+    leader(&sandbox).kill();
     wait_until("the new node takes part", || role(&sandbox, 4).filter(|role| role == "follower" || role == "leader"));
     written(200);
 
@@ -110,7 +112,7 @@ fn nodes_removed_while_offline_learn_it_on_restart() {
     let stopped = Sandbox::with_arguments(&["--nodes", "4"]).stop();
     let away = stopped.dir.join("node-1");
     let (ledger, kept) = (away.join("ledger"), stopped.dir.join("kept"));
-    copy(&ledger, &kept);
+    copy_files(&ledger, &kept);
     let sandbox = stopped.resume();
     let removal = sandbox.dir.join("remove.toml");
     fs::write(&removal, "[[action]]\naction = 'remove_node'\nnode = 1\n").expect("a file can be written");
@@ -120,7 +122,7 @@ fn nodes_removed_while_offline_learn_it_on_restart() {
     let node = status(&sandbox).into_iter().find(|node| node.id == 1).expect("the sandbox runs it");
     fs::rename(&ledger, sandbox.dir.join("newer")).expect("a folder can be renamed");
     fs::rename(&kept, &ledger).expect("a folder can be renamed");
-    kill(&node);
+    node.kill();
     wait_until("it is started again, and hears that it was removed", || {
         read(&away.join("log")).contains("this node was removed").then_some(())
     });
@@ -134,7 +136,7 @@ fn lead(sandbox: &Sandbox, wanted: u64) {
         if leader.id == wanted {
             return;
         }
-        kill(&leader);
+        leader.kill();
         let view = leader.view;
         wait_until("another leads", || status(sandbox).into_iter().find(|node| is_leader(node) && node.view > view));
         // As a follower, or as the leader: it may be back soon enough to win the election that its death began.
@@ -162,16 +164,6 @@ fn role(sandbox: &Sandbox, id: u64) -> Option<String> {
     status(sandbox).into_iter().find(|node| node.id == id)?.role
 }
 
-fn kill(node: &NodeStatus) {
-    synod_tools::kill("-9", node.pid);
-}
-
-/// Writes through any node that takes it; the transaction's id.
-fn write(sandbox: &Sandbox, key: u64, message: &str) -> String {
-    let put = sandbox.synod(&["log", "put", "--key", &key.to_string(), "--message", message]).succeeded();
-    put.stdout.trim().to_owned()
-}
-
 /// Reads at one node, once it has `at_least`.
 fn message(client: &mut Client, key: u64, at_least: &str) -> String {
     let read = client.send("GET", &format!("/app/log/{key}"), &[("synod-at-least", at_least)], b"");
@@ -187,12 +179,4 @@ fn address_of(sandbox: &Sandbox, id: u64) -> String {
 
 fn read(file: &Path) -> String {
     fs::read_to_string(file).unwrap_or_else(|error| panic!("{}: {error}", file.display()))
-}
-
-fn copy(from: &Path, to: &Path) {
-    fs::create_dir_all(to).expect("a folder can be made");
-    for entry in fs::read_dir(from).expect("a folder can be read") {
-        let entry = entry.expect("an entry can be read");
-        fs::copy(entry.path(), to.join(entry.file_name())).expect("a file can be copied");
-    }
 }

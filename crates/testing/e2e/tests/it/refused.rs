@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::Path;
 
-use synod_e2e::{Finished, Node, NodeStatus, Sandbox, leader, run, status, wait_until};
+use synod_e2e::{Finished, Node, NodeStatus, Sandbox, copy_files, leader, run, status, wait_until};
 
 /// Replaces the ledger of a running follower by an older copy, then kills and restarts it.
 #[test]
@@ -12,7 +12,7 @@ fn rolled_back_nodes_stay_stopped_until_cleared() {
     let stopped = Sandbox::start().stop();
     let (old, new) = (stopped.dir.join("old"), stopped.dir.join("new"));
     for node in &stopped.nodes {
-        copy(&node.dir.join("ledger"), &old.join(node.id.to_string()));
+        copy_files(&node.dir.join("ledger"), &old.join(node.id.to_string()));
     }
     let sandbox = stopped.resume();
     write(&sandbox, 5);
@@ -20,7 +20,7 @@ fn rolled_back_nodes_stay_stopped_until_cleared() {
     let dir = node(&sandbox, &follower).dir.clone();
     fs::rename(dir.join("ledger"), &new).expect("a folder can be renamed");
     fs::rename(old.join(follower.id.to_string()), dir.join("ledger")).expect("a folder can be renamed");
-    kill(&follower);
+    follower.kill();
     let refused = format!("node {} stopped because its disk was rolled back", follower.id);
     wait_until("the supervisor gives the node up", || sandbox.said().contains(&refused).then_some(()));
     assert!(sandbox.said().contains("it will not be restarted\nhint: see the end of"), "{}", sandbox.said());
@@ -53,7 +53,7 @@ fn nodes_with_failed_syncs_stay_stopped_until_cleared() {
     let vote = dir.join("ledger").join("vote.new");
     let _ = fs::remove_file(&vote);
     symlink("/dev/null", &vote).expect("a link can be made");
-    kill(&leader(&sandbox));
+    leader(&sandbox).kill();
     let failed = format!("node {} stopped because a sync of its disk failed; it will not be restarted", follower.id);
     wait_until("the supervisor gives the node up", || sandbox.said().contains(&failed).then_some(()));
     write(&sandbox, 5);
@@ -73,7 +73,7 @@ fn mismatched_log_and_vote_record_are_refused() {
     let stopped = Sandbox::with_arguments(&["--members", "1"]).stop();
     let ledger = stopped.nodes[0].dir.join("ledger");
     let (old, new) = (stopped.dir.join("old"), stopped.dir.join("new"));
-    copy(&ledger, &old);
+    copy_files(&ledger, &old);
     let mut stopped = stopped;
     // The vote record of the second start refers to entries of the first one.
     for _ in 0..2 {
@@ -81,10 +81,10 @@ fn mismatched_log_and_vote_record_are_refused() {
         write(&sandbox, 5);
         stopped = sandbox.stop();
     }
-    copy(&ledger, &new);
+    copy_files(&ledger, &new);
     for (log, vote) in [(&old, &new), (&new, &old)] {
         fs::remove_dir_all(&ledger).expect("a folder can be removed");
-        copy(log, &ledger);
+        copy_files(log, &ledger);
         fs::copy(vote.join("vote"), ledger.join("vote")).expect("a file can be copied");
         let finished = run_node(&stopped.nodes[0].dir);
         assert_eq!(finished.status, 77, "{}", finished.stderr);
@@ -105,9 +105,9 @@ fn run_node(dir: &Path) -> Finished {
 }
 
 /// Writes at any node that accepts writes.
-fn write(sandbox: &Sandbox, count: u32) {
+fn write(sandbox: &Sandbox, count: u64) {
     for key in 0..count {
-        sandbox.synod(&["log", "put", "--key", &key.to_string(), "--message", "a message"]).succeeded();
+        sandbox.put(key, "a message");
     }
 }
 
@@ -118,16 +118,4 @@ fn follower(sandbox: &Sandbox) -> NodeStatus {
 
 fn node<'a>(sandbox: &'a Sandbox, status: &NodeStatus) -> &'a Node {
     sandbox.nodes.iter().find(|node| node.id == status.id).expect("a status is of a node")
-}
-
-fn kill(node: &NodeStatus) {
-    synod_tools::kill("-9", node.pid);
-}
-
-fn copy(from: &Path, to: &Path) {
-    fs::create_dir_all(to).expect("a folder can be made");
-    for entry in fs::read_dir(from).expect("a folder can be read") {
-        let entry = entry.expect("an entry can be read");
-        fs::copy(entry.path(), to.join(entry.file_name())).expect("a file can be copied");
-    }
 }

@@ -12,13 +12,13 @@ fn clients_and_audits_follow_a_service_key_rotation() {
     let sandbox = Sandbox::start();
     let old = sandbox.dir.join("service.crt");
     let mut early = sandbox.client(0);
-    let before = write(&sandbox, 1, "before");
+    let before = sandbox.put(1, "before");
     let before = receipt(&sandbox, &before, "before.cose");
     assert_eq!(service(&sandbox, &[]).json()["rotated"], false);
 
     rotate(&sandbox);
     let first = in_force(&sandbox, "first.crt");
-    let after = write(&sandbox, 2, "after, by a client that pins the old certificate");
+    let after = sandbox.put(2, "after, by a client that pins the old certificate");
     let after = receipt(&sandbox, &after, "after.cose");
     verify(&before, &old).succeeded();
     verify(&after, &first).succeeded();
@@ -52,13 +52,13 @@ fn clients_and_audits_follow_a_service_key_rotation() {
             .role
             .filter(|role| role == "follower" || role == "leader")
     });
-    let again = write(&sandbox, 5, "after a restart of all");
+    let again = sandbox.put(5, "after a restart of all");
     verify(&receipt(&sandbox, &again, "again.cose"), &first).succeeded();
-    verify(&receipt(&sandbox, &write(&sandbox, 6, "of before the restart"), "more.cose"), &first).succeeded();
+    verify(&receipt(&sandbox, &sandbox.put(6, "of before the restart"), "more.cose"), &first).succeeded();
 
     rotate(&sandbox);
     let second = in_force(&sandbox, "second.crt");
-    let last = receipt(&sandbox, &write(&sandbox, 7, "under the third key"), "last.cose");
+    let last = receipt(&sandbox, &sandbox.put(7, "under the third key"), "last.cose");
     verify(&last, &second).succeeded();
     assert_eq!(verify(&last, &first).status, 1);
     let by_first = service(&sandbox, &["--nodes", &pinned]).json();
@@ -94,11 +94,6 @@ fn in_force(sandbox: &Sandbox, name: &str) -> PathBuf {
     let path = file.display().to_string();
     sandbox.synod(&["node", "service", "--out", &path]).succeeded();
     file
-}
-
-fn write(sandbox: &Sandbox, key: u64, message: &str) -> String {
-    let put = sandbox.synod(&["log", "put", "--key", &key.to_string(), "--message", message]).succeeded();
-    put.stdout.trim().to_owned()
 }
 
 fn receipt(sandbox: &Sandbox, txid: &str, name: &str) -> PathBuf {
