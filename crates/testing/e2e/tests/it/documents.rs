@@ -28,6 +28,28 @@ fn releases_guide_commands_work() {
     run_examples_of(&["docs/src/guides/releases.md"]);
 }
 
+#[test]
+fn corda_guide_commands_work() {
+    let [port, _] = free_ports();
+    let script = shell_blocks_of("docs/src/guides/corda.md").concat().replace("7004", &port.to_string());
+    let printed = Sandbox::start().shell(&format!("{TRAP}\n{script}")).succeeded().stdout;
+    assert!(printed.lines().any(|line| line == "200") && printed.contains("Success"), "{printed}");
+}
+
+/// The other commands of the guide need a processor: see `protocols.rs`.
+#[test]
+fn sawtooth_guide_names_an_executor() {
+    let vote = shell_blocks_of("docs/src/guides/sawtooth.md").pop().expect("the guide has commands");
+    let script = vote + "synod constitution show --adapter sawtooth";
+    let printed = Sandbox::start().shell(&script).succeeded().stdout;
+    assert!(printed.contains("ca4960"), "{printed}");
+}
+
+fn shell_blocks_of(document: &str) -> Vec<String> {
+    let text = read(document);
+    text.split("```").filter_map(|block| block.strip_prefix("sh\n")).map(str::to_owned).collect()
+}
+
 /// The first commands that a document marks.
 pub fn first_example_of(document: &str) -> String {
     examples(&read(document)).swap_remove(0).script
