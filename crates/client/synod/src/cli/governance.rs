@@ -29,7 +29,7 @@ pub enum ConstitutionCommand {
     ///
     /// Prints each error as FILE:LINE:COLUMN: REASON and exits with status 1, or prints a summary. With --json:
     /// {"file", "network", "members", "participants", "nodes", "adapters", "problems": [{"line", "column", "reason"}]},
-    /// with null for unknown values while there are problems.
+    /// with null for unknown values while there are problems. A file without nodes is checked with the three that a sandbox adds.
     #[command(after_help = FOUNDING)]
     Check(ConstitutionCheckArgs),
     /// Compare the constitution in force with a file, such as the one on which the founders agreed.
