@@ -211,6 +211,29 @@ pub enum Report {
     Proof(Box<synod_misbehaviour::Proof>),
     /// Governance does not accept the evidence for this node's lease.
     RenewalRefused,
+    /// This follower has refused an entry, and falls behind until it accepts one. Only the first refusal of a view is reported.
+    EntryRefused {
+        /// The node that has sent it.
+        leader: NodeId,
+        /// The entry.
+        index: LogIndex,
+        /// The reason.
+        fault: EntryFault,
+    },
+}
+
+/// Why a follower has refused an entry. It reveals nothing of the content.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum EntryFault {
+    /// The two logs differ, although their entries have the same views. Only a lie or an unnoticed rollback causes that.
+    #[error("the leader has another history than this node")]
+    OtherHistory,
+    /// The block's time is too far in the future.
+    #[error("the leader's clock is ahead of this node's")]
+    TimeAhead,
+    /// Another check has failed.
+    #[error("the entry is invalid")]
+    Invalid,
 }
 
 /// What has happened to the session keys of old epochs.

@@ -157,12 +157,7 @@ impl Manager {
                 }
                 Action::Reexecute(blocks) => self.hand_over(&mut to_worker, Handover::Reexecution(blocks)),
                 Action::RemoveSnapshots { from } => snapshots::remove_from(&self.snapshots, from),
-                Action::Report(Report::Proof(proof)) => self.service.proofs.hold(*proof),
-                Action::Report(Report::RenewalRefused) => {
-                    let hint =
-                        "compare `synod verify node` with the rules for what nodes run, before the node is suspended";
-                    tracing::error!(hint, "the network does not accept the evidence for this node's lease");
-                }
+                Action::Report(report) => self.tell_operator(report),
                 Action::Worker(message) => {
                     let calls = match &message {
                         ToWorker::Execute(execute) => Some(execute.calls.len()),
@@ -232,6 +227,21 @@ impl Manager {
         }
         self.report(timings);
         stopped
+    }
+
+    fn tell_operator(&self, report: Report) {
+        match report {
+            Report::Proof(proof) => self.service.proofs.hold(*proof),
+            Report::RenewalRefused => {
+                let hint =
+                    "compare `synod verify node` with the rules for what nodes run, before the node is suspended";
+                tracing::error!(hint, "the network does not accept the evidence for this node's lease");
+            }
+            Report::EntryRefused { leader, index, fault } => {
+                let hint = "see Troubleshooting in the operators' guide";
+                tracing::warn!(%leader, %index, reason = %fault, hint, "this node refuses an entry of its leader");
+            }
+        }
     }
 
     /// Tells the sessions and the metrics about the state of the node.

@@ -79,6 +79,8 @@ impl World {
     pub(crate) fn reported(&mut self, node: NodeId, report: Report) -> Checked {
         let proof: Proof = match report {
             Report::Proof(proof) => *proof,
+            // Liars and wrong clocks cause these.
+            Report::EntryRefused { .. } => return Ok(()),
             Report::RenewalRefused => return violated("a node that has restarted renews its lease", node.to_string()),
         };
         let seen = format!("node {node} accuses node {} of {}", proof.node, proof.evidence.offence().name());

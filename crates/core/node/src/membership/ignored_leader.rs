@@ -30,6 +30,8 @@ pub struct IgnoredLeader {
     until: Time,
     /// The last invalid block.
     refused: Option<(NodeId, View, LogIndex)>,
+    /// The last view in which the operator has learned of a refusal.
+    reported: Option<View>,
     duration: Duration,
 }
 
@@ -63,6 +65,11 @@ impl IgnoredLeader {
             (self.leader, self.until) = (Some((leader, view)), until);
         }
         is_too_far_ahead
+    }
+
+    /// Whether this is the first refusal in `view`. A leader repeats its entries with each heartbeat.
+    pub fn should_report(&mut self, view: View) -> bool {
+        self.reported.replace(view) != Some(view)
     }
 
     /// Whether to ignore a message of `view` from `from`.

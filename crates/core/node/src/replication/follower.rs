@@ -3,14 +3,14 @@
 
 use bytes::Bytes;
 use synod_consensus::{Admitted, Append, NewEntries};
-use synod_ledger::{Content, RequestRecord, SealedBlock, open_admin};
+use synod_ledger::{BlockRefused, Content, RequestRecord, SealedBlock, open_admin};
 use synod_misbehaviour::{EntryRef, Offence};
 use synod_types::boundary::{self, EntryKind, LogRecord, Ticket};
-use synod_types::{Decode, Digest, LogIndex, NodeId, Seqno, Time, TxId, Untrusted};
+use synod_types::{Decode, Digest, LogIndex, NodeId, Seqno, Time, TxId, Untrusted, View};
 use synod_worker::{Reply, ToWorker};
 
 use crate::accountability::validation::Verdict;
-use crate::event::{Action, Answer, Refusal};
+use crate::event::{Action, Answer, EntryFault, Refusal, Report};
 use crate::governance::audit::offence_of;
 use crate::node::{Engine, Node};
 use crate::peer::ConsensusMessage;
@@ -71,6 +71,7 @@ impl Node {
         match (self.validate(from, admitted.entries(), &message), admitted.view()) {
             (Verdict::Accept, _) => {}
             (Verdict::Reject(index), Some(view)) => {
+                self.report_refusal(from, view, index, EntryFault::Invalid);
                 return self.membership.ignored_leader.refuse(now, from, view, index);
             }
             _ => return,
@@ -109,6 +110,7 @@ impl Node {
                             return Ok(Some(MissingKeys { check, first: record.index }));
                         }
                         Err(refused) => {
+                            self.report_refusal(from, view, record.index, fault_of(&refused));
                             if let (CheckRefused::Governance(_), Some((offence, block))) =
                                 (refused, governance_offence(record, &parent))
                             {
@@ -120,6 +122,7 @@ impl Node {
                         }
                     };
                     if self.membership.ignored_leader.refuses_time(now, from, view, position.tip.time) {
+                        self.report_refusal(from, view, record.index, EntryFault::TimeAhead);
                         return Err(Refused);
                     }
                     position
@@ -129,6 +132,12 @@ impl Node {
             parent = position;
         }
         Ok(None)
+    }
+
+    fn report_refusal(&mut self, leader: NodeId, view: View, index: LogIndex, fault: EntryFault) {
+        if self.membership.ignored_leader.should_report(view) {
+            self.actions.push_back(Action::Report(Report::EntryRefused { leader, index, fault }));
+        }
     }
 
     /// Newer entries have replaced the end of the log. Removes their layers and requeues the requests.
@@ -237,6 +246,13 @@ impl Node {
                 self.requests.respond(waiting, result);
             }
         }
+    }
+}
+
+const fn fault_of(refused: &CheckRefused) -> EntryFault {
+    match refused {
+        CheckRefused::Block(BlockRefused::OtherHistory) => EntryFault::OtherHistory,
+        _ => EntryFault::Invalid,
     }
 }
 

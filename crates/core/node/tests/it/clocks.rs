@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use synod_node::{Role, WINDOW};
+use synod_node::{EntryFault, Role, WINDOW};
 use synod_types::NodeId;
 
 use crate::harness::{Cluster, put};
@@ -75,6 +75,7 @@ fn followers_with_slow_clocks_lag_until_the_clock_is_corrected() {
     cluster.run_for(Duration::from_secs(5));
     assert!(cluster.status(slow).committed < first.txid);
     assert_eq!(cluster.status(leader).role, Role::Leader, "two of three are enough");
+    assert_eq!(cluster.refused_entries, [(slow, EntryFault::TimeAhead)], "its operator learns why, once");
 
     cluster.set_clock_forward(slow, 70);
     cluster.run_for(Duration::from_secs(2));

@@ -24,8 +24,8 @@ use synod_crypto::{
 };
 use synod_ledger::{Receipt, SealedBlock};
 use synod_node::{
-    Answer, Availability, Event, Genesis, GovernanceCommitted, KeyRecords, Node, OldKeys, Opening, QueryAnswer,
-    Refusal, Role, SessionValidity, Status, StopReason,
+    Answer, Availability, EntryFault, Event, Genesis, GovernanceCommitted, KeyRecords, Node, OldKeys, Opening,
+    QueryAnswer, Refusal, Role, SessionValidity, Status, StopReason,
 };
 use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::{ActorId, AdapterId, Decode, Digest, Epoch, NodeId, Seqno, Time, TxId};
@@ -72,6 +72,8 @@ pub struct Cluster {
     pub keys_sent_to: BTreeSet<NodeId>,
     /// What each node has reported about old keys.
     pub old_keys: BTreeMap<NodeId, Vec<OldKeys>>,
+    /// The followers that have reported an entry as refused, and why.
+    pub refused_entries: Vec<(NodeId, EntryFault)>,
     /// Whether messages with shares are lost.
     pub drops_shares: bool,
     /// Why nodes have stopped.
@@ -186,6 +188,7 @@ impl Cluster {
             to_unlisted: Vec::new(),
             keys_sent_to: BTreeSet::new(),
             old_keys: BTreeMap::new(),
+            refused_entries: Vec::new(),
             drops_shares: false,
             stops: BTreeMap::new(),
             crash: None,

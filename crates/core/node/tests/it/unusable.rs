@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use synod_node::Role;
+use synod_node::{EntryFault, Role};
 
 use crate::harness::{Cluster, put};
 
@@ -17,6 +17,8 @@ fn leaders_of_invalid_blocks_are_replaced() {
     cluster.write(leader, 2, put(7, &long)).unwrap();
     assert!(cluster.now().since(began) < Duration::from_secs(3), "{:?}", cluster.now());
     assert_ne!(cluster.status(leader).role, Role::Leader);
+    let faults: Vec<_> = cluster.refused_entries.iter().map(|(_, fault)| *fault).collect();
+    assert_eq!(faults, [EntryFault::Invalid; 2], "each follower reports it once");
     cluster.run_for(Duration::from_secs(1));
     for node in cluster.nodes() {
         assert_eq!(cluster.read(node, 7).as_ref(), Some(&long), "node {node}");

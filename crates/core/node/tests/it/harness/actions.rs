@@ -1,7 +1,7 @@
 //! Performs the actions of a node on its disk, its worker and the network.
 
 use bytes::Bytes;
-use synod_node::{Action, Event, Node, Refusal};
+use synod_node::{Action, Event, Node, Refusal, Report};
 use synod_types::boundary::{Append, LedgerRange, LogRecord};
 use synod_types::{Digest, NodeId, Untrusted};
 
@@ -53,6 +53,7 @@ impl Cluster {
                     machine.snapshot = Some(parts);
                     self.events.push_back((id, Event::SnapshotEnded(Some(checkpoint))));
                 }
+                Action::Report(Report::EntryRefused { fault, .. }) => self.refused_entries.push((id, fault)),
                 // A leader that was rolled back signs its blocks a second time.
                 Action::Report(_) => {}
                 Action::Reexecute(_) | Action::Attest(_) | Action::RemoveSnapshots { .. } => {
