@@ -116,7 +116,7 @@ fn process(connection: &Arc<Connection>, incoming: IncomingRequest<'_>) -> Resul
         permit,
         kept,
     };
-    let now = |reply, txid| Ok(Responding::Now(Outcome::Response(Response { reply, txid })));
+    let now = |reply| Ok(Responding::Now(Outcome::Response(Response { reply, txid: None })));
     match route {
         Route::App { adapter, path, query } => {
             service.serving.application_refusal().map_or(Ok(()), Err)?;
@@ -142,14 +142,20 @@ fn process(connection: &Arc<Connection>, incoming: IncomingRequest<'_>) -> Resul
             let body = Bytes::copy_from_slice(body);
             later(async move { exchange.payload(id, route, body).await })
         }
-        Route::Commit => {
-            let txid = service.snapshot().1;
-            now(queries::committed(&txid), Some(txid))
-        }
-        Route::Metrics => now(metrics::reply(service, &actor, validity.valid_until), None),
-        Route::Usage => now(usage::reply(service, &actor), None),
-        Route::Proofs => now(service.proofs.reply(), None),
+        Route::Commit if linearizable || at_least.is_some() => later(async move {
+            exchange.wait_for_snapshot().await?;
+            Ok(last_commit(&exchange.connection.service))
+        }),
+        Route::Commit => Ok(Responding::Now(Outcome::Response(last_commit(service)))),
+        Route::Metrics => now(metrics::reply(service, &actor, validity.valid_until)),
+        Route::Usage => now(usage::reply(service, &actor)),
+        Route::Proofs => now(service.proofs.reply()),
     }
+}
+
+fn last_commit(service: &Service) -> Response {
+    let txid = service.snapshot().1;
+    Response { reply: queries::committed(&txid), txid: Some(txid) }
 }
 
 fn later(request: impl Future<Output = Result<Response, Failed>> + Send + 'static) -> Result<Responding, Failed> {

@@ -36,6 +36,8 @@ async fn check_serves_only_its_status(network: &Network, host: &Arc<MemoryHost>,
     for path in ["/node/status", "/node/commit", "/node/metrics"] {
         assert_eq!(client.get(path, "").await.0, 200, "{path}");
     }
+    let (status, _, body) = client.get("/node/commit", "synod-consistency: linearizable\r\n").await;
+    assert_eq!(status, 503, "its last commit may be old: {body}");
 }
 
 #[tokio::test]
