@@ -177,7 +177,9 @@ fn write_log() {
     let levels = named.unwrap_or_else(|| Targets::new().with_default(LevelFilter::INFO));
     let to_people = std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none();
     let lines = tracing_subscriber::fmt::layer().with_ansi(to_people).with_writer(std::io::stderr);
-    tracing_subscriber::registry().with(levels).with(lines).init();
+    // Libraries describe the requests that they parse, and the host can read the log.
+    let own = Targets::new().with_target("synod", LevelFilter::TRACE);
+    tracing_subscriber::registry().with(own).with(levels).with(lines).init();
 }
 
 fn host_failure(error: &HostError) -> Failure {
