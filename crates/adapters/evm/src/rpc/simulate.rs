@@ -265,7 +265,7 @@ impl<'r, 'a, L: Lookup> Simulation<'r, 'a, L> {
 
     fn is_plain_transfer(&self) -> Result<bool, StateError> {
         let TxKind::Call(to) = self.tx.kind else { return Ok(false) };
-        let precompile = to.as_slice()[..18].iter().all(|byte| *byte == 0);
+        let precompile = !to.is_zero() && to.as_slice()[..18].iter().all(|byte| *byte == 0);
         let code = self.scratch.basic_ref(to)?.is_some_and(|info| !info.is_empty_code_hash());
         Ok(self.tx.data.is_empty()
             && self.tx.access_list.0.is_empty()

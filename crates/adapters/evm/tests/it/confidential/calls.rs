@@ -38,6 +38,8 @@ fn tools_need_no_login_for_getters_and_estimates() {
     assert_eq!(world.result(&org(1), "eth_estimateGas", json!([call])), format!("{:#x}", 15_000_000));
     let payment = json!({"from": address(1), "to": address(2), "value": "0xffffffffffffffff"});
     assert_eq!(world.result(&org(1), "eth_estimateGas", json!([payment])), "0x5208");
+    let burn = json!({"to": format!("0x{:040}", 0)});
+    assert_eq!(world.result(&org(1), "eth_estimateGas", json!([burn])), "0x5208", "address 0 is no precompile");
 }
 
 #[test]
