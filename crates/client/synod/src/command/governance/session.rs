@@ -68,6 +68,10 @@ impl Session {
     pub async fn submit(&self, request: &Request) -> Result<ApiResponse<RequestResult>, Failure> {
         match self.governance.submit(request).await {
             Ok(answer) => Ok(answer),
+            // Nodes close an actor's connections at the commit that removes it, before they respond. Then they refuse the retry.
+            Err(GovernanceError::Refused(refusal)) if refusal.code == "NotAuthorized" => {
+                Err(Failure::new(refusal.to_string(), OWN_REMOVAL))
+            }
             Err(error) => Err(self.explain(error).await),
         }
     }
@@ -176,6 +180,9 @@ fn explained(refusal: &Refusal) -> String {
     }
     text
 }
+
+const OWN_REMOVAL: &str = "if this request decides on the removal or the new key of your own actor, it may have succeeded; \
+                           check that with `synod proposal list` and another identity";
 
 const MISMATCH: &str = "check that client and nodes have the same version";
 

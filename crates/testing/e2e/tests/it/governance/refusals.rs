@@ -52,7 +52,11 @@ fn only_current_members_vote_and_only_once() {
     world.refused(&world.member(3), &["ballot", "submit", "9", "accept"], "NoSuchProposal");
     world.refused(&world.participant(), &["proposal", "withdraw", &id], "NotTheProposer");
 
-    world.decide("[[action]]\naction = 'remove_member'\nid = 'member-3'\n");
+    let (removal, _) = world.propose("[[action]]\naction = 'remove_member'\nid = 'member-3'\n");
+    world.run(&world.member(1), &["ballot", "submit", &removal, "accept"]).succeeded();
+    // Its own ballot decides, so the response may not reach it.
+    let own = world.run(&world.member(3), &["ballot", "submit", &removal, "accept"]);
+    assert!(own.status == 0 || own.stderr.contains("it may have succeeded"), "{own:?}");
     world.refused(&world.member(3), &["ballot", "submit", &id, "reject"], "NotAuthorized");
     // Its ballot does not count any more: both others have to accept.
     let shown = world.run(&world.member(1), &["proposal", "show", &id, "--json"]).succeeded().json();
