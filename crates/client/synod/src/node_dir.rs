@@ -7,7 +7,7 @@
 //! ```
 
 use std::collections::BTreeMap;
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
@@ -25,7 +25,7 @@ use synod_types::limits::BLOCK_BYTES_MAX;
 use synod_types::{Decode, LogIndex, NodeId};
 
 use crate::command::ledger::files;
-use crate::failure::{Failure, Hint};
+use crate::failure::{Failure, Hint, unreadable};
 use crate::platform::{KeyFile, SLOT_KEY_FILE};
 use crate::sandbox::{Access, SERVICE_CERTIFICATE, write};
 
@@ -65,6 +65,15 @@ pub fn slot_certificate(
     names: &[String],
 ) -> Result<Certificate, Failure> {
     named(node_certificate(service, id, key.verifying_key(), names, Validity::endless(now())))
+}
+
+/// Reads the certificate in a PEM file.
+///
+/// # Errors
+/// If the file is unreadable, or with `hint` if it contains no certificate.
+pub fn read_certificate(path: &Path, hint: &str) -> Result<Certificate, Failure> {
+    let text = fs::read_to_string(path).map_err(unreadable(path))?;
+    Certificate::from_pem(&text).map_err(|refused| Failure::new(format!("{}: {refused}", path.display()), hint))
 }
 
 /// Adds the hint for names that a certificate cannot contain.

@@ -95,7 +95,7 @@ pub enum StartError {
     #[error("the genesis document does not list this node, or its times are invalid")]
     Config(#[from] ConfigError),
     /// This node did not seal the vote record, or did so in a format that this version does not know.
-    #[error("the vote record was not sealed by node {node}, or is from a later version of synod")]
+    #[error("the vote record is damaged, was not sealed by node {node}, or is from a later version of synod")]
     Vote {
         /// This node.
         node: NodeId,

@@ -39,6 +39,7 @@ Other actions, with their keys:
   set_consequences     value: { contradiction, invalid_block }, each \"eject\", \"suspend\" or \"propose\"
   set_state_quota      bytes of the applications' state that one actor may use
   set_share_threshold  holders: how many organisations restore the network's keys
+  set_share_key        as `synod share new` prints it
   set_restart          value: \"automatic\", or \"vote\" to pause after a stop of all nodes
   resume_network       after, root: as `synod node status` prints them
   set_blocks, set_epochs: value

@@ -7,7 +7,7 @@ use std::process::ExitCode;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use synod_crypto::{Certificate, LedgerKeys, NodeKey, SessionKeys, VerifyingKey};
+use synod_crypto::{LedgerKeys, NodeKey, SessionKeys, VerifyingKey};
 use synod_describe::events;
 use synod_enclave::seal_auditor_shares;
 use synod_governance::bounded::Blob;
@@ -24,6 +24,7 @@ use super::ledger::{walk, wrong};
 use super::recover::{DEVICE, own_key};
 use crate::cli::{AuditCommand, AuditDecryptArgs, AuditShareArgs, LedgerKeyArgs};
 use crate::failure::{Failure, Hint, unreadable};
+use crate::node_dir::read_certificate;
 use crate::provision::{SlotKey, ask_running_nodes};
 use crate::sandbox::{Access, NODE_CONFIG, write_new};
 use crate::{output, platform};
@@ -171,8 +172,7 @@ fn read_share(file: &Path) -> Result<(Epoch, ActorId, SealedSessionShares), Fail
 
 fn share(args: &AuditShareArgs) -> Result<(), Failure> {
     let key = own_key(args.share_key.as_deref(), args.node.as_deref())?.expect("the command line has one of them");
-    let certificate = fs::read_to_string(&args.to).map_err(unreadable(&args.to))?;
-    let certificate = Certificate::from_pem(&certificate).hint(AUDITOR_KEY)?;
+    let certificate = read_certificate(&args.to, AUDITOR_KEY)?;
     let recipient = VerifyingKey::from_spki_der(certificate.spki_der()).hint(AUDITOR_KEY)?;
     let mut first = None;
     let read = walk(&args.dir, |entry| {

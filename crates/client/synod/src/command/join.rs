@@ -22,7 +22,7 @@ use synod_types::{ActorId, Decode, NodeId};
 
 use crate::cli::{NewNodeArgs, NodeJoinArgs};
 use crate::failure::{Failure, Hint, unreadable, unwritable};
-use crate::node_dir::{first_record, named, node_keys, now, write_network, write_slot};
+use crate::node_dir::{first_record, named, node_keys, now, read_certificate, write_network, write_slot};
 use crate::output;
 use crate::platform;
 use crate::sandbox::{Access, LEDGER, NODE_CONFIG, SERVICE_CERTIFICATE, write};
@@ -185,7 +185,7 @@ impl TemplateNode {
         let genesis = first_record(&config.directory)?;
         let (genesis_public, _) = check_genesis(&SealedBlock::from_bytes(&genesis.payload).hint(hint)?).hint(hint)?;
         let nodes = node_keys(&config.directory, genesis_public.keys.nodes.clone())?;
-        let key = Certificate::from_pem(&text("slot.crt")?).hint(hint)?.verifying_key().ok();
+        let key = read_certificate(&dir.join("slot.crt"), hint)?.verifying_key().ok();
         Ok(Self {
             dir: dir.into(),
             slot: nodes.iter().find(|(_, known)| Some(*known) == key.as_ref()).map(|(slot, _)| *slot),

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use synod_client::{IdentityFiles, NETWORK_FILE, NetworkFile, NodeLine};
 use synod_crypto::x509::{Validity, service_certificate};
-use synod_crypto::{Certificate, NodeKey, ServiceKey, SessionKeys, random_bytes};
+use synod_crypto::{NodeKey, ServiceKey, SessionKeys, random_bytes};
 use synod_governance::document::to_toml;
 use synod_governance::{Action, AddNode};
 use synod_host::NodeConfig;
@@ -14,7 +14,7 @@ use synod_types::{Decode, Epoch};
 use super::join::Proposal;
 use crate::cli::NetworkNewArgs;
 use crate::failure::{Failure, Hint, unreadable};
-use crate::node_dir::{SLOT_CERTIFICATE, now, write_network, write_slot};
+use crate::node_dir::{SLOT_CERTIFICATE, now, read_certificate, write_network, write_slot};
 use crate::platform::SLOT_KEY_FILE;
 use crate::sandbox::{Access, Founding, GENESIS, NODE_CONFIG, SERVICE_CERTIFICATE, write};
 use crate::{adapters, output, platform};
@@ -52,7 +52,7 @@ pub fn new(args: &NetworkNewArgs, json: bool) -> Result<(), Failure> {
     let block = synod_ledger::SealedBlock::from_bytes(&record.payload).expect("it was sealed just now");
     let network = block.header.network;
     let service_certificate = service_certificate(&service, Validity::endless(now())).to_pem();
-    let certificate = Certificate::from_pem(&read(&args.dir.join(SLOT_CERTIFICATE))?).hint(OWN_NODE)?;
+    let certificate = read_certificate(&args.dir.join(SLOT_CERTIFICATE), OWN_NODE)?;
     let certificate = synod_crypto::rotated::reissued(&service, *slot, &certificate).hint(OWN_NODE)?;
     write_slot(&args.dir, &key, &certificate, &platform)?;
     config.network = network;

@@ -1,13 +1,12 @@
 //! `synod node renew`: creates a new key for a node, and prints the proposal that registers it. A virtual machine does this
 //! itself if it cannot read the old key.
 
-use std::fs;
 use std::path::Path;
 
+use synod_crypto::NodeKey;
 use synod_crypto::rotated::names;
 use synod_crypto::slot::slot_of;
 use synod_crypto::x509::{Validity, applicant_certificate};
-use synod_crypto::{Certificate, NodeKey};
 use synod_governance::bounded::Blob;
 use synod_governance::{Action, Admission, ReplaceNode};
 use synod_tee::Platform;
@@ -16,8 +15,8 @@ use synod_types::NodeId;
 use super::init::{PROPOSAL, release_of};
 use super::join::{Proposal, admission_evidence};
 use crate::cli::NodeRenewArgs;
-use crate::failure::{Failure, Hint, unreadable};
-use crate::node_dir::{NEXT_SLOT_CERTIFICATE, SLOT_CERTIFICATE, named, now};
+use crate::failure::{Failure, Hint};
+use crate::node_dir::{NEXT_SLOT_CERTIFICATE, SLOT_CERTIFICATE, named, now, read_certificate};
 use crate::platform::{NEXT_SLOT_KEY_FILE, SLOT_KEY_FILE};
 use crate::sandbox::{Access, write};
 use crate::{image, output, platform};
@@ -74,8 +73,7 @@ impl NextKey {
     /// Creates the key and its certificate beside the old ones. `release` is the signed release of this build.
     fn create(dir: &Path, platform: &Platform, release: Option<&Path>) -> Result<Self, Failure> {
         let hint = "set --dir to the directory of a node that has joined a network";
-        let path = dir.join(SLOT_CERTIFICATE);
-        let certificate = Certificate::from_pem(&fs::read_to_string(&path).map_err(unreadable(&path))?).hint(hint)?;
+        let certificate = read_certificate(&dir.join(SLOT_CERTIFICATE), hint)?;
         let slot = slot_of(certificate.der()).hint(hint)?;
         let (file, name) = NEXT_SLOT_KEY_FILE;
         // Members may be voting on the key from an earlier call.
@@ -104,6 +102,8 @@ impl NextKey {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use synod_attest::Evidence;
     use synod_crypto::{PlatformKey, SIGNATURE_SIZE};
     use synod_tee::Build;

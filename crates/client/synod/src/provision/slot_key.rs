@@ -1,6 +1,5 @@
 //! The keys with which a node proves who it is while it starts.
 
-use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -10,8 +9,8 @@ use synod_tee::Platform;
 use synod_types::Digest;
 
 use super::{CREATE, VERIFY};
-use crate::failure::{Failure, Hint, unreadable};
-use crate::node_dir::{NEXT_SLOT_CERTIFICATE, SLOT_CERTIFICATE};
+use crate::failure::{Failure, Hint};
+use crate::node_dir::{NEXT_SLOT_CERTIFICATE, SLOT_CERTIFICATE, read_certificate};
 use crate::platform::{self, KeyFile, NEXT_SLOT_KEY_FILE, SLOT_KEY_FILE};
 
 /// The key with which the node may get the network's keys. Until members accept the next key, it is the old one.
@@ -30,9 +29,7 @@ impl SlotKey {
         let is_readable = |file| platform::unsealed(dir, platform, file).is_ok();
         let read = |file: KeyFile, certificate, is_next| {
             let key = NodeKey::from_pem(&platform::unsealed(dir, platform, file)?).hint(CREATE)?;
-            let path = dir.join(certificate);
-            let certificate =
-                Certificate::from_pem(&fs::read_to_string(&path).map_err(unreadable(&path))?).hint(CREATE)?;
+            let certificate = read_certificate(&dir.join(certificate), CREATE)?;
             Ok::<_, Failure>(Self { is_next, key, certificate })
         };
         let mut keys = Vec::new();
