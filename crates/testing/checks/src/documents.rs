@@ -48,6 +48,24 @@ fn every_page_of_the_book_is_in_its_summary() {
     }
 }
 
+#[test]
+fn the_http_reference_lists_every_error_code() {
+    let page = repository::read("docs/src/reference/http.md");
+    let mut codes = BTreeSet::new();
+    for path in repository::files_below("crates/enclave/enclave/src", ".rs") {
+        let source = fs::read_to_string(path).expect("a source file is readable");
+        let code = source.split("#[cfg(test)]\nmod ").next().unwrap_or_default();
+        // A code follows its status, as in `404, "NoSuchPath"`.
+        let words: Vec<_> =
+            code.split(|c: char| c.is_whitespace() || "(),".contains(c)).filter(|word| !word.is_empty()).collect();
+        let failures = words.windows(2).filter(|pair| matches!(pair[0].parse::<u16>(), Ok(400..600)));
+        codes.extend(failures.filter_map(|pair| pair[1].strip_prefix('"')?.strip_suffix('"').map(str::to_owned)));
+    }
+    assert!(codes.len() > 30, "the search finds the codes: {codes:?}");
+    codes.retain(|code| !page.contains(&format!("`{code}`")));
+    assert!(codes.is_empty(), "http.md lacks {codes:?}");
+}
+
 /// The page of invariants closes each one with `Tested by:` and names in backquotes.
 #[test]
 fn every_invariant_names_an_existing_test() {
