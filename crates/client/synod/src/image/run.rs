@@ -43,9 +43,15 @@ pub async fn run(args: &ImageRunArgs) -> Result<ExitCode, Failure> {
         () = &mut stopped => {}
     }
     let _monitor = machine.press_power_button();
-    // A node that does not stop in time loses nothing that it acknowledged.
-    if let Ok(printed) = timeout(STOP_WITHIN, print(&mut output)).await {
-        printed?;
+    let ended = async {
+        print(&mut output).await?;
+        // QEMU closes its output before it releases the disk, which the next command may need at once.
+        child.wait().await.hint("check the machine's processes").map(drop)
+    };
+    match timeout(STOP_WITHIN, ended).await {
+        Ok(ended) => ended?,
+        // A node that does not stop in time loses nothing that it acknowledged.
+        Err(_) => child.kill().await.hint("check the machine's processes")?,
     }
     Ok(ExitCode::SUCCESS)
 }
