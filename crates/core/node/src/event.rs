@@ -220,12 +220,19 @@ pub enum Report {
         /// The reason.
         fault: EntryFault,
     },
+    /// The log of a peer has another entry than this one, of the same view. Only a lie or an unnoticed rollback causes that.
+    Forked {
+        /// The peer.
+        peer: NodeId,
+        /// The entry. Earlier ones may differ too.
+        index: LogIndex,
+    },
 }
 
 /// Why a follower has refused an entry. It reveals nothing of the content.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EntryFault {
-    /// The two logs differ, although their entries have the same views. Only a lie or an unnoticed rollback causes that.
+    /// The entry continues another log: see [`Report::Forked`].
     #[error("the leader has another history than this node")]
     OtherHistory,
     /// The block's time is too far in the future.

@@ -241,6 +241,10 @@ impl Manager {
                 let hint = "see Troubleshooting in the operators' guide";
                 tracing::warn!(%leader, %index, reason = %fault, hint, "this node refuses an entry of its leader");
             }
+            Report::Forked { peer, index } => {
+                let hint = "see Troubleshooting in the operators' guide";
+                tracing::error!(%peer, %index, hint, "a peer has another history than this node");
+            }
         }
     }
 

@@ -21,6 +21,7 @@ use synod_misbehaviour::{Acknowledgement, EntryRef, Evidence, Signed, Statement,
 use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::{ConfigurationChange, Decode, Decoder, Digest, LogIndex, NodeId, Time, Untrusted, View};
 
+use crate::event::{Action, Report};
 use crate::node::{Engine, Node};
 use crate::peer::{Acknowledged, ConsensusMessage, PeerMessage};
 
@@ -213,6 +214,9 @@ impl Node {
             earlier.extend(replaced.map(|old| (key.digest(), old)));
         }
 
+        if is_conflict && !self.accountability.forks.includes(from) {
+            self.actions.push_back(Action::Report(Report::Forked { peer: from, index: entry.index }));
+        }
         own.is_some_and(|own| self.accountability.forks.note(from, &own, &entry))
     }
 
