@@ -211,29 +211,22 @@ pub enum Report {
     Proof(Box<synod_misbehaviour::Proof>),
     /// Governance does not accept the evidence for this node's lease.
     RenewalRefused,
-    /// This follower has refused an entry, and falls behind until it accepts one. Only the first refusal of a view is reported.
+    /// This follower has refused an entry, and falls behind until it accepts one. Repetitions are reported once a minute.
     EntryRefused {
-        /// The node that has sent it.
+        /// The node that has sent it as a leader.
         leader: NodeId,
         /// The entry.
         index: LogIndex,
         /// The reason.
         fault: EntryFault,
     },
-    /// The log of a peer has another entry than this one, of the same view. Only a lie or an unnoticed rollback causes that.
-    Forked {
-        /// The peer.
-        peer: NodeId,
-        /// The entry. Earlier ones may differ too.
-        index: LogIndex,
-    },
 }
 
 /// Why a follower has refused an entry. It reveals nothing of the content.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
 pub enum EntryFault {
-    /// The entry continues another log: see [`Report::Forked`].
-    #[error("the leader has another history than this node")]
+    /// The entry continues a log that contradicts this one. Only a lie or an unnoticed rollback causes that.
+    #[error("the leader claims another history than this node")]
     OtherHistory,
     /// The block's time is too far in the future.
     #[error("the leader's clock is ahead of this node's")]

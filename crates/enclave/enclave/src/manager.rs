@@ -239,11 +239,7 @@ impl Manager {
             }
             Report::EntryRefused { leader, index, fault } => {
                 let hint = "see Troubleshooting in the operators' guide";
-                tracing::warn!(%leader, %index, reason = %fault, hint, "this node refuses an entry of its leader");
-            }
-            Report::Forked { peer, index } => {
-                let hint = "see Troubleshooting in the operators' guide";
-                tracing::error!(%peer, %index, hint, "a peer has another history than this node");
+                tracing::warn!(%leader, %index, reason = %fault, hint, "this node refuses an entry of a leader");
             }
         }
     }

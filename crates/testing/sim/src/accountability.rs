@@ -81,10 +81,6 @@ impl World {
             Report::Proof(proof) => *proof,
             // Liars and wrong clocks cause these.
             Report::EntryRefused { .. } => return Ok(()),
-            Report::Forked { .. } if self.liar.is_some() => return Ok(()),
-            Report::Forked { peer, .. } => {
-                return violated("honest logs never fork", format!("nodes {node} and {peer}"));
-            }
             Report::RenewalRefused => return violated("a node that has restarted renews its lease", node.to_string()),
         };
         let seen = format!("node {node} accuses node {} of {}", proof.node, proof.evidence.offence().name());

@@ -21,7 +21,7 @@ use synod_misbehaviour::{Acknowledgement, EntryRef, Evidence, Signed, Statement,
 use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::{ConfigurationChange, Decode, Decoder, Digest, LogIndex, NodeId, Time, Untrusted, View};
 
-use crate::event::{Action, Report};
+use crate::event::EntryFault;
 use crate::node::{Engine, Node};
 use crate::peer::{Acknowledged, ConsensusMessage, PeerMessage};
 
@@ -137,7 +137,13 @@ impl Node {
                 // The engine handles an uncommitted entry of another view.
                 let is_committed = after <= self.log.chain.committed().tip.index;
                 let own = differs(self, after).map(|(_, own)| own).filter(|own| own.view == after_view || is_committed);
-                own.inspect(|own| self.compare_logs(from, own)).is_none()
+                let Some(own) = own else { return true };
+                // A deposed leader may still send entries that were replaced.
+                if matches!(&self.engine, Engine::Running(consensus) if consensus.leader() == Some(from)) {
+                    self.report_refusal(now, from, after.next(), EntryFault::OtherHistory);
+                }
+                self.compare_logs(from, &own);
+                false
             }
             Summary::Accepted { index } => differs(self, index).is_none(),
             Summary::VoteRequest { last, .. } if self.lock().is_some_and(|lock| last < lock.rank()) => false,
@@ -214,9 +220,6 @@ impl Node {
             earlier.extend(replaced.map(|old| (key.digest(), old)));
         }
 
-        if is_conflict && !self.accountability.forks.includes(from) {
-            self.actions.push_back(Action::Report(Report::Forked { peer: from, index: entry.index }));
-        }
         own.is_some_and(|own| self.accountability.forks.note(from, &own, &entry))
     }
 

@@ -11,9 +11,12 @@
 //! - Block times too far in the future: contracts depend on block time, and block time never decreases. The follower
 //!   ignores the leader until its own clock has caught up.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use synod_types::{LogIndex, NodeId, Time, View};
+
+use crate::event::EntryFault;
 
 /// How far the time of a block may be ahead of this node's clock. Generous compared to normal clock skew, small
 /// compared to the times that contracts and epochs depend on.
@@ -23,6 +26,9 @@ pub const BLOCK_TIME_AHEAD_MAX: Duration = Duration::from_secs(60);
 /// election takes one timeout, or two after a split vote.
 const IGNORE_TIMEOUTS: u32 = 3;
 
+/// The pause between equal reports. A leader repeats its entries with each heartbeat, and must not fill the log of a follower.
+const REPORT_INTERVAL: Duration = Duration::from_secs(60);
+
 /// The leader that this follower ignores, if any.
 #[derive(Debug, Default)]
 pub struct IgnoredLeader {
@@ -30,8 +36,8 @@ pub struct IgnoredLeader {
     until: Time,
     /// The last invalid block.
     refused: Option<(NodeId, View, LogIndex)>,
-    /// The last view in which the operator has learned of a refusal.
-    reported: Option<View>,
+    /// When the operator has last learned of each fault.
+    reported: BTreeMap<(NodeId, EntryFault), Time>,
     duration: Duration,
 }
 
@@ -67,9 +73,13 @@ impl IgnoredLeader {
         is_too_far_ahead
     }
 
-    /// Whether this is the first refusal in `view`. A leader repeats its entries with each heartbeat.
-    pub fn should_report(&mut self, view: View) -> bool {
-        self.reported.replace(view) != Some(view)
+    /// Whether to tell the operator of this fault now.
+    pub fn should_report(&mut self, now: Time, leader: NodeId, fault: EntryFault) -> bool {
+        let is_due = self.reported.get(&(leader, fault)).is_none_or(|last| now.since(*last) >= REPORT_INTERVAL);
+        if is_due {
+            self.reported.insert((leader, fault), now);
+        }
+        is_due
     }
 
     /// Whether to ignore a message of `view` from `from`.

@@ -6,7 +6,7 @@ use synod_consensus::{Admitted, Append, NewEntries};
 use synod_ledger::{BlockRefused, Content, RequestRecord, SealedBlock, open_admin};
 use synod_misbehaviour::{EntryRef, Offence};
 use synod_types::boundary::{self, EntryKind, LogRecord, Ticket};
-use synod_types::{Decode, Digest, LogIndex, NodeId, Seqno, Time, TxId, Untrusted, View};
+use synod_types::{Decode, Digest, LogIndex, NodeId, Seqno, Time, TxId, Untrusted};
 use synod_worker::{Reply, ToWorker};
 
 use crate::accountability::validation::Verdict;
@@ -71,7 +71,7 @@ impl Node {
         match (self.validate(from, admitted.entries(), &message), admitted.view()) {
             (Verdict::Accept, _) => {}
             (Verdict::Reject(index), Some(view)) => {
-                self.report_refusal(from, view, index, EntryFault::Invalid);
+                self.report_refusal(now, from, index, EntryFault::Invalid);
                 return self.membership.ignored_leader.refuse(now, from, view, index);
             }
             _ => return,
@@ -110,7 +110,7 @@ impl Node {
                             return Ok(Some(MissingKeys { check, first: record.index }));
                         }
                         Err(refused) => {
-                            self.report_refusal(from, view, record.index, fault_of(&refused));
+                            self.report_refusal(now, from, record.index, fault_of(&refused));
                             if let (CheckRefused::Governance(_), Some((offence, block))) =
                                 (refused, governance_offence(record, &parent))
                             {
@@ -122,7 +122,7 @@ impl Node {
                         }
                     };
                     if self.membership.ignored_leader.refuses_time(now, from, view, position.tip.time) {
-                        self.report_refusal(from, view, record.index, EntryFault::TimeAhead);
+                        self.report_refusal(now, from, record.index, EntryFault::TimeAhead);
                         return Err(Refused);
                     }
                     position
@@ -134,8 +134,8 @@ impl Node {
         Ok(None)
     }
 
-    fn report_refusal(&mut self, leader: NodeId, view: View, index: LogIndex, fault: EntryFault) {
-        if self.membership.ignored_leader.should_report(view) {
+    pub(crate) fn report_refusal(&mut self, now: Time, leader: NodeId, index: LogIndex, fault: EntryFault) {
+        if self.membership.ignored_leader.should_report(now, leader, fault) {
             self.actions.push_back(Action::Report(Report::EntryRefused { leader, index, fault }));
         }
     }

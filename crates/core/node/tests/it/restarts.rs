@@ -222,3 +222,25 @@ fn starting_nodes_report_no_commits_until_peers_confirm_the_disk() {
     assert_eq!(cluster.query(node, Query::Transaction(txid)), Ok(committed));
     assert!(cluster.query(node, Query::Receipt(txid, ActorId::default())).is_ok());
 }
+
+#[test]
+fn the_witness_of_an_unnoticed_rollback_reports_it() {
+    let mut cluster = Cluster::new(3);
+    let witness = cluster.run_until_leader();
+    cluster.write(witness, 1, put(7, "kept")).unwrap();
+    cluster.run_for(Duration::from_secs(1));
+    let others: Vec<_> = cluster.nodes().filter(|node| *node != witness).collect();
+    let images: Vec<_> = others.iter().map(|node| cluster.image(*node)).collect();
+    for id in 2..6 {
+        cluster.write(witness, id, put(7, "lost")).unwrap();
+    }
+    let view = cluster.status(witness).view;
+    (1..=3).for_each(|node| cluster.stop(NodeId(node)));
+    for (node, image) in others.iter().zip(images) {
+        cluster.start_from(*node, image).unwrap();
+    }
+    cluster.run_until_one_leads(&others, view);
+    cluster.start(witness);
+    cluster.run_for(Duration::from_secs(10));
+    assert_eq!(cluster.refused_entries, [(witness, synod_node::EntryFault::OtherHistory)]);
+}

@@ -174,7 +174,7 @@ fn members_choose_one_of_two_committed_histories() {
     assert_eq!(sandbox.client(liar as usize - 1).put("/app/log/2", "in both histories").unwrap().status, 200);
     wait_until("a follower holds the proof", || {
         let log = fs::read_to_string(sandbox.nodes[chosen as usize - 1].dir.join("log")).unwrap();
-        (log.contains("equivocation") && log.contains("a peer has another history")).then_some(())
+        log.contains("equivocation").then_some(())
     });
     let identity = sandbox.identity.clone();
     let stopped = sandbox.stop();
