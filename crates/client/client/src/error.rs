@@ -115,7 +115,8 @@ impl ClientError {
                 "name a holder that owns a node, and list that node in the network file; synod constitution show has the owners"
             }
             Self::NoNodeAnswered { source: LinkError::Busy(_), .. } => "remove the cause that the node names, and try again; synod node status shows all nodes",
-Self::NoNodeAnswered { source, .. } => source
+            Self::NoNodeAnswered { source: LinkError::Removed(_), .. } => "list the current nodes in the network file",
+            Self::NoNodeAnswered { source, .. } => source
                 .proxy_hint()
                 .unwrap_or("see which nodes are running with synod node status; start them with synod node run, or a sandbox with synod sandbox --dir"),
             Self::Refused { hint, .. } => hint.as_deref().unwrap_or("see the message of the node"),

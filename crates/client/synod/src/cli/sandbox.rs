@@ -62,7 +62,6 @@ pub struct SandboxArgs {
     /// temporary directory that is removed at the end.
     #[arg(long)]
     pub dir: Option<PathBuf>,
-
     /// Run this command with sh -c, then stop and exit with its status.
     ///
     /// The environment contains SYNOD_RPC_URL (Ethereum JSON-RPC, if the network has the adapter evm), SYNOD_NODES (the

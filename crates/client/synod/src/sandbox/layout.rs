@@ -119,7 +119,6 @@ impl NetworkDir {
             let mut config = earlier.clone().unwrap_or_else(|| NodeConfig::new(network, "", "", LEDGER));
             config.client_address.clone_from(&place.client);
             config.peer_address.clone_from(&place.peer);
-
             config.record_boundary = args.record_boundary.then(|| "boundary".into());
             let local = nodes.iter().zip(&listen_addresses).filter(|(peer, _)| peer.id != node.id);
             config.peers.extend(local.map(|(peer, place)| (peer.id, place.peer.clone())));

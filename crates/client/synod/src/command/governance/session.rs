@@ -69,9 +69,10 @@ impl Session {
         match self.governance.submit(request).await {
             Ok(answer) => Ok(answer),
             // Nodes close an actor's connections at the commit that removes it, before they respond. Then they refuse the retry.
-            Err(GovernanceError::Refused(refusal)) if refusal.code == "NotAuthorized" => {
-                Err(Failure::new(refusal.to_string(), OWN_REMOVAL))
-            }
+            Err(GovernanceError::Refused(refusal)) if refusal.code == "NotAuthorized" => Err(Failure::new(
+                refusal.to_string(),
+                format!("{OWN_REMOVAL}. Otherwise, {}", GovernanceError::Refused(refusal).hint()),
+            )),
             Err(error) => Err(self.explain(error).await),
         }
     }
