@@ -267,6 +267,9 @@ impl AdmissionContext<'_> {
         self.check_leader(from, view)?;
         let commit = self.cap_commit(commit);
         let without_entries = PeerMessage::Append { view, after, after_view, commit, entries: Vec::new() };
+        if view >= self.view && after.0 < self.committed {
+            self.check_committed(after, &entries)?;
+        }
         // An earlier leader gets a response whatever it sends. So does a leader that sends committed entries. In both
         // cases the engine responds without looking at the entries.
         if view < self.view || after.0 < self.committed {
@@ -293,6 +296,16 @@ impl AdmissionContext<'_> {
         let new_after = LogIndex(after.0 + (entries.len() - records.len()) as u64);
         let message = PeerMessage::Append { view, after, after_view, commit, entries };
         Ok(Verdict::Pass(message, NewEntries { after: new_after, records }))
+    }
+
+    /// Checks entries that the engine would acknowledge unseen. A current leader has all committed ones, unless disks were rolled back.
+    fn check_committed(&self, after: LogIndex, entries: &[WireEntry]) -> Result<(), PeerMisbehaved> {
+        for (index, found) in (after.0 + 1..=self.committed).zip(entries.iter().map(WireEntry::view)) {
+            if let Some(committed) = self.log.view(index).map(View).filter(|committed| *committed != found) {
+                return Err(PeerMisbehaved::ConflictsWithCommitted { index: LogIndex(index), found, committed });
+            }
+        }
+        Ok(())
     }
 
     /// Whether `records` would replace entries without having a later view. A leader with a later view has signed its

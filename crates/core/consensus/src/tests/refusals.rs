@@ -159,8 +159,9 @@ fn entries_that_contradict_committed_ones_are_refused() {
     let index = LogIndex(100);
     let refused = PeerMisbehaved::ConflictsWithCommitted { index, found: View(1), committed: View(2) };
     assert_eq!(stage.check(other, follower, &append(3, 100, 1, 4, vec![])), Err(refused));
-    // Below the commit index the engine answers without reading the entries.
-    assert_eq!(stage.check(other, follower, &append(3, 2, 1, 2, vec![block(1, 2), block(3, 4)])), Ok(0));
+    // Below the commit index, only the views of the entries are compared.
+    assert_eq!(stage.check(other, follower, &append(3, 2, 2, 2, vec![block(2, 2), block(3, 4)])), conflict(3, 2));
+    assert_eq!(stage.check(other, follower, &append(3, 2, 2, 2, vec![block(2, 2), block(2, 4)])), Ok(0));
 }
 
 #[test]

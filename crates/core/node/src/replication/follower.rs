@@ -2,7 +2,7 @@
 //! applies committed entries.
 
 use bytes::Bytes;
-use synod_consensus::{Admitted, Append, NewEntries};
+use synod_consensus::{Admitted, Append, NewEntries, PeerMisbehaved};
 use synod_ledger::{BlockRefused, Content, RequestRecord, SealedBlock, open_admin};
 use synod_misbehaviour::{EntryRef, Offence};
 use synod_types::boundary::{self, EntryKind, LogRecord, Ticket};
@@ -49,6 +49,9 @@ impl Node {
         } else {
             consensus.admit(from, bytes)
         };
+        if let Err(PeerMisbehaved::ConflictsWithCommitted { index, .. }) = admitted {
+            return self.report_refusal(now, from, index, EntryFault::OtherHistory);
+        }
         let Ok(mut admitted) = admitted else { return };
         if is_known && consensus.configuration().contains(from) {
             self.membership.last_heard.insert(from, now);
