@@ -204,6 +204,10 @@ impl Node {
             && let Some(theirs) = block
             && let Some(ours) = self.header_at(entry.index).filter(|ours| ours.contradicts(theirs))
         {
+            // A node holds no proof against itself, and no other node may have seen its block.
+            if ours.header.signer == self.id && theirs.header.signer == self.id {
+                self.on_request_acknowledgement(from, ours.header.view, entry.index);
+            }
             self.accuse(now, ours.header.signer, Evidence::Equivocation(Box::new([ours, theirs.clone()])));
         }
         if !(is_highest || is_conflict || self.accountability.forks.includes(from)) {

@@ -73,6 +73,13 @@ fn a_node_that_accepts_no_append_keeps_announcing_its_log() {
     }
 }
 
+/// A leader restarts on such a history, and entries of later views follow the fork in both logs. So no announcement shows it.
+#[test]
+fn a_node_that_finds_two_blocks_of_its_own_shows_the_hidden_one() {
+    let report = simulate_liar(23_011_033, false).unwrap_or_else(|failure| panic!("{failure}"));
+    assert_eq!((report.probes.lies_proven, report.probes.liars_ejected), (1, 1));
+}
+
 #[test]
 fn the_same_seed_gives_the_same_event_log() {
     for seed in 0..40 {
