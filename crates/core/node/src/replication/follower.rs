@@ -49,7 +49,9 @@ impl Node {
         } else {
             consensus.admit(from, bytes)
         };
-        if let Err(PeerMisbehaved::ConflictsWithCommitted { index, .. }) = admitted {
+        if let Err(PeerMisbehaved::ConflictsWithCommitted { index, .. }) = admitted
+            && !is_unlisted
+        {
             return self.report_refusal(now, from, index, EntryFault::OtherHistory);
         }
         let Ok(mut admitted) = admitted else { return };
