@@ -270,7 +270,9 @@ pub fn owner(owner: &str) -> Result<ActorId, Failure> {
         "set --owner to an actor's id of 64 hexadecimal digits, or to a file with the actor's certificate in PEM";
     let text = fs::read_to_string(owner)
         .map_err(|error| Failure::new(format!("{owner} is not an actor's id, and cannot be read: {error}"), hint))?;
-    Ok(Certificate::from_pem(&text).hint(hint)?.actor_id())
+    let certificate =
+        Certificate::from_pem(&text).map_err(|refused| Failure::new(format!("{owner}: {refused}"), hint))?;
+    Ok(certificate.actor_id())
 }
 
 /// The DNS name or IP address in `host:port`.
