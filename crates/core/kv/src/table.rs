@@ -10,6 +10,9 @@ use std::cmp::Ordering;
 use std::convert::Infallible;
 use std::iter::Peekable;
 
+use synod_types::Decoder;
+use synod_types::limits::{KEY_BYTES_MAX, MAP_NAME_BYTES_MAX, VALUE_BYTES_MAX};
+
 /// Sorted entries.
 pub struct Table(Vec<u8>);
 
@@ -17,6 +20,33 @@ impl Table {
     /// The table with these bytes, which [`TableBuilder`] has returned.
     pub const fn new(bytes: Vec<u8>) -> Self {
         Self(bytes)
+    }
+
+    /// The table with these bytes from another node; `None` unless it has entries of append-only maps, ascending and within the limits.
+    pub fn checked(bytes: &[u8]) -> Option<Self> {
+        let (rest, count) = bytes.split_last_chunk()?;
+        let count = u32::from_le_bytes(*count) as usize;
+        let (entries, offsets) = rest.split_at_checked(rest.len().checked_sub(count.checked_mul(4)?)?)?;
+        let mut input = Decoder::new(entries);
+        let prefix = input.bytes(usize::MAX).ok()?;
+        let zero_in = |bytes: &[u8]| bytes.iter().position(|byte| *byte == 0);
+        let (shared_name_size, mut last) = (zero_in(prefix), None);
+        for offset in offsets.as_chunks().0 {
+            let is_next = u32::from_le_bytes(*offset) as usize == input.offset();
+            let key = input.bytes(usize::MAX).ok()?;
+            input.bytes(VALUE_BYTES_MAX).ok()?;
+            let name_size = shared_name_size.or_else(|| Some(prefix.len() + zero_in(key)?))?;
+            let fits = name_size <= MAP_NAME_BYTES_MAX && prefix.len() + key.len() <= name_size + 1 + KEY_BYTES_MAX;
+            if !is_next || !fits || last.replace(key) >= Some(key) {
+                return None;
+            }
+        }
+        (last.is_some() && input.finish().is_ok()).then(|| Self(bytes.to_vec()))
+    }
+
+    /// The encoded table.
+    pub fn as_bytes(&self) -> &[u8] {
+        &self.0
     }
 
     /// The number of entries.
@@ -223,11 +253,36 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::entry_key;
 
     type Entries = BTreeMap<Vec<u8>, Vec<u8>>;
 
     fn entries(count: std::ops::Range<usize>) -> impl Strategy<Value = Entries> {
         btree_map(vec(0..3u8, 0..6), vec(any::<u8>(), 0..4), count)
+    }
+
+    fn table_of<'e>(entries: impl Iterator<Item = (Vec<u8>, &'e [u8])>) -> Vec<u8> {
+        let mut builder = TableBuilder::default();
+        entries.for_each(|(key, value)| builder.add(&key, value));
+        builder.finish().1
+    }
+
+    #[test]
+    fn tables_of_other_nodes_keep_the_limits() {
+        let is_accepted = |keys: &[Vec<u8>], value| {
+            let value = vec![0; value];
+            Table::checked(&table_of(keys.iter().map(|key| (key.clone(), &value[..])))).is_some()
+        };
+        let key = |name, key| entry_key(&"a".repeat(name), &vec![1; key]);
+        assert!(is_accepted(&[key(MAP_NAME_BYTES_MAX, KEY_BYTES_MAX)], VALUE_BYTES_MAX));
+        assert!(!is_accepted(&[key(1, 1)], VALUE_BYTES_MAX + 1));
+        // Alone, the name is a part of the prefix.
+        for before in [vec![], vec![key(1, 0)]] {
+            assert!(is_accepted(&[&before[..], &[key(2, KEY_BYTES_MAX)]].concat(), 0));
+            for wrong in [key(MAP_NAME_BYTES_MAX + 1, 0), key(2, KEY_BYTES_MAX + 1), b"aa".to_vec()] {
+                assert!(!is_accepted(&[&before[..], &[wrong]].concat(), 0));
+            }
+        }
     }
 
     proptest! {
@@ -247,6 +302,17 @@ mod tests {
                 let found = table.find(&sought);
                 prop_assert_eq!(found, read.partition_point(|(key, _)| *key < sought));
                 prop_assert_eq!(found < table.count() && table.is_key(found, &sought), entries.contains_key(&sought));
+            }
+        }
+
+        #[test]
+        fn a_changed_table_is_refused_or_readable(entries in entries(1..8), at: prop::sample::Index, byte in 0..40_u8) {
+            let mut bytes = table_of(entries.iter().map(|(key, value)| (entry_key("shop._sales", key), &value[..])));
+            prop_assert!(Table::checked(&bytes).is_some());
+            *at.get_mut(&mut bytes) = byte;
+            for table in [&bytes[..], &bytes[..at.index(bytes.len())]].into_iter().filter_map(Table::checked) {
+                prop_assert!(table.count() > 0);
+                prop_assert!((0..table.count()).all(|index| table.find(&table.key(index)) == index));
             }
         }
 

@@ -1,73 +1,135 @@
-//! Copies the entries of one node to another. Each node has its own files and keys.
+//! Copies the files of one node to another, leaf by leaf. Each node has its own numbers and keys for them.
+//!
+//! ```text
+//! part = 0, a leaf: bytes           the next one of this file
+//!      | 1, level u8, upto u64      the end of a file
+//! ```
 
 use std::io;
 use std::sync::Arc;
 
-use synod_kv::{DiskMaps, HistoryError, Merged};
-use synod_types::Seqno;
+use rand_chacha::ChaCha20Rng;
+use rand_chacha::rand_core::SeedableRng;
+use synod_kv::{DiskMaps, HistoryError, Table};
 use synod_types::boundary::SealedFiles;
-use zeroize::Zeroizing;
+use synod_types::codec::DecodeReason;
+use synod_types::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
+use synod_types::{Decode, DecodeError, Decoder, Encode, Encoder, Seqno};
 
 use crate::SortedFiles;
-use crate::file::Writer;
+use crate::file::{PAGE_BYTES, Writer};
 use crate::files::Pages;
 
-/// How the copy continues on the other node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct CopyEnd {
-    /// The last transaction whose entries are included.
-    pub upto: Seqno,
-    /// How often most entries were merged.
-    pub level: u8,
+/// A part of a copy.
+pub enum CopyPart {
+    /// The next entries of a file. There is at least one.
+    Leaf(Table),
+    /// The end of a file.
+    FileEnd {
+        /// How often its entries were merged.
+        level: u8,
+        /// The last transaction whose entries are included.
+        upto: Seqno,
+    },
+}
+
+impl Encode for CopyPart {
+    fn encode(&self, out: &mut Encoder) {
+        match self {
+            Self::Leaf(leaf) => {
+                0u8.encode(out);
+                out.bytes(leaf.as_bytes());
+            }
+            Self::FileEnd { level, upto } => {
+                1u8.encode(out);
+                level.encode(out);
+                upto.encode(out);
+            }
+        }
+    }
+}
+
+impl Decode for CopyPart {
+    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
+        let part = match u8::decode(input.reading("history"))? {
+            0 => Table::checked(input.bytes(LEAF_BYTES_MAX)?).map(Self::Leaf),
+            1 => Some(Self::FileEnd { level: u8::decode(input)?, upto: Seqno::decode(input)? }),
+            _ => None,
+        };
+        part.ok_or_else(|| input.error(DecodeReason::ValueNotAllowed))
+    }
 }
 
 impl SortedFiles {
-    /// All entries, ascending. The files stay on disk until the iterator is dropped.
-    pub fn entries(&self) -> impl Iterator<Item = Result<(Vec<u8>, Vec<u8>), HistoryError>> + use<> {
-        Merged::new(self.files.iter().map(|file| file.entries(&self.pages)))
-    }
-
-    /// What [`FilesCopy::finish`] needs after these entries.
-    pub fn copy_end(&self) -> CopyEnd {
-        CopyEnd { upto: self.upto(), level: self.files.first().map_or(0, |file| file.level) }
+    /// The parts of all files, oldest first.
+    pub fn copy_parts(&self) -> impl Iterator<Item = Result<CopyPart, HistoryError>> {
+        self.files.iter().flat_map(|file| {
+            let end = CopyPart::FileEnd { level: file.level, upto: file.upto };
+            file.leaves(&self.pages).map(|leaf| leaf.map(CopyPart::Leaf)).chain([Ok(end)])
+        })
     }
 }
 
-/// Writes the entries of another node to a new file.
+/// Writes the parts of another node to new files. If it does not finish, [`Store::open`](crate::Store::open) removes them.
 pub struct FilesCopy {
-    files: Arc<dyn SealedFiles>,
-    writer: Writer,
-    last: Vec<u8>,
+    rng: ChaCha20Rng,
+    complete: SortedFiles,
+    /// `None` between files.
+    writer: Option<Writer>,
 }
 
 impl FilesCopy {
-    /// Begins a copy on a node without other files. `secret` must be random.
-    pub fn begin(files: Arc<dyn SealedFiles>, secret: Zeroizing<[u8; 32]>) -> Self {
-        Self { writer: Writer::begin(Arc::clone(&files), FIRST, secret), files, last: Vec::new() }
+    /// Begins a copy on a node without other files. `seed` must be random.
+    pub fn begin(files: Arc<dyn SealedFiles>, seed: [u8; 32]) -> Self {
+        let complete = SortedFiles { pages: Arc::new(Pages::new(files)), files: Vec::new() };
+        Self { rng: ChaCha20Rng::from_seed(seed), complete, writer: None }
     }
 
-    /// Adds an entry.
+    /// Adds the next part.
     ///
     /// # Errors
-    /// If the key does not follow the previous one, or the host cannot write.
-    pub fn add(&mut self, key: &[u8], value: &[u8]) -> io::Result<()> {
-        if *key <= *self.last {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, "the entries are not in order"));
+    /// If no [`Store`](crate::Store) has parts in this order, or the host cannot write.
+    pub fn add(&mut self, part: CopyPart) -> io::Result<()> {
+        let SortedFiles { pages, files } = &mut self.complete;
+        match part {
+            CopyPart::Leaf(leaf) => {
+                let begin = || Writer::begin(Arc::clone(&pages.files), files.len() as u64 + 1, &mut self.rng);
+                let writer = self.writer.get_or_insert_with(begin);
+                if writer.last_key().is_some_and(|last| *leaf.key(0) <= *last) {
+                    return Err(invalid("the entries are not in order"));
+                }
+                writer.add_leaf(&leaf)
+            }
+            CopyPart::FileEnd { level, upto } => {
+                let writer = self.writer.take().ok_or_else(|| invalid("a file is empty"))?;
+                // Merges rely on this order.
+                if files.last().is_some_and(|last| last.level < level || last.upto >= upto) {
+                    return Err(invalid("the files are not in order"));
+                }
+                if files.len() == FILES_MAX {
+                    return Err(invalid("there are too many files"));
+                }
+                files.push(Arc::new(writer.finish(level, upto)?));
+                Ok(())
+            }
         }
-        self.last.clear();
-        self.last.extend_from_slice(key);
-        self.writer.add(key, value).map(drop)
     }
 
     /// Ends the copy, and returns the [manifest](DiskMaps::manifest) for [`Store::open`](crate::Store::open).
     ///
     /// # Errors
-    /// If the host cannot write.
-    pub fn finish(self, CopyEnd { upto, level }: CopyEnd) -> io::Result<Vec<u8>> {
-        let file = Arc::new(self.writer.finish(level, upto)?);
-        Ok(SortedFiles { pages: Arc::new(Pages::new(self.files)), files: vec![file] }.manifest())
+    /// If the last file has no end.
+    pub fn finish(self) -> io::Result<Vec<u8>> {
+        if self.writer.is_some() { Err(invalid("the last file has no end")) } else { Ok(self.complete.manifest()) }
     }
 }
 
-/// The number of the first file of a node.
-const FIRST: u64 = 1;
+fn invalid(reason: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, reason)
+}
+
+/// The most files in a copy: those of the last level would have over 100 TB.
+const FILES_MAX: usize = 4_096;
+
+/// More than the largest leaf: entries of one byte, each with twelve for its sizes and offset, and then the largest entry.
+const LEAF_BYTES_MAX: usize = 13 * PAGE_BYTES + 2 * KEY_BYTES_MAX + VALUE_BYTES_MAX;

@@ -8,6 +8,7 @@
 use std::io;
 use std::sync::Arc;
 
+use rand_chacha::rand_core::Rng;
 use synod_crypto::SealingKey;
 use synod_kv::{HistoryError, ReadBudget, Table, TableBuilder, map_name};
 use synod_types::boundary::SealedFiles;
@@ -112,10 +113,18 @@ impl SortedFile {
         self.key.open(pointer.offset, 0, &[], sealed).ok().map(Table::new)
     }
 
+    /// All leaves, ascending.
+    pub fn leaves<'f>(&'f self, pages: &'f Pages) -> Leaves<'f> {
+        Leaves { file: self, pages, next: self.root.map(|root| (root, self.height)).into_iter().collect() }
+    }
+
     /// All entries, ascending.
-    pub fn entries(self: &Arc<Self>, pages: &Arc<Pages>) -> FileEntries {
-        let stack = self.root.map(|root| Above { pointer: root, height: self.height, page: None, next: 0 });
-        FileEntries { file: Arc::clone(self), pages: Arc::clone(pages), stack: stack.into_iter().collect() }
+    pub fn entries<'f>(&'f self, pages: &'f Pages) -> impl Iterator<Item = Result<(Vec<u8>, Vec<u8>), HistoryError>> {
+        self.leaves(pages).flat_map(|leaf| {
+            (0..leaf.as_ref().map_or(1, Table::count)).map(move |place| {
+                leaf.as_ref().map(|leaf| (leaf.key(place), leaf.value(place).to_vec())).map_err(|error| *error)
+            })
+        })
     }
 }
 
@@ -159,47 +168,26 @@ impl Decode for SortedFile {
     }
 }
 
-/// The entries of a file, in order. Reads one page of each height at a time.
-pub struct FileEntries {
-    file: Arc<SortedFile>,
-    pages: Arc<Pages>,
-    /// The pages above the next entry, the root first.
-    stack: Vec<Above>,
+/// The leaves of a file, in order. Ends after an error.
+pub struct Leaves<'f> {
+    file: &'f SortedFile,
+    pages: &'f Pages,
+    /// The pages that remain to be read, with their heights. The next one is last.
+    next: Vec<(Pointer, u8)>,
 }
 
-struct Above {
-    pointer: Pointer,
-    height: u8,
-    page: Option<Table>,
-    next: usize,
-}
-
-impl Iterator for FileEntries {
-    type Item = Result<(Vec<u8>, Vec<u8>), HistoryError>;
+impl Iterator for Leaves<'_> {
+    type Item = Result<Table, HistoryError>;
 
     fn next(&mut self) -> Option<Self::Item> {
         loop {
-            let Above { pointer, height, page, next } = self.stack.last_mut()?;
-            let page = match page {
-                Some(page) => page,
-                None => match self.pages.read(&self.file, *pointer) {
-                    Ok(read) => page.insert(read),
-                    Err(error) => {
-                        self.stack.clear();
-                        return Some(Err(error));
-                    }
-                },
-            };
-            if *next == page.count() {
-                self.stack.pop();
-                continue;
+            let (pointer, height) = self.next.pop()?;
+            match self.pages.read(self.file, pointer) {
+                Ok(page) if height > 0 => {
+                    self.next.extend((0..page.count()).rev().map(|place| (pointer_at(&page, place), height - 1)));
+                }
+                leaf => return Some(leaf.inspect_err(|_| self.next.clear())),
             }
-            *next += 1;
-            if *height == 0 {
-                return Some(Ok((page.key(*next - 1), page.value(*next - 1).to_vec())));
-            }
-            let below = Above { pointer: pointer_at(page, *next - 1), height: *height - 1, page: None, next: 0 };
-            self.stack.push(below);
         }
     }
 }
@@ -227,16 +215,41 @@ pub const PAGE_BYTES: usize = 16 << 10;
 const WRITE_BYTES: usize = 1 << 20;
 
 impl Writer {
-    /// Begins the file with this number. `secret` must be random.
-    pub fn begin(files: Arc<dyn SealedFiles>, number: u64, secret: Zeroizing<[u8; 32]>) -> Self {
+    /// Begins the file with this number, and draws its key from `rng`.
+    pub fn begin(files: Arc<dyn SealedFiles>, number: u64, rng: &mut impl Rng) -> Self {
+        let mut secret = Zeroizing::new([0; 32]);
+        rng.fill_bytes(&mut *secret);
         let key = SealingKey::history(&secret);
         let (sealed, pages) = (Vec::new(), vec![TableBuilder::default()]);
         let ranges = Vec::new();
         Self { files, number, secret, key, offset: 0, sealed, pages, ranges, is_complete: false }
     }
 
+    /// The key of the last entry.
+    pub fn last_key(&self) -> Option<&[u8]> {
+        self.ranges.last().map(|range| &range.last[..])
+    }
+
     /// Adds an entry. Keys must be ascending. Returns whether it has written to disk.
     pub fn add(&mut self, key: &[u8], value: &[u8]) -> io::Result<bool> {
+        self.extend_ranges(key);
+        self.pages[0].add(key, value);
+        self.end_full_pages(0)
+    }
+
+    /// Adds a leaf of a copy, with at least one entry. Such a file gets no single entries. Keys must be ascending.
+    pub fn add_leaf(&mut self, leaf: &Table) -> io::Result<()> {
+        let (first, last) = (leaf.key(0), leaf.key(leaf.count() - 1));
+        self.extend_ranges(&first);
+        if map_name(&first) != map_name(&last) {
+            (1..leaf.count()).for_each(|place| self.extend_ranges(&leaf.key(place)));
+        }
+        self.extend_ranges(&last);
+        self.seal(0, &first, leaf.as_bytes());
+        self.end_full_pages(1).map(drop)
+    }
+
+    fn extend_ranges(&mut self, key: &[u8]) {
         match self.ranges.last_mut() {
             Some(range) if map_name(&range.last) == map_name(key) => {
                 range.last.clear();
@@ -244,8 +257,10 @@ impl Writer {
             }
             _ => self.ranges.push(KeyRange { first: key.to_vec(), last: key.to_vec() }),
         }
-        self.pages[0].add(key, value);
-        let mut height = 0;
+    }
+
+    /// Ends the full pages from this height upwards. Returns whether it has written to disk.
+    fn end_full_pages(&mut self, mut height: usize) -> io::Result<bool> {
         while self.pages[height].size() >= PAGE_BYTES {
             self.end_page(height);
             height += 1;
@@ -257,18 +272,23 @@ impl Writer {
         Ok(writes)
     }
 
-    /// Seals the page with this height, and adds a pointer to the page above.
     fn end_page(&mut self, height: usize) -> Pointer {
         let (first, page) = self.pages[height].finish();
-        let sealed = self.key.seal(self.offset, 0, &[], page);
-        let size = u32::try_from(sealed.len()).expect("a page is little larger than the largest value");
+        self.seal(height, &first, &page)
+    }
+
+    /// Seals a page with this height and this first key, and adds a pointer to the page above.
+    fn seal(&mut self, height: usize, first: &[u8], page: &[u8]) -> Pointer {
+        let start = self.sealed.len();
+        self.sealed.extend_from_slice(page);
+        self.key.seal_from(self.offset, 0, &[], &mut self.sealed, start);
+        let size = u32::try_from(self.sealed.len() - start).expect("a page is little larger than the largest value");
         let pointer = Pointer { offset: self.offset, size };
         self.offset += u64::from(size);
-        self.sealed.extend_from_slice(&sealed);
         if self.pages.len() == height + 1 {
             self.pages.push(TableBuilder::default());
         }
-        self.pages[height + 1].add(&first, &pointer.to_bytes());
+        self.pages[height + 1].add(first, &pointer.to_bytes());
         pointer
     }
 

@@ -13,6 +13,6 @@ mod file;
 mod files;
 mod store;
 
-pub use copy::{CopyEnd, FilesCopy};
+pub use copy::{CopyPart, FilesCopy};
 pub use files::{CACHE_BYTES, SortedFiles};
 pub use store::{Latest, ManifestRefused, Snapshots, Store};

@@ -5,11 +5,10 @@ use std::io;
 use std::sync::{Arc, PoisonError, RwLock};
 
 use rand_chacha::ChaCha20Rng;
-use rand_chacha::rand_core::{Rng, SeedableRng};
+use rand_chacha::rand_core::SeedableRng;
 use synod_kv::{DiskMaps, Memtable, Merged, State};
 use synod_types::boundary::SealedFiles;
 use synod_types::{Decode, DecodeError, Decoder, Seqno};
-use zeroize::Zeroizing;
 
 use crate::SortedFiles;
 use crate::file::{SortedFile, Writer};
@@ -180,7 +179,8 @@ impl Store {
     fn merge(&mut self, files: &[Arc<SortedFile>], state: &dyn Fn() -> State) -> io::Result<()> {
         let newest = &files[files.len() - 1];
         let mut writer = self.begin();
-        for entry in Merged::new(files.iter().map(|file| file.entries(&self.current.pages))) {
+        let pages = Arc::clone(&self.current.pages);
+        for entry in Merged::new(files.iter().map(|file| file.entries(&pages))) {
             let (key, value) = entry.map_err(io::Error::other)?;
             if writer.add(&key, &value)? {
                 self.flush_below(newest.level, state)?;
@@ -198,11 +198,9 @@ impl Store {
     }
 
     fn begin(&mut self) -> Writer {
-        let mut secret = Zeroizing::new([0; 32]);
-        self.rng.fill_bytes(&mut *secret);
         let number = self.next_number;
         self.next_number += 1;
-        Writer::begin(Arc::clone(&self.current.pages.files), number, secret)
+        Writer::begin(Arc::clone(&self.current.pages.files), number, &mut self.rng)
     }
 
     fn publish(&self) {

@@ -9,7 +9,7 @@ use std::io;
 use bytes::Bytes;
 use synod_crypto::{LedgerKeys, NetworkKeys};
 use synod_ledger::{GovernancePublic, SealedBlock};
-use synod_lsm::FilesCopy;
+use synod_lsm::{CopyPart, FilesCopy};
 use synod_node::{ReceivedState, SnapshotCopy, follower_vote, open_snapshot};
 use synod_types::boundary::{Append, EntryKind, LogRecord};
 use synod_types::{Decode, Digest, LogIndex, NodeId, Untrusted};
@@ -78,13 +78,16 @@ impl World {
             return Ok(());
         }
         let history = self.machines[&sender].process.as_ref().expect("a sender runs").store.latest().get();
-        let mut files = FilesCopy::begin(self.machines[&node].disk.history.clone(), self.node_seeds.bytes().into());
-        for entry in history.entries() {
-            let (key, value) = entry.expect("this disk damages no file");
-            files.add(&key, &value).expect("the entries are in order");
+        let mut files = FilesCopy::begin(self.machines[&node].disk.history.clone(), self.node_seeds.bytes());
+        for part in history.copy_parts() {
+            let part = part.expect("this disk damages no file");
+            let ends_file = matches!(part, CopyPart::FileEnd { .. });
+            files.add(part).expect("the entries are in order, and this disk has space");
+            if ends_file {
+                self.copy_step(node)?;
+            }
         }
-        self.copy_step(node)?;
-        let manifest = files.finish(history.copy_end()).expect("this disk has space");
+        let manifest = files.finish().expect("each file has an end");
         let parts = self.reseal(node, sender, snapshot, &keys, &manifest);
         self.copy_step(node)?;
         self.machine(node).disk.store_snapshot(snapshot, parts);

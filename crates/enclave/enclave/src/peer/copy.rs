@@ -6,8 +6,8 @@
 //!  KEYS      the chain over the ledger, and the session keys of all epochs, sealed for this connection
 //!  STATE     a part of the snapshot
 //!  RECORDS   a chunk file with the next records of the ledger, from the second one on; the last one is a block
-//!  HISTORY   (key, value)*, older entries of append-only maps, ascending
-//!  END       the last transaction in the history, and the level of its file
+//!  HISTORY   parts of the files with older entries of append-only maps: see [`synod_lsm::CopyPart`]
+//!  END       without content
 //!  BUSY      instead of all others: another node copies
 //! ```
 //! **What the new node relies on:** it verifies all signatures of the ledger, and executes the governance requests in it again. The committed

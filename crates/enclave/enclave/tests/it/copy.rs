@@ -54,7 +54,14 @@ impl SealedFiles for Files {
 }
 
 /// Asks `host` for a copy, with the key of this slot. Returns the ledger that the new node has afterwards.
-async fn ask(network: &Network, host: &Arc<MemoryHost>, slot: u64) -> (Result<(), ProvisionError>, Vec<LogRecord>) {
+async fn ask(network: &Network, host: &Arc<MemoryHost>, slot: u64) -> Copied {
+    ask_with_disk(network, host, slot, usize::MAX).await
+}
+
+type Copied = (Result<(), ProvisionError>, Vec<LogRecord>);
+
+/// The same for a disk that fails after this many writes to the ledger.
+async fn ask_with_disk(network: &Network, host: &Arc<MemoryHost>, slot: u64, writes_max: usize) -> Copied {
     let (setup, (slot, key)) = (network.setup(slot), &network.slots[slot as usize - 1]);
     let (ledger, certificate) = (setup.ledger, Certificate::from_pem(&setup.slot_certificate).unwrap());
     let id = SealedBlock::from_bytes(&network.genesis.payload).unwrap().header.network;
@@ -63,9 +70,15 @@ async fn ask(network: &Network, host: &Arc<MemoryHost>, slot: u64) -> (Result<()
     let (near, far) = duplex(1 << 20);
     host.accept_at(Listener::Peer, far);
     let mut log = vec![network.genesis.clone()];
+    let mut writes = 0;
     let mut append = |append: Append| {
         // Otherwise, a node that crashes now would find records of a view without its vote, and refuse its disk.
-        assert!(append.vote.is_some() || log.len() > 1 && append.truncate_from.is_none(), "a vote comes first");
+        assert!(append.vote.is_some() || writes > 0, "a vote comes first");
+        assert!(writes <= writes_max, "nothing follows a failed write");
+        writes += 1;
+        if writes > writes_max {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
         log.retain(|record| append.truncate_from.is_none_or(|from| record.index < from));
         log.extend(append.records);
         Ok(())
@@ -73,6 +86,10 @@ async fn ask(network: &Network, host: &Arc<MemoryHost>, slot: u64) -> (Result<()
     let snapshots = StoredSnapshots::new(Arc::<Files>::default());
     let target = CopyTarget { snapshots: snapshots.clone(), history: Arc::<Files>::default(), append: &mut append };
     let copied = timeout(SOON, node.copy(near, &provision, target)).await.unwrap();
+    if matches!(copied, Err(ProvisionError::Busy)) {
+        // The sender has not yet noticed that the last copy failed.
+        return Box::pin(ask_with_disk(network, host, slot.0, writes_max)).await;
+    }
     assert_eq!(snapshots.list().unwrap().len(), usize::from(copied.is_ok() && log.len() > 1));
     (copied, log)
 }
@@ -87,12 +104,9 @@ async fn removed_nodes_get_no_copies() {
     assert!(matches!(refused, Err(ProvisionError::Connection(_) | ProvisionError::Removed)), "{refused:?}");
 }
 
-#[tokio::test]
-async fn new_nodes_verify_the_ledger_that_they_copy() {
-    let network = Network::new(3);
-    // The host of node 1 decides which ledger its node reads and copies to others.
-    let served = Arc::new(Mutex::new(vec![network.genesis.clone()]));
-    let read = Arc::clone(&served);
+/// Starts nodes 1 and 2. Both take snapshots, because the leader announces their digests. The first reads its ledger from `served`.
+fn start_two(network: &Network, served: &Arc<Mutex<Vec<LogRecord>>>) -> (Arc<MemoryHost>, Arc<MemoryHost>) {
+    let read = Arc::clone(served);
     let ledger = StoredLedger::of(move || read.lock().unwrap().clone().into_iter().map(Ok));
     let start = |id, ledger| {
         let mut setup = Setup { ledger, ..network.setup(id) };
@@ -100,24 +114,37 @@ async fn new_nodes_verify_the_ledger_that_they_copy() {
         setup.snapshots = Some(SnapshotSettings { interval: 10_000, kept: 2, history: Arc::<Files>::default() });
         network.try_start(id, setup).unwrap()
     };
-    // Both take snapshots: the leader announces their digests.
-    let (host, _other) = (start(1, ledger), start(2, network.setup(2).ledger));
-    timeout(SOON, decide(&network, &host, vec![Action::RemoveNode(RemoveNode { node: NodeId(3) })])).await.unwrap();
-    let mut client = network.connect(&host).await;
-    let log = timeout(SOON, async {
-        loop {
-            client.put(1, &"x".repeat(1_000)).await;
-            let log = host.log();
-            served.lock().unwrap().clone_from(&log);
-            let (copied, copy) = ask(&network, &host, 2).await;
-            copied.unwrap();
-            if copy.len() > 1 {
-                assert_eq!(copy, log[..copy.len()]);
-                return copy;
-            }
+    (start(1, ledger), start(2, network.setup(2).ledger))
+}
+
+/// Writes until `host` has a snapshot to copy. Returns the copy of its ledger.
+async fn write_until_copied(
+    network: &Network,
+    host: &Arc<MemoryHost>,
+    served: &Mutex<Vec<LogRecord>>,
+) -> Vec<LogRecord> {
+    let mut client = network.connect(host).await;
+    loop {
+        client.put(1, &"x".repeat(1_000)).await;
+        let log = host.log();
+        served.lock().unwrap().clone_from(&log);
+        let (copied, copy) = ask(network, host, 2).await;
+        copied.unwrap();
+        if copy.len() > 1 {
+            assert_eq!(copy, log[..copy.len()]);
+            return copy;
         }
-    });
-    let log = log.await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn new_nodes_verify_the_ledger_that_they_copy() {
+    let network = Network::new(3);
+    // The host of node 1 decides which ledger its node reads and copies to others.
+    let served = Arc::new(Mutex::new(vec![network.genesis.clone()]));
+    let (host, _other) = start_two(&network, &served);
+    timeout(SOON, decide(&network, &host, vec![Action::RemoveNode(RemoveNode { node: NodeId(3) })])).await.unwrap();
+    let log = timeout(SOON, write_until_copied(&network, &host, &served)).await.unwrap();
 
     let changed = |change: &dyn Fn(&mut Vec<LogRecord>)| {
         let mut log = log.clone();
@@ -137,6 +164,40 @@ async fn new_nodes_verify_the_ledger_that_they_copy() {
         let refused = copied.unwrap_err().to_string();
         assert!(refused.contains(reason), "{refused}");
         assert_eq!(copy, std::slice::from_ref(&network.genesis), "{refused}");
+    }
+}
+
+#[tokio::test]
+async fn a_copy_of_several_frames_is_complete_or_discarded() {
+    let network = Network::new(3);
+    let served = Arc::new(Mutex::new(vec![network.genesis.clone()]));
+    let (host, _other) = start_two(&network, &served);
+    let three_frames = async {
+        let mut client = network.connect(&host).await;
+        for _ in 0..300 {
+            assert_eq!(client.put(1, &"x".repeat(60_000)).await.0, 200);
+        }
+        loop {
+            let log = write_until_copied(&network, &host, &served).await;
+            if log.iter().map(|record| record.payload.len()).sum::<usize>() > 17 << 20 {
+                return log;
+            }
+        }
+    };
+    let log = timeout(SOON, three_frames).await.unwrap();
+
+    for writes_max in 0..3 {
+        let failed = ask_with_disk(&network, &host, 2, writes_max).await.0;
+        assert!(
+            matches!(&failed, Err(ProvisionError::Connection(error)) if error.kind() == io::ErrorKind::StorageFull)
+        );
+    }
+    for place in [log.len() / 2, log.len() - 1] {
+        served.lock().unwrap().clone_from(&log);
+        served.lock().unwrap()[place].first_seqno = Seqno(1 << 40);
+        let (copied, copy) = ask(&network, &host, 2).await;
+        assert!(copied.unwrap_err().to_string().contains("the record does not match its block"));
+        assert_eq!(copy, std::slice::from_ref(&network.genesis));
     }
 }
 

@@ -5,11 +5,11 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use synod_crypto::{NetworkKeys, SealingKey, SessionKeys};
-use synod_lsm::{CopyEnd, Latest};
+use synod_lsm::Latest;
 use synod_node::{Refusal, open_snapshot};
 use synod_types::boundary::EntryKind;
 use synod_types::chunk::{FileHeader, append_record};
-use synod_types::{Digest, Encoder, LogIndex};
+use synod_types::{Digest, Encode, Encoder, LogIndex};
 use tokio::io::AsyncWrite;
 use tokio::sync::Semaphore;
 use tokio::sync::mpsc::{Sender, channel};
@@ -181,18 +181,15 @@ impl KeyProvider {
             frame.raw(&[HISTORY]);
             frame
         };
-        let mut entries = begin();
-        for entry in history.entries() {
-            let (key, value) = entry.map_err(io::Error::other)?;
-            entries.bytes(&key);
-            entries.bytes(&value);
-            if entries.size() >= FRAME_BYTES {
-                send_frame(std::mem::replace(&mut entries, begin()).finish().into())?;
+        let mut frame = begin();
+        for part in history.copy_parts() {
+            part.map_err(io::Error::other)?.encode(&mut frame);
+            if frame.size() >= FRAME_BYTES {
+                send_frame(std::mem::replace(&mut frame, begin()).finish().into())?;
             }
         }
-        send_frame(entries.finish().into())?;
-        let CopyEnd { upto, level } = history.copy_end();
-        send(END, &[&upto.0.to_le_bytes()[..], &[level]].concat())
+        send_frame(frame.finish().into())?;
+        send(END, &[])
     }
 }
 

@@ -1,20 +1,22 @@
 //! The receiver of a copy: requests it, checks the frames and their sender, and stores the content.
+//!
+//! Another thread verifies the records of a frame, or seals its history. Meanwhile, this one writes the records before them, and reads the next frame.
 
 use std::future::ready;
 use std::io::{self, ErrorKind};
 use std::panic::resume_unwind;
 use std::sync::Arc;
-use std::thread;
+use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
 use synod_crypto::{NetworkKeys, SealingKey, SessionKeys, VerifyingKey, random_bytes};
-use synod_lsm::{CopyEnd, FilesCopy};
+use synod_lsm::{CopyPart, FilesCopy};
 use synod_node::{ReceivedState, SnapshotCopy, check_peer, follower_vote};
 use synod_types::boundary::{Append, LogRecord, SealedFiles};
 use synod_types::codec::DecodeReason;
-use synod_types::limits::{BLOCK_BYTES_MAX, VALUE_BYTES_MAX};
-use synod_types::{Decode, Decoder, Digest, LogIndex, Seqno, View};
+use synod_types::limits::BLOCK_BYTES_MAX;
+use synod_types::{Decode, Decoder, Digest, LogIndex, View};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
@@ -106,23 +108,26 @@ struct Receiving<'c> {
     sending: Sending,
     snapshots: StoredSnapshots,
     append: &'c mut (dyn FnMut(Append) -> io::Result<()> + Send),
-    /// Verified records. They are written while the next ones are verified, because the disk takes as long.
-    unwritten: Option<Append>,
-    /// The vote record on disk, once `unwritten` is.
+    /// The vote record of the last write.
     vote: Bytes,
     /// The session keys of all epochs.
     session: Vec<SessionKeys>,
-    /// `None` before the keys.
+    /// `None` before the keys, and while `verifying` has it.
     ledger: Option<CheckedLedger>,
+    verifying: Option<JoinHandle<(CheckedLedger, Verified)>>,
     /// The entry of the snapshot.
     index: LogIndex,
     snapshot: Option<Parts>,
+    /// `None` after the end, and while `sealing` has it.
     history: Option<FilesCopy>,
+    sealing: Option<JoinHandle<Result<FilesCopy, ProvisionError>>>,
     /// Whether the sender was checked, with the complete ledger.
     is_sender_checked: bool,
     /// The snapshot and the manifest for its last part.
     ended: Option<(Parts, Vec<u8>)>,
 }
+
+type Verified = Result<Vec<LogRecord>, ProvisionError>;
 
 type Parts = SnapshotCopy<Box<dyn FnMut(Bytes) -> io::Result<()>>>;
 
@@ -140,13 +145,14 @@ impl<'c> Receiving<'c> {
             sending,
             snapshots,
             append,
-            unwritten: None,
             vote: Bytes::new(),
             session: Vec::new(),
             ledger: None,
+            verifying: None,
             index: LogIndex(0),
             snapshot: None,
-            history: Some(FilesCopy::begin(history, random_bytes().into())),
+            history: Some(FilesCopy::begin(history, random_bytes())),
+            sealing: None,
             is_sender_checked: false,
             ended: None,
         })
@@ -155,7 +161,7 @@ impl<'c> Receiving<'c> {
     /// Reads all frames.
     async fn run(&mut self, tls: &mut (impl AsyncRead + Unpin)) -> Result<(), ProvisionError> {
         let (mut pace, mut logged) = (Pace::begin(), Instant::now());
-        // Unwritten records still use the buffer of the frame before.
+        // The other thread still uses the buffer of the frame before.
         let mut buffers = [(); 2].map(|()| BytesMut::with_capacity(2 * FRAME_BYTES));
         loop {
             buffers.reverse();
@@ -172,7 +178,7 @@ impl<'c> Receiving<'c> {
                 tracing::info!("copying the ledger and the state of another node");
             }
             pace.add(frame.len())?;
-            self.frame(*kind, &frame.slice(1..))?;
+            self.frame(*kind, frame.slice(1..))?;
             if logged.elapsed() >= PROGRESS_EVERY {
                 tracing::info!(mib = pace.bytes >> 20, "copying the ledger and the state of another node");
                 logged = Instant::now();
@@ -188,15 +194,22 @@ impl<'c> Receiving<'c> {
         Ok(())
     }
 
-    fn frame(&mut self, kind: u8, content: &Bytes) -> Result<(), ProvisionError> {
+    fn frame(&mut self, kind: u8, content: Bytes) -> Result<(), ProvisionError> {
+        if kind != RECORDS {
+            let verified = self.join_verifying()?;
+            self.write(verified)?;
+        }
+        if let Some(sealing) = self.sealing.take() {
+            self.history = Some(join(sealing)?);
+        }
         match kind {
-            KEYS => self.keys(content),
-            STATE => self.state(content),
+            KEYS => self.keys(&content),
+            STATE => self.state(&content),
             RECORDS => self.records(content),
-            HISTORY => self.entries(content),
-            END => self.end(content),
+            HISTORY => self.history(content),
+            END => self.end(),
             BUSY => Err(ProvisionError::Busy),
-            _ => Err(Decoder::new(content).reading("kind of frame").error(DecodeReason::ValueNotAllowed).into()),
+            _ => Err(Decoder::new(&content).reading("kind of frame").error(DecodeReason::ValueNotAllowed).into()),
         }
     }
 
@@ -219,7 +232,7 @@ impl<'c> Receiving<'c> {
         if let Some(snapshot) = &mut self.snapshot {
             return Ok(snapshot.write(part.to_vec())?);
         }
-        let ledger = self.ledger.as_mut().filter(|_| self.ended.is_none()).ok_or_else(out_of_order)?;
+        let ledger = self.ledger.as_mut().filter(|_| !self.is_sender_checked).ok_or_else(out_of_order)?;
         let state = ReceivedState::new(part)?;
         let session = state.session_keys(&self.session).ok_or_else(|| invalid("the snapshot has other keys"))?;
         let keys = NetworkKeys { service: self.provision.keys.service.clone(), session: session.clone() };
@@ -233,16 +246,22 @@ impl<'c> Receiving<'c> {
         Ok(())
     }
 
-    /// Verifies records, and writes the previous ones to the ledger meanwhile.
-    fn records(&mut self, file: &Bytes) -> Result<(), ProvisionError> {
-        let Some(ledger) = self.ledger.as_mut().filter(|_| !self.is_sender_checked) else {
-            return Err(out_of_order());
-        };
-        let (append, previous) = (&mut *self.append, self.unwritten.take());
-        let (written, records) = in_parallel(|| previous.map_or(Ok(()), append), || ledger.check(file.clone()));
-        self.check_written(written)?;
-        self.unwritten = Some(self.prepare(Append { records: records?, ..Append::default() }, self.genesis())?);
-        Ok(())
+    /// Begins to verify records, and writes the previous ones to the ledger meanwhile.
+    fn records(&mut self, file: Bytes) -> Result<(), ProvisionError> {
+        let previous = self.join_verifying()?;
+        let mut ledger = self.ledger.take_if(|_| !self.is_sender_checked).ok_or_else(out_of_order)?;
+        self.verifying = Some(thread::spawn(move || {
+            let verified = ledger.check(file);
+            (ledger, verified)
+        }));
+        self.write(previous)
+    }
+
+    /// Waits for the records that are being verified, if there are any. Returns their write.
+    fn join_verifying(&mut self) -> Result<Option<Append>, ProvisionError> {
+        let Some((ledger, verified)) = self.verifying.take().map(join) else { return Ok(None) };
+        self.ledger = Some(ledger);
+        self.prepare(Append { records: verified?, ..Append::default() }, self.genesis()).map(Some)
     }
 
     fn genesis(&self) -> (LogIndex, View) {
@@ -260,54 +279,51 @@ impl<'c> Receiving<'c> {
         Ok(Append { vote: has_changed.then_some(vote), ..append })
     }
 
-    /// Writes the unwritten records, and then `append` with its vote record.
-    fn write(&mut self, append: Append, committed: (LogIndex, View)) -> Result<(), ProvisionError> {
-        let append = self.prepare(append, committed)?;
-        let written = self.unwritten.take().into_iter().chain([append]).try_for_each(&mut *self.append);
-        self.check_written(written)
-    }
-
-    fn check_written(&mut self, written: io::Result<()>) -> Result<(), ProvisionError> {
+    fn write(&mut self, prepared: Option<Append>) -> Result<(), ProvisionError> {
+        let written = prepared.map_or(Ok(()), &mut *self.append);
         if written.is_err() {
             // The content of this disk is unknown now, so nothing else may be written.
-            self.ledger = None;
+            (self.ledger, self.verifying) = (None, None);
         }
         Ok(written?)
     }
 
     /// Removes all records but the genesis block.
     fn discard_ledger(&mut self) -> Result<(), ProvisionError> {
+        if let Some((ledger, _)) = self.verifying.take().map(join) {
+            self.ledger = Some(ledger);
+        }
         let genesis = self.genesis();
         if self.ledger.as_ref().is_none_or(|ledger| ledger.tip.index == genesis.0) {
             return Ok(());
         }
-        // The disk may be full, and the vote record of these never gets there.
-        (self.unwritten, self.vote) = (None, Bytes::new());
-        self.write(Append { truncate_from: Some(genesis.0.next()), ..Append::default() }, genesis)
+        let truncation =
+            self.prepare(Append { truncate_from: Some(genesis.0.next()), ..Append::default() }, genesis)?;
+        self.write(Some(truncation))
     }
 
-    fn entries(&mut self, content: &[u8]) -> Result<(), ProvisionError> {
+    /// Begins to seal parts of the history. Its first frame shows that the ledger is complete.
+    fn history(&mut self, content: Bytes) -> Result<(), ProvisionError> {
         if !self.is_sender_checked {
-            let last = self.check_sender()?;
-            self.write(Append::default(), last)?;
+            let commit = self.prepare(Append::default(), self.check_sender()?)?;
+            self.write(Some(commit))?;
             self.is_sender_checked = true;
         }
-        let mut input = Decoder::new(content);
-        let history = self.history.as_mut().ok_or_else(out_of_order)?;
-        while !input.reading("history").rest().is_empty() {
-            history.add(input.bytes(HISTORY_KEY_BYTES_MAX)?, input.bytes(VALUE_BYTES_MAX + 1)?)?;
-        }
+        let mut history = self.history.take().ok_or_else(out_of_order)?;
+        self.sealing = Some(thread::spawn(move || {
+            let mut input = Decoder::new(&content);
+            while !input.rest().is_empty() {
+                history.add(CopyPart::decode(&mut input)?)?;
+            }
+            Ok(history)
+        }));
         Ok(())
     }
 
-    fn end(&mut self, content: &[u8]) -> Result<(), ProvisionError> {
-        let mut input = Decoder::new(content);
-        let end = CopyEnd { upto: Seqno::decode(input.reading("end of a copy"))?, level: u8::decode(&mut input)? };
-        let (snapshot, history) = self.snapshot.take().zip(self.history.take()).ok_or_else(out_of_order)?;
-        if !self.is_sender_checked {
-            return Err(out_of_order());
-        }
-        self.ended = Some((snapshot, history.finish(end)?));
+    fn end(&mut self) -> Result<(), ProvisionError> {
+        let manifest = self.history.take_if(|_| self.is_sender_checked).ok_or_else(out_of_order)?.finish()?;
+        // Last, because an error must leave it where `drop` finds it.
+        self.ended = Some((self.snapshot.take().ok_or_else(out_of_order)?, manifest));
         Ok(())
     }
 
@@ -336,6 +352,8 @@ impl<'c> Receiving<'c> {
 
 impl Drop for Receiving<'_> {
     fn drop(&mut self) {
+        // An incomplete history removes its file. The node must not have begun another one with that number by then.
+        drop(self.sealing.take().map(JoinHandle::join));
         // Has no effect on a complete one.
         if self.ended.is_some() || self.snapshot.is_some() {
             self.snapshots.remove(self.index);
@@ -343,13 +361,8 @@ impl Drop for Receiving<'_> {
     }
 }
 
-/// Runs `write` on another thread, and `work` on this one.
-fn in_parallel<T>(write: impl FnOnce() -> io::Result<()> + Send, work: impl FnOnce() -> T) -> (io::Result<()>, T) {
-    thread::scope(|scope| {
-        let writing = scope.spawn(write);
-        let result = work();
-        (writing.join().unwrap_or_else(|panic| resume_unwind(panic)), result)
-    })
+fn join<T>(thread: JoinHandle<T>) -> T {
+    thread.join().unwrap_or_else(|panic| resume_unwind(panic))
 }
 
 fn out_of_order() -> ProvisionError {
@@ -358,9 +371,6 @@ fn out_of_order() -> ProvisionError {
 
 /// The largest frame: almost complete, with another block.
 const FRAME_BYTES_MAX: usize = FRAME_BYTES + BLOCK_BYTES_MAX + (1 << 20);
-
-/// The largest key of an entry, with the name of its map and a version.
-const HISTORY_KEY_BYTES_MAX: usize = 2 << 10;
 
 /// How often the log reports progress.
 const PROGRESS_EVERY: Duration = Duration::from_secs(10);
