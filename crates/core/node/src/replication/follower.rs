@@ -49,7 +49,8 @@ impl Node {
         } else {
             consensus.admit(from, bytes)
         };
-        if let Err(PeerMisbehaved::ConflictsWithCommitted { index, .. }) = admitted
+        if let Err(PeerMisbehaved::ConflictsWithCommitted { index, .. } | PeerMisbehaved::EntryDiffers { index, .. }) =
+            admitted
             && !is_unlisted
         {
             return self.report_refusal(now, from, index, EntryFault::OtherHistory);

@@ -244,3 +244,29 @@ fn the_witness_of_an_unnoticed_rollback_reports_it() {
     cluster.run_for(Duration::from_secs(10));
     assert_eq!(cluster.refused_entries, [(witness, synod_node::EntryFault::OtherHistory)]);
 }
+
+/// The others forget the election of the witness too, so they elect a second leader for its view.
+#[test]
+fn the_witness_reports_a_second_leader_of_its_view() {
+    let mut cluster = Cluster::new(3);
+    let first = cluster.run_until_leader();
+    cluster.run_idle();
+    let before = cluster.status(first).view;
+    let images: Vec<_> = cluster.nodes().map(|node| (node, cluster.image(node))).collect();
+    cluster.restart_all();
+    let witness = cluster.run_until_leader();
+    cluster.write(witness, 1, put(7, "lost")).unwrap();
+    let view = cluster.status(witness).view;
+    let others = others(&cluster, &[witness]);
+    (1..=3).for_each(|node| cluster.stop(NodeId(node)));
+    for (node, image) in images.into_iter().filter(|(node, _)| *node != witness) {
+        cluster.start_from(node, image).unwrap();
+    }
+
+    let leader = cluster.run_until_one_leads(&others, before);
+    assert_eq!(cluster.status(leader).view, view);
+    cluster.write(leader, 2, put(7, "other")).unwrap();
+    cluster.start(witness);
+    cluster.run_for(Duration::from_secs(10));
+    assert_eq!(cluster.refused_entries, [(witness, synod_node::EntryFault::OtherHistory)]);
+}
