@@ -57,77 +57,53 @@ fn main() -> ExitCode {
     };
     // Many commands read or create private keys.
     let hidden = synod_tee::hide_memory().hint("synod needs Linux");
-    match hidden.and_then(|()| run(command.unwrap_or_else(Command::sandbox), json)) {
-        Ok(status) => status,
-        Err(failure) => failure.report(),
-    }
+    let status = hidden.and_then(|()| run(command.unwrap_or_else(Command::sandbox), json));
+    status.unwrap_or_else(|failure| failure.report())
 }
 
 fn run(command: Command, json: bool) -> Result<ExitCode, Failure> {
     match command {
-        // A node has its own runtimes and threads.
-        Command::Node(NodeCommand::Run(args)) => command::run_node::run(&args),
-        Command::Node(NodeCommand::Init(args)) => command::init::init(&args, json).map(|()| ExitCode::SUCCESS),
-        Command::Network(NetworkCommand::New(args)) => command::network::new(&args, json).map(|()| ExitCode::SUCCESS),
-        Command::Node(NodeCommand::Join(args)) => command::join::join(&args, json).map(|()| ExitCode::SUCCESS),
-        Command::Node(NodeCommand::Vouch(args)) => command::identity::vouch(&args).map(|()| ExitCode::SUCCESS),
-        Command::Node(NodeCommand::Renew(args)) => command::renew::renew(&args, json).map(|()| ExitCode::SUCCESS),
-        Command::Node(NodeCommand::Reseal(args)) => command::run_node::reseal(&args).map(|()| ExitCode::SUCCESS),
-        Command::Measure(args) => command::verify::measure(&args, json).map(|()| ExitCode::SUCCESS),
-        Command::Release(command) => command::release::release(&command, json).map(|()| ExitCode::SUCCESS),
-        Command::Verify(VerifyCommand::Bundle(args)) => command::verify::bundle(&args, json),
-        Command::Verify(VerifyCommand::Proof(args)) => command::proof::verify(&args, json),
-        Command::Ledger(command) => command::ledger::ledger(&command, json),
-        Command::Identity(command) => command::identity::identity(&command, json).map(|()| ExitCode::SUCCESS),
-        Command::Backup(args) => command::backup::backup(&args, json).map(|()| ExitCode::SUCCESS),
-        Command::Audit(command) => command::decrypt::audit(&command, json),
-        Command::Share(command) => command::share::share(&command, json).map(|()| ExitCode::SUCCESS),
-        Command::Recover(command) => command::recover::recover(&command, json).map(|()| ExitCode::SUCCESS),
-        other => wait_for(dispatch(other, json)),
-    }
-}
+        // These commands choose their exit status.
+        Command::Sandbox(args) => return wait_for(sandbox::sandbox(args, json)),
+        Command::Node(NodeCommand::Status(args)) => return wait_for(command::node::status(args, json)),
+        Command::Verify(VerifyCommand::Node(args)) => return wait_for(command::verify::node(args, json)),
+        Command::Verify(VerifyCommand::Bundle(args)) => return command::verify::bundle(&args, json),
+        Command::Verify(VerifyCommand::Proof(args)) => return command::proof::verify(&args, json),
+        Command::Ledger(command) => return command::ledger::ledger(&command, json),
+        Command::Bench(command) => return wait_for(command::bench::bench(command, json)),
 
-async fn dispatch(command: Command, json: bool) -> Result<ExitCode, Failure> {
-    let done = |()| ExitCode::SUCCESS;
-    match command {
-        Command::Sandbox(args) => sandbox::sandbox(args, json).await,
-        Command::Node(NodeCommand::Status(args)) => command::node::status(args, json).await,
-        Command::Node(NodeCommand::Service(args)) => command::service::service(args, json).await.map(done),
-        Command::Node(NodeCommand::AuditorKey(args)) => platform::export_auditor_key(&args).await.map(done),
-        Command::Node(NodeCommand::Proofs(args)) => command::proof::list(args, json).await.map(done),
-        Command::Image(command) => image::image(command, json).await,
-        Command::Gateway(args) => command::gateway::gateway(args, json).await.map(done),
-        Command::Log(command) => command::log::log(command, json).await.map(done),
-        Command::Evm(command) => command::evm::evm(command, json).await.map(done),
-        Command::Payload(command) => command::payload::payload(command, json).await.map(done),
-        Command::Receipt(command) => command::receipt::receipt(command, json).await.map(done),
-        Command::Constitution(command) => governance::constitution(command, json).await.map(done),
-        Command::Proposal(command) => governance::proposal(command, json).await.map(done),
-        Command::Ballot(command) => governance::ballot(command, json).await.map(done),
-        Command::Rule(command) => governance::rule(command, json).await.map(done),
-        Command::Revoke(args) => governance::revoke(args, json).await.map(done),
-        Command::Gov(command) => governance::gov(command, json).await.map(done),
-        Command::Verify(VerifyCommand::Node(args)) => command::verify::node(args, json).await,
-        Command::Bench(command) => command::bench::bench(command, json).await,
-        Command::Network(_)
-        | Command::Node(
-            NodeCommand::Init(_)
-            | NodeCommand::Run(_)
-            | NodeCommand::Join(_)
-            | NodeCommand::Vouch(_)
-            | NodeCommand::Renew(_)
-            | NodeCommand::Reseal(_),
-        )
-        | Command::Measure(_)
-        | Command::Release(_)
-        | Command::Verify(VerifyCommand::Bundle(_) | VerifyCommand::Proof(_))
-        | Command::Ledger(_)
-        | Command::Identity(_)
-        | Command::Audit(_)
-        | Command::Backup(_)
-        | Command::Share(_)
-        | Command::Recover(_) => unreachable!("run takes these"),
+        // A node has its own runtimes and threads.
+        Command::Node(NodeCommand::Run(args)) => command::run_node::run(&args)?,
+        Command::Node(NodeCommand::Init(args)) => command::init::init(&args, json)?,
+        Command::Node(NodeCommand::Join(args)) => command::join::join(&args, json)?,
+        Command::Node(NodeCommand::Vouch(args)) => command::identity::vouch(&args)?,
+        Command::Node(NodeCommand::Renew(args)) => command::renew::renew(&args, json)?,
+        Command::Node(NodeCommand::Reseal(args)) => command::run_node::reseal(&args)?,
+        Command::Node(NodeCommand::Service(args)) => wait_for(command::service::service(args, json))?,
+        Command::Node(NodeCommand::AuditorKey(args)) => wait_for(platform::export_auditor_key(&args))?,
+        Command::Node(NodeCommand::Proofs(args)) => wait_for(command::proof::list(args, json))?,
+        Command::Network(NetworkCommand::New(args)) => command::network::new(&args, json)?,
+        Command::Measure(args) => command::verify::measure(&args, json)?,
+        Command::Release(command) => command::release::release(&command, json)?,
+        Command::Identity(command) => command::identity::identity(&command, json)?,
+        Command::Backup(args) => command::backup::backup(&args, json)?,
+        Command::Audit(command) => command::decrypt::audit(&command, json)?,
+        Command::Share(command) => command::share::share(&command, json)?,
+        Command::Recover(command) => command::recover::recover(&command, json)?,
+        Command::Image(command) => wait_for(image::image(command, json))?,
+        Command::Gateway(args) => wait_for(command::gateway::gateway(args, json))?,
+        Command::Log(command) => wait_for(command::log::log(command, json))?,
+        Command::Evm(command) => wait_for(command::evm::evm(command, json))?,
+        Command::Payload(command) => wait_for(command::payload::payload(command, json))?,
+        Command::Receipt(command) => wait_for(command::receipt::receipt(command, json))?,
+        Command::Constitution(command) => wait_for(governance::constitution(command, json))?,
+        Command::Proposal(command) => wait_for(governance::proposal(command, json))?,
+        Command::Ballot(command) => wait_for(governance::ballot(command, json))?,
+        Command::Rule(command) => wait_for(governance::rule(command, json))?,
+        Command::Revoke(args) => wait_for(governance::revoke(args, json))?,
+        Command::Gov(command) => wait_for(governance::gov(command, json))?,
     }
+    Ok(ExitCode::SUCCESS)
 }
 
 /// Runs a client command on one thread, to leave the other cores to local nodes.

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::fs;
 use std::path::Path;
-use std::process::ExitCode;
 
 use serde_json::{Value, json};
 use synod_console::{AuditReport, AuditedTransaction};
@@ -28,7 +27,7 @@ use crate::output;
 ///
 /// # Errors
 /// If the files are damaged, the administrative parts do not open, or the results differ.
-pub fn audit(args: &AuditArgs, json: bool) -> Result<ExitCode, Failure> {
+pub fn audit(args: &AuditArgs, json: bool) -> Result<(), Failure> {
     let mut report = Report::new(args, json)?;
     let checked = walk(&args.dir, |entry| match entry.block {
         Some(block) => report.block(block),
@@ -230,7 +229,7 @@ impl Report {
         Ok(())
     }
 
-    fn finish(self, ledger: &synod_ledger::Report, html: Option<&Path>) -> Result<ExitCode, Failure> {
+    fn finish(self, ledger: &synod_ledger::Report, html: Option<&Path>) -> Result<(), Failure> {
         if let Some(upto) = self.upto
             && !self.is_there
         {
@@ -246,7 +245,7 @@ impl Report {
             self.write_html(file, ledger, is_committed)?;
         }
         if self.json {
-            output::json(&json!({
+            return output::json(&json!({
                 "ok": true,
                 "governance_transactions": self.count,
                 "last": last,
@@ -254,8 +253,7 @@ impl Report {
                 "tables_digest": audit.tables().digest().to_hex(),
                 "transactions": self.transactions,
                 "constitution": constitution,
-            }))?;
-            return Ok(ExitCode::SUCCESS);
+            }));
         }
         if html.is_none() {
             output::text(&if self.upto.is_some() { constitution } else { self.text() })?;
@@ -264,7 +262,7 @@ impl Report {
         if !is_committed {
             eprintln!("transaction {last} is signed, but may be uncommitted; check the files of another node");
         }
-        Ok(ExitCode::SUCCESS)
+        Ok(())
     }
 }
 

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -33,10 +32,10 @@ use crate::{output, platform};
 ///
 /// # Errors
 /// If a file is unusable, or the keys are wrong.
-pub fn audit(command: &AuditCommand, json: bool) -> Result<ExitCode, Failure> {
+pub fn audit(command: &AuditCommand, json: bool) -> Result<(), Failure> {
     match command {
         AuditCommand::Decrypt(args) => decrypt(args, json),
-        AuditCommand::Share(args) => share(args).map(|()| ExitCode::SUCCESS),
+        AuditCommand::Share(args) => share(args),
     }
 }
 
@@ -200,7 +199,7 @@ fn share(args: &AuditShareArgs) -> Result<(), Failure> {
     Ok(())
 }
 
-fn decrypt(args: &AuditDecryptArgs, json: bool) -> Result<ExitCode, Failure> {
+fn decrypt(args: &AuditDecryptArgs, json: bool) -> Result<(), Failure> {
     let pem = Zeroizing::new(fs::read_to_string(&args.key).map_err(unreadable(&args.key))?);
     let key = NodeKey::from_pem(&pem).map_err(|_| format!("{} contains no key on P-256", args.key.display()));
     let granted = Granted::find(&args.dir, &key.hint(AUDITOR_KEY)?, &args.shares)?;
@@ -229,7 +228,7 @@ fn decrypt(args: &AuditDecryptArgs, json: bool) -> Result<ExitCode, Failure> {
     if !sealed.is_empty() {
         eprintln!("not granted: {}", epochs(sealed.into_iter()));
     }
-    Ok(ExitCode::SUCCESS)
+    Ok(())
 }
 
 /// Epochs as text, such as `epochs 1, 3`.

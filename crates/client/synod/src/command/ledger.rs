@@ -23,14 +23,15 @@ use crate::sandbox::LEDGER;
 /// If there are no files, or one is damaged.
 pub fn ledger(command: &LedgerCommand, json: bool) -> Result<ExitCode, Failure> {
     match command {
-        LedgerCommand::Verify(args) => verify(args, json),
-        LedgerCommand::Show(args) => show(args, json),
-        LedgerCommand::Audit(args) => audit::audit(args, json),
-        LedgerCommand::Replay(args) => super::replay::replay(args, json),
+        LedgerCommand::Verify(args) => verify(args, json)?,
+        LedgerCommand::Show(args) => show(args, json)?,
+        LedgerCommand::Audit(args) => audit::audit(args, json)?,
+        LedgerCommand::Replay(args) => return super::replay::replay(args, json),
     }
+    Ok(ExitCode::SUCCESS)
 }
 
-fn verify(args: &LedgerArgs, json: bool) -> Result<ExitCode, Failure> {
+fn verify(args: &LedgerArgs, json: bool) -> Result<(), Failure> {
     let mut verifier = Verifier::new();
     if let Some(path) = args.verified.as_ref().filter(|path| path.exists()) {
         let hint = "remove the file, and verify the whole ledger";
@@ -75,11 +76,11 @@ fn verify(args: &LedgerArgs, json: bool) -> Result<ExitCode, Failure> {
             torn.offset, torn.file
         );
     }
-    Ok(ExitCode::SUCCESS)
+    Ok(())
 }
 
 /// Prints all entries in order, with governance events where the administrative part opens.
-fn show(args: &ShowArgs, json: bool) -> Result<ExitCode, Failure> {
+fn show(args: &ShowArgs, json: bool) -> Result<(), Failure> {
     if !json {
         output::text("index  view  kind         transactions        signer  committed  bytes  file:offset\n")?;
     }
@@ -104,7 +105,7 @@ fn show(args: &ShowArgs, json: bool) -> Result<ExitCode, Failure> {
         let lines = happened.iter().flat_map(|governed| &governed.lines);
         output::text(&lines.fold(entry_text(entry), |text, line| text + "             " + line + "\n"))
     })?;
-    shown.map(|_| ExitCode::SUCCESS).map_err(|failure| wrong(&failure))
+    shown.map(drop).map_err(|failure| wrong(&failure))
 }
 
 /// Converts a verification error to a failure with a hint.

@@ -4,7 +4,6 @@ use std::fs;
 use std::io::{self, IsTerminal, Read};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
-use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -31,7 +30,7 @@ use crate::{image, platform, provision};
 ///
 /// # Errors
 /// If its directory is incomplete, its ports are in use, or it fails.
-pub fn run(args: &NodeRunArgs) -> Result<ExitCode, Failure> {
+pub fn run(args: &NodeRunArgs) -> Result<(), Failure> {
     write_log();
     synod_enclave::redact_panics();
     synod_tee::protect_memory().hint("the node needs Linux")?;
@@ -51,7 +50,7 @@ pub fn run(args: &NodeRunArgs) -> Result<ExitCode, Failure> {
     let mut host = Host::open(load()?).map_err(|error| host_failure(&error))?;
     let platform = Arc::new(platform::of_node(dir)?);
     let Some(keys) = provision::unlock(dir, &mut host, &platform, stop(args.supervised, Arc::clone(&asked)))? else {
-        return Ok(ExitCode::SUCCESS);
+        return Ok(());
     };
     // The addresses of other nodes may have been added.
     let config = load()?;
@@ -106,7 +105,7 @@ pub fn run(args: &NodeRunArgs) -> Result<ExitCode, Failure> {
         .map_err(|error| host_failure(&error))?;
     tracing::info!(%reason, "stopped");
     if asked.load(Ordering::Relaxed) {
-        return Ok(ExitCode::SUCCESS);
+        return Ok(());
     }
     // In a VM, the enclave is the whole machine.
     if restarts.load(Ordering::Relaxed) && args.vm_disk.is_none() {

@@ -19,8 +19,6 @@ mod launch;
 mod run;
 mod settings;
 
-use std::process::ExitCode;
-
 pub use disk::DISK;
 pub use settings::{import, pass_operator_files, store};
 
@@ -32,13 +30,13 @@ use crate::output;
 ///
 /// # Errors
 /// If it fails.
-pub async fn image(command: ImageCommand, json: bool) -> Result<ExitCode, Failure> {
+pub async fn image(command: ImageCommand, json: bool) -> Result<(), Failure> {
     match command {
-        ImageCommand::Build(args) => build::build(&args, json).map(|()| ExitCode::SUCCESS),
-        ImageCommand::Disk(args) => disk::disk(&args).map(|()| ExitCode::SUCCESS),
-        ImageCommand::Export(args) => disk::export(&args).map(|()| ExitCode::SUCCESS),
+        ImageCommand::Build(args) => build::build(&args, json),
+        ImageCommand::Disk(args) => disk::disk(&args),
+        ImageCommand::Export(args) => disk::export(&args),
         ImageCommand::Run(args) => run::run(&args).await,
-        ImageCommand::Proposal(args) => output::bytes(&settings::proposal(&args.disk)?).map(|()| ExitCode::SUCCESS),
+        ImageCommand::Proposal(args) => output::bytes(&settings::proposal(&args.disk)?),
     }
 }
 

@@ -4,7 +4,7 @@ use std::io::{self, ErrorKind, Write};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
-use std::process::{ExitCode, Stdio};
+use std::process::Stdio;
 use std::time::Duration;
 
 use synod_host::NodeConfig;
@@ -25,14 +25,14 @@ use crate::{output, signals};
 ///
 /// # Errors
 /// If QEMU is missing, or the VM ends by itself.
-pub async fn run(args: &ImageRunArgs) -> Result<ExitCode, Failure> {
+pub async fn run(args: &ImageRunArgs) -> Result<(), Failure> {
     let machine = Machine::prepare(args)?;
     let stopped = signals::stop();
     tokio::pin!(stopped);
     let (mut child, mut output) = tokio::select! {
-        started = machine.start(args.accelerator) => started?,
+        started = machine.start() => started?,
         // Dropping the process of QEMU ends it.
-        () = &mut stopped => return Ok(ExitCode::SUCCESS),
+        () = &mut stopped => return Ok(()),
     };
     tokio::select! {
         printed = print(&mut output) => {
@@ -49,11 +49,10 @@ pub async fn run(args: &ImageRunArgs) -> Result<ExitCode, Failure> {
         child.wait().await.hint("check the machine's processes").map(drop)
     };
     match timeout(STOP_WITHIN, ended).await {
-        Ok(ended) => ended?,
+        Ok(ended) => ended,
         // A node that does not stop in time loses nothing that it acknowledged.
-        Err(_) => child.kill().await.hint("check the machine's processes")?,
+        Err(_) => child.kill().await.hint("check the machine's processes"),
     }
-    Ok(ExitCode::SUCCESS)
 }
 
 /// The output of a VM.
@@ -74,21 +73,19 @@ async fn print_line(output: &mut Output) -> Result<bool, Failure> {
 }
 
 /// A VM that is ready to start.
-struct Machine {
-    image: PathBuf,
+struct Machine<'a> {
+    args: &'a ImageRunArgs,
     node: PathBuf,
     disk: PathBuf,
-    memory_mib: u64,
-    processors: u64,
     /// The addresses for clients and peers.
     addresses: [SocketAddr; 2],
     /// A file that receives all data on the VM's network.
     record_boundary: Option<PathBuf>,
 }
 
-impl Machine {
+impl<'a> Machine<'a> {
     /// Creates the disk if this is the first start, and writes the current settings to it.
-    fn prepare(args: &ImageRunArgs) -> Result<Self, Failure> {
+    fn prepare(args: &'a ImageRunArgs) -> Result<Self, Failure> {
         let hint = "set --dir to a complete node directory";
         let node = std::path::absolute(&args.dir).hint(hint)?;
         let disk = node.join(DISK);
@@ -103,21 +100,13 @@ impl Machine {
         } else {
             disk::make(&disk, &settings, args.disk_gib)?
         }
-        Ok(Self {
-            image: args.image.clone(),
-            node,
-            disk,
-            memory_mib: args.memory_mib,
-            processors: args.processors,
-            addresses,
-            record_boundary,
-        })
+        Ok(Self { args, node, disk, addresses, record_boundary })
     }
 
     /// Starts the VM. By default, uses the processor's support for virtualisation if that works, and emulates the processor
     /// otherwise.
-    async fn start(&self, accelerator: Option<Accelerator>) -> Result<(Child, Output), Failure> {
-        if let Some(accelerator) = accelerator {
+    async fn start(&self) -> Result<(Child, Output), Failure> {
+        if let Some(accelerator) = self.args.accelerator {
             return self.start_with(accelerator, Stdio::inherit());
         }
         if Path::new("/dev/kvm").exists() {
@@ -143,11 +132,11 @@ impl Machine {
         let mut qemu = Command::new(QEMU);
         qemu.args(["-nodefaults", "-no-user-config", "-no-reboot", "-display", "none", "-serial", "stdio"])
             .args(["-accel", accelerator, "-cpu", processor])
-            .args(["-m", &self.memory_mib.to_string(), "-smp", &self.processors.to_string()])
+            .args(["-m", &self.args.memory_mib.to_string(), "-smp", &self.args.processors.to_string()])
             .arg("-kernel")
-            .arg(self.image.join(KERNEL))
+            .arg(self.args.image.join(KERNEL))
             .arg("-initrd")
-            .arg(self.image.join(INITRD))
+            .arg(self.args.image.join(INITRD))
             .args(["-append", COMMAND_LINE])
             .args(["-drive", &format!("file={},format=raw,if=virtio", escaped(&self.disk))])
             .args(["-netdev", &format!("user,id=net,{clients},{peers}")])
