@@ -15,13 +15,13 @@ pub enum BenchCommand {
     /// Messages by key.
     Log(BenchLogArgs),
     /// Transfers of Ether between a thousand accounts.
-    Transfer(BenchEvmArgs),
+    Transfer(LoadArgs),
     /// Transfers of an ERC-20 token between a thousand accounts.
-    Erc20(BenchEvmArgs),
+    Erc20(LoadArgs),
     /// Reads of ERC-20 balances with eth_call; with a login if the network is confidential.
-    Call(BenchEvmArgs),
+    Call(LoadArgs),
     /// Reads of random Ethereum blocks, receipts and logs.
-    History(BenchEvmArgs),
+    History(LoadArgs),
     /// Blocks of Ethereum's main network, each checked against its header.
     Replay(BenchReplayArgs),
 }
@@ -75,14 +75,6 @@ pub struct BenchLogArgs {
     /// The number of different keys.
     #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
     pub keys: u64,
-}
-
-/// The options of `bench transfer`, `bench erc20` and `bench history`.
-#[derive(Debug, Args)]
-pub struct BenchEvmArgs {
-    /// The common options.
-    #[command(flatten)]
-    pub load: LoadArgs,
 }
 
 /// The options of `bench replay`.

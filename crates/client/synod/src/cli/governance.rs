@@ -7,14 +7,6 @@ use clap::{Args, Subcommand, ValueEnum};
 use super::NetworkArgs;
 use super::governance_help::{FOUNDING, HSM, IDENTITY_EXAMPLES, PROPOSAL_FILE, RENEW_EXAMPLES, RULE_FILE};
 
-/// The network, and the identity to use.
-#[derive(Clone, Debug, Args)]
-pub struct GovernArgs {
-    /// The network.
-    #[command(flatten)]
-    pub network: NetworkArgs,
-}
-
 /// The commands for the constitution.
 #[derive(Debug, Subcommand)]
 pub enum ConstitutionCommand {
@@ -47,7 +39,7 @@ pub enum ConstitutionCommand {
 pub struct ConstitutionShowArgs {
     /// The identity.
     #[command(flatten)]
-    pub govern: GovernArgs,
+    pub network: NetworkArgs,
     /// Print only the settings of this adapter, such as `evm`: the document that the action set_adapter replaces.
     #[arg(long, value_name = "NAME")]
     pub adapter: Option<String>,
@@ -65,7 +57,7 @@ pub struct ConstitutionCheckArgs {
 pub struct ConstitutionDiffArgs {
     /// The identity.
     #[command(flatten)]
-    pub govern: GovernArgs,
+    pub network: NetworkArgs,
     /// The TOML document: that of `synod network new`, or an output of `synod constitution show`.
     pub file: PathBuf,
 }
@@ -104,7 +96,7 @@ pub enum ProposalCommand {
 pub struct ProposalSubmitArgs {
     /// The identity.
     #[command(flatten)]
-    pub govern: GovernArgs,
+    pub network: NetworkArgs,
     /// The proposal: TOML, see below.
     #[arg(required_unless_present = "prepared")]
     pub file: Option<PathBuf>,
@@ -126,7 +118,7 @@ pub struct ProposalSubmitArgs {
 pub struct ProposalPrepareArgs {
     /// The identity.
     #[command(flatten)]
-    pub govern: GovernArgs,
+    pub network: NetworkArgs,
     /// The proposal: TOML, see `synod proposal submit --help`.
     pub file: PathBuf,
     /// The expiry and the note.
@@ -175,7 +167,7 @@ pub struct PrepareArgs {
 pub struct ProposalListArgs {
     /// The identity.
     #[command(flatten)]
-    pub govern: GovernArgs,
+    pub network: NetworkArgs,
     /// Only proposals that wait for your vote.
     #[arg(long, conflicts_with = "all")]
     pub mine: bool,
@@ -189,7 +181,7 @@ pub struct ProposalListArgs {
 pub struct ProposalIdArgs {
     /// The identity.
     #[command(flatten)]
-    pub govern: GovernArgs,
+    pub network: NetworkArgs,
     /// The proposal's id.
     pub id: u64,
 }
@@ -224,7 +216,7 @@ pub enum Choice {
 pub struct BallotSubmitArgs {
     /// The identity.
     #[command(flatten)]
-    pub govern: GovernArgs,
+    pub network: NetworkArgs,
     /// The proposal's id.
     #[arg(required_unless_present = "prepared", requires = "choice", conflicts_with = "prepared")]
     pub id: Option<u64>,
@@ -247,7 +239,7 @@ pub struct BallotSubmitArgs {
 pub struct BallotPrepareArgs {
     /// The identity.
     #[command(flatten)]
-    pub govern: GovernArgs,
+    pub network: NetworkArgs,
     /// The proposal's id.
     pub id: u64,
     /// The choice.
@@ -279,7 +271,7 @@ pub enum RuleCommand {
 pub struct RuleSetArgs {
     /// The identity.
     #[command(flatten)]
-    pub govern: GovernArgs,
+    pub network: NetworkArgs,
     /// The rule: TOML, see below.
     pub file: PathBuf,
 }
@@ -289,7 +281,7 @@ pub struct RuleSetArgs {
 pub struct RuleListArgs {
     /// The identity.
     #[command(flatten)]
-    pub govern: GovernArgs,
+    pub network: NetworkArgs,
     /// The member's name, or its id in hexadecimal digits [default: yourself].
     #[arg(long, value_name = "NAME|ID")]
     pub member: Option<String>,
@@ -300,7 +292,7 @@ pub struct RuleListArgs {
 pub struct RuleRemoveArgs {
     /// The identity.
     #[command(flatten)]
-    pub govern: GovernArgs,
+    pub network: NetworkArgs,
     /// The rule's digest.
     pub digest: String,
 }
@@ -310,7 +302,7 @@ pub struct RuleRemoveArgs {
 pub struct RevokeArgs {
     /// The identity.
     #[command(flatten)]
-    pub govern: GovernArgs,
+    pub network: NetworkArgs,
     /// The certificate revocation list: DER or PEM, signed with the key of the actor's own certificate, and with a
     /// number above that of the last list.
     pub crl: PathBuf,
@@ -332,7 +324,7 @@ pub enum GovCommand {
 pub struct GovWatchArgs {
     /// The identity.
     #[command(flatten)]
-    pub govern: GovernArgs,
+    pub network: NetworkArgs,
     /// Start after this transaction or event id; 0 starts with the first event.
     #[arg(long, value_name = "TXID", value_parser = event_id)]
     pub after: Option<String>,

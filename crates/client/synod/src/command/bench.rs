@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use synod_bench::{BenchError, Load, LogOptions};
 
-use crate::cli::{BenchCommand, BenchEvmArgs, BenchLogArgs, BenchReplayArgs, LoadArgs};
+use crate::cli::{BenchCommand, BenchLogArgs, BenchReplayArgs, LoadArgs};
 use crate::failure::Failure;
 use crate::output;
 
@@ -22,16 +22,12 @@ pub async fn bench(command: BenchCommand, json: bool) -> Result<ExitCode, Failur
             let options = LogOptions { reads_percent: reads, message_bytes: size, keys };
             synod_bench::log(load.network.load()?, &load.into(), &options).await?
         }
-        BenchCommand::Transfer(BenchEvmArgs { load }) => {
-            synod_bench::transfer(load.network.load()?, &load.into()).await?
-        }
-        BenchCommand::Erc20(BenchEvmArgs { load }) => synod_bench::erc20(load.network.load()?, &load.into()).await?,
-        BenchCommand::Call(BenchEvmArgs { load }) => {
+        BenchCommand::Transfer(load) => synod_bench::transfer(load.network.load()?, &load.into()).await?,
+        BenchCommand::Erc20(load) => synod_bench::erc20(load.network.load()?, &load.into()).await?,
+        BenchCommand::Call(load) => {
             synod_bench::call(load.network.load()?, &load.into(), synod_evm::LOGIN_STATEMENT).await?
         }
-        BenchCommand::History(BenchEvmArgs { load }) => {
-            synod_bench::history(load.network.load()?, &load.into()).await?
-        }
+        BenchCommand::History(load) => synod_bench::history(load.network.load()?, &load.into()).await?,
         BenchCommand::Replay(BenchReplayArgs { load, files }) => {
             for (is_given, name) in [(load.rate.is_some(), "--rate"), (load.transactions.is_some(), "--transactions")] {
                 if is_given {

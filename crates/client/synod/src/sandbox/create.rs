@@ -19,42 +19,29 @@ use super::accounts::DEV_ACCOUNTS;
 use super::founding::Founding;
 use super::layout::{ACCOUNTS, ADMIN_KEY, Access, GENESIS, LEDGER, NetworkDir, SERVICE_CERTIFICATE, write};
 use crate::adapters;
-use crate::cli::ReadPolicy;
+use crate::cli::{Admin, ReadPolicy, SandboxArgs};
 use crate::command::share;
 use crate::failure::{Failure, Hint};
 use crate::node_dir::{VALID_DAYS, now, slot_certificate, write_network, write_slot};
 use crate::platform;
 
-/// The parameters of a new network without a constitution file.
-pub struct Plan {
-    /// The number of nodes. Members own them in turn.
-    pub nodes: u64,
-    /// The number of validators, in the slots after these.
-    pub validators: u64,
-    /// The number of members, at least one.
-    pub members: u64,
-    /// The number of participants.
-    pub participants: u64,
-    /// Who can read governance in the ledger's files.
-    pub admin: AdminPart,
-    /// What organisations can read of each other's Ethereum data.
-    pub policy: ReadPolicy,
-}
-
 /// Creates a network for experiments. Its directory contains the keys of all actors.
 ///
 /// # Errors
 /// If a file is not writable.
-pub fn create(dir: &NetworkDir, plan: &Plan) -> Result<(), Failure> {
+pub fn create(dir: &NetworkDir, args: &SandboxArgs) -> Result<(), Failure> {
     let validity = Validity::days(now(), VALID_DAYS);
     let mut genesis = Genesis::new("sandbox", now()).hint(MISTAKE)?;
-    genesis.constitution.network.admin = plan.admin;
-    let organisations = actors(dir, "member", plan.members, |key, name| organisation_certificate(key, name, validity))?;
+    genesis.constitution.network.admin = match args.admin {
+        Admin::Sealed => AdminPart::Sealed,
+        Admin::Public => AdminPart::Public,
+    };
+    let organisations = actors(dir, "member", args.members, |key, name| organisation_certificate(key, name, validity))?;
     for Actor { name, certificate, .. } in &organisations {
         genesis.add_actor(Role::Member, name, certificate).hint(MISTAKE)?;
     }
     let participants =
-        actors(dir, "participant", plan.participants, |key, name| actor_certificate(key, name, validity))?;
+        actors(dir, "participant", args.participants, |key, name| actor_certificate(key, name, validity))?;
     for Actor { name, certificate, .. } in participants {
         genesis.add_actor(Role::Participant, &name, &certificate).hint(MISTAKE)?;
     }
@@ -64,7 +51,7 @@ pub fn create(dir: &NetworkDir, plan: &Plan) -> Result<(), Failure> {
     }
     // The first member operates this machine.
     platform::for_new_node(dir.node(1).path(), organisations.first().map(|first| (&first.key, first.name.as_str())))?;
-    let keys: BTreeMap<_, _> = (1..=plan.nodes + plan.validators).map(|id| (NodeId(id), NodeKey::generate())).collect();
+    let keys: BTreeMap<_, _> = (1..=args.nodes + args.validators).map(|id| (NodeId(id), NodeKey::generate())).collect();
     for ((id, key), owner) in keys.iter().zip(organisations.iter().cycle()) {
         // Peers find each other through node.toml. The address in the constitution is informational.
         let address = format!("node-{id}.sandbox.invalid:7000");
@@ -72,15 +59,15 @@ pub fn create(dir: &NetworkDir, plan: &Plan) -> Result<(), Failure> {
             .add_node(*id, &format!("node-{id}"), owner.certificate.actor_id(), key.verifying_key(), &address)
             .hint(MISTAKE)?;
     }
-    genesis
-        .constitution
-        .nodes
-        .range_mut(NodeId(plan.nodes + 1)..)
-        .for_each(|(_, node)| node.role = NodeRole::Validator);
+    for (_, validator) in genesis.constitution.nodes.range_mut(NodeId(args.nodes + 1)..) {
+        validator.role = NodeRole::Validator;
+    }
     let claims = platform::own_claims()?;
     genesis.constitution.nodes.values_mut().for_each(|node| node.claims = Some(claims.clone()));
     genesis.add_adapter(synod_log::NAME, "").hint(MISTAKE)?;
-    genesis.add_adapter(synod_evm::NAME, &evm_settings(plan.policy)).hint(MISTAKE)?;
+    genesis
+        .add_adapter(synod_evm::NAME, &evm_settings(args.policy.unwrap_or(ReadPolicy::Transparent)))
+        .hint(MISTAKE)?;
     genesis.add_adapter(synod_payloads::NAME, r#"{"quota_mib": 1024}"#).hint(MISTAKE)?;
     genesis.add_adapter(synod_sawtooth::NAME, &sawtooth_settings(&genesis)).hint(MISTAKE)?;
     genesis.add_adapter(synod_corda::NAME, r#"{"notaries": []}"#).hint(MISTAKE)?;
@@ -196,18 +183,7 @@ mod tests {
     fn a_new_network_has_every_file_and_its_ledger_verifies() {
         let dir = tempfile::tempdir().unwrap();
         let network = NetworkDir::lock(dir.path()).unwrap();
-        create(
-            &network,
-            &Plan {
-                validators: 0,
-                nodes: 3,
-                members: 2,
-                participants: 1,
-                admin: AdminPart::Sealed,
-                policy: ReadPolicy::Transparent,
-            },
-        )
-        .unwrap();
+        create(&network, &SandboxArgs { members: 2, ..crate::sandbox::args_for_test() }).unwrap();
         for file in [
             "service.crt",
             "genesis.toml",

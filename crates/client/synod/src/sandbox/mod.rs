@@ -23,9 +23,8 @@ use std::time::{Duration, Instant};
 use synod_client::{Client, ClientOptions, NETWORK_FILE, Network, NodeEntry, Request};
 use synod_console::Abis;
 use synod_gateway::{Gateway, GatewayError, Origins, Port, Token};
-use synod_governance::entries::AdminPart;
 
-use crate::cli::{Admin, ReadPolicy, SandboxArgs};
+use crate::cli::SandboxArgs;
 use crate::command::gateway::load_abis;
 use crate::command::node;
 use crate::failure::{Failure, Hint};
@@ -157,7 +156,7 @@ fn prepare(dir: &NetworkDir, args: &SandboxArgs, founding: Option<Founding>) -> 
         }
         None => {
             let making = output::spinner("creating keys, certificates and the genesis block");
-            create::create(dir, &plan(args))?;
+            create::create(dir, args)?;
             making.finish_and_clear();
             (1..=args.nodes + args.validators).map(|id| dir.node(id)).collect()
         }
@@ -179,22 +178,6 @@ fn resumed(dir: &NetworkDir) -> Result<Vec<NodeDir>, Failure> {
         platform::reseal(node.path())?;
     }
     Ok(nodes)
-}
-
-fn plan(args: &SandboxArgs) -> create::Plan {
-    let admin = match args.admin {
-        Admin::Sealed => AdminPart::Sealed,
-        Admin::Public => AdminPart::Public,
-    };
-    let policy = args.policy.unwrap_or(ReadPolicy::Transparent);
-    create::Plan {
-        nodes: args.nodes,
-        validators: args.validators,
-        members: args.members,
-        participants: args.participants,
-        admin,
-        policy,
-    }
 }
 
 /// Waits until the network serves clients and accepts the identity of the network file. If nodes refuse it, they keep
@@ -303,12 +286,7 @@ const REFUSAL_COUNTS_AFTER: Duration = Duration::from_secs(2);
 pub fn made_for_test(nodes: u64) -> tempfile::TempDir {
     let path = tempfile::tempdir().unwrap();
     let dir = NetworkDir::lock(path.path()).unwrap();
-    let admin = synod_governance::entries::AdminPart::Sealed;
-    create::create(
-        &dir,
-        &create::Plan { validators: 0, nodes, members: 2, participants: 1, admin, policy: ReadPolicy::Transparent },
-    )
-    .unwrap();
+    create::create(&dir, &SandboxArgs { nodes, members: 2, ..args_for_test() }).unwrap();
     dir.configure((1..=nodes).map(|id| dir.node(id)).collect(), &args_for_test()).unwrap();
     path
 }

@@ -24,7 +24,7 @@ pub async fn ballot(command: BallotCommand, json: bool) -> Result<(), Failure> {
 }
 
 async fn submit(args: BallotSubmitArgs, json: bool) -> Result<(), Failure> {
-    let session = Session::open(&args.govern)?;
+    let session = Session::open(&args.network)?;
     let signed = match (args.id, args.choice, args.prepared, args.signature) {
         (_, _, Some(prepared), Some(signature)) => {
             statement(prepared::signed(&Prepared::load::<BallotBody>(&prepared)?, &signature)?)?
@@ -59,7 +59,7 @@ fn confirm(id: u64, choice: cli::Choice) -> Result<(), Failure> {
 }
 
 async fn prepare(args: BallotPrepareArgs) -> Result<(), Failure> {
-    let session = Session::open(&args.govern)?;
+    let session = Session::open(&args.network)?;
     let signer = session.signer(args.out.signer.as_deref()).await?;
     let body = body(&session, &signer, args.id, args.choice, false).await?;
     prepared::write(&args.out.out, &signer.unsigned(&body)?)

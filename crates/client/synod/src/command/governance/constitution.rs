@@ -30,7 +30,7 @@ pub async fn constitution(command: ConstitutionCommand, json: bool) -> Result<()
         ConstitutionCommand::Check(args) => return check(&args.file, json),
         ConstitutionCommand::Diff(args) => return compare(&args, json).await,
     };
-    let session = Session::open(&args.govern)?;
+    let session = Session::open(&args.network)?;
     let answer = session.governance.constitution().await?;
     warn_of_refused_settings(session.governance.client()).await;
     match &args.adapter {
@@ -49,7 +49,7 @@ fn parse(toml: &str) -> Result<Constitution, Failure> {
 
 /// Prints how the constitution in force differs from the file.
 async fn compare(args: &ConstitutionDiffArgs, json: bool) -> Result<(), Failure> {
-    let AgreedConstitution { view, silent } = Session::open(&args.govern)?.governance.agreed_constitution().await?;
+    let AgreedConstitution { view, silent } = Session::open(&args.network)?.governance.agreed_constitution().await?;
     if let Some(node) = silent.first() {
         // It may be the only honest one.
         return Err(Failure::new(

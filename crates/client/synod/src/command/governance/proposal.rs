@@ -39,7 +39,7 @@ pub async fn proposal(command: ProposalCommand, json: bool) -> Result<(), Failur
 }
 
 async fn submit(args: ProposalSubmitArgs, json: bool) -> Result<(), Failure> {
-    let session = Session::open(&args.govern)?;
+    let session = Session::open(&args.network)?;
     let signed = match (args.file, args.prepared.prepared, args.prepared.signature) {
         (_, Some(prepared), Some(signature)) => {
             statement(prepared::signed(&Prepared::load::<ProposalBody>(&prepared)?, &signature)?)?
@@ -54,7 +54,7 @@ async fn submit(args: ProposalSubmitArgs, json: bool) -> Result<(), Failure> {
 }
 
 async fn prepare(args: ProposalPrepareArgs) -> Result<(), Failure> {
-    let session = Session::open(&args.govern)?;
+    let session = Session::open(&args.network)?;
     let signer = session.signer(args.out.signer.as_deref()).await?;
     prepared::write(&args.out.out, &signer.unsigned(&body(&args.file, &args.terms, &signer)?)?)
 }
@@ -73,7 +73,7 @@ fn body(path: &Path, terms: &ProposalTerms, signer: &Signer) -> Result<ProposalB
 }
 
 async fn dry_run(args: ProposalSubmitArgs, json: bool) -> Result<(), Failure> {
-    let session = Session::open(&args.govern)?;
+    let session = Session::open(&args.network)?;
     let path = args.file.as_deref().expect("the command line has a file if nothing is prepared");
     let signer = session.signer(None).await?;
     let actions = file::proposal(path, &signer.constitution)?.actions;
@@ -101,7 +101,7 @@ async fn dry_run(args: ProposalSubmitArgs, json: bool) -> Result<(), Failure> {
 }
 
 async fn list(args: ProposalListArgs, json: bool) -> Result<(), Failure> {
-    let session = Session::open(&args.govern)?;
+    let session = Session::open(&args.network)?;
     let which = match (args.mine, args.all) {
         (true, _) => Which::AwaitingMine,
         (_, true) => Which::All,
@@ -164,7 +164,7 @@ fn join(whole: &mut Option<Value>, mut page: Value) {
 }
 
 async fn show_one(args: ProposalIdArgs, json: bool) -> Result<(), Failure> {
-    let session = Session::open(&args.govern)?;
+    let session = Session::open(&args.network)?;
     let answer = session.governance.proposal(args.id).await?;
     let network = Digest::from_hex(&answer.view.network).unwrap_or_default();
     // For closed proposals, nodes have only a summary, which cannot be checked against the digest.
@@ -182,7 +182,7 @@ async fn show_one(args: ProposalIdArgs, json: bool) -> Result<(), Failure> {
 }
 
 async fn withdraw(args: ProposalIdArgs, json: bool) -> Result<(), Failure> {
-    let session = Session::open(&args.govern)?;
+    let session = Session::open(&args.network)?;
     let signer = session.signer(None).await?;
     let view = session.governance.proposal(args.id).await?.view;
     check_open(&view)?;

@@ -26,7 +26,7 @@ pub async fn revoke(args: RevokeArgs, json: bool) -> Result<(), Failure> {
     let bytes = fs::read(&args.crl).map_err(unreadable(&args.crl))?;
     // The first byte distinguishes DER from PEM.
     let der = CertificateRevocationListDer::from_pem_slice(&bytes).map_or(bytes, |list| list.to_vec());
-    let session = Session::open(&args.govern)?;
+    let session = Session::open(&args.network)?;
     let (count, names_own) = {
         let list = RevocationList::from_der(&der).map_err(|refused| {
             let what = match refused {

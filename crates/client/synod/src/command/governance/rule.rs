@@ -26,7 +26,7 @@ pub async fn rule(command: RuleCommand, json: bool) -> Result<(), Failure> {
 }
 
 async fn set(args: RuleSetArgs, json: bool) -> Result<(), Failure> {
-    let session = Session::open(&args.govern)?;
+    let session = Session::open(&args.network)?;
     let signer = session.signer(None).await?;
     let rule = file::rule(&args.file, &signer.constitution)?;
     let digest = rule_digest(&rule);
@@ -38,7 +38,7 @@ async fn set(args: RuleSetArgs, json: bool) -> Result<(), Failure> {
 async fn remove(args: RuleRemoveArgs, json: bool) -> Result<(), Failure> {
     let digest = Digest::from_hex(&args.digest);
     let digest = digest.ok_or_else(|| Failure::new("a digest has 64 hexadecimal digits", "see synod rule list"))?;
-    let session = Session::open(&args.govern)?;
+    let session = Session::open(&args.network)?;
     let signer = session.signer(None).await?;
     let body = RuleRemovalBody { rule: digest, counter: next_counter(&session).await? };
     let request = Request::RemoveStandingRule(session.sign(&body, &signer)?);
@@ -58,7 +58,7 @@ async fn next_counter(session: &Session) -> Result<u64, Failure> {
 }
 
 async fn list(args: RuleListArgs, json: bool) -> Result<(), Failure> {
-    let session = Session::open(&args.govern)?;
+    let session = Session::open(&args.network)?;
     let member = super::actor_ids(&session.governance, args.member.as_slice()).await?.pop();
     let answer = session.governance.rules(member).await?;
     if json {

@@ -15,7 +15,7 @@ use synod_governance::statement::Body;
 use synod_governance::view::RequestResult;
 use synod_governance::{Constitution, Request, Statement};
 
-use crate::cli::GovernArgs;
+use crate::cli::NetworkArgs;
 use crate::failure::{Failure, unreadable};
 use crate::output;
 use synod_types::ActorId;
@@ -31,8 +31,8 @@ impl Session {
     ///
     /// # Errors
     /// If one of them is unusable.
-    pub fn open(args: &GovernArgs) -> Result<Self, Failure> {
-        let network = args.network.load()?;
+    pub fn open(args: &NetworkArgs) -> Result<Self, Failure> {
+        let network = args.load()?;
         let identity = network.identity.clone();
         Ok(Self { governance: Governance::new(&Client::with_options(network, output::client_options())?), identity })
     }

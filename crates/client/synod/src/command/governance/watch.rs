@@ -15,8 +15,8 @@ use super::session::Session;
 /// # Errors
 /// If no node serves the event stream.
 pub async fn gov(command: GovCommand, json: bool) -> Result<(), Failure> {
-    let GovCommand::Watch(GovWatchArgs { govern, after, once }) = command;
-    let mut events = Session::open(&govern)?.governance.events(after);
+    let GovCommand::Watch(GovWatchArgs { network, after, once }) = command;
+    let mut events = Session::open(&network)?.governance.events(after);
     let mut left = once.unwrap_or(u64::MAX);
     while left > 0 {
         let event = events.next().await?;
