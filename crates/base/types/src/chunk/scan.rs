@@ -128,14 +128,11 @@ impl Scan {
             Ok(header) => {
                 scan.header = Some(header);
                 scan.next_index = header.first_index;
-                Ok(scan)
             }
-            Err(_) if scan.ends_in_zeros_from_within(FILE_HEADER_SIZE) => {
-                scan.tear(0);
-                Ok(scan)
-            }
-            Err(reason) => Err(Damage { offset: 0, size: FILE_HEADER_SIZE, reason }),
+            Err(_) if scan.ends_in_zeros_from_within(FILE_HEADER_SIZE) => scan.tear(0),
+            Err(reason) => return Err(Damage { offset: 0, size: FILE_HEADER_SIZE, reason }),
         }
+        Ok(scan)
     }
 
     /// The file's header; `None` if the file is shorter than a header.
@@ -166,30 +163,21 @@ impl Scan {
         zeros >= 2 && self.file.len() - zeros < end
     }
 
+    /// Reads the next record; `None` if it is torn.
     fn read(&mut self) -> Result<Option<Placed>, Damage> {
         let start = self.offset;
-        let Some(header) = self.file[start..].first_chunk::<RECORD_HEADER_SIZE>() else {
-            self.tear(start);
-            return Ok(None);
-        };
+        let Some(header) = self.file[start..].first_chunk::<RECORD_HEADER_SIZE>() else { return Ok(None) };
         let payload_at = start + RECORD_HEADER_SIZE;
         let header = match RecordHeader::parse(header) {
             Ok(header) => header,
-            Err(_) if self.ends_in_zeros_from_within(payload_at) => {
-                self.tear(start);
-                return Ok(None);
-            }
+            Err(_) if self.ends_in_zeros_from_within(payload_at) => return Ok(None),
             Err(reason) => return Err(Damage { offset: start, size: RECORD_HEADER_SIZE, reason }),
         };
         let size = RECORD_OVERHEAD + header.payload_size;
-        let Some(body) = self.file.get(payload_at..start + size) else {
-            self.tear(start);
-            return Ok(None);
-        };
+        let Some(body) = self.file.get(payload_at..start + size) else { return Ok(None) };
         let (payload, end) = body.split_at(header.payload_size);
         if let Err(reason) = header.check_payload(payload, end) {
             if self.ends_in_zeros_from_within(start + size) {
-                self.tear(start);
                 return Ok(None);
             }
             return Err(Damage { offset: payload_at, size: body.len(), reason });
@@ -213,8 +201,10 @@ impl Iterator for Scan {
             return None;
         }
         let read = self.read();
-        if read.is_err() {
-            self.offset = self.file.len();
+        match read {
+            Ok(Some(_)) => {}
+            Ok(None) => self.tear(self.offset),
+            Err(_) => self.offset = self.file.len(),
         }
         read.transpose()
     }
