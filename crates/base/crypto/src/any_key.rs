@@ -25,10 +25,7 @@ pub enum Algorithm {
 impl Algorithm {
     /// The algorithm for this SubjectPublicKeyInfo; `None` if keys of this type cannot sign statements.
     pub fn of_spki(der: &[u8]) -> Option<Self> {
-        let (rest, spki) = SubjectPublicKeyInfo::from_der(der).ok()?;
-        if !rest.is_empty() {
-            return None;
-        }
+        let Ok(([], spki)) = SubjectPublicKeyInfo::from_der(der) else { return None };
         let curve =
             || spki.algorithm.parameters.as_ref().and_then(|curve| curve.as_oid().ok()).map(|oid| oid.to_id_string());
         match spki.algorithm.algorithm.to_id_string().as_str() {

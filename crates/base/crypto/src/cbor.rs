@@ -63,18 +63,17 @@ impl<'a> Reader<'a> {
 
     /// Decodes a byte string.
     pub fn bytes(&mut self) -> Option<&'a [u8]> {
-        let size = usize::try_from(self.head(BYTE_STRING)?).ok()?;
-        let (bytes, rest) = self.0.split_at_checked(size)?;
-        self.0 = rest;
-        Some(bytes)
+        self.string(BYTE_STRING)
     }
 
     /// Decodes a text string.
     pub fn text(&mut self) -> Option<&'a str> {
-        let size = usize::try_from(self.head(TEXT)?).ok()?;
-        let (bytes, rest) = self.0.split_at_checked(size)?;
-        self.0 = rest;
-        std::str::from_utf8(bytes).ok()
+        std::str::from_utf8(self.string(TEXT)?).ok()
+    }
+
+    fn string(&mut self, major: u8) -> Option<&'a [u8]> {
+        let size = usize::try_from(self.head(major)?).ok()?;
+        self.0.split_off(..size)
     }
 
     /// Checks that all input was read.

@@ -4,8 +4,6 @@ use std::fmt;
 
 use rustls_pki_types::CertificateDer;
 use synod_types::{ActorId, Digest, Time};
-use x509_parser::certificate::X509Certificate;
-use x509_parser::prelude::FromDer;
 
 use crate::chain::{check_is_authority, parse};
 use crate::digest::sha256;
@@ -34,10 +32,7 @@ impl Certificate {
         if der.len() > CERTIFICATE_BYTES_MAX {
             return Err(CertificateRefused::TooLarge { size: der.len() });
         }
-        let Ok((rest, parsed)) = X509Certificate::from_der(&der) else { return Err(CertificateRefused::NotDer) };
-        if !rest.is_empty() {
-            return Err(CertificateRefused::NotDer);
-        }
+        let parsed = parse(&der).map_err(|_| CertificateRefused::NotDer)?;
         let raw = parsed.tbs_certificate.subject_pki.raw;
         // `raw` is a slice of `der`. Keep its range, so that nothing is parsed twice.
         let start = raw.as_ptr() as usize - der.as_ptr() as usize;

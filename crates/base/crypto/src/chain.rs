@@ -26,6 +26,7 @@ use crate::crl::revokes;
 use crate::digest::sha256;
 
 pub use self::leaf::Leaf;
+pub(crate) use self::leaf::alternative_names;
 pub use self::refusal::ChainRefused;
 pub(crate) use self::refusal::refused;
 pub(crate) use self::usage::{check_is_authority, key_usage};
@@ -43,9 +44,7 @@ pub const ACTORS: &str = "the actor's";
 /// # Errors
 /// The first error found.
 pub fn verify(anchor: &[u8], presented: &[Vec<u8>], at: Time, crl: Option<&[u8]>) -> Result<Leaf, ChainRefused> {
-    verify_until(anchor, presented, at, (crl, Usage::Client), |actor| {
-        check_dates(actor, at, ACTORS).map(|()| valid_until(actor))
-    })
+    verify_until(anchor, presented, at, (crl, Usage::Client), |actor| check_actor_dates(actor, at))
 }
 
 /// Like [`verify`], for a leaf that signs statements about code. Its extended key usage must be `codeSigning`, so that it
@@ -59,9 +58,7 @@ pub fn verify_code_signer(
     at: Time,
     crl: Option<&[u8]>,
 ) -> Result<Leaf, ChainRefused> {
-    verify_until(anchor, presented, at, (crl, Usage::CodeSigning), |actor| {
-        check_dates(actor, at, ACTORS).map(|()| valid_until(actor))
-    })
+    verify_until(anchor, presented, at, (crl, Usage::CodeSigning), |actor| check_actor_dates(actor, at))
 }
 
 /// Like [`verify`], for the leaf of a monitor, which only reads metrics: see [`is_monitor`].
@@ -74,9 +71,7 @@ pub fn verify_monitor(
     at: Time,
     crl: Option<&[u8]>,
 ) -> Result<Leaf, ChainRefused> {
-    verify_until(anchor, presented, at, (crl, Usage::Monitoring), |actor| {
-        check_dates(actor, at, ACTORS).map(|()| valid_until(actor))
-    })
+    verify_until(anchor, presented, at, (crl, Usage::Monitoring), |actor| check_actor_dates(actor, at))
 }
 
 /// Whether this leaf has the extended key usage [`MONITORING`], and lacks `clientAuth`. So [`verify`] refuses it.
@@ -129,6 +124,11 @@ pub fn verify_renewed(
         let renewed = same_key.filter(|other| check_dates(other, at, ACTORS).is_ok());
         renewed.map(|other| valid_until(&other)).max().ok_or(ChainRefused::Expired { whose: ACTORS })
     })
+}
+
+/// Checks the dates of the anchor, and returns until when it is valid.
+fn check_actor_dates(actor: &X509Certificate<'_>, at: Time) -> Result<Time, ChainRefused> {
+    check_dates(actor, at, ACTORS).map(|()| valid_until(actor))
 }
 
 /// `actor_until` checks the dates of the anchor and returns until when it is valid.

@@ -18,13 +18,13 @@ use core::net::IpAddr;
 
 use synod_types::{GOVERNANCE_NAME, NodeId, Time};
 use x509_parser::certificate::X509Certificate;
-use x509_parser::extensions::{GeneralName, ParsedExtension};
+use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::FromDer;
 use x509_parser::x509::X509Name;
 
 use crate::any_key::verify_x509;
 use crate::certificate::Certificate;
-use crate::chain::{ChainRefused, check_dates, check_is_authority, parse};
+use crate::chain::{ChainRefused, alternative_names, check_dates, check_is_authority, parse};
 use crate::sign::ServiceKey;
 use crate::verify::VerifyingKey;
 use crate::x509::{NameRefused, SERVICE_NAME, Validity, authority, node_certificate, signed};
@@ -88,11 +88,7 @@ pub fn validity_of(certificate: &Certificate) -> Validity {
 /// The DNS names and addresses in a node's certificate, without the governance name that every node has.
 pub fn names(certificate: &Certificate) -> Vec<String> {
     let Ok((_, parsed)) = X509Certificate::from_der(certificate.der()) else { return Vec::new() };
-    let names = parsed.extensions().iter().filter_map(|extension| match extension.parsed_extension() {
-        ParsedExtension::SubjectAlternativeName(names) => Some(&names.general_names),
-        _ => None,
-    });
-    names.flatten().filter_map(name).filter(|name| name != GOVERNANCE_NAME).collect()
+    alternative_names(&parsed).filter_map(name).filter(|name| name != GOVERNANCE_NAME).collect()
 }
 
 fn name(name: &GeneralName<'_>) -> Option<String> {

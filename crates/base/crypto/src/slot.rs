@@ -9,9 +9,9 @@ use synod_types::{NodeId, Time};
 use webpki::EndEntityCert;
 use x509_parser::asn1_rs::{Any, FromDer as _};
 use x509_parser::certificate::X509Certificate;
-use x509_parser::extensions::{GeneralName, ParsedExtension};
+use x509_parser::extensions::GeneralName;
 
-use crate::chain::{ChainRefused, parse, refused};
+use crate::chain::{ChainRefused, alternative_names, parse, refused};
 use crate::rotated::is_signed;
 use crate::verify::VerifyingKey;
 
@@ -111,11 +111,7 @@ fn content(der: &[u8]) -> Result<&[u8], ChainRefused> {
 }
 
 fn names<'c>(certificate: &'c X509Certificate<'_>) -> impl Iterator<Item = &'c str> {
-    let extensions = certificate.extensions().iter().filter_map(|extension| match extension.parsed_extension() {
-        ParsedExtension::SubjectAlternativeName(names) => Some(&names.general_names),
-        _ => None,
-    });
-    extensions.flatten().filter_map(|name| match name {
+    alternative_names(certificate).filter_map(|name| match name {
         GeneralName::URI(text) => Some(*text),
         _ => None,
     })

@@ -1,7 +1,6 @@
 //! Public keys and signatures: ECDSA on P-256 with SHA-256 (FIPS 186-5), in fixed-size encoding.
 
 use std::fmt;
-use std::hash::{Hash, Hasher};
 
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED, ParsedPublicKey};
 use synod_types::codec::DecodeReason;
@@ -139,12 +138,6 @@ impl PartialEq for VerifyingKey {
 }
 
 impl Eq for VerifyingKey {}
-
-impl Hash for VerifyingKey {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        self.point.hash(state);
-    }
-}
 
 impl fmt::Debug for VerifyingKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -23,26 +23,27 @@ pub struct Leaf {
 
 pub(super) fn describe(leaf: &X509Certificate<'_>, valid_until: Time, sub_cas: Vec<Digest>) -> Leaf {
     let units = leaf.subject().iter_organizational_unit();
-    let mut described = Leaf {
+    let policies = leaf.extensions().iter().filter_map(|extension| match extension.parsed_extension() {
+        ParsedExtension::CertificatePolicies(policies) => Some(policies),
+        _ => None,
+    });
+    Leaf {
         spki: leaf.public_key().raw.to_vec(),
         valid_until,
-        names: Vec::new(),
+        names: alternative_names(leaf).filter_map(name_of).collect(),
         units: units.filter_map(|unit| unit.as_str().ok().map(str::to_owned)).collect(),
-        policies: Vec::new(),
+        policies: policies.flatten().map(|policy| policy.policy_id.to_id_string()).collect(),
         sub_cas,
-    };
-    for extension in leaf.extensions() {
-        match extension.parsed_extension() {
-            ParsedExtension::SubjectAlternativeName(names) => {
-                described.names.extend(names.general_names.iter().filter_map(name_of));
-            }
-            ParsedExtension::CertificatePolicies(policies) => {
-                described.policies.extend(policies.iter().map(|policy| policy.policy_id.to_id_string()));
-            }
-            _ => {}
-        }
     }
-    described
+}
+
+/// The subject alternative names of a certificate, from all of its extensions.
+pub(crate) fn alternative_names<'c>(certificate: &'c X509Certificate<'c>) -> impl Iterator<Item = &'c GeneralName<'c>> {
+    let names = certificate.extensions().iter().filter_map(|extension| match extension.parsed_extension() {
+        ParsedExtension::SubjectAlternativeName(names) => Some(&names.general_names),
+        _ => None,
+    });
+    names.flatten()
 }
 
 fn name_of(name: &GeneralName<'_>) -> Option<String> {
