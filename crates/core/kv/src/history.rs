@@ -81,13 +81,13 @@ pub trait DiskMaps: Send + Sync {
 /// The append-only maps of a state.
 #[derive(Clone)]
 pub struct History {
-    disk: Option<Arc<dyn DiskMaps>>,
+    pub(crate) disk: Option<Arc<dyn DiskMaps>>,
     /// Full memtables that are not in `disk`, oldest first.
-    full: Arc<Vec<Memtable>>,
+    pub(crate) full: Arc<Vec<Memtable>>,
     recent: Memtable,
     /// The entries of the current block, by [`entry_key`].
     open: BTreeMap<Vec<u8>, Value>,
-    budget: Arc<ReadBudget>,
+    pub(crate) budget: Arc<ReadBudget>,
 }
 
 /// Entries of append-only maps in memory. Cheap to clone.
@@ -294,31 +294,6 @@ impl History {
             let full = Memtable { upto, ..std::mem::take(&mut self.recent) };
             self.full = Arc::new(self.full.iter().cloned().chain([full]).collect());
         }
-    }
-
-    /// The full memtables that are not on disk, oldest first.
-    pub(crate) fn full_memtables(&self) -> &[Memtable] {
-        &self.full
-    }
-
-    pub(crate) fn set_disk_maps(&mut self, disk: Arc<dyn DiskMaps>) {
-        self.disk = Some(disk);
-    }
-
-    pub(crate) fn set_budget(&mut self, budget: Arc<ReadBudget>) {
-        self.budget = budget;
-    }
-
-    pub(crate) fn budget(&self) -> &ReadBudget {
-        &self.budget
-    }
-
-    pub(crate) fn disk(&self) -> Option<&Arc<dyn DiskMaps>> {
-        self.disk.as_ref()
-    }
-
-    pub(crate) fn manifest(&self) -> Vec<u8> {
-        self.disk.as_ref().map(|disk| disk.manifest()).unwrap_or_default()
     }
 
     /// The names of maps, the keys and the values in memory, oldest first.

@@ -4,10 +4,9 @@
 //! the layer below.
 
 use std::collections::VecDeque;
-use std::fmt;
 use std::sync::Arc;
 
-use synod_types::Seqno;
+use synod_types::{Seqno, redacted_debug};
 
 use crate::{DiskMaps, State};
 
@@ -137,10 +136,4 @@ impl Layers {
     }
 }
 
-impl fmt::Debug for Layers {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { committed, uncommitted, tip, .. } = self;
-        let mut shown = f.debug_struct("Layers");
-        shown.field("committed", committed).field("uncommitted", uncommitted).field("tip", tip).finish_non_exhaustive()
-    }
-}
+redacted_debug! { Layers { committed, uncommitted, tip } }

@@ -270,36 +270,36 @@ impl State {
     #[must_use]
     pub fn with_budget(&self, budget: Arc<ReadBudget>) -> Self {
         let mut state = self.clone();
-        state.history.set_budget(budget);
+        state.history.budget = budget;
         state
     }
 
     /// The budget for reads of append-only maps.
     pub fn budget(&self) -> &ReadBudget {
-        self.history.budget()
+        &self.history.budget
     }
 
     /// The same state, with these older entries of append-only maps.
     #[must_use]
     pub fn with_disk_maps(mut self, disk: Arc<dyn DiskMaps>) -> Self {
-        self.history.set_disk_maps(disk);
+        self.history.disk = Some(disk);
         self
     }
 
     /// The memtables of append-only maps that are full and not on disk, oldest first. Once they are, call
     /// [`Layers::set_disk_maps`](crate::Layers::set_disk_maps).
     pub fn full_memtables(&self) -> &[Memtable] {
-        self.history.full_memtables()
+        &self.history.full
     }
 
     /// The entries of append-only maps on disk.
     pub fn disk_maps(&self) -> Option<&Arc<dyn DiskMaps>> {
-        self.history.disk()
+        self.history.disk.as_ref()
     }
 
     /// See [`DiskMaps::manifest`]. Empty if no entries are on disk.
     pub fn manifest(&self) -> Vec<u8> {
-        self.history.manifest()
+        self.disk_maps().map(|disk| disk.manifest()).unwrap_or_default()
     }
 
     /// Adds an entry of [`Self::entries`], to build an equal state.

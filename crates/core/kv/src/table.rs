@@ -158,20 +158,11 @@ impl TableBuilder {
 
     /// The table, whose keys share this many bytes.
     fn write(&self, shared: usize) -> Vec<u8> {
-        let mut table = Vec::with_capacity(self.content.len() + 12 * self.ends.len() + shared + 8);
-        let mut offsets = Vec::with_capacity(self.ends.len());
-        put(&mut table, &self.content[..shared]);
-        let mut start = 0;
-        for (key_end, end) in &self.ends {
-            offsets.push(table.len());
-            put(&mut table, &self.content[start + shared..*key_end]);
-            put(&mut table, &self.content[*key_end..*end]);
-            start = *end;
-        }
-        for number in offsets.into_iter().chain([self.ends.len()]) {
-            table.extend_from_slice(&size(number));
-        }
-        table
+        let starts = std::iter::once(0).chain(self.ends.iter().map(|(_, end)| *end));
+        let entries = starts
+            .zip(&self.ends)
+            .map(|(start, &(key_end, end))| (&self.content[start + shared..key_end], &self.content[key_end..end]));
+        encode(&self.content[..shared], entries, self.content.len() + 12 * self.ends.len() + shared + 8)
     }
 }
 
@@ -179,15 +170,7 @@ impl Table {
     /// A table without a prefix, for memory. `size_max` is the size of a table with at least these entries, so that they are
     /// copied only once.
     pub(crate) fn of<'e>(entries: impl Iterator<Item = (&'e [u8], &'e [u8])>, size_max: usize) -> Self {
-        let (mut table, mut offsets) = (Vec::with_capacity(size_max), Vec::new());
-        put(&mut table, &[]);
-        for (key, value) in entries {
-            offsets.push(size(table.len()));
-            put(&mut table, key);
-            put(&mut table, value);
-        }
-        table.extend_from_slice(offsets.as_flattened());
-        table.extend_from_slice(&size(offsets.len()));
+        let mut table = encode(&[], entries, size_max);
         table.shrink_to_fit();
         Self(table)
     }
@@ -196,6 +179,20 @@ impl Table {
     pub(crate) fn size_of<'e>(entries: impl Iterator<Item = (&'e [u8], &'e [u8])>) -> usize {
         8 + entries.map(|(key, value)| 12 + key.len() + value.len()).sum::<usize>()
     }
+}
+
+/// Encodes a table in a buffer of this capacity. The keys of `entries` lack the prefix.
+fn encode<'e>(prefix: &[u8], entries: impl Iterator<Item = (&'e [u8], &'e [u8])>, capacity: usize) -> Vec<u8> {
+    let (mut table, mut offsets) = (Vec::with_capacity(capacity), Vec::with_capacity(entries.size_hint().0));
+    put(&mut table, prefix);
+    for (key, value) in entries {
+        offsets.push(size(table.len()));
+        put(&mut table, key);
+        put(&mut table, value);
+    }
+    table.extend_from_slice(offsets.as_flattened());
+    table.extend_from_slice(&size(offsets.len()));
+    table
 }
 
 fn put(table: &mut Vec<u8>, bytes: &[u8]) {

@@ -1,6 +1,6 @@
 //! Transactions: they see their own writes, which are collected but not applied.
 
-use std::fmt;
+use synod_types::redacted_debug;
 
 use crate::range::{self, Bounds, Range};
 use crate::{Key, Lookup, MapName, Order, State, Value, WriteSet};
@@ -84,8 +84,4 @@ impl Lookup for Tx<'_> {
     }
 }
 
-impl fmt::Debug for Tx<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Tx").field("base", self.base).field("writes", &self.writes).finish_non_exhaustive()
-    }
-}
+redacted_debug! { Tx<'_> { base, writes } }

@@ -20,9 +20,10 @@ use crate::files::Pages;
 /// Where a page is in its file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pointer {
-    offset: u64,
+    /// The place of the page in its file, in bytes.
+    pub offset: u64,
     /// The size of the sealed page in bytes.
-    size: u32,
+    pub size: u32,
 }
 
 encode_fields! { Pointer as "pointer to a page" { offset, size } }
@@ -125,18 +126,6 @@ impl SortedFile {
                 leaf.as_ref().map(|leaf| (leaf.key(place), leaf.value(place).to_vec())).map_err(|error| *error)
             })
         })
-    }
-}
-
-impl Pointer {
-    /// The place of the page in its file, in bytes.
-    pub const fn offset(&self) -> u64 {
-        self.offset
-    }
-
-    /// The size of the sealed page in bytes.
-    pub const fn size(&self) -> usize {
-        self.size as usize
     }
 }
 

@@ -106,12 +106,12 @@ impl Pages {
 
     /// A page, from memory if it is there.
     pub fn page(&self, file: &SortedFile, pointer: Pointer, budget: &ReadBudget) -> Result<Arc<Table>, HistoryError> {
-        let key = (file.number, pointer.offset());
+        let key = (file.number, pointer.offset);
         if let Some(page) = self.cache.get(&key) {
             budget.spend(CACHED_STEPS)?;
             return Ok(page);
         }
-        budget.spend(READ_STEPS + (pointer.size() as u64 >> 10))?;
+        budget.spend(READ_STEPS + u64::from(pointer.size >> 10))?;
         let page = Arc::new(self.read(file, pointer)?);
         self.cache.insert(key, Arc::clone(&page));
         Ok(page)
@@ -120,7 +120,7 @@ impl Pages {
     /// Reads a page from disk.
     pub fn read(&self, file: &SortedFile, pointer: Pointer) -> Result<Table, HistoryError> {
         for _ in 0..2 {
-            let sealed = self.files.read(file.number, pointer.offset(), pointer.size());
+            let sealed = self.files.read(file.number, pointer.offset, pointer.size as usize);
             let sealed = sealed.map_err(|_| HistoryError::Unreadable)?;
             if let Ok(page) = sealed.check(|sealed: Bytes| file.open(pointer, &sealed).ok_or(())) {
                 return Ok(page);
