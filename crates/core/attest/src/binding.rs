@@ -1,6 +1,6 @@
 //! Binds a report to a key, a network and a request.
 
-use aws_lc_rs::digest;
+use synod_crypto::sha512;
 use synod_types::codec::DecodeReason;
 use synod_types::{Decode, DecodeError, Decoder, Digest, Encode, Encoder};
 
@@ -60,8 +60,7 @@ impl Binding {
 
     /// The report data: SHA-512 of a label, a zero byte and the encoding.
     pub fn report_data(&self) -> ReportData {
-        let message = [LABEL.as_bytes(), &[0], &self.to_bytes()].concat();
-        digest::digest(&digest::SHA512, &message).as_ref().try_into().expect("SHA-512 gives 64 bytes")
+        sha512(&[LABEL.as_bytes(), &[0], &self.to_bytes()].concat())
     }
 }
 

@@ -73,9 +73,7 @@ impl Claims {
             valid_until: Time(u64::MAX),
         }
     }
-}
 
-impl Claims {
     /// Every way in which the platform lets others read or change the node's memory.
     pub fn exposures(&self) -> Vec<Reason> {
         let level = Reason::PrivilegeLevel { found: self.privilege_level };
