@@ -47,7 +47,7 @@ impl World {
     fn perform_action(&mut self, node: NodeId, action: Action) -> Checked {
         match action {
             // A liar has listed it.
-            Action::Send { to, .. } if !self.slots.contains(&to) && self.liar.is_some() => Ok(()),
+            Action::Send { to, .. } if !self.slots.contains(&to) && self.liar.is_some() => {}
             Action::Send { to, bytes } => {
                 let kind = u64::from(bytes.first().copied().unwrap_or(u8::MAX));
                 self.trace.note(self.now, node, "sends", &[("to", to.0), ("kind", kind), ("size", bytes.len() as u64)]);
@@ -56,85 +56,69 @@ impl World {
                 for (at, packet) in self.network.send(self.now, node, to, &bytes) {
                     self.queue.push(at, ScheduledEvent::Arrival(packet));
                 }
-                Ok(())
             }
-            Action::Append(append) => self.append(node, append),
+            Action::Append(append) => self.append(node, append)?,
             Action::ReadLedger { ticket, range } => {
                 self.trace.note(self.now, node, "reads its ledger", &[("ticket", ticket.0)]);
                 self.probes.reads_for_peers += u64::from(matches!(range, LedgerRange::Indexes { .. }));
                 self.submit(node, Job::Read(ticket, range));
-                Ok(())
             }
-            Action::Open(opening) => {
-                self.plan(OPENING_MICROSECONDS, node, Local::Done(opening.run()));
-                Ok(())
-            }
-            Action::Worker(message) => self.hand_to_worker(node, message),
-            Action::Reexecute(blocks) => self.through_worker(node, Item::Reexecute(blocks)),
+            Action::Open(opening) => self.plan(OPENING_MICROSECONDS, node, Local::Done(opening.run())),
+            Action::Worker(message) => self.hand_to_worker(node, message)?,
+            Action::Reexecute(blocks) => self.through_worker(node, Item::Reexecute(blocks))?,
             // Without rules for what nodes run, only the signature counts.
             Action::Attest(binding) => {
-                self.plan(
-                    OPENING_MICROSECONDS,
-                    node,
-                    Local::Done(Event::Attested { binding, evidence: Some(Bytes::new()) }),
-                );
-                Ok(())
+                let attested = Event::Attested { binding, evidence: Some(Bytes::new()) };
+                self.plan(OPENING_MICROSECONDS, node, Local::Done(attested));
             }
-            Action::RemoveSnapshots { from } => {
-                self.machine(node).disk.remove_snapshots(from);
-                Ok(())
-            }
-            Action::Report(report) => self.reported(node, report),
-            Action::Snapshot(snapshot) => self.through_worker(node, Item::Snapshot(snapshot)),
+            Action::RemoveSnapshots { from } => self.machine(node).disk.remove_snapshots(from),
+            Action::Report(report) => self.reported(node, report)?,
+            Action::Snapshot(snapshot) => self.through_worker(node, Item::Snapshot(snapshot))?,
             Action::StateCompared { is_equal: true, index, committed } => {
                 self.probes.states_compared += 1;
                 if let Some(process) = self.process(node) {
                     process.offer = Offer { snapshot: Some(index), last: committed.0 };
                 }
-                Ok(())
             }
-            Action::StateCompared { index, .. } if self.truth.is_forked(index) => Ok(()),
+            Action::StateCompared { index, .. } if self.truth.is_forked(index) => {}
             Action::StateCompared { index, .. } => {
-                violated("all nodes have the same state", format!("node {node} differs after entry {index}"))
+                return violated("all nodes have the same state", format!("node {node} differs after entry {index}"));
             }
-            Action::Restored(earlier) => self.restored(node, &earlier),
+            Action::Restored(earlier) => self.restored(node, &earlier)?,
             Action::Respond(responses) => {
                 let told = self.machines[&node].process.as_ref().map_or(Seqno(0), |process| process.told);
-                self.through_worker(node, Item::Respond(responses, told))
+                self.through_worker(node, Item::Respond(responses, told))?;
             }
-            Action::Answer { token, result } => self.through_worker(node, Item::Answer(token, result)),
-            Action::Committed { txid, .. } => self.through_worker(node, Item::Committed(txid)),
+            Action::Answer { token, result } => self.through_worker(node, Item::Answer(token, result))?,
+            Action::Committed { txid, .. } => self.through_worker(node, Item::Committed(txid))?,
             Action::Reauthenticate(_) => {
-                violated("permanently authenticated clients are not asked again", node.to_string())
+                return violated("permanently authenticated clients are not asked again", node.to_string());
             }
             // In the simulation all nodes are connected, and clients use every node.
-            Action::PeersChanged(_) | Action::Availability(_) => Ok(()),
-            Action::OldKeys(report) => {
-                match report {
-                    OldKeys::Forgotten { .. } => self.probes.keys_forgotten += 1,
-                    OldKeys::Restored { .. } => self.probes.keys_restored += 1,
-                    OldKeys::Unavailable { .. } | OldKeys::ShareSent { .. } | OldKeys::ShareRefused { .. } => {}
-                }
-                Ok(())
-            }
+            Action::PeersChanged(_) | Action::Availability(_) => {}
+            Action::OldKeys(report) => match report {
+                OldKeys::Forgotten { .. } => self.probes.keys_forgotten += 1,
+                OldKeys::Restored { .. } => self.probes.keys_restored += 1,
+                OldKeys::Unavailable { .. } | OldKeys::ShareSent { .. } | OldKeys::ShareRefused { .. } => {}
+            },
             Action::EpochBegan(keys) => {
                 if let Some(process) = self.process(node) {
                     process.epoch = keys.epoch;
                 }
-                Ok(())
             }
             Action::ServiceRotated(service) => {
                 let told = self.machines[&node].process.as_ref().map_or(Seqno(0), |process| process.told);
-                self.truth.rotated(node, told, service.verifying_key())
+                self.truth.rotated(node, told, service.verifying_key())?;
             }
             Action::GovernanceCommitted(governed) => {
                 if let Some(process) = self.process(node) {
                     process.offer.last = governed.committed.0;
                 }
-                self.tables_reported(node, governed.txid, &governed.state)
+                self.tables_reported(node, governed.txid, &governed.state)?;
             }
-            Action::Stop { reason } => self.stopped(node, reason),
+            Action::Stop { reason } => self.stopped(node, reason)?,
         }
+        Ok(())
     }
 
     /// Handles a timeout of the node.

@@ -10,9 +10,10 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use synod_types::boundary::{Append, EntryKind, LedgerRange, LogRecord, ReadFailed, Ticket};
-use synod_types::chunk::{Damage, FileHeader, RECORD_OVERHEAD, Scan, Tail, append_record};
-use synod_types::{Digest, LogIndex, Seqno, View};
+use synod_node::Event;
+use synod_types::boundary::{Append, EntryKind, LedgerRange, LogRecord, Ticket};
+use synod_types::chunk::{Damage, FileHeader, RECORD_OVERHEAD, Scan, Tail, append_record, file_name};
+use synod_types::{Digest, LogIndex, Seqno, Untrusted, View};
 
 mod reads;
 
@@ -20,13 +21,14 @@ use crate::history::Files;
 use crate::medium::{Image, Medium};
 use crate::prng::Prng;
 use crate::sabotage::Sabotage;
-use crate::swarm::{Delay, DiskFaults};
+use crate::swarm::DiskFaults;
 
 /// A disk and its thread.
 #[derive(Debug)]
 pub struct Disk {
     network: Digest,
-    faults: DiskFaults,
+    /// Its faults.
+    pub faults: DiskFaults,
     prng: Prng,
     medium: Medium,
     /// The synced records, from index 1 on.
@@ -39,7 +41,8 @@ pub struct Disk {
     snapshots: VecDeque<(LogIndex, Vec<Bytes>)>,
     /// The older entries of the state.
     pub history: Arc<Files>,
-    sabotage: Option<Sabotage>,
+    /// Breaks the contract of the disk or its thread.
+    pub sabotage: Option<Sabotage>,
     jobs: VecDeque<Job>,
     steps: VecDeque<Step>,
     has_just_cut: bool,
@@ -68,15 +71,6 @@ pub enum Job {
     Append(Append),
     /// Read records.
     Read(Ticket, LedgerRange),
-}
-
-/// A result of the disk thread.
-#[derive(Debug)]
-pub enum Done {
-    /// This append and all earlier ones are synced.
-    Persisted(Ticket),
-    /// The result of a read.
-    Read(Ticket, Result<Vec<LogRecord>, ReadFailed>),
 }
 
 #[derive(Clone, Debug)]
@@ -198,8 +192,8 @@ impl Disk {
         }
     }
 
-    /// Performs the next step.
-    pub fn step(&mut self) -> Option<Done> {
+    /// Performs the next step. Returns the event for the node, if there is one.
+    pub fn step(&mut self) -> Option<Event> {
         let settles_cut = self.has_just_cut && matches!(self.steps.front(), Some(Step::Settle));
         self.has_just_cut = settles_cut || matches!(self.steps.front(), Some(Step::Truncate(_)));
         match self.steps.pop_front()? {
@@ -215,15 +209,17 @@ impl Disk {
                 self.begin(first);
                 self.steps.push_front(Step::Settle);
             }
-            Step::Settle => self.sync(),
+            Step::Settle | Step::Sync => self.sync(),
             Step::Write(record) if self.is_full() => {
                 self.steps.push_front(Step::Write(record.clone()));
                 self.steps.push_front(Step::Begin(record.index));
             }
             Step::Write(record) => self.write(record),
-            Step::Sync => self.sync(),
-            Step::Tell(ticket) => return Some(Done::Persisted(ticket)),
-            Step::Read(ticket, range) => return Some(Done::Read(ticket, self.read(range))),
+            Step::Tell(ticket) => return Some(Event::Persisted(ticket)),
+            Step::Read(ticket, range) => {
+                let records = self.read(range).map(|records| records.into_iter().map(Untrusted::new).collect());
+                return Some(Event::LedgerRead { ticket, records });
+            }
         }
         None
     }
@@ -335,11 +331,6 @@ impl Disk {
         found.partition_point(|filed| Some(filed.file) != last || end(filed) <= synced)
     }
 
-    /// Breaks the contract of the disk or its thread.
-    pub const fn set_sabotage(&mut self, sabotage: Option<Sabotage>) {
-        self.sabotage = sabotage;
-    }
-
     /// A copy of everything that would survive a crash now.
     pub fn image(&self) -> Image {
         self.medium.image()
@@ -373,16 +364,6 @@ impl Disk {
             payload: Bytes::new(),
         });
         self.sync();
-    }
-
-    /// Sets how many reads in a million return wrong records.
-    pub const fn corrupt_reads(&mut self, per_million: u32) {
-        self.faults.reads_corrupted_ppm = per_million;
-    }
-
-    /// Sets the duration of a sync.
-    pub const fn slow_syncs(&mut self, micros: u64) {
-        self.faults.sync = Delay { min: micros, max: micros };
     }
 
     /// Ends all faults of the disk.
@@ -423,7 +404,7 @@ impl Disk {
 
     /// The records that a starting process reads.
     pub fn readable(&self) -> impl Iterator<Item = &LogRecord> {
-        self.records()
+        self.durable.iter().chain(&self.written).map(|filed| &filed.record)
     }
 
     /// The records that survive a power loss.
@@ -447,11 +428,7 @@ impl Disk {
 
     /// The files with their names, in order.
     pub fn files(&self) -> impl Iterator<Item = (String, Bytes)> {
-        self.medium.named_files()
-    }
-
-    fn records(&self) -> impl Iterator<Item = &LogRecord> {
-        self.durable.iter().chain(&self.written).map(|filed| &filed.record)
+        self.medium.files().map(|(first, bytes)| (file_name(first), bytes))
     }
 
     fn end(&self) -> LogIndex {

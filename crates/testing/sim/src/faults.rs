@@ -176,7 +176,7 @@ impl World {
     /// # Errors
     /// The first violation.
     pub fn shut_down(&mut self, node: NodeId) -> Checked {
-        let leads = self.process(node).is_some_and(|process| process.node.status().role == Role::Leader);
+        let leads = self.status(node).is_some_and(|status| status.role == Role::Leader);
         self.trace.note(self.now, node, "is asked to stop", &[("leads", u64::from(leads))]);
         self.probes.leadership_transfers += u64::from(leads);
         self.event(node, Event::Shutdown)
@@ -270,7 +270,7 @@ impl World {
             && goes_on
         {
             self.probes.leaders_rolled_back += u64::from(self.leader() == Some(node));
-            self.roll_back_to(node, image);
+            self.put_disk_back(node, image);
         }
     }
 
@@ -301,7 +301,7 @@ impl World {
     }
 
     /// Crashes a node, rolls back its disk, and restarts it.
-    pub(crate) fn roll_back_to(&mut self, node: NodeId, image: crate::medium::Image) {
+    pub fn put_disk_back(&mut self, node: NodeId, image: crate::medium::Image) {
         self.trace.note(self.now, node, "is rolled back", &[]);
         self.probes.roll_backs += 1;
         self.switch_off(node, Ending::Process);
@@ -314,7 +314,7 @@ impl World {
     /// Crashes a node and adds an engine entry with a later view to its log. With it the node would win any election.
     pub fn forge(&mut self, node: NodeId) {
         self.trace.note(self.now, node, "has a host that forges", &[]);
-        let view = self.machines[&node].process.as_ref().map_or(View(0), |process| process.node.status().view);
+        let view = self.status(node).map_or(View(0), |status| status.view);
         self.switch_off(node, Ending::Power);
         let machine = self.machine(node);
         machine.disk.forge_engine_entry(View(view.0 + FORGED_VIEWS_AHEAD));

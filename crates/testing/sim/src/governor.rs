@@ -5,8 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use synod_governance::bounded::{Blob, List, Name, Note};
-use synod_governance::entries::{Address, CertificateDer};
-use synod_governance::entries::{Pause, Restart};
+use synod_governance::entries::{Address, CertificateDer, Pause, Restart};
 use synod_governance::statement::{Body, prepare, proposal_digest};
 use synod_governance::{
     Action, AddActor, BallotBody, Choice, NodeRole, Pins, ProposalBody, RemoveActor, RemoveNode, Request,
@@ -16,7 +15,7 @@ use synod_kv::State;
 use synod_node::{Answer, ClientRequest, Refusal};
 use synod_types::{ActorId, AdapterId, Digest, Encode, NodeId, RequestId, TxId};
 
-use crate::check::history::VALIDITY;
+use crate::check::history::{VALIDITY, is_unavailable};
 use crate::check::secrecy::MARKER;
 use crate::check::{Checked, violated};
 use crate::clock::EPOCH;
@@ -343,14 +342,7 @@ impl World {
                 let text = answer.replies.iter().map(|reply| String::from_utf8_lossy(&reply.body).into_owned());
                 return violated("valid decisions are accepted", seen(text.collect()));
             }
-            Err(
-                Refusal::NoLeader
-                | Refusal::NodeRemoved
-                | Refusal::Stopping
-                | Refusal::LedgerUnreadable
-                | Refusal::KeysUnavailable
-                | Refusal::TooManyPending,
-            ) => {}
+            Err(refusal) if is_unavailable(*refusal) => {}
             Err(refusal) => return violated("a refusal has a reason", seen(refusal.to_string())),
         }
         let after = Delay::QUICK.draw(&mut self.governor.prng);

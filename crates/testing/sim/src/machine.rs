@@ -8,13 +8,13 @@ use synod_kv::DiskMaps;
 use synod_ledger::SealedBlock;
 use synod_lsm::{ManifestRefused, Snapshots, Store};
 use synod_node::{
-    Action, Config, Event, Node, QueryAnswer, Reexecution, Refusal, Response, Snapshot, Start, StopReason,
+    Action, Config, Event, Node, QueryAnswer, Reexecution, Refusal, Response, Snapshot, Start, Status, StopReason,
 };
 use synod_types::boundary::EntryKind;
 use synod_types::{Decode, Epoch, LogIndex, NodeId, RequestId, Seqno, Time, TxId, Untrusted, View};
-use synod_worker::{BlockEnv, Executed, Reader, Reexecutor, ToWorker, Worker, WorkerSnapshot};
+use synod_worker::{BlockEnv, Executed, Reader, Reexecutor, ToWorker, Worker};
 
-use crate::check::{Checked, violated};
+use crate::check::{Checked, Violation, violated};
 use crate::clock::{Clock, Instant};
 use crate::consortium::{Consortium, kits};
 use crate::copy::Offer;
@@ -82,7 +82,8 @@ pub enum Fate {
 pub struct Process {
     /// The node.
     pub node: Node,
-    worker: Worker,
+    /// Its worker.
+    pub worker: Worker,
     /// Moves entries to disk.
     pub store: Store,
     /// Where sessions read from.
@@ -167,11 +168,6 @@ impl Process {
         let base = self.worker.snapshot_at(blocks.base());
         caught(self.node.status().id, || blocks.run(&mut Reexecutor::new(&kits()), base))
     }
-
-    /// The committed state of the worker.
-    pub fn snapshot_of_worker(&self) -> WorkerSnapshot {
-        self.worker.snapshot()
-    }
 }
 
 impl Machine {
@@ -196,6 +192,11 @@ impl Machine {
         self.last_shown
     }
 
+    /// The status of the node, if it is running.
+    pub fn status(&self) -> Option<Status> {
+        self.process.as_ref().map(|process| process.node.status())
+    }
+
     /// Whether the machine is running or will run again.
     pub const fn participates(&self) -> bool {
         !matches!(self.fate, Fate::Refused)
@@ -206,29 +207,20 @@ impl Machine {
     /// # Errors
     /// If the node does not start after a crash.
     pub fn start(&mut self, now: Instant, consortium: &Consortium, facts: StartFacts) -> Checked<(Vec<Action>, bool)> {
-        let refused = |why: String| violated("a node restarts after any crash", why);
-        let torn = match self.disk.open() {
-            Ok(torn) => torn,
-            Err(damage) => return refused(format!("disk of node {}: {damage}", self.id)),
-        };
+        let id = self.id;
+        let refused = |seen| Violation { claim: "a node restarts after any crash", seen };
+        let torn = self.disk.open().map_err(|damage| refused(format!("disk of node {id}: {damage}")))?;
         self.incarnation += 1;
         // The clock may be set back while the machine is off.
         self.last_shown = self.clock.shows(now);
-        let shown = self.last_shown;
-        let disk = &self.disk;
-        let id = self.id;
-        let started = caught(id, || start(id, shown, disk, consortium, facts))?;
-        match started {
-            Ok((process, actions)) => {
-                if facts.is_snapshot_damaged {
-                    // A starting node removes the snapshots that it cannot use.
-                    self.disk.remove_newest_snapshot();
-                }
-                self.process = Some(process);
-                Ok((actions, torn))
-            }
-            Err(error) => refused(format!("node {id}: {error:?}")),
+        let started = caught(id, || start(id, self.last_shown, &self.disk, consortium, facts))?;
+        let (process, actions) = started.map_err(|error| refused(format!("node {id}: {error:?}")))?;
+        if facts.is_snapshot_damaged {
+            // A starting node removes the snapshots that it cannot use.
+            self.disk.remove_newest_snapshot();
         }
+        self.process = Some(process);
+        Ok((actions, torn))
     }
 
     /// Ends the process and applies the effect on the disk. Returns the open sessions.

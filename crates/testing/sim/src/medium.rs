@@ -9,7 +9,6 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use synod_types::LogIndex;
-use synod_types::chunk::file_name;
 
 use crate::prng::Prng;
 
@@ -46,11 +45,6 @@ impl Medium {
             let appended = if Some(*first) == last { &self.appended[..] } else { &[] };
             (*first, Bytes::from([bytes, appended].concat()))
         })
-    }
-
-    /// The files by name, in order.
-    pub fn named_files(&self) -> impl Iterator<Item = (String, Bytes)> {
-        self.files().map(|(first, bytes)| (file_name(first), bytes))
     }
 
     /// The last file.

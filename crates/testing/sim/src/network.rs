@@ -37,7 +37,7 @@ pub struct Network {
     prng: Prng,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Link {
     distance: u64,
     is_blocked: bool,
@@ -55,7 +55,8 @@ impl Network {
     /// Links between all `nodes`, without open channels.
     pub fn new(nodes: &[NodeId], faults: LinkFaults, mut prng: Prng) -> Self {
         let pairs = || nodes.iter().flat_map(|a| nodes.iter().map(move |b| (*a, *b))).filter(|(a, b)| a != b);
-        let links = pairs().map(|pair| (pair, Link::new(faults.distance.draw(&mut prng)))).collect();
+        let mut link = || Link { distance: faults.distance.draw(&mut prng), ..Link::default() };
+        let links = pairs().map(|pair| (pair, link())).collect();
         let channels = pairs().filter(|(a, b)| a < b).map(|pair| (pair, Channel::default())).collect();
         Self { links, channels, faults, prng }
     }
@@ -164,12 +165,6 @@ impl Network {
     /// How long it takes to open a channel, or until the next attempt.
     pub fn dialling_time(&mut self) -> u64 {
         self.faults.dialling.draw(&mut self.prng)
-    }
-}
-
-impl Link {
-    const fn new(distance: u64) -> Self {
-        Self { distance, is_blocked: false, last_arrival: Instant(0), held: Vec::new() }
     }
 }
 

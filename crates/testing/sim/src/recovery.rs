@@ -93,7 +93,7 @@ impl World {
             self.plan_dial(a, b);
         }
         for node in nodes {
-            if self.machines[&node].process.as_ref().is_some_and(|process| process.node.status().disk_low) {
+            if self.status(node).is_some_and(|status| status.disk_low) {
                 self.report_disk_space(node, false)?;
             }
             let now = self.now;
@@ -151,7 +151,6 @@ impl World {
     /// trust is running.
     pub(crate) fn is_followed(&self) -> bool {
         let listed = self.truth.listed();
-        let role = |machine: &Machine| machine.process.as_ref().map(|process| process.node.status().role);
         let trusts_a_running_peer = |machine: &Machine| {
             let tables = machine.process.as_ref().map(|process| process.node.governance_tables().committed());
             let known = tables.map(|tables| Tables::new(tables).nodes().expect(READABLE));
@@ -159,7 +158,7 @@ impl World {
         };
         self.governor.is_done()
             && self.machines.values().filter(|machine| machine.participates()).all(|machine| {
-                let role = role(machine);
+                let role = machine.status().map(|status| status.role);
                 if listed.contains(&machine.id) {
                     return role.is_some_and(|role| !matches!(role, Role::Joining | Role::Removed));
                 }
@@ -171,7 +170,7 @@ impl World {
     /// Whether all clients were served, and all nodes have committed the same entries.
     pub fn is_settled(&self) -> bool {
         let committed = self.truth.last();
-        let agrees = |machine: &crate::machine::Machine| {
+        let agrees = |machine: &Machine| {
             machine.process.as_ref().is_some_and(|process| {
                 let status = process.node.status();
                 status.committed == committed
@@ -187,9 +186,8 @@ impl World {
     }
 
     fn summary(&self) -> String {
-        let of = |machine: &crate::machine::Machine| match &machine.process {
-            Some(process) => {
-                let status = process.node.status();
+        let of = |machine: &Machine| match machine.status() {
+            Some(status) => {
                 let role = status.role.name();
                 format!(
                     "node {} {role} in view {} last {} committed {}",
@@ -245,6 +243,7 @@ impl World {
     /// The event counters, including those that are computed at the end.
     pub fn final_probes(&self) -> Probes {
         let again = self.history.asked().iter().filter(|asked| asked.times > 1 && asked.answer.is_some()).count();
+        let statuses = self.machines.values().filter_map(Machine::status);
         Probes {
             views: self.truth.views_led() as u64,
             session_keys_received: self.sent_keys.count(),
@@ -254,14 +253,10 @@ impl World {
             answered_again: again as u64,
             changes: self.truth.changes() as u64,
             rotations: self.truth.rotations().count() as u64,
-            removed: self.machines.values().filter(|machine| is_removed(machine)).count() as u64,
+            removed: statuses.filter(|status| status.role == Role::Removed).count() as u64,
             ..self.probes
         }
     }
-}
-
-fn is_removed(machine: &Machine) -> bool {
-    machine.process.as_ref().is_some_and(|process| process.node.status().role == Role::Removed)
 }
 
 /// Half of what a follower tolerates, because clocks continue to drift.

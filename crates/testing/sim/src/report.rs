@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use synod_types::NodeId;
+
 use crate::check::{Checked, Violation};
 use crate::clock::Instant;
 use crate::recovery::SERVES_EVERYONE;
@@ -229,9 +231,9 @@ pub fn simulate_swarm(seed: u64, swarm: Swarm, prints: bool) -> Result<Report, F
         Ok(recovery)
     };
     match run(&mut world) {
-        Ok(recovery) => Ok(Report { trace: world.trace_digest(), probes: world.final_probes(), recovery }),
+        Ok(recovery) => Ok(Report { trace: world.trace.digest(), probes: world.final_probes(), recovery }),
         Err(violation) => {
-            world.remark_violation(&violation);
+            world.trace.remark(world.now, NodeId(0), || violation.to_string());
             Err(Failure { seed, at: world.now(), has_liar, violation })
         }
     }

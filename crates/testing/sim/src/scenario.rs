@@ -125,7 +125,7 @@ impl World {
 
     /// The status of a node, if it is running.
     pub fn status(&self, node: NodeId) -> Option<Status> {
-        self.machines[&node].process.as_ref().map(|process| process.node.status())
+        self.machines[&node].status()
     }
 
     /// The other nodes.
@@ -173,7 +173,7 @@ impl World {
 
     /// The response to a request.
     pub fn answer(&self, request: usize) -> Option<&Answer> {
-        self.history().asked()[request].answer.as_ref()
+        self.history.asked()[request].answer.as_ref()
     }
 
     /// Runs until a request has a response.
@@ -225,12 +225,12 @@ impl World {
 
     /// Sets how many reads in a million return wrong records.
     pub fn corrupt_reads(&mut self, node: NodeId, per_million: u32) {
-        self.machine(node).disk.corrupt_reads(per_million);
+        self.machine(node).disk.faults.reads_corrupted_ppm = per_million;
     }
 
     /// Sets the duration of a node's syncs.
     pub fn slow_syncs(&mut self, node: NodeId, micros: u64) {
-        self.machine(node).disk.slow_syncs(micros);
+        self.machine(node).disk.faults.sync = Delay { min: micros, max: micros };
     }
 
     /// Makes a node lie, and returns it.
@@ -258,11 +258,6 @@ impl World {
         self.machines[&node].disk.image()
     }
 
-    /// Crashes a node, rolls back its disk, and restarts it.
-    pub fn put_disk_back(&mut self, node: NodeId, image: Image) {
-        self.roll_back_to(node, image);
-    }
-
     /// Why a node was refused.
     pub fn refusal(&self, node: NodeId) -> Option<StopReason> {
         self.machines[&node].refusal
@@ -270,18 +265,12 @@ impl World {
 
     /// Blocks all links of a node.
     pub fn isolate(&mut self, node: NodeId) {
-        let pairs = self.pairs_around(node);
-        self.block(&pairs);
+        self.set_partition(&[node], &self.others(node), true);
     }
 
     /// Unblocks all links of a node.
     pub fn rejoin(&mut self, node: NodeId) {
-        let pairs = self.pairs_around(node);
-        self.unblock(&pairs);
-    }
-
-    fn pairs_around(&self, node: NodeId) -> Vec<(NodeId, NodeId)> {
-        self.others(node).into_iter().flat_map(|other| [(node, other), (other, node)]).collect()
+        self.set_partition(&[node], &self.others(node), false);
     }
 
     /// Ends the scenario like every run: all clients are served, all nodes converge, and the audit succeeds.

@@ -106,28 +106,20 @@ impl Swarm {
         let nodes = *prng.pick(&[1, 3, 3, 3, 3, 3, 3, 5, 5, 5]);
         let faults_last = prng.between(3_000_000, 8_000_000);
         Self {
-            nodes,
             rules: *prng.pick(&[RuleSet::Default, RuleSet::Default, RuleSet::Tight, RuleSet::Serial]),
             workload: Workload::draw(prng, faults_last),
             links: LinkFaults::draw(prng),
             disks: DiskFaults::draw(prng),
             worker: *prng.pick(&[Delay::QUICK, Delay::QUICK, Delay { min: 100, max: 20_000 }]),
             crash_between_actions_ppm: *prng.pick(&[0, 0, 0, 500, 2_000]),
-            crash_at_disk_step: None,
-            crash_at_copy_step: None,
             power_fails_ppm: *prng.pick(&[1_000_000, 500_000, 0]),
             corrupted_ppm: *prng.pick(&[0, 0, 0, 20_000]),
-            sabotage: None,
             skew_max: *prng.pick(&[0, 0, 200_000, 29_000_000]),
             drift_max_ppm: *prng.pick(&[0, 100, 20_000, 200_000]),
             retained_bytes_max: *prng.pick(&[0, 8 << 10, 64 << 20]),
-            snapshot_interval: None,
-            snapshots_damaged_ppm: 0,
             faults_last,
             faults: faults(prng, nodes, faults_last),
-            new_nodes: 0,
-            new_nodes_start_ppm: 0,
-            decisions: Vec::new(),
+            ..Self::calm(nodes)
         }
         .with_decisions(seed)
         .with_low_disks(seed)

@@ -9,10 +9,9 @@ use crate::clock::Instant;
 /// The event log of a run.
 ///
 /// Two runs of a seed have the same digest. Signatures are excluded, because they are random.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Trace {
     digest: u64,
-    lines: u64,
     prints: bool,
 }
 
@@ -22,12 +21,11 @@ pub type Field = (&'static str, u64);
 impl Trace {
     /// An event log. With `prints`, each event is also a line on stdout.
     pub fn new(prints: bool) -> Self {
-        Self { digest: 0xcbf2_9ce4_8422_2325, lines: 0, prints }
+        Self { digest: 0xcbf2_9ce4_8422_2325, prints }
     }
 
     /// Adds the event `what` of `node` (0: of no node).
     pub fn note(&mut self, at: Instant, node: NodeId, what: &'static str, fields: &[Field]) {
-        self.lines += 1;
         self.mix(at.0);
         self.mix(node.0);
         what.bytes().for_each(|byte| self.mix(u64::from(byte)));
@@ -47,11 +45,6 @@ impl Trace {
     /// The digest of all events.
     pub const fn digest(&self) -> u64 {
         self.digest
-    }
-
-    /// The number of events.
-    pub const fn lines(&self) -> u64 {
-        self.lines
     }
 
     /// A variant of FNV-1a that takes whole words and ends with a rotation: fast, and sensitive to every difference.

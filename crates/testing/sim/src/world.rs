@@ -12,10 +12,10 @@ use synod_types::{Digest, LogIndex, NodeId, RequestId, Time, TxId};
 use synod_worker::Executed;
 
 use crate::accountability::Liar;
+use crate::check::Checked;
 use crate::check::epochs::SentKeys;
 use crate::check::history::History;
 use crate::check::truth::Truth;
-use crate::check::{Checked, Violation};
 use crate::client::Client;
 use crate::clock::{Clock, Instant};
 use crate::consortium::Consortium;
@@ -139,7 +139,7 @@ impl World {
         let machine = |node: &NodeId| {
             let disk_chance = Prng::new(seed ^ (node.0 << 48), "disk");
             let mut disk = Disk::new(consortium.network, &consortium.genesis, swarm.disks, disk_chance);
-            disk.set_sabotage(swarm.sabotage);
+            disk.sabotage = swarm.sabotage;
             (*node, Machine::new(*node, clock(&swarm, &mut clocks), disk))
         };
         let new_nodes = consortium.reserve.iter().take(usize::try_from(swarm.new_nodes).expect("a few"));
@@ -226,59 +226,31 @@ impl World {
         self.now = at;
         self.probes.events += 1;
         match happening {
-            ScheduledEvent::At { node, incarnation, what } => self.at(node, incarnation, what),
-            ScheduledEvent::Arrival(packet) => self.arrival(packet),
-            ScheduledEvent::Dial(a, b) => {
-                self.dial(a, b);
-                Ok(())
-            }
-            ScheduledEvent::Start { node, incarnation } => self.start_if_down(node, incarnation),
-            ScheduledEvent::ClientTurn { client, turn } => {
-                self.client_turn(client, turn);
-                Ok(())
-            }
-            ScheduledEvent::Told { client, request, result } => {
-                self.client_answered(client, request, &result);
-                Ok(())
-            }
-            ScheduledEvent::Broken { client, request } => {
-                self.client_lost(client, request);
-                Ok(())
-            }
-            ScheduledEvent::GovernorTurn { turn } => {
-                self.governor_turn(turn);
-                Ok(())
-            }
-            ScheduledEvent::Decide(decision) => {
-                if self.healed_at.is_none() {
-                    self.decide(decision);
-                }
-                Ok(())
-            }
-            ScheduledEvent::Fault(fault) => self.inject(fault),
-            ScheduledEvent::Unblock(pairs) => {
-                self.unblock(&pairs);
-                Ok(())
-            }
-            ScheduledEvent::PowerFails(node) => {
-                self.lose_power(node);
-                Ok(())
-            }
-            ScheduledEvent::RollBack(node) => {
-                self.roll_back(node);
-                Ok(())
-            }
+            ScheduledEvent::At { node, incarnation, what } => self.at(node, incarnation, what)?,
+            ScheduledEvent::Arrival(packet) => self.arrival(packet)?,
+            ScheduledEvent::Dial(a, b) => self.dial(a, b),
+            ScheduledEvent::Start { node, incarnation } => self.start_if_down(node, incarnation)?,
+            ScheduledEvent::ClientTurn { client, turn } => self.client_turn(client, turn),
+            ScheduledEvent::Told { client, request, result } => self.client_answered(client, request, &result),
+            ScheduledEvent::Broken { client, request } => self.client_lost(client, request),
+            ScheduledEvent::GovernorTurn { turn } => self.governor_turn(turn),
+            ScheduledEvent::Decide(decision) if self.healed_at.is_none() => self.decide(decision),
+            ScheduledEvent::Decide(_) => {}
+            ScheduledEvent::Fault(fault) => self.inject(fault)?,
+            ScheduledEvent::Unblock(pairs) => self.unblock(&pairs),
+            ScheduledEvent::PowerFails(node) => self.lose_power(node),
+            ScheduledEvent::RollBack(node) => self.roll_back(node),
         }
+        Ok(())
     }
 
     fn at(&mut self, node: NodeId, incarnation: u64, what: Local) -> Checked {
         let machine = &self.machines[&node];
         if machine.incarnation != incarnation || machine.process.is_none() {
-            if let Local::Ask { client, request } = what {
-                self.break_connection(client, request);
-            }
-            if let Local::Govern { .. } = what {
-                self.break_from_members();
+            match what {
+                Local::Ask { client, request } => self.break_connection(client, request),
+                Local::Govern { .. } => self.break_from_members(),
+                _ => {}
             }
             return Ok(());
         }
@@ -359,8 +331,7 @@ impl World {
 
     /// The leader of the highest view, if there is one.
     pub fn leader(&self) -> Option<NodeId> {
-        let statuses =
-            self.machines.values().filter_map(|machine| machine.process.as_ref()).map(|process| process.node.status());
+        let statuses = self.machines.values().filter_map(Machine::status);
         statuses.filter(|status| status.role == Role::Leader).max_by_key(|status| status.view).map(|status| status.id)
     }
 
@@ -369,29 +340,14 @@ impl World {
         self.truth.committed()
     }
 
-    /// All requests and answers.
-    pub const fn history(&self) -> &History {
-        &self.history
-    }
-
     /// The event counters.
     pub const fn probes(&self) -> &Probes {
         &self.probes
     }
 
-    /// The digest of the event log so far.
-    pub const fn trace_digest(&self) -> u64 {
-        self.trace.digest()
-    }
-
     /// Whether a node was refused because its disk was rolled back.
     pub fn is_refused(&self, node: NodeId) -> bool {
         matches!(self.machines[&node].fate, Fate::Refused)
-    }
-
-    /// Adds a violation to the printed log.
-    pub(crate) fn remark_violation(&self, violation: &Violation) {
-        self.trace.remark(self.now, NodeId(0), || violation.to_string());
     }
 }
 

@@ -3,10 +3,10 @@
 use synod_ledger::{BlockKind, SealedBlock};
 use synod_node::{BLOCK_TIME_AHEAD_MAX, Event};
 use synod_types::boundary::{Append, EntryKind, LogRecord};
-use synod_types::{Decode, NodeId, Untrusted};
+use synod_types::{Decode, NodeId};
 
 use crate::check::{Checked, Violation, secrecy, violated};
-use crate::disk::{Done, Job};
+use crate::disk::Job;
 use crate::machine::Process;
 use crate::swarm::RuleSet;
 use crate::trace::short;
@@ -96,18 +96,11 @@ impl World {
             self.crash(node, "crashes at a step of its disk");
             return Ok(());
         }
-        let done = self.machine(node).disk.step();
+        let event = self.machine(node).disk.step();
         self.plan_disk_step(node);
-        match done {
-            Some(Done::Persisted(ticket)) => {
-                self.note_sync(node);
-                self.event(node, Event::Persisted(ticket))
-            }
-            Some(Done::Read(ticket, records)) => {
-                let records = records.map(|records| records.into_iter().map(Untrusted::new).collect());
-                self.event(node, Event::LedgerRead { ticket, records })
-            }
-            None => Ok(()),
+        if let Some(Event::Persisted(_)) = event {
+            self.note_sync(node);
         }
+        event.map_or(Ok(()), |event| self.event(node, event))
     }
 }

@@ -19,23 +19,21 @@ impl World {
                 self.switch_off(node, Ending::Process);
                 self.machine(node).fate = Fate::Refused;
                 self.machine(node).refusal = Some(reason);
-                Ok(())
             }
             _ if matches!(reason, StopReason::Suspended { .. }) => {
                 self.switch_off(node, Ending::Process);
                 self.machine(node).fate = Fate::Refused;
-                Ok(())
             }
-            _ if rolled_back => violated("only rolled-back disks are refused", reason.to_string()),
+            _ if rolled_back => return violated("only rolled-back disks are refused", reason.to_string()),
             _ => {
                 self.probes.branches_dropped += u64::from(matches!(reason, StopReason::BranchDropped { .. }));
                 self.probes.lease_restarts += u64::from(reason == StopReason::LeaseRenewal);
                 self.switch_off(node, Ending::Process);
                 let after = self.chance.between(1_000, 500_000);
                 self.plan_start(after, node);
-                Ok(())
             }
         }
+        Ok(())
     }
 
     /// Starts the machine, unless it is already running.
@@ -48,10 +46,9 @@ impl World {
             self.plan_start(1_000, node);
             return Ok(());
         }
-        let retained_bytes_max = self.swarm.retained_bytes_max;
         let facts = StartFacts {
             seed: self.node_seeds.bytes(),
-            retained_bytes_max,
+            retained_bytes_max: self.swarm.retained_bytes_max,
             snapshot_interval: self.swarm.snapshot_interval,
             is_snapshot_damaged: self.chance.chance(self.swarm.snapshots_damaged_ppm),
         };
@@ -73,8 +70,7 @@ impl World {
         }
         let (actions, torn) = started?;
         if self.truth.sole_voter() == Some(node) {
-            let machines = &self.machines;
-            self.truth.forget_unseen(|| machines.values().map(|machine| &machine.disk));
+            self.truth.forget_unseen(&self.machines);
         }
         self.probes.starts += 1;
         self.probes.torn_tails += u64::from(torn);

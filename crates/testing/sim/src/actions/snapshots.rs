@@ -14,7 +14,7 @@ impl World {
     pub(super) fn seal_snapshot(&mut self, node: NodeId, snapshot: &Snapshot) {
         let Some(process) = self.process(node) else { return };
         let mut parts = Vec::new();
-        let worker = process.snapshot_of_worker();
+        let worker = process.worker.snapshot();
         let Ok(checkpoint) = snapshot.seal(&worker, Vec::new(), |part| {
             parts.push(part);
             Ok::<_, std::convert::Infallible>(())

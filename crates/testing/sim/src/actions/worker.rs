@@ -1,12 +1,11 @@
 //! The queue of a node's worker. Responses and snapshots wait in it behind earlier messages.
 
 use synod_node::{Event, Response};
-use synod_types::boundary::LogRecord;
 use synod_types::{NodeId, Seqno};
 use synod_worker::{Executed, ToWorker};
 
+use crate::check::truth::last_seqno;
 use crate::check::{Checked, violated};
-use crate::disk::Disk;
 use crate::fragile::journal;
 use crate::machine::Item;
 use crate::sabotage::Sabotage;
@@ -30,15 +29,11 @@ impl World {
         self.trace.note(self.now, node, "commits", &[("upto", upto.0)]);
         let machines = &self.machines;
         let Some(before) = machines[&node].process.as_ref().map(|process| process.committed) else { return Ok(()) };
-        let known = before.0 > 0 && self.truth.committed_at(before).is_some_and(|record| last(record) >= upto);
+        let known = before.0 > 0 && self.truth.committed_at(before).is_some_and(|record| last_seqno(record) >= upto);
         if known {
             return violated("commits do not go back", format!("node {node} commits seqno {upto} again"));
         }
-        let disks = || {
-            Box::new(machines.iter().map(|(id, machine)| (*id, &machine.disk)))
-                as Box<dyn Iterator<Item = (NodeId, &Disk)>>
-        };
-        let index = self.truth.commits(node, before, upto, disks)?;
+        let index = self.truth.commits(node, before, upto, machines)?;
         if let Some(process) = self.process(node) {
             process.committed = index;
             process.told = upto;
@@ -162,10 +157,6 @@ impl World {
             None => Ok(()),
         }
     }
-}
-
-fn last(record: &LogRecord) -> Seqno {
-    crate::check::truth::last_seqno(record)
 }
 
 /// The gas that the worker uses per microsecond.

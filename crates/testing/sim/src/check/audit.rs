@@ -9,7 +9,7 @@ use synod_ledger::{
     BlockKind, Content, Opened, Receipt, RequestRecord, SealedBlock, VerifiedEntry, Verifier, adapter_claims,
     governance_claims, open,
 };
-use synod_node::TxStatus;
+use synod_node::{Answer, TxStatus};
 use synod_types::{ActorId, AdapterId, Decode, Digest, Encode, NodeId, RequestId, Seqno, Time, TxId};
 use synod_worker::{ActorFacts, Apply, Method, Plan, Reader, Reply, Request, ToWorker, Worker};
 
@@ -21,13 +21,6 @@ use super::{Checked, Violation, violated};
 use crate::consortium::{Consortium, kits};
 use crate::disk::Disk;
 use crate::governor::{Asked, Governor, READABLE};
-
-/// The result of a committed request.
-#[derive(Debug)]
-struct Done {
-    txid: TxId,
-    replies: Vec<Reply>,
-}
 
 /// The results of the offline verifier.
 #[derive(Debug, Default)]
@@ -151,7 +144,8 @@ struct Replay<'a> {
     services: &'a Services,
     worker: Worker,
     reader: Reader,
-    done: BTreeMap<RequestId, Done>,
+    /// The results of the committed requests.
+    done: BTreeMap<RequestId, Answer>,
     /// The session keys of all epochs.
     keys: LedgerKeys,
     /// The salts of the view keys.
@@ -210,10 +204,11 @@ impl<'a> Replay<'a> {
         let txid = TxId::new(header.view, header.first_seqno);
         let replies = request.calls.iter().map(|call| Reply::from_bytes(&call.reply)).collect::<Result<Vec<_>, _>>();
         let replies = replies.map_err(|error| differs(error.to_string()))?;
-        if asked.answer.as_ref().is_some_and(|answer| answer.txid != txid || answer.replies != replies) {
+        let done = Answer { txid, replies };
+        if asked.answer.as_ref().is_some_and(|answer| *answer != done) {
             return violated("the ledger contains the responses", seen("it was answered otherwise".into()));
         }
-        if self.done.insert(request.request_id, Done { txid, replies }).is_some() {
+        if self.done.insert(request.request_id, done).is_some() {
             return violated("a request is executed at most once", seen("a second time".into()));
         }
         self.claims.insert(header.first_seqno, Some(governance_claims(&block.public)));
@@ -294,7 +289,7 @@ impl<'a> Replay<'a> {
             let replies = record.calls.iter().map(|call| Reply::from_bytes(&call.reply)).collect::<Result<_, _>>();
             let replies =
                 replies.map_err(|error| Violation { claim: "replies can be read", seen: seen(&error.to_string()) })?;
-            let done = Done { txid: TxId::new(block.header.view, seqno), replies };
+            let done = Answer { txid: TxId::new(block.header.view, seqno), replies };
             if self.done.insert(record.request_id, done).is_some() {
                 return violated("a request is executed at most once", seen("a second time"));
             }
@@ -338,7 +333,7 @@ impl<'a> Replay<'a> {
             let seen = |what: &str| format!("request {}, answered with {}: {what}", asked.request_id, answer.txid);
             match self.done.get(&asked.request_id) {
                 None => return violated("acknowledged requests are in the ledger", seen("it is not")),
-                Some(done) if done.txid != answer.txid || done.replies != answer.replies => {
+                Some(done) if done != answer => {
                     let what = format!("the ledger says {} and {:?}", done.txid, done.replies);
                     return violated("the ledger contains the responses", seen(&what));
                 }

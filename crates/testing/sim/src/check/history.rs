@@ -167,15 +167,8 @@ impl History {
     pub fn refused(&self, node: NodeId, number: usize, refusal: Refusal, is_actor: bool) -> Checked {
         let justified = match refusal {
             Refusal::NotAuthorized => !is_actor,
-            Refusal::NoLeader
-            | Refusal::NodeRemoved
-            | Refusal::Stopping
-            | Refusal::LedgerUnreadable
-            | Refusal::KeysUnavailable
-            | Refusal::TooManyPending
-            | Refusal::NetworkPaused
-            | Refusal::DiskSpaceLow => true,
-            _ => false,
+            Refusal::NetworkPaused | Refusal::DiskSpaceLow => true,
+            _ => is_unavailable(refusal),
         };
         if justified {
             return Ok(());
@@ -202,6 +195,19 @@ impl History {
             self.asked.iter().filter(|asked| asked.writes()).filter_map(|asked| asked.answer.as_ref()).collect();
         (!told.is_empty()).then(|| told[place % told.len()].txid)
     }
+}
+
+/// Whether a node may refuse any valid request for this reason, even one of governance.
+pub const fn is_unavailable(refusal: Refusal) -> bool {
+    matches!(
+        refusal,
+        Refusal::NoLeader
+            | Refusal::NodeRemoved
+            | Refusal::Stopping
+            | Refusal::LedgerUnreadable
+            | Refusal::KeysUnavailable
+            | Refusal::TooManyPending
+    )
 }
 
 impl Asked {

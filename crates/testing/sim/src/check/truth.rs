@@ -12,7 +12,6 @@ use synod_types::{Configuration, ConfigurationChange, Decode, Digest, LogIndex, 
 
 use super::{Checked, violated};
 use crate::consortium::Consortium;
-use crate::disk::Disk;
 use crate::governor::READABLE;
 use crate::machine::Machine;
 
@@ -120,8 +119,8 @@ impl Truth {
 
     /// The sole voter of a network has crashed. It may write other entries now, because no other node has seen those
     /// that are on no disk.
-    pub fn forget_unseen<'d, D: Iterator<Item = &'d Disk>>(&mut self, disks: impl Fn() -> D) {
-        let is_held = |index, view| disks().any(|disk| disk.has_held(index, view));
+    pub fn forget_unseen(&mut self, machines: &BTreeMap<NodeId, Machine>) {
+        let is_held = |index, view| machines.values().any(|machine| machine.disk.has_held(index, view));
         self.entries.retain(|(index, view), _| is_held(*index, *view));
     }
 
@@ -213,14 +212,14 @@ impl Truth {
     ///
     /// # Errors
     /// If the entry is not on the node's own disk or on those of a quorum, or if another entry is committed there.
-    pub fn commits<'d>(
+    pub fn commits(
         &mut self,
         node: NodeId,
         before: LogIndex,
         upto: Seqno,
-        disks: impl Fn() -> Box<dyn Iterator<Item = (NodeId, &'d Disk)> + 'd>,
+        machines: &BTreeMap<NodeId, Machine>,
     ) -> Checked<LogIndex> {
-        let (_, own) = disks().find(|(id, _)| *id == node).expect("a node that acts has a disk");
+        let own = &machines[&node].disk;
         let mut index = before;
         loop {
             index = index.next();
@@ -228,7 +227,7 @@ impl Truth {
                 let seen = format!("node {node} commits seqno {upto} though its disk ends before entry {index}");
                 return violated("a node commits only what it has synced", seen);
             };
-            self.check_commit(node, record, &disks)?;
+            self.check_commit(node, record, machines)?;
             match last_seqno(record).cmp(&upto) {
                 std::cmp::Ordering::Equal if record.count > 0 => return Ok(index),
                 std::cmp::Ordering::Greater => {
@@ -240,12 +239,7 @@ impl Truth {
         }
     }
 
-    fn check_commit<'d>(
-        &mut self,
-        node: NodeId,
-        record: &LogRecord,
-        disks: &impl Fn() -> Box<dyn Iterator<Item = (NodeId, &'d Disk)> + 'd>,
-    ) -> Checked {
+    fn check_commit(&mut self, node: NodeId, record: &LogRecord, machines: &BTreeMap<NodeId, Machine>) -> Checked {
         if let Some(committed) = self.committed_at(record.index) {
             if committed == record {
                 return Ok(());
@@ -261,8 +255,8 @@ impl Truth {
             return violated("all nodes commit the same entries", seen);
         }
         // An acknowledgement may be in flight from a disk that was rolled back meanwhile.
-        let holders = disks().filter(|(_, disk)| disk.has_held(record.index, record.view));
-        let holders: BTreeSet<_> = holders.map(|(id, _)| id).collect();
+        let holders = machines.iter().filter(|(_, machine)| machine.disk.has_held(record.index, record.view));
+        let holders: BTreeSet<_> = holders.map(|(id, _)| *id).collect();
         // A leader may learn of a configuration change and later commits together, and count them with the previous
         // configuration.
         let is_quorum = |(_, configuration): &(LogIndex, Configuration)| {

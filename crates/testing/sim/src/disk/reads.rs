@@ -15,7 +15,7 @@ impl Disk {
         let mut records = self.find(range);
         if self.faults.archive_is_offline
             && let Some((snapshot, _)) = self.snapshots.front()
-            && let Some(first) = self.records().find(|record| record.index >= *snapshot)
+            && let Some(first) = self.readable().find(|record| record.index >= *snapshot)
             && records.iter().any(|record| record.index < first.index)
         {
             return Err(ReadFailed::Archived(Seqno(first.first_seqno.0 - 1)));
@@ -27,7 +27,7 @@ impl Disk {
     }
 
     fn find(&self, range: LedgerRange) -> Vec<LogRecord> {
-        let records = self.records().cloned();
+        let records = self.readable().cloned();
         match range {
             LedgerRange::Indexes { from, to, bytes_max } => {
                 let mut size = 0;
@@ -49,7 +49,7 @@ impl Disk {
                 (record.kind, record.count, record.payload) = (EntryKind::Engine, 0, Bytes::new());
             }
             0 => {
-                let all: Vec<_> = self.records().cloned().collect();
+                let all: Vec<_> = self.readable().cloned().collect();
                 *records = vec![self.prng.pick(&all).clone()];
             }
             1 => drop(records.pop()),
