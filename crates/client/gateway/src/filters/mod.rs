@@ -15,13 +15,14 @@ mod upstream;
 
 use std::time::Instant;
 
+use alloy_eips::BlockNumberOrTag::{Latest, Number};
 use serde_json::json;
 use serde_json::value::RawValue;
 use tokio::sync::Mutex as AsyncMutex;
 
 pub(crate) use table::{Criteria, Filters};
 use table::{Filter, Kind, Members};
-use upstream::{BlockName, quantity};
+use upstream::quantity;
 pub(crate) use upstream::{RpcError, Upstream};
 
 use crate::forward::{LIMIT_EXCEEDED, SERVER_ERROR};
@@ -107,11 +108,10 @@ pub(crate) async fn new_logs(
         return Ok("[]".into());
     }
     loop {
-        let range = (BlockName::Number(from), BlockName::Number(to));
-        match upstream.logs(&criteria.conditions, range).await {
+        match upstream.logs(&criteria.conditions, [Number(from), Number(to)]).await {
             Ok(logs) => {
                 *told = to;
-                return Ok(logs.get().to_owned());
+                return Ok(logs);
             }
             Err(error) if !error.is_limit() => return Err(error),
             Err(_) if to > from => to = from + (to - from) / 2,
@@ -152,8 +152,7 @@ async fn all_logs(upstream: Upstream<'_>, criteria: &Criteria) -> Result<String,
     if from > to {
         return Ok("[]".into());
     }
-    let range = (BlockName::Number(from), BlockName::Number(to));
-    upstream.logs(&criteria.conditions, range).await.map(|logs| logs.get().to_owned())
+    upstream.logs(&criteria.conditions, [Number(from), Number(to)]).await
 }
 
 /// The parameter at `place`.
@@ -173,7 +172,7 @@ pub(crate) fn parameter<T: serde::de::DeserializeOwned>(params: &str, place: usi
 /// The criteria in a filter object, if the nodes accept them.
 pub(crate) async fn checked_criteria(upstream: Upstream<'_>, filter: Members) -> Result<Criteria, RpcError> {
     let criteria = criteria(filter)?;
-    match upstream.logs(&criteria.conditions, (BlockName::Latest, BlockName::Latest)).await {
+    match upstream.logs(&criteria.conditions, [Latest, Latest]).await {
         Err(refused) if !refused.is_limit() => Err(refused),
         _ => Ok(criteria),
     }

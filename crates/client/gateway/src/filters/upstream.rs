@@ -1,8 +1,9 @@
 //! Queries from the gateway to the nodes, and their errors.
 
+use alloy_eips::BlockNumberOrTag;
 use serde::Deserialize;
 use serde_json::json;
-use serde_json::value::RawValue;
+use serde_json::value::{RawValue, to_raw_value};
 use synod_client::Client;
 
 use super::table::Members;
@@ -59,15 +60,13 @@ impl Upstream<'_> {
     }
 
     /// The logs that match `conditions` in a range of blocks, as a JSON array.
-    pub(crate) async fn logs(
-        self,
-        conditions: &Members,
-        (from, to): (BlockName, BlockName),
-    ) -> Result<Box<RawValue>, RpcError> {
+    pub(crate) async fn logs(self, conditions: &Members, range: [BlockNumberOrTag; 2]) -> Result<String, RpcError> {
+        let [from, to] = range.map(|block| to_raw_value(&block.to_string()).expect("a string serialises"));
         let mut filter = conditions.clone();
-        filter.insert("fromBlock".into(), from.into());
-        filter.insert("toBlock".into(), to.into());
-        self.call("eth_getLogs", &serde_json::to_string(&[filter]).expect("raw JSON serialises")).await
+        filter.insert("fromBlock".into(), from);
+        filter.insert("toBlock".into(), to);
+        let logs = self.call("eth_getLogs", &serde_json::to_string(&[filter]).expect("raw JSON serialises")).await?;
+        Ok(logs.get().to_owned())
     }
 
     /// The hashes of the blocks `from..=to`; fewer if they do not fit into one response.
@@ -98,25 +97,6 @@ impl Upstream<'_> {
     async fn post(self, body: String) -> Result<String, RpcError> {
         let answer = forward(self.client, self.endpoint, body.into()).await.body;
         String::from_utf8(answer.into()).map_err(|_| not_understood())
-    }
-}
-
-/// A block in a range.
-#[derive(Clone, Copy, Debug)]
-pub enum BlockName {
-    /// By number.
-    Number(u64),
-    /// The last one.
-    Latest,
-}
-
-impl From<BlockName> for Box<RawValue> {
-    fn from(name: BlockName) -> Self {
-        let name = match name {
-            BlockName::Number(number) => format!("{number:#x}"),
-            BlockName::Latest => "latest".into(),
-        };
-        serde_json::value::to_raw_value(&name).expect("a string serialises")
     }
 }
 
