@@ -106,12 +106,10 @@ impl Token {
 
     /// The path after the token, if the path starts with it.
     pub(crate) fn strip<'p>(&self, path: &'p str) -> Option<&'p str> {
-        let rest = path.strip_prefix('/')?;
-        let size = rest.find('/').unwrap_or(rest.len());
-        let (presented, rest) = rest.split_at(size);
+        let (presented, rest) = split_first_segment(path)?;
         // Comparing digests keeps the timing independent of the token.
-        let is_same_transaction = sha256(&[presented.as_bytes()]) == sha256(&[self.0.as_bytes()]);
-        is_same_transaction.then_some(if rest.is_empty() { "/" } else { rest })
+        let is_token = sha256(&[presented.as_bytes()]) == sha256(&[self.0.as_bytes()]);
+        is_token.then_some(rest)
     }
 }
 
@@ -119,6 +117,18 @@ impl std::fmt::Debug for Token {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Token(<redacted>)")
     }
+}
+
+/// The first segment of `path`, and the path after it.
+pub(crate) fn split_first_segment(path: &str) -> Option<(&str, &str)> {
+    let rest = path.strip_prefix('/')?;
+    Some(rest.find('/').map_or((rest, "/"), |at| rest.split_at(at)))
+}
+
+/// The token in the header `Authorization` (RFC 6750).
+pub(crate) fn bearer(headers: &HeaderMap) -> Option<&str> {
+    let (scheme, token) = headers.get(header::AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
+    scheme.eq_ignore_ascii_case("bearer").then_some(token)
 }
 
 #[cfg(test)]

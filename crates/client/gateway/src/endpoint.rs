@@ -2,7 +2,9 @@
 //!
 //! Filters belong to an endpoint, so one user cannot poll or remove the filters of another login.
 
-use hyper::header::{AUTHORIZATION, HeaderMap};
+use hyper::header::HeaderMap;
+
+use crate::access;
 
 /// The path below `/app/evm/` for a request to `[/INSTANCE][/t/TOKEN]` or `/INSTANCE/audit`. The default instance
 /// is `main`. A login token may also be in the header `Authorization` (RFC 6750).
@@ -24,9 +26,7 @@ pub(crate) fn endpoint(path: &str, headers: &HeaderMap) -> Option<String> {
 
 /// The login token in the headers. Tokens of another form belong to a proxy in front of the gateway.
 fn bearer(headers: &HeaderMap) -> Option<&str> {
-    let (scheme, token) = headers.get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
-    let is_ours = token.len() == LOGIN_TOKEN_BYTES && is_plain(token);
-    (scheme.eq_ignore_ascii_case("bearer") && is_ours).then_some(token)
+    access::bearer(headers).filter(|token| token.len() == LOGIN_TOKEN_BYTES && is_plain(token))
 }
 
 fn is_plain(segment: &str) -> bool {
@@ -39,6 +39,8 @@ const LOGIN_TOKEN_BYTES: usize = 80;
 
 #[cfg(test)]
 mod tests {
+    use hyper::header::AUTHORIZATION;
+
     use super::*;
 
     #[test]

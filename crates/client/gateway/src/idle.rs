@@ -1,9 +1,11 @@
 //! Idle connections: they are closed when others need their place.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use tokio::sync::Notify;
+
+use crate::lock;
 
 /// The connections that wait for a request, the longest waiting first.
 #[derive(Default)]
@@ -24,7 +26,7 @@ pub struct Idle<'c> {
 impl IdleConnections {
     /// Adds a connection until the result is dropped. [`Self::close_one`] notifies `close`.
     pub fn enter(&self, close: &Arc<Notify>) -> Idle<'_> {
-        let mut waiting = self.waiting();
+        let mut waiting = lock(&self.0);
         waiting.last += 1;
         let number = waiting.last;
         waiting.connections.insert(number, Arc::clone(close));
@@ -33,18 +35,14 @@ impl IdleConnections {
 
     /// Closes the connection that has waited longest, if there is one.
     pub fn close_one(&self) {
-        if let Some((_, close)) = self.waiting().connections.pop_first() {
+        if let Some((_, close)) = lock(&self.0).connections.pop_first() {
             close.notify_one();
         }
-    }
-
-    fn waiting(&self) -> std::sync::MutexGuard<'_, Waiting> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Drop for Idle<'_> {
     fn drop(&mut self) {
-        self.connections.waiting().connections.remove(&self.number);
+        lock(&self.connections.0).connections.remove(&self.number);
     }
 }

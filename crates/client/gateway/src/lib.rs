@@ -58,12 +58,12 @@ mod websocket;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use synod_client::attestation::Requirement;
-use synod_client::{Client, ClientOptions, Network};
+use synod_client::{Client, ClientError, ClientOptions, Network};
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
@@ -115,11 +115,8 @@ impl Port {
 pub struct Gateway {
     /// The first one speaks Ethereum's JSON-RPC.
     ports: Vec<(Protocol, Port)>,
-    users: Option<Users>,
-    console: Option<GuardedConsole>,
+    state: GatewayState,
     certificate: Option<Arc<ServerCertificate>>,
-    client: Client,
-    access: Access,
     /// The network file to follow for new nodes.
     network_file: Option<PathBuf>,
     /// The identity, if it differs from the network file's.
@@ -141,18 +138,9 @@ impl Gateway {
     /// If the network's certificates are unusable.
     pub fn on(port: Port, network: Network, access: Access) -> Result<Self, GatewayError> {
         let options = ClientOptions { connections: UPSTREAM_CONNECTIONS, ..ClientOptions::default() };
-        let client = Client::with_options(network, options)?;
+        let state = GatewayState::new(Client::with_options(network, options)?, access);
         let ports = vec![(Protocol::Ethereum, port)];
-        Ok(Self {
-            ports,
-            users: None,
-            console: None,
-            certificate: None,
-            client,
-            access,
-            network_file: None,
-            identity: None,
-        })
+        Ok(Self { ports, state, certificate: None, network_file: None, identity: None })
     }
 
     /// Serves another port too.
@@ -164,15 +152,17 @@ impl Gateway {
 
     /// Serves only these users, if given.
     #[must_use]
-    pub fn with_users(self, users: Option<Users>) -> Self {
-        Self { users, ..self }
+    pub fn with_users(mut self, users: Option<Users>) -> Self {
+        self.state.users = users;
+        self
     }
 
     /// Serves the web console too, on the first port. Everyone with its [URL](Self::console_url) can read and vote as the gateway's
     /// identity, so only a sandbox may leave out the token.
     #[must_use]
-    pub fn with_console(self, token: Option<Token>, options: synod_console::Options) -> Self {
-        Self { console: Some(GuardedConsole::new(self.client.clone(), token, options)), ..self }
+    pub fn with_console(mut self, token: Option<Token>, options: synod_console::Options) -> Self {
+        self.state.console = Some(GuardedConsole::new(self.state.client.clone(), token, options));
+        self
     }
 
     /// Uses TLS on all ports, if there is a certificate.
@@ -196,7 +186,7 @@ impl Gateway {
     /// Sends requests only to nodes that meet `requirement`. Later constitutions come from these nodes.
     #[must_use]
     pub fn requiring(self, requirement: Requirement) -> Self {
-        self.client.require(requirement);
+        self.state.client.require(requirement);
         self
     }
 
@@ -207,14 +197,14 @@ impl Gateway {
 
     /// The URL of a protocol, if the gateway has a port for it.
     pub fn url_of(&self, protocol: Protocol) -> Option<String> {
-        let token = self.access.token.as_ref().filter(|_| protocol != Protocol::SawtoothComponent);
+        let token = self.state.access.token.as_ref().filter(|_| protocol != Protocol::SawtoothComponent);
         let token = token.map(|token| format!("/{}", token.expose_secret()));
         Some(self.origin(protocol)? + &token.unwrap_or_default())
     }
 
     /// The URL of the console with its token, if the gateway serves one.
     pub fn console_url(&self) -> Option<String> {
-        Some(self.origin(Protocol::Ethereum)? + self.console.as_ref()?.console.base())
+        Some(self.origin(Protocol::Ethereum)? + self.state.console.as_ref()?.console.base())
     }
 
     fn origin(&self, protocol: Protocol) -> Option<String> {
@@ -230,14 +220,9 @@ impl Gateway {
     /// Serves until the task is dropped.
     pub async fn serve(self) {
         let tls = self.certificate.clone().map(ServerCertificate::acceptor);
-        let state = Arc::new(GatewayState {
-            users: self.users,
-            console: self.console,
-            tls,
-            ..GatewayState::new(self.client, self.access)
-        });
+        let state = Arc::new(GatewayState { tls, ..self.state });
         let mut servers = JoinSet::new();
-        servers.spawn(sawtooth::execute(Arc::clone(&state.sawtooth)));
+        servers.spawn(sawtooth::run(Arc::clone(&state.sawtooth)));
         for (protocol, Port { listener, .. }) in self.ports {
             match protocol {
                 Protocol::SawtoothComponent => servers.spawn(sawtooth::serve(listener, Arc::clone(&state.sawtooth))),
@@ -256,12 +241,8 @@ impl Gateway {
         };
         let follow_the_file = async {
             if let Some(path) = self.network_file {
-                state
-                    .client
-                    .follow(&path, self.identity.as_deref(), |error| {
-                        eprintln!("warning: {error}; keeping the current nodes and identity")
-                    })
-                    .await;
+                let warn = |error: &ClientError| eprintln!("warning: {error}; keeping the current nodes and identity");
+                state.client.follow(&path, self.identity.as_deref(), warn).await;
             }
         };
         let run_the_console = async {
@@ -346,6 +327,11 @@ impl GatewayState {
             requests: AtomicU64::new(0),
         }
     }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    // No code under these locks can panic in the middle of a change.
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// The minimum time between searches for the leader.

@@ -9,7 +9,7 @@
 //! the gateway retries the queue of each sender now and then.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use alloy_primitives::Address;
@@ -23,8 +23,9 @@ use tokio::time::{Instant, sleep};
 
 use crate::forward::{SERVER_ERROR, error_answer, with_request_id};
 use crate::item::Item;
+use crate::lock;
 use crate::quota::{Permit, Quota};
-use crate::retry::{Answers, NO_ROOM, SENDING, contains, raw};
+use crate::retry::{Answers, NO_ROOM, SENDING, raw};
 
 /// The queued transactions. Shared by cloning.
 #[derive(Clone)]
@@ -74,12 +75,12 @@ impl Pool {
 
     /// Records that a tool sent transactions.
     pub(crate) fn record_arrival(&self) {
-        self.lock().last_arrival = Instant::now();
+        lock(&self.0).last_arrival = Instant::now();
     }
 
     /// Whether no transaction waits.
     pub(crate) fn is_empty(&self) -> bool {
-        self.lock().of_senders.is_empty()
+        lock(&self.0).of_senders.is_empty()
     }
 
     /// Queues `request` if `refusal` reports a nonce gap and the queue has capacity. Returns a receiver for the
@@ -95,9 +96,9 @@ impl Pool {
         let Gap { address, nonce, .. } = Gap::of(refusal).filter(|_| Item::read(request).is_one_of(&SENDING))?;
         let sender = Sender { instance: instance.to_owned(), address };
         let (to, settled) = oneshot::channel();
-        let _bytes = self.lock().bytes.take(user, request.get().len().max(POOL_BYTES_MAX / EARLY_MAX))?;
+        let _bytes = lock(&self.0).bytes.take(user, request.get().len().max(POOL_BYTES_MAX / EARLY_MAX))?;
         {
-            let queues = &self.lock().of_senders;
+            let queues = &lock(&self.0).of_senders;
             let own = queues.get(&sender).map_or(&[][..], Vec::as_slice);
             if own.len() >= EARLY_PER_SENDER_MAX || request.get().len() > EARLY_BYTES_MAX {
                 return None;
@@ -115,7 +116,7 @@ impl Pool {
     }
 
     fn queue(&self, client: &Client, sender: Sender, early: QueuedTransaction) {
-        let queues = &mut self.lock().of_senders;
+        let queues = &mut lock(&self.0).of_senders;
         let is_new = !queues.contains_key(&sender);
         let queue = queues.entry(sender.clone()).or_default();
         queue.insert(queue.partition_point(|other| other.nonce <= early.nonce), early);
@@ -173,7 +174,7 @@ impl Pool {
 
     /// Takes the first transaction of `sender`. `None` if the queue is empty; its task then ends.
     fn take_first(&self, sender: &Sender) -> Option<QueuedTransaction> {
-        let queues = &mut self.lock().of_senders;
+        let queues = &mut lock(&self.0).of_senders;
         let queue = queues.get_mut(sender)?;
         if queue.is_empty() {
             queues.remove(sender);
@@ -185,7 +186,7 @@ impl Pool {
     /// Takes the transactions that follow `accepted`, as many as fit into a request, and moves `accepted` to the last
     /// ones taken.
     fn take_successors(&self, instance: &str, accepted: &mut [(Address, u64)]) -> Vec<(Address, QueuedTransaction)> {
-        let queues = &mut self.lock().of_senders;
+        let queues = &mut lock(&self.0).of_senders;
         let (mut taken, mut bytes) = (Vec::new(), 0);
         for (address, nonce) in accepted {
             let Some(queue) = queues.get_mut(&Sender { instance: instance.to_owned(), address: *address }) else {
@@ -206,7 +207,7 @@ impl Pool {
     /// Refuses transactions that waited too long. If no tool sends transactions any more, that is all for whose response
     /// a tool waits.
     fn refuse_late(&self, sender: &Sender) {
-        let Queues { of_senders: queues, last_arrival, .. } = &mut *self.lock();
+        let Queues { of_senders: queues, last_arrival, .. } = &mut *lock(&self.0);
         let Some(queue) = queues.get_mut(sender) else { return };
         let is_quiet = last_arrival.elapsed() >= QUIET_MAX;
         let is_late =
@@ -216,18 +217,13 @@ impl Pool {
             let _ = early.to.send(QueueOutcome { answer: early.refusal, txid: None });
         }
     }
-
-    fn lock(&self) -> MutexGuard<'_, Queues> {
-        // No code under this lock can panic in the middle of a change.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl QueuedTransaction {
     /// Responds with the nodes' answer. Returns the transaction if it is still early.
     fn settle(self, answer: &RawValue, txid: Option<TxId>) -> Option<Self> {
         let answer = answer.to_owned();
-        if Gap::of(&answer).is_some() || contains(answer.get().as_bytes(), NO_ROOM) {
+        if Gap::of(&answer).is_some() || answer.get().contains(NO_ROOM) {
             return Some(Self { refusal: answer, ..self });
         }
         // The tool may have disconnected.
@@ -266,7 +262,7 @@ impl Gap {
         struct Message {
             message: String,
         }
-        if !contains(answer.get().as_bytes(), TOO_HIGH) {
+        if !answer.get().contains(TOO_HIGH) {
             return None;
         }
         let answer: Answer = serde_json::from_str(answer.get()).ok()?;

@@ -1,7 +1,9 @@
 //! Limits on what the gateway holds for its clients. Each user who logs in gets a share, so that one cannot take it all.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
+
+use crate::lock;
 
 /// A limit on some resource. Shared by cloning.
 #[derive(Clone)]
@@ -34,7 +36,7 @@ impl Quota {
 
     /// Takes a positive `amount` for the user with this subject, or for a client without a login. `None` if it is not free.
     pub(crate) fn take(&self, user: Option<&str>, amount: usize) -> Option<Permit> {
-        let mut used = self.used();
+        let mut used = lock(&self.used);
         let own = user.map(|user| used.by_user.get(user).copied().unwrap_or_default() + amount);
         if used.total + amount > self.max || own.is_some_and(|own| own > self.max / USER_SHARES) {
             return None;
@@ -43,16 +45,11 @@ impl Quota {
         used.by_user.extend(user.map(str::to_owned).zip(own));
         Some(Permit { quota: self.clone(), user: user.map(str::to_owned), amount })
     }
-
-    fn used(&self) -> MutexGuard<'_, Used> {
-        // No code under this lock can panic in the middle of a change.
-        self.used.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl Drop for Permit {
     fn drop(&mut self) {
-        let mut used = self.quota.used();
+        let mut used = lock(&self.quota.used);
         used.total -= self.amount;
         let own = self.user.as_ref().and_then(|user| used.by_user.remove_entry(user));
         used.by_user.extend(own.map(|(user, own)| (user, own - self.amount)).filter(|(_, own)| *own > 0));
@@ -73,6 +70,6 @@ mod tests {
         assert!(quota.take(Some("alice"), 1).is_some());
         assert!(quota.take(None, 2 * USER_SHARES - 1).is_some() && quota.take(None, 2 * USER_SHARES).is_none());
         taken.clear();
-        assert!(quota.used().by_user.is_empty());
+        assert!(lock(&quota.used).by_user.is_empty());
     }
 }

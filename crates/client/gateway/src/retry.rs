@@ -51,7 +51,7 @@ pub(crate) async fn forward_with_retry(
     let instance = endpoint.split_once('/').map_or(endpoint, |(instance, _)| instance);
     let held = items.iter().zip(&answers.all).map(|(item, answer)| pool.hold(client, user, instance, item, answer));
     let held: Vec<_> = held.collect();
-    let accepted = items.iter().zip(&answers.all).filter(|(_, answer)| contains(answer.get().as_bytes(), RESULT));
+    let accepted = items.iter().zip(&answers.all).filter(|(_, answer)| answer.get().contains(RESULT));
     let accepted = accepted.filter_map(|(item, _)| transaction(item));
     let accepted = accepted.filter_map(|transaction| Some((sender(&transaction)?, transaction.nonce())));
     let successors = pool.clone().send_successors(client.clone(), instance.to_owned(), accepted.collect());
@@ -95,7 +95,7 @@ impl Answers {
     /// arrive late if a leader fails. Their response is the hash.
     pub async fn find_executed(&mut self, client: &Client, endpoint: &str, items: &[&RawValue]) {
         for (item, answer) in items.iter().zip(&mut self.all) {
-            if !contains(answer.get().as_bytes(), TOO_LOW) {
+            if !answer.get().contains(TOO_LOW) {
                 continue;
             }
             let (Some(hash), Some(transaction)) = (hash_answer(item), transaction(item)) else { continue };
@@ -104,7 +104,7 @@ impl Answers {
                 format!(r#"{{"jsonrpc":"2.0","id":1,"method":"eth_getTransactionReceipt","params":["{hex}"]}}"#);
             let Some(receipt) = raw(receipt.as_bytes()) else { continue };
             let found = Self::ask_once(client, endpoint, &[&receipt]).await;
-            if found.is_ok_and(|found| contains(found.all[0].get().as_bytes(), "transactionHash")) {
+            if found.is_ok_and(|found| found.all[0].get().contains("transactionHash")) {
                 *answer = hash;
             }
         }
@@ -138,7 +138,7 @@ impl Answers {
     }
 
     fn needs_retry(&self, place: usize) -> bool {
-        contains(self.all[place].get().as_bytes(), NO_ROOM)
+        self.all[place].get().contains(NO_ROOM)
     }
 
     fn write(&self, is_batch: bool) -> Bytes {
@@ -167,7 +167,7 @@ fn hash_answer(request: &RawValue) -> Option<Box<RawValue>> {
 }
 
 /// Whether `words` are in `text`.
-pub(crate) fn contains(text: &[u8], words: &str) -> bool {
+fn contains(text: &[u8], words: &str) -> bool {
     text.windows(words.len()).any(|window| window == words.as_bytes())
 }
 

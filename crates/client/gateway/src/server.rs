@@ -2,7 +2,7 @@
 
 use std::convert::Infallible;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -23,7 +23,7 @@ use crate::idle::IdleConnections;
 use crate::quota::Permit;
 use crate::users::{Refused, User};
 use crate::websocket::{self, Upgrade};
-use crate::{GatewayState, Protocol, batch, front};
+use crate::{GatewayState, Protocol, batch, front, lock};
 
 pub(crate) type Answer = Response<Bytes>;
 
@@ -56,24 +56,24 @@ async fn converse(stream: TcpStream, protocol: Protocol, state: &Arc<GatewayStat
     let close = Arc::new(Notify::new());
     let (waiting, upgrade) = (Mutex::new(Some(idle.enter(&close))), Mutex::new(None));
     let service = service_fn(|request| async {
-        set(&waiting, None);
+        *lock(&waiting) = None;
         if let Some(console) = state.console.as_ref().filter(|_| protocol == Protocol::Ethereum)
             && GuardedConsole::serves(&request)
         {
             let response = console.respond(&state.access, request).await;
             // Also during a stream of events: a tool may take its place, and the page connects again.
-            set(&waiting, Some(idle.enter(&close)));
+            *lock(&waiting) = Some(idle.enter(&close));
             return Ok(response.map_or_else(|answer| answer.map(whole), |response| response.map(Either::Right)));
         }
         let (answer, held) = answer(request, protocol, state).await;
         let permit = match held {
             Held::Permit(permit) => permit,
             Held::Upgrade(websocket) => {
-                set(&upgrade, Some(websocket));
+                *lock(&upgrade) = Some(websocket);
                 return Ok(answer.map(whole));
             }
         };
-        set(&waiting, Some(idle.enter(&close)));
+        *lock(&waiting) = Some(idle.enter(&close));
         Ok::<_, Infallible>(answer.map(|body| whole(Unwritten::track(body, permit, &close))))
     });
     let connection = async {
@@ -87,7 +87,7 @@ async fn converse(stream: TcpStream, protocol: Protocol, state: &Arc<GatewayStat
             }
             None => http.serve_connection(TokioIo::new(stream), service).with_upgrades().await.ok()?,
         }
-        let upgrade = upgrade.lock().unwrap_or_else(PoisonError::into_inner).take()?;
+        let upgrade = lock(&upgrade).take()?;
         upgrade.serve(Arc::clone(state)).await
     };
     tokio::select! {
@@ -133,10 +133,6 @@ impl AsRef<[u8]> for Unwritten {
     fn as_ref(&self) -> &[u8] {
         &self.body
     }
-}
-
-fn set<T>(place: &Mutex<Option<T>>, value: Option<T>) {
-    *place.lock().unwrap_or_else(PoisonError::into_inner) = value;
 }
 
 async fn answer(mut request: Request<Incoming>, protocol: Protocol, state: &GatewayState) -> (Answer, Held) {
@@ -228,11 +224,8 @@ pub(crate) fn refusal(refused: Refused) -> Answer {
 
 /// The JSON-RPC error for a refused `body`.
 pub(crate) fn refused_answer(body: &[u8], refused: &Refused) -> Bytes {
-    error_answer(
-        body,
-        if *refused == Refused::TooManyRequests { LIMIT_EXCEEDED } else { UNAUTHORIZED },
-        refused.message(),
-    )
+    let code = if *refused == Refused::TooManyRequests { LIMIT_EXCEEDED } else { UNAUTHORIZED };
+    error_answer(body, code, &refused.to_string())
 }
 
 pub(crate) const ETHEREUM_PATHS: &str =

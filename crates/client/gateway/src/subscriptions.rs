@@ -4,7 +4,7 @@
 //! queries the nodes with its own login, so the rules for reading apply as for `eth_getLogs`.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use serde_json::value::RawValue;
@@ -16,6 +16,7 @@ use crate::filters::{
     BLOCKS_AT_ONCE, Criteria, INVALID_PARAMS, RpcError, Upstream, checked_criteria, new_logs, parameter,
 };
 use crate::forward::LIMIT_EXCEEDED;
+use crate::lock;
 use crate::quota::{Permit, Quota};
 
 /// The time between two polls of the nodes for subscriptions, and so the longest delay of a notification.
@@ -107,7 +108,7 @@ impl Subscriptions {
         }
         let instance = upstream.endpoint.split('/').next().unwrap_or_default();
         // Joining first leaves no gap between the head and the feed. A new feed needs the head, though.
-        let joined = self.feeds().get(instance).map(broadcast::Sender::subscribe);
+        let joined = lock(&self.feeds).get(instance).map(broadcast::Sender::subscribe);
         let head = upstream.head().await?;
         let feed = joined.unwrap_or_else(|| self.join(upstream.client, instance, head));
         Ok(Subscription { kind, feed: Some(feed), reported: head, head, _permit })
@@ -119,7 +120,7 @@ impl Subscriptions {
             tokio::spawn(self.clone().poll(client.clone(), instance.to_owned(), head, feed.clone()));
             feed
         };
-        self.feeds().entry(instance.to_owned()).or_insert_with(start).subscribe()
+        lock(&self.feeds).entry(instance.to_owned()).or_insert_with(start).subscribe()
     }
 
     /// Feeds the blocks after `last` until no subscription is left, or a block is missing.
@@ -129,7 +130,7 @@ impl Subscriptions {
         loop {
             tokio::time::sleep(POLL_EVERY).await;
             {
-                let mut feeds = self.feeds();
+                let mut feeds = lock(&self.feeds);
                 if feed.receiver_count() == 0 || failed == FAILED_POLLS_MAX {
                     feeds.remove(&instance);
                     return;
@@ -145,10 +146,6 @@ impl Subscriptions {
                 Err(error) => failed += usize::from(!error.is_temporary()),
             }
         }
-    }
-
-    fn feeds(&self) -> MutexGuard<'_, HashMap<String, broadcast::Sender<Arc<Blocks>>>> {
-        self.feeds.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

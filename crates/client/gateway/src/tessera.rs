@@ -3,7 +3,7 @@
 //! The gateway keeps a payload in memory. When the transaction with its key arrives, both go to the nodes in one request.
 
 use std::collections::{HashMap, VecDeque};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 
 use alloy_consensus::{Transaction as _, TxEnvelope};
 use alloy_eips::eip2718::Decodable2718 as _;
@@ -19,6 +19,7 @@ use synod_types::limits::REQUEST_BODY_BYTES_MAX;
 
 use crate::front::Request;
 use crate::item::{Body, Item, mentions, split};
+use crate::lock;
 use crate::server::{self, Answer, text};
 use crate::users::Refused;
 
@@ -74,7 +75,7 @@ impl Payloads {
         let from = BASE64_STANDARD.decode(from).ok().and_then(|from| from.try_into().ok());
         let from = from.ok_or("`from` is not a party key: 32 bytes in base64\n")?;
         let key = synod_evm::payload_key(random_bytes(), &from, &data);
-        self.stored().insert(user, key, Payload { from, data });
+        lock(&self.0).insert(user, key, Payload { from, data });
         Ok(json!({"key": BASE64_STANDARD.encode(key)}))
     }
 
@@ -102,17 +103,13 @@ impl Payloads {
         let params = Some(params.get()).filter(|params| params.len() <= PARAMS_BYTES_MAX)?;
         let (raw, mut options): (alloy_primitives::Bytes, Map<String, Value>) = serde_json::from_str(params).ok()?;
         let key: [u8; 64] = TxEnvelope::decode_2718_exact(&raw).ok()?.input()[..].try_into().ok()?;
-        let Payload { from, data } = self.stored().by_key.get(&key)?.clone();
+        let Payload { from, data } = lock(&self.0).by_key.get(&key)?.clone();
         if options.get("privateFrom").is_none_or(Value::is_null) {
             options.insert("privateFrom".into(), BASE64_STANDARD.encode(from).into());
         }
         options.insert("payload".into(), hex::encode_prefixed(data).into());
         let id = id.map(|id| format!(r#""id":{id},"#)).unwrap_or_default();
         Some(format!(r#"{{"jsonrpc":"2.0",{id}"method":"{SEND}","params":{}}}"#, json!([raw, options])))
-    }
-
-    fn stored(&self) -> MutexGuard<'_, Stored> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -4,7 +4,7 @@
 //! gives no more access than its token.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -24,7 +24,6 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Error, Message};
 
-use crate::GatewayState;
 use crate::batch::member;
 use crate::endpoint::endpoint;
 use crate::filters::{Upstream, parameter};
@@ -33,6 +32,7 @@ use crate::quota::{Permit, Quota};
 use crate::server::{self, Answer, BODY_TIME_MAX, CONNECTIONS_MAX, ETHEREUM_PATHS, refusal, refused_answer, text};
 use crate::subscriptions::{Ended, Subscription};
 use crate::users::Refused;
+use crate::{GatewayState, lock};
 
 /// The most WebSockets of a gateway. They stay open, so they get only half of its connections.
 pub(crate) const WEBSOCKETS_MAX: usize = CONNECTIONS_MAX / 2;
@@ -242,7 +242,7 @@ impl Connection {
             }
             Ok(Item::Call { id: Some(id), method, params }) if method == UNSUBSCRIBE => {
                 let name = parameter::<String>(params.map_or("[]", RawValue::get), 0);
-                let existed = name.map(|name| self.subscriptions().remove(&name).is_some().to_string());
+                let existed = name.map(|name| lock(&self.subscriptions).remove(&name).is_some().to_string());
                 (member(id.get(), existed).into(), None)
             }
             _ => (server::json_rpc(user.as_ref(), endpoint, body.clone(), state).await?.into_body(), None),
@@ -253,7 +253,7 @@ impl Connection {
     fn register(&self, subscription: Subscription) -> Started {
         let name = alloy_primitives::hex::encode_prefixed(synod_crypto::random_bytes::<16>());
         let (cancel, cancelled) = oneshot::channel();
-        self.subscriptions().insert(name.clone(), cancel);
+        lock(&self.subscriptions).insert(name.clone(), cancel);
         Started { name, subscription, cancelled }
     }
 
@@ -309,10 +309,6 @@ impl Connection {
 
     fn upstream(&self) -> Upstream<'_> {
         Upstream { client: &self.state.client, endpoint: &self.caller.endpoint }
-    }
-
-    fn subscriptions(&self) -> MutexGuard<'_, HashMap<String, oneshot::Sender<()>>> {
-        self.subscriptions.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

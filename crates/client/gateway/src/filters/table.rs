@@ -1,18 +1,19 @@
 //! The table of filters, bounded in size, with expiry.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use serde_json::value::RawValue;
 use synod_crypto::random_bytes;
 use tokio::sync::Mutex as AsyncMutex;
 
+use crate::lock;
 use crate::quota::{Permit, Quota};
 
 /// All filters of a gateway. Their IDs are random, so that users cannot poll or remove the filters of others.
 pub(crate) struct Filters {
-    table: Mutex<Table>,
+    table: Mutex<HashMap<String, Entry>>,
     bytes: Quota,
 }
 
@@ -52,11 +53,6 @@ pub(crate) struct Criteria {
     pub to: Option<u64>,
 }
 
-#[derive(Default)]
-struct Table {
-    filters: HashMap<String, Entry>,
-}
-
 struct Entry {
     filter: Arc<Filter>,
     _bytes: Permit,
@@ -91,18 +87,18 @@ impl Filters {
         filter: Filter,
         size: usize,
     ) -> Result<String, TableFull> {
-        let mut table = self.lock();
-        table.filters.retain(|_, entry| entry.is_active(now));
+        let mut table = lock(&self.table);
+        table.retain(|_, entry| entry.is_active(now));
         let _bytes = self.bytes.take(user, size.max(FILTERS_BYTES_MAX / FILTERS_MAX)).ok_or(TableFull)?;
         let name = format!("0x{}", alloy_primitives::hex::encode(random_bytes::<16>()));
-        table.filters.insert(name.clone(), Entry { filter: Arc::new(filter), _bytes, used: now });
+        table.insert(name.clone(), Entry { filter: Arc::new(filter), _bytes, used: now });
         Ok(name)
     }
 
     /// The filter of this endpoint with this id. Renews its lifetime.
     pub(crate) fn find(&self, now: Instant, endpoint: &str, name: &str) -> Option<Arc<Filter>> {
-        let mut table = self.lock();
-        let entry = table.filters.get_mut(name).filter(|entry| entry.is_active(now))?;
+        let mut table = lock(&self.table);
+        let entry = table.get_mut(name).filter(|entry| entry.is_active(now))?;
         if entry.filter.endpoint != endpoint {
             return None;
         }
@@ -113,12 +109,7 @@ impl Filters {
     /// Removes a filter. Returns whether it existed.
     pub(crate) fn uninstall(&self, now: Instant, endpoint: &str, name: &str) -> bool {
         let found = self.find(now, endpoint, name).is_some();
-        found && self.lock().filters.remove(name).is_some()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Table> {
-        // No code under this lock can panic in the middle of a change.
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+        found && lock(&self.table).remove(name).is_some()
     }
 }
 

@@ -1,5 +1,6 @@
 //! Runs the batches through their processors, one at a time, and submits the results.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use synod_sawtooth::{EXECUTION_BYTES_MAX, Execution, ITEMS_MAX, Id, InvalidBatch, Kind, Outcome};
@@ -31,7 +32,8 @@ enum Attempt {
     Postponed,
 }
 
-pub(super) async fn run(sawtooth: &Sawtooth) {
+/// Executes the batches from the REST API, until the task is dropped.
+pub(crate) async fn run(sawtooth: Arc<Sawtooth>) {
     let (mut schedule, mut search_at) = (Schedule::new(), Instant::now());
     loop {
         for mut submitted in sawtooth.queue.take() {
@@ -42,7 +44,7 @@ pub(super) async fn run(sawtooth: &Sawtooth) {
             schedule.push(submitted, families);
         }
         if search_at <= Instant::now() {
-            search_dependencies(sawtooth, &mut schedule).await;
+            search_dependencies(&sawtooth, &mut schedule).await;
             search_at = Instant::now() + SEARCH_PAUSE;
         }
         let (index, rejection) = match schedule.next(Instant::now(), |family| sawtooth.processors.has(family)) {
@@ -51,7 +53,7 @@ pub(super) async fn run(sawtooth: &Sawtooth) {
                 continue;
             }
             Some(Next::Refuse(index, reason)) => (index, Some(InvalidBatch::batch(reason).into())),
-            Some(Next::Run(index)) => match execute(sawtooth, schedule.get(index)).await {
+            Some(Next::Run(index)) => match execute(&sawtooth, schedule.get(index)).await {
                 Attempt::Committed => (index, None),
                 Attempt::Refused(rejection) => (index, Some(rejection)),
                 Attempt::Conflict => {

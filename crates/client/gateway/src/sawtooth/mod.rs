@@ -20,16 +20,18 @@ pub(crate) mod rest;
 mod schedule;
 mod zmtp;
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use synod_client::Client;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
+pub(crate) use self::executor::run;
 use self::ledger::Ledger;
 use self::processors::Processors;
 use self::queue::Queue;
+use crate::lock;
 use crate::server::ACCEPT_PAUSE;
 
 /// What the two ports share.
@@ -46,7 +48,7 @@ struct Warnings(Mutex<Option<Instant>>);
 
 impl Warnings {
     fn warn(&self, what: &str, why: &impl ToString) {
-        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = lock(&self.0);
         if last.is_none_or(|last| last.elapsed() >= Duration::from_secs(1)) {
             *last = Some(Instant::now());
             eprintln!("warning: {what}: {}", why.to_string().escape_debug());
@@ -66,11 +68,6 @@ impl Sawtooth {
             warnings: Warnings::default(),
         }
     }
-}
-
-/// Executes the batches from the REST API, until the task is dropped.
-pub(crate) async fn execute(sawtooth: Arc<Sawtooth>) {
-    executor::run(&sawtooth).await;
 }
 
 /// Serves processors and subscribers, until the task is dropped.

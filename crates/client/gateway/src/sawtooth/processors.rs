@@ -1,6 +1,6 @@
 //! The registered transaction processors.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 
 use synod_sawtooth::Transaction;
 use tokio::sync::{mpsc, oneshot};
@@ -8,6 +8,7 @@ use tokio::sync::{mpsc, oneshot};
 use super::context::Context;
 use super::messages::{Process, Register, Status};
 use super::schedule::Family;
+use crate::lock;
 
 /// One entry for each family and version of each connection.
 #[derive(Default)]
@@ -37,27 +38,23 @@ const RAW_HEADER_STYLE: u32 = 2;
 impl Processors {
     /// Returns whether the registration is accepted.
     pub fn add(&self, registered: Register, connection: &mpsc::Sender<Job>) -> bool {
-        let mut all = self.lock();
+        let mut all = lock(&self.0);
         let is_accepted = registered.protocol_version <= PROTOCOL_VERSION && all.len() < REGISTRATIONS_MAX;
         all.extend(is_accepted.then(|| Processor { registered, connection: connection.clone() }));
         is_accepted
     }
 
     pub fn remove(&self, connection: &mpsc::Sender<Job>) {
-        self.lock().retain(|processor| !processor.connection.same_channel(connection));
+        lock(&self.0).retain(|processor| !processor.connection.same_channel(connection));
     }
 
     pub fn has(&self, family: &Family) -> bool {
-        self.lock().iter().any(|processor| processor.handles(family))
+        lock(&self.0).iter().any(|processor| processor.handles(family))
     }
 
     /// A processor for the family. If there are several, each `attempt` gets the next one.
     pub fn select(&self, family: &Family, attempt: usize) -> Option<Processor> {
-        self.lock().iter().filter(|processor| processor.handles(family)).cycle().nth(attempt).cloned()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Vec<Processor>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0).iter().filter(|processor| processor.handles(family)).cycle().nth(attempt).cloned()
     }
 }
 

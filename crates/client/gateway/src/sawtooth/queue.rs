@@ -1,13 +1,14 @@
 //! The batches that are not committed: those that wait for the executor, and those that were refused.
 
 use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 
 use bytes::Bytes;
 use synod_sawtooth::{Batch, Id, InvalidBatch};
 use tokio::sync::Notify;
 
 use super::schedule::Family;
+use crate::lock;
 use crate::quota::{Permit, Quota};
 
 /// The statuses of batches, and the way from the REST API to the executor.
@@ -80,14 +81,14 @@ impl Queue {
 
     /// Adds the batches that are not pending already.
     pub fn push(&self, submitted: impl Iterator<Item = Submitted>) {
-        let Batches { new, pending, .. } = &mut *self.lock();
+        let Batches { new, pending, .. } = &mut *lock(&self.batches);
         new.extend(submitted.filter(|submitted| pending.insert(submitted.batch.id)));
         self.arrived.notify_one();
     }
 
     /// The batches that were added since the last call, in their order.
     pub fn take(&self) -> Vec<Submitted> {
-        std::mem::take(&mut self.lock().new)
+        std::mem::take(&mut lock(&self.batches).new)
     }
 
     /// Waits until [`Self::take`] may return a batch.
@@ -97,7 +98,7 @@ impl Queue {
 
     /// Ends the wait of a batch. Without a rejection, it is committed.
     pub fn decide(&self, id: Id, rejection: Option<Rejection>) {
-        let Batches { pending, refused, order, .. } = &mut *self.lock();
+        let Batches { pending, refused, order, .. } = &mut *lock(&self.batches);
         pending.remove(&id);
         if let Some(rejection) = rejection
             && refused.insert(id, rejection.cut()).is_none()
@@ -113,7 +114,7 @@ impl Queue {
     }
 
     pub fn status(&self, id: Id) -> BatchStatus {
-        let batches = self.lock();
+        let batches = lock(&self.batches);
         match batches.refused.get(&id) {
             _ if batches.pending.contains(&id) => BatchStatus::Pending,
             Some(rejection) => BatchStatus::Invalid(rejection.clone()),
@@ -126,16 +127,12 @@ impl Queue {
         for id in ids {
             loop {
                 let decided = self.decided.notified();
-                if !self.lock().pending.contains(id) {
+                if !lock(&self.batches).pending.contains(id) {
                     break;
                 }
                 decided.await;
             }
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Batches> {
-        self.batches.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

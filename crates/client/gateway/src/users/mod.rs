@@ -17,13 +17,14 @@ mod rule;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, PoisonError, RwLock};
 
-use hyper::header::{AUTHORIZATION, HeaderMap};
+use hyper::header::HeaderMap;
 use serde::Deserialize;
 
 use self::provider::Provider;
 use self::rule::Rule;
 pub(crate) use self::rule::User;
 use crate::GatewayError;
+use crate::access::{bearer, split_first_segment};
 use crate::quota::{Permit, Quota};
 use crate::server::CONNECTIONS_MAX;
 
@@ -45,24 +46,17 @@ struct Settings {
 }
 
 /// Why a request is refused.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Refused {
     /// There is no valid token: status 401.
+    #[error("{0}")]
     Token(String),
     /// The rules do not allow the request: status 403.
+    #[error("{0}")]
     Forbidden(String),
     /// The user has too many requests in flight: status 429.
+    #[error("this user has too many requests in flight; send batches instead")]
     TooManyRequests,
-}
-
-impl Refused {
-    /// The reason, for the user.
-    pub(crate) fn message(&self) -> &str {
-        match self {
-            Self::Token(message) | Self::Forbidden(message) => message,
-            Self::TooManyRequests => "this user has too many requests in flight; send batches instead",
-        }
-    }
 }
 
 impl Users {
@@ -130,18 +124,15 @@ impl Settings {
 
 /// The token in the first segment of the path, or else in the headers. Wallets accept a URL, but no headers.
 fn token<'h, 'p: 'h>(headers: &'h HeaderMap, path: &'p str) -> Option<(&'h str, &'p str)> {
-    let rest = path.strip_prefix('/')?;
-    let (first, rest) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+    let (first, rest) = split_first_segment(path)?;
     // Names of instances have no dots.
-    if first.contains('.') {
-        return Some((first, if rest.is_empty() { "/" } else { rest }));
-    }
-    let (scheme, token) = headers.get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
-    scheme.eq_ignore_ascii_case("bearer").then_some((token, path))
+    if first.contains('.') { Some((first, rest)) } else { Some((bearer(headers)?, path)) }
 }
 
 #[cfg(test)]
 mod tests {
+    use hyper::header::AUTHORIZATION;
+
     use super::*;
 
     #[test]
