@@ -250,8 +250,7 @@ impl Client {
         if !node.is_encapsulated {
             return Link::connect_for(purpose, node.address, &tls).await;
         }
-        let (pipe, channel) = encapsulated::connect(&node.url, purpose, &self.inner.service, identity).await?;
-        Ok(Link::over(pipe, channel))
+        encapsulated::connect(&node.url, purpose, &self.inner.service, identity).await
     }
 
     fn credentials(&self) -> Credentials {
@@ -294,7 +293,7 @@ impl Client {
     }
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     // No code under these locks can panic in the middle of a change.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -4,12 +4,11 @@ use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{mpsc, oneshot};
 
-use crate::{Link, LinkError, Purpose, Request, Response};
+use crate::{Link, LinkError, Request, Response};
 
 /// A connection to one node, shared by many tasks.
 #[derive(Clone, Debug)]
@@ -31,23 +30,11 @@ impl Connection {
     /// # Errors
     /// If the node is unreachable, is not part of the service, or refuses this client.
     pub async fn open(address: SocketAddr, tls: &Arc<rustls::ClientConfig>) -> Result<Self, LinkError> {
-        Self::open_for(Purpose::Application, address, tls).await
-    }
-
-    /// Like [`Connection::open`], for the given endpoint.
-    ///
-    /// # Errors
-    /// If the node is unreachable, is not part of the service, or refuses this client.
-    pub async fn open_for(
-        purpose: Purpose,
-        address: SocketAddr,
-        tls: &Arc<rustls::ClientConfig>,
-    ) -> Result<Self, LinkError> {
-        Ok(Self::drive(Link::connect_for(purpose, address, tls).await?))
+        Link::connect(address, tls).await.map(Self::drive)
     }
 
     /// Drives an established link.
-    pub fn drive<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(link: Link<S>) -> Self {
+    pub fn drive(link: Link) -> Self {
         let (jobs, queue) = mpsc::channel(IN_FLIGHT_MAX);
         tokio::spawn(Driver { link, queue, waiting: VecDeque::new(), fresh: Vec::new(), closing: false }.run());
         Self { jobs, load: Arc::default() }
@@ -91,15 +78,15 @@ impl Drop for LoadGuard<'_> {
     }
 }
 
-struct Driver<S> {
-    link: Link<S>,
+struct Driver {
+    link: Link,
     queue: mpsc::Receiver<Job>,
     waiting: VecDeque<oneshot::Sender<Result<Response, LinkError>>>,
     fresh: Vec<Job>,
     closing: bool,
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
+impl Driver {
     async fn run(mut self) {
         let error = std::future::poll_fn(|cx| self.poll(cx)).await;
         self.queue.close();
@@ -119,14 +106,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
             if self.closing && self.waiting.iter().all(oneshot::Sender::is_closed) {
                 return Poll::Ready(LinkError::Closed);
             }
-            match self.link.poll_exchange(cx) {
-                Poll::Pending => return Poll::Pending,
-                Poll::Ready(Err(error)) => return Poll::Ready(error),
-                Poll::Ready(Ok(())) => {
-                    if let Err(error) = self.answer() {
-                        return Poll::Ready(error);
-                    }
-                }
+            if let Err(error) = ready!(self.link.poll_exchange(cx)).and_then(|()| self.answer()) {
+                return Poll::Ready(error);
             }
         }
     }

@@ -9,22 +9,22 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
-use http_body_util::{BodyExt as _, Full, Limited};
+use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
 use rustls_pki_types::CertificateDer;
 use synod_encapsulation::{Chunks, KEY_PATH, KEY_PERIOD, KeyConfig, PATH, PublicKey, UnsignedHello, frame_size};
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, DuplexStream, ReadBuf, duplex};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, DuplexStream, ReadBuf, ReadHalf, duplex, join, split};
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{Instant, timeout_at};
 
 use crate::link::Channel;
 use crate::response::read_head;
-use crate::{Identity, LinkError, Purpose, Response, https, tls};
+use crate::{Identity, Link, LinkError, Purpose, Response, https, tls};
 
-/// The link's end of the pipe.
+/// The reading half of the link's end of the pipe.
 #[derive(Debug)]
-pub(crate) struct Pipe {
-    stream: DuplexStream,
+struct Pipe {
+    stream: ReadHalf<DuplexStream>,
     /// `None` after its result was read.
     task: Option<JoinHandle<Result<(), LinkError>>>,
 }
@@ -35,10 +35,10 @@ pub(crate) async fn connect(
     purpose: Purpose,
     service: &CertificateDer<'_>,
     identity: Identity,
-) -> Result<(Pipe, Channel), LinkError> {
+) -> Result<Link, LinkError> {
     let (proxy, asked_at) = (Proxy { http: https::client(), url: url.trim_end_matches('/').into() }, Instant::now());
     let fetch = async {
-        let body = collect(proxy.send(hyper::Method::GET, KEY_PATH, Vec::new()).await?).await?;
+        let body = https::collect(proxy.send(hyper::Method::GET, KEY_PATH, Vec::new()).await?, MESSAGE_BYTES).await?;
         let config = KeyConfig::verify(&body).map_err(|error| error.to_string())?;
         tls::verify_node(service, &config.certificates)
             .map_err(|error| format!("the key is not that of a node: {error}"))?;
@@ -51,7 +51,8 @@ pub(crate) async fn connect(
     let channel = Channel { certificate: certificates[0].to_vec(), exporter: key.channel_binding() };
     let url = url.to_owned();
     let task = tokio::spawn(async { sender.run().await.map_err(|reason| LinkError::Proxy { url, reason }) });
-    Ok((Pipe { stream, task: Some(task) }, channel))
+    let (reader, writer) = split(stream);
+    Ok(Link::over(join(Pipe { stream: reader, task: Some(task) }, writer), channel))
 }
 
 struct Proxy {
@@ -68,14 +69,9 @@ impl Proxy {
         let (head, body) = self.http.request(request).await.map_err(|error| https::with_causes(&error))?.into_parts();
         match head.status.as_u16() {
             200 => Ok(body),
-            status => Err(Response { status, txid: None, body: collect(body).await? }.summary()),
+            status => Err(Response { status, txid: None, body: https::collect(body, MESSAGE_BYTES).await? }.summary()),
         }
     }
-}
-
-async fn collect(body: Incoming) -> Result<Bytes, String> {
-    let collected = Limited::new(body, MESSAGE_BYTES).collect().await;
-    Ok(collected.map_err(|error| https::with_causes(&*error))?.to_bytes())
 }
 
 struct Sender {
@@ -134,7 +130,7 @@ impl Sender {
             self.pipe.write_all(&chunk).await.map_err(|error| error.to_string())?;
         }
         // Then the connection can be used again.
-        let _ = timeout_at(self.key_used_until, collect(chunks.body)).await;
+        let _ = timeout_at(self.key_used_until, https::collect(chunks.body, MESSAGE_BYTES)).await;
         Ok(())
     }
 }
@@ -223,20 +219,6 @@ impl AsyncRead for Pipe {
         let ended = ready!(Pin::new(task).poll(cx));
         self.task = None;
         Poll::Ready(ended?.map_err(io::Error::other))
-    }
-}
-
-impl AsyncWrite for Pipe {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(cx, bytes)
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(cx)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(cx)
     }
 }
 

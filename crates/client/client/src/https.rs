@@ -7,6 +7,7 @@ use std::sync::{Arc, LazyLock};
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::Uri;
+use hyper::body::Incoming;
 use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioExecutor;
@@ -33,7 +34,12 @@ pub async fn get(url: Uri) -> Result<Bytes, String> {
     if response.status() != 200 {
         return Err(format!("the response has the status {}", response.status()));
     }
-    let body = Limited::new(response.into_body(), DOCUMENT_BYTES_MAX).collect().await;
+    collect(response.into_body(), DOCUMENT_BYTES_MAX).await
+}
+
+/// Reads a body of at most `bytes_max`.
+pub(crate) async fn collect(body: Incoming, bytes_max: usize) -> Result<Bytes, String> {
+    let body = Limited::new(body, bytes_max).collect().await;
     Ok(body.map_err(|error| with_causes(&*error))?.to_bytes())
 }
 

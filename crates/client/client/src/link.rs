@@ -114,8 +114,8 @@ const PROXY_HINTS: [(&str, &str); 6] = [
 
 /// A connection with requests in flight.
 #[derive(Debug)]
-pub struct Link<S = Box<dyn Transport>> {
-    stream: S,
+pub struct Link {
+    stream: Box<dyn Transport>,
     /// `None` over a stream of the caller.
     pub(crate) channel: Option<Channel>,
     output: BytesMut,
@@ -190,7 +190,7 @@ impl Link {
     }
 
     pub(crate) fn over(stream: impl Transport + 'static, channel: Channel) -> Self {
-        Self { channel: Some(channel), ..Self::new(Box::new(stream)) }
+        Self { channel: Some(channel), ..Self::new(stream) }
     }
 
     /// The digest of the key that the node has proved.
@@ -214,11 +214,10 @@ impl Link {
             }
         }
     }
-}
 
-impl<S: AsyncRead + AsyncWrite + Unpin> Link<S> {
     /// Creates a link over an established stream.
-    pub fn new(stream: S) -> Self {
+    pub fn new(stream: impl Transport + 'static) -> Self {
+        let stream = Box::new(stream);
         Self { stream, channel: None, output: BytesMut::new(), flushed: true, input: BytesMut::new(), in_flight: 0 }
     }
 
@@ -247,8 +246,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Link<S> {
     /// If the connection failed or was closed.
     pub fn poll_exchange(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), LinkError>> {
         // Both directions make progress each time. Otherwise the node could wait forever for this side to read.
-        let written = self.poll_write(cx);
-        if let Poll::Ready(Err(error)) = written {
+        if let Poll::Ready(Err(error)) = self.poll_write(cx) {
             return Poll::Ready(Err(error));
         }
         self.poll_read(cx)
