@@ -24,16 +24,11 @@ impl Client {
                 self.set_nodes(network.nodes);
                 self.authenticate_as(network.identity)
             });
-            match followed {
-                Ok(()) => complaint = None,
-                Err(error) => {
-                    let words = Some(error.to_string());
-                    if complaint != words {
-                        complain(&error);
-                        complaint = words;
-                    }
-                }
+            let words = followed.as_ref().err().map(ToString::to_string);
+            if let Some(error) = followed.err().filter(|_| words != complaint) {
+                complain(&error);
             }
+            complaint = words;
             sleep(LOOK_EVERY).await;
         }
     }

@@ -77,6 +77,9 @@ impl Network {
         let (file, base) = read_file(path.as_ref())?;
         let NetworkFile { service_certificate, identity: own, nodes, encapsulate } = file;
         // Report errors in the file itself before errors in the files that it refers to.
+        if nodes.is_empty() {
+            return Err(ClientError::NoNodes);
+        }
         let nodes = resolve(nodes, encapsulate, path.as_ref(), &base)?;
         Ok(Self {
             service: read_certificates("service certificate", &base.join(service_certificate))?.swap_remove(0),
@@ -94,9 +97,6 @@ fn read_file(path: &Path) -> Result<(NetworkFile, PathBuf), ClientError> {
     let path = if path.is_dir() { path.join(NETWORK_FILE) } else { path.to_path_buf() };
     let text = read("network file", &path)?;
     let file: NetworkFile = serde_json::from_slice(&text).map_err(|error| not_valid(&path, error.to_string()))?;
-    if file.nodes.is_empty() {
-        return Err(ClientError::NoNodes);
-    }
     Ok((file, path.parent().unwrap_or(Path::new(".")).to_path_buf()))
 }
 
@@ -121,11 +121,8 @@ fn not_valid(path: &Path, reason: String) -> ClientError {
 /// # Errors
 /// If one of the two is unreadable.
 pub fn service_text(path: &Path) -> Result<String, ClientError> {
-    let path = if path.is_dir() { path.join(NETWORK_FILE) } else { path.to_path_buf() };
-    let refused = |reason: String| ClientError::FileNotValid { what: "network file", path: path.clone(), reason };
-    let file: NetworkFile =
-        serde_json::from_slice(&read("network file", &path)?).map_err(|error| refused(error.to_string()))?;
-    let service = path.parent().unwrap_or(Path::new(".")).join(file.service_certificate);
+    let (file, base) = read_file(path)?;
+    let service = base.join(file.service_certificate);
     let text = String::from_utf8(read("service certificate", &service)?);
     text.map_err(|_| ClientError::FileNotValid { what: "service certificate", path: service, reason: "not PEM".into() })
 }

@@ -1,10 +1,11 @@
 //! The nodes of a client: connections, response times, and silent nodes.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::client::lock;
 use crate::{Client, Connection, LinkError, NodeEntry};
 
 /// The nodes of a client, at least one.
@@ -34,12 +35,9 @@ struct Health {
 impl Nodes {
     /// Creates the list, and keeps the state of nodes in `before`.
     pub fn new(entries: Vec<NodeEntry>, before: Option<&Self>) -> Self {
-        let same = |entry: &NodeEntry| {
-            let known = before.into_iter().flat_map(|before| &before.0);
-            known.into_iter().find(|node| node.entry == *entry)
-        };
         let node = |entry: NodeEntry| {
-            let health = same(&entry).map_or_else(Arc::default, |node| Arc::clone(&node.health));
+            let same = before.and_then(|before| before.0.iter().find(|node| node.entry == entry));
+            let health = same.map_or_else(Arc::default, |node| Arc::clone(&node.health));
             Node { entry, health }
         };
         Self(entries.into_iter().map(node).collect())
@@ -68,13 +66,13 @@ impl Node {
     /// How long to wait for a response before a request is hedged: twice the slowest recent response time, so that a
     /// loaded node or network gets no additional requests.
     pub fn hedge_delay(&self) -> Duration {
-        (2 * self.lock().slowest).clamp(HEDGE_DELAY_MIN, HEDGE_DELAY_MAX)
+        (2 * lock(&self.health).slowest).clamp(HEDGE_DELAY_MIN, HEDGE_DELAY_MAX)
     }
 
     /// Records a response to a request sent at `asked_at`.
     pub fn answered(&self, asked_at: Instant) {
         let now = Instant::now();
-        let mut health = self.lock();
+        let mut health = lock(&self.health);
         // A slow phase fades after some dozen faster responses.
         let faded = health.slowest - health.slowest / 16;
         health.slowest = faded.max(now - asked_at);
@@ -84,7 +82,7 @@ impl Node {
     /// Records that another node responded first to a request sent at `asked_at`. If this node has not responded at all
     /// since then, it counts as silent: other nodes are preferred for a while, and its connections are replaced.
     pub fn mark_slow(&self, asked_at: Instant) {
-        let mut health = self.lock();
+        let mut health = lock(&self.health);
         if health.heard_at.is_none_or(|heard_at| heard_at < asked_at) {
             health.avoided_until = Some(Instant::now() + AVOIDED_FOR);
             health.connections.clear();
@@ -93,7 +91,7 @@ impl Node {
 
     /// Closes the connections, because requests behind a missing response are stuck too.
     pub fn disconnect(&self) {
-        self.lock().connections.clear();
+        lock(&self.health).connections.clear();
     }
 
     /// The least busy connection, or a new one if all are busy and more are allowed.
@@ -103,7 +101,7 @@ impl Node {
     pub async fn connection(&self, client: &Client) -> Result<Connection, LinkError> {
         let options = client.options();
         {
-            let connections = &mut self.lock().connections;
+            let connections = &mut lock(&self.health).connections;
             connections.retain(Connection::is_open);
             let best = connections.iter().min_by_key(|connection| connection.load());
             if let Some(best) = best.filter(|best| best.load() == 0 || connections.len() >= options.connections) {
@@ -111,7 +109,7 @@ impl Node {
             }
         }
         let fresh = Connection::drive(client.connect(&self.entry, options.purpose).await?);
-        let connections = &mut self.lock().connections;
+        let connections = &mut lock(&self.health).connections;
         if connections.len() < options.connections {
             connections.push(fresh.clone());
         }
@@ -119,12 +117,7 @@ impl Node {
     }
 
     fn is_avoided(&self) -> bool {
-        self.lock().avoided_until.is_some_and(|until| Instant::now() < until)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Health> {
-        // No code under this lock can panic in the middle of a change.
-        self.health.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.health).avoided_until.is_some_and(|until| Instant::now() < until)
     }
 }
 

@@ -150,8 +150,7 @@ fn latest(answers: Vec<NodeAnswer>) -> Result<ServiceInForce, ClientError> {
 
 fn read(node: NodeId, response: &Response, pinned: &VerifyingKey) -> Result<(ServiceCertificates, TxId), ClientError> {
     if !response.is_success() {
-        let hint = response.error().and_then(|error| error.hint);
-        return Err(ClientError::Refused { node, status: response.status, message: response.summary(), hint });
+        return Err(ClientError::refused(node, response));
     }
     let certificates = ServiceCertificates::read(&response.body, pinned, now());
     let read = certificates.and_then(|certificates| Ok((certificates, response.txid.ok_or("no transaction id")?)));

@@ -126,18 +126,11 @@ impl Client {
         let asked_at = Instant::now();
         let answer =
             timeout_at(give_up_at.min(self.answer_until()), async { node.connection(self).await?.send(request).await });
-        match answer.await {
-            Ok(answer) => {
-                if answer.is_ok() {
-                    node.answered(asked_at);
-                }
-                answer
-            }
-            Err(_) => {
-                node.disconnect();
-                Err(LinkError::TimedOut)
-            }
-        }
+        let Ok(answer) = answer.await else {
+            node.disconnect();
+            return Err(LinkError::TimedOut);
+        };
+        answer.inspect(|_| node.answered(asked_at))
     }
 
     pub(crate) fn answer_until(&self) -> Instant {

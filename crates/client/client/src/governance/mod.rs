@@ -99,8 +99,7 @@ impl Governance {
     async fn compare_constitutions(&self) -> Result<AgreedConstitution, GovernanceError> {
         // Waits until a node is ready.
         let first = self.constitution().await?.view;
-        let mut request = Request::get("/gov/constitution");
-        request.linearizable = true;
+        let request = Request { linearizable: true, ..Request::get("/gov/constitution") };
         let (mut agreed, mut silent) = (None, Vec::new());
         for (node, response) in self.client.send_to_all(&request).await {
             let answer = response.ok().and_then(|response| understood::<ConstitutionView>(response).ok());
@@ -173,9 +172,8 @@ impl Governance {
     }
 
     async fn read<T: DeserializeOwned>(&self, path: String) -> Result<ApiResponse<T>, GovernanceError> {
-        let mut request = Request::get(path);
         // Members compare these documents with each other, so they must be up to date.
-        request.linearizable = true;
+        let request = Request { linearizable: true, ..Request::get(path) };
         understood(self.client.send(request).await?)
     }
 }

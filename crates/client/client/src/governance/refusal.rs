@@ -4,7 +4,7 @@ use serde::Deserialize;
 use synod_governance::view::ReasonView;
 use synod_types::NodeId;
 
-use crate::{ClientError, LinkError, Response};
+use crate::{ClientError, ErrorBody, LinkError, Response};
 
 /// The reason why a governance request failed.
 #[derive(Debug, thiserror::Error)]
@@ -91,16 +91,12 @@ impl Refusal {
             serde_json::from_slice(&response.body).unwrap_or_default();
         let reasons = if reasons.is_empty() { inner } else { reasons };
         let status = response.status;
-        match response.error() {
-            Some(error) => Self { status, code: error.code, message: error.message, hint: error.hint, reasons },
-            None => Self {
-                status,
-                code: "Unexplained".into(),
-                message: format!("a node answered with status {status}"),
-                hint: None,
-                reasons,
-            },
-        }
+        let ErrorBody { code, message, hint } = response.error().unwrap_or_else(|| ErrorBody {
+            code: "Unexplained".into(),
+            message: format!("a node answered with status {status}"),
+            hint: None,
+        });
+        Self { status, code, message, hint, reasons }
     }
 }
 

@@ -139,10 +139,10 @@ pub(crate) fn fixed_size(algorithm: Algorithm, der: &[u8]) -> Option<Vec<u8>> {
         Algorithm::Es384 => 48,
         Algorithm::EdDsa => return None,
     };
-    let mut numbers = element(0x30, &mut { der }).filter(|(_, rest)| rest.is_empty())?.0;
+    let mut numbers = element(0x30, der).filter(|(_, rest)| rest.is_empty())?.0;
     let mut out = Vec::with_capacity(2 * size);
     for _ in 0..2 {
-        let (number, rest) = element(0x02, &mut { numbers })?;
+        let (number, rest) = element(0x02, numbers)?;
         let digits = number.strip_prefix(&[0]).unwrap_or(number);
         out.resize(out.len() + size.checked_sub(digits.len())?, 0);
         out.extend_from_slice(digits);
@@ -152,7 +152,7 @@ pub(crate) fn fixed_size(algorithm: Algorithm, der: &[u8]) -> Option<Vec<u8>> {
 }
 
 /// The content of a DER element of less than 128 bytes, and the remaining input.
-fn element<'a>(tag: u8, input: &mut &'a [u8]) -> Option<(&'a [u8], &'a [u8])> {
+fn element(tag: u8, input: &[u8]) -> Option<(&[u8], &[u8])> {
     let rest = input.strip_prefix(&[tag])?;
     let (size, rest) = rest.split_first()?;
     (*size < 0x80).then(|| rest.split_at_checked(usize::from(*size))).flatten()
