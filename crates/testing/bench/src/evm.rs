@@ -6,7 +6,8 @@
 use std::collections::VecDeque;
 use std::fmt::Write;
 
-use alloy_primitives::{Address, B256, U256, hex};
+use alloy_consensus::TxEip1559;
+use alloy_primitives::{Address, B256, TxKind, U256, hex};
 use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -15,7 +16,7 @@ use synod_client::{Client, Request, Response};
 use crate::accounts::Account;
 use crate::load::{LoadRequest, Workload};
 use crate::rpc::{self, RpcError};
-use crate::transaction::{Call, sign};
+use crate::transaction::sign;
 
 /// The kind of transactions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,30 +50,35 @@ impl Chain {
     /// If a transaction fails.
     pub(crate) async fn deploy_token(&mut self, client: &Client) -> Result<Address, RpcError> {
         let code = hex::decode(TOKEN_CODE.trim()).expect("the file holds what the compiler wrote");
-        let receipt = self.send_first(client, None, code).await?;
+        let receipt = self.send_first(client, TxKind::Create, code).await?;
         let address = receipt["contractAddress"].as_str().and_then(|text| text.parse::<Address>().ok());
         let token = address.ok_or_else(|| {
             RpcError::Unexpected("the receipt of the token's deployment contains no contract address".into())
         })?;
         let addresses: Vec<_> = self.senders.iter().map(|(account, _)| account.address).collect();
         for part in addresses.chunks(FUND_PER_TRANSACTION) {
-            self.send_first(client, Some(token), fund_input(part)).await?;
+            self.send_first(client, token.into(), fund_input(part)).await?;
         }
         Ok(token)
     }
 
     /// Sends a transaction of the first sender and returns its receipt.
-    async fn send_first(&mut self, client: &Client, to: Option<Address>, data: Vec<u8>) -> Result<Value, RpcError> {
+    async fn send_first(&mut self, client: &Client, to: TxKind, data: Vec<u8>) -> Result<Value, RpcError> {
+        let transaction = TxEip1559 { input: data.into(), ..self.transaction(to, SETUP_GAS) };
         let (account, nonce) = &mut self.senders[0];
-        let call = Call { chain_id: self.id, nonce: *nonce, gas: SETUP_GAS, to, value: U256::ZERO, data };
+        let (raw, hash) = sign(TxEip1559 { nonce: *nonce, ..transaction }, &account.secret);
         *nonce += 1;
-        let (raw, hash) = sign(&call, &account.secret);
         rpc::call(client, "eth_sendRawTransaction", json!([hex::encode_prefixed(raw)])).await?;
         let receipt = rpc::call(client, "eth_getTransactionReceipt", json!([hash])).await?;
         if receipt["status"] != "0x1" {
             return Err(RpcError::Unexpected(format!("setting up the bench's token failed: receipt {receipt}")));
         }
         Ok(receipt)
+    }
+
+    /// An unsigned transaction. Fees are zero, because gas is free.
+    fn transaction(&self, to: TxKind, gas_limit: u64) -> TxEip1559 {
+        TxEip1559 { chain_id: self.id, to, gas_limit, ..TxEip1559::default() }
     }
 
     /// Signs `count` transactions on all cores, and distributes them evenly to `lanes` connections.
@@ -96,21 +102,14 @@ impl Chain {
     fn sign_sender(&self, kind: Kind, (place, count): (usize, u64)) -> Sender {
         let (account, first_nonce) = &self.senders[place];
         let receiver = self.senders[(place + 1) % self.senders.len()].0.address;
-        let call = |nonce| match kind {
-            Kind::Transfer => {
-                Call { chain_id: self.id, nonce, gas: TRANSFER_GAS, to: Some(receiver), value: U256::ONE, data: vec![] }
+        let transaction = match kind {
+            Kind::Transfer => TxEip1559 { value: U256::ONE, ..self.transaction(receiver.into(), TRANSFER_GAS) },
+            Kind::Erc20(token) => {
+                TxEip1559 { input: transfer_input(receiver).into(), ..self.transaction(token.into(), ERC20_GAS) }
             }
-            Kind::Erc20(token) => Call {
-                chain_id: self.id,
-                nonce,
-                gas: ERC20_GAS,
-                to: Some(token),
-                value: U256::ZERO,
-                data: transfer_input(receiver),
-            },
         };
         let queue = (0..count).map(|number| {
-            let (raw, hash) = sign(&call(first_nonce + number), &account.secret);
+            let (raw, hash) = sign(TxEip1559 { nonce: first_nonce + number, ..transaction.clone() }, &account.secret);
             Signed { raw, hash }
         });
         Sender { queue: queue.collect() }
@@ -121,12 +120,8 @@ impl Chain {
     ///
     /// # Errors
     /// If the network does not respond.
-    pub(crate) async fn verify(
-        &self,
-        client: &Client,
-        acknowledged: &[B256],
-        count: u64,
-    ) -> Result<Vec<String>, RpcError> {
+    pub(crate) async fn verify(&self, client: &Client, acknowledged: &[B256]) -> Result<Vec<String>, RpcError> {
+        let count = acknowledged.len() as u64;
         let mut problems = Vec::new();
         let accounts: Vec<_> = self.senders.iter().map(|(account, _)| account.clone()).collect();
         let now: u64 = nonces(client, &accounts).await?.iter().sum();
@@ -291,8 +286,7 @@ pub(crate) fn quantity(value: &Value) -> Result<u64, RpcError> {
 /// `transfer(receiver, 1)`.
 fn transfer_input(receiver: Address) -> Vec<u8> {
     let mut input = vec![0xa9, 0x05, 0x9c, 0xbb];
-    input.extend([0; 12]);
-    input.extend(receiver.as_slice());
+    input.extend(receiver.into_word());
     input.extend(U256::ONE.to_be_bytes::<32>());
     input
 }
@@ -304,8 +298,7 @@ fn fund_input(accounts: &[Address]) -> Vec<u8> {
         input.extend(word.to_be_bytes::<32>());
     }
     for account in accounts {
-        input.extend([0; 12]);
-        input.extend(account.as_slice());
+        input.extend(account.into_word());
     }
     input
 }

@@ -95,7 +95,7 @@ pub async fn log(network: Network, load: &Load, options: &LogOptions) -> Result<
     let lanes = load.connections as u64;
     let loads = (0..lanes).map(|lane| LogLoad::new(messages.clone(), reads_percent, lane, lanes)).collect();
     let home = if reads_percent == 100 { Home::Spread } else { Home::Leader };
-    let plan = Plan { load, home, transactions: load.transactions, depth: 1, seconds: Some(load.seconds) };
+    let plan = Plan::new(load, home, 1);
     let mut run = run::run(&client, plan, loads).await?;
     let written = run.workloads.iter().map(|load| load.written).max().unwrap_or(0) * lanes;
     let written = if reads_percent > 0 { keys } else { written };
@@ -145,13 +145,7 @@ pub async fn call(network: Network, load: &Load, login_statement: &str) -> Resul
     let token = chain.deploy_token(&client).await?;
     let calls = call::CallLoad::new(&client, token, &accounts::sender(1), login_statement).await?;
     let load = &Load { batch: 1, ..load.clone() };
-    let plan = Plan {
-        load,
-        home: Home::Leader,
-        transactions: load.transactions,
-        depth: EVM_DEPTH,
-        seconds: Some(load.seconds),
-    };
+    let plan = Plan::new(load, Home::Leader, EVM_DEPTH);
     Ok(run::run(&client, plan, vec![calls; load.connections]).await?.report("call"))
 }
 
@@ -165,8 +159,7 @@ pub async fn history(network: Network, load: &Load) -> Result<Report, BenchError
     let load = &Load { batch: 1, ..load.clone() };
     let lanes = load.connections as u64;
     let loads = (0..lanes).map(|lane| HistoryLoad::new(past.clone(), lane, lanes)).collect();
-    let plan =
-        Plan { load, home: Home::Spread, transactions: load.transactions, depth: 1, seconds: Some(load.seconds) };
+    let plan = Plan::new(load, Home::Spread, 1);
     Ok(run::run(&client, plan, loads).await?.report("history"))
 }
 
@@ -177,11 +170,10 @@ async fn evm(client: &Client, load: &Load, chain: &Chain, kind: Kind) -> Result<
     let mut loads = chain.sign_all(kind, count, load.connections);
     signing.finish_and_clear();
     loads.iter_mut().for_each(|signed| signed.batch = load.batch);
-    let plan =
-        Plan { load, home: Home::Leader, transactions: Some(count), depth: EVM_DEPTH, seconds: Some(load.seconds) };
+    let plan = Plan { transactions: Some(count), ..Plan::new(load, Home::Leader, EVM_DEPTH) };
     let mut run = run::run(client, plan, loads).await?;
     let acknowledged: Vec<_> = run.workloads.iter().flat_map(|load| load.acknowledged.iter().copied()).collect();
-    for problem in chain.verify(client, &acknowledged, acknowledged.len() as u64).await? {
+    for problem in chain.verify(client, &acknowledged).await? {
         run.add_problem(problem);
     }
     Ok(run.report(match kind {

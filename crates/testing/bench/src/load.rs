@@ -1,6 +1,6 @@
 //! The load generator: connections that keep requests in flight, retry lost ones, and check responses.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::future::pending;
 use std::rc::Rc;
@@ -53,7 +53,7 @@ pub(crate) struct Shared {
     /// When to stop sending.
     pub stop_at: Instant,
     /// The number of transactions that may still be sent.
-    pub budget: RefCell<u64>,
+    pub budget: Cell<u64>,
 }
 
 /// One connection of a run.
@@ -182,7 +182,7 @@ impl<W: Workload> Run<W> {
     }
 
     fn is_over(&self, now: Instant) -> bool {
-        self.exhausted || now >= self.connection.shared.stop_at || *self.connection.shared.budget.borrow() == 0
+        self.exhausted || now >= self.connection.shared.stop_at || self.connection.shared.budget.get() == 0
     }
 
     /// Sends new requests up to the depth, or according to the rate.
@@ -199,9 +199,7 @@ impl<W: Workload> Run<W> {
             if load_request.request.id.is_none() && load_request.request.method != synod_client::Method::Get {
                 load_request.request.id = Some(self.ids.next_id());
             }
-            let mut budget = self.connection.shared.budget.borrow_mut();
-            *budget = budget.saturating_sub(load_request.transactions);
-            drop(budget);
+            self.connection.shared.budget.update(|budget| budget.saturating_sub(load_request.transactions));
             let since = self.connection.interval.map_or(now, |_| self.due);
             self.due += self.connection.interval.unwrap_or_default();
             link.push(&load_request.request);

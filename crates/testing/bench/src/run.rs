@@ -1,6 +1,6 @@
 //! One measured run.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
@@ -36,6 +36,13 @@ pub(crate) struct Plan<'a> {
     pub depth: usize,
     /// The duration in seconds; `None` until everything is sent.
     pub seconds: Option<f64>,
+}
+
+impl<'a> Plan<'a> {
+    /// A run that ends as `load` says.
+    pub(crate) const fn new(load: &'a Load, home: Home, depth: usize) -> Self {
+        Self { load, home, transactions: load.transactions, depth, seconds: Some(load.seconds) }
+    }
 }
 
 /// The result of a run.
@@ -94,7 +101,7 @@ pub(crate) async fn run<W: Workload + 'static>(
         tally: Rc::clone(&tally),
         prober: Rc::clone(&prober),
         stop_at: start + duration(&plan)?,
-        budget: RefCell::new(plan.transactions.unwrap_or(u64::MAX)),
+        budget: Cell::new(plan.transactions.unwrap_or(u64::MAX)),
     });
     let mut at_work = JoinSet::new();
     for (number, workload) in workloads.into_iter().enumerate() {

@@ -2,37 +2,11 @@
 
 use alloy_consensus::{SignableTransaction, TxEip1559};
 use alloy_eips::eip2718::Encodable2718;
-use alloy_primitives::{Address, B256, Signature, TxKind, U256};
+use alloy_primitives::{B256, Signature};
 use secp256k1::{Message, SECP256K1, SecretKey};
 
-/// An unsigned transaction. Fees are zero, because gas is free.
-#[derive(Clone, Debug)]
-pub(crate) struct Call {
-    /// The chain.
-    pub chain_id: u64,
-    /// The sender's nonce.
-    pub nonce: u64,
-    /// The gas limit.
-    pub gas: u64,
-    /// The receiver; none creates a contract.
-    pub to: Option<Address>,
-    /// The value in wei.
-    pub value: U256,
-    /// Call data, or deployment code.
-    pub data: Vec<u8>,
-}
-
-/// Signs `call` as a type 2 transaction (EIP-1559). Returns the raw bytes and their hash.
-pub(crate) fn sign(call: &Call, secret: &SecretKey) -> (Vec<u8>, B256) {
-    let transaction = TxEip1559 {
-        chain_id: call.chain_id,
-        nonce: call.nonce,
-        gas_limit: call.gas,
-        to: call.to.map_or(TxKind::Create, TxKind::Call),
-        value: call.value,
-        input: call.data.clone().into(),
-        ..TxEip1559::default()
-    };
+/// Signs a type 2 transaction (EIP-1559). Returns the raw bytes and their hash.
+pub(crate) fn sign(transaction: TxEip1559, secret: &SecretKey) -> (Vec<u8>, B256) {
     let signature = sign_hash(transaction.signature_hash(), secret);
     let signed = transaction.into_signed(signature);
     (signed.encoded_2718(), *signed.hash())
@@ -46,16 +20,17 @@ pub(crate) fn sign_hash(hash: B256, secret: &SecretKey) -> Signature {
 
 #[cfg(test)]
 mod tests {
-    use alloy_primitives::{address, b256, hex, keccak256};
+    use alloy_primitives::{U256, address, b256, hex, keccak256};
 
     use super::*;
 
     #[test]
     fn signed_transactions_equal_those_of_ethers() {
         let key = b256!("ac0974bec39a17e36ba4a6b4d238ff944bacb478cbed5efcae784d7bf4f2ff80");
-        let to = Some(address!("f39Fd6e51aad88F6F4ce6aB8827279cffFb92266"));
-        let call = Call { chain_id: 1337, nonce: 7, gas: 21_000, to, value: U256::from(5), data: vec![] };
-        let (raw, hash) = sign(&call, &SecretKey::from_byte_array(key.0).unwrap());
+        let to = address!("f39Fd6e51aad88F6F4ce6aB8827279cffFb92266").into();
+        let call =
+            TxEip1559 { chain_id: 1337, nonce: 7, gas_limit: 21_000, to, value: U256::from(5), ..TxEip1559::default() };
+        let (raw, hash) = sign(call, &SecretKey::from_byte_array(key.0).unwrap());
         assert_eq!(
             hex::encode_prefixed(&raw),
             "0x02f86482053907808082520894f39fd6e51aad88f6f4ce6ab8827279cfffb922660580c080a0b7cae7b534785cd43529dc8c439a77388a9044d7b70a4081aad584562084b337a00ffea5e09b08b55e1f4a250f758ddc2877809291e017665c68a12af03da5c875"
