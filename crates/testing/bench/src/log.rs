@@ -46,8 +46,7 @@ impl Messages {
         let mut problems = Vec::new();
         for node in client.nodes() {
             for key in (0..count).step_by(usize::try_from(step).unwrap_or(usize::MAX)) {
-                let mut request = Request::get(path(key));
-                request.at_least = client.mark();
+                let request = Request { at_least: client.mark(), ..Request::get(path(key)) };
                 match client.send_to(node.id, &request).await {
                     Ok(answer) => problems.extend(self.check_read(key, &answer).err()),
                     // An unreachable node is not a wrong response.
@@ -58,10 +57,13 @@ impl Messages {
         problems
     }
 
+    fn body(&self, key: u64) -> &Bytes {
+        &self.bodies[usize::try_from(key).expect("keys are places in memory")]
+    }
+
     fn check_read(&self, key: u64, response: &Response) -> Result<(), String> {
-        let expected = &self.bodies[usize::try_from(key).expect("keys are places in memory")];
         match response.status {
-            200 if response.body == expected => Ok(()),
+            200 if response.body == self.body(key) => Ok(()),
             200 => Err(format!("key {key} holds a different message than the written one")),
             _ => Err(format!("reading key {key}: {}", response.summary())),
         }
@@ -102,14 +104,8 @@ impl Workload for LogLoad {
         self.due += self.reads_percent;
         let is_read = self.due >= 100;
         self.due %= 100;
-        let request = if is_read {
-            Request::get(path(key))
-        } else {
-            Request::put(
-                path(key),
-                self.messages.bodies[usize::try_from(key).expect("keys are places in memory")].clone(),
-            )
-        };
+        let request =
+            if is_read { Request::get(path(key)) } else { Request::put(path(key), self.messages.body(key).clone()) };
         Some(LoadRequest { request, tag: key << 1 | u64::from(is_read), transactions: 1 })
     }
 

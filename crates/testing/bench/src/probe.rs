@@ -4,7 +4,7 @@
 //! after the response to the transaction, so the result includes two round trips and is an upper bound. They read an
 //! unused key.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
@@ -18,13 +18,9 @@ use crate::stats::Tally;
 pub(crate) struct Prober {
     client: Client,
     connections: RefCell<Vec<Option<Connection>>>,
-    state: RefCell<State>,
+    next_at: Cell<Instant>,
+    in_flight: Cell<usize>,
     tally: Rc<RefCell<Tally>>,
-}
-
-struct State {
-    next_at: Instant,
-    in_flight: usize,
 }
 
 impl Prober {
@@ -34,31 +30,29 @@ impl Prober {
         for node in client.nodes() {
             connections.push(client.connect(&node, Purpose::Application).await.ok().map(Connection::drive));
         }
-        let state = RefCell::new(State { next_at: Instant::now(), in_flight: 0 });
-        Rc::new(Self { client, connections: RefCell::new(connections), state, tally })
+        let (next_at, in_flight) = (Cell::new(Instant::now()), Cell::new(0));
+        Rc::new(Self { client, connections: RefCell::new(connections), next_at, in_flight, tally })
     }
 
     /// Samples a transaction that was sent (or scheduled) at `since`, unless the last sample was too recent.
     pub(crate) fn offer(self: &Rc<Self>, txid: TxId, since: Instant, now: Instant) {
-        let mut state = self.state.borrow_mut();
-        if now < state.next_at || state.in_flight >= IN_FLIGHT_MAX {
+        if now < self.next_at.get() || self.in_flight.get() >= IN_FLIGHT_MAX {
             return;
         }
-        state.next_at = now + SAMPLE_EVERY;
-        state.in_flight += 1;
-        drop(state);
+        self.next_at.set(now + SAMPLE_EVERY);
+        self.in_flight.update(|count| count + 1);
         let prober = Rc::clone(self);
         tokio::task::spawn_local(async move {
             if prober.all_have(txid).await {
                 prober.tally.borrow_mut().all.note(since.elapsed(), 1);
             }
-            prober.state.borrow_mut().in_flight -= 1;
+            prober.in_flight.update(|count| count - 1);
         });
     }
 
     /// Waits for the pending probes.
     pub(crate) async fn finish(&self) {
-        while self.state.borrow().in_flight > 0 {
+        while self.in_flight.get() > 0 {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
     }

@@ -113,11 +113,10 @@ impl Block {
         }
         let answer: Value = serde_json::from_slice(&response.body).unwrap_or_default();
         match step {
-            Step::Open => {}
             Step::Transactions(count) if answer["transactions"] != count => {
                 return Err(format!("block {}: {count} transactions sent, but the response is {answer}", self.number));
             }
-            Step::Transactions(_) => {}
+            Step::Open | Step::Transactions(_) => {}
             Step::Close => self.ended = Some((Instant::now(), answer)),
         }
         Ok(())

@@ -59,6 +59,20 @@ impl BlockReport {
     pub fn is_right(&self) -> bool {
         self.gas_used_ok && self.logs_bloom_ok && self.receipts_root_ok != Some(false)
     }
+
+    fn line(&self) -> String {
+        let word = |ok| if ok { "equal" } else { "DIFFERS" };
+        let root = self.receipts_root_ok.map_or("no root then", word);
+        format!(
+            "{:>8}  {:>12}  {:>8}  {:>10}  {:>13}  {:>7.0}/s\n",
+            self.number,
+            self.transactions,
+            word(self.gas_used_ok),
+            word(self.logs_bloom_ok),
+            root,
+            self.committed_per_s
+        )
+    }
 }
 
 impl Report {
@@ -111,22 +125,6 @@ impl Report {
             }
         }
         text
-    }
-}
-
-impl BlockReport {
-    fn line(&self) -> String {
-        let word = |ok| if ok { "equal" } else { "DIFFERS" };
-        let root = self.receipts_root_ok.map_or("no root then", word);
-        format!(
-            "{:>8}  {:>12}  {:>8}  {:>10}  {:>13}  {:>7.0}/s\n",
-            self.number,
-            self.transactions,
-            word(self.gas_used_ok),
-            word(self.logs_bloom_ok),
-            root,
-            self.committed_per_s
-        )
     }
 }
 
