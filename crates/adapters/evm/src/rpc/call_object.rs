@@ -6,7 +6,6 @@ use alloy_primitives::{Address, Bytes, Signature, TxKind, U256, keccak256};
 use revm::context::TxEnv;
 use revm::primitives::hardfork::SpecId;
 use serde::Deserialize;
-use synod_kv::Lookup;
 
 use super::authorizations::{self, AuthorizationObject};
 use super::error::RpcError;
@@ -52,7 +51,7 @@ struct AccessListEntry {
 
 impl CallObject {
     /// The viewer of the batch, with the account that has signed the query if there is one.
-    pub(super) fn viewer<L: Lookup>(&self, reader: &Reader<'_, L>) -> Result<Viewer, RpcError> {
+    pub(super) fn viewer(&self, reader: &Reader<'_>) -> Result<Viewer, RpcError> {
         let Some(auth) = &self.auth else { return reader.viewer() };
         // The signature does not cover these lists, and they could change which code runs.
         let (Some(from), Some(to), None, None) = (self.from, self.to, &self.access_list, &self.authorization_list)

@@ -9,7 +9,6 @@ use alloy_primitives::Address;
 use revm::handler::EthPrecompiles;
 use revm::primitives::hardfork::SpecId;
 use serde_json::{Map, Value, json};
-use synod_kv::Lookup;
 
 use super::error::RpcError;
 use super::json::Json;
@@ -25,7 +24,7 @@ const SYSTEM_CONTRACTS: [(&str, Address); 4] = [
 ];
 
 /// Writes the configuration. No later fork is scheduled: a vote takes effect in the next block.
-pub(super) fn config<L: Lookup>(reader: &Reader<'_, L>, json: &mut Json) -> Result<(), RpcError> {
+pub(super) fn config(reader: &Reader<'_>, json: &mut Json) -> Result<(), RpcError> {
     let block = |id| reader.block(id)?.ok_or_else(|| RpcError::server("header not found"));
     let (genesis, head) = (block(BlockId::Earliest)?, block(BlockId::Latest)?);
     let fork = reader.instance.fork_at(head.header.number, head.header.timestamp);

@@ -5,7 +5,6 @@ use alloy_eips::eip1559::BaseFeeParams;
 use alloy_primitives::U256;
 use serde::Deserialize;
 use serde::de::Deserializer;
-use synod_kv::Lookup;
 
 use super::error::RpcError;
 use super::json::Json;
@@ -33,8 +32,8 @@ const BLOCKS_MAX: u64 = 1_024;
 const PERCENTILES_MAX: usize = 100;
 
 /// `eth_feeHistory`.
-pub(crate) fn fee_history<L: Lookup>(
-    reader: &Reader<'_, L>,
+pub(crate) fn fee_history(
+    reader: &Reader<'_>,
     json: &mut Json,
     BlockCount(count): BlockCount,
     newest: BlockId,
@@ -83,7 +82,7 @@ pub(crate) fn fee_history<L: Lookup>(
 
 /// The priority fees per gas in a block: for each percentile, that of the transaction at this share of the block's gas,
 /// in ascending order of fees.
-fn rewards<L: Lookup>(reader: &Reader<'_, L>, block: &Block, percentiles: &[f64]) -> Result<Vec<u128>, RpcError> {
+fn rewards(reader: &Reader<'_>, block: &Block, percentiles: &[f64]) -> Result<Vec<u128>, RpcError> {
     if reader.instance.is_live_at(block.header.number) || block.transactions == 0 {
         return Ok(vec![0; percentiles.len()]);
     }
@@ -135,13 +134,13 @@ fn check(percentiles: &[f64]) -> Result<(), RpcError> {
 }
 
 /// The price of gas to offer: nothing on a live instance, the base fee on a historic one.
-pub(crate) fn gas_price<L: Lookup>(reader: &Reader<'_, L>) -> Result<u64, RpcError> {
+pub(crate) fn gas_price(reader: &Reader<'_>) -> Result<u64, RpcError> {
     let block = reader.block(BlockId::Latest)?.filter(|_| !reader.instance.is_live());
     Ok(block.and_then(|block| block.header.base_fee_per_gas).unwrap_or_default())
 }
 
 /// The price of blob gas in the latest block; zero before Cancun.
-pub(super) fn blob_base_fee<L: Lookup>(reader: &Reader<'_, L>) -> Result<U256, RpcError> {
+pub(super) fn blob_base_fee(reader: &Reader<'_>) -> Result<U256, RpcError> {
     let block = reader.block(BlockId::Latest)?;
     Ok(block.and_then(|block| blob_gas_price(&block.header, reader.instance)).unwrap_or_default())
 }

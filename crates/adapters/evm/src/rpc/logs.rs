@@ -5,7 +5,6 @@
 
 use alloy_primitives::{Address, B256, Log};
 use serde::Deserialize;
-use synod_kv::Lookup;
 
 use super::error::RpcError;
 use super::json::Json;
@@ -101,7 +100,7 @@ impl Wanted {
 }
 
 /// The logs that `filter` asks for, as a JSON array.
-pub(crate) fn get_logs<L: Lookup>(reader: &Reader<'_, L>, json: &mut Json, mut filter: Filter) -> Result<(), RpcError> {
+pub(crate) fn get_logs(reader: &Reader<'_>, json: &mut Json, mut filter: Filter) -> Result<(), RpcError> {
     let mut wanted = wanted(filter.address.take(), filter.topics.take().unwrap_or_default())?;
     let visible = Visible { reader, viewer: viewer(reader, &filter, &wanted)? };
     wanted.addresses.sort_unstable();
@@ -117,8 +116,8 @@ pub(crate) fn get_logs<L: Lookup>(reader: &Reader<'_, L>, json: &mut Json, mut f
 }
 
 /// Like [`get_logs`] in a privacy group. It has no index, and reads the group's receipts. The range begins at `first` by default.
-pub(super) fn get_group_logs<L: Lookup>(
-    reader: &Reader<'_, L>,
+pub(super) fn get_group_logs(
+    reader: &Reader<'_>,
     json: &mut Json,
     mut filter: Filter,
     first: BlockId,
@@ -139,7 +138,7 @@ pub(super) fn get_group_logs<L: Lookup>(
 }
 
 /// The viewer of the batch, with the account that has signed the query if there is one.
-fn viewer<L: Lookup>(reader: &Reader<'_, L>, filter: &Filter, wanted: &Wanted) -> Result<Viewer, RpcError> {
+fn viewer(reader: &Reader<'_>, filter: &Filter, wanted: &Wanted) -> Result<Viewer, RpcError> {
     let Some(auth) = &filter.auth else { return reader.viewer() };
     let (Some(from), Some(BlockId::Number(first)), Some(BlockId::Number(last))) =
         (filter.from, filter.from_block, filter.to_block)
@@ -152,7 +151,7 @@ fn viewer<L: Lookup>(reader: &Reader<'_, L>, filter: &Filter, wanted: &Wanted) -
 }
 
 /// `None` if the range is empty because there is no block yet.
-fn check<L: Lookup>(reader: &Reader<'_, L>, filter: &Filter, wanted: Wanted) -> Result<Option<Query>, RpcError> {
+fn check(reader: &Reader<'_>, filter: &Filter, wanted: Wanted) -> Result<Option<Query>, RpcError> {
     if let Some(Word(hash)) = filter.block_hash {
         if filter.from_block.is_some() || filter.to_block.is_some() {
             return Err(RpcError::invalid_params(
@@ -197,12 +196,7 @@ fn wanted(
     Ok(Wanted { addresses, topics })
 }
 
-fn search<L: Lookup>(
-    visible: &Visible<'_, '_, L>,
-    query: &Query,
-    conditions: &[AnyOf],
-    found: &mut Found,
-) -> Result<(), RpcError> {
+fn search(visible: &Visible<'_>, query: &Query, conditions: &[AnyOf], found: &mut Found) -> Result<(), RpcError> {
     let Reader { store, reads_left, .. } = visible.reader;
     let mut candidates = Candidates::new(store.view, store.maps, conditions, query.range, reads_left);
     while let Some((number, places)) = candidates.next()? {
@@ -211,7 +205,7 @@ fn search<L: Lookup>(
     if candidates.is_exhausted() { Err(too_much()) } else { Ok(()) }
 }
 
-fn scan<L: Lookup>(visible: &Visible<'_, '_, L>, query: &Query, found: &mut Found) -> Result<(), RpcError> {
+fn scan(visible: &Visible<'_>, query: &Query, found: &mut Found) -> Result<(), RpcError> {
     let (from, to) = query.range;
     if to - from >= UNFILTERED_BLOCKS_MAX {
         let indexed = if visible.viewer.sees_all { "an address or a topic" } else { "an address" };
@@ -235,8 +229,8 @@ struct Found {
 
 impl Found {
     /// Writes the logs that `find` adds, as an array.
-    fn write<L: Lookup>(
-        reader: &Reader<'_, L>,
+    fn write(
+        reader: &Reader<'_>,
         json: &mut Json,
         find: impl FnOnce(&mut Self) -> Result<(), RpcError>,
     ) -> Result<(), RpcError> {
@@ -251,9 +245,9 @@ impl Found {
     }
 
     /// Adds the matching logs of the transactions with these `indexes` in `block`.
-    fn collect<L: Lookup>(
+    fn collect(
         &mut self,
-        visible: &Visible<'_, '_, L>,
+        visible: &Visible<'_>,
         block: u64,
         indexes: impl IntoIterator<Item = u32>,
         wanted: &Wanted,
@@ -267,9 +261,9 @@ impl Found {
         Ok(())
     }
 
-    fn add<L: Lookup>(
+    fn add(
         &mut self,
-        reader: &Reader<'_, L>,
+        reader: &Reader<'_>,
         at: Position,
         receipt: &Receipt,
         log_indexes: Vec<u64>,

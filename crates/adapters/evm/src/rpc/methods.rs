@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use alloy_primitives::{Address, B256, U256, keccak256};
 use revm::context::result::ExecutionResult;
-use synod_kv::Lookup;
 use synod_types::Seqno;
 use synod_worker::ActorKind;
 
@@ -28,12 +27,7 @@ use crate::hex;
 const CLIENT_VERSION: &str = concat!("synod/v", env!("CARGO_PKG_VERSION"), "/rust");
 
 /// Writes the result of one method as a JSON value.
-pub(crate) fn answer<L: Lookup>(
-    reader: &Reader<'_, L>,
-    method: &str,
-    params: &Params<'_>,
-    json: &mut Json,
-) -> Result<(), RpcError> {
+pub(crate) fn answer(reader: &Reader<'_>, method: &str, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
     match method {
         "eth_chainId" => json.quantity(reader.instance.chain_id),
         "net_version" => json.text(&reader.instance.chain_id.to_string()),
@@ -114,10 +108,7 @@ pub(super) fn tag(params: &Params<'_>, place: usize) -> Result<BlockId, RpcError
 }
 
 /// The overrides of a call. They could replace the code, the lists of readers or the time that protect a contract's data.
-fn overrides<L: Lookup>(
-    reader: &Reader<'_, L>,
-    params: &Params<'_>,
-) -> Result<(StateOverrides, BlockOverrides), RpcError> {
+fn overrides(reader: &Reader<'_>, params: &Params<'_>) -> Result<(StateOverrides, BlockOverrides), RpcError> {
     let state: StateOverrides = params.optional(2)?.unwrap_or_default();
     let block: BlockOverrides = params.optional(3)?.unwrap_or_default();
     if reader.viewer()?.sees_all || state.is_empty() && block == BlockOverrides::default() {
@@ -131,25 +122,25 @@ fn by_hash(params: &Params<'_>) -> Result<BlockId, RpcError> {
     params.required::<Word>(0).map(|Word(hash)| BlockId::Hash(hash))
 }
 
-fn fee_history<L: Lookup>(reader: &Reader<'_, L>, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
+fn fee_history(reader: &Reader<'_>, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
     let count = params.required::<BlockCount>(0)?;
     fees::fee_history(reader, json, count, params.required(1)?, params.optional(2)?)
 }
 
 /// The account that the first parameter names, in the state that the second names.
-fn account<L: Lookup>(reader: &Reader<'_, L>, params: &Params<'_>) -> Result<crate::account::Account, RpcError> {
+fn account(reader: &Reader<'_>, params: &Params<'_>) -> Result<crate::account::Account, RpcError> {
     let AddressParam(address) = params.required(0)?;
     Ok(reader.state(tag(params, 1)?)?.account(address)?.unwrap_or_default())
 }
 
-fn get_balance<L: Lookup>(reader: &Reader<'_, L>, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
+fn get_balance(reader: &Reader<'_>, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
     let AddressParam(address) = params.required(0)?;
     let info = reader.viewer()?.info(&reader.state(tag(params, 1)?)?, address)?;
     json.quantity256(info.map_or(U256::ZERO, |info| info.balance));
     Ok(())
 }
 
-fn get_code<L: Lookup>(reader: &Reader<'_, L>, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
+fn get_code(reader: &Reader<'_>, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
     match account(reader, params)?.code_hash {
         Some(hash) => json.data(reader.store.code(hash)?.original_byte_slice()),
         None => json.data(&[]),
@@ -157,7 +148,7 @@ fn get_code<L: Lookup>(reader: &Reader<'_, L>, params: &Params<'_>, json: &mut J
     Ok(())
 }
 
-fn get_storage<L: Lookup>(reader: &Reader<'_, L>, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
+fn get_storage(reader: &Reader<'_>, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
     let (AddressParam(address), Quantity(slot)) = (params.required(0)?, params.required(1)?);
     let state = reader.state(tag(params, 2)?)?;
     let word = if reader.viewer()?.may_read_slot(slot) { state.slot(address, slot)? } else { U256::ZERO };
@@ -165,7 +156,7 @@ fn get_storage<L: Lookup>(reader: &Reader<'_, L>, params: &Params<'_>, json: &mu
     Ok(())
 }
 
-fn get_storage_values<L: Lookup>(reader: &Reader<'_, L>, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
+fn get_storage_values(reader: &Reader<'_>, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
     let slots: BTreeMap<hex::Key<Address>, Vec<Quantity>> = params.required(0)?;
     match slots.values().map(Vec::len).sum() {
         0 => return Err(RpcError::invalid_params("empty request")),
@@ -192,7 +183,7 @@ fn get_storage_values<L: Lookup>(reader: &Reader<'_, L>, params: &Params<'_>, js
 /// The most slots that one request reads or proves: what geth takes.
 pub(super) const SLOTS_MAX: usize = 1_024;
 
-fn create_access_list<L: Lookup>(reader: &Reader<'_, L>, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
+fn create_access_list(reader: &Reader<'_>, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
     reader.check_sees_all("eth_createAccessList")?;
     let state = params.optional(2)?.unwrap_or_default();
     let (list, result) = simulate::create_access_list(reader, params.required(0)?, tag(params, 1)?, state)?;
@@ -208,12 +199,7 @@ fn create_access_list<L: Lookup>(reader: &Reader<'_, L>, params: &Params<'_>, js
     Ok(())
 }
 
-fn get_block<L: Lookup>(
-    reader: &Reader<'_, L>,
-    id: BlockId,
-    params: &Params<'_>,
-    json: &mut Json,
-) -> Result<(), RpcError> {
+fn get_block(reader: &Reader<'_>, id: BlockId, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
     let full = params.optional::<bool>(1)?.unwrap_or_default();
     if id == BlockId::Pending && reader.instance.is_live() {
         return next::pending_block(reader, json);
@@ -231,7 +217,7 @@ fn get_block<L: Lookup>(
     Ok(())
 }
 
-fn count_transactions<L: Lookup>(reader: &Reader<'_, L>, id: BlockId, json: &mut Json) -> Result<(), RpcError> {
+fn count_transactions(reader: &Reader<'_>, id: BlockId, json: &mut Json) -> Result<(), RpcError> {
     match reader.block(id)? {
         Some(block) => json.quantity(reader.visible()?.count(&block)? as u64),
         None => json.null(),
@@ -239,7 +225,7 @@ fn count_transactions<L: Lookup>(reader: &Reader<'_, L>, id: BlockId, json: &mut
     Ok(())
 }
 
-fn count_uncles<L: Lookup>(reader: &Reader<'_, L>, id: BlockId, json: &mut Json) -> Result<(), RpcError> {
+fn count_uncles(reader: &Reader<'_>, id: BlockId, json: &mut Json) -> Result<(), RpcError> {
     match reader.block(id)? {
         Some(block) => json.quantity(block.extras.uncles.len() as u64),
         None => json.null(),
@@ -247,12 +233,7 @@ fn count_uncles<L: Lookup>(reader: &Reader<'_, L>, id: BlockId, json: &mut Json)
     Ok(())
 }
 
-fn get_uncle<L: Lookup>(
-    reader: &Reader<'_, L>,
-    id: BlockId,
-    params: &Params<'_>,
-    json: &mut Json,
-) -> Result<(), RpcError> {
+fn get_uncle(reader: &Reader<'_>, id: BlockId, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
     let (block, Quantity64(index)) = (reader.block(id)?, params.required(1)?);
     match block.as_ref().and_then(|block| block.extras.uncles.get(usize::try_from(index).ok()?)) {
         Some(Uncle::Header(header)) => {
@@ -265,20 +246,13 @@ fn get_uncle<L: Lookup>(
 }
 
 /// The position that the first two parameters name, if its block exists.
-pub(super) fn indexed<L: Lookup>(
-    reader: &Reader<'_, L>,
-    params: &Params<'_>,
-) -> Result<Option<TransactionId>, RpcError> {
+pub(super) fn indexed(reader: &Reader<'_>, params: &Params<'_>) -> Result<Option<TransactionId>, RpcError> {
     let (id, Quantity64(index)) = (params.required(0)?, params.required(1)?);
     let at = |block: &Block| Some(Position { block: block.header.number, index: u32::try_from(index).ok()? });
     Ok(reader.block(id)?.as_deref().and_then(at).map(TransactionId::Position))
 }
 
-fn get_transaction<L: Lookup>(
-    reader: &Reader<'_, L>,
-    id: Option<TransactionId>,
-    json: &mut Json,
-) -> Result<(), RpcError> {
+fn get_transaction(reader: &Reader<'_>, id: Option<TransactionId>, json: &mut Json) -> Result<(), RpcError> {
     if let Some(id) = id
         && let Some(VisibleTransaction { block, index, stored }) = reader.visible()?.transaction(id)?
     {
@@ -294,11 +268,7 @@ fn get_transaction<L: Lookup>(
 }
 
 /// Writes the receipt of the transaction with this hash, or null.
-pub(super) fn get_receipt<L: Lookup>(
-    visible: &Visible<'_, '_, L>,
-    hash: B256,
-    json: &mut Json,
-) -> Result<(), RpcError> {
+pub(super) fn get_receipt(visible: &Visible<'_>, hash: B256, json: &mut Json) -> Result<(), RpcError> {
     let with_transaction = |(receipt, stored)| VisibleReceipt { stored: Some(stored), ..receipt };
     let receipt = match visible.receipt(hash)? {
         None => quorum::find(visible.reader, hash)?.map(with_transaction),
@@ -311,7 +281,7 @@ pub(super) fn get_receipt<L: Lookup>(
     Ok(())
 }
 
-fn get_block_receipts<L: Lookup>(reader: &Reader<'_, L>, id: BlockId, json: &mut Json) -> Result<(), RpcError> {
+fn get_block_receipts(reader: &Reader<'_>, id: BlockId, json: &mut Json) -> Result<(), RpcError> {
     let Some(block) = reader.block(id)? else {
         json.null();
         return Ok(());
@@ -327,7 +297,7 @@ fn get_block_receipts<L: Lookup>(reader: &Reader<'_, L>, id: BlockId, json: &mut
 }
 
 /// Lists for members who has read as an auditor, and when. The requests themselves may name hidden data.
-fn get_audits<L: Lookup>(reader: &Reader<'_, L>, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
+fn get_audits(reader: &Reader<'_>, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
     if reader.actor.kind != ActorKind::Member {
         return Err(RpcError::unauthorized("only members may list the reads of auditors"));
     }

@@ -39,7 +39,7 @@ pub(crate) use plan::plan;
 pub use plan::{Sender, sender};
 
 use alloy_primitives::{B256, hex as digits};
-use synod_kv::Lookup;
+use synod_kv::State;
 use synod_worker::{ActorFacts, ContentType, Reply};
 
 use batch::{Batch, Item, Work};
@@ -56,9 +56,9 @@ use crate::store::Store;
 const ANSWER_BYTES_MAX: usize = 25_000_000;
 
 /// Combines the response: executes the reads, and takes the replies of calls in order.
-pub(crate) fn finish<L: Lookup>(
+pub(crate) fn finish(
     instance: &Instance,
-    store: Store<'_, L>,
+    store: Store<'_, State>,
     actor: ActorFacts,
     batch: &Batch,
     replies: Vec<Reply>,
@@ -91,7 +91,7 @@ pub(crate) fn finish<L: Lookup>(
 }
 
 /// The member `"result"` or `"error"` of one answer.
-fn member<L: Lookup>(reader: &Reader<'_, L>, item: &Item, replies: &mut impl Iterator<Item = Reply>) -> String {
+fn member(reader: &Reader<'_>, item: &Item, replies: &mut impl Iterator<Item = Reply>) -> String {
     let outcome = match &item.work {
         Work::Answer(member) => return member.clone(),
         Work::Call => match replies.next() {
@@ -127,7 +127,7 @@ fn is_taken(reply: &Reply) -> bool {
 }
 
 /// The receipt of the transaction with this hash, which is committed.
-fn receipt<L: Lookup>(reader: &Reader<'_, L>, hash: &[u8]) -> Result<String, RpcError> {
+fn receipt(reader: &Reader<'_>, hash: &[u8]) -> Result<String, RpcError> {
     let hash = B256::try_from(hash).map_err(|_| RpcError::server("the call returned no hash"))?;
     // The submitter needs no login, so an expired one does not keep the receipt from it.
     let visible = Visible { reader, viewer: Viewer::new(reader.instance, reader.actor.id) };
@@ -143,15 +143,12 @@ fn too_large() -> RpcError {
     RpcError::limit("response too large, split the batch")
 }
 
-fn read<L: Lookup>(reader: &Reader<'_, L>, method: &str, params: Option<&str>) -> Result<String, RpcError> {
+fn read(reader: &Reader<'_>, method: &str, params: Option<&str>) -> Result<String, RpcError> {
     write(reader, |json| quorum::answer(reader, method, &Params::parse(params)?, json))
 }
 
 /// Writes a result, unless the response is already too large.
-fn write<L: Lookup>(
-    reader: &Reader<'_, L>,
-    result: impl FnOnce(&mut Json) -> Result<(), RpcError>,
-) -> Result<String, RpcError> {
+fn write(reader: &Reader<'_>, result: impl FnOnce(&mut Json) -> Result<(), RpcError>) -> Result<String, RpcError> {
     if reader.written.get() > ANSWER_BYTES_MAX {
         return Err(too_large());
     }

@@ -6,7 +6,6 @@ use alloy_consensus::TxType;
 use alloy_eips::eip2718::Encodable2718 as _;
 use alloy_eips::eip7702::constants::PER_EMPTY_ACCOUNT_COST;
 use alloy_primitives::keccak256;
-use synod_kv::Lookup;
 use synod_types::Seqno;
 
 use super::call_object::CallObject;
@@ -22,7 +21,7 @@ use crate::error::StateError;
 use crate::live::next_header;
 
 /// The block in which calls run. It is empty, because readers see no transaction before its commit.
-pub(super) fn pending_block<L: Lookup>(reader: &Reader<'_, L>, json: &mut Json) -> Result<(), RpcError> {
+pub(super) fn pending_block(reader: &Reader<'_>, json: &mut Json) -> Result<(), RpcError> {
     let latest = latest(reader)?;
     let header = next_header(reader.instance, &Ancestor::from(&*latest), reader.now, latest.header.mix_hash);
     let extras = BlockExtras { uncles: Vec::new(), withdrawals: Some(Vec::new()) };
@@ -30,11 +29,7 @@ pub(super) fn pending_block<L: Lookup>(reader: &Reader<'_, L>, json: &mut Json) 
 }
 
 /// `eth_fillTransaction`: adds the nonce, gas, fees and chain ID that are missing. The signature is zero.
-pub(super) fn fill_transaction<L: Lookup>(
-    reader: &Reader<'_, L>,
-    object: CallObject,
-    json: &mut Json,
-) -> Result<(), RpcError> {
+pub(super) fn fill_transaction(reader: &Reader<'_>, object: CallObject, json: &mut Json) -> Result<(), RpcError> {
     check_gas(reader)?;
     // A nonce is public, so `from` needs no proof.
     let (instance, (proven, unproven)) = (reader.instance, object.sender(reader.viewer()?)?);
@@ -67,6 +62,6 @@ pub(super) fn fill_transaction<L: Lookup>(
     Ok(())
 }
 
-fn latest<L: Lookup>(reader: &Reader<'_, L>) -> Result<Rc<Block>, RpcError> {
+fn latest(reader: &Reader<'_>) -> Result<Rc<Block>, RpcError> {
     Ok(reader.block(BlockId::Latest)?.ok_or(StateError::Damaged("head"))?)
 }

@@ -7,7 +7,6 @@ use revm::context::BlockEnv;
 use revm::context_interface::block::BlobExcessGasAndPrice;
 use revm::primitives::hardfork::SpecId;
 use serde::Deserialize;
-use synod_kv::Lookup;
 
 use super::error::RpcError;
 use super::params::{AddressParam, Quantity, Quantity64, Quantity128, Word};
@@ -122,7 +121,7 @@ impl StateOverrides {
     }
 
     /// Applies the overrides to `scratch`.
-    pub(super) fn apply<L: Lookup>(self, scratch: &mut Scratch<'_, L>) -> Result<(), StateError> {
+    pub(super) fn apply(self, scratch: &mut Scratch<'_>) -> Result<(), StateError> {
         for (hex::Key(address), account) in self.0 {
             if let Some(Quantity(balance)) = account.balance {
                 scratch.change(address)?.info.balance = balance;

@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 use alloy_consensus::Transaction as _;
 use alloy_primitives::{Bytes, keccak256};
 use serde::Deserialize;
-use synod_kv::Lookup;
 
 use super::error::RpcError;
 use super::json::Json;
@@ -85,18 +84,13 @@ fn bounded(members: BTreeSet<PartyKey>) -> Result<BTreeSet<PartyKey>, TxRefused>
 }
 
 /// Writes the result of a method `priv_*` that reads.
-pub(super) fn answer<L: Lookup>(
-    reader: &Reader<'_, L>,
-    method: &str,
-    params: &Params<'_>,
-    json: &mut Json,
-) -> Result<(), RpcError> {
+pub(super) fn answer(reader: &Reader<'_>, method: &str, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
     Private { reader, groups: Groups::of(reader.name) }.answer(method, params, json).map_err(with_besu_prefix)
 }
 
 /// The groups of an instance, as one actor sees them.
-struct Private<'r, 'a, L> {
-    reader: &'r Reader<'a, L>,
+struct Private<'a> {
+    reader: &'a Reader<'a>,
     groups: Groups,
 }
 
@@ -108,7 +102,7 @@ struct Found {
     receipt: VisibleReceipt,
 }
 
-impl<L: Lookup> Private<'_, '_, L> {
+impl Private<'_> {
     fn answer(&self, method: &str, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
         let block = |place| params.optional(place).map(Option::unwrap_or_default);
         match method {
@@ -149,7 +143,7 @@ impl<L: Lookup> Private<'_, '_, L> {
     }
 
     /// Runs `read` on the state of a group, or on an empty one if the actor is not a member.
-    fn within<T>(&self, id: GroupId, read: impl FnOnce(&Reader<'_, L>) -> Result<T, RpcError>) -> Result<T, RpcError> {
+    fn within<T>(&self, id: GroupId, read: impl FnOnce(&Reader<'_>) -> Result<T, RpcError>) -> Result<T, RpcError> {
         let Reader { store, actor, .. } = self.reader;
         let is_member = self.groups.has_member(store.view, &party::keys_of(store.view, actor.id), id);
         self.reader.in_group(&store.maps.of_group(is_member.then(|| self.groups.prefix(id))), read)
@@ -213,10 +207,7 @@ impl<L: Lookup> Private<'_, '_, L> {
 }
 
 /// The receipt and the transaction at `at` in `group`.
-pub(super) fn load<L: Lookup>(
-    group: &Reader<'_, L>,
-    at: Position,
-) -> Result<(VisibleReceipt, StoredTransaction), RpcError> {
+pub(super) fn load(group: &Reader<'_>, at: Position) -> Result<(VisibleReceipt, StoredTransaction), RpcError> {
     let (block, receipt) = (group.block_at(at.block)?.ok_or(DAMAGED)?, group.receipt(at)?);
     let stored = group.store.transaction(at)?.ok_or(DAMAGED)?;
     group.count_read(stored.raw.len())?;

@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 use alloy_primitives::{Address, B256};
 use serde::Deserialize;
 use serde_json::value::RawValue;
-use synod_kv::Lookup;
 
 use super::error::RpcError;
 use super::json::Json;
@@ -48,12 +47,7 @@ pub(super) fn plan_call(params: &Params<'_>) -> Result<Action, RpcError> {
 }
 
 /// Like [`methods::answer`], and also for private contracts.
-pub(super) fn answer<L: Lookup>(
-    reader: &Reader<'_, L>,
-    method: &str,
-    params: &Params<'_>,
-    json: &mut Json,
-) -> Result<(), RpcError> {
+pub(super) fn answer(reader: &Reader<'_>, method: &str, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
     let (groups, has_public) = named_groups(reader, method, params)?;
     match (method, groups.first()) {
         (METADATA, None) => json.null(),
@@ -73,8 +67,8 @@ pub(super) fn answer<L: Lookup>(
 const METADATA: &str = "eth_getContractPrivacyMetadata";
 
 /// The logs of several groups and of public contracts, in their common order.
-fn get_logs<L: Lookup>(
-    reader: &Reader<'_, L>,
+fn get_logs(
+    reader: &Reader<'_>,
     groups: &BTreeSet<GroupId>,
     has_public: bool,
     params: &Params<'_>,
@@ -106,10 +100,7 @@ fn get_logs<L: Lookup>(
 }
 
 /// The private transaction with this hash and its receipt, if the actor is a party to it.
-pub(super) fn find<L: Lookup>(
-    reader: &Reader<'_, L>,
-    hash: B256,
-) -> Result<Option<(VisibleReceipt, StoredTransaction)>, RpcError> {
+pub(super) fn find(reader: &Reader<'_>, hash: B256) -> Result<Option<(VisibleReceipt, StoredTransaction)>, RpcError> {
     if keys(reader).is_empty() {
         return Ok(None);
     }
@@ -119,22 +110,18 @@ pub(super) fn find<L: Lookup>(
 }
 
 /// The actor's party keys that private contracts concern. Without any, its reads take no longer.
-fn keys<L: Lookup>(reader: &Reader<'_, L>) -> Vec<PartyKey> {
+fn keys(reader: &Reader<'_>) -> Vec<PartyKey> {
     let mut keys = party::keys_of(reader.store.view, reader.actor.id);
     keys.retain(|key| reader.instance.is_live() && Groups::of(reader.name).is_party(reader.store.view, *key));
     keys
 }
 
-fn within<L: Lookup, T>(reader: &Reader<'_, L>, id: GroupId, read: impl FnOnce(&Reader<'_, L>) -> T) -> T {
+fn within<T>(reader: &Reader<'_>, id: GroupId, read: impl FnOnce(&Reader<'_>) -> T) -> T {
     reader.in_group(&reader.store.maps.of_group(Some(Groups::of(reader.name).prefix(id))), read)
 }
 
 /// The groups of the private contracts that a request names, and whether it also names other addresses.
-fn named_groups<L: Lookup>(
-    reader: &Reader<'_, L>,
-    method: &str,
-    params: &Params<'_>,
-) -> Result<(BTreeSet<GroupId>, bool), RpcError> {
+fn named_groups(reader: &Reader<'_>, method: &str, params: &Params<'_>) -> Result<(BTreeSet<GroupId>, bool), RpcError> {
     let keys = keys(reader);
     if keys.is_empty() {
         return Ok((BTreeSet::new(), true));

@@ -1,7 +1,6 @@
 //! Headers, blocks, transactions and receipts in Ethereum's own encodings.
 
 use alloy_rlp::Encodable;
-use synod_kv::Lookup;
 
 use super::error::RpcError;
 use super::json::Json;
@@ -13,12 +12,7 @@ use super::visible::{TransactionId, VisibleReceipt};
 use crate::block::{Block, BlockItem};
 
 /// Writes the result of one of these methods, and refuses all others.
-pub(super) fn answer<L: Lookup>(
-    reader: &Reader<'_, L>,
-    method: &str,
-    params: &Params<'_>,
-    json: &mut Json,
-) -> Result<(), RpcError> {
+pub(super) fn answer(reader: &Reader<'_>, method: &str, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
     let bytes = match method {
         "debug_getRawHeader" => reader.block(params.required(0)?)?.map(|block| alloy_rlp::encode(&block.header)),
         "debug_getRawBlock" => reader.block(params.required(0)?)?.map(|it| block(reader, &it)).transpose()?,
@@ -38,13 +32,13 @@ pub(super) fn answer<L: Lookup>(
     Ok(())
 }
 
-fn transaction<L: Lookup>(reader: &Reader<'_, L>, id: Option<TransactionId>) -> Result<Option<Vec<u8>>, RpcError> {
+fn transaction(reader: &Reader<'_>, id: Option<TransactionId>) -> Result<Option<Vec<u8>>, RpcError> {
     let Some(id) = id else { return Ok(None) };
     Ok(reader.visible()?.transaction(id)?.map(|found| found.stored.raw.into()))
 }
 
 /// The block with the transactions that the viewer may read.
-fn block<L: Lookup>(reader: &Reader<'_, L>, block: &Block) -> Result<Vec<u8>, RpcError> {
+fn block(reader: &Reader<'_>, block: &Block) -> Result<Vec<u8>, RpcError> {
     if block.extras.uncles_hash().is_none() {
         return Err(RpcError::server("the import has only the hashes of this block's uncles"));
     }
@@ -58,7 +52,7 @@ fn block<L: Lookup>(reader: &Reader<'_, L>, block: &Block) -> Result<Vec<u8>, Rp
 }
 
 /// Their purpose is to check a block's root, which needs all of them.
-fn receipts<L: Lookup>(reader: &Reader<'_, L>, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
+fn receipts(reader: &Reader<'_>, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
     reader.check_sees_all("debug_getRawReceipts")?;
     let Some(block) = reader.block(params.required(0)?)? else {
         json.null();

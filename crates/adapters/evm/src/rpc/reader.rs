@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use alloy_primitives::Address;
-use synod_kv::Lookup;
+use synod_kv::State;
 use synod_types::Time;
 use synod_worker::ActorFacts;
 
@@ -37,11 +37,11 @@ const PADDING_GAS: u64 = 1_000_000;
 const PADDING_READS: u64 = 1_500;
 
 /// One instance in one committed snapshot, for the requests of one batch.
-pub(crate) struct Reader<'a, L> {
+pub(crate) struct Reader<'a> {
     /// The name of the instance.
     pub(crate) name: &'a str,
     pub(crate) instance: &'a Instance,
-    pub(crate) store: Store<'a, L>,
+    pub(crate) store: Store<'a, State>,
     /// The arrival time of the batch.
     pub(crate) now: Time,
     pub(crate) actor: ActorFacts,
@@ -59,11 +59,11 @@ pub(crate) struct Reader<'a, L> {
     latest_block: RefCell<Option<Rc<Block>>>,
 }
 
-impl<'a, L: Lookup> Reader<'a, L> {
+impl<'a> Reader<'a> {
     /// A reader for one batch.
     pub(crate) const fn new(
         (name, instance): (&'a str, &'a Instance),
-        store: Store<'a, L>,
+        store: Store<'a, State>,
         now: Time,
         actor: ActorFacts,
         viewer: Result<Viewer, RpcError>,
@@ -84,7 +84,7 @@ impl<'a, L: Lookup> Reader<'a, L> {
     }
 
     /// Runs `read` on the `maps` of a privacy group, without restrictions. It uses the budgets of this batch.
-    pub(super) fn in_group<T>(&self, maps: &Maps, read: impl FnOnce(&Reader<'_, L>) -> T) -> T {
+    pub(super) fn in_group<T>(&self, maps: &Maps, read: impl FnOnce(&Reader<'_>) -> T) -> T {
         let instance =
             Instance { kind: Kind::Live { empty_blocks: 0, policy: Policy::Transparent }, ..self.instance.clone() };
         let store = Store { maps, codes: &CodeCache::default(), ..self.store };
@@ -116,7 +116,7 @@ impl<'a, L: Lookup> Reader<'a, L> {
     }
 
     /// The transactions, receipts and logs that the viewer may read.
-    pub(super) fn visible(&self) -> Result<Visible<'_, 'a, L>, RpcError> {
+    pub(super) fn visible(&self) -> Result<Visible<'_>, RpcError> {
         Ok(Visible { reader: self, viewer: self.viewer()? })
     }
 
@@ -139,7 +139,7 @@ impl<'a, L: Lookup> Reader<'a, L> {
         let budgets = budgets.map(|(left, unit)| (left, unit, left.get() % unit));
         budgets.iter().for_each(|(left, _, withheld)| left.update(|left| left - withheld - 1));
         let is_complete = |found: &Result<T, RpcError>| found.as_ref().is_ok_and(&is_complete);
-        let found = self.store.view.state().budget().padded(lookup, is_complete).unwrap_or_else(|_| Err(too_much()));
+        let found = self.store.view.budget().padded(lookup, is_complete).unwrap_or_else(|_| Err(too_much()));
         for (left, unit, withheld) in budgets {
             left.update(|left| withheld + if is_complete(&found) { left } else { left - left % unit });
         }
@@ -192,7 +192,7 @@ impl<'a, L: Lookup> Reader<'a, L> {
     }
 
     /// Accounts and storage after the block that `id` names.
-    pub(crate) fn state(&self, id: BlockId) -> Result<Store<'a, L>, RpcError> {
+    pub(crate) fn state(&self, id: BlockId) -> Result<Store<'a, State>, RpcError> {
         let (number, head) = (self.number(id)?, self.store.head()?.unwrap_or_default());
         if number > head || number < head && self.block_at(number)?.is_none() {
             return Err(RpcError::server("header not found"));

@@ -4,7 +4,6 @@ use alloy_consensus::{Header, Transaction as _, transaction::TxType};
 use alloy_eips::eip2930::AccessList;
 use alloy_primitives::{Address, B256, Bloom, Log, U256};
 use revm::primitives::hardfork::SpecId;
-use synod_kv::Lookup;
 use synod_worker::Reply;
 
 use super::error::RpcError;
@@ -245,11 +244,7 @@ pub(super) fn signature(json: &mut Json, envelope: &Envelope) {
 }
 
 /// A receipt object. Strict clients need all its members, so those of a hidden transaction are zero.
-pub(super) fn receipt<L: Lookup>(
-    json: &mut Json,
-    reader: &Reader<'_, L>,
-    visible: &VisibleReceipt,
-) -> Result<(), RpcError> {
+pub(super) fn receipt(json: &mut Json, reader: &Reader<'_>, visible: &VisibleReceipt) -> Result<(), RpcError> {
     let (instance, root) = (reader.instance, trie::receipt_root(reader, &visible.block, &visible.receipt)?);
     let VisibleReceipt { block, receipt, stored, .. } = visible;
     let (index, hash) = (visible.index, receipt.hash);

@@ -6,7 +6,6 @@
 use alloy_primitives::{Address, B256, Log, Selector, TxKind, U256, address, fixed_bytes};
 use revm::context::TxEnv;
 use revm::context::result::{ExecutionResult, ResultAndState};
-use synod_kv::Lookup;
 
 use super::error::RpcError;
 use super::reader::Reader;
@@ -25,11 +24,7 @@ use crate::precompiles::Precompiles;
 ///
 /// A contract without this rule denies. Inputs often pass through such contracts, for example wallets and routers, on
 /// their way to one that has rules.
-pub(super) fn can_read_tx<L: Lookup>(
-    reader: &Reader<'_, L>,
-    viewer: Viewer,
-    parties: &Parties,
-) -> Result<bool, RpcError> {
+pub(super) fn can_read_tx(reader: &Reader<'_>, viewer: Viewer, parties: &Parties) -> Result<bool, RpcError> {
     if code_hash(reader, parties.recipient)?.is_none() {
         return Ok(false);
     }
@@ -40,8 +35,8 @@ pub(super) fn can_read_tx<L: Lookup>(
 
 /// Asks the contract that has emitted `log` whether `viewer` may read it. A contract without this rule allows it,
 /// unless the log [`is_guarded`](guarded).
-pub(super) fn can_read_event<L: Lookup>(
-    reader: &Reader<'_, L>,
+pub(super) fn can_read_event(
+    reader: &Reader<'_>,
     viewer: Viewer,
     log: &Log,
     is_guarded: bool,
@@ -63,7 +58,7 @@ pub(super) fn can_read_event<L: Lookup>(
 /// The result of a call cannot show that: a missing function reverts like a failing one. ERC-165 alone would publish the
 /// events of a developer who has forgotten it. So this also searches for the selector in all code that a call reaches,
 /// which covers proxies.
-fn has_public_events<L: Lookup>(reader: &Reader<'_, L>, viewer: Viewer, contract: Address) -> Result<bool, RpcError> {
+fn has_public_events(reader: &Reader<'_>, viewer: Viewer, contract: Address) -> Result<bool, RpcError> {
     // Code that no longer exists may have had rules.
     if code_hash(reader, contract)?.is_none() || contains_rule(reader, contract)? {
         return Ok(false);
@@ -82,7 +77,7 @@ fn has_public_events<L: Lookup>(reader: &Reader<'_, L>, viewer: Viewer, contract
     Ok(!supports(*CAN_READ_EVENT ^ *CAN_READ_TX)? || supports(INVALID_INTERFACE)?)
 }
 
-fn contains_rule<L: Lookup>(reader: &Reader<'_, L>, contract: Address) -> Result<bool, RpcError> {
+fn contains_rule(reader: &Reader<'_>, contract: Address) -> Result<bool, RpcError> {
     let Some(hash) = code_hash(reader, contract)? else { return Ok(false) };
     check_gas(reader)?;
     let code = reader.store.code(hash)?;
@@ -90,13 +85,13 @@ fn contains_rule<L: Lookup>(reader: &Reader<'_, L>, contract: Address) -> Result
     Ok(guarded::contains_rule(&code))
 }
 
-fn code_hash<L: Lookup>(reader: &Reader<'_, L>, address: Address) -> Result<Option<B256>, StateError> {
+fn code_hash(reader: &Reader<'_>, address: Address) -> Result<Option<B256>, StateError> {
     Ok(reader.store.account(address)?.and_then(|account| account.code_hash))
 }
 
 /// Calls a view, and drops what it writes.
-fn call<L: Lookup>(
-    reader: &Reader<'_, L>,
+fn call(
+    reader: &Reader<'_>,
     viewer: Viewer,
     contract: Address,
     selector: Selector,
@@ -125,7 +120,7 @@ fn call<L: Lookup>(
     })
 }
 
-fn check_gas<L: Lookup>(reader: &Reader<'_, L>) -> Result<(), RpcError> {
+fn check_gas(reader: &Reader<'_>) -> Result<(), RpcError> {
     if reader.gas_left.get() > 0 { Ok(()) } else { Err(super::logs::too_much()) }
 }
 

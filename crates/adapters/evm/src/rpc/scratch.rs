@@ -9,7 +9,7 @@ use revm::DatabaseRef;
 use revm::database::WrapDatabaseRef;
 use revm::primitives::hardfork::SpecId;
 use revm::state::{AccountInfo, Bytecode, EvmState};
-use synod_kv::Lookup;
+use synod_kv::State;
 
 use super::viewer::Viewer;
 use crate::error::StateError;
@@ -18,8 +18,8 @@ use crate::settle::is_removed;
 use crate::store::Store;
 
 /// A committed state with changes, and without the balances that are hidden from the viewer.
-pub(super) struct Scratch<'a, L> {
-    pub(super) store: Store<'a, L>,
+pub(super) struct Scratch<'a> {
+    pub(super) store: Store<'a, State>,
     viewer: Viewer,
     /// `None` for a removed account.
     pub(super) accounts: BTreeMap<Address, Option<Changed>>,
@@ -36,8 +36,8 @@ pub(super) struct Changed {
     pub(super) keeps_storage: bool,
 }
 
-impl<'a, L: Lookup> Scratch<'a, L> {
-    pub(super) const fn new(store: Store<'a, L>, viewer: Viewer) -> Self {
+impl<'a> Scratch<'a> {
+    pub(super) const fn new(store: Store<'a, State>, viewer: Viewer) -> Self {
         Self { store, viewer, accounts: BTreeMap::new(), block_hashes: BTreeMap::new() }
     }
 
@@ -79,7 +79,7 @@ impl<'a, L: Lookup> Scratch<'a, L> {
     }
 }
 
-impl<L: Lookup> DatabaseRef for Scratch<'_, L> {
+impl DatabaseRef for Scratch<'_> {
     type Error = StateError;
 
     fn basic_ref(&self, address: Address) -> Result<Option<AccountInfo>, StateError> {

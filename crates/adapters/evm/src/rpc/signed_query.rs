@@ -4,7 +4,6 @@
 
 use alloy_primitives::{Address, B256, U256, keccak256};
 use serde::Deserialize;
-use synod_kv::Lookup;
 
 use super::error::RpcError;
 use super::params::{Quantity64, Word};
@@ -36,9 +35,9 @@ struct Leash {
 impl Auth {
     /// The viewer with the account `from`, if that account has signed a struct of the type `kind`. `fields` are the
     /// encoded members between `from` and the leash.
-    pub(super) fn verify<L: Lookup>(
+    pub(super) fn verify(
         &self,
-        reader: &Reader<'_, L>,
+        reader: &Reader<'_>,
         kind: &str,
         from: Address,
         fields: &[B256],

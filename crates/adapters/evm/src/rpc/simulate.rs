@@ -14,7 +14,6 @@ use revm::handler::MainnetContext;
 use revm::primitives::hardfork::SpecId;
 use revm::{DatabaseRef as _, Inspector};
 use revm_inspectors::access_list::AccessListInspector;
-use synod_kv::Lookup;
 
 use super::call_object::CallObject;
 use super::error::RpcError;
@@ -42,8 +41,8 @@ const TRANSFER_GAS: u64 = 21_000;
 const ESTIMATE_ERROR_PER_MILLE: u64 = 15;
 
 /// `eth_call`: the output of the call.
-pub(crate) fn call<L: Lookup>(
-    reader: &Reader<'_, L>,
+pub(crate) fn call(
+    reader: &Reader<'_>,
     object: CallObject,
     block: BlockId,
     state: StateOverrides,
@@ -68,8 +67,8 @@ pub(super) fn output(result: ExecutionResult) -> Result<Bytes, RpcError> {
 }
 
 /// `eth_estimateGas`: a gas limit slightly above the minimum for success.
-pub(crate) fn estimate_gas<L: Lookup>(
-    reader: &Reader<'_, L>,
+pub(crate) fn estimate_gas(
+    reader: &Reader<'_>,
     object: CallObject,
     block: BlockId,
     state: StateOverrides,
@@ -111,8 +110,8 @@ pub(crate) fn estimate_gas<L: Lookup>(
 }
 
 /// `eth_createAccessList`: the accounts and slots that the call uses, and its result with that list.
-pub(super) fn create_access_list<L: Lookup>(
-    reader: &Reader<'_, L>,
+pub(super) fn create_access_list(
+    reader: &Reader<'_>,
     object: CallObject,
     block: BlockId,
     state: StateOverrides,
@@ -138,7 +137,7 @@ pub(super) fn create_access_list<L: Lookup>(
 
 /// The header for a call after the block that `id` names. For the latest block of a live instance, this is the next block
 /// with the current time, because the last block may be hours old, and the result should match that of a transaction.
-fn header<L: Lookup>(reader: &Reader<'_, L>, scratch: &mut Scratch<'_, L>, id: BlockId) -> Result<Header, RpcError> {
+fn header(reader: &Reader<'_>, scratch: &mut Scratch<'_>, id: BlockId) -> Result<Header, RpcError> {
     let Some(block) = reader.block(id)? else { return Ok(Header::default()) };
     if !reader.instance.is_live() || scratch.store.before.is_some() {
         return Ok(block.header.clone());
@@ -152,9 +151,9 @@ fn header<L: Lookup>(reader: &Reader<'_, L>, scratch: &mut Scratch<'_, L>, id: B
 const CALL_STIPEND: u64 = 2_300;
 
 /// A call with its state and its block.
-pub(super) struct Simulation<'r, 'a, L> {
-    pub(super) reader: &'r Reader<'a, L>,
-    pub(super) scratch: Scratch<'a, L>,
+pub(super) struct Simulation<'a> {
+    pub(super) reader: &'a Reader<'a>,
+    pub(super) scratch: Scratch<'a>,
     pub(super) block: BlockEnv,
     pub(super) cfg: CfgEnv,
     pub(super) precompiles: Precompiles,
@@ -164,11 +163,11 @@ pub(super) struct Simulation<'r, 'a, L> {
 }
 
 /// What an inspector sees.
-pub(super) type ScratchContext<'s, 'a, L> = MainnetContext<WrapDatabaseRef<&'s Scratch<'a, L>>>;
+pub(super) type ScratchContext<'s> = MainnetContext<WrapDatabaseRef<&'s Scratch<'s>>>;
 
-impl<'r, 'a, L: Lookup> Simulation<'r, 'a, L> {
+impl<'a> Simulation<'a> {
     pub(super) fn new(
-        reader: &'r Reader<'a, L>,
+        reader: &'a Reader<'a>,
         object: CallObject,
         (id, state, overrides): (BlockId, StateOverrides, &BlockOverrides),
         gas_max: u64,
@@ -211,7 +210,7 @@ impl<'r, 'a, L: Lookup> Simulation<'r, 'a, L> {
     }
 
     /// A simulation in the block with this header. The caller sets the transaction.
-    pub(super) fn in_block(reader: &'r Reader<'a, L>, scratch: Scratch<'a, L>, header: &Header) -> Self {
+    pub(super) fn in_block(reader: &'a Reader<'a>, scratch: Scratch<'a>, header: &Header) -> Self {
         meter::take();
         let fork = reader.instance.fork_at(header.number, header.timestamp);
         let (block, cfg) = (block_env(header, fork), evm::rules(reader.instance, header, Purpose::Question));
@@ -221,7 +220,7 @@ impl<'r, 'a, L: Lookup> Simulation<'r, 'a, L> {
     /// Runs the call with an inspector, which sees all data of contracts: the viewer must [see all](Reader::check_sees_all).
     pub(super) fn inspect<'s>(
         &'s self,
-        inspector: impl Inspector<ScratchContext<'s, 'a, L>>,
+        inspector: impl Inspector<ScratchContext<'s>>,
     ) -> Result<ResultAndState, RpcError> {
         self.try_inspect(inspector)?.map_err(|error| self.refused(error))
     }
@@ -229,7 +228,7 @@ impl<'r, 'a, L: Lookup> Simulation<'r, 'a, L> {
     /// Like [`Self::inspect`], with the EVM's own error.
     pub(super) fn try_inspect<'s>(
         &'s self,
-        inspector: impl Inspector<ScratchContext<'s, 'a, L>>,
+        inspector: impl Inspector<ScratchContext<'s>>,
     ) -> Result<Result<ResultAndState, RunError>, RpcError> {
         check_gas(self.reader)?;
         let (cfg, block, extensions) = (self.cfg.clone(), self.block.clone(), (self.precompiles.clone(), inspector));
@@ -287,7 +286,7 @@ impl<'r, 'a, L: Lookup> Simulation<'r, 'a, L> {
 }
 
 /// Refuses further runs if the batch has used up its gas.
-pub(super) fn check_gas<L: Lookup>(reader: &Reader<'_, L>) -> Result<(), RpcError> {
+pub(super) fn check_gas(reader: &Reader<'_>) -> Result<(), RpcError> {
     if reader.gas_left.get() > 0 {
         return Ok(());
     }
@@ -295,7 +294,7 @@ pub(super) fn check_gas<L: Lookup>(reader: &Reader<'_, L>) -> Result<(), RpcErro
 }
 
 /// Refuses a call in an old state, where a revoked reader would still have access, and a mended contract its defect.
-fn check_recent<L: Lookup>(reader: &Reader<'_, L>, id: BlockId) -> Result<(), RpcError> {
+fn check_recent(reader: &Reader<'_>, id: BlockId) -> Result<(), RpcError> {
     if reader.seconds_since_replaced(reader.number(id)?)? <= STATE_AGE_SECONDS_MAX {
         return Ok(());
     }

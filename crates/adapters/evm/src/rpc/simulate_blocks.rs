@@ -15,7 +15,6 @@ use revm::context::result::{ExecutionResult, InvalidTransaction, ResultAndState}
 use revm::primitives::hardfork::SpecId;
 use serde::Deserialize;
 use serde_json::value::RawValue;
-use synod_kv::Lookup;
 use synod_types::Seqno;
 
 use super::call_object::CallObject;
@@ -115,21 +114,17 @@ struct Executed {
     output: Result<Bytes, RpcError>,
 }
 
-struct Simulator<'r, 'a, L> {
+struct Simulator<'a> {
     request: Request,
     /// The state, and the current block and call.
-    current: Simulation<'r, 'a, L>,
+    current: Simulation<'a>,
     trie: Option<StateTrie>,
     /// All calls together get the gas of one `eth_call`.
     gas_left: u64,
 }
 
 /// Writes the simulated blocks.
-pub(super) fn simulate<L: Lookup>(
-    reader: &Reader<'_, L>,
-    params: &Params<'_>,
-    json: &mut Json,
-) -> Result<(), RpcError> {
+pub(super) fn simulate(reader: &Reader<'_>, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
     reader.check_sees_all("eth_simulateV1")?;
     let (mut request, id): (Request, _) = (params.required(0)?, tag(params, 1)?);
     let store = reader.state(id)?;
@@ -182,7 +177,7 @@ fn schedule(requests: Vec<BlockRequest>, base: &Header, now: u64) -> Result<Vec<
     Ok(blocks)
 }
 
-impl<L: Lookup> Simulator<'_, '_, L> {
+impl Simulator<'_> {
     fn block(&mut self, parent: &Header, scheduled: Scheduled) -> Result<(Block, Vec<Executed>), RpcError> {
         let (instance, Scheduled { number, timestamp, request }) = (self.current.reader.instance, scheduled);
         let fork = instance.fork_at(number, timestamp);

@@ -19,7 +19,6 @@ use revm::interpreter::{CallInputs, CallOutcome, CreateInputs, CreateOutcome, In
 use revm_inspectors::tracing::DebugInspector;
 use serde::Deserialize;
 use serde_json::value::RawValue;
-use synod_kv::Lookup;
 
 use super::error::RpcError;
 use super::json::Json;
@@ -53,12 +52,7 @@ struct Overrides {
 }
 
 /// Writes the result of a method that traces.
-pub(super) fn answer<L: Lookup>(
-    reader: &Reader<'_, L>,
-    method: &str,
-    params: &Params<'_>,
-    json: &mut Json,
-) -> Result<(), RpcError> {
+pub(super) fn answer(reader: &Reader<'_>, method: &str, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
     reader.check_sees_all(method)?;
     let options = options(params.optional(if method == "debug_traceCall" { 2 } else { 1 })?.unwrap_or_default())?;
     match method {
@@ -103,12 +97,7 @@ fn options(mut members: BTreeMap<&str, &RawValue>) -> Result<Options, RpcError> 
     }
 }
 
-fn trace_block<L: Lookup>(
-    reader: &Reader<'_, L>,
-    block: &Block,
-    options: &Options,
-    json: &mut Json,
-) -> Result<(), RpcError> {
+fn trace_block(reader: &Reader<'_>, block: &Block, options: &Options, json: &mut Json) -> Result<(), RpcError> {
     if block.header.number == 0 {
         return Err(RpcError::server("genesis is not traceable"));
     }
@@ -124,8 +113,8 @@ fn trace_block<L: Lookup>(
     done
 }
 
-fn trace_transaction<L: Lookup>(
-    reader: &Reader<'_, L>,
+fn trace_transaction(
+    reader: &Reader<'_>,
     (block, index, stored): (&Block, u32, &StoredTransaction),
     options: &Options,
     json: &mut Json,
@@ -159,11 +148,7 @@ fn trace_transaction<L: Lookup>(
 const MARKER_GAS: u64 = 25_000;
 
 /// Writes the trace of one run.
-fn trace<L: Lookup>(
-    simulation: &Simulation<'_, '_, L>,
-    options: &Options,
-    json: &mut Json,
-) -> Result<ExecutionResult, RpcError> {
+fn trace(simulation: &Simulation<'_>, options: &Options, json: &mut Json) -> Result<ExecutionResult, RpcError> {
     let invalid = |error: &dyn std::fmt::Display| RpcError::invalid_params(error.to_string());
     let mut tracer = DebugInspector::new(options.clone()).map_err(|error| invalid(&error))?;
     let mut limit = Limit { steps: options.tracer.is_none().then_some(options.config), ..Limit::default() };

@@ -6,7 +6,6 @@ use alloy_primitives::{B256, U256, keccak256};
 use alloy_trie::proof::ProofRetainer;
 use alloy_trie::{HashBuilder, Nibbles, TrieAccount};
 use revm::primitives::hardfork::SpecId;
-use synod_kv::Lookup;
 use synod_types::Seqno;
 
 use super::error::RpcError;
@@ -30,13 +29,13 @@ const RECEIPT_ENTRIES_MAX: usize = 50_000;
 
 impl StateTrie {
     /// The state before the ledger transaction `before`, or the latest one. `None` if the instance is live or too large.
-    pub(super) fn load<L: Lookup>(reader: &Reader<'_, L>, before: Option<Seqno>) -> Result<Option<Self>, RpcError> {
+    pub(super) fn load(reader: &Reader<'_>, before: Option<Seqno>) -> Result<Option<Self>, RpcError> {
         if reader.instance.is_live() || entries(reader) > TRIE_ENTRIES_MAX {
             return Ok(None);
         }
         let (maps, before) = (reader.store.maps, before.unwrap_or(Seqno(u64::MAX)));
         let read = |map| -> Result<_, RpcError> {
-            let entries = reader.store.view.state().entries_before(map, before).map_err(StateError::from)?;
+            let entries = reader.store.view.entries_before(map, before).map_err(StateError::from)?;
             spend(reader, entries.len())?;
             Ok(entries)
         };
@@ -48,11 +47,7 @@ impl StateTrie {
     }
 
     /// Applies all changes in `scratch`, which began with this state, and returns the root.
-    pub(super) fn update<L: Lookup>(
-        &mut self,
-        reader: &Reader<'_, L>,
-        scratch: &Scratch<'_, L>,
-    ) -> Result<B256, RpcError> {
+    pub(super) fn update(&mut self, reader: &Reader<'_>, scratch: &Scratch<'_>) -> Result<B256, RpcError> {
         for (address, changed) in &scratch.accounts {
             spend(reader, 1 + changed.as_ref().map_or(0, |changed| changed.slots.len() / 2))?;
             let Some(changed) = changed else {
@@ -78,11 +73,7 @@ impl StateTrie {
 
 /// The state root in a receipt from before Byzantium. `None` for later ones, and if it is too much work or the import has only
 /// a part of the state.
-pub(super) fn receipt_root<L: Lookup>(
-    reader: &Reader<'_, L>,
-    block: &Block,
-    receipt: &Receipt,
-) -> Result<Option<B256>, RpcError> {
+pub(super) fn receipt_root(reader: &Reader<'_>, block: &Block, receipt: &Receipt) -> Result<Option<B256>, RpcError> {
     let has_status =
         reader.instance.fork_at(block.header.number, block.header.timestamp).is_enabled_in(SpecId::BYZANTIUM);
     if has_status
@@ -96,11 +87,7 @@ pub(super) fn receipt_root<L: Lookup>(
 }
 
 /// `eth_getProof` (EIP-1186).
-pub(super) fn get_proof<L: Lookup>(
-    reader: &Reader<'_, L>,
-    params: &Params<'_>,
-    json: &mut Json,
-) -> Result<(), RpcError> {
+pub(super) fn get_proof(reader: &Reader<'_>, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
     let (AddressParam(address), keys, id) = (params.required(0)?, params.required::<Vec<&str>>(1)?, tag(params, 2)?);
     let slots: Option<Vec<U256>> = keys.iter().map(|key| hex::quantity(key)).collect();
     let slots = slots.filter(|slots| slots.len() <= SLOTS_MAX);
@@ -149,10 +136,7 @@ pub(super) fn get_proof<L: Lookup>(
     Ok(())
 }
 
-fn root<L: Lookup>(
-    reader: &Reader<'_, L>,
-    leaves: &BTreeMap<B256, impl alloy_rlp::Encodable>,
-) -> Result<B256, RpcError> {
+fn root(reader: &Reader<'_>, leaves: &BTreeMap<B256, impl alloy_rlp::Encodable>) -> Result<B256, RpcError> {
     spend(reader, leaves.len())?;
     Ok(state_trie::root(leaves))
 }
@@ -161,8 +145,8 @@ fn root<L: Lookup>(
 type Proof = Vec<alloy_primitives::Bytes>;
 
 /// The root, and the proof of each key.
-fn prove<L: Lookup>(
-    reader: &Reader<'_, L>,
+fn prove(
+    reader: &Reader<'_>,
     leaves: &BTreeMap<B256, impl alloy_rlp::Encodable>,
     keys: &[B256],
 ) -> Result<(B256, Vec<Proof>), RpcError> {
@@ -181,12 +165,12 @@ fn prove<L: Lookup>(
 }
 
 /// The number of accounts and slots in the latest state.
-fn entries<L: Lookup>(reader: &Reader<'_, L>) -> usize {
-    let (state, maps) = (reader.store.view.state(), reader.store.maps);
+fn entries(reader: &Reader<'_>) -> usize {
+    let (state, maps) = (reader.store.view, reader.store.maps);
     state.len(&maps.accounts) + state.len(&maps.storage)
 }
 
-fn spend<L: Lookup>(reader: &Reader<'_, L>, leaves: usize) -> Result<(), RpcError> {
+fn spend(reader: &Reader<'_>, leaves: usize) -> Result<(), RpcError> {
     reader.spend_gas(leaves as u64 * LEAF_GAS);
     check_gas(reader)
 }

@@ -2,7 +2,7 @@
 
 use alloy_primitives::{Address, U256, uint};
 use revm::state::AccountInfo;
-use synod_kv::Lookup;
+use synod_kv::State;
 use synod_types::ActorId;
 use synod_worker::Reply;
 
@@ -33,7 +33,7 @@ impl Viewer {
     /// Adds what the batch's credential proves. For an audit, this takes the first of `replies`.
     pub(crate) fn authenticate(
         self,
-        view: &impl Lookup,
+        view: &State,
         batch: &Batch,
         replies: &mut impl Iterator<Item = Reply>,
     ) -> Result<Self, RpcError> {
@@ -56,11 +56,7 @@ impl Viewer {
     }
 
     /// The account at `address`. The balances of other users are zero; those of contracts are open.
-    pub(crate) fn info<L: Lookup>(
-        &self,
-        store: &Store<'_, L>,
-        address: Address,
-    ) -> Result<Option<AccountInfo>, StateError> {
+    pub(crate) fn info(&self, store: &Store<'_, State>, address: Address) -> Result<Option<AccountInfo>, StateError> {
         let Some(info) = store.info(address)? else { return Ok(None) };
         if self.sees_all || self.account == Some(address) || info.balance.is_zero() {
             return Ok(Some(info));

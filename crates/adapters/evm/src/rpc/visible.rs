@@ -12,7 +12,6 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use alloy_primitives::{Address, B256, Log};
-use synod_kv::Lookup;
 use synod_types::{ActorId, Seqno};
 use synod_worker::{Readers, may_read};
 
@@ -27,8 +26,8 @@ use crate::receipt::Receipt;
 use crate::store::StoredTransaction;
 
 /// The records of an instance that a viewer may read.
-pub(super) struct Visible<'r, 'a, L> {
-    pub(super) reader: &'r Reader<'a, L>,
+pub(super) struct Visible<'a> {
+    pub(super) reader: &'a Reader<'a>,
     pub(super) viewer: Viewer,
 }
 
@@ -63,7 +62,7 @@ enum Rule<'a> {
     CanReadEvent { log: &'a Log, is_guarded: bool },
 }
 
-impl<L: Lookup> Visible<'_, '_, L> {
+impl Visible<'_> {
     /// One transaction.
     pub(super) fn transaction(&self, id: TransactionId) -> Result<Option<VisibleTransaction>, RpcError> {
         let lookup = || {
@@ -264,9 +263,9 @@ pub(super) struct Allowance(BTreeMap<ActorId, u64>);
 
 impl Allowance {
     /// Runs `check`, or denies the read if the allowance of `submitter` is used up.
-    fn spend<L: Lookup>(
+    fn spend(
         &mut self,
-        reader: &Reader<'_, L>,
+        reader: &Reader<'_>,
         submitter: ActorId,
         check: impl FnOnce() -> Result<bool, RpcError>,
     ) -> Result<bool, RpcError> {
