@@ -352,12 +352,6 @@ fn accepted_reply(instance: &str, origin: Origin, taken: &AcceptedTransaction) -
     if taken.is_private { reply.private() } else { reply }
 }
 
-impl From<TxRefused> for RpcError {
-    fn from(refused: TxRefused) -> Self {
-        Self::refused(&refused)
-    }
-}
-
 /// The gas of a request at which its further transactions on live instances are refused: some 60 ms of work, and more
 /// than a thousand token transfers. Imports need more, because one request has to hold a whole block.
 const LIVE_REQUEST_GAS_FULL: u64 = 60_000_000;

@@ -1,9 +1,8 @@
 //! Errors, and their form in each protocol.
 
-use bytes::Bytes;
 use serde::Serialize;
 use synod_kv::HistoryError;
-use synod_worker::{ContentType, Reply};
+use synod_worker::Reply;
 
 /// Why the state cannot be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -19,24 +18,13 @@ pub(crate) enum StateError {
 impl revm::database_interface::DBErrorMarker for StateError {}
 
 /// An error outside JSON-RPC: an HTTP status and Synod's JSON error object.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct HttpError {
+    #[serde(skip)]
     status: u16,
     code: &'static str,
     message: String,
     hint: &'static str,
-}
-
-#[derive(Serialize)]
-struct Envelope<'a> {
-    error: Content<'a>,
-}
-
-#[derive(Serialize)]
-struct Content<'a> {
-    code: &'a str,
-    message: &'a str,
-    hint: &'a str,
 }
 
 impl HttpError {
@@ -62,9 +50,8 @@ impl HttpError {
 
     /// The refusal as a reply.
     pub(crate) fn reply(&self) -> Reply {
-        let error = Content { code: self.code, message: &self.message, hint: self.hint };
-        let body = serde_json::to_vec(&Envelope { error }).expect("strings serialise");
-        Reply::new(self.status, ContentType::Json, Bytes::from(body))
+        let error = serde_json::to_string(self).expect("strings serialise");
+        Reply::json(self.status, format!(r#"{{"error":{error}}}"#))
     }
 }
 

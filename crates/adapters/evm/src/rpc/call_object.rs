@@ -100,7 +100,7 @@ impl CallObject {
         let blob_hashes: Vec<_> = self.blob_versioned_hashes.into_iter().flatten().map(|Word(hash)| hash).collect();
         let tx_type = match (tip, &access_list) {
             _ if !authorizations.is_empty() => TxType::Eip7702,
-            _ if !blob_hashes.is_empty() && instance.is_live() => return Err(RpcError::refused(&TxRefused::Blob)),
+            _ if !blob_hashes.is_empty() && instance.is_live() => return Err(TxRefused::Blob.into()),
             _ if !blob_hashes.is_empty() => TxType::Eip4844,
             (Some(_), _) => TxType::Eip1559,
             (None, Some(_)) => TxType::Eip2930,

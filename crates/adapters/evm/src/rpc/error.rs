@@ -4,8 +4,8 @@ use alloy_primitives::{Bytes, U256};
 use revm::context::result::HaltReason;
 use synod_kv::HistoryError;
 
+use super::json::Json;
 use crate::error::StateError;
-use crate::hex;
 use crate::refusal::TxRefused;
 
 /// An error object of JSON-RPC 2.0, with Ethereum's codes (EIP-1474) and go-ethereum's messages.
@@ -113,19 +113,6 @@ impl RpcError {
         Self::new(REJECTED, format!("instance {name} is historic: it takes no new transactions"))
     }
 
-    /// A signed transaction was refused.
-    pub(crate) fn refused(refused: &TxRefused) -> Self {
-        let code = match refused {
-            TxRefused::Signed(crate::signed::SignedRefused::Malformed(_)) => INVALID_PARAMS,
-            TxRefused::Broken(_) => INTERNAL,
-            TxRefused::Privacy(_) => PRIVACY,
-            // Tools that retry after a lost response expect the message that every Ethereum node returns then.
-            TxRefused::AlreadyKnown | TxRefused::NonceTooLow { .. } => SERVER,
-            _ => REJECTED,
-        };
-        Self::new(code, refused.to_string())
-    }
-
     /// A contract reverted with this output.
     pub(crate) fn reverted(output: Bytes) -> Self {
         let message = match revert_reason(&output) {
@@ -158,18 +145,31 @@ impl RpcError {
         Self::new(CLIENT_LIMIT, reason)
     }
 
-    /// Appends the member `"error":{…}`.
-    pub(crate) fn put(&self, out: &mut String) {
-        out.push_str("\"error\":{\"code\":");
-        out.push_str(&self.code.to_string());
-        out.push_str(",\"message\":");
-        out.push_str(&serde_json::to_string(&self.message).expect("a string serialises"));
-        if let Some(data) = &self.data {
-            out.push_str(",\"data\":\"");
-            hex::put_data(out, data);
-            out.push('"');
-        }
-        out.push('}');
+    /// The member `"error":{…}` of a response.
+    pub(crate) fn member(&self) -> String {
+        let mut json = Json::default();
+        json.name("error").object(|json| {
+            json.name("code").raw(&self.code.to_string());
+            json.name("message").escaped(&self.message);
+            if let Some(data) = &self.data {
+                json.name("data").data(data);
+            }
+        });
+        json.finish()
+    }
+}
+
+impl From<TxRefused> for RpcError {
+    fn from(refused: TxRefused) -> Self {
+        let code = match &refused {
+            TxRefused::Signed(crate::signed::SignedRefused::Malformed(_)) => INVALID_PARAMS,
+            TxRefused::Broken(_) => INTERNAL,
+            TxRefused::Privacy(_) => PRIVACY,
+            // Tools that retry after a lost response expect the message that every Ethereum node returns then.
+            TxRefused::AlreadyKnown | TxRefused::NonceTooLow { .. } => SERVER,
+            _ => REJECTED,
+        };
+        Self::new(code, refused.to_string())
     }
 }
 
@@ -245,8 +245,7 @@ mod tests {
         for (output, message) in rows {
             let error = RpcError::reverted(output.clone().into());
             assert_eq!((error.code, error.message.as_str()), (3, message));
-            let mut json = String::new();
-            error.put(&mut json);
+            let json = error.member();
             assert!(json.ends_with(&format!("\"data\":\"0x{}\"}}", hex::encode(output))), "{json}");
         }
     }

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use alloy_primitives::{Address, U256};
+use alloy_primitives::U256;
 
 use crate::hex;
 
@@ -11,11 +11,6 @@ use crate::hex;
 pub(crate) struct Json(String);
 
 impl Json {
-    /// An empty text with room for `capacity` bytes.
-    pub(crate) fn with_capacity(capacity: usize) -> Self {
-        Self(String::with_capacity(capacity))
-    }
-
     /// The text.
     pub(crate) fn finish(self) -> String {
         self.0
@@ -26,11 +21,9 @@ impl Json {
         self.0.len()
     }
 
-    /// Writes an object.
-    pub(crate) fn object(&mut self, members: impl FnOnce(&mut Self)) {
-        self.open('{');
-        members(self);
-        self.0.push('}');
+    /// Writes an object. Returns the result of `members`.
+    pub(crate) fn object<R>(&mut self, members: impl FnOnce(&mut Self) -> R) -> R {
+        self.enclosed('{', '}', members)
     }
 
     /// Writes an array.
@@ -38,11 +31,9 @@ impl Json {
         self.list(|json| items.into_iter().for_each(|value| item(json, value)));
     }
 
-    /// Writes an array with all values that `items` writes.
-    pub(crate) fn list(&mut self, items: impl FnOnce(&mut Self)) {
-        self.open('[');
-        items(self);
-        self.0.push(']');
+    /// Writes an array with all values that `items` writes, and returns its result.
+    pub(crate) fn list<R>(&mut self, items: impl FnOnce(&mut Self) -> R) -> R {
+        self.enclosed('[', ']', items)
     }
 
     /// Writes the name of a member; its value comes next.
@@ -98,12 +89,17 @@ impl Json {
         self.quoted(|out| hex::put_data(out, data));
     }
 
-    /// Writes an address or `null`.
-    pub(crate) fn address_or_null(&mut self, address: Option<Address>) {
-        match address {
-            Some(address) => self.data(address.as_slice()),
+    /// Writes a value with `write`, or `null`.
+    pub(crate) fn or_null<T>(&mut self, value: Option<T>, write: impl FnOnce(&mut Self, T)) {
+        match value {
+            Some(value) => write(self, value),
             None => self.null(),
         }
+    }
+
+    /// Writes data or `null`.
+    pub(crate) fn data_or_null(&mut self, data: Option<impl AsRef<[u8]>>) {
+        self.or_null(data, |json, data| json.data(data.as_ref()));
     }
 
     fn quoted(&mut self, content: impl FnOnce(&mut String)) {
@@ -113,9 +109,12 @@ impl Json {
         self.0.push('"');
     }
 
-    fn open(&mut self, bracket: char) {
+    fn enclosed<R>(&mut self, open: char, close: char, content: impl FnOnce(&mut Self) -> R) -> R {
         self.separate();
-        self.0.push(bracket);
+        self.0.push(open);
+        let result = content(self);
+        self.0.push(close);
+        result
     }
 
     /// Writes a comma where one belongs: not at the start of anything, not between name and value.

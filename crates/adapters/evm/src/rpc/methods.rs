@@ -71,10 +71,10 @@ pub(crate) fn answer(reader: &Reader<'_>, method: &str, params: &Params<'_>, jso
         }
         "eth_getBlockByNumber" => get_block(reader, params.required(0)?, params, json)?,
         "eth_getBlockByHash" => get_block(reader, by_hash(params)?, params, json)?,
-        "eth_getHeaderByNumber" | "eth_getHeaderByHash" => match reader.block(params.required(0)?)? {
-            Some(block) => json.object(|json| render::header(json, &block)),
-            None => json.null(),
-        },
+        "eth_getHeaderByNumber" | "eth_getHeaderByHash" => {
+            let block = reader.block(params.required(0)?)?;
+            json.or_null(block, |json, block| json.object(|json| render::header(json, &block)));
+        }
         "eth_getBlockTransactionCountByNumber" => count_transactions(reader, params.required(0)?, json)?,
         "eth_getBlockTransactionCountByHash" => count_transactions(reader, by_hash(params)?, json)?,
         "eth_getUncleCountByBlockNumber" => count_uncles(reader, params.required(0)?, json)?,
@@ -91,10 +91,10 @@ pub(crate) fn answer(reader: &Reader<'_>, method: &str, params: &Params<'_>, jso
         "eth_getBlockReceipts" => get_block_receipts(reader, params.required(0)?, json)?,
         "eth_getLogs" => logs::get_logs(reader, json, params.required(0)?)?,
         "synod_nonce" => json.text(&siwe::nonce(reader.actor.id, reader.now)),
-        "synod_getSeqno" => match reader.visible()?.seqno(params.required::<Word>(0)?.0)? {
-            Some(seqno) => json.quantity(seqno.0),
-            None => json.null(),
-        },
+        "synod_getSeqno" => {
+            let seqno = reader.visible()?.seqno(params.required::<Word>(0)?.0)?;
+            json.or_null(seqno, |json, seqno| json.quantity(seqno.0));
+        }
         "synod_getAudits" => get_audits(reader, params, json)?,
         _ if method.starts_with("priv_") && reader.instance.is_live() => privacy::answer(reader, method, params, json)?,
         _ => raw::answer(reader, method, params, json)?,
@@ -226,10 +226,7 @@ fn count_transactions(reader: &Reader<'_>, id: BlockId, json: &mut Json) -> Resu
 }
 
 fn count_uncles(reader: &Reader<'_>, id: BlockId, json: &mut Json) -> Result<(), RpcError> {
-    match reader.block(id)? {
-        Some(block) => json.quantity(block.extras.uncles.len() as u64),
-        None => json.null(),
-    }
+    json.or_null(reader.block(id)?, |json, block| json.quantity(block.extras.uncles.len() as u64));
     Ok(())
 }
 
@@ -286,14 +283,13 @@ fn get_block_receipts(reader: &Reader<'_>, id: BlockId, json: &mut Json) -> Resu
         json.null();
         return Ok(());
     };
-    let (visible, mut done) = (reader.visible()?, Ok(()));
+    let visible = reader.visible()?;
     json.list(|json| {
-        done = visible.receipts(&block, |receipt| {
+        visible.receipts(&block, |receipt| {
             render::receipt(json, reader, &receipt)?;
             if super::is_too_large(json) { Err(super::too_large()) } else { Ok(()) }
-        });
-    });
-    done
+        })
+    })
 }
 
 /// Lists for members who has read as an auditor, and when. The requests themselves may name hidden data.

@@ -33,7 +33,6 @@ mod trie;
 mod viewer;
 mod visible;
 
-pub(crate) use json::Json;
 pub(crate) use params::Word;
 pub(crate) use plan::plan;
 pub use plan::{Sender, sender};
@@ -44,6 +43,7 @@ use synod_worker::{ActorFacts, ContentType, Reply};
 
 use batch::{Batch, Item, Work};
 use error::RpcError;
+use json::Json;
 use params::Params;
 use reader::Reader;
 use viewer::Viewer;
@@ -94,13 +94,9 @@ pub(crate) fn finish(
 fn member(reader: &Reader<'_>, item: &Item, replies: &mut impl Iterator<Item = Reply>) -> String {
     let outcome = match &item.work {
         Work::Answer(member) => return member.clone(),
-        Work::Call => match replies.next() {
-            Some(reply) => return call_member(&reply),
-            None => Err(not_executed()),
-        },
-        Work::CallReceipt => match replies.next() {
+        Work::Call | Work::CallReceipt => match replies.next() {
             // The other requests of the batch may have used up what it may read.
-            Some(reply) if is_taken(&reply) => receipt(reader, &reply.body)
+            Some(reply) if item.work == Work::CallReceipt && is_taken(&reply) => receipt(reader, &reply.body)
                 .map_err(|_| RpcError::limit("response too large: the transaction is committed, ask for its receipt")),
             Some(reply) => return call_member(&reply),
             None => Err(not_executed()),
@@ -109,11 +105,7 @@ fn member(reader: &Reader<'_>, item: &Item, replies: &mut impl Iterator<Item = R
     };
     match outcome {
         Ok(result) => format!("\"result\":{result}"),
-        Err(error) => {
-            let mut out = String::new();
-            error.put(&mut out);
-            out
-        }
+        Err(error) => error.member(),
     }
 }
 
@@ -165,11 +157,7 @@ fn call_member(reply: &Reply) -> String {
     match (reply.status, reply.content_type) {
         (200, ContentType::Binary) => format!("\"result\":\"{}\"", digits::encode_prefixed(&reply.body)),
         (200, _) => String::from_utf8_lossy(&reply.body).into_owned(),
-        (status, _) => {
-            let mut out = String::new();
-            refused_by_worker(status).put(&mut out);
-            out
-        }
+        (status, _) => refused_by_worker(status).member(),
     }
 }
 

@@ -106,7 +106,7 @@ fn plan_request(actor: ActorId, credential: &Credential, json: &str) -> Planned 
             let work = Work::Read { method: method.into_owned(), params: params.map(str::to_owned) };
             (Item { id, work }, None)
         }
-        Err(error) => (Item { id, work: Work::Answer(member(&error)) }, None),
+        Err(error) => (Item { id, work: Work::Answer(error.member()) }, None),
     }
 }
 
@@ -120,8 +120,7 @@ fn plan_call(
     match method {
         "eth_sendRawTransaction" | SEND_SYNC => {
             let hex::Data(raw) = Params::parse(params)?.required(0)?;
-            let transaction = recover(raw.0).map_err(|refused| RpcError::refused(&refused))?;
-            Ok(Some(Action::Transact(transaction)))
+            Ok(Some(Action::Transact(recover(raw.0)?)))
         }
         "eth_getTransactionCount" => {
             let params = Params::parse(params)?;
@@ -189,11 +188,5 @@ fn recover(raw: Bytes) -> Result<SignedTransaction, TxRefused> {
 const BLOB: u8 = 3;
 
 fn answer(id: String, error: &RpcError) -> Planned {
-    (Item { id: Some(id), work: Work::Answer(member(error)) }, None)
-}
-
-fn member(error: &RpcError) -> String {
-    let mut out = String::new();
-    error.put(&mut out);
-    out
+    (Item { id: Some(id), work: Work::Answer(error.member()) }, None)
 }

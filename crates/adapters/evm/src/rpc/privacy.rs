@@ -133,10 +133,7 @@ impl Private<'_> {
                 Some(found) => self.receipt(&found, json)?,
                 None => json.null(),
             },
-            "priv_getPrivateTransaction" => match self.find(params.required(0)?)? {
-                Some(found) => transaction(&found, json),
-                None => json.null(),
-            },
+            "priv_getPrivateTransaction" => json.or_null(self.find(params.required(0)?)?.as_ref(), transaction),
             _ => return Err(RpcError::method_unknown(method)),
         }
         Ok(())
@@ -155,16 +152,14 @@ impl Private<'_> {
 
     fn find_groups(&self, members: &BTreeSet<PartyKey>, json: &mut Json) -> Result<(), RpcError> {
         let mut all = self.groups.with_members(self.reader.store.view, self.reader.actor.id, members);
-        let mut done = Ok(());
         json.list(|json| {
-            done = all.try_for_each(|found| {
+            all.try_for_each(|found| {
                 let before = json.size();
                 json.raw(&group_object(found?).to_string());
                 self.reader.count_read(json.size() - before)?;
                 if super::is_too_large(json) { Err(super::too_large()) } else { Ok(()) }
-            });
-        });
-        done
+            })
+        })
     }
 
     /// The private transaction with this marker, if the actor may read it.
@@ -189,7 +184,7 @@ impl Private<'_> {
             json.name("transactionHash").data(keccak256(&found.signed.raw).as_slice());
             json.name("commitmentHash").data(receipt.hash.as_slice());
             let created = render::created(&found.transaction.envelope, found.signed.sender);
-            json.name("contractAddress").address_or_null(created);
+            json.name("contractAddress").data_or_null(created);
             json.name("status").quantity(receipt.success.into());
             json.name("gasUsed").quantity(receipt.gas_used);
             render::logs(json, &found.receipt);
@@ -198,8 +193,7 @@ impl Private<'_> {
                     json.name("output").data(&[]);
                     json.name("revertReason").data(&output);
                 }
-                Some(output) => json.name("output").data(&output),
-                None => json.name("output").null(),
+                output => json.name("output").data_or_null(output),
             }
         });
         Ok(())
@@ -227,7 +221,7 @@ fn group_object((id, Group { members, name, description, creator }): (GroupId, G
     })
 }
 
-fn transaction(found: &Found, json: &mut Json) {
+fn transaction(json: &mut Json, found: &Found) {
     let envelope = &found.transaction.envelope;
     json.object(|json| {
         common_members(found, json);
@@ -248,7 +242,7 @@ fn common_members(Found { group, transaction, signed, receipt }: &Found, json: &
     json.name("blockNumber").quantity(receipt.block.header.number);
     json.name("transactionIndex").quantity(receipt.index.into());
     json.name("from").data(signed.sender.as_slice());
-    json.name("to").address_or_null(transaction.envelope.to());
+    json.name("to").data_or_null(transaction.envelope.to());
     json.name("privateFrom").text(&transaction.from.to_string());
     json.name("privacyGroupId").text(&group.to_string());
     if let Recipients::Parties(parties) = &transaction.recipients {

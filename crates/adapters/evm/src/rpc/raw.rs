@@ -25,10 +25,7 @@ pub(super) fn answer(reader: &Reader<'_>, method: &str, params: &Params<'_>, jso
         }
         _ => return Err(RpcError::method_unknown(method)),
     };
-    match bytes {
-        Some(bytes) => json.data(&bytes),
-        None => json.null(),
-    }
+    json.data_or_null(bytes);
     Ok(())
 }
 
@@ -58,13 +55,12 @@ fn receipts(reader: &Reader<'_>, params: &Params<'_>, json: &mut Json) -> Result
         json.null();
         return Ok(());
     };
-    let (visible, mut done) = (reader.visible()?, Ok(()));
+    let visible = reader.visible()?;
     json.list(|json| {
-        done = visible.receipts(&block, |VisibleReceipt { receipt, stored, .. }| {
+        visible.receipts(&block, |VisibleReceipt { receipt, stored, .. }| {
             let (raw, root) = (stored.unwrap_or_default().raw, trie::receipt_root(reader, &block, &receipt)?);
             json.data(&receipt.encode_2718(&raw, root, &receipt.bloom()));
             if super::is_too_large(json) { Err(super::too_large()) } else { Ok(()) }
-        });
-    });
-    done
+        })
+    })
 }

@@ -2,7 +2,7 @@
 
 use alloy_consensus::{Header, Transaction as _, transaction::TxType};
 use alloy_eips::eip2930::AccessList;
-use alloy_primitives::{Address, B256, Bloom, Log, U256};
+use alloy_primitives::{Address, B256, Log, U256};
 use revm::primitives::hardfork::SpecId;
 use synod_worker::Reply;
 
@@ -20,9 +20,7 @@ use crate::store::StoredTransaction;
 
 /// The reply of a call to which there is no result: the member `"error"` of its answer.
 pub(crate) fn call_error(error: &RpcError) -> Reply {
-    let mut out = String::new();
-    error.put(&mut out);
-    Reply::json(200, out)
+    Reply::json(200, error.member())
 }
 
 /// The reply of a call whose result is a quantity: the member `"result"` of its answer.
@@ -52,9 +50,7 @@ pub(crate) fn block(
     block: &Block,
     transactions: &Transactions<'_>,
 ) -> Result<(), StateError> {
-    let mut done = Ok(());
-    json.object(|json| done = block_members(json, instance, block, transactions));
-    done
+    json.object(|json| block_members(json, instance, block, transactions))
 }
 
 /// The members of a block object.
@@ -93,7 +89,7 @@ pub(super) fn block_members(
                 return;
             }
             let result = transaction(json, instance, block, *index, stored, *hash);
-            damaged = std::mem::replace(&mut damaged, Ok(())).and(result);
+            damaged = damaged.and(result);
         }),
     }
     damaged
@@ -168,7 +164,7 @@ pub(crate) fn transaction(
 pub(super) fn transaction_members(json: &mut Json, envelope: &Envelope, (hash, sender): (B256, Address), price: u128) {
     json.name("hash").data(hash.as_slice());
     json.name("from").data(sender.as_slice());
-    json.name("to").address_or_null(envelope.to());
+    json.name("to").data_or_null(envelope.to());
     json.name("type").quantity(u64::from(envelope.tx_type() as u8));
     json.name("nonce").quantity(envelope.nonce());
     json.name("gas").quantity(envelope.gas_limit());
@@ -197,8 +193,7 @@ fn fees(json: &mut Json, envelope: &Envelope, effective: u128) {
 
 fn lists(json: &mut Json, envelope: &Envelope) {
     if let Some(list) = envelope.access_list() {
-        json.name("accessList");
-        access_list(json, list);
+        access_list(json.name("accessList"), list);
     }
     if let Some(hashes) = envelope.blob_versioned_hashes() {
         json.name("blobVersionedHashes").array(hashes, |json, hash| json.data(hash.as_slice()));
@@ -258,8 +253,8 @@ pub(super) fn receipt(json: &mut Json, reader: &Reader<'_>, visible: &VisibleRec
         json.name("blockHash").data(block.hash.as_slice());
         json.name("blockNumber").quantity(header.number);
         json.name("from").data(sender.as_slice());
-        json.name("to").address_or_null(envelope.map_or(Some(Address::ZERO), |envelope| envelope.to()));
-        json.name("contractAddress").address_or_null(envelope.and_then(|envelope| created(envelope, sender)));
+        json.name("to").data_or_null(envelope.map_or(Some(Address::ZERO), |envelope| envelope.to()));
+        json.name("contractAddress").data_or_null(envelope.and_then(|envelope| created(envelope, sender)));
         json.name("type").quantity(envelope.map_or(0, |envelope| u64::from(envelope.tx_type() as u8)));
         match root {
             Some(root) => json.name("root").data(root.as_slice()),
@@ -310,8 +305,7 @@ pub(crate) fn log(json: &mut Json, block: &Block, at: Position, transaction: B25
 /// A closed block of a historic instance: what execution computed.
 pub(crate) fn closed_block(instance: &Instance, block: &Block) -> String {
     let header = &block.header;
-    let bloom: &Bloom = &header.logs_bloom;
-    let mut json = Json::with_capacity(1_000);
+    let mut json = Json::default();
     json.object(|json| {
         json.name("number").quantity(header.number);
         json.name("hash").data(block.hash.as_slice());
@@ -319,15 +313,11 @@ pub(crate) fn closed_block(instance: &Instance, block: &Block) -> String {
             json.name("transactions").quantity(u64::from(block.transactions));
         }
         json.name("gasUsed").quantity(header.gas_used);
-        json.name("logsBloom").data(bloom.as_slice());
+        json.name("logsBloom").data(header.logs_bloom.as_slice());
         json.name("transactionsRoot").data(header.transactions_root.as_slice());
-        json.name("receiptsRoot");
         // Before Byzantium a receipt held a state root, which we do not compute.
-        if instance.fork_at(header.number, header.timestamp).is_enabled_in(SpecId::BYZANTIUM) {
-            json.data(header.receipts_root.as_slice());
-        } else {
-            json.null();
-        }
+        let is_computed = instance.fork_at(header.number, header.timestamp).is_enabled_in(SpecId::BYZANTIUM);
+        json.name("receiptsRoot").data_or_null(is_computed.then_some(header.receipts_root));
     });
     json.finish()
 }

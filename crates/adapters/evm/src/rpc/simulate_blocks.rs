@@ -135,16 +135,14 @@ pub(super) fn simulate(reader: &Reader<'_>, params: &Params<'_>, json: &mut Json
     let current = Simulation::in_block(reader, Scratch::new(store, reader.viewer()?), &parent);
     let trie = StateTrie::load(reader, store.before)?;
     let mut simulator = Simulator { request, current, trie, gas_left: call_gas_max(reader.instance) };
-    let mut done = Ok(());
     json.list(|json| {
-        done = blocks.into_iter().try_for_each(|scheduled| {
+        blocks.into_iter().try_for_each(|scheduled| {
             let (block, calls) = simulator.block(&parent, scheduled)?;
             simulator.write(json, &block, &calls)?;
             parent = block.header;
             Ok(())
-        });
-    });
-    done
+        })
+    })
 }
 
 /// Gives each block a number and a time, by default not before `now`, and fills gaps with empty blocks.
@@ -386,9 +384,7 @@ fn write_call(
         json.name("maxUsedGas").quantity(*gas_spent);
         json.name("status").quantity(u64::from(receipt.success));
         if let Err(error) = output {
-            let mut member = String::new();
-            error.put(&mut member);
-            json.raw(&member);
+            json.raw(&error.member());
         }
     });
 }

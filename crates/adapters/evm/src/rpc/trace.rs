@@ -101,16 +101,15 @@ fn trace_block(reader: &Reader<'_>, block: &Block, options: &Options, json: &mut
     if block.header.number == 0 {
         return Err(RpcError::server("genesis is not traceable"));
     }
-    let mut done = Ok(());
-    json.array(reader.visible()?.transactions(block)?, |json, (index, stored, hash)| {
-        if done.is_ok() {
+    let transactions = reader.visible()?.transactions(block)?;
+    json.list(|json| {
+        transactions.into_iter().try_for_each(|(index, stored, hash)| {
             json.object(|json| {
                 json.name("txHash").data(hash.as_slice());
-                done = trace_transaction(reader, (block, index, &stored), options, json.name("result"));
-            });
-        }
-    });
-    done
+                trace_transaction(reader, (block, index, &stored), options, json.name("result"))
+            })
+        })
+    })
 }
 
 fn trace_transaction(
