@@ -75,7 +75,7 @@ pub(crate) enum Action {
 }
 
 /// A signed transaction with its recovered sender.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct SignedTransaction {
     /// The account whose key made the signature of `raw`.
     pub(crate) sender: Address,

@@ -192,7 +192,7 @@ impl Chain {
         &self,
         tx: &mut Tx<'_>,
         block: &OpenBlock,
-        SignedTransaction { sender, raw }: &SignedTransaction,
+        transaction: &SignedTransaction,
         receipt: &Receipt,
     ) -> Result<AcceptedTransaction, TxRefused> {
         let Receipt { hash, success, gas_used, parties, .. } = *receipt;
@@ -201,7 +201,7 @@ impl Chain {
             return Err(TxRefused::LogsTooLarge);
         }
         let key = Position { block: block.header.number, index: block.progress.transactions }.key();
-        self.maps.transactions.put(tx, key, store::transaction_encode(*sender, raw));
+        self.maps.transactions.put(tx, key, store::transaction_encode(transaction));
         self.maps.receipts.put(tx, key, record);
         self.maps.positions.put(tx, hash.as_slice(), key);
         let progress = Progress {

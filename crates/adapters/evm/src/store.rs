@@ -2,7 +2,7 @@
 
 use std::ops::Bound;
 
-use alloy_primitives::{Address, B256, Bytes, KECCAK256_EMPTY, U256};
+use alloy_primitives::{Address, B256, KECCAK256_EMPTY, U256};
 use revm::Database;
 use revm::state::{AccountInfo, Bytecode};
 use synod_kv::{Lookup, MapName, Value};
@@ -10,6 +10,7 @@ use synod_types::{Decode, Seqno};
 
 use crate::account::{self, Account};
 use crate::block::{Ancestor, Block, Position};
+use crate::call::SignedTransaction;
 use crate::code_cache::CodeCache;
 use crate::error::StateError;
 use crate::instance::Instance;
@@ -39,13 +40,6 @@ impl<L> Clone for Store<'_, L> {
 }
 
 impl<L> Copy for Store<'_, L> {}
-
-/// A transaction as it is stored: the sender and the signed bytes.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct StoredTransaction {
-    pub(crate) sender: Address,
-    pub(crate) raw: Bytes,
-}
 
 /// The instance with this name.
 pub(crate) fn instance(view: &impl Lookup, name: &str) -> Result<Option<Instance>, StateError> {
@@ -148,7 +142,7 @@ impl<'a, L: Lookup> Store<'a, L> {
     }
 
     /// The transaction at `position`.
-    pub(crate) fn transaction(&self, position: Position) -> Result<Option<StoredTransaction>, StateError> {
+    pub(crate) fn transaction(&self, position: Position) -> Result<Option<SignedTransaction>, StateError> {
         let record = self.maps.transactions.get(self.view, &self.maps.key(&position.key()))?;
         record.as_ref().map(transaction_decode).transpose()
     }
@@ -188,17 +182,17 @@ pub(crate) const fn between<'k>(from: &'k [u8], to: &'k [u8]) -> (Bound<&'k [u8]
     (Bound::Included(from), Bound::Included(to))
 }
 
-/// The stored form of a transaction.
-pub(crate) fn transaction_encode(sender: Address, raw: &[u8]) -> Vec<u8> {
-    [sender.as_slice(), raw].concat()
+/// The stored form of a transaction: the sender and the signed bytes.
+pub(crate) fn transaction_encode(SignedTransaction { sender, raw }: &SignedTransaction) -> Vec<u8> {
+    [sender.as_slice(), &raw[..]].concat()
 }
 
-fn transaction_decode(value: &Value) -> Result<StoredTransaction, StateError> {
-    let bytes: Bytes = value.to_bytes().into();
+fn transaction_decode(value: &Value) -> Result<SignedTransaction, StateError> {
+    let bytes = value.to_bytes();
     if bytes.len() < 20 {
         return Err(StateError::Damaged("transaction"));
     }
-    Ok(StoredTransaction { sender: Address::from_slice(&bytes[..20]), raw: bytes.slice(20..) })
+    Ok(SignedTransaction { sender: Address::from_slice(&bytes[..20]), raw: bytes.slice(20..) })
 }
 
 fn number_decode(record: &[u8]) -> Result<u64, StateError> {

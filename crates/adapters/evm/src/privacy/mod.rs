@@ -141,7 +141,7 @@ impl Chain {
             return Err(TxRefused::LogsTooLarge);
         }
         let key = at.key();
-        maps.transactions.put(tx, &*maps.key(&key), store::transaction_encode(stored.sender, &stored.raw));
+        maps.transactions.put(tx, &*maps.key(&key), store::transaction_encode(stored));
         maps.receipts.put(tx, &*maps.key(&key), receipt);
         if matches!(name, Name::Marker(_)) && output.len() <= OUTPUT_BYTES_MAX {
             meter::spend_each(output.len(), meter::BYTE_GAS);

@@ -3,12 +3,10 @@
 use alloy_consensus::Header;
 use alloy_eips::eip1559::BaseFeeParams;
 use alloy_primitives::U256;
-use serde::Deserialize;
-use serde::de::Deserializer;
 
 use super::error::RpcError;
 use super::json::Json;
-use super::params::BlockId;
+use super::params::{BlockId, Params};
 use super::reader::Reader;
 use crate::block::Block;
 use crate::chain::{blob_gas_price, effective_gas_price};
@@ -16,30 +14,16 @@ use crate::error::StateError;
 use crate::hex::Number;
 use crate::signed;
 
-/// How many blocks are asked for: some tools write a number, some a quantity.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct BlockCount(u64);
-
-impl<'de> Deserialize<'de> for BlockCount {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Number::deserialize(deserializer).map(|Number(count)| Self(count))
-    }
-}
-
 /// The most blocks of one answer: what geth gives.
 const BLOCKS_MAX: u64 = 1_024;
 /// The most percentiles of one request: what geth takes.
 const PERCENTILES_MAX: usize = 100;
 
 /// `eth_feeHistory`.
-pub(crate) fn fee_history(
-    reader: &Reader<'_>,
-    json: &mut Json,
-    BlockCount(count): BlockCount,
-    newest: BlockId,
-    percentiles: Option<Vec<f64>>,
-) -> Result<(), RpcError> {
-    let percentiles = percentiles.filter(|percentiles| !percentiles.is_empty());
+pub(crate) fn fee_history(reader: &Reader<'_>, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
+    // Some tools write the count as a number, some as a quantity.
+    let (Number(count), newest) = (params.required::<Number<u64>>(0)?, params.required(1)?);
+    let percentiles = params.optional::<Vec<f64>>(2)?.filter(|percentiles| !percentiles.is_empty());
     check(percentiles.as_deref().unwrap_or_default())?;
     let head = reader.store.head()?.unwrap_or_default();
     let newest = reader.number(newest)?;

@@ -8,16 +8,13 @@ use synod_types::Seqno;
 use synod_worker::ActorKind;
 
 use super::error::RpcError;
-use super::fees::{self, BlockCount};
 use super::json::Json;
-use super::logs;
-use super::overrides::{BlockOverrides, StateOverrides};
+use super::overrides::Overrides;
 use super::params::{AddressParam, BlockId, Params, Quantity, Quantity64, Word};
 use super::reader::Reader;
 use super::render::{self, Transactions};
-use super::simulate;
 use super::visible::{TransactionId, Visible, VisibleReceipt, VisibleTransaction};
-use super::{config, next, privacy, quorum, raw, simulate_blocks, trace, trie};
+use super::{config, fees, logs, next, privacy, quorum, raw, simulate, simulate_blocks, trace, trie};
 use crate::access::{audit, siwe};
 use crate::block::{Block, Position};
 use crate::block_extras::{BlockExtras, Uncle};
@@ -45,7 +42,7 @@ pub(crate) fn answer(reader: &Reader<'_>, method: &str, params: &Params<'_>, jso
         "eth_accounts" => json.raw("[]"),
         "eth_blockNumber" => json.quantity(reader.store.head()?.unwrap_or_default()),
         "eth_gasPrice" => json.quantity(fees::gas_price(reader)?),
-        "eth_feeHistory" => fee_history(reader, params, json)?,
+        "eth_feeHistory" => fees::fee_history(reader, params, json)?,
         "eth_getBalance" => get_balance(reader, params, json)?,
         "eth_getTransactionCount" => json.quantity(account(reader, params)?.nonce),
         "eth_getCode" => get_code(reader, params, json)?,
@@ -53,13 +50,13 @@ pub(crate) fn answer(reader: &Reader<'_>, method: &str, params: &Params<'_>, jso
         "eth_getStorageValues" => get_storage_values(reader, params, json)?,
         "eth_getProof" => trie::get_proof(reader, params, json)?,
         "eth_call" => {
-            let (state, block) = overrides(reader, params)?;
-            let output = simulate::call(reader, params.required(0)?, tag(params, 1)?, state, &block)?;
+            let overrides = overrides(reader, params)?;
+            let output = simulate::call(reader, params.required(0)?, tag(params, 1)?, overrides)?;
             json.data(&output);
         }
         "eth_estimateGas" => {
-            let (state, block) = overrides(reader, params)?;
-            json.quantity(simulate::estimate_gas(reader, params.required(0)?, tag(params, 1)?, state, &block)?);
+            let overrides = overrides(reader, params)?;
+            json.quantity(simulate::estimate_gas(reader, params.required(0)?, tag(params, 1)?, overrides)?);
         }
         "eth_createAccessList" => create_access_list(reader, params, json)?,
         "eth_fillTransaction" if reader.instance.is_live() => {
@@ -108,11 +105,10 @@ pub(super) fn tag(params: &Params<'_>, place: usize) -> Result<BlockId, RpcError
 }
 
 /// The overrides of a call. They could replace the code, the lists of readers or the time that protect a contract's data.
-fn overrides(reader: &Reader<'_>, params: &Params<'_>) -> Result<(StateOverrides, BlockOverrides), RpcError> {
-    let state: StateOverrides = params.optional(2)?.unwrap_or_default();
-    let block: BlockOverrides = params.optional(3)?.unwrap_or_default();
-    if reader.viewer()?.sees_all || state.is_empty() && block == BlockOverrides::default() {
-        Ok((state, block))
+fn overrides(reader: &Reader<'_>, params: &Params<'_>) -> Result<Overrides, RpcError> {
+    let overrides = Overrides { state: params.optional(2)?, block: params.optional(3)? };
+    if reader.viewer()?.sees_all || overrides.is_empty() {
+        Ok(overrides)
     } else {
         Err(RpcError::unauthorized("calls cannot override the state or the block on a confidential network"))
     }
@@ -120,11 +116,6 @@ fn overrides(reader: &Reader<'_>, params: &Params<'_>) -> Result<(StateOverrides
 
 fn by_hash(params: &Params<'_>) -> Result<BlockId, RpcError> {
     params.required::<Word>(0).map(|Word(hash)| BlockId::Hash(hash))
-}
-
-fn fee_history(reader: &Reader<'_>, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
-    let count = params.required::<BlockCount>(0)?;
-    fees::fee_history(reader, json, count, params.required(1)?, params.optional(2)?)
 }
 
 /// The account that the first parameter names, in the state that the second names.
@@ -185,8 +176,8 @@ pub(super) const SLOTS_MAX: usize = 1_024;
 
 fn create_access_list(reader: &Reader<'_>, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
     reader.check_sees_all("eth_createAccessList")?;
-    let state = params.optional(2)?.unwrap_or_default();
-    let (list, result) = simulate::create_access_list(reader, params.required(0)?, tag(params, 1)?, state)?;
+    let overrides = Overrides { state: params.optional(2)?, block: None };
+    let (list, result) = simulate::create_access_list(reader, params.required(0)?, tag(params, 1)?, overrides)?;
     json.object(|json| {
         render::access_list(json.name("accessList"), &list);
         json.name("gasUsed").quantity(result.tx_gas_used());

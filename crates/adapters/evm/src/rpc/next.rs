@@ -43,7 +43,7 @@ pub(super) fn fill_transaction(reader: &Reader<'_>, object: CallObject, json: &m
         Some(_) => {
             return Err(RpcError::server(format!("intrinsic gas too high: at most {}", instance.limits.gas_limit)));
         }
-        None => estimate_gas(reader, object.clone(), BlockId::Latest, Default::default(), &Default::default())?,
+        None => estimate_gas(reader, object.clone(), BlockId::Latest, Default::default())?,
     };
     let tx = object.clone().tx_env(instance, sender, gas)?;
     reader.spend_gas(tx.authorization_list.len() as u64 * PER_EMPTY_ACCOUNT_COST);

@@ -17,6 +17,15 @@ use crate::hex;
 use crate::import::WithdrawalObject;
 use crate::precompiles::Precompiles;
 
+/// The overrides of a call. In JSON, these are the options of `debug_traceCall` in addition to those of the tracer.
+#[derive(Default, Deserialize)]
+pub(crate) struct Overrides {
+    #[serde(rename = "stateOverrides")]
+    pub(super) state: Option<StateOverrides>,
+    #[serde(rename = "blockOverrides")]
+    pub(super) block: Option<BlockOverrides>,
+}
+
 /// Overridden accounts.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(transparent)]
@@ -54,6 +63,14 @@ pub(crate) struct BlockOverrides {
     pub(super) blob_base_fee: Option<Quantity128>,
     /// Only for `eth_simulateV1`.
     pub(super) withdrawals: Option<Vec<WithdrawalObject>>,
+}
+
+impl Overrides {
+    /// Whether nothing is overridden.
+    pub(super) fn is_empty(&self) -> bool {
+        self.state.as_ref().is_none_or(|state| state.0.is_empty())
+            && self.block.as_ref().is_none_or(|block| *block == BlockOverrides::default())
+    }
 }
 
 impl BlockOverrides {
@@ -108,11 +125,6 @@ impl StateOverrides {
             }
         }
         Ok(Precompiles::moved(fork, moved))
-    }
-
-    /// Whether nothing is overridden.
-    pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_empty()
     }
 
     /// Whether the account at `address` is overridden.

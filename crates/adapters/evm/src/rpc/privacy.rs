@@ -10,7 +10,7 @@ use serde::Deserialize;
 
 use super::error::RpcError;
 use super::json::Json;
-use super::overrides::{BlockOverrides, StateOverrides};
+use super::overrides::Overrides;
 use super::params::{AddressParam, BlockId, Params, Word};
 use super::reader::Reader;
 use super::visible::VisibleReceipt;
@@ -24,7 +24,6 @@ use crate::privacy::party::{self, PartyKey};
 use crate::privacy::transaction::{PrivateTransaction, RESTRICTED, Recipients};
 use crate::privacy::{MARKER_ADDRESS, Name, PrivacyRefused};
 use crate::refusal::TxRefused;
-use crate::store::StoredTransaction;
 
 /// The method that sends a transaction.
 pub(super) const SEND: &str = "eea_sendRawTransaction";
@@ -121,8 +120,7 @@ impl Private<'_> {
                 Ok(())
             })?,
             "priv_call" => json.data(&self.within(params.required(0)?, |group| {
-                let overrides = (StateOverrides::default(), BlockOverrides::default());
-                simulate::call(group, params.required(1)?, block(2)?, overrides.0, &overrides.1)
+                simulate::call(group, params.required(1)?, block(2)?, Overrides::default())
             })?),
             "priv_getLogs" => {
                 self.within(params.required(0)?, |group| {
@@ -168,9 +166,8 @@ impl Private<'_> {
         let lookup = || Ok(self.groups.find(self.reader.store.view, self.reader.actor.id, Name::Marker(marker))?);
         let Some((id, at)) = self.reader.padded(lookup, Option::is_some)? else { return Ok(None) };
         self.within(id, |group| {
-            let (receipt, stored) = load(group, at)?;
-            let transaction = PrivateTransaction::decode(&stored.raw).map_err(|_| DAMAGED)?;
-            let signed = SignedTransaction { sender: stored.sender, raw: stored.raw.0 };
+            let (receipt, signed) = load(group, at)?;
+            let transaction = PrivateTransaction::decode(&signed.raw).map_err(|_| DAMAGED)?;
             Ok(Some(Found { group: id, transaction, signed, receipt }))
         })
     }
@@ -201,7 +198,7 @@ impl Private<'_> {
 }
 
 /// The receipt and the transaction at `at` in `group`.
-pub(super) fn load(group: &Reader<'_>, at: Position) -> Result<(VisibleReceipt, StoredTransaction), RpcError> {
+pub(super) fn load(group: &Reader<'_>, at: Position) -> Result<(VisibleReceipt, SignedTransaction), RpcError> {
     let (block, receipt) = (group.block_at(at.block)?.ok_or(DAMAGED)?, group.receipt(at)?);
     let stored = group.store.transaction(at)?.ok_or(DAMAGED)?;
     group.count_read(stored.raw.len())?;

@@ -14,13 +14,12 @@ use super::params::{AddressParam, BlockId, Params, Quantity64};
 use super::reader::Reader;
 use super::visible::VisibleReceipt;
 use super::{logs, methods, privacy};
-use crate::call::Action;
+use crate::call::{Action, SignedTransaction};
 use crate::hex;
 use crate::privacy::Name;
 use crate::privacy::group::{GroupId, Groups};
 use crate::privacy::party::{self, PartyKey};
 use crate::privacy::quorum::QuorumTransaction;
-use crate::store::StoredTransaction;
 
 /// The method that sends a transaction.
 pub(super) const SEND: &str = "eth_sendRawPrivateTransaction";
@@ -100,7 +99,7 @@ fn get_logs(
 }
 
 /// The private transaction with this hash and its receipt, if the actor is a party to it.
-pub(super) fn find(reader: &Reader<'_>, hash: B256) -> Result<Option<(VisibleReceipt, StoredTransaction)>, RpcError> {
+pub(super) fn find(reader: &Reader<'_>, hash: B256) -> Result<Option<(VisibleReceipt, SignedTransaction)>, RpcError> {
     if keys(reader).is_empty() {
         return Ok(None);
     }

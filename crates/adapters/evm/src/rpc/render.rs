@@ -12,11 +12,11 @@ use super::reader::Reader;
 use super::trie;
 use super::visible::VisibleReceipt;
 use crate::block::{Block, Position};
+use crate::call::SignedTransaction;
 use crate::chain::{blob_gas_price, effective_gas_price};
 use crate::error::StateError;
 use crate::instance::Instance;
 use crate::signed::{self, Envelope};
-use crate::store::StoredTransaction;
 
 /// The reply of a call to which there is no result: the member `"error"` of its answer.
 pub(crate) fn call_error(error: &RpcError) -> Reply {
@@ -38,7 +38,7 @@ pub(crate) enum Transactions<'a> {
     /// As hashes.
     Hashes(&'a [(u32, B256)]),
     /// As objects.
-    Full(&'a [(u32, StoredTransaction, B256)]),
+    Full(&'a [(u32, SignedTransaction, B256)]),
     /// The block does not exist yet, and so has no hash.
     Pending,
 }
@@ -145,7 +145,7 @@ pub(crate) fn transaction(
     instance: &Instance,
     block: &Block,
     index: u32,
-    stored: &StoredTransaction,
+    stored: &SignedTransaction,
     hash: B256,
 ) -> Result<(), StateError> {
     let envelope = signed::decode(&stored.raw).map_err(|_| StateError::Damaged("transaction"))?;

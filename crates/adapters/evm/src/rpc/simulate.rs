@@ -17,7 +17,7 @@ use revm_inspectors::access_list::AccessListInspector;
 
 use super::call_object::CallObject;
 use super::error::RpcError;
-use super::overrides::{BlockOverrides, StateOverrides};
+use super::overrides::Overrides;
 use super::params::{BlockId, Quantity64};
 use super::reader::Reader;
 use super::scratch::Scratch;
@@ -45,10 +45,9 @@ pub(crate) fn call(
     reader: &Reader<'_>,
     object: CallObject,
     block: BlockId,
-    state: StateOverrides,
-    overrides: &BlockOverrides,
+    overrides: Overrides,
 ) -> Result<Bytes, RpcError> {
-    let simulation = Simulation::new(reader, object, (block, state, overrides), call_gas_max(reader.instance))?;
+    let simulation = Simulation::new(reader, object, block, overrides, call_gas_max(reader.instance))?;
     output(simulation.ask(simulation.tx.gas_limit)?)
 }
 
@@ -71,10 +70,9 @@ pub(crate) fn estimate_gas(
     reader: &Reader<'_>,
     object: CallObject,
     block: BlockId,
-    state: StateOverrides,
-    overrides: &BlockOverrides,
+    overrides: Overrides,
 ) -> Result<u64, RpcError> {
-    let simulation = Simulation::new(reader, object, (block, state, overrides), reader.instance.limits.gas_limit)?;
+    let simulation = Simulation::new(reader, object, block, overrides, reader.instance.limits.gas_limit)?;
     let mut high = simulation.tx.gas_limit;
     if simulation.unproven.is_some() {
         // Tools add a margin, and the result must stay within the limit.
@@ -114,10 +112,10 @@ pub(super) fn create_access_list(
     reader: &Reader<'_>,
     object: CallObject,
     block: BlockId,
-    state: StateOverrides,
+    overrides: Overrides,
 ) -> Result<(AccessList, ExecutionResult), RpcError> {
-    let (overrides, nonce) = (BlockOverrides::default(), object.nonce);
-    let mut simulation = Simulation::new(reader, object, (block, state, &overrides), call_gas_max(reader.instance))?;
+    let nonce = object.nonce;
+    let mut simulation = Simulation::new(reader, object, block, overrides, call_gas_max(reader.instance))?;
     // The nonce decides the address of a new contract.
     if let Some(Quantity64(nonce)) = nonce {
         simulation.scratch.change(simulation.tx.caller)?.info.nonce = nonce;
@@ -169,7 +167,8 @@ impl<'a> Simulation<'a> {
     pub(super) fn new(
         reader: &'a Reader<'a>,
         object: CallObject,
-        (id, state, overrides): (BlockId, StateOverrides, &BlockOverrides),
+        id: BlockId,
+        overrides: Overrides,
         gas_max: u64,
     ) -> Result<Self, RpcError> {
         meter::take();
@@ -203,7 +202,8 @@ impl<'a> Simulation<'a> {
         {
             blob.blob_gasprice = 0;
         }
-        overrides.apply(&mut block);
+        overrides.block.unwrap_or_default().apply(&mut block);
+        let state = overrides.state.unwrap_or_default();
         let precompiles = state.precompiles(fork)?;
         state.apply(&mut scratch)?;
         Ok(Self { reader, scratch, block, cfg, precompiles, tx, unproven })

@@ -31,13 +31,13 @@ use super::simulate::{self, Simulation, call_gas_max, check_gas};
 use super::transfers::Transfers;
 use crate::block::{Block, BlockItem, Position, block_env};
 use crate::block_extras::{BlockExtras, WITHDRAWALS_MAX};
+use crate::call::SignedTransaction;
 use crate::evm::{self, Purpose, RunError};
 use crate::fork::blob_params;
 use crate::meter;
 use crate::protocol::{self, SystemCall};
 use crate::receipt::Receipt;
 use crate::state_trie::StateTrie;
-use crate::store::StoredTransaction;
 
 /// The most blocks of one simulation, including those that fill gaps: what geth takes.
 const SIMULATED_BLOCKS_MAX: u64 = 256;
@@ -105,7 +105,7 @@ struct Scheduled {
 
 /// A call that has run.
 struct Executed {
-    transaction: StoredTransaction,
+    transaction: SignedTransaction,
     receipt: Receipt,
     /// Those of the receipt, and transfers if requested.
     logs: Vec<Log>,
@@ -273,7 +273,7 @@ impl Simulator<'_> {
         self.gas_left = self.gas_left.saturating_sub(gas_used);
         header.gas_used += gas_used;
         header.blob_gas_used = header.blob_gas_used.map(|gas| gas + envelope.blob_gas_used().unwrap_or_default());
-        let raw = Bytes::from(envelope.encoded_2718());
+        let raw = bytes::Bytes::from(envelope.encoded_2718());
         let receipt = Receipt {
             success: result.is_success(),
             hash: keccak256(&raw),
@@ -285,7 +285,7 @@ impl Simulator<'_> {
         };
         let logs = if self.request.trace_transfers { logs } else { receipt.logs.clone() };
         let output = output(result, gas_max < asked);
-        Ok(Executed { transaction: StoredTransaction { sender, raw }, receipt, logs, gas_spent, output })
+        Ok(Executed { transaction: SignedTransaction { sender, raw }, receipt, logs, gas_spent, output })
     }
 
     /// Runs the current call. Also returns its logs with transfers.

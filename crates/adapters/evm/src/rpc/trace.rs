@@ -17,22 +17,21 @@ use revm::context::{ContextError, ContextTr};
 use revm::interpreter::interpreter_types::{Jumps as _, LoopControl as _};
 use revm::interpreter::{CallInputs, CallOutcome, CreateInputs, CreateOutcome, Interpreter};
 use revm_inspectors::tracing::DebugInspector;
-use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use super::error::RpcError;
 use super::json::Json;
 use super::methods::tag;
-use super::overrides::{BlockOverrides, StateOverrides};
 use super::params::{Params, Word};
 use super::reader::Reader;
 use super::scratch::Scratch;
 use super::simulate::{Simulation, call_gas_max};
 use super::visible::{TransactionId, VisibleTransaction};
 use crate::block::{Block, Position};
+use crate::call::SignedTransaction;
 use crate::error::StateError;
 use crate::signed::{self, Fees};
-use crate::store::{Store, StoredTransaction};
+use crate::store::Store;
 
 /// The most memory that one trace takes, in bytes: some 50,000 steps with their stacks.
 const TRACE_BYTES_MAX: usize = 64 << 20;
@@ -42,14 +41,6 @@ const TRACE_BYTE_GAS: u64 = 2;
 
 /// The work of a tracer for a step that it does not record.
 const TRACE_STEP_GAS: u64 = 10;
-
-/// The options of `debug_traceCall` in addition to those of the tracer.
-#[derive(Default, Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Overrides {
-    state_overrides: Option<StateOverrides>,
-    block_overrides: Option<BlockOverrides>,
-}
 
 /// Writes the result of a method that traces.
 pub(super) fn answer(reader: &Reader<'_>, method: &str, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
@@ -63,9 +54,9 @@ pub(super) fn answer(reader: &Reader<'_>, method: &str, params: &Params<'_>, jso
             trace_transaction(reader, (&block, index, &stored), &options, json)
         }
         "debug_traceCall" => {
-            let Overrides { state_overrides: state, block_overrides: block } = params.optional(2)?.unwrap_or_default();
-            let context = (tag(params, 1)?, state.unwrap_or_default(), &block.unwrap_or_default());
-            let simulation = Simulation::new(reader, params.required(0)?, context, call_gas_max(reader.instance))?;
+            let (overrides, block) = (params.optional(2)?.unwrap_or_default(), tag(params, 1)?);
+            let gas_max = call_gas_max(reader.instance);
+            let simulation = Simulation::new(reader, params.required(0)?, block, overrides, gas_max)?;
             trace(&simulation, &options, json).map(drop)
         }
         _ => {
@@ -114,7 +105,7 @@ fn trace_block(reader: &Reader<'_>, block: &Block, options: &Options, json: &mut
 
 fn trace_transaction(
     reader: &Reader<'_>,
-    (block, index, stored): (&Block, u32, &StoredTransaction),
+    (block, index, stored): (&Block, u32, &SignedTransaction),
     options: &Options,
     json: &mut Json,
 ) -> Result<(), RpcError> {

@@ -21,9 +21,9 @@ use super::rules;
 use super::viewer::Viewer;
 use crate::access::Parties;
 use crate::block::{Block, Position};
+use crate::call::SignedTransaction;
 use crate::error::StateError;
 use crate::receipt::Receipt;
-use crate::store::StoredTransaction;
 
 /// The records of an instance that a viewer may read.
 pub(super) struct Visible<'a> {
@@ -42,7 +42,7 @@ pub(super) enum TransactionId {
 pub(super) struct VisibleTransaction {
     pub(super) block: Rc<Block>,
     pub(super) index: u32,
-    pub(super) stored: StoredTransaction,
+    pub(super) stored: SignedTransaction,
 }
 
 /// A receipt without hidden logs.
@@ -52,7 +52,7 @@ pub(super) struct VisibleReceipt {
     pub(super) receipt: Receipt,
     pub(super) log_indexes: Vec<u64>,
     /// `None` if the viewer may read only logs.
-    pub(super) stored: Option<StoredTransaction>,
+    pub(super) stored: Option<SignedTransaction>,
 }
 
 /// The parts of a reader set that depend on the viewer's account.
@@ -109,7 +109,7 @@ impl Visible<'_> {
     }
 
     /// A block's transactions, with their indexes and hashes.
-    pub(super) fn transactions(&self, block: &Block) -> Result<Vec<(u32, StoredTransaction, B256)>, RpcError> {
+    pub(super) fn transactions(&self, block: &Block) -> Result<Vec<(u32, SignedTransaction, B256)>, RpcError> {
         let load = |(index, hash)| Ok((index, self.stored(Position { block: block.header.number, index })?, hash));
         self.hashes(block)?.into_iter().map(load).collect()
     }
@@ -226,7 +226,7 @@ impl Visible<'_> {
         }))
     }
 
-    fn stored(&self, at: Position) -> Result<StoredTransaction, RpcError> {
+    fn stored(&self, at: Position) -> Result<SignedTransaction, RpcError> {
         let stored = self.reader.store.transaction(at)?.ok_or(StateError::Damaged("transaction"))?;
         self.reader.count_read(stored.raw.len())?;
         Ok(stored)
