@@ -20,7 +20,7 @@ use crate::error::{HttpError, StateError};
 use crate::historic::{check_importer, put_instance};
 use crate::instance::{Instance, Kind, Limits, is_name};
 use crate::live::{LiveBlock, Submission};
-use crate::maps::{INSTANCES, Maps};
+use crate::maps::INSTANCES;
 use crate::meter;
 use crate::privacy::group::{GroupId, Groups};
 use crate::refusal::TxRefused;
@@ -63,7 +63,10 @@ impl Adapter for EvmAdapter {
         meter::take();
         meter::spend(meter::CALL_GAS);
         meter::spend_each(input.len(), meter::BYTE_GAS);
-        let reply = self.call(tx, context, input);
+        let reply = match Call::from_bytes(input) {
+            Ok(call) => self.call(tx, context, call).unwrap_or_else(|error| render::call_error(&error)),
+            Err(_) => HttpError::bad_request("the call does not decode").reply(),
+        };
         reply.with_gas(meter::take())
     }
 
@@ -95,56 +98,49 @@ impl Adapter for EvmAdapter {
 }
 
 impl EvmAdapter {
-    fn call(&mut self, tx: &mut Tx<'_>, context: &CallContext<'_>, input: &[u8]) -> Reply {
-        let Ok(Call { instance, action }) = Call::from_bytes(input) else {
-            return HttpError::bad_request("the call does not decode").reply();
-        };
+    fn call(&mut self, tx: &mut Tx<'_>, context: &CallContext<'_>, call: Call) -> Result<Reply, RpcError> {
+        let Call { instance, action } = call;
         match action {
             // The client sends it again.
             Action::Transact(_) | Action::TransactPrivately(_) | Action::TransactQuorum(_)
                 if context.request_gas >= LIVE_REQUEST_GAS_FULL =>
             {
-                Reply::json(503, "")
+                Ok(Reply::json(503, ""))
             }
-            Action::Transact(transaction) => {
-                or_error(self.transact(tx, context, &instance, Submission::Public(&transaction)))
-            }
-            Action::TransactPrivately(transaction) => {
-                or_error(self.groups(tx, &instance).and_then(|groups| {
-                    self.transact(tx, context, &instance, Submission::Private(&transaction, &groups))
-                }))
-            }
-            Action::TransactQuorum(transaction) => {
-                or_error(self.groups(tx, &instance).and_then(|groups| {
-                    self.transact(tx, context, &instance, Submission::Quorum(&transaction, &groups))
-                }))
-            }
-            Action::CreateGroup(group) => or_error(self.groups(tx, &instance).and_then(|groups| {
+            Action::Transact(signed) => self.transact(tx, context, &instance, Submission::Public(&signed)),
+            Action::TransactPrivately(signed) => self.transact(tx, context, &instance, Submission::Private(&signed)),
+            Action::TransactQuorum(quorum) => self.transact(tx, context, &instance, Submission::Quorum(&quorum)),
+            Action::CreateGroup(group) => {
                 let seqno = context.seqno.0.to_be_bytes();
                 let id = GroupId(synod_crypto::sha256(&[b"synod evm group", &context.block.seed, &seqno]).0);
-                groups.create(tx, context.actor.id, id, group).map_err(TxRefused::from)?;
+                self.groups(tx, &instance)?.create(tx, context.actor.id, id, group).map_err(TxRefused::from)?;
                 Ok(group_reply(id))
-            })),
-            Action::DeleteGroup(id) => or_error(self.groups(tx, &instance).and_then(|groups| {
-                groups.delete(tx, context.actor.id, id)?;
-                Ok(group_reply(id))
-            })),
-            Action::PendingNonce(address) => self
-                .pending_nonce(tx, &instance, address)
-                .map_or_else(|error| render::call_error(&error), render::call_quantity),
-            Action::CloseEmpty => {
-                self.close_empty(tx, &instance).unwrap_or_else(|damaged| HttpError::from(damaged).reply())
             }
-            Action::Login(login) => or_error(self.login(tx, context, &instance, &login)),
+            Action::DeleteGroup(id) => {
+                self.groups(tx, &instance)?.delete(tx, context.actor.id, id)?;
+                Ok(group_reply(id))
+            }
+            Action::PendingNonce(address) => self.pending_nonce(tx, &instance, address).map(render::call_quantity),
+            Action::CloseEmpty => {
+                Ok(self.close_empty(tx, &instance).unwrap_or_else(|damaged| HttpError::from(damaged).reply()))
+            }
+            Action::Login(login) => self.login(tx, context, &instance, &login),
             Action::Revoke(token) => match token.revoke(tx, context, &instance) {
-                true => render::call_result("true").with_writes().private(),
-                false => render::call_error(&RpcError::token_invalid()),
+                true => Ok(render::call_result("true").with_writes().private()),
+                false => Err(RpcError::token_invalid()),
             },
             Action::Audit(body) if audit::auditors().contains(tx, context.actor.id) => {
-                audit::record(tx, context, &instance, &body)
+                Ok(audit::record(tx, context, &instance, &body))
             }
-            Action::Audit(_) => Reply::text(403, ""),
-            other => self.administer(tx, context, &instance, other).unwrap_or_else(|error| error.reply()),
+            Action::Audit(_) => Ok(Reply::text(403, "")),
+            Action::Create { .. }
+            | Action::Allocate(_)
+            | Action::OpenBlock { .. }
+            | Action::Import(_)
+            | Action::CloseBlock
+            | Action::Complete => {
+                Ok(self.administer(tx, context, &instance, action).unwrap_or_else(|error| error.reply()))
+            }
         }
     }
 
@@ -157,7 +153,7 @@ impl EvmAdapter {
             return Ok(Some(Arc::clone(chain)));
         }
         let instance = Instance::from_bytes(record.as_slice()).map_err(|_| StateError::Damaged("instance"))?;
-        let chain = Arc::new(Chain { maps: Maps::of(name, &instance), instance });
+        let chain = Arc::new(Chain::new(name, instance));
         self.chains.insert(name.to_owned(), (record.to_bytes(), Arc::clone(&chain)));
         Ok(Some(chain))
     }
@@ -186,7 +182,7 @@ impl EvmAdapter {
             Some(live) => live,
             None => LiveBlock::open(&chain, tx, &self.codes, context.block, name)?,
         };
-        let taken = live.take(&chain, tx, &self.codes, context, submission);
+        let taken = live.take(&chain, tx, &self.codes, context, name, submission);
         // If the block's first transaction was refused, the block was never opened, and the writes of opening are
         // dropped.
         if taken.is_ok() || live.resync(&chain, tx) {
@@ -278,17 +274,7 @@ impl EvmAdapter {
                 let flaw = chain.verify(tx, &self.codes)?;
                 Ok(written(&json!({"instance": name, "complete": true, "verified": flaw.is_none(), "flaw": flaw})))
             }
-            Action::Create { .. }
-            | Action::Transact(_)
-            | Action::PendingNonce(_)
-            | Action::CloseEmpty
-            | Action::Login(_)
-            | Action::Revoke(_)
-            | Action::Audit(_)
-            | Action::TransactPrivately(_)
-            | Action::TransactQuorum(_)
-            | Action::CreateGroup(_)
-            | Action::DeleteGroup(_) => Err(HttpError::bad_request("a call of another kind was expected")),
+            _ => Err(HttpError::bad_request("a call of another kind was expected")),
         }
     }
 }
@@ -326,14 +312,10 @@ fn create(
         return Err(HttpError::new(409, "InstanceExists", format!("the EVM instance {name} already exists"), hint));
     }
     put_instance(tx, name, &instance);
-    let chain = Chain { maps: Maps::of(name, &instance), instance };
+    let chain = Chain::new(name, instance);
     chain.allocate(tx, alloc)?;
     chain.note_ancestors(tx, ancestors);
     Ok(written(&json!({"instance": name, "accounts": alloc.len()})))
-}
-
-fn or_error(reply: Result<Reply, RpcError>) -> Reply {
-    reply.unwrap_or_else(|error| render::call_error(&error))
 }
 
 fn group_reply(id: GroupId) -> Reply {

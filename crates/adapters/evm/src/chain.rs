@@ -41,8 +41,10 @@ pub(crate) struct OpenBlock {
     pub(crate) progress: Progress,
     /// The ledger transaction that is being executed.
     pub(crate) seqno: Seqno,
-    env: BlockEnv,
-    cfg: CfgEnv,
+    /// What the EVM is told of this block.
+    pub(crate) env: BlockEnv,
+    /// The rules in force in this block.
+    pub(crate) cfg: CfgEnv,
 }
 
 /// How far a block has come.
@@ -88,24 +90,14 @@ impl OpenBlock {
         let (env, cfg) = (block_env(&header, fork), evm::rules(instance, &header, Purpose::Transaction));
         Self { header, begins, progress: Progress::default(), seqno: begins, env, cfg }
     }
-
-    /// The rules in force in this block.
-    pub(crate) const fn cfg(&self) -> &CfgEnv {
-        &self.cfg
-    }
-
-    /// Sets what PREVRANDAO returns from the next transaction on.
-    pub(crate) const fn set_randomness(&mut self, randomness: B256) {
-        self.env.prevrandao = Some(randomness);
-    }
-
-    /// What the EVM is told of this block.
-    pub(crate) const fn env(&self) -> &BlockEnv {
-        &self.env
-    }
 }
 
 impl Chain {
+    /// The instance with this name, and its maps.
+    pub(crate) fn new(name: &str, instance: Instance) -> Self {
+        Self { maps: Maps::of(name, &instance), instance }
+    }
+
     /// The maps, to be read through `view`.
     pub(crate) fn store<'a, L: Lookup>(&'a self, view: &'a L, codes: &'a CodeCache) -> Store<'a, L> {
         Store { view, maps: &self.maps, codes, before: None }
@@ -216,23 +208,20 @@ impl Chain {
 
 /// The receipt of the next transaction of `block`.
 fn receipt(block: &OpenBlock, hash: B256, parties: Option<Parties>, result: ExecutionResult) -> Receipt {
-    let (success, gas_used) = (result.is_success(), result.tx_gas_used());
+    let receipt = Receipt::new(hash, result);
     // A receipt must not reveal the gas and the number of logs of hidden transactions before it.
     let (gas_before, first_log) = match parties {
         Some(_) => (0, u64::from(block.progress.transactions) * LOG_INDEXES_PER_TRANSACTION),
         None => (block.progress.gas_used, block.progress.logs),
     };
     Receipt {
-        success,
-        hash,
         parties,
         seqno: Some(block.seqno),
         randomness: block.env.prevrandao.filter(|_| evm::has_seen_randomness()),
         guarded: parties.map(|_| guarded::take()).unwrap_or_default(),
-        gas_used,
-        cumulative_gas_used: gas_before + gas_used,
+        cumulative_gas_used: gas_before + receipt.gas_used,
         first_log,
-        logs: if success { result.into_logs() } else { Vec::new() },
+        ..receipt
     }
 }
 

@@ -2,7 +2,6 @@
 
 use std::ops::Bound;
 
-use alloy_consensus::EMPTY_OMMER_ROOT_HASH;
 use alloy_consensus::proofs::{ordered_trie_root, ordered_trie_root_encoded};
 use alloy_primitives::{B256, Bloom};
 use alloy_rlp::Encodable;
@@ -113,6 +112,3 @@ struct Contents {
     /// What the transactions take in the block's encoding, in bytes.
     size: usize,
 }
-
-/// The uncles' hash of a block that has none.
-pub(crate) const NO_UNCLES: B256 = EMPTY_OMMER_ROOT_HASH;

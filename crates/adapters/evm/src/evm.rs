@@ -83,9 +83,7 @@ pub(crate) fn run(
     precompiles: Precompiles,
     tx: TxEnv,
 ) -> Result<ResultAndState, RunError> {
-    let outcome = with_evm(database, cfg, block, (precompiles, ()), |evm| evm.transact(tx))?;
-    meter::spend(outcome.result.gas().total_gas_spent());
-    Ok(outcome)
+    with_evm(database, cfg, block, (precompiles, ()), |evm| evm.transact(tx))
 }
 
 /// Like [`run`], with an inspector.
@@ -96,12 +94,10 @@ pub(crate) fn inspect<D: Database<Error = StateError>>(
     extensions: (Precompiles, impl Inspector<MainnetContext<D>>),
     tx: TxEnv,
 ) -> Result<ResultAndState, RunError> {
-    let outcome = with_evm(database, cfg, block, extensions, |evm| {
+    with_evm(database, cfg, block, extensions, |evm| {
         let result = evm.inspect_one_tx(tx)?;
         Ok(ResultAndState::new(result, evm.finalize()))
-    })?;
-    meter::spend(outcome.result.gas().total_gas_spent());
-    Ok(outcome)
+    })
 }
 
 /// Like [`run`], on a confidential instance. Afterwards, [`guarded::take`] returns the contracts with guarded logs.
@@ -115,7 +111,7 @@ pub(crate) fn run_confidential(
     // The gas would show which of the listed slots a contract reads, and so confirm a guess of a secret key in a mapping.
     tx.access_list.0.clear();
     guarded::take();
-    let outcome = with_evm(database, cfg, block, (precompiles, ()), |evm| {
+    with_evm(database, cfg, block, (precompiles, ()), |evm| {
         let logs = [
             guarded::log::<0, _>,
             guarded::log::<1, _>,
@@ -127,9 +123,7 @@ pub(crate) fn run_confidential(
             evm.instruction.insert_instruction(opcode, Instruction::new(log), LOG_GAS);
         }
         evm.transact(tx)
-    })?;
-    meter::spend(outcome.result.gas().total_gas_spent());
-    Ok(outcome)
+    })
 }
 
 /// The part of the price of LOG that does not depend on its size (yellow paper, appendix G).
@@ -145,7 +139,6 @@ pub(crate) fn run_system_call(
 ) -> Result<(EvmState, Bytes), RunError> {
     let precompiles = Precompiles::new(cfg.spec);
     let outcome = with_evm(database, cfg, block, (precompiles, ()), |evm| evm.system_call(contract, input))?;
-    meter::spend(outcome.result.gas().total_gas_spent());
     // A failed system call leaves the state unchanged. Whether such a block is valid is not checked here.
     Ok(match outcome.result {
         ExecutionResult::Success { output, .. } => (outcome.state, output.into_data()),
@@ -254,13 +247,14 @@ fn create<const IS_CREATE2: bool, H: Host + ?Sized>(
 /// The longest code that makes a contract before Shanghai, in bytes: as much as go-ethereum takes in a transaction.
 const CREATION_CODE_MAX: u64 = 128 << 10;
 
-fn with_evm<D: Database<Error = StateError>, I, T>(
+/// Calls `run` with a new EVM, and counts the gas of its outcome as work.
+fn with_evm<D: Database<Error = StateError>, I>(
     database: D,
     cfg: CfgEnv,
     block: BlockEnv,
     (precompiles, inspector): (Precompiles, I),
-    run: impl FnOnce(&mut MeteredEvm<D, I>) -> Result<T, RunError>,
-) -> Result<T, RunError> {
+    run: impl FnOnce(&mut MeteredEvm<D, I>) -> Result<ResultAndState, RunError>,
+) -> Result<ResultAndState, RunError> {
     let spec = cfg.spec;
     let context = Context {
         block,
@@ -279,5 +273,5 @@ fn with_evm<D: Database<Error = StateError>, I, T>(
     let outcome = run(&mut evm);
     evm.frame_stack.clear();
     FRAMES.set(evm.frame_stack);
-    outcome
+    outcome.inspect(|outcome| meter::spend(outcome.result.gas().total_gas_spent()))
 }

@@ -10,14 +10,15 @@ use crate::access::Credential;
 use crate::access::audit::AUDIT_BODY_BYTES_MAX;
 use crate::access::login::Token;
 use crate::call::{Action, Call};
+use crate::chain::Chain;
 use crate::code_cache::CodeCache;
 use crate::error::HttpError;
 use crate::import;
-use crate::instance::{Instance, Kind, is_name};
-use crate::maps::{INSTANCES, Maps};
+use crate::instance::{Kind, is_name};
+use crate::maps::INSTANCES;
 use crate::query::Query;
 use crate::rpc::{self, batch::Batch, render};
-use crate::store::{self, Store};
+use crate::store;
 use crate::trailing;
 
 /// The EVM adapter's stateless part.
@@ -148,14 +149,10 @@ impl EvmFrontend {
         let Ok(batch) = Batch::from_bytes(token) else {
             return HttpError::bad_request("the token does not decode").reply();
         };
-        let instance = match store::instance(state, &batch.instance) {
-            Ok(Some(instance)) => instance,
-            Ok(None) => return HttpError::instance_unknown(&batch.instance).reply(),
-            Err(error) => return HttpError::from(error).reply(),
-        };
-        let maps = Maps::of(&batch.instance, &instance);
-        let store = Store { view: state, maps: &maps, codes: &self.codes, before: None };
-        rpc::finish(&instance, store, *actor, &batch, replies)
+        match find(state, &batch.instance) {
+            Ok(chain) => rpc::finish(&chain.instance, chain.store(state, &self.codes), *actor, &batch, replies),
+            Err(error) => error.reply(),
+        }
     }
 
     fn answer(&self, state: &State, query: &Query) -> Result<Reply, HttpError> {
@@ -167,21 +164,18 @@ impl EvmFrontend {
             }
             Query::Instance(name) => Ok(Reply::json(200, self.describe(state, name)?.to_string())),
             Query::Block(name, number) => {
-                let instance = find(state, name)?;
-                let maps = Maps::of(name, &instance);
-                let store = Store { view: state, maps: &maps, codes: &self.codes, before: None };
-                let block = store.block(*number)?.ok_or_else(|| {
+                let chain = find(state, name)?;
+                let block = chain.store(state, &self.codes).block(*number)?.ok_or_else(|| {
                     HttpError::new(404, "BlockUnknown", format!("there is no closed block {number}"), "close it first")
                 })?;
-                Ok(Reply::json(200, render::closed_block(&instance, &block)))
+                Ok(Reply::json(200, render::closed_block(&chain.instance, &block)))
             }
         }
     }
 
     fn describe(&self, state: &State, name: &str) -> Result<Value, HttpError> {
-        let instance = find(state, name)?;
-        let maps = Maps::of(name, &instance);
-        let store = Store { view: state, maps: &maps, codes: &self.codes, before: None };
+        let chain = find(state, name)?;
+        let (instance, store) = (&chain.instance, chain.store(state, &self.codes));
         let (kind, complete) = match instance.kind {
             Kind::Live { .. } => ("live", None),
             Kind::Historic { complete, .. } => ("historic", Some(complete)),
@@ -194,9 +188,9 @@ impl EvmFrontend {
     }
 }
 
-fn find(state: &State, name: &str) -> Result<Instance, HttpError> {
-    let instance = store::instance(state, name).map_err(HttpError::from)?;
-    instance.ok_or_else(|| HttpError::instance_unknown(name))
+fn find(state: &State, name: &str) -> Result<Chain, HttpError> {
+    let instance = store::instance(state, name)?.ok_or_else(|| HttpError::instance_unknown(name))?;
+    Ok(Chain::new(name, instance))
 }
 
 /// The response to an import: success, or the first error.

@@ -136,7 +136,7 @@ impl Chain {
         }
         self.verify_block(tx, codes, &header, &extras)?;
         let block = OpenBlock::new(&self.instance, without_results(header), begins);
-        for call in protocol::opening_calls(&block.header, block.cfg().spec) {
+        for call in protocol::opening_calls(&block.header, block.cfg.spec) {
             self.system_call(tx, codes, &block, call)?;
         }
         tx.put(&self.maps.meta, OPEN, Block::empty(block.header, begins, extras).encode());
@@ -162,10 +162,10 @@ impl Chain {
     /// Pays rewards and withdrawals, and closes the open block.
     pub(crate) fn close_block(&self, tx: &mut Tx<'_>, codes: &CodeCache) -> Result<Block, HttpError> {
         let (block, extras) = self.open(tx)?;
-        for (account, wei) in protocol::payouts(&block.header, &extras, block.cfg().spec) {
+        for (account, wei) in protocol::payouts(&block.header, &extras, block.cfg.spec) {
             add_balance(tx, &self.maps, account, wei)?;
         }
-        for (_, call) in protocol::closing_calls(block.cfg().spec) {
+        for (_, call) in protocol::closing_calls(block.cfg.spec) {
             self.system_call(tx, codes, &block, call)?;
         }
         tx.put(&self.maps.meta, STATE_ROOT, block.header.state_root.as_slice());
@@ -197,7 +197,7 @@ impl Chain {
             return Ok(());
         }
         let store = self.store(&*tx, codes);
-        let (state, _) = evm::run_system_call(store, block.cfg().clone(), block.env().clone(), call)
+        let (state, _) = evm::run_system_call(store, block.cfg.clone(), block.env.clone(), call)
             .map_err(|error| refused(TxRefused::Broken(error.to_string())))?;
         settle(tx, &self.maps, &state);
         Ok(())

@@ -1,6 +1,6 @@
 //! Live instances: one Ethereum block for each ledger block with one of their transactions.
 
-use alloy_consensus::Header;
+use alloy_consensus::{EMPTY_OMMER_ROOT_HASH, Header};
 use alloy_eips::eip2935::{HISTORY_SERVE_WINDOW, HISTORY_STORAGE_ADDRESS};
 use alloy_primitives::{B256, Bytes, U256};
 use revm::primitives::hardfork::SpecId;
@@ -12,7 +12,6 @@ use crate::block::{Ancestor, Position};
 use crate::block_extras::BlockExtras;
 use crate::call::SignedTransaction;
 use crate::chain::{AcceptedTransaction, Chain, OpenBlock, Progress};
-use crate::closing::NO_UNCLES;
 use crate::code_cache::CodeCache;
 use crate::error::StateError;
 use crate::instance::Instance;
@@ -36,10 +35,10 @@ pub(crate) struct LiveBlock {
 pub(crate) enum Submission<'a> {
     /// It runs on the state of the instance.
     Public(&'a SignedTransaction),
-    /// It runs on the state of one of these groups.
-    Private(&'a SignedTransaction, &'a Groups),
+    /// It runs on the state of a privacy group.
+    Private(&'a SignedTransaction),
     /// Like `Private`, from a client of GoQuorum.
-    Quorum(&'a QuorumTransaction, &'a Groups),
+    Quorum(&'a QuorumTransaction),
 }
 
 impl LiveBlock {
@@ -62,32 +61,33 @@ impl LiveBlock {
         })
     }
 
-    /// Adds a transaction that the actor of `context` has sent.
+    /// Adds a transaction that the actor of `context` has sent to the instance `name`.
     pub(crate) fn take(
         &mut self,
         chain: &Chain,
         tx: &mut Tx<'_>,
         codes: &CodeCache,
         context: &CallContext<'_>,
+        name: &str,
         submission: Submission<'_>,
     ) -> Result<AcceptedTransaction, TxRefused> {
         let (Submission::Public(transaction)
-        | Submission::Private(transaction, _)
-        | Submission::Quorum(QuorumTransaction { signed: transaction, .. }, _)) = submission;
+        | Submission::Private(transaction)
+        | Submission::Quorum(QuorumTransaction { signed: transaction, .. })) = submission;
         // The seed is secret, and the header's `mixHash` is another digest of it. So no reader can compute this value.
         // A refused transaction uses no seqno, and must not preview the value of the next one.
         let (seed, seqno) = (&context.block.seed, context.seqno.0.to_be_bytes());
         let randomness = synod_crypto::sha256(&[b"synod evm randomness", seed, &seqno, &transaction.raw]);
-        self.block.set_randomness(B256::new(randomness.0));
+        self.block.env.prevrandao = Some(B256::new(randomness.0));
         self.block.seqno = context.seqno;
         let actor = context.actor.id;
         let salt = || B256::new(synod_crypto::sha256(&[b"synod evm marker", seed, &seqno]).0);
         let taken = match submission {
-            Submission::Private(_, groups) => {
-                chain.take_private(tx, groups, &self.block, (actor, transaction), salt())?
+            Submission::Private(_) => {
+                chain.take_private(tx, &Groups::of(name), &self.block, (actor, transaction), salt())?
             }
-            Submission::Quorum(quorum, groups) => {
-                chain.take_quorum(tx, groups, &self.block, (actor, quorum), salt())?
+            Submission::Quorum(quorum) => {
+                chain.take_quorum(tx, &Groups::of(name), &self.block, (actor, quorum), salt())?
             }
             Submission::Public(_) => {
                 chain.take(tx, codes, &self.block, transaction, chain.instance.is_confidential().then_some(actor))?
@@ -119,8 +119,7 @@ impl LiveBlock {
         // Tools expect no block to use more than its limit.
         let header = &mut self.block.header;
         header.gas_limit = header.gas_limit.max(self.block.progress.gas_used);
-        let shanghai =
-            chain.instance.fork_at(self.block.header.number, self.block.header.timestamp) >= SpecId::SHANGHAI;
+        let shanghai = chain.instance.fork_at(header.number, header.timestamp) >= SpecId::SHANGHAI;
         let extras = BlockExtras { withdrawals: shanghai.then(Vec::new), ..BlockExtras::default() };
         chain.close(tx, codes, self.block, extras).map(|_| ())
     }
@@ -145,7 +144,7 @@ pub(crate) fn next_header(instance: &Instance, parent: &Ancestor, time: Time, mi
 pub(crate) fn live_header(fork: SpecId) -> Header {
     let cancun = fork.is_enabled_in(SpecId::CANCUN);
     Header {
-        ommers_hash: NO_UNCLES,
+        ommers_hash: EMPTY_OMMER_ROOT_HASH,
         state_root: B256::ZERO,
         base_fee_per_gas: Some(0),
         blob_gas_used: cancun.then_some(0),

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use alloy_consensus::{Eip658Value, RlpEncodableReceipt};
 use alloy_primitives::{Address, B256, Bloom, Bytes, Log, LogData, logs_bloom};
+use revm::context::result::ExecutionResult;
 use synod_types::Seqno;
 
 use crate::access::Parties;
@@ -52,6 +53,13 @@ const HAS_RANDOMNESS: u8 = 8;
 const GUARDED: u8 = 0x80;
 
 impl Receipt {
+    /// The receipt of the transaction `hash`, as if it were the only one in its block.
+    pub(crate) fn new(hash: B256, result: ExecutionResult) -> Self {
+        let (success, gas_used) = (result.is_success(), result.tx_gas_used());
+        let logs = if success { result.into_logs() } else { Vec::new() };
+        Self { success, hash, gas_used, cumulative_gas_used: gas_used, logs, ..Self::default() }
+    }
+
     /// The stored form.
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(128 + self.logs.len() * 128);

@@ -2,8 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use alloy_consensus::Header;
-use alloy_consensus::proofs::ordered_trie_root_encoded;
+use alloy_consensus::{EMPTY_ROOT_HASH, Header};
 use revm::primitives::hardfork::SpecId;
 use serde::Deserialize;
 use synod_kv::{Lookup, Tx};
@@ -23,7 +22,7 @@ use crate::hex::Number;
 use crate::historic::put_instance;
 use crate::instance::{Instance, Kind, Limits, NAME_SIZE_MAX, is_name};
 use crate::live::live_header;
-use crate::maps::{Maps, SETTINGS};
+use crate::maps::SETTINGS;
 use crate::meter::BYTE_GAS;
 use crate::precompiles::EXTRA_GAS_MAX;
 use crate::predeploys;
@@ -209,7 +208,7 @@ impl LiveInstance {
             predeploys::add(&mut self.alloc);
         }
         put_instance(tx, &self.name, &instance);
-        let chain = Chain { maps: Maps::of(&self.name, &instance), instance };
+        let chain = Chain::new(&self.name, instance);
         self.alloc.write(tx, &chain.maps);
         chain.put_head(tx, &self.block_zero(&chain, fork));
         Ok(())
@@ -263,13 +262,12 @@ impl LiveInstance {
     }
 
     fn block_zero(&self, chain: &Chain, fork: SpecId) -> Block {
-        let empty = ordered_trie_root_encoded::<Vec<u8>>(&[]);
         let header = Header {
             timestamp: self.timestamp.0,
             gas_limit: chain.instance.limits.block_gas_limit,
-            transactions_root: empty,
-            receipts_root: empty,
-            withdrawals_root: Some(empty),
+            transactions_root: EMPTY_ROOT_HASH,
+            receipts_root: EMPTY_ROOT_HASH,
+            withdrawals_root: Some(EMPTY_ROOT_HASH),
             ..live_header(fork)
         };
         Block::empty(header, Seqno(0), BlockExtras { withdrawals: Some(Vec::new()), ..BlockExtras::default() })

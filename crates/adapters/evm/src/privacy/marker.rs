@@ -37,14 +37,9 @@ impl Chain {
         let receipt = Receipt {
             success: true,
             hash: keccak256(&marker.raw),
-            parties: None,
-            seqno: None,
-            randomness: None,
-            guarded: [].into(),
-            gas_used: 0,
             cumulative_gas_used: if is_open { block.progress.gas_used } else { 0 },
             first_log: if is_open { block.progress.logs } else { 0 },
-            logs: Vec::new(),
+            ..Receipt::default()
         };
         self.record(tx, block, &marker, &receipt)
     }

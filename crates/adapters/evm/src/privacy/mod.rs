@@ -19,7 +19,6 @@ pub(crate) mod transaction;
 use std::collections::BTreeSet;
 
 use alloy_primitives::{Address, B256, Bytes, keccak256};
-use revm::context::result::ExecutionResult;
 use synod_kv::{Lookup, Tx};
 use synod_types::ActorId;
 
@@ -125,8 +124,8 @@ impl Chain {
         // With the shared cache, the time and the gas would show whether another group has run the same code.
         let store = Store { view: &*tx, maps: &maps, codes: &CodeCache::default(), before: None };
         let env = signed::tx_env(envelope, stored.sender, Fees::Free);
-        let (cfg, facts) = (block.cfg().clone(), Facts::of(envelope));
-        let outcome = evm::run(store, cfg.clone(), block.env().clone(), Precompiles::new(cfg.spec), env)
+        let (cfg, facts) = (block.cfg.clone(), Facts::of(envelope));
+        let outcome = evm::run(store, cfg.clone(), block.env.clone(), Precompiles::new(cfg.spec), env)
             .map_err(|error| TxRefused::from_run(error, &self.instance, stored.sender, &facts))?;
         settle(tx, &maps, &outcome.state);
         let created = outcome.state.iter().filter(|(_, account)| account.is_created()).map(|(address, _)| *address);
@@ -136,7 +135,8 @@ impl Chain {
         let name = hash.map_or(Name::Marker(marker.hash), Name::Hash);
         let (claimed, hash) = (hash.unwrap_or_else(|| keccak256(&stored.raw)), hash.unwrap_or(marker.hash));
         let (success, output) = (outcome.result.is_success(), outcome.result.output().cloned().unwrap_or_default());
-        let receipt = receipt(hash, at, outcome.result).encode();
+        let first_log = u64::from(at.index) * LOG_INDEXES_PER_TRANSACTION;
+        let receipt = Receipt { first_log, ..Receipt::new(hash, outcome.result) }.encode();
         if receipt.len() > RECEIPT_BYTES_MAX {
             return Err(TxRefused::LogsTooLarge);
         }
@@ -183,19 +183,6 @@ impl Name {
             Self::Marker(marker) => synod_crypto::sha256(&[&member.0, &marker.0]).0,
             Self::Hash(hash) => synod_crypto::sha256(&[&member.0, &hash.0, b"hash"]).0,
         }
-    }
-}
-
-fn receipt(hash: B256, at: Position, result: ExecutionResult) -> Receipt {
-    let (success, gas_used) = (result.is_success(), result.tx_gas_used());
-    Receipt {
-        success,
-        hash,
-        gas_used,
-        cumulative_gas_used: gas_used,
-        first_log: u64::from(at.index) * LOG_INDEXES_PER_TRANSACTION,
-        logs: if success { result.into_logs() } else { Vec::new() },
-        ..Receipt::default()
     }
 }
 
