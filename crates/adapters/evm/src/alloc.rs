@@ -23,14 +23,11 @@ pub(crate) struct Alloc(pub(crate) BTreeMap<hex::Key<Address>, Allocated>);
 
 /// One account.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(default)]
 pub(crate) struct Allocated {
-    #[serde(default)]
     pub(crate) balance: Number<U256>,
-    #[serde(default)]
     pub(crate) nonce: Number<u64>,
-    #[serde(default)]
     pub(crate) code: hex::Data,
-    #[serde(default)]
     pub(crate) storage: BTreeMap<hex::Key<U256>, Number<U256>>,
 }
 

@@ -94,10 +94,7 @@ impl Encode for Call {
         FORMAT.encode(out);
         out.bytes(self.instance.as_bytes());
         match &self.action {
-            Action::Transact(transaction) => {
-                0u8.encode(out);
-                transaction.encode(out);
-            }
+            Action::Transact(transaction) => put_tagged(out, 0, transaction),
             Action::PendingNonce(address) => {
                 1u8.encode(out);
                 out.raw(address.as_slice());
@@ -113,10 +110,7 @@ impl Encode for Call {
                     out.raw(hash.as_slice());
                 }
             }
-            Action::Allocate(alloc) => {
-                3u8.encode(out);
-                alloc.encode(out);
-            }
+            Action::Allocate(alloc) => put_tagged(out, 3, alloc),
             Action::OpenBlock { header, extras } => {
                 4u8.encode(out);
                 out.bytes(&alloy_rlp::encode(header));
@@ -126,41 +120,23 @@ impl Encode for Call {
             }
             Action::CloseBlock => 5u8.encode(out),
             Action::Complete => 6u8.encode(out),
-            Action::Import(transaction) => {
-                7u8.encode(out);
-                transaction.encode(out);
-            }
+            Action::Import(transaction) => put_tagged(out, 7, transaction),
             Action::CloseEmpty => 8u8.encode(out),
-            Action::Login(login) => {
-                9u8.encode(out);
-                login.encode(out);
-            }
-            Action::Revoke(token) => {
-                10u8.encode(out);
-                token.encode(out);
-            }
-            Action::Audit(body) => {
-                11u8.encode(out);
-                out.bytes(body);
-            }
-            Action::TransactPrivately(transaction) => {
-                12u8.encode(out);
-                transaction.encode(out);
-            }
-            Action::CreateGroup(group) => {
-                13u8.encode(out);
-                group.encode(out);
-            }
-            Action::DeleteGroup(id) => {
-                14u8.encode(out);
-                id.encode(out);
-            }
-            Action::TransactQuorum(transaction) => {
-                15u8.encode(out);
-                transaction.encode(out);
-            }
+            Action::Login(login) => put_tagged(out, 9, login),
+            Action::Revoke(token) => put_tagged(out, 10, token),
+            Action::Audit(body) => put_tagged(out, 11, body),
+            Action::TransactPrivately(transaction) => put_tagged(out, 12, transaction),
+            Action::CreateGroup(group) => put_tagged(out, 13, group),
+            Action::DeleteGroup(id) => put_tagged(out, 14, id),
+            Action::TransactQuorum(transaction) => put_tagged(out, 15, transaction),
         }
     }
+}
+
+/// Appends the number of a variant, and its field.
+pub(crate) fn put_tagged(out: &mut Encoder, tag: u8, field: &impl Encode) {
+    tag.encode(out);
+    field.encode(out);
 }
 
 impl Decode for Call {

@@ -1,7 +1,5 @@
 //! Forks: the rules in force at each block.
 
-use alloy_eips::eip4844::BLOB_GASPRICE_UPDATE_FRACTION as BLOB_FRACTION_CANCUN;
-use alloy_eips::eip7691::BLOB_GASPRICE_UPDATE_FRACTION_PECTRA as BLOB_FRACTION_PRAGUE;
 use alloy_eips::eip7840::BlobParams;
 use alloy_primitives::U256;
 use revm::primitives::hardfork::SpecId;
@@ -111,8 +109,7 @@ pub(crate) fn by_name(name: &str) -> Option<SpecId> {
 
 /// How fast the blob fee follows demand (EIP-4844, EIP-7691).
 pub(crate) fn blob_fraction(fork: SpecId) -> u64 {
-    let fraction = if fork.is_enabled_in(SpecId::PRAGUE) { BLOB_FRACTION_PRAGUE } else { BLOB_FRACTION_CANCUN };
-    u64::try_from(fraction).expect("both fractions are constants below 2^23")
+    u64::try_from(blob_params(fork).update_fraction).expect("both fractions are constants below 2^23")
 }
 
 /// The target and the maximum of blobs in a block. Forks that change only these (EIP-7892) are unknown here.

@@ -24,7 +24,6 @@ use crate::signed::{self, Malleable, SignedRefused};
 /// The parameters of a new historic instance. A file of `mainnet/` with an additional chain id is valid input, because
 /// unknown fields are ignored.
 #[derive(Debug, Deserialize)]
-#[serde(rename_all = "snake_case")]
 struct Create {
     chain_id: Number<u64>,
     /// One fork for all blocks.

@@ -2,7 +2,7 @@
 
 use revm::primitives::hardfork::SpecId;
 use synod_types::codec::DecodeReason;
-use synod_types::{ActorId, Decode, DecodeError, Decoder, Encode, Encoder};
+use synod_types::{ActorId, Decode, DecodeError, Decoder, Encode, Encoder, encode_fields};
 
 use crate::access::Policy;
 use crate::fork::Forks;
@@ -90,14 +90,14 @@ impl Instance {
 /// The version of this record's form, and of the forms in all maps of the instance.
 const FORMAT: u8 = 2;
 
+encode_fields! { Limits { gas_limit, block_gas_limit, code_size_max } }
+
 impl Encode for Instance {
     fn encode(&self, out: &mut Encoder) {
         FORMAT.encode(out);
         self.chain_id.encode(out);
         self.forks.encode(out);
-        self.limits.gas_limit.encode(out);
-        self.limits.block_gas_limit.encode(out);
-        self.limits.code_size_max.encode(out);
+        self.limits.encode(out);
         match self.kind {
             Kind::Live { empty_blocks, policy } => {
                 match policy {
@@ -122,11 +122,7 @@ impl Decode for Instance {
         input.constant(FORMAT)?;
         let chain_id = u64::decode(input)?;
         let forks = Forks::decode(input)?;
-        let limits = Limits {
-            gas_limit: u64::decode(input)?,
-            block_gas_limit: u64::decode(input)?,
-            code_size_max: u64::decode(input)?,
-        };
+        let limits = Limits::decode(input)?;
         let kind = match u8::decode(input)? {
             1 => Kind::Historic { importer: ActorId::decode(input)?, complete: bool::decode(input)? },
             2 => Kind::Live { empty_blocks: u8::decode(input)?, policy: Policy::Transparent },

@@ -29,25 +29,12 @@ pub(crate) enum Item {
 }
 
 impl Item {
-    fn prefix(&self) -> Vec<u8> {
-        let mut key = Vec::with_capacity(41);
-        match self {
-            Self::Address(address) => {
-                key.push(0);
-                key.extend_from_slice(address.as_slice());
-            }
-            Self::Topic(place, topic) => {
-                key.push(1 + place);
-                key.extend_from_slice(topic.as_slice());
-            }
-        }
-        key
-    }
-
     fn key(&self, block: u64) -> Vec<u8> {
-        let mut key = self.prefix();
-        key.extend_from_slice(&block.to_be_bytes());
-        key
+        let (position, item) = match self {
+            Self::Address(address) => (0, address.as_slice()),
+            Self::Topic(place, topic) => (1 + place, topic.as_slice()),
+        };
+        [&[position][..], item, &block.to_be_bytes()].concat()
     }
 }
 

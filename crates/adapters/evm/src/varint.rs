@@ -30,9 +30,7 @@ impl<'a> Fields<'a> {
 
     /// `size` bytes.
     pub(crate) fn bytes(&mut self, size: usize) -> Result<&'a [u8], StateError> {
-        let (bytes, rest) = self.rest.split_at_checked(size).ok_or(StateError::Damaged(self.what))?;
-        self.rest = rest;
-        Ok(bytes)
+        self.rest.split_off(..size).ok_or(StateError::Damaged(self.what))
     }
 
     /// An array of fixed size.

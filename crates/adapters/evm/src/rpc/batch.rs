@@ -6,6 +6,7 @@ use synod_types::{Decode, DecodeError, Decoder, Digest, Encode, Encoder, Time};
 
 use crate::access::Credential;
 use crate::access::login::Token;
+use crate::call::put_tagged;
 use crate::instance::NAME_SIZE_MAX;
 
 /// A planned body.
@@ -97,14 +98,8 @@ impl Encode for Batch {
         out.bytes(self.instance.as_bytes());
         match &self.credential {
             Credential::None => 0u8.encode(out),
-            Credential::Token(token) => {
-                1u8.encode(out);
-                token.encode(out);
-            }
-            Credential::Audit(digest) => {
-                2u8.encode(out);
-                digest.encode(out);
-            }
+            Credential::Token(token) => put_tagged(out, 1, token),
+            Credential::Audit(digest) => put_tagged(out, 2, digest),
         }
         self.is_single.encode(out);
         self.now.encode(out);
