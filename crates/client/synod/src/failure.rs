@@ -79,13 +79,34 @@ impl From<synod_client::ClientError> for Failure {
 
 /// Converts a read error for a path from the user.
 pub fn unreadable(path: &Path) -> impl FnOnce(io::Error) -> Failure {
-    move |error| Failure::new(format!("cannot read {}: {error}", path.display()), "check the path")
+    cannot_read(path, "check the path")
+}
+
+/// Converts a read error, with a hint for this file.
+pub fn cannot_read(path: &Path, hint: &str) -> impl Fn(io::Error) -> Failure {
+    move |error| Failure::new(format!("cannot read {}: {error}", path.display()), hint)
 }
 
 /// Converts a write error for a path from the user.
 pub fn unwritable(path: &Path) -> impl FnOnce(io::Error) -> Failure {
     move |error| Failure::new(format!("cannot write {}: {error}", path.display()), "choose a writable path")
 }
+
+/// Converts the error of a program that does not start. `if_missing` is the hint if it is not installed.
+pub fn cannot_run(program: &str, if_missing: &str) -> impl FnOnce(io::Error) -> Failure {
+    move |error| {
+        let hint = if error.kind() == io::ErrorKind::NotFound { if_missing } else { "check the program" };
+        Failure::new(format!("cannot run {program}: {error}"), hint)
+    }
+}
+
+/// The failure for a path that must be new.
+pub fn already_exists(path: &Path, hint: &str) -> Failure {
+    Failure::new(format!("{} already exists", path.display()), hint)
+}
+
+/// The hint for data that this program cannot decode.
+pub const VERSION: &str = "use the version of synod that the network runs";
 
 /// Adds hints to errors.
 pub trait Hint<T> {

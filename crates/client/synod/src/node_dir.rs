@@ -25,7 +25,7 @@ use synod_types::limits::BLOCK_BYTES_MAX;
 use synod_types::{Decode, LogIndex, NodeId};
 
 use crate::command::ledger::files;
-use crate::failure::{Failure, Hint, unreadable};
+use crate::failure::{Failure, Hint, cannot_read, unreadable};
 use crate::platform::{KeyFile, SLOT_KEY_FILE};
 use crate::sandbox::{Access, SERVICE_CERTIFICATE, write};
 
@@ -101,10 +101,9 @@ pub const NEXT_SLOT_CERTIFICATE: &str = "slot.crt.next";
 pub fn first_record(ledger: &Path) -> Result<LogRecord, Failure> {
     let path = ledger.join(file_name(LogIndex(1)));
     let hint = "use a node's directory whose ledger contains the genesis block";
-    let unreadable = |error| Failure::new(format!("cannot read {}: {error}", path.display()), hint);
     let mut bytes = Vec::new();
-    let file = File::open(&path).map_err(unreadable)?;
-    file.take(FIRST_RECORD_BYTES_MAX).read_to_end(&mut bytes).map_err(unreadable)?;
+    let file = File::open(&path).map_err(cannot_read(&path, hint))?;
+    file.take(FIRST_RECORD_BYTES_MAX).read_to_end(&mut bytes).map_err(cannot_read(&path, hint))?;
     let mut scan = Scan::new(Bytes::from(bytes)).hint(hint)?;
     let first = scan.next().ok_or_else(|| Failure::new(format!("{} contains no record", path.display()), hint))?;
     Ok(first.hint(hint)?.record)

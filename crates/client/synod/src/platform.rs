@@ -15,7 +15,7 @@ use synod_tee::{Build, Platform, UnsealError, protected_by, read_endorsements};
 use zeroize::Zeroizing;
 
 use crate::cli::NodeAuditorKeyArgs;
-use crate::failure::{Failure, Hint, unreadable};
+use crate::failure::{Failure, Hint, already_exists, cannot_read, unreadable};
 use crate::image;
 use crate::node_dir::now;
 use crate::provision::ask_running_nodes;
@@ -44,10 +44,8 @@ pub fn of_node(node: &Path) -> Result<Platform, Failure> {
             .hint("platform.crt contains Intel's current collateral for this processor, as QuoteCollateralV3 in JSON"),
         _ => {
             let key = read_key(&path)?;
-            let certificates = read_endorsements(&endorsements).map_err(|error| {
-                let hint = "create it with your organisation's key: synod node vouch --dir DIR --issuer PATH";
-                Failure::new(format!("cannot read {}: {error}", endorsements.display()), hint)
-            })?;
+            let hint = "create it with your organisation's key: synod node vouch --dir DIR --issuer PATH";
+            let certificates = read_endorsements(&endorsements).map_err(cannot_read(&endorsements, hint))?;
             Ok(Platform::new(key, certificates, build()?))
         }
     }
@@ -124,11 +122,9 @@ pub fn create_key_in_memory(node: &Path) -> Result<(), Failure> {
 }
 
 fn read_key(path: &Path) -> Result<PlatformKey, Failure> {
-    let text = fs::read_to_string(path).map(Zeroizing::new).map_err(|error| {
-        let hint = "copy platform.key from the machine on which the node was created: the node's key is sealed to it; if it is lost, \
-                    create a new one: synod node vouch --dir DIR --issuer PATH";
-        Failure::new(format!("cannot read {}: {error}", path.display()), hint)
-    })?;
+    let hint = "copy platform.key from the machine on which the node was created: the node's key is sealed to it; if it is lost, \
+                create a new one: synod node vouch --dir DIR --issuer PATH";
+    let text = fs::read_to_string(path).map(Zeroizing::new).map_err(cannot_read(path, hint))?;
     PlatformKey::from_pem(&text).hint("use the platform.key with which the node was created")
 }
 
@@ -207,7 +203,7 @@ pub fn reseal(node: &Path) -> Result<bool, Failure> {
 /// If no node hands over the key, or the file exists or is not writable.
 pub async fn export_auditor_key(args: &NodeAuditorKeyArgs) -> Result<(), Failure> {
     if args.out.exists() {
-        return Err(Failure::new(format!("{} already exists", args.out.display()), "choose a new file with --out"));
+        return Err(already_exists(&args.out, "choose a new file with --out"));
     }
     let keys = ask_running_nodes(&args.dir).await?;
     write(&args.out, AuditorKeys::new(&keys.session).to_pem().as_bytes(), Access::Secret)

@@ -20,7 +20,7 @@ use zeroize::Zeroizing;
 use super::decrypt::{Granted, epochs};
 use super::ledger::{walk, wrong};
 use crate::cli::AuditArgs;
-use crate::failure::{Failure, Hint, unwritable};
+use crate::failure::{Failure, Hint, VERSION, cannot_read, unwritable};
 use crate::output;
 
 /// Executes the governance transactions of a ledger again, and reports them.
@@ -44,10 +44,7 @@ pub fn audit(args: &AuditArgs, json: bool) -> Result<(), Failure> {
 /// If the file is unreadable or contains no such keys.
 pub fn keys(file: Option<&Path>, dir: &Path) -> Result<AuditorKeys, Failure> {
     let Some(file) = file else { return Ok(AuditorKeys::default()) };
-    let bytes = fs::read(file).map(Zeroizing::new);
-    let unreadable =
-        |error| Failure::new(format!("cannot read {}: {error}", file.display()), "set the file with --key");
-    let bytes = bytes.map_err(unreadable)?;
+    let bytes = Zeroizing::new(fs::read(file).map_err(cannot_read(file, "set the file with --key"))?);
     let text = Zeroizing::new(String::from_utf8_lossy(&bytes).into_owned());
     if let Ok(key) = NodeKey::from_pem(&text) {
         return Ok(Granted::find(dir, &key, &[])?.into_admin_keys());
@@ -305,5 +302,3 @@ pub const fn request_name(request: &Request) -> &'static str {
 
 const CHANGED: &str = "either this program has another version than the network, or an enclave wrote changes without a decision of the \
     members: audit with the network's version; if that fails too, keep the files, and compare them with those of other nodes";
-
-const VERSION: &str = "use the version of synod that the network runs";

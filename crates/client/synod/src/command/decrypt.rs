@@ -22,7 +22,7 @@ use super::audit::request_name;
 use super::ledger::{walk, wrong};
 use super::recover::{DEVICE, own_key};
 use crate::cli::{AuditCommand, AuditDecryptArgs, AuditShareArgs, LedgerKeyArgs};
-use crate::failure::{Failure, Hint, unreadable};
+use crate::failure::{Failure, Hint, VERSION, unreadable};
 use crate::node_dir::read_certificate;
 use crate::provision::{SlotKey, ask_running_nodes};
 use crate::sandbox::{Access, NODE_CONFIG, write_new};
@@ -331,6 +331,4 @@ fn readable(bytes: &[u8]) -> String {
 /// More do not fit on a line; --json prints all.
 const BYTES_SHOWN: usize = 32;
 
-/// The hint for data that this program cannot decode.
-pub const VERSION: &str = "use the version of synod that the network runs";
 const AUDITOR_KEY: &str = "use the auditor's certificate and key from synod identity new";

@@ -12,7 +12,7 @@ use synod_types::Digest;
 
 use super::join::{Proposal, entry, host_of, make, owner};
 use crate::cli::{NewNodeArgs, NodeInitArgs};
-use crate::failure::{Failure, Hint, unreadable};
+use crate::failure::{Failure, Hint, already_exists, unreadable};
 use crate::node_dir::{named, now, write_slot};
 use crate::platform::SLOT_KEY_FILE;
 use crate::sandbox::{Access, LEDGER, NODE_CONFIG, SERVICE_CERTIFICATE, write};
@@ -24,10 +24,7 @@ use crate::{output, platform};
 /// If the directory exists, or an argument is invalid.
 pub fn init(args: &NodeInitArgs, json: bool) -> Result<(), Failure> {
     if fs::symlink_metadata(&args.dir).is_ok() {
-        return Err(Failure::new(
-            format!("{} already exists", args.dir.display()),
-            "choose a new directory with --dir; an existing node keeps its own",
-        ));
+        return Err(already_exists(&args.dir, "choose a new directory with --dir; an existing node keeps its own"));
     }
     // Created now in any case, because this reports invalid arguments.
     let platform = platform::for_new_node(&args.dir, None)?;

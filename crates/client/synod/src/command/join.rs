@@ -21,7 +21,7 @@ use synod_types::boundary::LogRecord;
 use synod_types::{ActorId, Decode, NodeId};
 
 use crate::cli::{NewNodeArgs, NodeJoinArgs};
-use crate::failure::{Failure, Hint, unreadable, unwritable};
+use crate::failure::{Failure, Hint, already_exists, cannot_read, unreadable, unwritable};
 use crate::node_dir::{first_record, named, node_keys, now, read_certificate, write_network, write_slot};
 use crate::output;
 use crate::platform;
@@ -59,10 +59,7 @@ impl Proposal {
 /// If the directory exists, the template node is incomplete, or an argument is invalid.
 pub fn join(args: &NodeJoinArgs, json: bool) -> Result<(), Failure> {
     if args.dir.symlink_metadata().is_ok() {
-        return Err(Failure::new(
-            format!("{} already exists", args.dir.display()),
-            "choose a new directory with --dir; an existing node must keep its own",
-        ));
+        return Err(already_exists(&args.dir, "choose a new directory with --dir; an existing node must keep its own"));
     }
     let like = TemplateNode::read(&args.like)?;
     let id = NodeId(args.id);
@@ -175,11 +172,7 @@ struct TemplateNode {
 impl TemplateNode {
     fn read(dir: &Path) -> Result<Self, Failure> {
         let hint = "set --like to the complete, readable directory of an existing node";
-        let text = |name: &str| {
-            let path = dir.join(name);
-            fs::read_to_string(&path)
-                .map_err(|error| Failure::new(format!("cannot read {}: {error}", path.display()), hint))
-        };
+        let service_file = dir.join(SERVICE_CERTIFICATE);
         let config = NodeConfig::load(&dir.join(NODE_CONFIG)).hint(hint)?;
         let platform = platform::of_node(dir)?;
         let genesis = first_record(&config.directory)?;
@@ -189,7 +182,7 @@ impl TemplateNode {
         Ok(Self {
             dir: dir.into(),
             slot: nodes.iter().find(|(_, known)| Some(*known) == key.as_ref()).map(|(slot, _)| *slot),
-            service_certificate: text(SERVICE_CERTIFICATE)?,
+            service_certificate: fs::read_to_string(&service_file).map_err(cannot_read(&service_file, hint))?,
             slots: nodes.into_keys().collect(),
             config,
             platform,
@@ -305,8 +298,7 @@ fn network_line(args: &NodeJoinArgs) -> Result<NodeLine, Failure> {
 fn network_with(file: &Path, line: &NodeLine) -> Result<(PathBuf, String), Failure> {
     let file = if file.is_dir() { file.join(NETWORK_FILE) } else { file.to_owned() };
     let hint = "set --add-to to a network file";
-    let unreadable = |error| Failure::new(format!("cannot read {}: {error}", file.display()), hint);
-    let text = fs::read(&file).map_err(unreadable)?;
+    let text = fs::read(&file).map_err(cannot_read(&file, hint))?;
     let mut network: NetworkFile = serde_json::from_slice(&text).hint(hint)?;
     if network.nodes.iter().any(|node| node.id == line.id) {
         let what = format!("{} already lists node {}", file.display(), line.id);

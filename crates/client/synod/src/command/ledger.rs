@@ -13,7 +13,7 @@ use synod_types::chunk::parse_file_name;
 
 use super::audit::{self, Governance};
 use crate::cli::{LedgerArgs, LedgerCommand, ShowArgs};
-use crate::failure::{Failure, Hint, unreadable, unwritable};
+use crate::failure::{Failure, Hint, cannot_read, unreadable, unwritable};
 use crate::output;
 use crate::sandbox::LEDGER;
 
@@ -182,8 +182,7 @@ pub fn ledger_dir(dir: &Path) -> PathBuf {
 pub fn files(dir: &Path) -> Result<Vec<(PathBuf, u64)>, Failure> {
     let hint = "use a node's directory or its ledger directory";
     let dir = ledger_dir(dir);
-    let entries =
-        fs::read_dir(&dir).map_err(|error| Failure::new(format!("cannot read {}: {error}", dir.display()), hint))?;
+    let entries = fs::read_dir(&dir).map_err(cannot_read(&dir, hint))?;
     let mut files = Vec::new();
     for entry in entries {
         let entry = entry.hint(hint)?;

@@ -6,7 +6,7 @@ use synod_node::{KeyRecords, RecoveryRecord};
 use synod_types::{Digest, Epoch, LogIndex, Seqno, Time, TxId, View};
 
 use super::ledger::{walk, wrong};
-use crate::failure::{Failure, Hint};
+use crate::failure::{Failure, Hint, VERSION};
 
 /// A verified copy of a ledger.
 pub struct LedgerCopy {
@@ -116,8 +116,6 @@ impl LedgerCopy {
         }
     }
 }
-
-const VERSION: &str = "use the version of synod that the network runs";
 
 #[cfg(test)]
 mod tests {

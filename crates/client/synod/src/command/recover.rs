@@ -35,7 +35,7 @@ use super::ledger_copy::LedgerCopy;
 use super::network::read_node;
 use super::share::ShareKey;
 use crate::cli::{RecoverApproveArgs, RecoverCommand, RecoverFinishArgs, RecoverPlanArgs, RecoverPrepareArgs};
-use crate::failure::{Failure, Hint, unreadable};
+use crate::failure::{Failure, Hint, VERSION, already_exists, unreadable};
 use crate::provision::SlotKey;
 use crate::provision::approvals::{APPROVALS, Approvals, MORE_SHARES};
 use crate::sandbox::{Access, LEDGER, NODE_CONFIG, read_expected, write, write_new};
@@ -350,7 +350,7 @@ fn continue_copy(plan: &Plan, approvals: &Approvals, copy: &Path, dir: &Path, js
     }
     let ledger = dir.join(LEDGER);
     if ledger.exists() {
-        return Err(Failure::new(format!("{} already exists", ledger.display()), NEW_NODE));
+        return Err(already_exists(&ledger, NEW_NODE));
     }
     let (platform, stored) = (Arc::new(platform::of_node(dir)?), node_dir::stored(copy)?);
     let locked = LockedNode::new(network, own.certificate, own.key, &[], platform, &stored);
@@ -416,7 +416,6 @@ fn read_approvals(files: &[PathBuf]) -> Result<Approvals, Failure> {
     Ok(approvals)
 }
 
-const VERSION: &str = "use the version of synod that the network runs";
 const BOTH_COPIES: &str = "To check this, add the copy that the plan names with a second --ledger";
 const KEY_KINDS: &str = "use a key on P-256 or P-384, or an Ed25519 key";
 const LONG_CHAIN: &str = "use a shorter certificate chain";

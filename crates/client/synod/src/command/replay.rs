@@ -7,10 +7,10 @@ use synod_ledger::SealedBlock;
 use synod_node::{AuditRefused, Replay, ReplayError, ReplayKeys, Replayed};
 use synod_types::TxId;
 
-use super::decrypt::{Granted, VERSION};
+use super::decrypt::Granted;
 use super::ledger::{walk, wrong};
 use crate::cli::ReplayArgs;
-use crate::failure::Failure;
+use crate::failure::{Failure, VERSION};
 use crate::{adapters, output};
 
 /// The result. Programs rely on the field names.

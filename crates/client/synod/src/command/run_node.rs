@@ -21,7 +21,7 @@ use crate::adapters;
 use crate::cli::{NodeResealArgs, NodeRunArgs};
 use crate::command::init::create_keys_at_start;
 use crate::command::renew::replace_unreadable_key;
-use crate::failure::{Failure, Hint, unwritable};
+use crate::failure::{Failure, Hint, cannot_read, unwritable};
 use crate::platform::NEXT_SLOT_KEY_FILE;
 use crate::sandbox::NODE_CONFIG;
 use crate::{image, platform, provision};
@@ -165,9 +165,7 @@ async fn stop(supervised: bool, asked: Arc<AtomicBool>) {
 
 fn read(dir: &Path, name: &str) -> Result<Vec<u8>, Failure> {
     let path = dir.join(name);
-    fs::read(&path).map_err(|error| {
-        Failure::new(format!("cannot read {}: {error}", path.display()), "set --dir to a complete node directory")
-    })
+    fs::read(&path).map_err(cannot_read(&path, "set --dir to a complete node directory"))
 }
 
 /// Writes log messages to standard error, which supervisors redirect to the file `log`.

@@ -1,14 +1,13 @@
 //! Debian's kernel for cloud machines.
 
 use std::fs;
-use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use tempfile::TempDir;
 
 use super::init::MODULES;
-use crate::failure::{Failure, Hint, unreadable, unwritable};
+use crate::failure::{Failure, Hint, cannot_run, unreadable, unwritable};
 
 /// A kernel and its modules.
 pub struct Kernel {
@@ -121,13 +120,7 @@ fn find(folder: &Path, is_it: &dyn Fn(&str) -> bool) -> Result<PathBuf, Failure>
 /// Runs a command and returns its output.
 fn run(command: &mut Command) -> Result<String, Failure> {
     let program = command.get_program().to_string_lossy().into_owned();
-    let output = command.output().map_err(|error| {
-        let hint = match error.kind() {
-            ErrorKind::NotFound => "build the image on Debian, and run it anywhere",
-            _ => "check the program",
-        };
-        Failure::new(format!("cannot run {program}: {error}"), hint)
-    })?;
+    let output = command.output().map_err(cannot_run(&program, "build the image on Debian, and run it anywhere"))?;
     if !output.status.success() {
         let message = String::from_utf8_lossy(&output.stderr);
         return Err(Failure::new(format!("{program} failed: {}", message.trim()), GET_A_PACKAGE));

@@ -1,6 +1,6 @@
 //! `synod image run`: boots the VM of one node in QEMU.
 
-use std::io::{self, ErrorKind, Write};
+use std::io::{self, Write};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
@@ -17,7 +17,7 @@ use super::build::{COMMAND_LINE, INITRD, KERNEL};
 use super::disk::{self, DISK};
 use super::settings::{Interface, Settings, import};
 use crate::cli::{Accelerator, ImageRunArgs};
-use crate::failure::{Failure, Hint};
+use crate::failure::{Failure, Hint, cannot_run};
 use crate::sandbox::NODE_CONFIG;
 use crate::{output, signals};
 
@@ -152,13 +152,8 @@ impl<'a> Machine<'a> {
             // Ctrl-C on the terminal reaches only this process, which stops the VM in good order.
             .process_group(0)
             .kill_on_drop(true);
-        let mut child = qemu.spawn().map_err(|error| {
-            let hint = match error.kind() {
-                ErrorKind::NotFound => "install QEMU: on Debian, apt-get install qemu-system-x86",
-                _ => "check the program",
-            };
-            Failure::new(format!("cannot run {QEMU}: {error}"), hint)
-        })?;
+        let hint = "install QEMU: on Debian, apt-get install qemu-system-x86";
+        let mut child = qemu.spawn().map_err(cannot_run(QEMU, hint))?;
         let output = child.stdout.take().expect("standard output is a pipe");
         Ok((child, BufReader::new(output)))
     }

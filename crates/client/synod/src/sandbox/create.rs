@@ -21,7 +21,7 @@ use super::layout::{ACCOUNTS, ADMIN_KEY, Access, GENESIS, LEDGER, NetworkDir, SE
 use crate::adapters;
 use crate::cli::{Admin, ReadPolicy, SandboxArgs};
 use crate::command::share;
-use crate::failure::{Failure, Hint};
+use crate::failure::{Failure, Hint, cannot_read};
 use crate::node_dir::{VALID_DAYS, now, slot_certificate, write_network, write_slot};
 use crate::platform;
 
@@ -119,8 +119,7 @@ pub fn found(dir: &NetworkDir, founding: &Founding, hint: &str) -> Result<(), Fa
 pub fn network_of(ledger: &std::path::Path) -> Result<synod_types::Digest, Failure> {
     let first = ledger.join(file_name(synod_types::LogIndex(1)));
     let hint = "the directory contains an incomplete network: remove it, or choose another --dir";
-    let bytes =
-        fs::read(&first).map_err(|error| Failure::new(format!("cannot read {}: {error}", first.display()), hint))?;
+    let bytes = fs::read(&first).map_err(cannot_read(&first, hint))?;
     let scan = synod_types::chunk::Scan::new(Bytes::from(bytes))
         .map_err(|damage| Failure::new(format!("{damage:?}"), hint))?;
     Ok(scan.header().ok_or_else(|| Failure::new(format!("{} is empty", first.display()), hint))?.network)

@@ -15,7 +15,7 @@ use synod_node::{Genesis, GenesisRefused};
 use synod_types::{ActorId, NodeId};
 
 use crate::adapters;
-use crate::failure::Failure;
+use crate::failure::{Failure, cannot_read};
 use crate::node_dir::now;
 use crate::platform;
 
@@ -149,8 +149,7 @@ pub fn read_expected(path: &Path) -> Result<Constitution, Refused> {
 /// Reads a constitution file.
 fn read(path: &Path) -> Result<String, Refused> {
     let hint = "use a TOML file with a constitution";
-    let unreadable = |error| Failure::new(format!("cannot read {}: {error}", path.display()), hint);
-    fs::read_to_string(path).map_err(|error| Refused::Unreadable(unreadable(error)))
+    fs::read_to_string(path).map_err(cannot_read(path, hint)).map_err(Refused::Unreadable)
 }
 
 /// The genesis data of this constitution, if it can found a network.

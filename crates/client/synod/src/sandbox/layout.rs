@@ -29,7 +29,7 @@ use super::create::network_of;
 use super::founding::has_ethereum;
 use super::ports;
 use crate::cli::SandboxArgs;
-use crate::failure::{Failure, Hint};
+use crate::failure::{Failure, Hint, already_exists};
 
 /// A network's directory, locked by this process.
 pub struct NetworkDir {
@@ -259,7 +259,7 @@ pub fn write(path: &Path, content: &[u8], access: Access) -> Result<(), Failure>
 /// If it exists, or is not writable.
 pub fn write_new(path: &Path, content: &[u8], access: Access) -> Result<(), Failure> {
     match path.exists() {
-        true => Err(Failure::new(format!("{} already exists", path.display()), "choose a new file with --out")),
+        true => Err(already_exists(path, "choose a new file with --out")),
         false => write(path, content, access),
     }
 }

@@ -12,7 +12,7 @@ use synod_governance::bounded::Blob;
 use synod_governance::statement::{Body, Unsigned};
 use synod_types::{Digest, Time};
 
-use crate::failure::{Failure, Hint, unreadable};
+use crate::failure::{Failure, Hint, already_exists, unreadable};
 use crate::sandbox::{self, Access};
 
 /// The JSON form of an unsigned statement.
@@ -97,7 +97,7 @@ pub fn write(out: &Path, unsigned: &Unsigned) -> Result<(), Failure> {
     // Only earlier statements are replaced.
     let is_statement = fs::read(&json).is_ok_and(|bytes| serde_json::from_slice::<Prepared>(&bytes).is_ok());
     if let Some(other) = [json.as_path(), out].into_iter().find(|file| file.exists()).filter(|_| !is_statement) {
-        return Err(Failure::new(format!("{} already exists", other.display()), "choose a new file with --out"));
+        return Err(already_exists(other, "choose a new file with --out"));
     }
     let text = serde_json::to_string_pretty(&Prepared::of(unsigned)?).expect("texts and numbers have a JSON form");
     sandbox::write(&json, (text + "\n").as_bytes(), Access::Public)?;
