@@ -61,8 +61,8 @@ pub(crate) fn drop_answer(messages: &mut Vec<Message>) {
 /// Removes acknowledgements from `messages` that a later one includes.
 pub(crate) fn drop_included(messages: &mut Vec<Message>) {
     let mut last: Option<Ack> = None;
-    let mut kept: Vec<_> = std::mem::take(messages).into_iter().rev().collect();
-    kept.retain(|message| {
+    messages.reverse();
+    messages.retain(|message| {
         let Some(ack) = ack(message) else { return true };
         let is_included =
             last.is_some_and(|last| (last.to, last.term) == (ack.to, ack.term) && last.index >= ack.index);
@@ -71,8 +71,7 @@ pub(crate) fn drop_included(messages: &mut Vec<Message>) {
         }
         !is_included
     });
-    kept.reverse();
-    *messages = kept;
+    messages.reverse();
 }
 
 #[cfg(test)]

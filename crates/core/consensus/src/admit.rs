@@ -345,10 +345,7 @@ impl AdmissionContext<'_> {
         let mut records = Vec::with_capacity(entries.len() - count);
         for (entry, index) in entries[count..].iter().zip(first..) {
             if let WireEntry::Configuration { change, .. } = entry {
-                let now = match configuration.take() {
-                    Some(now) => now,
-                    None => self.configuration_at(first - 1),
-                };
+                let now = configuration.take().unwrap_or_else(|| self.configuration_at(first - 1));
                 let next = now.after(*change);
                 configuration = Some(next.ok_or(PeerMisbehaved::NotAStep { index: LogIndex(index), change: *change })?);
             }

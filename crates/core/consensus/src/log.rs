@@ -101,37 +101,27 @@ pub enum RecordsRefused {
 impl Log {
     /// A log with only the genesis block, committed and applied.
     pub fn new(genesis: &LogRecord) -> Self {
-        let mut log = Self { window_seqno: genesis.first_seqno.0, ..Self::empty() };
+        let empty = LogPrefix { views: vec![], changes: vec![], last: LogIndex(0), next_seqno: genesis.first_seqno };
+        let mut log = Self::after(empty);
         log.append(vec![entry_of(genesis)]);
         log.release(1);
         log
-    }
-
-    const fn empty() -> Self {
-        Self {
-            runs: Vec::new(),
-            window: VecDeque::new(),
-            window_first: 1,
-            window_bytes: 0,
-            window_seqno: 0,
-            applied: 0,
-            changes: Vec::new(),
-            bytes_max: crate::config::RETAINED_BYTES_MAX,
-            segments: VecDeque::new(),
-            wanted: RefCell::new(BTreeSet::new()),
-            reading: BTreeSet::new(),
-        }
     }
 
     /// A log that continues this prefix, which is committed and applied.
     pub fn after(LogPrefix { views, changes, last, next_seqno }: LogPrefix) -> Self {
         Self {
             runs: views.into_iter().map(|(first, view)| Run { first: first.0, view: view.0 }).collect(),
+            window: VecDeque::new(),
             window_first: last.0 + 1,
+            window_bytes: 0,
             window_seqno: next_seqno.0,
             applied: last.0,
             changes: changes.into_iter().map(|(index, change)| (index.0, change)).collect(),
-            ..Self::empty()
+            bytes_max: crate::config::RETAINED_BYTES_MAX,
+            segments: VecDeque::new(),
+            wanted: RefCell::default(),
+            reading: BTreeSet::new(),
         }
     }
 
@@ -218,12 +208,8 @@ impl Log {
             let slot = self.window.pop_back().expect("entries after the applied ones are in the window");
             self.window_bytes -= slot.bytes();
         }
-        while self.runs.last().is_some_and(|run| run.first >= from) {
-            self.runs.pop();
-        }
-        while self.changes.last().is_some_and(|(index, _)| *index >= from) {
-            self.changes.pop();
-        }
+        self.runs.retain(|run| run.first < from);
+        self.changes.retain(|(index, _)| *index < from);
     }
 
     fn push(&mut self, entry: Entry) {
@@ -304,9 +290,7 @@ impl Log {
 
     /// Returns the new requests, which are now in progress.
     pub fn take_requested(&mut self) -> Vec<(u64, u64)> {
-        let wanted: Vec<_> = std::mem::take(self.wanted.get_mut()).into_iter().collect();
-        let new = wanted.into_iter().filter(|(low, _)| self.reading.insert(*low));
-        new.collect()
+        std::mem::take(self.wanted.get_mut()).into_iter().filter(|(low, _)| self.reading.insert(*low)).collect()
     }
 
     /// Whether entry `low` is in memory.

@@ -37,11 +37,10 @@ impl SyncGate {
     /// there is nothing new.
     pub fn synced(&mut self, number: u64) -> Option<(u64, Vec<Message>)> {
         self.held.iter().find(|held| held.syncs && held.number == number)?;
-        let mut released = None;
-        while let Some(held) = self.held.front()
-            && (held.number <= number || (released.is_some() && !held.syncs))
+        let mut released: Option<(u64, Vec<Message>)> = None;
+        while let Some(held) =
+            self.held.pop_front_if(|held| held.number <= number || (released.is_some() && !held.syncs))
         {
-            let held = self.held.pop_front().expect("front is some");
             let (last, messages) = released.get_or_insert((0, Vec::new()));
             *last = held.number;
             messages.extend(held.messages);

@@ -108,13 +108,11 @@ impl Consensus {
         if self.role() != Role::Leader {
             return Vec::new();
         }
-        let progress = |node: &NodeId| {
+        let progress = |node: NodeId| {
             let progress = self.raw.raft.prs().get(node.0)?;
-            let matched = LogIndex(progress.matched);
-            Some(PeerProgress { node: *node, matched, recently_active: progress.recent_active })
+            Some(PeerProgress { node, matched: LogIndex(progress.matched), recently_active: progress.recent_active })
         };
-        let others: Vec<_> = self.configuration.members().filter(|node| *node != self.id).collect();
-        others.iter().filter_map(progress).collect()
+        self.configuration.members().filter(|node| *node != self.id).filter_map(progress).collect()
     }
 
     /// The last entry that all nodes have on disk, including those without a vote; `None` unless this node leads.
