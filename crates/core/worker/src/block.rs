@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use synod_kv::{EncodedWriteSet, State, Tx, WriteSet};
 use synod_types::limits::{BLOCK_BYTES_MAX, REQUEST_BODY_BYTES_MAX};
-use synod_types::{ActorId, Digest, Seqno};
+use synod_types::{ActorId, Seqno};
 
 use crate::failure::{AdapterFailed, guard};
 use crate::usage::Usage;
@@ -102,7 +102,6 @@ struct Opened {
 struct Done {
     /// Encoded at once, because the tree of a [`WriteSet`] takes some kilobytes.
     writes: Option<(Seqno, EncodedWriteSet)>,
-    claims: Option<Digest>,
     reply: Reply,
 }
 
@@ -177,7 +176,7 @@ impl<'w> Block<'w> {
             self.next = seqno.next();
             (seqno, writes)
         });
-        self.done.push(Done { writes, claims: reply.claims, reply });
+        self.done.push(Done { writes, reply });
         Ok(())
     }
 
@@ -187,9 +186,8 @@ impl<'w> Block<'w> {
     /// If an adapter failed. The block is unusable then.
     pub fn close(mut self) -> Result<(Executed, Option<Seqno>), AdapterFailed> {
         for (slot, opened) in self.slots.iter_mut().zip(&self.opened) {
-            let last_writing = opened.as_ref().and_then(|opened| opened.last_writing);
-            let Some((place, actor)) = last_writing else { continue };
-            let (seqno, writes) = self.done[place].writes.as_mut().expect("last_writing names a call that wrote");
+            let Some(Opened { last_writing: Some((place, actor)), written, .. }) = opened else { continue };
+            let (seqno, writes) = self.done[*place].writes.as_mut().expect("last_writing names a call that wrote");
             let closing = guard(|| {
                 let mut tx = Tx::new(self.tip);
                 slot.adapter.close(&mut tx, &self.env);
@@ -197,8 +195,7 @@ impl<'w> Block<'w> {
                 assert_own(slot.name, &closing);
                 closing
             })?;
-            let written = opened.as_ref().map(|opened| &opened.written).expect("an adapter that wrote is open");
-            self.usage.close(self.tip, (&actor, *seqno), &closing, written);
+            self.usage.close(self.tip, (actor, *seqno), &closing, written);
             merge(writes, closing);
         }
         if let Some((seqno, writes)) = self.done.iter_mut().rev().find_map(|done| done.writes.as_mut()) {
@@ -212,7 +209,7 @@ impl<'w> Block<'w> {
     }
 
     fn refuse(&mut self, reply: Reply) {
-        self.done.push(Done { writes: None, claims: None, reply });
+        self.done.push(Done { writes: None, reply });
     }
 }
 
@@ -220,7 +217,7 @@ impl Done {
     fn outcome(self) -> Outcome {
         let write_set = self.writes.map(|(_, writes)| writes.bytes().clone());
         // Only transactions have receipts, and therefore claims.
-        let claims = self.claims.filter(|_| write_set.is_some());
+        let claims = self.reply.claims.filter(|_| write_set.is_some());
         Outcome { write_set, claims, reply: self.reply }
     }
 }

@@ -5,8 +5,9 @@ use std::sync::{Arc, PoisonError, RwLock};
 use synod_kv::State;
 use synod_types::{AdapterId, Seqno, Time};
 
+use crate::block::Slot;
 use crate::settings::try_settings;
-use crate::{Adapter, AdapterKit, AdapterSettings, Due, Frontend, SettingsRefused, SetupError};
+use crate::{AdapterKit, AdapterSettings, Due, Frontend, SettingsRefused, SetupError};
 
 /// An immutable snapshot of the committed state.
 #[derive(Clone, Debug, Default)]
@@ -89,7 +90,6 @@ impl Reader {
     /// If the adapter refuses the settings. Unknown adapters accept everything.
     pub fn try_settings(&self, name: &str, settings: &[u8]) -> Result<(), SetupError> {
         let Some(kit) = self.shared.adapters.iter().find(|kit| kit.name == name) else { return Ok(()) };
-        let mut adapter: Box<dyn Adapter> = (kit.adapter)();
-        try_settings((kit.name, &mut *adapter), &self.latest().state, settings).map(drop)
+        try_settings(&mut Slot::new(kit), &self.latest().state, settings).map(drop)
     }
 }

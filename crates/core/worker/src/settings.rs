@@ -9,9 +9,9 @@ use bytes::Bytes;
 use synod_kv::{EntryRefused, Lookup, Map, State, Tx, WriteSet};
 use synod_types::{AdapterId, Decode, DecodeError, Decoder, Encode, Encoder, Seqno, limits};
 
-use crate::block::{CALL_BYTES_MAX, assert_own};
+use crate::block::{CALL_BYTES_MAX, Slot, assert_own};
 use crate::failure::{AdapterFailed, guard};
-use crate::{Adapter, BlockEnv, Outcome, Reply, SetupError};
+use crate::{BlockEnv, Outcome, Reply, SetupError};
 
 /// New settings for an adapter, executed as a block with one transaction.
 #[derive(Clone, Debug)]
@@ -96,35 +96,39 @@ impl AdapterSettings {
 ///
 /// # Errors
 /// If the adapter refuses the settings, panics, or writes more than a block can hold.
-pub fn try_settings(
-    (name, adapter): (&'static str, &mut dyn Adapter),
-    state: &State,
-    settings: &[u8],
-) -> Result<WriteSet, SetupError> {
+pub fn try_settings(slot: &mut Slot, state: &State, settings: &[u8]) -> Result<WriteSet, SetupError> {
+    let name = slot.name;
     let refused = |reason: &str| SetupError { adapter: name, reason: reason.into() };
     let known = AdapterSettings::of(state, name).map_err(|_| refused("the current settings are unreadable"))?;
     let in_force = known.unwrap_or_default().in_force;
-    let written = guard(|| {
-        let mut tx = Tx::new(state);
-        if in_force != settings {
-            adapter.configure(&mut tx, &in_force, settings)?;
-        }
-        let writes = tx.into_write_set();
-        assert_own(name, &writes);
-        Ok(writes)
+    let written = setup_writes(name, state, |tx| {
+        if in_force == settings { Ok(()) } else { slot.adapter.configure(tx, &in_force, settings) }
     });
-    let writes = written
-        .unwrap_or_else(|AdapterFailed| Err(failed_on_settings(name)))
-        .map_err(|refused: SetupError| SetupError { reason: cut(&refused.reason), ..refused })?;
+    let writes = written.map_err(|refused| SetupError { reason: cut(&refused.reason), ..refused })?;
     if writes.encoded_size() + settings.len() > CALL_BYTES_MAX {
         return Err(refused("they would write more than a block can hold"));
     }
     Ok(writes)
 }
 
-/// The error for settings that made an adapter panic.
-pub fn failed_on_settings(adapter: &'static str) -> SetupError {
-    SetupError { adapter, reason: "the adapter failed on them; report it to its developers".into() }
+/// The writes of `setup`, which gives settings to `adapter` in this state.
+///
+/// # Errors
+/// If the adapter refuses the settings, or panics.
+pub fn setup_writes(
+    adapter: &'static str,
+    state: &State,
+    setup: impl FnOnce(&mut Tx<'_>) -> Result<(), SetupError>,
+) -> Result<WriteSet, SetupError> {
+    let written = guard(|| {
+        let mut tx = Tx::new(state);
+        setup(&mut tx)?;
+        let writes = tx.into_write_set();
+        assert_own(adapter, &writes);
+        Ok(writes)
+    });
+    let reason = "the adapter failed on them; report it to its developers";
+    written.unwrap_or_else(|AdapterFailed| Err(SetupError { adapter, reason: reason.into() }))
 }
 
 /// The reason, cut to the stored length.
@@ -134,12 +138,9 @@ fn cut(reason: &str) -> String {
 
 /// Gives settings to an adapter on the state `tip`. Returns the writes, which include the adapter's new settings entry,
 /// and the reply for the ledger.
-pub fn configure(
-    (name, adapter): (&'static str, &mut dyn Adapter),
-    tip: &State,
-    decided: &DecidedSettings,
-) -> (WriteSet, Reply) {
-    let (writes, stands, reply) = match try_settings((name, adapter), tip, &decided.settings) {
+pub fn configure(slot: &mut Slot, tip: &State, decided: &DecidedSettings) -> (WriteSet, Reply) {
+    let name = slot.name;
+    let (writes, stands, reply) = match try_settings(slot, tip, &decided.settings) {
         Ok(writes) => {
             let in_force = decided.settings.clone();
             (writes, AdapterSettings { in_force, decided_at: decided.at, refused: None }, Reply::text(200, ""))

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use synod_kv::{DiskMaps, Layers, State, Tx, WriteSet};
 use synod_types::{AdapterId, Seqno};
 
-use crate::block::{Block, Slot, assert_own, failed};
+use crate::block::{Block, Slot, failed};
 use crate::failure::{AdapterFailed, guard};
 use crate::usage::{Payers, Usage};
 use crate::{
@@ -58,14 +58,7 @@ impl Worker {
         let mut genesis = WriteSet::default();
         for (id, settings) in settings {
             let kit = adapters.get(usize::from(id.0)).expect("settings name adapters of this network");
-            let written = guard(|| {
-                let mut tx = Tx::new(empty.tip());
-                (kit.adapter)().genesis(&mut tx, settings)?;
-                let writes = tx.into_write_set();
-                assert_own(kit.name, &writes);
-                Ok(writes)
-            });
-            genesis.merge(written.unwrap_or_else(|AdapterFailed| Err(settings::failed_on_settings(kit.name)))?);
+            genesis.merge(settings::setup_writes(kit.name, empty.tip(), |tx| (kit.adapter)().genesis(tx, settings))?);
             let mut tx = Tx::new(empty.tip());
             AdapterSettings::begin(&mut tx, kit.name, settings);
             genesis.merge(tx.into_write_set());
@@ -163,7 +156,7 @@ impl Worker {
         self.assert_next(env.first_seqno);
         let slot =
             self.slots.get_mut(usize::from(decided.adapter.0)).expect("settings are those of this network's adapters");
-        let (writes, reply) = settings::configure((slot.name, &mut *slot.adapter), self.layers.tip(), decided);
+        let (writes, reply) = settings::configure(slot, self.layers.tip(), decided);
         // The adapter may have failed during its last call.
         slot.renew();
         self.layers.tip_mut().apply(&writes, env.first_seqno);
