@@ -292,8 +292,7 @@ impl Encode for RecoveryRecord {
     fn encode(&self, out: &mut Encoder) {
         self.keys.encode(out);
         out.bytes(&self.rules);
-        out.count(self.grants.len());
-        self.grants.iter().for_each(|grant| out.bytes(grant));
+        out.list(&self.grants);
     }
 }
 
