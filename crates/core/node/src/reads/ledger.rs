@@ -12,7 +12,7 @@ use synod_types::{ActorId, AdapterId, LogIndex, Time, TxId};
 
 use crate::event::Action;
 use crate::reads::opening::Wanted;
-use crate::requests::inbox::Waiting;
+use crate::requests::inbox::{Waiting, take_matching};
 
 /// All ledger reads in progress or waiting.
 #[derive(Debug, Default)]
@@ -179,7 +179,7 @@ impl LedgerReads {
         let mut expired: Vec<_> =
             self.under_way.values_mut().filter_map(|read| read.take_if(|read| late(read))).collect();
         for waiting in self.waiting.values_mut().chain([&mut self.governance]) {
-            expired.extend(take(waiting, late));
+            expired.extend(take_matching(waiting, late));
         }
         self.waiting.retain(|_, waiting| !waiting.is_empty());
         self.turns.retain(|actor| self.waiting.contains_key(actor));
@@ -191,13 +191,6 @@ impl LedgerReads {
         let is_idle = self.under_way.values().all(Option::is_none);
         self.waiting.is_empty() && self.governance.is_empty() && is_idle
     }
-}
-
-/// Removes the matching items of `queue`.
-fn take<T>(queue: &mut VecDeque<T>, which: impl Fn(&T) -> bool) -> impl Iterator<Item = T> {
-    let (taken, kept): (VecDeque<_>, _) = std::mem::take(queue).into_iter().partition(which);
-    *queue = kept;
-    taken.into_iter()
 }
 
 impl ClientRead {

@@ -14,7 +14,7 @@ use synod_types::{ActorId, Time, limits};
 use synod_worker::{CALL_GAS, CALL_GAS_MAX, REQUEST_GAS_FULL};
 
 use crate::event::ClientRequest;
-use crate::requests::inbox::{Origin, Waiting};
+use crate::requests::inbox::{Origin, Waiting, take_matching};
 use crate::requests::quota::Quota;
 
 /// The most waiting application requests at one node. At 60,000 requests per second this is half a second of work, more
@@ -187,15 +187,11 @@ impl FairQueue {
 
     fn take_if(&mut self, which: impl Fn(&Waiting) -> bool) -> Vec<Waiting> {
         let mut taken = Vec::new();
-        for queue in self.queues.values_mut().filter(|queue| queue.waiting.iter().any(&which)) {
-            for waiting in std::mem::take(&mut queue.waiting) {
-                if which(&waiting) {
-                    self.calls -= waiting.request.calls.len();
-                    queue.bytes -= waiting.request.size();
-                    taken.push(waiting);
-                } else {
-                    queue.waiting.push_back(waiting);
-                }
+        for queue in self.queues.values_mut() {
+            for waiting in take_matching(&mut queue.waiting, &which) {
+                self.calls -= waiting.request.calls.len();
+                queue.bytes -= waiting.request.size();
+                taken.push(waiting);
             }
         }
         self.forget_turns();

@@ -386,22 +386,18 @@ impl Inbox {
     }
 
     fn recall_if(&mut self, which: impl Fn(&Forwarded) -> bool) {
-        let recalled: Vec<_> = self
-            .forwarded
-            .extract_if(.., |_, forwarded| which(forwarded))
-            .map(|(_, forwarded)| forwarded.waiting.into_doubt())
-            .collect();
-        self.put_back(recalled.into_iter());
+        let recalled = self.extract_forwarded(which);
+        self.put_back(recalled.into_iter().map(Waiting::into_doubt));
+    }
+
+    fn extract_forwarded(&mut self, which: impl Fn(&Forwarded) -> bool) -> Vec<Waiting> {
+        self.forwarded.extract_if(.., |_, forwarded| which(forwarded)).map(|(_, forwarded)| forwarded.waiting).collect()
     }
 
     /// Removes expired requests.
     pub fn expired(&mut self, now: Time) -> Vec<Waiting> {
-        let mut expired: Vec<_> = self
-            .forwarded
-            .extract_if(.., |_, forwarded| forwarded.waiting.deadline <= now)
-            .map(|(_, forwarded)| forwarded.waiting)
-            .collect();
-        expired.extend(take_expired(&mut self.governance, now));
+        let mut expired = self.extract_forwarded(|forwarded| forwarded.waiting.deadline <= now);
+        expired.extend(take_matching(&mut self.governance, |waiting| waiting.deadline <= now));
         expired.extend(self.applications.take_expired(now));
         expired
     }
@@ -412,13 +408,14 @@ impl Inbox {
     }
 }
 
-fn take_expired(queue: &mut VecDeque<Waiting>, now: Time) -> VecDeque<Waiting> {
-    if queue.iter().all(|waiting| waiting.deadline > now) {
+/// Removes the matching items of `queue`.
+pub fn take_matching<T>(queue: &mut VecDeque<T>, which: impl Fn(&T) -> bool) -> VecDeque<T> {
+    if !queue.iter().any(&which) {
         return VecDeque::new();
     }
-    let (late, early) = std::mem::take(queue).into_iter().partition(|waiting| waiting.deadline <= now);
-    *queue = early;
-    late
+    let (taken, kept) = std::mem::take(queue).into_iter().partition(which);
+    *queue = kept;
+    taken
 }
 
 #[cfg(test)]

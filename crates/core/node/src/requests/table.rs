@@ -157,11 +157,7 @@ impl RequestTable {
     /// Removes the requests that have expired at `age`, the age of a committed block. Committed blocks cannot be
     /// truncated.
     pub fn forget(&mut self, age: Duration) {
-        while let Some((done_at, _)) = self.blocks.front() {
-            if age.saturating_sub(*done_at) <= WINDOW {
-                return;
-            }
-            let (_, requests) = self.blocks.pop_front().expect("the front exists, as checked above");
+        while let Some((_, requests)) = self.blocks.pop_front_if(|(done_at, _)| age.saturating_sub(*done_at) > WINDOW) {
             for (key, _) in &*requests {
                 self.done.remove(key);
             }
