@@ -17,7 +17,7 @@ use rand_chacha::rand_core::SeedableRng;
 use synod_crypto::{AdminKey, ApplicationKey, SessionKeys};
 use synod_governance::Tables;
 use synod_kv::{EntryRefused, State};
-use synod_ledger::{Moment, Opened, SealedBlock, Tip, open};
+use synod_ledger::{Opened, SealedBlock, Tip, open};
 use synod_threshold::Secret;
 use synod_types::{Digest, Epoch, NodeId, Seqno, Time, Untrusted, encode_fields};
 
@@ -167,8 +167,7 @@ impl Node {
         let last = self.log.chain.last();
         let keys = generate(last.tip.epoch.next(), &mut self.rng);
         self.log.seals.ring.add(keys.clone());
-        let moment = Moment { view: last.tip.open_view, time: now, committed: self.log.history.committed().seqno };
-        let block = self.log.seals.seal_epoch_start(last, moment, keys);
+        let block = self.log.seals.seal_epoch_start(last, self.log.moment(last.tip.open_view, now), keys);
         self.propose(block);
         self.drain_effects(now);
     }

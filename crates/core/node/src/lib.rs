@@ -67,7 +67,6 @@ pub use requests::inbox::{
     GOVERNANCE_RUN_MAX, REQUEST_TIMEOUT, WAITING_GOVERNANCE_BYTES_MAX, WAITING_GOVERNANCE_BYTES_PER_ACTOR_MAX,
     WAITING_GOVERNANCE_REQUESTS_MAX, WAITING_GOVERNANCE_REQUESTS_PER_ACTOR_MAX,
 };
-pub use requests::table::WINDOW;
 pub use requests::table::WINDOW as REQUEST_ID_WINDOW;
 pub use resume::vote_record::follower_vote;
 pub use snapshot::{PublicState, ReceivedState, Snapshot, SnapshotCopy, SnapshotRefused, open_snapshot, public_state};

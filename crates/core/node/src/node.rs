@@ -8,7 +8,7 @@ use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 use synod_consensus::{Consensus, Effect, Promise, Restored};
 use synod_types::boundary::FreeSpace;
-use synod_types::{Encode, LogIndex, NodeId, Time, TxId, Untrusted, View, limits};
+use synod_types::{Encode, LogIndex, NodeId, Time, Untrusted, View, limits};
 
 use crate::accountability::Accountability;
 use crate::epochs::DeferredMessage;
@@ -198,8 +198,7 @@ impl Node {
         } else if role == Role::Joining && self.is_validating() {
             role = Role::Validator;
         }
-        let epoch = last.epoch;
-        let (last, committed) = (TxId::new(last.tx_view, last.seqno), self.log.history.committed());
+        let (epoch, last, committed) = (last.epoch, self.log.chain.last().txid(), self.log.history.committed());
         let FreeSpace { disk_low, memory_low, .. } = self.requests.free_space;
         let pause = self.governance.committed_pause();
         Status { id: self.id, role, view, leader, last, committed, epoch, disk_low, memory_low, pause }
@@ -387,13 +386,8 @@ impl Node {
                 responses.into_iter().for_each(|response| self.on_forward_reply(from, response));
             }
             PeerMessage::Resume => {
-                self.send(
-                    from,
-                    &PeerMessage::Remembered {
-                        promise: self.promises.of_peers.of(from),
-                        known_nodes: self.known_nodes(),
-                    },
-                );
+                let (promise, known_nodes) = (self.promises.of_peers.of(from), self.known_nodes());
+                self.send(from, &PeerMessage::Remembered { promise, known_nodes });
             }
             PeerMessage::Remembered { promise, known_nodes } => self.on_remembered(now, from, promise, known_nodes),
             PeerMessage::Synced { acknowledged, space_low, continuous } => {
@@ -441,14 +435,8 @@ impl Node {
                 resuming.confirm(now, from, seen, known_nodes)
             }
             (Engine::Running(consensus), Some(unconfirmed_peers)) => {
-                let (index, view) = consensus.last();
-                let view_at = |index| consensus.view_at(index);
-                let standing = LocalState {
-                    node: self.id,
-                    vote: self.promises.vote_record.vote,
-                    last: (index, view),
-                    view_at: &view_at,
-                };
+                let (vote, view_at) = (self.promises.vote_record.vote, |index| consensus.view_at(index));
+                let standing = LocalState { node: self.id, vote, last: consensus.last(), view_at: &view_at };
                 unconfirmed_peers.confirm(&standing, from, seen, !is_unlisted)
             }
             (Engine::Idle | Engine::Running(_), _) => Ok(()),

@@ -63,7 +63,7 @@ impl Start {
         // All entries of the copy continue, whether they were committed or not.
         let last = self.node.log.chain.last().tip.index;
         self.restored.committed_through(last);
-        let configuration = self.restored.configuration(self.first_nodes.iter().copied());
+        let configuration = self.restored.configuration(self.consensus.voters.iter().copied());
         let earlier: BTreeSet<_> = configuration.iter().flat_map(|configuration| configuration.members()).collect();
 
         let elected = self.elected(id, now)?;

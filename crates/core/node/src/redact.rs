@@ -6,6 +6,7 @@ use std::fmt;
 
 use synod_types::{ByteCount, redacted_debug};
 
+use crate::accountability::reexecution::Reexecution;
 use crate::event::{Action, ClientRequest, GovernanceCommitted, QueryAnswer};
 use crate::governance::genesis::Genesis;
 use crate::governance::tables::GovernanceTables;
@@ -20,6 +21,7 @@ redacted_debug! {
     ClientRequest { token, adapter, calls: ByteCount::of_each }
     Config { id, times }
     GovernanceCommitted { txid, events: Vec::len }
+    Reexecution { base }
     // These types contain names of actors, or request IDs, which may be hashes of the requested content.
     GovernanceTables {}
     Opening {}

@@ -12,10 +12,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use rand_chacha::ChaCha20Rng;
-use rand_chacha::rand_core::SeedableRng;
+use rand_chacha::rand_core::{Rng, SeedableRng};
 use synod_consensus::{ConfigError, RestoreError, Restored};
 use synod_crypto::{LedgerKeys, NodeKey};
 use synod_kv::WriteSet;
+use synod_misbehaviour::EntryRef;
 use synod_types::boundary::{EntryKind, LogRecord, Restart};
 use synod_types::{Decode, Encode, LogIndex, NodeId, Time, TxId, Untrusted, View};
 use synod_worker::{Apply, ToWorker};
@@ -43,7 +44,6 @@ use crate::resume::continuity::Continuity;
 use crate::resume::vote_record::Outdated;
 use crate::resume::{Disk, KnownNodes, Promises, Resuming};
 use crate::snapshot::Schedule;
-use synod_misbehaviour::EntryRef;
 
 /// The configuration of a node.
 pub struct Config {
@@ -161,10 +161,8 @@ pub struct Start {
     pub(crate) snapshot: Option<TxId>,
     /// The entry of the snapshot, if another node has sent it.
     pub(crate) copy: Option<LogIndex>,
-    times: Option<Times>,
-    retained_bytes_max: Option<usize>,
-    /// The voters of the genesis document.
-    pub(crate) first_nodes: Vec<NodeId>,
+    /// The voters of the genesis document, and the times. [`Self::finish`] draws the seed.
+    pub(crate) consensus: synod_consensus::Config,
 }
 
 impl Start {
@@ -202,7 +200,7 @@ impl Start {
             synced: Synced::new((position.tip.index, position.tip.entry_view)),
             services: Vec::new(),
             key_records,
-            governed: (TxId::new(position.tip.tx_view, position.tip.seqno), position.tip.time),
+            governed: (position.txid(), position.tip.time),
         };
         let mut node = Node {
             id,
@@ -233,19 +231,14 @@ impl Start {
         let (txid, time) = (node.log.history.committed(), position.tip.time);
         node.actions.push_back(Action::Committed { txid, time });
         let disk = Disk::new((position.tip.index, position.tip.entry_view));
-        let first_nodes =
-            public.keys.nodes.keys().copied().filter(|id| !node.governance.validators().contains(id)).collect();
+        let voters = public.keys.nodes.keys().copied().filter(|id| !node.governance.validators().contains(id));
+        let mut consensus = synod_consensus::Config::new(id, voters, 0);
+        if let Some(times) = config.times {
+            consensus.election_timeout = times.election_timeout;
+            consensus.heartbeat = times.heartbeat;
+        }
         node.accountability.leases.launch = synod_crypto::sha256(&[b"synod launch", &config.seed]);
-        Ok(Self {
-            node,
-            restored,
-            disk,
-            snapshot: None,
-            copy: None,
-            times: config.times,
-            retained_bytes_max: None,
-            first_nodes,
-        })
+        Ok(Self { node, restored, disk, snapshot: None, copy: None, consensus })
     }
 
     /// Reads the next record.
@@ -299,7 +292,7 @@ impl Start {
     /// Limits the committed entries in memory for lagging followers. Older entries are read from the ledger. The
     /// default suits a server.
     pub const fn retain(&mut self, bytes_max: usize) {
-        self.retained_bytes_max = Some(bytes_max);
+        self.consensus.retained_bytes_max = bytes_max;
     }
 
     /// Sets after how much growth of the log the node takes a snapshot, in bytes. By default, it takes none.
@@ -356,14 +349,8 @@ impl Start {
         self.node.log.synced = Synced::new(self.disk.last());
 
         let known_nodes = self.known_nodes()?;
-        let seed = rand_chacha::rand_core::Rng::next_u64(&mut self.node.rng);
-        self.node.requests.inbox.number_from(rand_chacha::rand_core::Rng::next_u64(&mut self.node.rng));
-        let mut config = synod_consensus::Config::new(id, self.first_nodes, seed);
-        if let Some(times) = self.times {
-            config.election_timeout = times.election_timeout;
-            config.heartbeat = times.heartbeat;
-        }
-        config.retained_bytes_max = self.retained_bytes_max.unwrap_or(config.retained_bytes_max);
+        let config = synod_consensus::Config { seed: self.node.rng.next_u64(), ..self.consensus };
+        self.node.requests.inbox.number_from(self.node.rng.next_u64());
         config.check()?;
         self.node.membership.ignored_leader = IgnoredLeader::new(config.election_timeout.1);
         self.node.membership.unlisted_peers = UnlistedPeers::new(config.election_timeout.1);
@@ -377,23 +364,20 @@ impl Start {
         self.node.begin(now);
         Ok(self.node)
     }
-}
 
-impl Start {
     /// Checks the credential against the node list at the end of the log. An unlisted slot is valid: the node may be
     /// about to join, or was removed. A credential that the slot never had is valid too: members may have replaced it
     /// while the node was offline, or may do so soon.
     fn check_credential(&self) -> Result<(), StartError> {
-        let (id, seals) = (self.node.id, &self.node.log.seals);
-        let listed = self.node.log.chain.last().tip.signers.keys().node(id);
-        let is_older = listed.is_some_and(|key| key != seals.own_key()) && seals.had_own_key();
-        if is_older { Err(StartError::Credential { node: id }) } else { Ok(()) }
+        let Node { id, log, .. } = &self.node;
+        let is_older = self.node.has_replaced_key(log.chain.last()) && log.seals.had_own_key();
+        if is_older { Err(StartError::Credential { node: *id }) } else { Ok(()) }
     }
 
     /// All nodes in the log.
     fn known_nodes(&self) -> Result<KnownNodes, StartError> {
         let refused = StartError::Config(ConfigError::ConfigurationNotAllowed);
-        let first = self.first_nodes.iter().copied();
+        let first = self.consensus.voters.iter().copied();
         let configuration = self.restored.configuration(first).ok_or(refused)?;
         let listed = self.node.log.chain.last().tip.signers.keys().nodes.keys().copied();
         Ok(KnownNodes {

@@ -7,7 +7,7 @@ use synod_consensus::Summary;
 use synod_governance::{NodeEntry, Tables};
 use synod_kv::{Map, MapName, WriteSet};
 use synod_ledger::{BlockKind, Content, Moment, Tip, open};
-use synod_misbehaviour::{EntryRef, Signed, VoteStatement};
+use synod_misbehaviour::{EntryRef, VoteStatement};
 use synod_types::{Decode, Encode, LogIndex, NodeId, Time};
 use synod_worker::ToWorker;
 
@@ -119,9 +119,7 @@ impl Node {
             PeerMessage::Consensus(ConsensusMessage { vote: Some(vote), chain, bytes })
                 if adversary.lie == Some(Lie::DenyAcknowledgement) =>
             {
-                let (last, lie) =
-                    (self.log.chain.last(), VoteStatement { last: EntryRef::default(), ..vote.statement });
-                let vote = Some(Box::new(Signed::new(lie, last.tip.network, last.sealer.node_key())));
+                let vote = Some(Box::new(self.sign(VoteStatement { last: EntryRef::default(), ..vote.statement })));
                 PeerMessage::Consensus(ConsensusMessage { vote, chain, bytes })
             }
             message if adversary.victim != Some(to) => message,

@@ -71,11 +71,8 @@ impl Node {
     /// Whether to ignore all messages of `peer`.
     pub(crate) fn ignores(&self, peer: NodeId) -> bool {
         let has_key = |key| self.membership.peer_keys.get(&peer).is_none_or(|own| own == key);
-        self.accountability
-            .proofs
-            .0
-            .iter()
-            .any(|(((node, key, _), _), held)| *node == peer && held.is_ignored && has_key(key))
+        let Proofs(proofs) = &self.accountability.proofs;
+        proofs.iter().any(|(((node, key, _), _), held)| *node == peer && held.is_ignored && has_key(key))
     }
 
     /// Whether the leader of `view` is known to have equivocated.
@@ -84,8 +81,7 @@ impl Node {
             let conviction = self.committed_tables().conviction(node, Offence::Equivocation).expect(READABLE);
             conviction.is_some_and(|conviction| conviction.view == view.0)
         };
-        self.accountability.proofs.equivocation_in(view).is_some()
-            || self.log.seals.key_history().slots().any(is_convicted)
+        self.accountability.proofs.equivocation_in(view).is_some() || self.log.seals.keys.slots().any(is_convicted)
     }
 
     /// Holds `evidence` against `node`, if it is signed with one of the node's keys.
@@ -126,11 +122,8 @@ impl Node {
         if !is_ours || self.key_of_peer(from).is_none() {
             return;
         }
-        if self.accountability.proofs.covers(
-            charge(&proof),
-            proof.evidence.view(),
-            self.log.chain.last().tip.entry_view,
-        ) {
+        let own_view = self.log.chain.last().tip.entry_view;
+        if self.accountability.proofs.covers(charge(&proof), proof.evidence.view(), own_view) {
             return self.add_findings(now, &proof);
         }
         if proof.verify(self.log.seals.service_key()).is_err() {
@@ -172,11 +165,9 @@ impl Node {
         let held = Held { conclusive_since, is_pending: true, is_ignored: conclusive_since.is_some(), proof };
         let (charge, view, own_view) =
             (charge(&held.proof), held.proof.evidence.view(), self.log.chain.last().tip.entry_view);
-        self.accountability
-            .proofs
-            .0
-            .retain(|(other, earlier), _| *other != charge || *earlier > view || *earlier == own_view);
-        self.accountability.proofs.0.insert((charge, view), held);
+        let Proofs(proofs) = &mut self.accountability.proofs;
+        proofs.retain(|(other, earlier), _| *other != charge || *earlier > view || *earlier == own_view);
+        proofs.insert((charge, view), held);
         self.accountability.review_at = now;
     }
 

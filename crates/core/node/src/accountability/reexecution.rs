@@ -28,12 +28,6 @@ pub struct Reexecution {
     pub(crate) adapters: Vec<String>,
 }
 
-impl std::fmt::Debug for Reexecution {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Reexecution").field("base", &self.base).finish_non_exhaustive()
-    }
-}
-
 /// Why blocks are executed again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {

@@ -11,8 +11,7 @@ use std::collections::BTreeMap;
 use synod_attest::VendorRoots;
 use synod_crypto::{AuditorKeys, VerifyingKey};
 use synod_governance::{
-    Caller, Constitution, Env, Event, NodeEntry, ProposalId, Refused, Request, Scope, Status, Tables, UnchangedTables,
-    execute,
+    Caller, Constitution, Env, Event, NodeEntry, ProposalId, Request, Scope, Status, Tables, UnchangedTables, execute,
 };
 use synod_kv::{EntryRefused, State, WriteSet};
 use synod_ledger::{
@@ -137,8 +136,8 @@ impl Audit {
     }
 
     fn genesis(&mut self, block: &SealedBlock) -> Result<Audited, AuditRefused> {
-        let (header, tables) = (&block.header, genesis_tables(block, &self.open(block)?)?);
-        self.tables = tables;
+        self.tables = genesis_tables(block, &self.open(block)?)?;
+        let header = &block.header;
         let txid = TxId::new(header.view, header.first_seqno);
         Ok(Audited { txid, time: header.time, asked: None, events: Vec::new(), proposal: None, status: None })
     }
@@ -227,16 +226,14 @@ pub fn reexecute(tables: &State, block: &SealedBlock, admin: &AdminRecord) -> Re
     };
     // The session authenticated the actor. In addition, every statement is signed.
     let caller = Caller { actor, role, key: Digest(actor.0), valid_until: Time(u64::MAX), scope: Scope::Full };
-    let outcome = execute(tables, &env, &caller, &request).map_err(refused)?;
+    let outcome = execute(tables, &env, &caller, &request).map_err(|why| AuditRefused::Refused(why.to_string()))?;
     if outcome.writes.to_bytes() != admin.write_set {
         return Err(AuditRefused::WritesDiffer);
     }
     let mut after = tables.clone();
     after.apply(&outcome.writes, header.first_seqno);
     let public = GovernancePublic::from_bytes(&block.public)?;
-    let is_same = UnchangedTables::between(tables, &after).nodes();
-    let (nodes_before, nodes) = if is_same { Default::default() } else { (node_keys(tables)?, node_keys(&after)?) };
-    if public.nodes != (nodes_before != nodes).then_some(nodes) {
+    if public.nodes != changed_nodes(tables, &after)? {
         return Err(AuditRefused::NodesDiffer);
     }
     // Verifiers cannot derive the new key, but they check that the previous key signed this block.
@@ -261,12 +258,17 @@ pub fn reexecute(tables: &State, block: &SealedBlock, admin: &AdminRecord) -> Re
     Ok((audited, after))
 }
 
-fn refused(refused: Refused) -> AuditRefused {
-    AuditRefused::Refused(refused.to_string())
+/// The node list that a block announces; `None` if it is the same in both tables.
+pub fn changed_nodes(before: &State, after: &State) -> Result<Option<BTreeMap<NodeId, VerifyingKey>>, EntryRefused> {
+    if UnchangedTables::between(before, after).nodes() {
+        return Ok(None);
+    }
+    let (before, after) = (node_keys(before)?, node_keys(after)?);
+    Ok((before != after).then_some(after))
 }
 
 /// The keys of the node list, as announced in blocks.
-pub fn node_keys(tables: &State) -> Result<BTreeMap<NodeId, VerifyingKey>, EntryRefused> {
+fn node_keys(tables: &State) -> Result<BTreeMap<NodeId, VerifyingKey>, EntryRefused> {
     let nodes = Tables::new(tables).nodes()?;
     // Governance accepts only node keys of this type.
     let key = |(id, node): (NodeId, NodeEntry)| Some((id, VerifyingKey::from_spki_der(&node.public_key).ok()?));

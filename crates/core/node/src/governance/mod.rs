@@ -20,16 +20,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use synod_attest::VendorRoots;
-use synod_governance::{
-    Caller, Env, Event, Outcome, Refused, Request, Role, Scope, Tables, UnchangedTables, execute, view,
-};
+use synod_governance::{Caller, Env, Event, Outcome, Refused, Request, Role, Scope, Tables, execute, view};
 use synod_kv::{State, WriteSet};
 use synod_ledger::{ActorRecord, AdminRecord, CallRecord, Content, PublicChange, RequestRecord, ServiceIdentity, Tip};
 use synod_types::{AdapterId, Decode, DecodeError, Digest, Encode, RequestId, Time, TxId};
 use synod_worker::{ActorFacts, ActorKind, Apply, Reply, ToWorker};
 
 use crate::event::{Action, Answer, ClientRequest, GovernanceCommitted, NewService, Refusal, SessionValidity};
-use crate::governance::audit::node_keys;
+use crate::governance::audit::changed_nodes;
 use crate::membership::quorum_check::QuorumUnavailable;
 use crate::node::Node;
 use crate::replication::chain::Position;
@@ -99,7 +97,7 @@ impl Node {
         let reply = answer(&outcome);
         let key = self.requests.table.key(request.actor, request.request_id);
         let admin = admin_record(request.request_id, &request.calls, actor, &outcome);
-        let moment = synod_ledger::Moment { view, time, committed: self.log.history.committed().seqno };
+        let moment = self.log.moment(view, time);
         let governance = Governance { tables, events: outcome.events, service };
         let Ok(block) = self.log.seals.seal_governance(parent, moment, &admin, change, governance) else {
             return self.refuse(waiting, Refusal::TooLarge);
@@ -127,7 +125,7 @@ impl Node {
     /// Commits a governance block: its tables become visible to readers, and its events are emitted.
     pub(crate) fn commit_governance(&mut self, position: &Position) {
         let Some(events) = &position.events else { return };
-        let (txid, time) = (TxId::new(position.tip.tx_view, position.tip.seqno), position.tip.time);
+        let (txid, time) = (position.txid(), position.tip.time);
         self.log.governed = (txid, time);
         if self.log.seals.note_keys(&position.tip) {
             let service = NewService { identity: Arc::clone(position.sealer.service()), decided: txid, time };
@@ -190,11 +188,8 @@ pub fn rotates(before: &State, after: &State) -> bool {
 
 /// The changes to the signers of later blocks. `service` is the new service identity, if any.
 pub fn public_change(before: &State, after: &State, service: Option<&ServiceIdentity>) -> PublicChange {
-    let nodes = |state: &State| node_keys(state).expect("governance has read and written the tables");
-    let is_same = UnchangedTables::between(before, after).nodes();
-    let (before, after) = if is_same { Default::default() } else { (nodes(before), nodes(after)) };
     PublicChange {
-        nodes: (before != after).then_some(after),
+        nodes: changed_nodes(before, after).expect("governance has read and written the tables"),
         service: service.map(|service| service.verifying_key().clone()),
         recovery: None,
     }

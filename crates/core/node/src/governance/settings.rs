@@ -20,7 +20,6 @@ use crate::event::Action;
 use crate::node::Node;
 use crate::replication::follower::answer_of;
 use crate::replication::layers::{Done, Layer};
-use crate::replication::sealing::moment;
 use crate::requests::digest::RequestDigest;
 use crate::requests::table::Known;
 
@@ -126,7 +125,7 @@ impl Node {
         let key = self.requests.table.key(record.actor.id, record.request_id);
         let done = Done { key, answer: answer_of(&record, txid), waiting: Vec::new() };
         let content = Content { seed: env.seed, requests: vec![record], ..Content::default() };
-        let moment = moment(&env, self.log.history.committed().seqno);
+        let moment = self.log.moment(env.view, env.time);
         let block = self.log.seals.seal(self.log.chain.last(), moment, &content, &mut *self.probe);
         let block = block.expect("the worker limits the writes of settings");
         self.requests.table.push(block.age, [(key, Known { seqno: txid.seqno, asked })]);

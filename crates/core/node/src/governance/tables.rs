@@ -98,11 +98,6 @@ impl GovernanceTables {
         time <= validity.valid_until && !tip.last_change.is_after(validity.seqno, &tip.state, actor)
     }
 
-    /// All committed actors, in no particular order.
-    pub fn actors(&self) -> impl Iterator<Item = ActorFacts> + '_ {
-        self.committed.actors.values().copied()
-    }
-
     /// Whether the network has this adapter.
     pub fn has_adapter(&self, id: AdapterId) -> bool {
         usize::from(id.0) < self.tip().adapters.len()

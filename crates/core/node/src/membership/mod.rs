@@ -69,9 +69,9 @@ impl Node {
     /// Whether all participants at the end of the log are listed, and this node with its own key.
     pub(crate) fn participants_are_listed(&self) -> bool {
         let Engine::Running(consensus) = &self.engine else { return false };
-        let keys = self.log.chain.last().tip.signers.keys();
-        keys.node(self.id) == Some(self.log.seals.own_key())
-            && consensus.participants().all(|node| keys.nodes.contains_key(&node))
+        let last = self.log.chain.last();
+        let nodes = &last.tip.signers.keys().nodes;
+        self.log.seals.is_listed(last) && consensus.participants().all(|node| nodes.contains_key(&node))
     }
 
     /// As leader, makes at most one step towards the node list. Every node checks whether it was removed or replaced.
@@ -111,7 +111,7 @@ impl Node {
             return None;
         }
         let (keys, configuration) = (last.keys(), consensus.configuration());
-        let may_lead = keys.node(self.id) == Some(self.log.seals.own_key());
+        let may_lead = self.log.seals.is_listed(self.log.chain.last());
         let validators = self.governance.validators();
         let voters = || keys.nodes.keys().filter(|node| !validators.contains(node));
         // This runs after each event, so avoid allocations when there is nothing to do.
@@ -203,7 +203,7 @@ impl Node {
     }
 
     /// Whether the node list contains this node's slot with another key.
-    fn has_replaced_key(&self, position: &Position) -> bool {
+    pub(crate) fn has_replaced_key(&self, position: &Position) -> bool {
         position.tip.signers.keys().node(self.id).is_some_and(|key| key != self.log.seals.own_key())
     }
 
@@ -295,13 +295,7 @@ impl Node {
         if let Engine::Running(consensus) = &mut self.engine {
             consensus.stop_campaigning();
         }
-        let mut waiting = self.requests.inbox.drain();
-        waiting.extend(self.leader.layers.all_waiting());
-        for waiting in waiting {
-            self.requests.respond(waiting, Err(Refusal::NodeRemoved));
-        }
-        self.abandon_round(Refusal::NodeRemoved);
-        self.expire_reads(Time(u64::MAX), Refusal::NodeRemoved);
+        self.refuse_all(Refusal::NodeRemoved);
     }
 
     /// Stops this node if a committed decision replaced the key of its slot. The operator restarts it with the new key.
@@ -313,10 +307,9 @@ impl Node {
         }
         let (node, listed) = (self.id, self.log.chain.last().tip.signers.keys().node(self.id));
         let is_suspended = listed == Some(&suspended_key());
-        self.shut_down(
-            now,
-            if is_suspended { StopReason::Suspended { node } } else { StopReason::CredentialReplaced { node } },
-        );
+        let reason =
+            if is_suspended { StopReason::Suspended { node } } else { StopReason::CredentialReplaced { node } };
+        self.shut_down(now, reason);
     }
 }
 
@@ -338,6 +331,6 @@ impl Membership {
     pub fn has_unlisted_key(&self, log: &Log, peer: NodeId) -> bool {
         let Some(proved) = self.peer_keys.get(&peer) else { return false };
         let last = log.chain.last().tip.signers.keys().node(peer);
-        log.is_listed(peer) && !log.seals.had_key(peer, *proved) && last.is_none_or(|key| key.digest() != *proved)
+        log.is_listed(peer) && !log.seals.keys.had_key(peer, *proved) && last.is_none_or(|key| key.digest() != *proved)
     }
 }

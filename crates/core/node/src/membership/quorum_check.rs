@@ -42,10 +42,8 @@ impl Node {
         let peer_liveness = self.peer_liveness(now);
         let is_reachable =
             |node: &NodeId| *node == self.id || peer_liveness.get(node).is_some_and(|of| of.is_reachable);
-        let remaining = voters.iter().filter(|node| listed.contains_key(node));
-        let (remaining, reachable) = remaining.fold((0, 0), |(remaining, reachable), node| {
-            (remaining + 1, reachable + usize::from(is_unchanged(node) && is_reachable(node)))
-        });
+        let remaining = voters.iter().filter(|node| listed.contains_key(node)).count();
+        let reachable = voters.iter().filter(|node| is_unchanged(node) && is_reachable(node)).count();
         if 2 * reachable > remaining { Ok(()) } else { Err(QuorumUnavailable { remaining, reachable }) }
     }
 }

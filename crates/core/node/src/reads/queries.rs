@@ -135,13 +135,11 @@ impl Node {
         records: Result<Vec<Untrusted<LogRecord>>, ReadFailed>,
     ) {
         if let Some(from) = self.reads.ledger.take_for_peer(ticket) {
+            let records = records.unwrap_or_default();
             if self.accountability.headers.reading == Some(ticket) {
-                return self
-                    .accountability
-                    .headers
-                    .on_read(from, records.ok().and_then(|records| records.into_iter().next()));
+                return self.accountability.headers.on_read(from, records.into_iter().next());
             }
-            return self.on_peer_records(from, records.unwrap_or_default());
+            return self.on_peer_records(from, records);
         }
         if let Err(ReadFailed::Archived(upto)) = records
             && let Some(view) = self.log.history.view(upto)

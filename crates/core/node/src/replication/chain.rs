@@ -10,7 +10,7 @@ use synod_governance::Event;
 use synod_kv::State;
 use synod_ledger::{BlockKind, Checkpoint, Content, SealedBlock, Sealer, Tip};
 use synod_types::boundary::LogRecord;
-use synod_types::{DecodeError, Digest, LogIndex, Seqno, View};
+use synod_types::{DecodeError, Digest, LogIndex, Seqno, TxId, View};
 use synod_worker::Apply;
 
 use crate::epochs::{EpochStart, EpochState};
@@ -140,6 +140,11 @@ impl Position {
         Arc::make_mut(&mut self.epochs).push(EpochStart::new(sealer.keys(), self.tip.time, self.tip.seqno));
         self.link = Arc::new(self.link.next());
         Self { epoch: EpochState::begin(&self.tip), sealer: Arc::new(sealer), ..self }
+    }
+
+    /// The last transaction up to the entry.
+    pub const fn txid(&self) -> TxId {
+        TxId::new(self.tip.tx_view, self.tip.seqno)
     }
 
     /// Whether this is the first block of an epoch.

@@ -227,7 +227,7 @@ impl Node {
     }
 
     pub(crate) fn commit_block(&mut self, position: &Position) {
-        let upto = TxId::new(position.tip.tx_view, position.tip.seqno);
+        let upto = position.txid();
         self.keep_state(position);
         let layer = self.leader.layers.commit(position.record.index);
         if layer.is_none() {

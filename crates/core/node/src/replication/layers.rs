@@ -68,7 +68,7 @@ impl Layers {
 
     /// Removes the newest layer if it is at `from` or above.
     pub fn pop_from(&mut self, from: LogIndex) -> Option<Layer> {
-        if self.0.back()?.index >= from { self.0.pop_back() } else { None }
+        self.0.pop_back_if(|layer| layer.index >= from)
     }
 
     /// The request `key` that ended with transaction `seqno`, if it is in a layer.
@@ -87,10 +87,5 @@ impl Layers {
             expired.extend(layer.readers.extract_if(.., |(waiting, _)| late(waiting)).map(|(waiting, _)| waiting));
         }
         expired
-    }
-
-    /// Removes all waiting requests.
-    pub fn all_waiting(&mut self) -> Vec<Waiting> {
-        self.expired(|_| true)
     }
 }

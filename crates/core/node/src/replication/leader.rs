@@ -10,7 +10,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use rand_chacha::rand_core::Rng;
-use synod_ledger::{ActorRecord, CallRecord, Content, Moment, RequestRecord, adapter_claims};
+use synod_ledger::{ActorRecord, CallRecord, Content, RequestRecord, adapter_claims};
 use synod_types::{AdapterId, Encode, LogIndex, Time, TxId, View};
 use synod_worker::{ActorFacts, BlockEnv, Call, DecidedSettings, Execute, Executed, Outcome, ToWorker};
 
@@ -20,7 +20,6 @@ use crate::probe::Stage;
 use crate::replication::chain::{Position, Readable};
 use crate::replication::follower::readable;
 use crate::replication::layers::{Done, Layer, Layers, Reader};
-use crate::replication::sealing::moment;
 use crate::requests::digest::RequestDigest;
 use crate::requests::inbox::{GOVERNANCE_RUN_MAX, Lane, REQUEST_TIMEOUT, Waiting};
 use crate::requests::table::{Known, RequestKey};
@@ -86,11 +85,8 @@ impl Node {
         if self.leader.term.is_some() {
             self.replay_governance();
             self.close_block_if_due(now);
-        } else {
-            let view = consensus.view();
-            if let Some(leader) = self.listed_leader() {
-                self.forward(now, leader, view);
-            }
+        } else if let Some(leader) = self.listed_leader() {
+            self.forward(now, leader, consensus.view());
         }
     }
 
@@ -160,8 +156,7 @@ impl Node {
         self.apply_inherited();
         let mut salt = [0; 32];
         self.rng.fill_bytes(&mut salt);
-        let moment = Moment { view, time: now, committed: self.log.history.committed().seqno };
-        let block = self.log.seals.seal_view_start(self.log.chain.last(), moment, salt);
+        let block = self.log.seals.seal_view_start(self.log.chain.last(), self.log.moment(view, now), salt);
         self.propose(block);
         self.leader.term = Some(Leadership { view, executing: None, alone: 0 });
     }
@@ -195,7 +190,7 @@ impl Node {
         let inherited: Vec<_> = inherited.cloned().collect();
         for position in inherited {
             let Readable { content, apply } = readable(&position);
-            let upto = TxId::new(position.tip.tx_view, position.tip.seqno);
+            let upto = position.txid();
             let requests = self.requests.table.note_inherited(&position, content);
             self.push_governance_tables(&position);
             self.actions.push_back(Action::Worker(ToWorker::Apply(apply.clone())));
@@ -205,12 +200,12 @@ impl Node {
 
     /// Sends the next block to the worker: pending settings first, otherwise the oldest requests.
     fn execute(&mut self, now: Time) {
-        let tip = &self.log.chain.last().tip;
-        let base = TxId::new(tip.tx_view, tip.seqno);
+        let last = self.log.chain.last();
+        let base = last.txid();
         let view = self.leader.term.as_ref().expect("only a leader executes").view;
         let mut seed = [0; 32];
         self.rng.fill_bytes(&mut seed);
-        let env = BlockEnv { view, first_seqno: base.seqno.next(), time: now.max(tip.time), seed };
+        let env = BlockEnv { view, first_seqno: base.seqno.next(), time: now.max(last.tip.time), seed };
         let settings = self.configure(env);
         let uses_reserve = self.needs_low_disks(now);
         if !uses_reserve {
@@ -409,7 +404,7 @@ impl Node {
         let content = Content { seed: executing.env.seed, requests: records, setup: None, checkpoint };
         #[cfg(feature = "adversary")]
         let content = self.forge_write_set(content);
-        let moment = moment(&executing.env, self.log.history.committed().seqno);
+        let moment = self.log.moment(view, executing.env.time);
         let Ok(block) = self.log.seals.seal(self.log.chain.last(), moment, &content, &mut *self.probe) else {
             return self.split_block(done, readers, executing.base);
         };

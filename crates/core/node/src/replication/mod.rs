@@ -7,7 +7,8 @@ pub mod leader;
 pub mod sealing;
 pub mod synced;
 
-use synod_types::{LogIndex, NodeId, Time, TxId};
+use synod_ledger::Moment;
+use synod_types::{LogIndex, NodeId, Time, TxId, View};
 
 use crate::event::{NewService, TxStatus};
 use crate::governance::recovery::KeyRecords;
@@ -43,7 +44,7 @@ impl Log {
 
     /// Whether members have removed `node` in a committed decision.
     pub fn was_removed(&self, node: NodeId) -> bool {
-        !self.is_listed(node) && self.seals.had_slot(node)
+        !self.is_listed(node) && self.seals.keys.had_slot(node)
     }
 
     /// The status of a transaction, as far as this node knows.
@@ -59,6 +60,11 @@ impl Log {
         // A block confirms an entry without transactions only together with a later entry that has some.
         let last = confirmed.filter(|position| position.record.count > 0).last();
         last.unwrap_or_else(|| self.chain.committed()).record.index
+    }
+
+    /// The header fields of a block that this node seals in `view` at `time`.
+    pub const fn moment(&self, view: View, time: Time) -> Moment {
+        Moment { view, time, committed: self.history.committed().seqno }
     }
 
     /// Whether settings must be applied before anything else is executed.

@@ -16,8 +16,7 @@ use synod_ledger::{
 };
 use synod_misbehaviour::{Evidence, Proof};
 use synod_types::boundary::LogRecord;
-use synod_types::{Decode, Digest, Encode, Epoch, NodeId, Seqno, Time};
-use synod_worker::BlockEnv;
+use synod_types::{Decode, Digest, Encode, Epoch, NodeId, Time};
 
 use crate::epochs::KeyRing;
 use crate::governance::Governance;
@@ -39,8 +38,8 @@ pub struct Seals {
     service_key: ServiceKey,
     /// The session keys that this node has not forgotten.
     pub ring: KeyRing,
-    /// Every public key of the network, up to the end of this node's log.
-    keys: Arc<KeyHistory>,
+    /// Every public key of the network, up to the last committed block.
+    pub keys: Arc<KeyHistory>,
     own_key: VerifyingKey,
     network: Digest,
 }
@@ -82,21 +81,6 @@ impl Seals {
         self.id = id;
     }
 
-    /// Whether the slot `node` was ever listed in a committed block.
-    pub fn had_slot(&self, node: NodeId) -> bool {
-        self.keys.had_slot(node)
-    }
-
-    /// Whether the slot `node` ever had the key with this digest in a committed block.
-    pub fn had_key(&self, node: NodeId, key: Digest) -> bool {
-        self.keys.had_key(node, key)
-    }
-
-    /// The keys that the slot `node` has had in committed blocks, newest first.
-    pub fn keys_of(&self, node: NodeId) -> impl Iterator<Item = &VerifyingKey> {
-        self.keys.keys_of(node)
-    }
-
     /// The proof with `evidence` against `node`, which has `key`.
     pub fn accuse(&self, node: NodeId, key: VerifyingKey, evidence: Evidence) -> Proof {
         Proof::new(&self.service_key, self.network, node, key, evidence)
@@ -104,7 +88,12 @@ impl Seals {
 
     /// Whether this node's slot ever had this node's key in a committed block.
     pub fn had_own_key(&self) -> bool {
-        self.had_key(self.id, self.own_key.digest())
+        self.keys.had_key(self.id, self.own_key.digest())
+    }
+
+    /// Whether the node list at `position` contains this node with its own key.
+    pub fn is_listed(&self, position: &Position) -> bool {
+        position.tip.signers.keys().node(self.id) == Some(&self.own_key)
     }
 
     /// All keys that are split among share holders in the epoch with these session keys.
@@ -239,16 +228,6 @@ impl Seals {
         Ok(position(parent, sealed).with_governance(governance))
     }
 
-    /// Every public key of the network, up to the last committed block.
-    pub fn key_history(&self) -> Arc<KeyHistory> {
-        Arc::clone(&self.keys)
-    }
-
-    /// Replaces the key history with that of a snapshot.
-    pub fn set_key_history(&mut self, keys: KeyHistory) {
-        self.keys = Arc::new(keys);
-    }
-
     /// Notes the keys after a committed block. Returns whether the service key is new.
     pub fn note_keys(&mut self, tip: &Tip) -> bool {
         Arc::make_mut(&mut self.keys).note(tip.signers.keys())
@@ -295,11 +274,6 @@ pub fn first_recovery(
 fn position(parent: &Position, sealed: Sealed) -> Position {
     let record = sealed.block.to_record();
     Position::after(parent, sealed.tip, record, Some(sealed.block))
-}
-
-/// The header fields that the leader also gave to the worker.
-pub const fn moment(env: &BlockEnv, committed: Seqno) -> Moment {
-    Moment { view: env.view, time: env.time, committed }
 }
 
 #[cfg(test)]

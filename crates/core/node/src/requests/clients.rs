@@ -92,15 +92,20 @@ impl Node {
             return;
         }
         self.stopped = true;
-        let mut waiting = self.requests.inbox.drain();
-        waiting.extend(self.leader.layers.all_waiting());
-        for waiting in waiting {
-            self.requests.respond(waiting, Err(Refusal::Stopping));
-        }
-        self.abandon_round(Refusal::Stopping);
-        self.expire_reads(Time(u64::MAX), Refusal::Stopping);
+        self.refuse_all(Refusal::Stopping);
         self.flush_answers();
         self.actions.push_back(Action::Stop { reason });
+    }
+
+    /// Refuses all waiting requests and reads.
+    pub(crate) fn refuse_all(&mut self, refusal: Refusal) {
+        let mut waiting = self.requests.inbox.drain();
+        waiting.extend(self.leader.layers.expired(|_| true));
+        for waiting in waiting {
+            self.requests.respond(waiting, Err(refusal));
+        }
+        self.abandon_round(refusal);
+        self.expire_reads(Time(u64::MAX), refusal);
     }
 
     /// Sends the responses of this event.

@@ -14,7 +14,7 @@ use rand_chacha::rand_core::Rng;
 use synod_crypto::SALT_SIZE;
 use synod_governance::entries::Restart;
 use synod_governance::{Request, Tables};
-use synod_ledger::{Moment, PublicChange, Tip};
+use synod_ledger::{PublicChange, Tip};
 use synod_types::{Encode, RequestId, Seqno, Time};
 
 use crate::event::Refusal;
@@ -164,8 +164,7 @@ impl Node {
         let outcome = outcome.expect("the constitution asks for a pause");
         let admin = governance::admin_record(request_id, &[Request::Pause.to_bytes().into()], owner, &outcome);
         let tables = governance::after(&parent.tables, &outcome.writes, &env);
-        let moment =
-            Moment { view: parent.tip.open_view, time: env.time, committed: self.log.history.committed().seqno };
+        let moment = self.log.moment(parent.tip.open_view, env.time);
         let governance = Governance { tables, events: outcome.events, service: None };
         let block = seals.seal_governance(parent, moment, &admin, PublicChange::default(), governance);
         let block = block.expect("a pause is small");

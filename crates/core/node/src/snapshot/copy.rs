@@ -1,12 +1,11 @@
 //! Passes a snapshot on to a node that joins. Each node seals its snapshots with its own key, so the parts travel decrypted, inside TLS.
 
 use bytes::Bytes;
-use synod_crypto::{NetworkKeys, NodeKey, SALT_SIZE, SealingKey, SessionKeys};
+use synod_crypto::{NetworkKeys, NodeKey, SALT_SIZE, SessionKeys};
 use synod_ledger::{KeyHistory, Tip};
-use synod_types::{Decode, DecodeError, Digest, Encode, LogIndex, Untrusted};
+use synod_types::{Decode, DecodeError, Digest, LogIndex, Untrusted};
 use zeroize::Zeroizing;
 
-use super::header::{Header, PublicState};
 use super::{NodeState, SnapshotRefused, parts};
 use crate::governance::recovery::KeyRecords;
 
@@ -26,12 +25,7 @@ pub fn open_snapshot<E>(
 where
     E: std::error::Error + Send + Sync + 'static,
 {
-    let is_own = |header: &Header| header.open(network, std::iter::once(own)).is_some();
-    let key = |check, header| {
-        let keys = keys(check).ok_or(SnapshotRefused::KeysUnknown)?;
-        Ok(SealingKey::snapshot(&keys, own, network, header))
-    };
-    let mut parts = parts::Reader::begin(parts, is_own, key)?;
+    let mut parts = parts::Reader::begin(parts, network, own, keys)?;
     Ok(std::iter::from_fn(move || {
         let read = |part: &[u8], is_last: bool| Ok((!is_last).then(|| Zeroizing::new(part.to_vec())));
         parts.next(read).map(Option::flatten).transpose()
@@ -53,18 +47,7 @@ impl<E, W: FnMut(Bytes) -> Result<(), E>> SnapshotCopy<W> {
         salt: [u8; SALT_SIZE],
         write: W,
     ) -> Result<Self, E> {
-        let NodeState { tip, key_history, key_records, .. } = &state.0;
-        let public = PublicState {
-            index: tip.index,
-            signers: (*tip.signers).clone(),
-            key_history: key_history.clone(),
-            records: key_records.clone(),
-        };
-        let header = Header::new(tip.network, keys.session.check_value(), salt, &public, own);
-        let key = |header| SealingKey::snapshot(keys, own, tip.network, header);
-        let mut parts = parts::Writer::begin(header.to_bytes(), key, write)?;
-        parts.write(state.0.to_bytes())?;
-        Ok(Self(parts))
+        parts::Writer::begin(&state.0, keys, own, salt, write).map(Self)
     }
 
     /// Adds a part.

@@ -23,7 +23,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use rand_chacha::rand_core::Rng;
 use synod_consensus::{LogPrefix, Restored};
-use synod_crypto::{NetworkKeys, NodeKey, SALT_SIZE, SealingKey, ServiceKey};
+use synod_crypto::{NetworkKeys, NodeKey, SALT_SIZE, ServiceKey};
 use synod_kv::{DiskMaps, EntryRefused, State};
 use synod_ledger::{Checkpoint, KeyHistory, ServiceIdentity, Tip};
 use synod_types::boundary::EntryKind;
@@ -101,7 +101,7 @@ impl Snapshot {
 
     /// The last transaction in it.
     pub const fn txid(&self) -> TxId {
-        TxId::new(self.position.tip.tx_view, self.position.tip.seqno)
+        self.position.txid()
     }
 
     /// Seals the snapshot and passes its parts to `write`. This takes a second or more, so do it on another thread. A node that
@@ -121,23 +121,12 @@ impl Snapshot {
     ) -> Result<Checkpoint, E> {
         assert!(worker.seqno == self.position.tip.seqno, "both parts of a snapshot are of one block");
         let (tip, tables) = (&self.position.tip, [&self.position.tables, &worker.state]);
-        let public = PublicState {
-            index: tip.index,
-            signers: (*tip.signers).clone(),
-            key_history: (*self.key_history).clone(),
-            records: self.key_records.clone(),
-        };
-        let check = self.keys.session.check_value();
-        let node = self.position.sealer.node_key();
-        let header = Header::new(tip.network, check, self.salt, &public, node);
-        let key = |header| SealingKey::snapshot(&self.keys, node, tip.network, header);
         let (state, mut size) = (self.state(worker), 0);
         let write = |part: Bytes| {
             size += part.len() as u64;
             write(part)
         };
-        let mut parts = parts::Writer::begin(header.to_bytes(), key, write)?;
-        parts.write(state.to_bytes())?;
+        let mut parts = parts::Writer::begin(&state, &self.keys, self.position.sealer.node_key(), self.salt, write)?;
         parts.write(events)?;
         parts.requests(&self.requests)?;
         parts.entries(tables.into_iter().flat_map(State::entries))?;
@@ -291,7 +280,7 @@ impl Node {
             salt,
             services: self.log.services.clone(),
             governed: self.log.governed,
-            key_history: self.log.seals.key_history(),
+            key_history: Arc::clone(&self.log.seals.keys),
             key_records: self.log.key_records.clone(),
             history: self.log.history.clone(),
             prefix: consensus.prefix(position.tip.index, position.tip.seqno.next()),
@@ -328,14 +317,8 @@ impl Start {
     {
         let genesis = self.node.log.chain.committed();
         let seals = &self.node.log.seals;
-        let find = |check| seals.ring.find(check).cloned().ok_or(SnapshotRefused::KeysUnknown);
-        let key = |check, header| {
-            let (keys, node) = (seals.network_keys(&find(check)?), genesis.sealer.node_key());
-            Ok(SealingKey::snapshot(&keys, node, genesis.tip.network, header))
-        };
-        let is_own =
-            |header: &Header| header.open(genesis.tip.network, [genesis.sealer.node_key()].into_iter()).is_some();
-        let mut parts = parts::Reader::begin(parts, is_own, key)?;
+        let keys = |check| seals.ring.find(check).map(|session| seals.network_keys(session));
+        let mut parts = parts::Reader::begin(parts, genesis.tip.network, genesis.sealer.node_key(), keys)?;
         let state = parts.next(|part, _| Ok(NodeState::from_bytes(part)?))?.ok_or(parts.damaged())?;
         let events = parts.next(|part, _| Ok(Bytes::copy_from_slice(part)))?.ok_or(parts.damaged())?;
         let session_keys = seals.ring.find_all(&state.epochs).ok_or(SnapshotRefused::KeysUnknown)?;
@@ -386,7 +369,7 @@ impl Start {
         };
         self.node.requests.table = requests;
         self.node.governance = governance;
-        self.node.log.seals.set_key_history(state.key_history);
+        self.node.log.seals.keys = Arc::new(state.key_history);
         let (txid, time) = state.governed;
         let restored = RestoredHistory {
             views: history.last_of_views().collect(),

@@ -15,15 +15,15 @@ use std::iter::Peekable;
 use std::time::Duration;
 
 use bytes::Bytes;
-use synod_crypto::{SealingKey, sha256};
+use synod_crypto::{NetworkKeys, NodeKey, SALT_SIZE, SealingKey, sha256};
 use synod_kv::{Entry, Key, MapName, Payer, State, Stored, Value};
 use synod_types::codec::DecodeReason;
 use synod_types::limits::{KEY_BYTES_MAX, MAP_NAME_BYTES_MAX, VALUE_BYTES_MAX};
 use synod_types::{Decode, DecodeError, Decoder, Digest, Encode, Encoder, Seqno, Untrusted};
 use zeroize::Zeroizing;
 
-use super::SnapshotRefused;
-use super::header::Header;
+use super::header::{Header, PublicState};
+use super::{NodeState, SnapshotRefused};
 use crate::requests::table::{ExecutedRequests, Known, RequestKey, RequestTable};
 
 /// The size at which a part is sealed: small enough to take little memory, and large enough for fast writes.
@@ -43,11 +43,27 @@ pub struct Writer<W> {
 }
 
 impl<E, W: FnMut(Bytes) -> Result<(), E>> Writer<W> {
-    /// `key` derives the key from the digest of the header.
-    pub fn begin(header: Vec<u8>, key: impl FnOnce(Digest) -> SealingKey, mut write: W) -> Result<Self, E> {
-        let key = key(sha256(&[&header]));
+    /// Writes the header, then `state`. `own` is the key of this node, and `salt` is random.
+    pub(super) fn begin(
+        state: &NodeState,
+        keys: &NetworkKeys,
+        own: &NodeKey,
+        salt: [u8; SALT_SIZE],
+        mut write: W,
+    ) -> Result<Self, E> {
+        let NodeState { tip, key_history, key_records, .. } = state;
+        let public = PublicState {
+            index: tip.index,
+            signers: (*tip.signers).clone(),
+            key_history: key_history.clone(),
+            records: key_records.clone(),
+        };
+        let header = Header::new(tip.network, keys.session.check_value(), salt, &public, own).to_bytes();
+        let key = SealingKey::snapshot(keys, own, tip.network, sha256(&[&header]));
         write(header.into())?;
-        Ok(Self { key, number: 1, write })
+        let mut parts = Self { key, number: 1, write };
+        parts.write(state.to_bytes())?;
+        Ok(parts)
     }
 
     /// Writes a part, which is not the last one.
@@ -126,12 +142,10 @@ pub fn read(
                 let actors = requests.actors();
                 let executed = (0..count).map(|_| {
                     let key = RequestKey::decode(input)?;
-                    let is_known = key.actor() < actors;
-                    if is_known {
-                        Ok((key, Known::decode(input)?))
-                    } else {
-                        Err(input.error(DecodeReason::ValueNotAllowed))
+                    if key.actor() >= actors {
+                        return Err(input.error(DecodeReason::ValueNotAllowed));
                     }
+                    Ok((key, Known::decode(input)?))
                 });
                 requests.push(age, executed.collect::<Result<Vec<_>, DecodeError>>()?);
             }
@@ -182,22 +196,22 @@ where
     E: std::error::Error + Send + Sync + 'static,
     I: Iterator<Item = Result<Untrusted<Bytes>, E>>,
 {
-    /// `is_own` checks that the node itself has written the header. `key` derives the key from the check value of the
-    /// session keys and the digest of the header.
+    /// Checks that the node with the key `own` has written the header. `keys` finds the network's keys by the check value
+    /// of the session keys.
     pub fn begin(
         parts: impl IntoIterator<Item = Result<Untrusted<Bytes>, E>, IntoIter = I>,
-        is_own: impl FnOnce(&Header) -> bool,
-        key: impl FnOnce(Digest, Digest) -> Result<SealingKey, SnapshotRefused>,
+        network: Digest,
+        own: &NodeKey,
+        keys: impl FnOnce(Digest) -> Option<NetworkKeys>,
     ) -> Result<Self, SnapshotRefused> {
         let mut parts = parts.into_iter().peekable();
         let header = parts.next().ok_or(SnapshotRefused::Damaged { number: 0 })?.map_err(unreadable)?;
         let Ok(header) = header.check(Ok::<_, std::convert::Infallible>);
         let (digest, size) = (sha256(&[&header]), header.len() as u64);
         let header = Header::from_bytes(&header)?;
-        if !is_own(&header) {
-            return Err(SnapshotRefused::OtherKey);
-        }
-        Ok(Self { parts, key: key(header.check, digest)?, number: 1, size })
+        header.open(network, std::iter::once(own)).ok_or(SnapshotRefused::OtherKey)?;
+        let keys = keys(header.check).ok_or(SnapshotRefused::KeysUnknown)?;
+        Ok(Self { parts, key: SealingKey::snapshot(&keys, own, network, digest), number: 1, size })
     }
 
     /// Passes the next part to `read`, and whether it is the last one; `None` after that.

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use synod_node::{EntryFault, Role, WINDOW};
+use synod_node::{EntryFault, REQUEST_ID_WINDOW, Role};
 use synod_types::NodeId;
 
 use crate::harness::{Cluster, put};
 
 #[test]
 fn retries_run_once_when_the_next_clock_is_ahead() {
-    let (mut cluster, slow) = Cluster::led_by_clock_ahead(3, -(WINDOW.as_secs() as i64) - 10);
+    let (mut cluster, slow) = Cluster::led_by_clock_ahead(3, -(REQUEST_ID_WINDOW.as_secs() as i64) - 10);
     let first = cluster.write(slow, 9, put(7, "once")).unwrap();
     cluster.stop(slow);
     let fast = cluster.run_until_leader();
@@ -27,7 +27,7 @@ fn request_ids_expire_after_their_window() {
     let mut cluster = Cluster::new(3);
     let leader = cluster.run_until_leader();
     let first = cluster.write(leader, 9, put(7, "once")).unwrap();
-    let seconds = WINDOW.as_secs() as u8;
+    let seconds = REQUEST_ID_WINDOW.as_secs() as u8;
     for second in 0..seconds {
         cluster.run_for(Duration::from_secs(1));
         cluster.write(leader, 100 + second, put(1, "tick")).unwrap();

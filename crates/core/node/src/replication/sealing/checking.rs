@@ -146,10 +146,6 @@ impl Seals {
         if is_right { Ok(()) } else { Err(CheckRefused::SharesDiffer) }
     }
 
-    fn is_listed(&self, position: &Position) -> bool {
-        position.tip.signers.keys().node(self.id) == Some(&self.own_key)
-    }
-
     /// Adds the decrypted content of its block to the position.
     fn opened(&self, block: &SealedBlock, parent: &Position, position: Position) -> Result<Position, CheckRefused> {
         let opened = open(block, parent.sealer.keys())?;

@@ -2,7 +2,7 @@
 
 use synod_crypto::{AdminKey, ApplicationKey};
 use synod_ledger::{AdminRecord, CallRecord, GenesisParts, RequestRecord, seal_genesis};
-use synod_types::{AdapterId, Epoch, RequestId, Time, View};
+use synod_types::{AdapterId, Epoch, RequestId, Seqno, Time, View};
 
 use super::*;
 
