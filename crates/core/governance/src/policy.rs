@@ -4,6 +4,8 @@
 //! policy is monotone: one more acceptance never changes a verdict to rejection. A proposal is therefore rejected as
 //! soon as not even the acceptance of all remaining members could satisfy the policy.
 
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer, Serialize};
 use synod_types::{ActorId, Decode, DecodeError, Decoder, Encode, Encoder};
 
 use crate::format::bounded::{List, Set};
@@ -13,10 +15,12 @@ use crate::proposals::tally::{Choice, Tally};
 
 tagged! {
     /// A condition on the ballots of a proposal. `n` is the number of current members.
+    #[derive(Default)]
     pub enum Policy["policy", DEPTH_MAX] {
         /// All `n` members accept.
         0 => Unanimous,
         /// More than half of `n` accept. The default.
+        #[default]
         1 => Majority,
         /// At least this many accept.
         2 => MOfN(u32),
@@ -46,9 +50,26 @@ tagged! {
 }
 
 /// Members by their ids.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(transparent)]
-pub struct Members(#[serde(with = "crate::format::shape::actors")] pub Set<ActorId, LIST_MAX>);
+pub struct Members(pub Set<ActorId, LIST_MAX>);
+
+impl Members {
+    /// These members with `to` in the place of `from`.
+    pub(crate) fn with_replaced(&self, from: &ActorId, to: &ActorId) -> Self {
+        let renamed = self.0.iter().map(|id| if id == from { *to } else { *id });
+        Self(Set::new(renamed).expect("at most as many as there were"))
+    }
+}
+
+impl<'de> Deserialize<'de> for Members {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let texts: Vec<String> = Vec::deserialize(deserializer)?;
+        let actors: Option<Vec<ActorId>> = texts.iter().map(|text| ActorId::from_hex(text)).collect();
+        let actors = actors.ok_or_else(|| D::Error::custom("not an actor's id: 64 hexadecimal digits"))?;
+        Set::new(actors).map(Self).map_err(D::Error::custom)
+    }
+}
 
 impl Encode for Members {
     fn encode(&self, out: &mut Encoder) {
@@ -144,10 +165,7 @@ impl Policy {
                 .expect("as many as there were")
         };
         match self {
-            Self::Required(Members(required)) => {
-                let renamed = required.iter().map(|id| if id == from { *to } else { *id });
-                Self::Required(Members(Set::new(renamed).expect("at most as many as there were")))
-            }
+            Self::Required(required) => Self::Required(required.with_replaced(from, to)),
             Self::AllOf(of) => Self::AllOf(each(of)),
             Self::AnyOf(of) => Self::AnyOf(each(of)),
             Self::AtLeast { k, of } => Self::AtLeast { k: *k, of: each(of) },
@@ -176,13 +194,6 @@ impl Policy {
                 of.iter().try_for_each(|policy| policy.check_level(depth + 1, parts))
             }
         }
-    }
-}
-
-impl Default for Policy {
-    /// Majority, the documented default.
-    fn default() -> Self {
-        Self::Majority
     }
 }
 
@@ -223,12 +234,7 @@ fn member_verdict(choice: Option<Option<Choice>>) -> Verdict {
 /// A short description of the policy.
 impl std::fmt::Display for Policy {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let each = |f: &mut std::fmt::Formatter<'_>, of: &[Self]| {
-            for (place, policy) in of.iter().enumerate() {
-                write!(f, "{}{policy}", if place == 0 { "" } else { ", " })?;
-            }
-            f.write_str(")")
-        };
+        let each = |of: &[Self]| of.iter().map(Self::to_string).collect::<Vec<_>>().join(", ");
         match self {
             Self::Unanimous => f.write_str("unanimous"),
             Self::Majority => f.write_str("majority"),
@@ -236,15 +242,12 @@ impl std::fmt::Display for Policy {
             Self::OneOfN => f.write_str("one of all members"),
             Self::Fraction { num, den } => write!(f, "{num}/{den} of all members"),
             Self::Required(Members(required)) => {
-                f.write_str("required(")?;
-                for (place, id) in required.iter().enumerate() {
-                    write!(f, "{}{}", if place == 0 { "" } else { ", " }, &id.to_hex()[..16])?;
-                }
-                f.write_str(")")
+                let ids: Vec<_> = required.iter().map(|id| id.to_hex()[..16].to_owned()).collect();
+                write!(f, "required({})", ids.join(", "))
             }
-            Self::AllOf(of) => f.write_str("all of (").and_then(|()| each(f, of)),
-            Self::AnyOf(of) => f.write_str("any of (").and_then(|()| each(f, of)),
-            Self::AtLeast { k, of } => write!(f, "at least {k} of (").and_then(|()| each(f, of)),
+            Self::AllOf(of) => write!(f, "all of ({})", each(of)),
+            Self::AnyOf(of) => write!(f, "any of ({})", each(of)),
+            Self::AtLeast { k, of } => write!(f, "at least {k} of ({})", each(of)),
         }
     }
 }

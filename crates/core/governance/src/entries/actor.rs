@@ -1,5 +1,7 @@
 //! Actors and auditors.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -61,22 +63,18 @@ record! {
     pub struct Pins {
         /// Subject alternative names, such as `dns:gov.example.org`, `email:ops@example.org`,
         /// `uri:spiffe://example.org/gov`.
-        #[serde(default, skip_serializing_if = "is_empty")]
+        #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
         pub san: Set<Name, LIST_MAX>,
         /// Organisational units of the subject.
-        #[serde(default, skip_serializing_if = "is_empty")]
+        #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
         pub organizational_unit: Set<Name, LIST_MAX>,
         /// Certificate policies in dotted notation.
-        #[serde(default, skip_serializing_if = "is_empty")]
+        #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
         pub policy_oid: Set<Name, LIST_MAX>,
         /// SHA-256 of the public key (SubjectPublicKeyInfo) of a CA between the actor's certificate and the leaf.
-        #[serde(default, skip_serializing_if = "is_empty")]
+        #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
         pub sub_ca: Set<Blob<32>, LIST_MAX>,
     }
-}
-
-fn is_empty<T: Ord, const MAX: usize>(set: &Set<T, MAX>) -> bool {
-    set.is_empty()
 }
 
 impl Pins {

@@ -2,15 +2,14 @@
 
 // For parsing addresses only; `core` has no sockets.
 use core::net::IpAddr;
-use std::fmt;
 
 use synod_crypto::{VerifyingKey, sha256};
-use synod_types::codec::DecodeReason;
-use synod_types::{ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder};
+use synod_types::{ActorId, Digest};
 
 use crate::entries::NodeClaims;
 use crate::format::bounded::{Blob, Name};
 use crate::format::macros::{record, tagged};
+use crate::format::text::text_forms;
 use crate::limits::PUBLIC_KEY_BYTES_MAX;
 
 record! {
@@ -103,11 +102,6 @@ impl Address {
         if is_host && number != 0 && number.to_string() == port { Ok(Self(text)) } else { Err(AddressRefused) }
     }
 
-    /// The text.
-    pub fn as_str(&self) -> &str {
-        &self.0
-    }
-
     /// The part before the port.
     pub fn host(&self) -> &str {
         self.0.rsplit_once(':').map_or("", |(host, _)| host)
@@ -136,45 +130,7 @@ const DNS_NAME_BYTES_MAX: usize = 253;
 /// The longest address, in bytes: the longest name, a colon and a port.
 const ADDRESS_BYTES_MAX: usize = DNS_NAME_BYTES_MAX + 6;
 
-impl TryFrom<String> for Address {
-    type Error = AddressRefused;
-
-    fn try_from(text: String) -> Result<Self, AddressRefused> {
-        Self::new(text)
-    }
-}
-
-impl From<Address> for String {
-    fn from(address: Address) -> Self {
-        address.0
-    }
-}
-
-/// Prints the size only, because addresses are private.
-impl fmt::Debug for Address {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Address({} bytes)", self.0.len())
-    }
-}
-
-impl fmt::Display for Address {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl Encode for Address {
-    fn encode(&self, out: &mut Encoder) {
-        out.bytes(self.0.as_bytes());
-    }
-}
-
-impl Decode for Address {
-    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        let at = input.clone();
-        Self::new(input.text(ADDRESS_BYTES_MAX)?).map_err(|_| at.error(DecodeReason::ValueNotAllowed))
-    }
-}
+text_forms!(Address, ADDRESS_BYTES_MAX, AddressRefused);
 
 #[cfg(test)]
 mod tests {

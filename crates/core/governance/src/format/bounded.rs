@@ -58,11 +58,6 @@ impl<const MAX: usize> Blob<MAX> {
         BoundRefused::check("bytes", bytes.len(), MAX).map(|()| Self(bytes))
     }
 
-    /// The bytes as [`Bytes`].
-    pub fn to_shared(&self) -> Bytes {
-        self.0.clone()
-    }
-
     /// The bytes as lower-case hexadecimal digits.
     pub fn to_hex(&self) -> String {
         HEXLOWER.encode(&self.0)
@@ -124,11 +119,6 @@ impl<const MAX: usize> TextBlob<MAX> {
     /// If there are more than `MAX`.
     pub fn new(bytes: impl Into<Bytes>) -> Result<Self, BoundRefused> {
         Blob::new(bytes).map(Self)
-    }
-
-    /// The bytes as [`Bytes`].
-    pub fn to_shared(&self) -> Bytes {
-        self.0.to_shared()
     }
 
     fn to_text(&self) -> String {

@@ -9,7 +9,6 @@
 
 pub mod bounded;
 pub(crate) mod macros;
-pub(crate) mod shape;
 pub(crate) mod text;
 
 /// The version of all formats of this crate.

@@ -1,10 +1,6 @@
 //! Bounded texts without invisible characters.
 
-use std::fmt;
-
 use serde::{Deserialize, Serialize};
-use synod_types::codec::DecodeReason;
-use synod_types::{Decode, DecodeError, Decoder, Encode, Encoder};
 
 use crate::format::bounded::BoundRefused;
 use crate::limits::{NAME_BYTES_MAX, NOTE_BYTES_MAX};
@@ -30,11 +26,6 @@ impl Name {
             return Err(BoundRefused::Text { rule });
         }
         Ok(Self(text))
-    }
-
-    /// The text.
-    pub fn as_str(&self) -> &str {
-        &self.0
     }
 }
 
@@ -71,11 +62,6 @@ impl Note {
         }
         Self(kept)
     }
-
-    /// The text.
-    pub fn as_str(&self) -> &str {
-        &self.0
-    }
 }
 
 /// Control characters, and Unicode characters that are invisible or change the text direction.
@@ -85,12 +71,20 @@ pub(crate) fn is_invisible(c: char) -> bool {
             | '\u{2060}'..='\u{206f}' | '\u{2800}' | '\u{3164}' | '\u{ffa0}' | '\u{feff}' | '\u{fff9}'..='\u{fffb}' | '\u{e0000}'..='\u{e007f}')
 }
 
+/// Implements the conversions and the codec of a wrapper around a `String` that its function `new` checks.
 macro_rules! text_forms {
-    ($name:ident, $bytes_max:expr) => {
-        impl TryFrom<String> for $name {
-            type Error = BoundRefused;
+    ($name:ident, $bytes_max:expr, $refused:ty) => {
+        impl $name {
+            /// The text.
+            pub fn as_str(&self) -> &str {
+                &self.0
+            }
+        }
 
-            fn try_from(text: String) -> Result<Self, BoundRefused> {
+        impl TryFrom<String> for $name {
+            type Error = $refused;
+
+            fn try_from(text: String) -> Result<Self, $refused> {
                 Self::new(text)
             }
         }
@@ -101,39 +95,44 @@ macro_rules! text_forms {
             }
         }
 
-        /// Prints the size only, because names and notes are private.
-        impl fmt::Debug for $name {
-            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        /// Prints the size only, because names, notes and addresses are private.
+        impl std::fmt::Debug for $name {
+            fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
                 write!(f, "{}({} bytes)", stringify!($name), self.0.len())
             }
         }
 
-        impl fmt::Display for $name {
-            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        impl std::fmt::Display for $name {
+            fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
                 f.write_str(&self.0)
             }
         }
 
-        impl Encode for $name {
-            fn encode(&self, out: &mut Encoder) {
+        impl synod_types::Encode for $name {
+            fn encode(&self, out: &mut synod_types::Encoder) {
                 out.bytes(self.0.as_bytes());
             }
         }
 
-        impl Decode for $name {
-            fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
+        impl synod_types::Decode for $name {
+            fn decode(input: &mut synod_types::Decoder<'_>) -> Result<Self, synod_types::DecodeError> {
                 let at = input.clone();
-                Self::new(input.text($bytes_max)?).map_err(|_| at.error(DecodeReason::ValueNotAllowed))
+                let text = input.text($bytes_max)?;
+                Self::new(text).map_err(|_| at.error(synod_types::codec::DecodeReason::ValueNotAllowed))
             }
         }
     };
 }
 
-text_forms!(Name, NAME_BYTES_MAX);
-text_forms!(Note, NOTE_BYTES_MAX);
+pub(crate) use text_forms;
+
+text_forms!(Name, NAME_BYTES_MAX, BoundRefused);
+text_forms!(Note, NOTE_BYTES_MAX, BoundRefused);
 
 #[cfg(test)]
 mod tests {
+    use synod_types::{Decode, Encode, Encoder};
+
     use super::*;
 
     #[test]

@@ -226,11 +226,18 @@ impl Predicate {
     /// Replaces the actor `from` by `to` everywhere.
     pub(crate) fn with_actor_replaced(&self, from: &ActorId, to: &ActorId) -> Self {
         match self {
-            Self::ProposerIs(Members(ids)) => {
-                let renamed = ids.iter().map(|id| if id == from { *to } else { *id });
-                Self::ProposerIs(Members(Set::new(renamed).expect("at most as many as there were")))
-            }
+            Self::ProposerIs(proposers) => Self::ProposerIs(proposers.with_replaced(from, to)),
             other => other.clone(),
+        }
+    }
+
+    /// Whether the predicate can never hold.
+    pub(crate) fn is_unsatisfiable(&self) -> bool {
+        match self {
+            Self::ProposerIs(Members(ids)) => ids.is_empty(),
+            Self::ActorNodesFewerThan(k) => *k == 0,
+            Self::KindIs(kinds) => kinds.is_empty(),
+            _ => false,
         }
     }
 
@@ -260,18 +267,6 @@ impl std::fmt::Display for Predicate {
 /// is not.
 fn is_within(host: &str, domain: &str) -> bool {
     host.strip_suffix(domain).is_some_and(|before| before.is_empty() || before.ends_with('.'))
-}
-
-impl Predicate {
-    /// Whether the predicate can never hold.
-    pub(crate) fn is_unsatisfiable(&self) -> bool {
-        match self {
-            Self::ProposerIs(Members(ids)) => ids.is_empty(),
-            Self::ActorNodesFewerThan(k) => *k == 0,
-            Self::KindIs(kinds) => kinds.is_empty(),
-            _ => false,
-        }
-    }
 }
 
 #[cfg(test)]
