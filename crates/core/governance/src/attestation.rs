@@ -26,12 +26,7 @@ use crate::tables::{NODES, Read, Tables};
 impl Tables<'_> {
     /// The rules for what nodes run; `None` if members have set none.
     pub fn node_policy(&self) -> Read<Option<synod_attest::Policy>> {
-        let mut tees = BTreeMap::new();
-        for platform in Platform::ALL {
-            if let Some(rule) = self.tee_rule(platform)? {
-                tees.insert(platform, rule);
-            }
-        }
+        let tees = self.tees()?;
         Ok(node_policy(&self.code()?, &self.releases()?, &tees))
     }
 
@@ -42,8 +37,7 @@ impl Tables<'_> {
 
     /// Whether members allow platforms by name.
     pub(crate) fn allows_platforms(&self) -> Read<bool> {
-        let rules = Platform::ALL.iter().map(|platform| self.tee_rule(*platform)).collect::<Read<Vec<_>>>()?;
-        Ok(rules.iter().flatten().any(|rule| rule.allowed))
+        Ok(self.tees()?.values().any(|rule| rule.allowed))
     }
 
     /// The actors who may vouch for software on a node of `owner`: the members and the owner.

@@ -8,9 +8,9 @@ use synod_types::{ActorId, Digest, NodeId, Seqno, Time};
 
 use crate::actions::reason::Reason;
 use crate::actions::{
-    Action, ActionContext, ActionKind, AddActor, ApproveCode, DenyCode, PolicyKey, Roster, SetAutoVote, SetBlocks,
-    SetConsequences, SetEpochs, SetLease, SetPolicy, SetProposalExpiry, SetProposers, SetReleaseRule, SetRestart,
-    SetSample, SetShareKey, SetShareThreshold, SetStateQuota, SetTeeRule, check_node, violation,
+    Action, ActionKind, AddActor, ApproveCode, DenyCode, PolicyKey, Roster, SetAutoVote, SetBlocks, SetConsequences,
+    SetEpochs, SetLease, SetPolicy, SetProposalExpiry, SetProposers, SetReleaseRule, SetRestart, SetSample,
+    SetShareKey, SetShareThreshold, SetStateQuota, SetTeeRule, check_node, violation,
 };
 use crate::check::check;
 use crate::context::Env;
@@ -168,7 +168,10 @@ impl Constitution {
 
     /// Writes the constitution to the empty tables in `state`.
     fn written<'s>(&self, state: &'s State, time: Time) -> Genesis<'s> {
-        let mut genesis = Genesis { tx: Tx::new(state), time, errors: Vec::new(), roster: Roster::default() };
+        // Actors of genesis count as added at seqno 0.
+        let (network, root) = (Digest::default(), Digest::default());
+        let env = Env { network, seqno: Seqno(0), time, root, vendors: VendorRoots::PRODUCTION };
+        let mut genesis = Genesis { tx: Tx::new(state), env, errors: Vec::new(), roster: Roster::default() };
         self.write(&mut genesis).expect(READABLE);
         genesis
     }
@@ -222,17 +225,12 @@ impl Constitution {
 
     /// This constitution with the rules for what nodes run from `tables`.
     pub fn with_node_rules(self, tables: Tables<'_>) -> Read<Self> {
-        let (mut code, mut tees) = (BTreeMap::new(), BTreeMap::new());
+        let mut code = BTreeMap::new();
         for entry in CODE.range(tables.0, ..) {
             let (key, entry) = entry?;
             code.insert(Measurement::new(key).expect("keys are measurements"), entry);
         }
-        for platform in Platform::ALL {
-            if let Some(rule) = tables.tee_rule(platform)? {
-                tees.insert(platform, rule);
-            }
-        }
-        Ok(Self { code, releases: tables.releases()?, tees, ..self })
+        Ok(Self { code, tees: tables.tees()?, releases: tables.releases()?, ..self })
     }
 
     /// The actors that hold a share of the network's keys: the owners of nodes that are not suspended, in the order of
@@ -276,15 +274,11 @@ impl Constitution {
             genesis.act(Location::Actor(place), &action)?;
         }
         for (place, (measurement, entry)) in self.code.iter().enumerate() {
-            code_actions(measurement, entry)
-                .iter()
-                .try_for_each(|action| genesis.act(Location::Code(place), action))?;
+            write_code(genesis, Location::Code(place), measurement.clone(), entry.clone())?;
         }
         for (platform, rule) in &self.tees {
-            genesis.act(
-                Location::Whole,
-                &Action::SetTeeRule(SetTeeRule { platform: *platform, value: Some(rule.clone()) }),
-            )?;
+            let action = SetTeeRule { platform: *platform, value: Some(rule.clone()) };
+            genesis.act(Location::Whole, &Action::SetTeeRule(action))?;
         }
         for rule in &self.releases {
             let value = Some(crate::actions::ReleaseValue { svn_min: rule.svn_min });
@@ -307,9 +301,7 @@ impl Constitution {
         }
         if genesis.errors.is_empty() {
             let reasons = check(Tables(&genesis.tx))?;
-            genesis
-                .errors
-                .extend(reasons.into_iter().map(|reason| ConstitutionError { location: Location::Whole, reason }));
+            genesis.refuse(Location::Whole, reasons);
         }
         Ok(())
     }
@@ -317,21 +309,13 @@ impl Constitution {
     fn write_nodes(&self, genesis: &mut Genesis<'_>) -> Read<()> {
         for (slot, node) in &self.nodes {
             let mut reasons = Vec::new();
-            let env = genesis.env();
-            let context = ActionContext {
-                tables: Tables(&genesis.tx),
-                env: &env,
-                kind: ActionKind::AddNode,
-                roster: &genesis.roster,
-            };
-            check_node(node, None, &context, &mut reasons)?;
-            reasons.extend(violation(context.tables.node_policy()?.as_ref(), node));
+            let tables = Tables(&genesis.tx);
+            check_node(node, None, tables, &mut reasons)?;
+            reasons.extend(violation(tables.node_policy()?.as_ref(), node));
             if slot.0 == 0 {
                 reasons.push(Reason::NoSuchNode { node: *slot });
             }
-            genesis.errors.extend(
-                reasons.into_iter().map(|reason| ConstitutionError { location: Location::Node(*slot), reason }),
-            );
+            genesis.refuse(Location::Node(*slot), reasons);
             NODES.put(&mut genesis.tx, slot, node);
             NODES_LAST.put(&mut genesis.tx, &(), &slot.0);
         }
@@ -341,14 +325,13 @@ impl Constitution {
     fn write_adapters(&self, genesis: &mut Genesis<'_>) {
         let mut names = BTreeSet::new();
         for (place, adapter) in self.adapters.iter().enumerate() {
-            let mut refuse =
-                |reason| genesis.errors.push(ConstitutionError { location: Location::Adapter(place), reason });
+            let location = Location::Adapter(place);
             if !names.insert(&adapter.name) {
-                refuse(Reason::NameTaken { name: adapter.name.clone() });
+                genesis.refuse(location, [Reason::NameTaken { name: adapter.name.clone() }]);
             }
             match u8::try_from(place) {
                 Ok(id) if place < ADAPTERS_MAX => ADAPTERS.put(&mut genesis.tx, &id, adapter),
-                _ => refuse(Reason::TooManyEntries { what: "adapters" }),
+                _ => genesis.refuse(location, [Reason::TooManyEntries { what: "adapters" }]),
             }
         }
     }
@@ -362,16 +345,12 @@ impl Constitution {
             genesis.act(Location::Policy(*key), &Action::SetPolicy(SetPolicy { kind, value: Some(policy.clone()) }))?;
         }
         for (kind, proposers) in &self.proposers {
-            genesis.act(
-                Location::Proposers(*kind),
-                &Action::SetProposers(SetProposers { kind: *kind, value: Some(*proposers) }),
-            )?;
+            let action = SetProposers { kind: *kind, value: Some(*proposers) };
+            genesis.act(Location::Proposers(*kind), &Action::SetProposers(action))?;
         }
         for (kind, limit) in &self.auto_votes {
-            genesis.act(
-                Location::AutoVote(*kind),
-                &Action::SetAutoVote(SetAutoVote { kind: *kind, value: Some(limit.clone()) }),
-            )?;
+            let action = SetAutoVote { kind: *kind, value: Some(limit.clone()) };
+            genesis.act(Location::AutoVote(*kind), &Action::SetAutoVote(action))?;
         }
         Ok(())
     }
@@ -397,48 +376,30 @@ const READABLE: &str = "tables that were written here can be read";
 
 struct Genesis<'s> {
     tx: Tx<'s>,
-    time: Time,
+    env: Env,
     errors: Vec<ConstitutionError>,
     roster: Roster,
 }
 
 impl Genesis<'_> {
-    /// Actors of genesis count as added at seqno 0.
-    fn env(&self) -> Env {
-        Env {
-            network: Digest::default(),
-            seqno: Seqno(0),
-            time: self.time,
-            root: Digest::default(),
-            vendors: VendorRoots::PRODUCTION,
-        }
+    fn act(&mut self, location: Location, action: &Action) -> Read<()> {
+        let reasons = action.check_and_apply(&mut self.tx, &self.env, &mut self.roster)?;
+        self.refuse(location, reasons);
+        Ok(())
     }
 
-    fn act(&mut self, location: Location, action: &Action) -> Read<()> {
-        let env = self.env();
-        let mut reasons = Vec::new();
-        let context = ActionContext { tables: Tables(&self.tx), env: &env, kind: action.kind(), roster: &self.roster };
-        action.handler().check(&context, &mut reasons)?;
-        if reasons.is_empty() {
-            action.handler().apply(action.kind(), &env, &mut self.tx)?;
-            self.roster.follow(&action.handler().actors(), Tables(&self.tx))?;
-        }
+    fn refuse(&mut self, location: Location, reasons: impl IntoIterator<Item = Reason>) {
         self.errors.extend(reasons.into_iter().map(|reason| ConstitutionError { location, reason }));
-        Ok(())
     }
 }
 
 /// A denied build is approved first, so that its description is recorded.
-fn code_actions(measurement: &Measurement, entry: &CodeEntry) -> Vec<Action> {
-    let verdict = entry.verdict;
-    let entry = entry.clone();
-    let approve = Action::ApproveCode(ApproveCode {
-        measurement: measurement.clone(),
-        framework: entry.framework,
-        adapter: entry.adapter,
-        adapter_version: entry.adapter_version,
-        source_commit: entry.source_commit,
-    });
-    let deny = || Action::DenyCode(DenyCode { measurement: measurement.clone(), name: None });
-    [Some(approve), (verdict == CodeVerdict::Denied).then(deny)].into_iter().flatten().collect()
+fn write_code(genesis: &mut Genesis<'_>, location: Location, measurement: Measurement, entry: CodeEntry) -> Read<()> {
+    let CodeEntry { verdict, framework, adapter, adapter_version, source_commit } = entry;
+    let approve = ApproveCode { measurement: measurement.clone(), framework, adapter, adapter_version, source_commit };
+    genesis.act(location, &Action::ApproveCode(approve))?;
+    if verdict == CodeVerdict::Denied {
+        genesis.act(location, &Action::DenyCode(DenyCode { measurement, name: None }))?;
+    }
+    Ok(())
 }

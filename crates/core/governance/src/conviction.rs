@@ -12,13 +12,13 @@ use synod_crypto::VerifyingKey;
 use synod_misbehaviour::{Offence, Proof, ProofRefused};
 use synod_types::{ActorId, Decode, NodeId};
 
-use crate::actions::{Action, RemoveNode};
+use crate::actions::{Action, RemoveNode, request_rotation};
 use crate::context::Work;
-use crate::entries::{Consequence, Conviction, EncodedProof, NodeEntry, ServiceEntry};
+use crate::entries::{Consequence, Conviction, EncodedProof, NodeEntry};
 use crate::event::Event;
 use crate::proposals::propose::propose_for;
 use crate::refused::Refused;
-use crate::tables::{CONVICTIONS, Mark, NODES, ProposalId, ROTATION_DUE, Read, SERVICE, Tables};
+use crate::tables::{CONVICTIONS, Mark, NODES, ProposalId, ROTATION_DUE, Read, Tables};
 
 impl Tables<'_> {
     /// The latest conviction of `node` for `offence`.
@@ -139,8 +139,7 @@ pub(crate) fn rotate_service_key(work: &mut Work<'_>) -> Result<(), Refused> {
     if !work.tables().is_rotation_due() {
         return Err(Refused::NotDue);
     }
-    let service = work.tables().service()?;
-    SERVICE.put(&mut work.tx, &(), &ServiceEntry { rotations: service.rotations + 1, ..service });
+    request_rotation(&mut work.tx)?;
     ROTATION_DUE.remove(&mut work.tx, &());
     work.events.push(Event::ServiceKeyReplaced);
     Ok(())

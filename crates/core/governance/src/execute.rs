@@ -65,10 +65,7 @@ pub fn execute(state: &State, env: &Env, caller: &Caller, request: &Request) -> 
         Request::AdvanceLease(node) => done(lease::advance(&mut work, *node))?,
         Request::RenewLease(renewal) => done(lease::renew(&mut work, renewal))?,
     };
-    let status = match proposal {
-        Some(id) => Some(status_of(&work, id)?),
-        None => None,
-    };
+    let status = proposal.map(|id| status_of(&work, id)).transpose()?;
     Ok(Outcome { writes: work.tx.into_write_set(), events: work.events, proposal, status })
 }
 

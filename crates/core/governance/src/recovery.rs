@@ -8,9 +8,8 @@ use std::collections::BTreeSet;
 use synod_types::{ActorId, Digest, NodeId};
 
 use crate::actions::reason::{ActionReason, Reason};
-use crate::actions::{Action, ActionContext, ActionHandler, ActionKind, AddNode, RemoveNode, Roster};
+use crate::actions::{Action, ActionContext, ActionHandler, ActionKind, AddNode, RemoveNode, Roster, request_rotation};
 use crate::context::{Work, opened};
-use crate::entries::ServiceEntry;
 use crate::event::Event;
 use crate::format::macros::record;
 use crate::policy::Verdict;
@@ -19,7 +18,7 @@ use crate::proposals::tally::{Choice, Tally};
 use crate::refused::Refused;
 use crate::request::Statement;
 use crate::statement::Body;
-use crate::tables::{NODES, Read, SERVICE, Tables};
+use crate::tables::{NODES, Read, Tables};
 
 record! {
     /// A member's approval of one recovery.
@@ -71,8 +70,7 @@ pub(crate) fn recover(work: &mut Work<'_>, approvals: &[Statement]) -> Result<()
     }
     let node = work.tables().next_slot()?;
     recovery.node.apply(kind, work.env, &mut work.tx)?;
-    let service = work.tables().service()?;
-    SERVICE.put(&mut work.tx, &(), &ServiceEntry { rotations: service.rotations + 1, ..service });
+    request_rotation(&mut work.tx)?;
     work.events.push(Event::Recovered { node, members: members.into_iter().collect() });
     Ok(())
 }

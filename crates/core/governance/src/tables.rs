@@ -14,7 +14,7 @@ use crate::entries::{
     Decision, Epochs, Lease, Measurement, NetworkEntry, NodeEntry, Pause, Platform, Proposal, Proposers, ReleaseRule,
     Restart, Role, RuleRecord, Rules, ServiceEntry, Settings, Status, TeeRule,
 };
-use crate::format::bounded::{Blob, List, Name};
+use crate::format::bounded::{Blob, List};
 use crate::format::macros::record;
 use crate::limits::{ACTIONS_MAX, PUBLIC_KEY_BYTES_MAX, STATE_QUOTA_BYTES};
 use crate::policy::Policy;
@@ -204,12 +204,6 @@ impl<'s> Tables<'s> {
         Ok(share_keys.values().any(|other| other == key))
     }
 
-    /// The number of nodes of an actor.
-    pub fn node_count_of(&self, owner: &ActorId) -> Read<u32> {
-        let nodes = self.nodes()?;
-        Ok(u32::try_from(nodes.values().filter(|node| node.owner == *owner).count()).unwrap_or(u32::MAX))
-    }
-
     /// The adapters, in the order of their ids.
     pub fn adapters(&self) -> Read<Vec<AdapterEntry>> {
         ADAPTERS.range(self.0, ..).map(|entry| Ok(entry?.1)).collect()
@@ -233,6 +227,15 @@ impl<'s> Tables<'s> {
     /// The rule for a platform. Platforms without a rule are not trusted.
     pub fn tee_rule(&self, platform: Platform) -> Read<Option<TeeRule>> {
         TEES.get(self.0, &(platform as u8))
+    }
+
+    /// The rules of all platforms that have one.
+    pub(crate) fn tees(&self) -> Read<BTreeMap<Platform, TeeRule>> {
+        let mut tees = BTreeMap::new();
+        for platform in Platform::ALL {
+            tees.extend(self.tee_rule(platform)?.map(|rule| (platform, rule)));
+        }
+        Ok(tees)
     }
 
     /// All settings in force, including defaults.
@@ -265,9 +268,9 @@ impl<'s> Tables<'s> {
         Ok(POLICIES.get(self.0, &PolicyKey::Default)?.unwrap_or_default())
     }
 
-    /// The policy of a kind of action; `None` if the default applies.
-    pub fn policy_of(&self, kind: ActionKind) -> Read<Option<Policy>> {
-        POLICIES.get(self.0, &PolicyKey::Kind(kind))
+    /// The policy that members have set for `key`; `None` if the default applies.
+    pub fn policy_of(&self, key: PolicyKey) -> Read<Option<Policy>> {
+        POLICIES.get(self.0, &key)
     }
 
     /// The allowed proposers of a kind of action.
@@ -367,12 +370,7 @@ impl<'s> Tables<'s> {
     /// still accepts.
     pub fn tally(&self, id: ProposalId) -> Read<Tally> {
         let Some(proposal) = self.proposal(id)? else { return Ok(Tally::default()) };
-        Facts::read(*self)?.tally(id, proposal.proposer, &proposal.actions)
-    }
-
-    /// The actor of this name.
-    pub fn actor_named(&self, name: &Name) -> Read<Option<ActorId>> {
-        Ok(self.actors()?.into_iter().find(|(_, actor)| actor.name == *name).map(|(id, _)| id))
+        Facts::read(*self)?.tally(id, &proposal)
     }
 }
 

@@ -44,33 +44,32 @@ impl AddNode {
 
     /// The node's entry, or the reason against its evidence.
     fn entry(&self, tables: Tables<'_>, env: &Env) -> Read<Result<NodeEntry, Reason>> {
-        let node = (&self.name, self.owner, &self.public_key[..]);
-        let claims = proven(self.evidence.as_ref(), &self.admission(), node, tables, env)?;
-        Ok(claims.map(|claims| self.entry_with(claims)))
+        with_claims(self.without_evidence(), self.evidence.as_ref(), &self.admission(), tables, env)
     }
 
-    fn entry_with(&self, claims: Option<NodeClaims>) -> NodeEntry {
+    /// The node's entry without claims.
+    pub(crate) fn without_evidence(&self) -> NodeEntry {
         let Self { name, owner, public_key, address, role, .. } = self.clone();
-        NodeEntry { name, owner, public_key, address, role, claims }
+        NodeEntry { name, owner, public_key, address, role, claims: None }
     }
 }
 
-/// What the evidence about a node with this name, owner and key proves. As long as members have set no rules for nodes,
-/// evidence that proves nothing is ignored.
-pub(super) fn proven(
+/// `node` with the claims that its evidence proves. As long as members have set no rules for nodes, evidence that proves
+/// nothing is ignored.
+pub(super) fn with_claims(
+    node: NodeEntry,
     evidence: Option<&Blob<EVIDENCE_BYTES_MAX>>,
     admission: &Admission,
-    (name, owner, key): (&Name, ActorId, &[u8]),
     tables: Tables<'_>,
     env: &Env,
-) -> Read<Result<Option<NodeClaims>, Reason>> {
-    let Some(evidence) = evidence else { return Ok(Ok(None)) };
-    let roots = Roots { vendors: env.vendors, ..Roots::production(tables.operators(owner)?) };
-    Ok(match NodeClaims::verify(admission, evidence, key, env.time, &roots) {
-        Ok(claims) => Ok(Some(claims)),
+) -> Read<Result<NodeEntry, Reason>> {
+    let Some(evidence) = evidence else { return Ok(Ok(node)) };
+    let roots = Roots { vendors: env.vendors, ..Roots::production(tables.operators(node.owner)?) };
+    Ok(match NodeClaims::verify(admission, evidence, &node.public_key, env.time, &roots) {
+        Ok(claims) => Ok(NodeEntry { claims: Some(claims), ..node }),
         // No rule needs it.
-        Err(_) if tables.node_policy()?.is_none() => Ok(None),
-        Err(why) => Err(Reason::EvidenceRefused { name: name.clone(), why }),
+        Err(_) if tables.node_policy()?.is_none() => Ok(node),
+        Err(why) => Err(Reason::EvidenceRefused { name: node.name, why }),
     })
 }
 
@@ -80,7 +79,7 @@ impl ActionHandler for AddNode {
         if count > NODES_MAX {
             reasons.push(Reason::NodeCount { count });
         }
-        check_node(&self.entry_with(None), None, context, reasons)?;
+        check_node(&self.without_evidence(), None, context.tables, reasons)?;
         // Verifying evidence takes time: do it last.
         if reasons.is_empty() {
             match self.entry(context.tables, context.env)? {
@@ -120,20 +119,20 @@ impl ActionHandler for AddNode {
 pub(crate) fn check_node(
     node: &NodeEntry,
     slot: Option<NodeId>,
-    context: &ActionContext<'_>,
+    tables: Tables<'_>,
     reasons: &mut Vec<Reason>,
 ) -> Read<()> {
     if VerifyingKey::from_spki_der(&node.public_key).is_err() {
         reasons.push(Reason::NodeKeyRefused { name: node.name.clone() });
     }
     // Its actor could not open its own share any more.
-    if context.tables.is_share_key(&node.public_key)? {
+    if tables.is_share_key(&node.public_key)? {
         reasons.push(Reason::ShareKeyTaken { name: node.name.clone() });
     }
-    if context.tables.actor(&node.owner)?.is_none() {
+    if tables.actor(&node.owner)?.is_none() {
         reasons.push(Reason::NoSuchActor { role: "actor", id: node.owner });
     }
-    for (id, other) in context.tables.nodes()?.into_iter().filter(|(id, _)| Some(*id) != slot) {
+    for (id, other) in tables.nodes()?.into_iter().filter(|(id, _)| Some(*id) != slot) {
         if other.name == node.name {
             reasons.push(Reason::NameTaken { name: node.name.clone() });
         }

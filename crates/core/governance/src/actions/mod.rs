@@ -39,6 +39,7 @@ pub use resume_network::ResumeNetwork;
 pub use revoke_auditor::RevokeAuditor;
 pub(crate) use roster::Roster;
 pub use rotate_service_identity::RotateServiceIdentity;
+pub(crate) use rotate_service_identity::request_rotation;
 pub use set_adapter::SetAdapter;
 pub use set_auto_vote::SetAutoVote;
 pub use set_policy::SetPolicy;
@@ -117,7 +118,7 @@ pub enum PolicyKey {
 
 impl PolicyKey {
     /// The policy's name in documents.
-    pub(crate) fn name(self) -> Name {
+    pub fn name(self) -> Name {
         let name = match self {
             Self::Default => "default",
             Self::Kind(kind) => kind.name(),
@@ -319,6 +320,18 @@ impl Action {
             Self::ReplaceMember(replace) | Self::ReplaceParticipant(replace) => replace.renews(),
             _ => None,
         }
+    }
+
+    /// Applies the action to `tx`, unless there are reasons against it. Returns these reasons.
+    pub(crate) fn check_and_apply(&self, tx: &mut Tx<'_>, env: &Env, roster: &mut Roster) -> Read<Vec<Reason>> {
+        let (handler, kind) = (self.handler(), self.kind());
+        let mut reasons = Vec::new();
+        handler.check(&ActionContext { tables: Tables(tx), env, kind, roster }, &mut reasons)?;
+        if reasons.is_empty() {
+            handler.apply(kind, env, tx)?;
+            roster.follow(&handler.actors(), Tables(tx))?;
+        }
+        Ok(reasons)
     }
 
     /// The policies that must accept the action.

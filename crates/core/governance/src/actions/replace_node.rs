@@ -3,7 +3,7 @@
 use synod_kv::Tx;
 use synod_types::{ActorId, NodeId};
 
-use super::add_node::{check_node, proven, violation};
+use super::add_node::{check_node, violation, with_claims};
 use super::{ActionContext, ActionHandler, ActionKind};
 use crate::actions::reason::Reason;
 use crate::admission::Admission;
@@ -63,15 +63,7 @@ impl ReplaceNode {
 
     /// The node's new entry, or the reason against its evidence.
     fn entry(&self, old: &NodeEntry, tables: Tables<'_>, env: &Env) -> Read<Result<NodeEntry, Reason>> {
-        let mut new = self.without_evidence(old);
-        let node = (&new.name, new.owner, &new.public_key[..]);
-        let claims = match proven(self.evidence.as_ref(), &self.admission(), node, tables, env)? {
-            Ok(Some(claims)) => claims,
-            Ok(None) => return Ok(Ok(new)),
-            Err(reason) => return Ok(Err(reason)),
-        };
-        new.claims = Some(claims);
-        Ok(Ok(new))
+        with_claims(self.without_evidence(old), self.evidence.as_ref(), &self.admission(), tables, env)
     }
 
     /// The new entry, with the claims that remain valid for its key.
@@ -94,7 +86,7 @@ impl ActionHandler for ReplaceNode {
             reasons.push(Reason::NoSuchNode { node: self.node });
             return Ok(());
         };
-        check_node(&self.without_evidence(&old), Some(self.node), context, reasons)?;
+        check_node(&self.without_evidence(&old), Some(self.node), context.tables, reasons)?;
         // Verifying evidence takes time: do it last.
         if reasons.is_empty() {
             match self.entry(&old, context.tables, context.env)? {
@@ -129,20 +121,16 @@ impl ActionHandler for ReplaceNode {
     }
 
     fn subject(&self, tables: Tables<'_>) -> Read<Subject> {
-        Ok(match tables.node(self.node)? {
-            Some(old) => {
-                let new = self.without_evidence(&old);
-                let taken_from = (new.owner != old.owner).then_some(old.owner);
-                Subject {
-                    owner: Some(new.owner),
-                    taken_from,
-                    adds_node: taken_from.is_some(),
-                    has_evidence: self.evidence.is_some(),
-                    name: Some(new.name),
-                    host: Some(new.address.host().to_owned()),
-                }
-            }
-            None => Subject::default(),
+        let Some(old) = tables.node(self.node)? else { return Ok(Subject::default()) };
+        let new = self.without_evidence(&old);
+        let taken_from = (new.owner != old.owner).then_some(old.owner);
+        Ok(Subject {
+            owner: Some(new.owner),
+            taken_from,
+            adds_node: taken_from.is_some(),
+            has_evidence: self.evidence.is_some(),
+            name: Some(new.name),
+            host: Some(new.address.host().to_owned()),
         })
     }
 

@@ -21,12 +21,17 @@ impl ActionHandler for RotateServiceIdentity {
     }
 
     fn apply(&self, _kind: ActionKind, _env: &Env, tx: &mut Tx<'_>) -> Read<()> {
-        let service = Tables(tx).service()?;
-        SERVICE.put(tx, &(), &ServiceEntry { rotations: service.rotations + 1, ..service });
-        Ok(())
+        request_rotation(tx)
     }
 
     fn summary(&self, _kind: ActionKind) -> String {
         "rotate the service's identity".into()
     }
+}
+
+/// Counts one more request for a new service key.
+pub(crate) fn request_rotation(tx: &mut Tx<'_>) -> Read<()> {
+    let service = Tables(tx).service()?;
+    SERVICE.put(tx, &(), &ServiceEntry { rotations: service.rotations + 1, ..service });
+    Ok(())
 }

@@ -32,7 +32,7 @@ impl SetPolicy {
 
 impl ActionHandler for SetPolicy {
     fn check(&self, context: &ActionContext<'_>, reasons: &mut Vec<Reason>) -> Read<()> {
-        if POLICIES.get(context.tables.0, &self.key())? == self.value {
+        if context.tables.policy_of(self.key())? == self.value {
             reasons.push(Reason::NothingChanges);
         }
         if let Some(Err(why)) = self.value.as_ref().map(Policy::check) {

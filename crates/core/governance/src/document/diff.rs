@@ -6,7 +6,7 @@ use synod_kv::{State, Tx};
 
 use super::write::short;
 use crate::actions::reason::ActionReason;
-use crate::actions::{Action, PolicyKey, UNNAMED};
+use crate::actions::{Action, UNNAMED};
 use crate::constitution::Constitution;
 use crate::context::Env;
 use crate::entries::{CodeEntry, Pins};
@@ -114,11 +114,7 @@ fn facts(constitution: &Constitution) -> BTreeMap<String, String> {
         add(format!("platform {}", short(platform)), short(rule));
     }
     for (key, policy) in &constitution.policies {
-        let key = match key {
-            PolicyKey::Default => "default",
-            PolicyKey::Kind(kind) => kind.name(),
-        };
-        add(format!("policy {key}"), policy.to_string());
+        add(format!("policy {}", key.name()), policy.to_string());
     }
     for (kind, proposers) in &constitution.proposers {
         add(format!("proposers of {kind}"), short(proposers));

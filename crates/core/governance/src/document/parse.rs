@@ -207,12 +207,9 @@ impl Document {
 
     /// The entry of a founder's node. What it runs is recorded if its evidence proves it at the time `now`.
     pub fn admitted(&self, node: AddNode, now: Time) -> NodeEntry {
-        let admission = node.admission();
-        let AddNode { name, owner, public_key, address, role, evidence } = node;
-        let roots = Roots::production(self.constitution.operators(owner));
-        let verify = |evidence: &[u8]| NodeClaims::verify(&admission, evidence, &public_key, now, &roots).ok();
-        let claims = evidence.and_then(|evidence| verify(&evidence));
-        NodeEntry { name, owner, public_key, address, role, claims }
+        let roots = Roots::production(self.constitution.operators(node.owner));
+        let verify = |evidence| NodeClaims::verify(&node.admission(), evidence, &node.public_key, now, &roots).ok();
+        NodeEntry { claims: node.evidence.as_deref().and_then(verify), ..node.without_evidence() }
     }
 
     /// An error in the document as a whole.

@@ -7,7 +7,7 @@ use serde::Serialize;
 use synod_types::ActorId;
 
 use super::policy::NamedPolicy;
-use crate::actions::{ActionKind, PolicyKey};
+use crate::actions::ActionKind;
 use crate::constitution::Constitution;
 use crate::entries::{Consequences, Epochs, Pins, Role, Rules, ServiceEntry};
 use crate::limits::STATE_QUOTA_BYTES;
@@ -140,12 +140,8 @@ impl Writer<'_> {
         );
         self.section("policies");
         for (key, policy) in &constitution.policies {
-            let key = match key {
-                PolicyKey::Default => "default",
-                PolicyKey::Kind(kind) => kind.name(),
-            };
             let named = NamedPolicy::of(policy, &|id| self.names.get(id).map(ToString::to_string));
-            self.key(key, &named);
+            self.key(key.name().as_str(), &named);
         }
         self.heading("Who may propose: \"members\", or \"actors\". Without an entry: actors for nodes, else members.");
         self.section("proposers");

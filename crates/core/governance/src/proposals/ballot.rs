@@ -1,6 +1,6 @@
 //! Votes and withdrawals.
 
-use synod_types::Digest;
+use synod_types::{ActorId, Digest};
 
 use crate::context::{Work, signed, signed_by_member, statement_digest};
 use crate::entries::{BallotRecord, Proposal, Source, Status};
@@ -8,6 +8,7 @@ use crate::event::Event;
 use crate::identity::Caller;
 use crate::limits::SIGNED_BALLOT_BYTES_MAX;
 use crate::proposals::decide::{close_withdrawn, decide};
+use crate::proposals::tally::Choice;
 use crate::refused::Refused;
 use crate::request::Statement;
 use crate::statement::{BallotBody, StatementRefused, WithdrawalBody};
@@ -36,17 +37,17 @@ pub(crate) fn vote(work: &mut Work<'_>, caller: &Caller, statement: &Statement) 
     }
 
     let source = Source::Signed(statement_digest(statement));
-    let record = BallotRecord {
-        choice: ballot.choice,
-        counter: ballot.counter,
-        seqno: work.env.seqno.0,
-        source: source.clone(),
-    };
-    BALLOTS.put(&mut work.tx, &(id, member), &record);
-    work.events.push(Event::Voted { id, member, choice: ballot.choice, source });
+    cast(work, id, member, ballot.choice, ballot.counter, source);
     let is_closed = decide(work, id, &proposal)?;
     // An identical ballot is allowed only to trigger a new count after members or policies changed.
     if says_the_same && !is_closed { Err(already) } else { Ok(id) }
+}
+
+/// Records the ballot of `member`, in the place of its last one.
+pub(super) fn cast(work: &mut Work<'_>, id: ProposalId, member: ActorId, choice: Choice, counter: u64, source: Source) {
+    let record = BallotRecord { choice, counter, seqno: work.env.seqno.0, source: source.clone() };
+    BALLOTS.put(&mut work.tx, &(id, member), &record);
+    work.events.push(Event::Voted { id, member, choice, source });
 }
 
 pub(crate) fn withdraw(work: &mut Work<'_>, caller: &Caller, statement: &Statement) -> Result<ProposalId, Refused> {

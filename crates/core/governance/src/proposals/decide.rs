@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use synod_kv::{KeyCodec, Map, State, Tx};
+use synod_kv::{KeyCodec, State, Tx};
 use synod_types::{ActorId, NodeId};
 
 use crate::actions::reason::{ActionReason, Reason, notes};
-use crate::actions::{Action, ActionContext, PolicyKey, Roster};
+use crate::actions::{Action, PolicyKey, Roster};
 use crate::attestation::remove_violators;
 use crate::check::{check, check_kept};
 use crate::context::{Env, Work};
@@ -26,7 +26,7 @@ use crate::tables::{
 ///
 /// Uses the policies and members from before the proposal's own actions.
 pub(crate) fn decide(work: &mut Work<'_>, id: ProposalId, proposal: &Proposal) -> Read<bool> {
-    let tally = Facts::read(work.tables())?.tally(id, proposal.proposer, &proposal.actions)?;
+    let tally = Facts::read(work.tables())?.tally(id, proposal)?;
     let policies: Vec<_> = evaluate(work.tables(), &proposal.actions, &tally)?;
     if policies.iter().any(|policy| policy.verdict == Verdict::Rejected) {
         close(work, id, proposal, Status::Rejected, (&tally, policies), &[])?;
@@ -102,7 +102,7 @@ pub(crate) fn close_expired(work: &mut Work<'_>) -> Read<()> {
     let abandoned = abandoned.into_iter().map(|(id, _)| (id, Status::Abandoned));
     for (id, status) in abandoned.chain(over.into_iter().map(|((_, id), _)| (id, Status::Expired))) {
         if let Some(proposal) = work.tables().proposal(id)? {
-            let tally = facts.tally(id, proposal.proposer, &proposal.actions)?;
+            let tally = facts.tally(id, &proposal)?;
             close(work, id, &proposal, status, (&tally, Vec::new()), &[])?;
         }
     }
@@ -111,7 +111,7 @@ pub(crate) fn close_expired(work: &mut Work<'_>) -> Read<()> {
 
 /// Closes a proposal that its proposer withdraws.
 pub(crate) fn close_withdrawn(work: &mut Work<'_>, id: ProposalId, proposal: &Proposal) -> Read<()> {
-    let tally = Facts::read(work.tables())?.tally(id, proposal.proposer, &proposal.actions)?;
+    let tally = Facts::read(work.tables())?.tally(id, proposal)?;
     close(work, id, proposal, Status::Withdrawn, (&tally, Vec::new()), &[])
 }
 
@@ -134,29 +134,22 @@ pub(crate) fn apply_actions(tx: &mut Tx<'_>, env: &Env, actions: &[Action]) -> R
     }
     let nodes = Tables(tx).nodes()?;
     let mut all = Vec::new();
-    let touched: Vec<_> = actions.iter().map(|action| action.handler().actors()).collect();
     let mut roster = Roster::default();
     if actions.iter().any(|action| action.kind().is_about_actors()) {
         roster = Roster::read(Tables(tx))?;
     }
-    for (place, (action, touched)) in actions.iter().zip(&touched).enumerate() {
-        let mut reasons = Vec::new();
+    for (place, action) in actions.iter().enumerate() {
         if action.has_evidence() && is_evidence_refused(&all) {
             // One refusal is enough, and verifying evidence takes time.
             continue;
         }
-        let context = ActionContext { tables: Tables(tx), env, kind: action.kind(), roster: &roster };
-        match action {
+        let reasons = match action {
             // A new node has no slot before the decision, so a ballot could not show what this installs.
             Action::ReplaceNode(change) if !nodes.contains_key(&change.node) => {
-                reasons.push(Reason::NoSuchNode { node: change.node });
+                vec![Reason::NoSuchNode { node: change.node }]
             }
-            _ => action.handler().check(&context, &mut reasons)?,
-        }
-        if reasons.is_empty() {
-            action.handler().apply(action.kind(), env, tx)?;
-            roster.follow(touched, Tables(tx))?;
-        }
+            _ => action.check_and_apply(tx, env, &mut roster)?,
+        };
         all.extend(reasons.into_iter().map(|reason| ActionReason { action: Some(place), reason }));
     }
     if all.is_empty() {
@@ -188,15 +181,10 @@ fn is_evidence_refused(reasons: &[ActionReason]) -> bool {
 pub(crate) fn evaluate(tables: Tables<'_>, actions: &[Action], tally: &Tally) -> Read<Vec<PolicyCount>> {
     let mut policies: BTreeMap<PolicyKey, Policy> = BTreeMap::new();
     for key in actions.iter().flat_map(Action::decided_by) {
-        let of_kind = match key {
-            PolicyKey::Kind(kind) => tables.policy_of(kind)?.map(|policy| (key, policy)),
-            PolicyKey::Default => None,
+        match tables.policy_of(key)? {
+            Some(policy) => policies.insert(key, policy),
+            None => policies.insert(PolicyKey::Default, tables.policy_default()?),
         };
-        let (key, policy) = match of_kind {
-            Some(found) => found,
-            None => (PolicyKey::Default, tables.policy_default()?),
-        };
-        policies.insert(key, policy);
     }
     let judged = policies.into_iter().map(|(key, policy)| {
         let verdict = policy.evaluate(tally);
@@ -231,7 +219,8 @@ fn close(
     PROPOSALS.put(tx, &id, &proposal.closed(&effects));
     if let Some(open) = OPEN.get(tx, &id)? {
         for pending in open.nodes_pending.iter() {
-            lower(tx, &NODES_PENDING, &pending.owner, pending.count)?;
+            let left = NODES_PENDING.get(tx, &pending.owner)?.unwrap_or(0).saturating_sub(pending.count);
+            NODES_PENDING.set(tx, &pending.owner, (left > 0).then_some(&left));
         }
     }
     if ABANDONED.has(tx, &id) {
@@ -267,14 +256,6 @@ fn effects(actions: &[Action], tables: Tables<'_>) -> Read<Vec<String>> {
     Ok(actions.iter().map(effect).collect())
 }
 
-fn lower<K: KeyCodec>(tx: &mut Tx<'_>, counters: &Map<K, u32>, key: &K, by: u32) -> Read<()> {
-    match counters.get(tx, key)?.unwrap_or(0).saturating_sub(by) {
-        0 => counters.remove(tx, key),
-        left => counters.put(tx, key, &left),
-    }
-    Ok(())
-}
-
 /// The number of members, acceptances and rejections.
 pub(crate) fn count(tally: &Tally) -> Count {
     let small = |count: u64| u32::try_from(count).expect("there are at most a thousand members");
@@ -291,8 +272,7 @@ pub(crate) struct ActorChanges {
 /// Compares these actors in two states.
 pub(crate) fn actor_changes(touched: &BTreeSet<ActorId>, before: Tables<'_>, after: Tables<'_>) -> Read<ActorChanges> {
     let (mut removed, mut others, mut gone) = (Vec::new(), Vec::new(), BTreeSet::new());
-    for id in touched {
-        let id = *id;
+    for &id in touched {
         match (before.actor(&id)?, after.actor(&id)?) {
             (Some(_), None) => {
                 gone.insert(id);

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 
 use synod_types::{ActorId, Digest};
 
-use crate::actions::{Action, ActionKind};
-use crate::entries::{AutoVote, Role, Source};
+use crate::actions::ActionKind;
+use crate::entries::{AutoVote, Proposal, Role, Source};
 use crate::limits::RULE_STEPS_MAX;
 use crate::proposals::standing::{StandingRule, Subject};
 use crate::proposals::tally::Tally;
@@ -74,13 +74,12 @@ impl<'t> Facts<'t> {
     /// Prepares the actions of a proposal for rules. `pending` counts the nodes in earlier open proposals.
     pub fn cases<'a>(
         &'a self,
-        proposer: ActorId,
-        actions: &[Action],
+        proposal: &Proposal,
         mut pending: impl FnMut(&ActorId) -> Read<u32>,
     ) -> Read<Vec<Case<'a>>> {
         let mut before: BTreeMap<ActorId, u32> = BTreeMap::new();
         let mut cases = Vec::new();
-        for action in actions {
+        for action in proposal.actions.iter() {
             let subject = action.handler().subject(self.tables)?;
             let nodes_pending = match subject.owner {
                 Some(owner) => {
@@ -93,7 +92,7 @@ impl<'t> Facts<'t> {
             let policy = if subject.has_evidence { self.tables.node_policy()? } else { None };
             let code_is_approved = policy.as_ref().is_some_and(|policy| !policy.allows_unknown_code);
             let tee_is_allowed = subject.has_evidence && self.tables.allows_platforms()?;
-            let kind = action.kind();
+            let (proposer, kind) = (proposal.proposer, action.kind());
             cases.push(Case { facts: self, proposer, kind, subject, code_is_approved, tee_is_allowed, nodes_pending });
         }
         Ok(cases)
@@ -107,7 +106,7 @@ impl<'t> Facts<'t> {
 
     /// The ballots that count: those cast by current members during their membership, and automatic ballots whose rule
     /// still accepts.
-    pub fn tally(&self, id: ProposalId, proposer: ActorId, actions: &[Action]) -> Read<Tally> {
+    pub fn tally(&self, id: ProposalId, proposal: &Proposal) -> Read<Tally> {
         let mut cases = None;
         let mut said = BTreeMap::new();
         for (member, ballot) in self.tables.ballots(id)? {
@@ -116,7 +115,7 @@ impl<'t> Facts<'t> {
             }
             if let Source::Standing(rule) = &ballot.source {
                 if cases.is_none() {
-                    cases = Some(self.cases(proposer, actions, |_| Ok(0))?);
+                    cases = Some(self.cases(proposal, |_| Ok(0))?);
                 }
                 if !self.still_accepts(&member, rule, cases.as_deref().unwrap_or_default())? {
                     continue;

@@ -3,17 +3,18 @@
 use synod_types::ActorId;
 
 use crate::context::{Work, signed_by_member, statement_digest};
-use crate::entries::{BallotRecord, Proposal, RuleRecord, Source};
+use crate::entries::{Proposal, RuleRecord, Source};
 use crate::event::Event;
 use crate::format::bounded::Blob;
 use crate::identity::Caller;
 use crate::limits::{RULE_STEPS_MAX, SIGNED_BALLOT_BYTES_MAX, STANDING_RULES_MAX};
+use crate::proposals::ballot::cast;
 use crate::proposals::facts::Facts;
 use crate::proposals::tally::Choice;
 use crate::refused::Refused;
 use crate::request::Statement;
 use crate::statement::{RuleBody, RuleRemovalBody, StatementRefused, rule_digest};
-use crate::tables::{BALLOTS, NODES_PENDING, OPEN, ProposalId, Read, STANDING, STANDING_COUNTERS};
+use crate::tables::{NODES_PENDING, OPEN, ProposalId, Read, STANDING, STANDING_COUNTERS};
 
 pub(crate) fn set_rule(work: &mut Work<'_>, caller: &Caller, statement: &Statement) -> Result<(), Refused> {
     let (body, member, _) = signed_by_member::<RuleBody>(work, caller, statement)?;
@@ -50,7 +51,7 @@ pub(crate) fn remove_rule(work: &mut Work<'_>, caller: &Caller, statement: &Stat
 }
 
 fn raise_counter(work: &mut Work<'_>, member: &ActorId, counter: u64) -> Result<(), Refused> {
-    let last = STANDING_COUNTERS.get(&work.tx, member)?.unwrap_or(0);
+    let last = work.tables().standing_counter(member)?;
     if counter <= last {
         return Err(Refused::CounterNotAbove { counter, last });
     }
@@ -61,27 +62,21 @@ fn raise_counter(work: &mut Work<'_>, member: &ActorId, counter: u64) -> Result<
 /// Casts the automatic votes on a new proposal, in the order of member ids. Returns whether there was one.
 pub(crate) fn vote_by_rules(work: &mut Work<'_>, id: ProposalId, proposal: &Proposal) -> Read<bool> {
     let mut ballots = Vec::new();
-    {
-        let tables = work.tables();
-        let facts = Facts::read(tables)?;
-        let cases = facts.cases(proposal.proposer, &proposal.actions, |owner| pending_before(work, id, owner))?;
-        for member in facts.members() {
-            let mut steps = RULE_STEPS_MAX;
-            for (digest, record) in tables.standing_rules_of(member)? {
-                if facts.accepts(&record.rule, record.seqno, &cases, &mut steps) {
-                    ballots.push((*member, digest));
-                    break;
-                }
+    let tables = work.tables();
+    let facts = Facts::read(tables)?;
+    let cases = facts.cases(proposal, |owner| pending_before(work, id, owner))?;
+    for member in facts.members() {
+        let mut steps = RULE_STEPS_MAX;
+        for (digest, record) in tables.standing_rules_of(member)? {
+            if facts.accepts(&record.rule, record.seqno, &cases, &mut steps) {
+                ballots.push((*member, digest));
+                break;
             }
         }
     }
     for (member, digest) in &ballots {
         let rule = Blob::new(digest.0.to_vec()).expect("a digest has 32 bytes");
-        let source = Source::Standing(rule);
-        let choice = Choice::Accept;
-        let record = BallotRecord { choice, counter: 0, seqno: work.env.seqno.0, source: source.clone() };
-        BALLOTS.put(&mut work.tx, &(id, *member), &record);
-        work.events.push(Event::Voted { id, member: *member, choice, source });
+        cast(work, id, *member, Choice::Accept, 0, Source::Standing(rule));
     }
     Ok(!ballots.is_empty())
 }

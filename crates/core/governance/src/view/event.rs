@@ -166,8 +166,7 @@ pub fn event(event: &Event, before: Tables<'_>, after: Tables<'_>, as_of: &AsOf<
         }
         Event::Voted { id, member, choice, source: how } => {
             let ((source, rule), name) = (source(how), actor(member)?.0);
-            let (member, source) = (member.to_hex(), source.to_owned());
-            ("voted", EventFields::Voted { id: *id, member, name, choice: *choice, source, rule })
+            ("voted", EventFields::Voted { id: *id, member: member.to_hex(), name, choice: *choice, source, rule })
         }
         Event::Closed { id, decision } => {
             let summary = after.proposal(*id)?.map(|proposal| proposal.lines()).unwrap_or_default();

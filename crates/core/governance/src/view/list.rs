@@ -124,7 +124,7 @@ fn is_wanted(
             let counts = match proposal {
                 Some(proposal) => {
                     cost += tables.proposal_size(id) + facts.members().count() * VOTE_COST;
-                    facts.tally(id, proposal.proposer, &proposal.actions)?.of(member).flatten().is_some()
+                    facts.tally(id, &proposal)?.of(member).flatten().is_some()
                 }
                 None => facts.counts_since(member, ballot.seqno),
             };
@@ -133,10 +133,7 @@ fn is_wanted(
             }
         }
     }
-    let is_open = match tables.is_closed(id) {
-        true => false,
-        false => tables.status(id, as_of.time)? == Some(Status::Open),
-    };
+    let is_open = !tables.is_closed(id) && tables.status(id, as_of.time)? == Some(Status::Open);
     Ok((is_open == (wanted.which != Which::Closed), cost))
 }
 

@@ -141,7 +141,7 @@ pub fn proposal(
     let decision = tables.decision(id)?;
     let policies = match &decision {
         Some(decision) => decision.policies.to_vec(),
-        None => evaluate(tables, &proposal.actions, &facts.tally(id, proposal.proposer, &proposal.actions)?)?,
+        None => evaluate(tables, &proposal.actions, &facts.tally(id, &proposal)?)?,
     };
     let ballot = |(member, ballot): (ActorId, BallotRecord)| -> Read<BallotView> {
         let name = tables.actor(&member)?.map(|actor| actor.name.as_str().to_owned());
@@ -153,7 +153,7 @@ pub fn proposal(
             choice: ballot.choice,
             counter: ballot.counter,
             txid,
-            source: source.to_owned(),
+            source,
             rule,
         })
     };
@@ -173,10 +173,10 @@ pub fn proposal(
 }
 
 /// The origin of a ballot, and its rule.
-pub(super) fn source(source: &Source) -> (&'static str, Option<String>) {
+pub(super) fn source(source: &Source) -> (String, Option<String>) {
     match source {
-        Source::Signed(_) => ("signed", None),
-        Source::Standing(rule) => ("standing", Some(rule.to_hex())),
+        Source::Signed(_) => ("signed".to_owned(), None),
+        Source::Standing(rule) => ("standing".to_owned(), Some(rule.to_hex())),
     }
 }
 
@@ -195,7 +195,7 @@ pub(super) fn summary(
             (decision.status, decision.count, ballot.map(|ballot| ballot.choice))
         }
         None => {
-            let tally = facts.tally(id, proposal.proposer, &proposal.actions)?;
+            let tally = facts.tally(id, proposal)?;
             let status = tables.status(id, as_of.time)?.unwrap_or(Status::Open);
             (status, count(&tally), reader.and_then(|reader| tally.of(reader)).flatten())
         }

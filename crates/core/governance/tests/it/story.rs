@@ -236,7 +236,7 @@ fn replaced_members_keep_nodes_but_not_ballots() {
     assert!(ends.iter().all(|event| outcome.events.contains(event)), "{:?}", outcome.events);
 
     assert_eq!(world.tables().node(synod_types::NodeId(1)).unwrap().unwrap().owner, renewed.id());
-    let policy = world.tables().policy_of(ActionKind::AddMember).unwrap().unwrap();
+    let policy = world.tables().policy_of(PolicyKey::Kind(ActionKind::AddMember)).unwrap().unwrap();
     assert_eq!(policy, Policy::Required(Members(bounded::Set::new([renewed.id()]).unwrap())));
     assert_eq!(world.tables().tally(open).unwrap().accepting(), 0);
     assert_eq!(world.accept(&renewed, open), Status::Open);

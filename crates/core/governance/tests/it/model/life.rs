@@ -111,7 +111,7 @@ impl Life {
         assert_eq!(tables.policy_default().unwrap(), real(self.model.rules.policy(None)));
         for (model, kind) in KINDS {
             let set = self.model.rules.policies.get(&Some(model)).cloned().map(real);
-            assert_eq!(tables.policy_of(kind).unwrap(), set);
+            assert_eq!(tables.policy_of(PolicyKey::Kind(kind)).unwrap(), set);
         }
         for place in 0..self.model.proposals.len() {
             assert_eq!(self.world.status(place as u64 + 1), self.model.status(place), "proposal {}", place + 1);
