@@ -45,10 +45,7 @@ impl Encode for GovernancePublic {
             encode_nodes(nodes, out);
         }
         self.service.encode(out);
-        self.recovery.is_some().encode(out);
-        if let Some(recovery) = &self.recovery {
-            out.bytes(recovery);
-        }
+        self.recovery.encode(out);
         self.admin.encode(out);
     }
 }

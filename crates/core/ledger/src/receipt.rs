@@ -162,10 +162,9 @@ fn proof_of(header: &Header) -> Option<&[u8]> {
 }
 
 fn parse_proof(bytes: &[u8]) -> Option<(Leaf, String, Vec<Step>)> {
-    let Value::Map(mut entries) = Value::from_slice(bytes).ok()? else { return None };
-    let (path_label, path) = entries.pop()?;
-    let (leaf_label, leaf) = entries.pop()?;
-    if !entries.is_empty() || leaf_label != Value::from(PROOF_LEAF) || path_label != Value::from(PROOF_PATH) {
+    let proof = Value::from_slice(bytes).ok()?;
+    let [(leaf_label, leaf), (path_label, path)] = &proof.as_map()?[..] else { return None };
+    if *leaf_label != Value::from(PROOF_LEAF) || *path_label != Value::from(PROOF_PATH) {
         return None;
     }
     let [write_set, Value::Text(evidence), claims] = &leaf.as_array()?[..] else { return None };

@@ -9,7 +9,7 @@ use synod_types::{
 };
 
 use crate::block::SealedBlock;
-use crate::chain::{block_entry_digest, chain_next, configuration_entry_digest, engine_entry_digest};
+use crate::chain::{chain_next, configuration_entry_digest, engine_entry_digest};
 use crate::check::BlockRefused;
 use crate::genesis::GenesisPublic;
 use crate::governance::GovernancePublic;
@@ -128,12 +128,11 @@ impl Tip {
 
     fn after_block(block: &SealedBlock, signers: Arc<Signers>, admin_is_public: bool) -> Self {
         let header = &block.header;
-        let entry = block_entry_digest(header.index, header.view, header.digest());
         Self {
             network: header.network,
             index: header.index,
             entry_view: header.view,
-            chain: chain_next(header.chain, entry),
+            chain: chain_next(header.chain, header.entry_digest()),
             seqno: header.last_seqno(),
             tx_view: header.view,
             root: header.root,

@@ -303,7 +303,7 @@ impl Verifier {
         if parse_file_name(name).is_some_and(|named| named != found) {
             return Err(FailureReason::NameDiffers { found });
         }
-        let expected = self.state.as_ref().map_or(LogIndex(1), |state| state.tip.index.next());
+        let expected = self.next_index();
         if found != expected && !(self.overlaps && found < expected) {
             return Err(FailureReason::RecordsMissing { expected, found });
         }
