@@ -9,6 +9,7 @@ use synod_governance::limits::EVIDENCE_BYTES_MAX;
 use synod_governance::{Action, Constitution};
 use synod_types::{ActorId, NodeId};
 
+use crate::proposal::inline_with;
 use crate::settings_diff;
 
 /// The fields of an action, one per line. Different actions always have different texts. Ids of actors in
@@ -67,17 +68,7 @@ fn node(slot: u64, constitution: &Constitution) -> Option<String> {
 }
 
 fn field(value: &Value, constitution: &Constitution) -> String {
-    match value {
-        Value::String(text) => string(text, constitution),
-        Value::Array(items) => {
-            format!("[{}]", items.iter().map(|item| field(item, constitution)).collect::<Vec<_>>().join(", "))
-        }
-        Value::Object(entries) => {
-            let entries = entries.iter().map(|(key, value)| format!("{key} = {}", field(value, constitution)));
-            format!("{{ {} }}", entries.collect::<Vec<_>>().join(", "))
-        }
-        other => other.to_string(),
-    }
+    inline_with(value, &|text| string(text, constitution))
 }
 
 fn string(text: &str, constitution: &Constitution) -> String {

@@ -200,16 +200,17 @@ fn policy(policy: &PolicyCount) -> String {
 
 /// An item in the form of documents: `{ m_of_n = 3 }`.
 pub fn inline(item: &impl Serialize) -> String {
-    inline_json(&json!(item))
+    inline_with(&json!(item), &str::to_owned)
 }
 
-fn inline_json(value: &Value) -> String {
+/// A value on one line. `string` gives the form of each text in it.
+pub(crate) fn inline_with(value: &Value, string: &dyn Fn(&str) -> String) -> String {
+    let inner = |value| inline_with(value, string);
     match value {
-        Value::String(text) => text.clone(),
-        Value::Array(items) => format!("[{}]", items.iter().map(inline_json).collect::<Vec<_>>().join(", ")),
+        Value::String(text) => string(text),
+        Value::Array(items) => format!("[{}]", items.iter().map(inner).collect::<Vec<_>>().join(", ")),
         Value::Object(entries) => {
-            let entries: Vec<_> =
-                entries.iter().map(|(key, value)| format!("{key} = {}", inline_json(value))).collect();
+            let entries: Vec<_> = entries.iter().map(|(key, value)| format!("{key} = {}", inner(value))).collect();
             format!("{{ {} }}", entries.join(", "))
         }
         other => other.to_string(),
@@ -244,7 +245,7 @@ pub fn event(event: &ServerEvent) -> String {
 }
 
 fn inline_list(items: &[Value]) -> String {
-    items.iter().map(inline_json).collect::<Vec<_>>().join("; ")
+    items.iter().map(inline).collect::<Vec<_>>().join("; ")
 }
 
 #[cfg(test)]
