@@ -88,13 +88,10 @@ impl<'c> Sections<'c> {
         let mut policies = self.constitution.policies.clone();
         let default = policies.remove(&PolicyKey::Default).unwrap_or_default();
         let rest = if policies.is_empty() { "all actions" } else { "all other actions" };
-        let kinds = policies.iter().filter_map(|(key, policy)| match key {
-            PolicyKey::Kind(kind) => Some((kind.name(), policy)),
-            PolicyKey::Default => None,
-        });
+        let kinds = policies.iter().map(|(key, policy)| (key.name().to_string(), policy));
         let members = self.constitution.actors.iter().filter(|(role, _)| *role == Role::Member).count() as u64;
-        let all = kinds.chain([(rest, &default)]);
-        all.map(|(kind, policy)| (kind.to_owned(), policy_in_words(policy, members, self.constitution))).collect()
+        let all = kinds.chain([(rest.to_owned(), &default)]);
+        all.map(|(kind, policy)| (kind, policy_in_words(policy, members, self.constitution))).collect()
     }
 
     /// All other settings, with their defaults.

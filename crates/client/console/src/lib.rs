@@ -18,6 +18,7 @@ mod response;
 mod sandbox;
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use http::request::Parts;
@@ -50,8 +51,9 @@ pub struct Console {
     base: String,
     options: Options,
     live: now::Live,
-    /// The highest id of a proposal that a page has seen.
-    newest_proposal: proposals::Newest,
+    /// The highest id of a proposal that a page has seen. Nodes list proposals from the oldest on. With this id, the next page
+    /// need not read them all again.
+    newest_proposal: AtomicU64,
     pages: Semaphore,
 }
 
@@ -64,7 +66,7 @@ impl Console {
             base,
             options,
             live: now::Live::default(),
-            newest_proposal: proposals::Newest::default(),
+            newest_proposal: AtomicU64::new(0),
             pages: Semaphore::new(PAGES_AT_ONCE_MAX),
         }
     }

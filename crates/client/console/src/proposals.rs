@@ -1,6 +1,6 @@
 //! Proposals, their history, and votes.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 
 use askama::Template;
 use http::StatusCode;
@@ -17,10 +17,6 @@ use synod_types::NodeId;
 use crate::constitution::InForce;
 use crate::response::{self, Form, Problem, Reply};
 use crate::{Console, Page, format};
-
-/// Nodes list proposals from the oldest on. With this id, the next page need not read them all again.
-#[derive(Default)]
-pub(crate) struct Newest(AtomicU64);
 
 #[derive(Template)]
 #[template(path = "proposals.html")]
@@ -40,9 +36,9 @@ struct ListPage<'p> {
 pub(crate) async fn list(console: &Console, before: Option<u64>) -> Reply {
     let governance = Governance::on(console.governance());
     let open = read_all(&governance, Which::Open, 0).await?;
-    let known = console.newest_proposal.0.load(Ordering::Relaxed);
+    let known = console.newest_proposal.load(Ordering::Relaxed);
     let newest = read_all(&governance, Which::All, known).await?.last().map_or(known, |proposal| proposal.id);
-    console.newest_proposal.0.fetch_max(newest, Ordering::Relaxed);
+    console.newest_proposal.fetch_max(newest, Ordering::Relaxed);
 
     // Open proposals do not count, or they could hide all decisions.
     let last = before.map_or(newest, |before| newest.min(before.saturating_sub(1)));
