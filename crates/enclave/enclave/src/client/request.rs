@@ -272,12 +272,8 @@ pub async fn permit(semaphore: &Arc<Semaphore>) -> OwnedSemaphorePermit {
     Arc::clone(semaphore).acquire_owned().await.expect("these semaphores are never closed")
 }
 
-fn internal(message: &str) -> Failure {
-    Failure::new(500, "InternalError", message, "report this to the operator")
-}
-
 fn panicked() -> Failure {
-    internal("internal error while processing the request")
+    Failure::internal("internal error while processing the request")
 }
 
 /// The response if the actor has too many unread responses. It names the transaction that committed a write.

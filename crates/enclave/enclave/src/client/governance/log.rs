@@ -92,11 +92,8 @@ impl Log {
             return After::Older(contents.complete_from);
         }
         let first = contents.frames.partition_point(|frame| frame.place <= place);
-        let frames = page(contents.frames.range(first..).cloned().map(Ok::<_, std::convert::Infallible>));
-        match frames {
-            Ok(frames) if frames.is_empty() => After::Nothing,
-            Ok(frames) => After::Frames(frames),
-        }
+        let Ok(frames) = page(contents.frames.range(first..).cloned().map(Ok::<_, std::convert::Infallible>));
+        if frames.is_empty() { After::Nothing } else { After::Frames(frames) }
     }
 }
 

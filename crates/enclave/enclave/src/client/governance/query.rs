@@ -104,15 +104,13 @@ fn not_actions(error: &serde_json::Error) -> Failure {
 }
 
 fn found(document: Option<&impl Serialize>) -> Reply {
-    let missing =
-        || Failure::new(500, "InternalError", "the network has no constitution", "report this to the operator");
-    document.map_or_else(|| missing().reply(), json)
+    document.map_or_else(|| Failure::internal("the network has no constitution").reply(), json)
 }
 
 fn json(document: &impl Serialize) -> Reply {
     match serde_json::to_string(document) {
         Ok(text) => Reply::json(200, text),
-        Err(_) => Failure::new(500, "InternalError", "an entry cannot be shown", "report this to the operator").reply(),
+        Err(_) => Failure::internal("an entry cannot be shown").reply(),
     }
 }
 

@@ -22,6 +22,11 @@ impl Failure {
         Self { status, code, message: message.into(), hint }
     }
 
+    /// An error of this node, which the client cannot correct.
+    pub fn internal(message: &str) -> Self {
+        Self::new(500, "InternalError", message, "report this to the operator")
+    }
+
     /// The response as JSON.
     pub fn reply(&self) -> Reply {
         let body = serde_json::json!({

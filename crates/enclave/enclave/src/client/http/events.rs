@@ -3,12 +3,12 @@
 use std::io;
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
-use h2::SendStream;
+use bytes::Bytes;
 use h2::server::SendResponse;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, split};
 use tokio::time::timeout;
 
+use super::h2::send_data;
 use crate::client::governance::watch::Watch;
 
 /// Responds with events over HTTP/1.1. The connection closes with the response, so no framing is needed.
@@ -25,9 +25,7 @@ pub async fn answer<S: AsyncRead + AsyncWrite>(io: S, mut watch: Watch) -> io::R
         );
         write(&mut writer, head.as_bytes()).await?;
         while let Some(events) = watch.next().await {
-            let mut page = BytesMut::new();
-            events.iter().for_each(|event| page.extend_from_slice(event));
-            write(&mut writer, &page).await?;
+            write(&mut writer, &events.concat()).await?;
         }
         writer.shutdown().await
     };
@@ -42,7 +40,7 @@ async fn write(writer: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) -> io::Resu
         writer.write_all(bytes).await?;
         writer.flush().await
     };
-    timeout(TAKE_TIME_MAX, written).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+    timeout(TAKE_TIME_MAX, written).await?
 }
 
 /// Completes when the connection breaks. Discards what the client sends after its request. A client that closes its
@@ -77,7 +75,7 @@ pub async fn answer_h2(mut watch: Watch, respond: &mut SendResponse<Bytes>) -> R
         let Some(events) = events else { break };
         let sent = async {
             for event in events {
-                send(&mut stream, event).await?;
+                send_data(&mut stream, event, false).await?;
             }
             Ok::<_, h2::Error>(())
         };
@@ -87,16 +85,6 @@ pub async fn answer_h2(mut watch: Watch, respond: &mut SendResponse<Bytes>) -> R
         }
     }
     stream.send_data(Bytes::new(), true)
-}
-
-async fn send(stream: &mut SendStream<Bytes>, mut event: Bytes) -> Result<(), h2::Error> {
-    while !event.is_empty() {
-        stream.reserve_capacity(event.len());
-        let capacity = std::future::poll_fn(|cx| stream.poll_capacity(cx)).await;
-        let capacity = capacity.ok_or(h2::Reason::CANCEL)??;
-        stream.send_data(event.split_to(capacity.min(event.len())), false)?;
-    }
-    Ok(())
 }
 
 const CONTENT_TYPE: &str = "text/event-stream";

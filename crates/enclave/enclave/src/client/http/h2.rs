@@ -11,8 +11,8 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use h2::RecvStream;
 use h2::server::{Builder, SendResponse};
+use h2::{RecvStream, SendStream};
 use http::{Request, StatusCode};
 use synod_crypto::RequestIds;
 use synod_node::Refusal;
@@ -232,13 +232,20 @@ pub fn answer_at_once(response: Response, respond: &mut SendResponse<Bytes>) -> 
 
 /// Sends a response as fast as the client reads it.
 async fn send(response: Response, respond: &mut SendResponse<Bytes>) -> Result<(), h2::Error> {
-    let mut body = response.reply.body.clone();
-    let mut stream = respond.send_response(head(&response), body.is_empty())?;
-    while !body.is_empty() {
-        stream.reserve_capacity(body.len());
-        let Some(capacity) = std::future::poll_fn(|cx| stream.poll_capacity(cx)).await else { return Ok(()) };
-        let part = body.split_to(capacity?.min(body.len()));
-        stream.send_data(part, body.is_empty())?;
+    let mut stream = respond.send_response(head(&response), response.reply.body.is_empty())?;
+    send_data(&mut stream, response.reply.body, true).await
+}
+
+/// Sends `data` as the stream gets capacity. If `is_last`, its last part ends the stream.
+///
+/// # Errors
+/// If the stream or the connection ends.
+pub async fn send_data(stream: &mut SendStream<Bytes>, mut data: Bytes, is_last: bool) -> Result<(), h2::Error> {
+    while !data.is_empty() {
+        stream.reserve_capacity(data.len());
+        let capacity = std::future::poll_fn(|cx| stream.poll_capacity(cx)).await.ok_or(h2::Reason::CANCEL)??;
+        let part = data.split_to(capacity.min(data.len()));
+        stream.send_data(part, is_last && data.is_empty())?;
     }
     Ok(())
 }

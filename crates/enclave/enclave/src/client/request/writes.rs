@@ -10,9 +10,10 @@ use synod_types::{AdapterId, TxId};
 use synod_worker::{Reply, Then};
 
 use super::reads::{budget, without_disk};
-use super::{Exchange, Failed, INLINE_BYTES_MAX, internal, no_such_adapter, not_yet_applied};
+use super::{Exchange, Failed, INLINE_BYTES_MAX, no_such_adapter, not_yet_applied};
 use crate::client::calls::{Call, Submitted};
 use crate::client::connection::Connection;
+use crate::client::http::error::Failure;
 use crate::client::http::response::Response;
 use crate::client::service::Service;
 use crate::client::waits::Expired;
@@ -70,7 +71,7 @@ impl Exchange {
                 service.latest_seqno() >= txid.seqno || Box::pin(service.reached(txid.seqno)).await.is_ok();
             match then {
                 Then::Reply => {
-                    let reply = replies.pop().ok_or_else(|| internal("the node returned no reply"))?;
+                    let reply = replies.pop().ok_or_else(|| Failure::internal("the node returned no reply"))?;
                     Ok(Response { reply, txid: Some(txid) })
                 }
                 Then::Finish(_) if !is_readable => Err(not_yet_applied(service)),
