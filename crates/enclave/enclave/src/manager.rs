@@ -11,6 +11,7 @@ use synod_types::{AdapterId, LogIndex, Seqno, Time, TxId};
 use synod_worker::ToWorker;
 use tokio::sync::mpsc::UnboundedSender;
 
+use crate::client::metrics::Histogram;
 use crate::client::service::Service;
 use crate::clock::Clock;
 use crate::manager_port::ToManager;
@@ -122,7 +123,7 @@ impl Manager {
             }
         };
         match &event {
-            Event::Persisted(ticket) => timings.persisted(*ticket, |time| metrics.sync.observe(time)),
+            Event::Persisted(ticket) => observe_ended(&mut timings.syncing, *ticket, &metrics.sync),
             Event::Executed(_) => timings.executed(|time| metrics.execute.observe(time)),
             Event::FreeSpace(space) => {
                 metrics.disk_low.set(space.disk_low.into());
@@ -254,7 +255,11 @@ impl Manager {
         timings.keep_waiting(if is_leader { self.node.waiting_calls() as u64 } else { 0 });
         let replicated = self.node.replicated();
         metrics.follower_lag.set(replicated.map_or(0, |(by_all, last)| last.0.saturating_sub(by_all.0)));
-        timings.replicated(replicated.map(|(by_all, _)| by_all), |time| metrics.replicate_all.observe(time));
+        match replicated {
+            Some((by_all, _)) => observe_ended(&mut timings.replicating_to_all, by_all, &metrics.replicate_all),
+            // This node does not lead.
+            None => timings.replicating_to_all.clear(),
+        }
     }
 
     fn committed(&self, txid: TxId, time: Time, timings: &mut Timings) {
@@ -263,7 +268,7 @@ impl Manager {
         metrics.blocks.count();
         metrics.transactions.add(txid.seqno.0.saturating_sub(before.seqno.0));
         self.service.committed(txid, time);
-        timings.committed(txid.seqno, |time| metrics.replicate.observe(time));
+        observe_ended(&mut timings.replicating, txid.seqno, &metrics.replicate);
     }
 
     fn hand_over(&self, messages: &mut Vec<ToWorker>, handover: Handover) {
@@ -360,25 +365,12 @@ impl Timings {
         self.replicating_to_all.extend(blocks.clone().take(free).map(|block| (block.index, now)));
         self.replicating.extend(blocks.map(|block| (Seqno(block.first_seqno.0 + u64::from(block.count) - 1), now)));
     }
+}
 
-    fn persisted(&mut self, ticket: Ticket, mut observe: impl FnMut(Duration)) {
-        while let Some((_, since)) = self.syncing.pop_front_if(|(waiting, _)| *waiting <= ticket) {
-            observe(since.elapsed());
-        }
-    }
-
-    fn committed(&mut self, upto: Seqno, mut observe: impl FnMut(Duration)) {
-        while let Some((_, since)) = self.replicating.pop_front_if(|(last, _)| *last <= upto) {
-            observe(since.elapsed());
-        }
-    }
-
-    /// `by_all` is the last entry that all nodes have; `None` unless this node leads.
-    fn replicated(&mut self, by_all: Option<LogIndex>, mut observe: impl FnMut(Duration)) {
-        let Some(by_all) = by_all else { return self.replicating_to_all.clear() };
-        while let Some((_, since)) = self.replicating_to_all.pop_front_if(|(index, _)| *index <= by_all) {
-            observe(since.elapsed());
-        }
+/// Removes the entries up to `upto`, and records the time since each has begun.
+fn observe_ended<K: Ord>(begun: &mut VecDeque<(K, Instant)>, upto: K, histogram: &Histogram) {
+    while let Some((_, since)) = begun.pop_front_if(|(key, _)| *key <= upto) {
+        histogram.observe(since.elapsed());
     }
 }
 

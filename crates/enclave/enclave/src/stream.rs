@@ -32,6 +32,7 @@ pub struct Stream {
 #[derive(Clone)]
 pub struct Feed(Arc<Lock<Shared>>);
 
+#[derive(Default)]
 struct Shared {
     incoming: VecDeque<Bytes>,
     /// Bytes that the host may still send.
@@ -44,38 +45,14 @@ struct Shared {
     ended: bool,
     reader: Option<Waker>,
     writer: Option<Waker>,
-    /// Waits in [`Closed`].
+    /// Waits in [`Stream::closed`].
     owner: Option<Waker>,
-}
-
-/// Completes when the connection is closed. A session that waits for its own responses would not notice.
-pub struct Closed(Arc<Lock<Shared>>);
-
-impl Future for Closed {
-    type Output = ();
-
-    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
-        let mut shared = self.0.lock();
-        if shared.ended {
-            return Poll::Ready(());
-        }
-        shared.owner = Some(cx.waker().clone());
-        Poll::Pending
-    }
 }
 
 /// Creates both ends of connection `id`.
 pub fn stream(id: ConnectionId, host: HostSink) -> (Stream, Feed) {
-    let shared = Arc::new(Lock::new(Shared {
-        incoming: VecDeque::new(),
-        read_credit: CONNECTION_WINDOW_BYTES,
-        write_credit: CONNECTION_WINDOW_BYTES,
-        has_all: false,
-        ended: false,
-        reader: None,
-        writer: None,
-        owner: None,
-    }));
+    let (read_credit, write_credit) = (CONNECTION_WINDOW_BYTES, CONNECTION_WINDOW_BYTES);
+    let shared = Arc::new(Lock::new(Shared { read_credit, write_credit, ..Shared::default() }));
     (Stream { id, host, shared: Arc::clone(&shared), unreported: 0, closed: false }, Feed(shared))
 }
 
@@ -124,9 +101,17 @@ impl Shared {
 }
 
 impl Stream {
-    /// Completes when the connection is closed.
-    pub fn closed(&self) -> Closed {
-        Closed(Arc::clone(&self.shared))
+    /// Completes when the connection is closed. A session that waits for its own responses would not notice.
+    pub fn closed(&self) -> impl Future<Output = ()> + use<> {
+        let shared = Arc::clone(&self.shared);
+        std::future::poll_fn(move |cx| {
+            let mut shared = shared.lock();
+            if shared.ended {
+                return Poll::Ready(());
+            }
+            shared.owner = Some(cx.waker().clone());
+            Poll::Pending
+        })
     }
 
     fn consumed(&mut self, size: usize) {
