@@ -1,6 +1,5 @@
 //! Starts the enclave: replays the ledger, connects the threads, and routes the host's messages.
 
-use std::fmt;
 use std::sync::Arc;
 use std::sync::mpsc::channel;
 use std::thread;
@@ -15,7 +14,7 @@ use synod_node::{
 };
 use synod_tee::{Platform, UnsealError};
 use synod_types::boundary::{LogRecord, Restart, SealedFiles, ToEnclave, ToHost};
-use synod_types::{Decode, Digest, LogIndex, NodeId, Seqno, TxId, Untrusted};
+use synod_types::{Decode, Digest, LogIndex, NodeId, Seqno, TxId, Untrusted, redacted_debug};
 use synod_worker::{AdapterKit, Reexecutor, Worker};
 use tokio::runtime::Builder;
 use tokio::sync::mpsc::unbounded_channel;
@@ -148,11 +147,7 @@ pub struct EnclavePort {
     connections: Arc<Sessions>,
 }
 
-impl fmt::Debug for EnclavePort {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("EnclavePort")
-    }
-}
+redacted_debug! { EnclavePort {} }
 
 impl EnclavePort {
     /// Routes a message to the manager or to the sessions.
@@ -323,7 +318,7 @@ fn resume(
     let nodes = Arc::new(nodes);
     let certificate = Certificate::from_pem(&setup.slot_certificate).map_err(not_valid("slot's certificate"))?;
     let id = slot::own_slot(&certificate, node_key.verifying_key(), &public)?;
-    let own = slot::peer(id, node_key.verifying_key());
+    let own = Peer { node: id, key: node_key.verifying_key().actor_id() };
     let credentials = Credentials::from_pem(setup.slot_certificate.as_bytes(), slot_key.as_bytes())?;
     let keys = KeyProvider {
         network: tip.network,

@@ -44,7 +44,7 @@ mod worker;
 pub use enclave::{Enclave, EnclaveError, EnclavePort, SLOT_KEY, Setup, redact_panics};
 pub use peer::copy::CopyTarget;
 pub use peer::locked::{LockedError, LockedNode, MissingShares};
-pub use peer::provisioning::{Answer, PeerAddresses, Provision, ProvisionError, request_keys};
+pub use peer::provisioning::{Answer, PeerAddresses, Provision, ProvisionError};
 pub use peer::recover::{ContinueError, seal_auditor_shares, seal_shares};
 pub use slot::SlotUnknown;
 pub use snapshots::SnapshotSettings;

@@ -36,7 +36,7 @@ use crate::peer::{Claim, Peers};
 use crate::slot::log_join_status;
 use crate::stream::{Feed, HostSink, Stream, stream};
 use crate::tasks::TaskThread;
-use crate::tls::{Dialler, KEYS_PROTOCOL, PAYLOADS_PROTOCOL, key_id};
+use crate::tls::{Dialler, KEYS_PROTOCOL, PAYLOADS_PROTOCOL};
 use crate::upkeep;
 
 /// Messages to the sessions thread from the manager and the worker.
@@ -93,14 +93,6 @@ pub struct Context {
     pub clock: Clock,
 }
 
-/// All open connections, and those being established.
-#[derive(Default)]
-pub struct Connections {
-    entries: Lock<HashMap<ConnectionId, Entry>>,
-    /// The number of the last connection that the enclave dialled.
-    pub last_dialled: AtomicU64,
-}
-
 struct Entry {
     feed: Feed,
     /// Completes when a dialled connection is established.
@@ -111,8 +103,10 @@ struct Entry {
 pub struct Sessions {
     /// What the thread was started with.
     pub context: Context,
-    /// The connections.
-    pub connections: Connections,
+    /// All open connections, and those being established.
+    connections: Lock<HashMap<ConnectionId, Entry>>,
+    /// The number of the last connection that the enclave dialled.
+    pub last_dialled: AtomicU64,
     /// Limits the channels to unlisted peers.
     unlisted: Semaphore,
     /// The number of open peer channels.
@@ -127,7 +121,8 @@ impl Sessions {
         let unlisted = Semaphore::new(UNLISTED_MAX);
         let shared = Arc::new(Self {
             context,
-            connections: Connections::default(),
+            connections: Lock::default(),
+            last_dialled: AtomicU64::new(0),
             unlisted,
             open_channels: AtomicUsize::new(0),
             refusal_logged: Lock::default(),
@@ -210,7 +205,7 @@ impl Sessions {
         match message {
             ToEnclave::Accepted { connection, listener } => self.accepted(connection, listener),
             ToEnclave::Connected { connection } => {
-                let mut entries = self.connections.entries.lock();
+                let mut entries = self.connections.lock();
                 if let Some(connected) = entries.get_mut(&connection).and_then(|entry| entry.connected.take()) {
                     // If the dialler has given up, it has closed the connection.
                     let _ = connected.send(());
@@ -219,12 +214,12 @@ impl Sessions {
             ToEnclave::Received { connection, bytes } => {
                 // TLS validates the bytes.
                 let Ok(bytes) = bytes.check(Ok::<Bytes, std::convert::Infallible>);
-                self.connections.feed(connection, |feed| feed.received(bytes));
+                self.feed(connection, |feed| feed.received(bytes));
             }
-            ToEnclave::Written { connection, size } => self.connections.feed(connection, |feed| feed.written(size)),
-            ToEnclave::Ended { connection } => self.connections.feed(connection, Feed::ended),
+            ToEnclave::Written { connection, size } => self.feed(connection, |feed| feed.written(size)),
+            ToEnclave::Ended { connection } => self.feed(connection, Feed::ended),
             ToEnclave::Closed { connection } => {
-                if let Some(entry) = self.connections.entries.lock().remove(&connection) {
+                if let Some(entry) = self.connections.lock().remove(&connection) {
                     entry.feed.closed();
                 }
             }
@@ -235,8 +230,15 @@ impl Sessions {
         }
     }
 
+    fn feed(&self, connection: ConnectionId, feed: impl FnOnce(&Feed)) {
+        // The host may still send messages for a connection that the enclave has closed.
+        if let Some(entry) = self.connections.lock().get(&connection) {
+            feed(&entry.feed);
+        }
+    }
+
     fn accepted(self: &Arc<Self>, connection: ConnectionId, listener: Listener) {
-        let is_new = connection.0.is_multiple_of(2) && !self.connections.entries.lock().contains_key(&connection);
+        let is_new = connection.0.is_multiple_of(2) && !self.connections.lock().contains_key(&connection);
         if !is_new {
             // The host reused a number or took one of the enclave's: ignore the connection.
             return;
@@ -262,7 +264,7 @@ impl Sessions {
     /// Registers a connection until the guard is dropped.
     pub fn open(self: &Arc<Self>, id: ConnectionId, connected: Option<oneshot::Sender<()>>) -> (Stream, Guard) {
         let (stream, feed) = stream(id, Arc::clone(&self.context.host));
-        self.connections.entries.lock().insert(id, Entry { feed, connected });
+        self.connections.lock().insert(id, Entry { feed, connected });
         (stream, Guard { shared: Arc::clone(self), id })
     }
 
@@ -337,12 +339,7 @@ impl Sessions {
 
     /// Authenticates the peer with these certificates, against the node list in force.
     pub fn peer(&self, certificates: Option<&[CertificateDer<'_>]>) -> io::Result<Peer> {
-        let (certificate, between) = split(certificates)?;
-        let key = key_id(certificate).map_err(io::Error::other)?;
-        self.context
-            .nodes
-            .peer(key, certificate, between, self.context.service.calendar.now())
-            .map_err(io::Error::other)
+        self.context.nodes.authenticate(certificates.unwrap_or_default(), self.context.service.calendar.now())
     }
 
     /// Exchanges messages with `peer` until the channel closes or the peer is no longer a node.
@@ -386,15 +383,6 @@ enum ClientKind {
     Proxy,
 }
 
-impl Connections {
-    fn feed(&self, connection: ConnectionId, feed: impl FnOnce(&Feed)) {
-        // The host may still send messages for a connection that the enclave has closed.
-        if let Some(entry) = self.entries.lock().get(&connection) {
-            feed(&entry.feed);
-        }
-    }
-}
-
 /// Removes a connection when its task ends.
 pub struct Guard {
     shared: Arc<Sessions>,
@@ -403,16 +391,8 @@ pub struct Guard {
 
 impl Drop for Guard {
     fn drop(&mut self) {
-        self.shared.connections.entries.lock().remove(&self.id);
+        self.shared.connections.lock().remove(&self.id);
     }
-}
-
-/// Splits a certificate chain into the peer's own certificate and the others.
-fn split<'c>(
-    certificates: Option<&'c [CertificateDer<'c>]>,
-) -> io::Result<(&'c CertificateDer<'c>, &'c [CertificateDer<'c>])> {
-    let own = certificates.and_then(|certificates| certificates.split_first());
-    own.ok_or_else(|| io::Error::other("the peer sent no certificate"))
 }
 
 /// Messages taken from the queue at once.

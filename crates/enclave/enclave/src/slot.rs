@@ -8,7 +8,7 @@ use synod_crypto::{Certificate, VerifyingKey};
 use synod_ledger::GenesisPublic;
 use synod_types::NodeId;
 
-use crate::peer::nodes::{NodeKeys, Peer, key_digest};
+use crate::peer::nodes::{NodeKeys, Peer};
 
 /// Why this node's slot cannot be determined.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -73,10 +73,6 @@ pub async fn log_join_status(own: Peer, nodes: &NodeKeys) {
     }
 }
 
-pub fn peer(node: NodeId, key: &VerifyingKey) -> Peer {
-    Peer { node, key: key_digest(key) }
-}
-
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;
@@ -127,7 +123,7 @@ mod tests {
     #[test]
     fn a_different_slot_in_the_node_list_is_an_error() {
         let nodes = NodeKeys::new(ServiceKey::from_seed(&[9; 32]).verifying_key().clone());
-        let own = peer(NodeId(4), &key(4));
+        let own = Peer { node: NodeId(4), key: key(4).actor_id() };
         assert_eq!(check_listed(own, &nodes), Ok(()));
         nodes.set_list([(NodeId(4), own.key)]);
         assert_eq!(check_listed(own, &nodes), Ok(()));

@@ -3,7 +3,7 @@
 //!
 //! The host can read the log, so the log names no actor.
 
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use synod_governance::Tables;
@@ -12,29 +12,14 @@ use tokio::time::{Instant, sleep};
 
 use crate::client::service::Service;
 
-/// The certificates that expire soon, as of the last check. Shared between threads.
-#[derive(Debug, Default)]
-pub struct Expiry(RwLock<Arc<[Expiring]>>);
-
-impl Expiry {
-    /// The certificates that expire first, at most [`SHOWN_MAX`].
-    pub fn soon(&self) -> Arc<[Expiring]> {
-        Arc::clone(&self.0.read().unwrap_or_else(PoisonError::into_inner))
-    }
-
-    fn replace(&self, soon: Arc<[Expiring]>) {
-        *self.0.write().unwrap_or_else(PoisonError::into_inner) = soon;
-    }
-}
-
-/// Updates [`Service::expiry`], and warns the operator once a day.
+/// Updates [`Service::expiring`] with at most [`SHOWN_MAX`] certificates, and warns the operator once a day.
 pub async fn watch(service: Arc<Service>) {
     let mut tables = service.tables.subscribe();
     let mut warned: Option<(Arc<[Expiring]>, Instant)> = None;
     loop {
         tables.borrow_and_update();
         let soon = look(&service);
-        service.expiry.replace(Arc::clone(&soon));
+        *service.expiring.lock() = Arc::clone(&soon);
         let is_repeated = |(previous, at): &(Arc<[Expiring]>, Instant)| *previous == soon && at.elapsed() < WARN_EVERY;
         if !warned.as_ref().is_some_and(is_repeated) {
             if !soon.is_empty() {
@@ -99,7 +84,7 @@ mod tests {
         world.govern(&both);
         let watching = tokio::spawn(watch(Arc::clone(&world.service)));
         settle().await;
-        let names = || world.service.expiry.soon().iter().map(|expiring| expiring.name.clone()).collect::<Vec<_>>();
+        let names = || world.service.expiring.lock().iter().map(|expiring| expiring.name.clone()).collect::<Vec<_>>();
         assert_eq!(names(), [near.certificate.actor_id().to_string()]);
 
         world.govern(&both.with(Role::Participant, &holder("near", 400).certificate, Pins::default()));

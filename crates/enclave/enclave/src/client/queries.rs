@@ -1,5 +1,7 @@
 //! Responses to queries about the node and its transactions.
 
+use std::sync::Arc;
+
 use synod_node::{Query, QueryAnswer, Refusal, Status, TxStatus};
 use synod_types::TxId;
 use synod_worker::{ContentType, Reply, SettingsRefused};
@@ -73,7 +75,7 @@ fn status_reply(service: &Service, status: &Status) -> Reply {
     if !refused.is_empty() {
         shown["settings_refused"] = refused.into();
     }
-    let expiring = service.expiry.soon();
+    let expiring = Arc::clone(&service.expiring.lock());
     let expiring = expiring.iter().map(|certificate| {
         let (holder, name, expires) = (certificate.role.name(), &certificate.name, certificate.until.seconds());
         serde_json::json!({ "holder": holder, "name": name, "expires": expires })

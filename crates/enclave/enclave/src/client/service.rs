@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
+use synod_governance::renewal::Expiring;
 use synod_governance::{Tables, UnchangedTables};
 use synod_node::governance_tables::kind;
 use synod_node::{Event as NodeEvent, GovernanceCommitted, Query, QueryAnswer, Refusal};
@@ -13,7 +14,6 @@ use tokio::sync::oneshot;
 use crate::client::actors::Actors;
 use crate::client::attestation::Attester;
 use crate::client::calls::{Kept, Queries, Submissions};
-use crate::client::expiry::Expiry;
 use crate::client::governance::GovernanceApi;
 use crate::client::governance::log::Contents;
 use crate::client::governance_tables::{GovernanceSnapshot, GovernanceTables};
@@ -31,7 +31,6 @@ use crate::manager_port::ManagerPort;
 use crate::payloads::Payloads;
 use crate::pool::Pools;
 use crate::serving::Serving;
-use crate::tls::rotation::ServiceCertificates;
 
 /// Shared state of all client sessions.
 pub struct Service {
@@ -43,12 +42,12 @@ pub struct Service {
     pub tables: GovernanceTables,
     /// The time for checking certificates.
     pub calendar: Calendar,
-    /// The service certificates for clients.
-    pub certificates: ServiceCertificates,
+    /// The service certificates for clients, in PEM: the current one, and its endorsements by earlier keys.
+    pub certificates: Lock<String>,
     /// Presents this node's evidence.
     pub attester: Attester,
-    /// Certificates that expire soon.
-    pub expiry: Expiry,
+    /// The certificates that expire soon, as of the last check.
+    pub expiring: Lock<Arc<[Expiring]>>,
     /// Governance events and the transaction ids of governance transactions.
     pub governance: GovernanceApi,
     /// The node.
@@ -105,9 +104,9 @@ impl Quotas {
 /// because the read index must be newer than the read.
 #[derive(Debug, Default)]
 struct ReadIndexes {
+    /// The reads of the query in flight; empty without one.
     asked: Vec<ReadIndexCall>,
     next: Vec<ReadIndexCall>,
-    in_flight: bool,
 }
 
 type ReadIndexCall = (oneshot::Sender<Result<TxId, Refusal>>, Kept);
@@ -128,8 +127,8 @@ impl Service {
             actors: Actors::default(),
             tables: GovernanceTables::default(),
             calendar,
-            certificates: ServiceCertificates::default(),
-            expiry: Expiry::default(),
+            certificates: Lock::default(),
+            expiring: Lock::default(),
             governance,
             manager,
             submissions: Submissions::default(),
@@ -162,7 +161,8 @@ impl Service {
     pub fn restored(&self, views: &[TxId], governed: GovernanceCommitted, events: Contents) {
         let GovernanceCommitted { txid, time, state, .. } = governed;
         self.govern(GovernanceSnapshot::new(txid, time, state));
-        self.governance.restored(views, events);
+        self.governance.views.restore(views);
+        self.governance.log.restore(events);
     }
 
     /// Replaces the governance tables and the actors.
@@ -179,7 +179,7 @@ impl Service {
             let actors = Tables::new(&snapshot.state).actors().expect("the node has read these tables");
             self.actors.replace(actors.into_iter().map(|(id, actor)| ActorFacts { id, kind: kind(actor.role) }));
         }
-        self.governance.committed(snapshot.txid);
+        self.governance.views.committed(snapshot.txid);
         self.calendar.note(snapshot.time);
         self.tables.replace(snapshot);
     }
@@ -318,13 +318,11 @@ impl Service {
             // The request may have been cancelled.
             let _ = sender.send(index);
         }
-        reads.in_flight = false;
         self.send_read_index(&mut reads);
     }
 
     fn send_read_index(&self, reads: &mut ReadIndexes) {
-        if !reads.in_flight && !reads.next.is_empty() {
-            reads.in_flight = true;
+        if reads.asked.is_empty() && !reads.next.is_empty() {
             reads.asked = std::mem::take(&mut reads.next);
             self.manager.event(NodeEvent::Query { token: READ_INDEX_TOKEN, query: Query::ReadIndex });
         }

@@ -15,11 +15,12 @@ use std::time::{Duration, Instant};
 use synod_attest::{Binding, Evidence, Purpose, TLS_EXPORTER_LABEL};
 use synod_node::{AttestationRefused, check_peer};
 use synod_types::{Digest, Encode};
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 use crate::peer::nodes::Peer;
+use crate::peer::provisioning::write_frame;
 use crate::sessions::Sessions;
 use crate::tasks::HANDSHAKE_TIME_MAX;
 
@@ -62,8 +63,7 @@ impl Sessions {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        let exchange = self.exchange_evidence(peer, exporter, tls);
-        timeout(HANDSHAKE_TIME_MAX, exchange).await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?
+        timeout(HANDSHAKE_TIME_MAX, self.exchange_evidence(peer, exporter, tls)).await?
     }
 
     async fn exchange_evidence<S>(&self, peer: Peer, exporter: [u8; 32], mut tls: S) -> io::Result<S>
@@ -125,12 +125,6 @@ where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     let (mut reader, mut writer) = tokio::io::split(io);
-    let write = async {
-        let size = u32::try_from(frame.len()).expect("evidence is capped far below 4 GiB");
-        writer.write_all(&size.to_le_bytes()).await?;
-        writer.write_all(frame).await?;
-        writer.flush().await
-    };
     let read = async {
         let size = reader.read_u32_le().await? as usize;
         if size > size_max {
@@ -141,7 +135,7 @@ where
         Ok(bytes)
     };
     // After a refusal, the peer closes the connection, so the write fails. Only the read says why.
-    let (written, bytes) = tokio::join!(write, read);
+    let (written, bytes) = tokio::join!(write_frame(&mut writer, frame), read);
     let bytes = bytes?;
     written.map(|()| bytes)
 }

@@ -17,7 +17,6 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 use crate::peer::attestation::{RefusedByPeer, exporter};
-use crate::peer::nodes::Peer;
 use crate::sessions::{Guard, Sessions};
 use crate::stream::Stream;
 use crate::tasks::HANDSHAKE_TIME_MAX;
@@ -33,7 +32,7 @@ impl Sessions {
         node: NodeId,
         config: Arc<ClientConfig>,
     ) -> io::Result<(TlsStream<Stream>, Guard)> {
-        let connection = ConnectionId(2 * self.connections.last_dialled.fetch_add(1, Ordering::Relaxed) + 1);
+        let connection = ConnectionId(2 * self.last_dialled.fetch_add(1, Ordering::Relaxed) + 1);
         let (sender, connected) = oneshot::channel();
         let (stream, guard) = self.open(connection, Some(sender));
         (self.context.host)(ToHost::Connect { connection, node });
@@ -48,10 +47,7 @@ impl Sessions {
         let connected = self.connect(node, Arc::clone(config)).await;
         let since = Instant::now();
         let ended = match connected {
-            Ok((tls, _guard)) => match self.peer(tls.get_ref().1.peer_certificates()) {
-                Ok(peer) => self.open_channel(peer, tls).await,
-                Err(error) => Err(error),
-            },
+            Ok((tls, _guard)) => self.open_channel(tls).await,
             Err(error) => Err(error),
         };
         match ended {
@@ -61,7 +57,8 @@ impl Sessions {
         }
     }
 
-    async fn open_channel(&self, peer: Peer, tls: TlsStream<Stream>) -> io::Result<()> {
+    async fn open_channel(&self, tls: TlsStream<Stream>) -> io::Result<()> {
+        let peer = self.peer(tls.get_ref().1.peer_certificates())?;
         let status = self.context.nodes.begin(peer, self.context.clock.now());
         let exporter = exporter(tls.get_ref().1)?;
         self.carry(peer, status, self.attest(peer, exporter, tls).await?).await

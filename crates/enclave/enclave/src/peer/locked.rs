@@ -12,7 +12,7 @@ use rustls::ServerConfig;
 use synod_attest::Binding;
 use synod_crypto::slot::slot_of;
 use synod_crypto::{Certificate, LedgerKeys, NodeKey, VerifyingKey};
-use synod_governance::{NodeEntry, Tables};
+use synod_governance::Tables;
 use synod_kv::State;
 use synod_ledger::{BlockKind, GovernancePublic, KeyHistory, SealedBlock, check_alone, check_genesis};
 use synod_node::{KeyRecords, PublicState, RecoveryRecord, check_peer, public_state};
@@ -23,30 +23,31 @@ use synod_types::limits::BLOCK_BYTES_MAX;
 use synod_types::{ActorId, Decode, Digest, LogIndex, NodeId, Time};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
-use tokio_rustls::TlsAcceptor;
+use tokio_rustls::client::TlsStream;
+use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use crate::clock::{Calendar, Clock};
 use crate::lock::Lock;
 use crate::peer::attestation::{binding, exchange, exporter};
 use crate::peer::nodes::{NodeKeys, Peer};
 use crate::peer::provisioning::{
-    Answer, PROVISION_TIME_MAX, Provision, ProvisionError, read_frame, report, request_keys, write_frame,
+    Answer, KEYS_BYTES_MAX, PROVISION_TIME_MAX, Provision, ProvisionError, read_frame, report, write_frame,
 };
 use crate::peer::recover::ContinueError;
 use crate::stored::{StoredLedger, StoredSnapshots};
 use crate::tasks::HANDSHAKE_TIME_MAX;
 use crate::tls::credentials::Credentials;
-use crate::tls::{KEYS_PROTOCOL, TlsSetupError, key_id, peer_tls};
+use crate::tls::{KEYS_PROTOCOL, TlsSetupError, applicant_tls, dial_name, peer_tls};
 
 /// A node that waits for the network's keys.
 pub struct LockedNode {
-    network: Digest,
+    pub(super) network: Digest,
     certificate: Certificate,
-    key: NodeKey,
+    pub(super) key: NodeKey,
     /// All keys that the node has had, as far as it still has them. Each may open shares.
     own: Vec<NodeKey>,
-    platform: Arc<Platform>,
-    calendar: Calendar,
+    pub(super) platform: Arc<Platform>,
+    pub(super) calendar: Calendar,
     /// `None` if the ledger is empty.
     ledger: Option<PublicLedger>,
     /// The shares so far.
@@ -118,46 +119,23 @@ impl LockedNode {
 
     /// Whether its ledger lists the node with this key.
     pub fn is_listed(&self) -> bool {
-        self.ledger.as_ref().is_some_and(|ledger| self.entry(&ledger.tables).is_some())
+        self.ledger.as_ref().is_some_and(|ledger| self.listed_slot(&ledger.tables).is_some())
     }
 
     /// What the node needs to start, if it has enough shares.
     pub fn restored(&self) -> Option<Provision> {
         let ledger = self.ledger.as_ref()?;
-        let keys = self.restore_keys(ledger).ok()?;
+        let keys = self.restore_keys().ok()?;
         Some(Provision { slot: self.slot(&ledger.tables)?, genesis: ledger.genesis.clone(), keys, peers: Vec::new() })
     }
 
-    fn restore_keys(&self, ledger: &PublicLedger) -> Result<LedgerKeys, ContinueError> {
+    /// The keys of the ledger, if there are enough shares.
+    pub(super) fn restore_keys(&self) -> Result<LedgerKeys, ContinueError> {
+        let ledger = self.ledger.as_ref().ok_or(ContinueError::Empty)?;
         let shares: Vec<_> = self.shares.lock().values().cloned().collect();
         let (last, history) = ledger.recovery.keys.combine(&shares)?;
         // The commitments in signed blocks match these shares, so the keys are right.
         Ok(ledger.records.unlock(self.network, last, &history)?)
-    }
-
-    /// The keys of the ledger, if there are enough shares.
-    pub(super) fn keys_of_ledger(&self) -> Result<LedgerKeys, ContinueError> {
-        self.restore_keys(self.ledger.as_ref().ok_or(ContinueError::Empty)?)
-    }
-
-    pub(super) const fn key(&self) -> &NodeKey {
-        &self.key
-    }
-
-    pub(super) const fn certificate(&self) -> &Certificate {
-        &self.certificate
-    }
-
-    pub(super) const fn platform(&self) -> &Arc<Platform> {
-        &self.platform
-    }
-
-    pub(super) const fn network(&self) -> Digest {
-        self.network
-    }
-
-    pub(super) fn now(&self) -> Time {
-        self.calendar.now()
     }
 
     /// Adds the shares that `holder` encrypted to this node's key.
@@ -187,14 +165,13 @@ impl LockedNode {
     /// Asks another node for the keys. Notes the shares that it sends instead.
     ///
     /// # Errors
-    /// As [`request_keys`].
+    /// If the other node refuses, or sends the keys of another network.
     pub async fn ask<S>(&self, io: S) -> Result<Option<Answer>, ProvisionError>
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
         let records = self.ledger.as_ref().map(|ledger| ledger.records.clone()).unwrap_or_default();
-        let own = (&self.certificate, &self.key);
-        let answer = request_keys(io, self.network, own, &self.platform, &records).await?;
+        let answer = timeout(PROVISION_TIME_MAX, self.request_keys(io, &records)).await.map_err(io::Error::from)??;
         match (&answer, &self.ledger) {
             (Answer::Shares(holder, sealed), Some(_)) => {
                 self.add_shares(*holder, sealed)?;
@@ -206,6 +183,24 @@ impl LockedNode {
         }
     }
 
+    /// Requests the network's keys over a connection to the peer listener of a node. `records` are those in this node's ledger.
+    async fn request_keys<S>(&self, io: S, records: &KeyRecords) -> Result<Answer, ProvisionError>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        let mut tls = self.connect(io).await?;
+        let own = binding(exporter(tls.get_ref().1)?, self.network, self.key.verifying_key().digest());
+        exchange(&mut tls, &report(&self.platform, own).await?, |_| async { Ok(Ok(())) }).await?;
+        write_frame(&mut tls, records.recovery_bytes()).await?;
+        Answer::read(&read_frame(&mut tls, KEYS_BYTES_MAX).await?, self.network, records)
+    }
+
+    /// Begins TLS with another node. This node's certificate may be from any issuer.
+    pub(super) async fn connect<S: AsyncRead + AsyncWrite + Unpin>(&self, io: S) -> io::Result<TlsStream<S>> {
+        let config = applicant_tls(&self.certificate, &self.key).map_err(io::Error::other)?;
+        TlsConnector::from(config).connect(dial_name(), io).await
+    }
+
     /// Answers another node that waits for the keys too.
     ///
     /// # Errors
@@ -215,9 +210,7 @@ impl LockedNode {
         S: AsyncRead + AsyncWrite + Unpin,
     {
         let Some(ledger) = &self.ledger else { return Ok(()) };
-        timeout(PROVISION_TIME_MAX, self.answer(ledger, io))
-            .await
-            .map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?
+        timeout(PROVISION_TIME_MAX, self.answer(ledger, io)).await?
     }
 
     async fn answer<S>(&self, ledger: &PublicLedger, io: S) -> io::Result<()>
@@ -225,7 +218,7 @@ impl LockedNode {
         S: AsyncRead + AsyncWrite + Unpin,
     {
         let handshake = timeout(HANDSHAKE_TIME_MAX, TlsAcceptor::from(Arc::clone(&ledger.tls)).accept(io));
-        let mut tls = handshake.await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
+        let mut tls = handshake.await??;
         let connection = tls.get_ref().1;
         if connection.alpn_protocol() != Some(KEYS_PROTOCOL) {
             return Err(io::Error::other("this node has no keys yet"));
@@ -264,13 +257,13 @@ impl LockedNode {
     }
 
     fn slot(&self, tables: &State) -> Option<NodeId> {
-        self.entry(tables).map(|(slot, _)| slot).or_else(|| slot_of(self.certificate.der()).ok())
+        self.listed_slot(tables).or_else(|| slot_of(self.certificate.der()).ok())
     }
 
-    fn entry(&self, tables: &State) -> Option<(NodeId, NodeEntry)> {
+    fn listed_slot(&self, tables: &State) -> Option<NodeId> {
         let own = self.key.verifying_key().to_spki_der();
         let nodes = Tables::new(tables).nodes().expect("these tables were read before");
-        nodes.into_iter().find(|(_, node)| node.public_key[..] == own[..])
+        nodes.into_iter().find(|(_, node)| node.public_key[..] == own[..]).map(|(slot, _)| slot)
     }
 }
 
@@ -283,10 +276,7 @@ impl PublicLedger {
         calendar: &Calendar,
     ) -> Result<Option<Self>, LockedError> {
         let records = |from| {
-            (ledger.records)(from).map(|record| {
-                let Ok(record) = record.map_err(LockedError::Unreadable)?.check(Ok::<_, std::convert::Infallible>);
-                Ok::<_, LockedError>(record)
-            })
+            (ledger.records)(from).map(|record| record.map_err(LockedError::Unreadable)?.check(Ok::<_, LockedError>))
         };
         let Some(genesis) = records(LogIndex(1)).next().transpose()? else { return Ok(None) };
         let malformed = |_| LockedError::Ledger;
@@ -337,10 +327,8 @@ impl PublicLedger {
         certificates: &[rustls::pki_types::CertificateDer<'_>],
         calendar: &Calendar,
     ) -> io::Result<(Peer, VerifyingKey)> {
-        let (certificate, between) =
-            certificates.split_first().ok_or_else(|| io::Error::other("the peer sent no certificate"))?;
-        let key = key_id(certificate).map_err(io::Error::other)?;
-        let peer = self.nodes.peer(key, certificate, between, calendar.now()).map_err(io::Error::other)?;
+        let peer = self.nodes.authenticate(certificates, calendar.now())?;
+        let certificate = certificates.first().expect("an authenticated peer has a certificate");
         let certificate = Certificate::from_der(certificate.to_vec()).map_err(io::Error::other)?;
         let key = VerifyingKey::from_spki_der(certificate.spki_der()).map_err(io::Error::other)?;
         Ok((peer, key))

@@ -29,7 +29,7 @@ pub mod recover;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
@@ -40,6 +40,7 @@ use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::timeout;
 
 use crate::client::metrics::Counter;
+use crate::lock::Lock;
 use crate::manager_port::{ManagerPort, ToManager};
 use crate::peer::nodes::Peer;
 use crate::scratch::read_scratch;
@@ -47,7 +48,7 @@ use crate::scratch::read_scratch;
 /// All peer channels.
 #[derive(Default)]
 pub struct Peers {
-    links: Mutex<BTreeMap<NodeId, Arc<Link>>>,
+    links: Lock<BTreeMap<NodeId, Arc<Link>>>,
 }
 
 /// What happens to an open channel when the same slot connects again.
@@ -61,7 +62,7 @@ pub enum Claim {
 
 /// The channel to one peer, connected or not.
 struct Link {
-    waiting: Mutex<Waiting>,
+    waiting: Lock<Waiting>,
     wake: Notify,
     /// The number of the current connection. Older connections end when it changes.
     latest: watch::Sender<u64>,
@@ -81,8 +82,8 @@ struct Waiting {
 impl Peers {
     /// Queues a message, or drops it if there is no connection. Never blocks.
     pub fn send(&self, to: NodeId, message: Bytes, dropped: &Counter) {
-        let Some(link) = self.links().get(&to).cloned() else { return };
-        let mut waiting = link.lock();
+        let Some(link) = self.links.lock().get(&to).cloned() else { return };
+        let mut waiting = link.waiting.lock();
         if !waiting.is_connected {
             return;
         }
@@ -100,12 +101,12 @@ impl Peers {
 
     /// Whether the channel to `peer` is open.
     pub fn is_connected(&self, peer: NodeId) -> bool {
-        self.links().get(&peer).is_some_and(|link| link.lock().is_connected)
+        self.links.lock().get(&peer).is_some_and(|link| link.waiting.lock().is_connected)
     }
 
     /// The peers to which a channel is open.
     pub fn connected(&self) -> Vec<NodeId> {
-        self.links().iter().filter(|(_, link)| link.lock().is_connected).map(|(peer, _)| *peer).collect()
+        self.links.lock().iter().filter(|(_, link)| link.waiting.lock().is_connected).map(|(peer, _)| *peer).collect()
     }
 
     /// Exchanges messages with `peer` over `io` until the connection closes, is replaced, or this future is dropped.
@@ -136,12 +137,12 @@ impl Peers {
         claim: Claim,
         manager: &'a ManagerPort,
     ) -> Result<Open<'a>, &'static str> {
-        let mut links = self.links();
+        let mut links = self.links.lock();
         links.retain(|node, link| *node == peer || link.is_in_use());
         if links.len() >= PEERS_MAX && !links.contains_key(&peer) {
             return Err("too many peers are connected");
         }
-        let stands = |link: &Arc<Link>| link.lock().is_connected;
+        let stands = |link: &Arc<Link>| link.waiting.lock().is_connected;
         if claim == Claim::Weaker && links.get(&peer).is_some_and(stands) {
             return Err("the slot is connected, and has another key in the node list");
         }
@@ -153,10 +154,6 @@ impl Peers {
         });
         drop(links);
         Ok(Open { peer, link, connection, manager })
-    }
-
-    fn links(&self) -> MutexGuard<'_, BTreeMap<NodeId, Arc<Link>>> {
-        self.links.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -177,17 +174,17 @@ impl Drop for Open<'_> {
 impl Link {
     fn new() -> Arc<Self> {
         let room = Arc::new(Semaphore::new(RECEIVED_BYTES_MAX));
-        Arc::new(Self { waiting: Mutex::default(), wake: Notify::new(), latest: watch::Sender::new(0), room })
+        Arc::new(Self { waiting: Lock::default(), wake: Notify::new(), latest: watch::Sender::new(0), room })
     }
 
     /// Whether the peer is connected or has unprocessed messages.
     fn is_in_use(&self) -> bool {
-        self.lock().is_connected || self.room.available_permits() < RECEIVED_BYTES_MAX
+        self.waiting.lock().is_connected || self.room.available_permits() < RECEIVED_BYTES_MAX
     }
 
     /// Replaces the current connection and clears the queue. `report` must not block.
     fn begin(&self, report: impl FnOnce()) -> u64 {
-        let mut waiting = self.lock();
+        let mut waiting = self.waiting.lock();
         *waiting = Waiting { connection: waiting.connection + 1, is_connected: true, ..Waiting::default() };
         let connection = waiting.connection;
         self.latest.send_replace(connection);
@@ -198,7 +195,7 @@ impl Link {
     /// Marks the connection as closed. Calls `report`, which must not block, unless another connection has replaced
     /// this one.
     fn end(&self, connection: u64, report: impl FnOnce()) {
-        let mut waiting = self.lock();
+        let mut waiting = self.waiting.lock();
         if waiting.connection == connection {
             *waiting = Waiting { connection, ..Waiting::default() };
             report();
@@ -207,7 +204,7 @@ impl Link {
 
     /// Calls `deliver`, which must not block, unless another connection has replaced this one.
     fn deliver(&self, connection: u64, deliver: impl FnOnce()) -> io::Result<()> {
-        let waiting = self.lock();
+        let waiting = self.waiting.lock();
         if waiting.connection != connection {
             return Err(replaced());
         }
@@ -217,7 +214,7 @@ impl Link {
 
     /// Moves queued messages into frames; `None` if another connection has replaced `connection`.
     fn take(&self, connection: u64, frames: &mut BytesMut) -> Option<usize> {
-        let mut waiting = self.lock();
+        let mut waiting = self.waiting.lock();
         if waiting.connection != connection {
             // The new connection may be waiting for this notification.
             self.wake.notify_one();
@@ -232,10 +229,6 @@ impl Link {
             count += 1;
         }
         Some(count)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Waiting> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -23,12 +23,12 @@
 //! connect for that long, once per [`REMOVED_PAUSE`].
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::sync::{Mutex, PoisonError, RwLock};
+use std::io;
 use std::time::Duration;
 
 use rustls::pki_types::CertificateDer;
+use synod_crypto::VerifyingKey;
 use synod_crypto::slot::{SlotRefused, endorsed_slot, slot_of};
-use synod_crypto::{VerifyingKey, sha256};
 use synod_governance::{NodeEntry, Tables, UnchangedTables};
 use synod_kv::State;
 use synod_types::limits::NODES_MAX;
@@ -36,17 +36,19 @@ use synod_types::{ActorId, NodeId, Time};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
+use crate::lock::Lock;
+use crate::tls::key_id;
 use crate::tls::rotation::BESIDE_MAX;
 
 /// The public keys of the nodes. Shared between threads.
 #[derive(Debug)]
 pub struct NodeKeys {
     /// The latest service key that this node knows.
-    service: RwLock<VerifyingKey>,
+    service: Lock<VerifyingKey>,
     grace: Duration,
     list: watch::Sender<List>,
     /// The governance tables that the list was read from.
-    tables: Mutex<State>,
+    tables: Lock<State>,
 }
 
 #[derive(Debug, Default)]
@@ -119,10 +121,10 @@ impl NodeKeys {
     /// Starts without a node list.
     pub fn new(service: VerifyingKey) -> Self {
         Self {
-            service: RwLock::new(service),
+            service: Lock::new(service),
             grace: REMOVED_GRACE,
             list: watch::Sender::default(),
-            tables: Mutex::default(),
+            tables: Lock::default(),
         }
     }
 
@@ -142,7 +144,7 @@ impl NodeKeys {
 
     /// Replaces the service key. Certificates of earlier keys then authenticate only listed nodes.
     pub fn rotated(&self, service: VerifyingKey) {
-        *self.service.write().unwrap_or_else(PoisonError::into_inner) = service;
+        *self.service.lock() = service;
     }
 
     /// Replaces the node list.
@@ -169,19 +171,19 @@ impl NodeKeys {
     /// # Panics
     /// If the tables are malformed. The node validates them before it applies them.
     pub fn govern(&self, state: &State) {
-        let before = std::mem::replace(&mut *self.tables.lock().unwrap_or_else(PoisonError::into_inner), state.clone());
+        let before = std::mem::replace(&mut *self.tables.lock(), state.clone());
         if UnchangedTables::between(&before, state).nodes() {
             return;
         }
         let nodes = Tables::new(state).nodes().expect("the node has read these tables");
         // Governance accepts only valid keys.
         let key = |node: &NodeEntry| VerifyingKey::from_spki_der(&node.public_key).ok();
-        self.set_list(nodes.into_iter().filter_map(|(id, node)| Some((id, key_digest(&key(&node)?)))));
+        self.set_list(nodes.into_iter().filter_map(|(id, node)| Some((id, key(&node)?.actor_id()))));
     }
 
     /// The governance tables that the list comes from.
     pub fn tables(&self) -> State {
-        self.tables.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.tables.lock().clone()
     }
 
     /// Authenticates a peer that has proved possession of `key`, the key of `certificate`. It presented the
@@ -205,6 +207,17 @@ impl NodeKeys {
         if self.list.borrow().accepts(peer) { Ok(peer) } else { Err(PeerRejected::OtherKey { node }) }
     }
 
+    /// Like [`Self::peer`] for the certificates of a TLS connection, the peer's own first.
+    ///
+    /// # Errors
+    /// If they are missing, or belong to no node.
+    pub fn authenticate(&self, certificates: &[CertificateDer<'_>], now: Time) -> io::Result<Peer> {
+        let (own, between) =
+            certificates.split_first().ok_or_else(|| io::Error::other("the peer sent no certificate"))?;
+        let key = key_id(own).map_err(io::Error::other)?;
+        self.peer(key, own, between, now).map_err(io::Error::other)
+    }
+
     /// Looks the key up in the lists; `None` if no list has contained it.
     fn known(&self, key: ActorId, certificate: &[u8], now: Time) -> Option<Result<Peer, PeerRejected>> {
         let list = self.list.borrow();
@@ -224,7 +237,7 @@ impl NodeKeys {
 
     /// The slot in a certificate issued with the service key in force, or with a later key that it endorses.
     fn issued_slot(&self, own: &[u8], between: &[CertificateDer<'_>], now: Time) -> Result<NodeId, SlotRefused> {
-        let service = self.service.read().unwrap_or_else(PoisonError::into_inner).clone();
+        let service = self.service.lock().clone();
         // More certificates only cost time to verify.
         let between = between.get(..BESIDE_MAX).unwrap_or(between);
         endorsed_slot(own, between, &service, Some(now))
@@ -341,11 +354,6 @@ impl List {
         }
         (self.last < node || self.nodes.contains_key(&node)) && !self.removed.contains_key(&key)
     }
-}
-
-/// The digest that identifies a node's key.
-pub fn key_digest(key: &VerifyingKey) -> ActorId {
-    ActorId(sha256(&[&key.to_spki_der()]).0)
 }
 
 /// How long a removed node keeps its channels. In this time the engine sends it the commit of its own removal.

@@ -33,7 +33,7 @@ fn key(node: u64) -> NodeKey {
 }
 
 fn digest(node: u64) -> ActorId {
-    key_digest(key(node).verifying_key())
+    key(node).verifying_key().actor_id()
 }
 
 fn issue(service: &ServiceKey, slot: u64, holder: u64) -> Certificate {

@@ -20,9 +20,7 @@ use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::SeedableRng;
 use rustls::AlertDescription;
 use synod_attest::{Binding, Evidence};
-use synod_crypto::{
-    Certificate, HistoryKey, LedgerKeys, NetworkKeys, NodeKey, ServiceKey, SessionKeys, VerifyingKey, random_bytes,
-};
+use synod_crypto::{HistoryKey, LedgerKeys, NetworkKeys, NodeKey, ServiceKey, SessionKeys, VerifyingKey, random_bytes};
 use synod_governance::Tables;
 use synod_ledger::{SealedBlock, check_genesis};
 use synod_node::{KeyRecords, RecoveryRecord};
@@ -35,16 +33,14 @@ use synod_types::{ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
-use tokio_rustls::TlsConnector;
 use zeroize::Zeroizing;
 
-use crate::peer::attestation::{RefusedByPeer, binding, exchange, exporter};
+use crate::peer::attestation::RefusedByPeer;
 use crate::peer::copy::{ASK_FOR_COPY, CopySource};
 use crate::peer::epoch_keys::EpochKeys;
 use crate::peer::nodes::Peer;
 use crate::sessions::Sessions;
 use crate::tasks::HANDSHAKE_TIME_MAX;
-use crate::tls::{applicant_tls, dial_name};
 
 /// What a node needs to start.
 #[derive(Debug)]
@@ -123,32 +119,6 @@ impl From<io::Error> for ProvisionError {
             },
         }
     }
-}
-
-/// Requests the keys of `network` over a connection to the peer listener of one of its nodes. The certificate is for the
-/// starting node's key, from any issuer. `records` are those in its ledger.
-///
-/// # Errors
-/// If the other node refuses, or sends the keys of another network.
-pub async fn request_keys<S>(
-    io: S,
-    network: Digest,
-    (certificate, key): (&Certificate, &NodeKey),
-    platform: &Arc<Platform>,
-    records: &KeyRecords,
-) -> Result<Answer, ProvisionError>
-where
-    S: AsyncRead + AsyncWrite + Unpin,
-{
-    let exchange = async {
-        let tls = applicant_tls(certificate, key).map_err(io::Error::other)?;
-        let mut tls = TlsConnector::from(Arc::new(tls)).connect(dial_name(), io).await?;
-        let binding = binding(exporter(tls.get_ref().1)?, network, key.verifying_key().digest());
-        exchange(&mut tls, &report(platform, binding).await?, |_| async { Ok(Ok(())) }).await?;
-        write_frame(&mut tls, records.recovery_bytes()).await?;
-        Answer::read(&read_frame(&mut tls, KEYS_BYTES_MAX).await?, network, records)
-    };
-    timeout(PROVISION_TIME_MAX, exchange).await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?
 }
 
 /// Evidence for a connection. A processor may take seconds to report.
@@ -279,7 +249,7 @@ impl Answer {
         out.finish()
     }
 
-    fn read(bytes: &[u8], network: Digest, records: &KeyRecords) -> Result<Self, ProvisionError> {
+    pub(super) fn read(bytes: &[u8], network: Digest, records: &KeyRecords) -> Result<Self, ProvisionError> {
         let mut input = Decoder::new(bytes);
         let at = input.reading("kind of answer").clone();
         match u8::decode(&mut input)? {
@@ -358,8 +328,7 @@ impl Sessions {
             tls.shutdown().await?;
             Ok(None)
         };
-        let sent = timeout(PROVISION_TIME_MAX, sending).await;
-        if let Some(mut tls) = sent.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?? {
+        if let Some(mut tls) = timeout(PROVISION_TIME_MAX, sending).await?? {
             keys.provide_copy(exporter, || self.listed_key(peer).map(drop), &mut tls).await?;
             return tls.shutdown().await;
         }
@@ -384,15 +353,15 @@ const PEM_BYTES_MAX: usize = 4 << 10;
 const ADDRESS_BYTES_MAX: usize = 260;
 
 /// The largest message with keys, in bytes.
-const KEYS_BYTES_MAX: usize = BLOCK_BYTES_MAX + 4 * PEM_BYTES_MAX + 2 * NODES_MAX * (ADDRESS_BYTES_MAX + 16);
+pub const KEYS_BYTES_MAX: usize = BLOCK_BYTES_MAX + 4 * PEM_BYTES_MAX + 2 * NODES_MAX * (ADDRESS_BYTES_MAX + 16);
 
 /// The time limit: a handshake, and a genesis block of the largest size over a slow line.
 pub const PROVISION_TIME_MAX: std::time::Duration = HANDSHAKE_TIME_MAX.saturating_mul(6);
 
 #[cfg(test)]
 mod tests {
-    use synod_crypto::ActorKey;
     use synod_crypto::x509::{Validity, organisation_certificate};
+    use synod_crypto::{ActorKey, Certificate};
     use synod_governance::Role;
     use synod_kv::State;
     use synod_node::{Genesis, HistoryShares};

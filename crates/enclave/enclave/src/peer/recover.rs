@@ -84,10 +84,10 @@ impl LockedNode {
         records: impl IntoIterator<Item = io::Result<LogRecord>>,
         approvals: List<Statement, APPROVALS_MAX>,
     ) -> Result<Recovered, ContinueError> {
-        let keys = self.keys_of_ledger()?;
+        let keys = self.restore_keys()?;
         // Its tables determine the slot.
         let config =
-            Config { id: NodeId::default(), node_key: self.key().clone(), keys, seed: random_bytes(), times: None };
+            Config { id: NodeId::default(), node_key: self.key.clone(), keys, seed: random_bytes(), times: None };
         let mut records = records.into_iter();
         let genesis = records.next().ok_or(ContinueError::Empty)??;
         let mut start = Start::new(config, Untrusted::new(genesis))?;
@@ -103,6 +103,6 @@ impl LockedNode {
                 while start.poll_action().is_some() {}
             }
         }
-        Ok(start.recover(self.now(), approvals)?)
+        Ok(start.recover(self.calendar.now(), approvals)?)
     }
 }

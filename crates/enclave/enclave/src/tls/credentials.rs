@@ -3,7 +3,7 @@
 //! The certificates can be replaced at run time; existing sessions continue. The key never changes.
 
 use std::fmt;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
 use rustls::SignatureScheme;
 use rustls::client::ResolvesClientCert;
@@ -12,13 +12,12 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 
+use crate::lock::Lock;
 use crate::tls::{TlsSetupError, provider};
 
 /// A certificate chain, own certificate first, and its key. Clones share both.
 #[derive(Clone)]
-pub struct Credentials(Arc<Shown>);
-
-struct Shown(RwLock<Arc<CertifiedKey>>);
+pub struct Credentials(Arc<Lock<Arc<CertifiedKey>>>);
 
 impl Credentials {
     /// Parses certificates and key from PEM.
@@ -34,44 +33,32 @@ impl Credentials {
         }
         let key = PrivateKeyDer::from_pem_slice(key).map_err(|_| TlsSetupError::PemNotValid("key"))?;
         let certified = CertifiedKey::from_der(certificates, key, &provider())?;
-        Ok(Self(Arc::new(Shown(RwLock::new(Arc::new(certified))))))
+        Ok(Self(Arc::new(Lock::new(Arc::new(certified)))))
     }
 
     /// Replaces the certificates from the next handshake on. They must be for the same key.
     pub fn show(&self, certificates: Vec<CertificateDer<'static>>) {
-        let mut shown = self.0.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut shown = self.0.lock();
         *shown = Arc::new(CertifiedKey::new(certificates, Arc::clone(&shown.key)));
     }
 
     /// The current certificates.
     pub fn certificates(&self) -> Vec<CertificateDer<'static>> {
-        self.0.now().cert.clone()
+        self.now().cert.clone()
     }
 
-    /// The resolver for listeners.
-    pub fn server(&self) -> Arc<dyn ResolvesServerCert> {
-        Arc::<Shown>::clone(&self.0)
-    }
-
-    /// The resolver for dialled connections.
-    pub fn client(&self) -> Arc<dyn ResolvesClientCert> {
-        Arc::<Shown>::clone(&self.0)
-    }
-}
-
-impl Shown {
     fn now(&self) -> Arc<CertifiedKey> {
-        Arc::clone(&self.0.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.0.lock())
     }
 }
 
-impl ResolvesServerCert for Shown {
+impl ResolvesServerCert for Credentials {
     fn resolve(&self, _: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         Some(self.now())
     }
 }
 
-impl ResolvesClientCert for Shown {
+impl ResolvesClientCert for Credentials {
     fn resolve(&self, _: &[&[u8]], _: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
         Some(self.now())
     }
@@ -84,11 +71,5 @@ impl ResolvesClientCert for Shown {
 impl fmt::Debug for Credentials {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Credentials(<redacted>)")
-    }
-}
-
-impl fmt::Debug for Shown {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Shown(<redacted>)")
     }
 }

@@ -71,16 +71,12 @@ pub fn peer_tls(
 ///
 /// # Errors
 /// If the provider does not support TLS 1.3.
-pub fn applicant_tls(certificate: &Certificate, key: &synod_crypto::NodeKey) -> Result<ClientConfig, TlsSetupError> {
+pub fn applicant_tls(
+    certificate: &Certificate,
+    key: &synod_crypto::NodeKey,
+) -> Result<Arc<ClientConfig>, TlsSetupError> {
     let credentials = Credentials::from_pem(certificate.to_pem().as_bytes(), key.expose_pem().as_bytes())?;
-    let mut config = ClientConfig::builder_with_provider(provider())
-        .with_protocol_versions(&[&version::TLS13])?
-        .dangerous()
-        .with_custom_certificate_verifier(Arc::new(AnyKey { provider: provider() }))
-        .with_client_cert_resolver(credentials.client());
-    config.resumption = Resumption::disabled();
-    config.alpn_protocols = vec![KEYS_PROTOCOL.to_vec()];
-    Ok(config)
+    client(credentials, Arc::new(AnyKey { provider: provider() }), KEYS_PROTOCOL)
 }
 
 /// Creates TLS configurations for dialling peers.
@@ -97,7 +93,7 @@ impl Dialler {
     /// If the provider does not support TLS 1.3.
     pub fn new(credentials: Credentials, nodes: Arc<NodeKeys>, calendar: Calendar) -> Result<Self, TlsSetupError> {
         let dialler = Self { nodes, calendar, credentials };
-        dialler.config(NodeId(0))?;
+        dialler.config(NodeId(0), PEER_PROTOCOL)?;
         Ok(dialler)
     }
 
@@ -108,22 +104,29 @@ impl Dialler {
 
     /// Like [`Self::to`], for another ALPN protocol.
     pub fn with_protocol(&self, node: NodeId, protocol: &[u8]) -> Arc<ClientConfig> {
-        let mut config = self.config(node).expect("`new` has built the same configuration");
-        config.alpn_protocols = vec![protocol.to_vec()];
-        Arc::new(config)
+        self.config(node, protocol).expect("`new` has built the same configuration")
     }
 
-    fn config(&self, node: NodeId) -> Result<ClientConfig, TlsSetupError> {
+    fn config(&self, node: NodeId, protocol: &[u8]) -> Result<Arc<ClientConfig>, TlsSetupError> {
         let (nodes, calendar) = (Arc::clone(&self.nodes), self.calendar.clone());
         let verifier = NodeKey { provider: provider(), nodes, calendar, only: Some(node) };
-        let mut config = ClientConfig::builder_with_provider(provider())
-            .with_protocol_versions(&[&version::TLS13])?
-            .dangerous()
-            .with_custom_certificate_verifier(Arc::new(verifier))
-            .with_client_cert_resolver(self.credentials.client());
-        config.resumption = Resumption::disabled();
-        Ok(config)
+        client(self.credentials.clone(), Arc::new(verifier), protocol)
     }
+}
+
+fn client(
+    credentials: Credentials,
+    verifier: Arc<dyn ServerCertVerifier>,
+    protocol: &[u8],
+) -> Result<Arc<ClientConfig>, TlsSetupError> {
+    let mut config = ClientConfig::builder_with_provider(provider())
+        .with_protocol_versions(&[&version::TLS13])?
+        .dangerous()
+        .with_custom_certificate_verifier(verifier)
+        .with_client_cert_resolver(Arc::new(credentials));
+    config.resumption = Resumption::disabled();
+    config.alpn_protocols = vec![protocol.to_vec()];
+    Ok(Arc::new(config))
 }
 
 fn server(
@@ -134,7 +137,7 @@ fn server(
     let mut config = ServerConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&version::TLS13])?
         .with_client_cert_verifier(verifier)
-        .with_cert_resolver(credentials.server());
+        .with_cert_resolver(Arc::new(credentials.clone()));
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;
     config.alpn_protocols = protocols.iter().map(|protocol| protocol.to_vec()).collect();

@@ -1,7 +1,7 @@
 //! Rotation of the service key: the node presents a certificate issued with the new key, and endorsements by earlier
 //! keys. Clients that pinned an earlier key can still authenticate the node. See [`synod_crypto::rotated`].
 
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
 use rustls::pki_types::CertificateDer;
 use synod_crypto::Certificate;
@@ -42,7 +42,7 @@ impl Rotation {
     ) -> Self {
         let history = ServiceHistory::new(first.verifying_key().clone());
         let rotation = Self { node, slot, keys: vec![first], history, since, credentials, nodes, service };
-        rotation.service.certificates.replace(rotation.certificates(&[]));
+        *rotation.service.certificates.lock() = rotation.certificates(&[]);
         rotation
     }
 
@@ -55,7 +55,7 @@ impl Rotation {
         self.keys.push(next.identity);
         let endorsements = self.endorsements();
         self.show(&endorsements);
-        self.service.certificates.replace(self.certificates(&endorsements));
+        *self.service.certificates.lock() = self.certificates(&endorsements);
     }
 
     /// Presents a certificate of the current key from the next handshake on, if the service issued the node's own
@@ -117,21 +117,6 @@ impl Rotation {
     /// The validity period of certificates that the current key signs for itself: the same on all nodes.
     fn validity(&self) -> Validity {
         Validity::endless(self.since)
-    }
-}
-
-/// The service certificates that a node publishes, in PEM.
-#[derive(Debug, Default)]
-pub struct ServiceCertificates(RwLock<String>);
-
-impl ServiceCertificates {
-    /// The current certificate of the service and its endorsements by earlier keys.
-    pub fn text(&self) -> String {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).clone()
-    }
-
-    fn replace(&self, text: String) {
-        *self.0.write().unwrap_or_else(PoisonError::into_inner) = text;
     }
 }
 

@@ -270,7 +270,7 @@ async fn pins_of_earlier_service_keys_stay_valid_after_rotations() {
     };
     let listener = client_tls(&credentials).unwrap();
     let certificates = |world: &World| {
-        let text = world.service.certificates.text();
+        let text = world.service.certificates.lock().clone();
         let certificates = CertificateDer::pem_slice_iter(text.as_bytes());
         certificates.map(|der| Certificate::from_der(der.unwrap().to_vec()).unwrap()).collect::<Vec<_>>()
     };
@@ -288,7 +288,7 @@ async fn pins_of_earlier_service_keys_stay_valid_after_rotations() {
         let (near, _) = handshake(client(unknown), Arc::clone(&listener)).await;
         assert!(matches!(tls_error(near.unwrap_err()), Error::InvalidCertificate(_)));
     }
-    let text = world.service.certificates.text();
+    let text = world.service.certificates.lock().clone();
     let history = ServiceHistory::from_pem(&text, last.verifying_key()).unwrap().unwrap();
     let terms: Vec<_> = history.terms().map(|(term, _)| (term.key.clone(), term.after)).collect();
     let after = |place: usize| (place > 0).then(|| decided(place));

@@ -22,7 +22,7 @@ use synod_kv::State;
 use synod_node::GovernanceCommitted;
 use synod_types::{Digest, Seqno, TxId};
 
-use log::{Contents, Frame, Log};
+use log::{Frame, Log};
 use watch::WATCHES_OF_ACTOR_MAX;
 
 use crate::client::quota::Quota;
@@ -37,8 +37,8 @@ pub struct GovernanceApi {
     pub log: Log,
     /// The event streams.
     pub watchers: Arc<Quota>,
-    /// The views of governance transactions.
-    views: Views,
+    /// The views of governance transactions. Each committed one is recorded in order, at least once.
+    pub views: Views,
 }
 
 impl GovernanceApi {
@@ -49,17 +49,6 @@ impl GovernanceApi {
         Self { network, log, watchers, views: Views::new(GOVERNED_VIEWS_MAX) }
     }
 
-    /// Records the id of a committed governance transaction. Called for each in order, at least once.
-    pub fn committed(&self, txid: TxId) {
-        self.views.committed(txid);
-    }
-
-    /// Continues from a snapshot: after the last transactions of these views, and with these events.
-    pub fn restored(&self, views: &[TxId], events: Contents) {
-        self.views.restore(views);
-        self.log.restore(events);
-    }
-
     /// Records the events of a committed governance transaction that changed the tables `before`. Called for each in
     /// order, before its tables are published.
     ///
@@ -67,7 +56,7 @@ impl GovernanceApi {
     /// If the tables are malformed. The node validates them before it applies them.
     pub fn happened(&self, before: &State, governed: &GovernanceCommitted) {
         let GovernanceCommitted { txid, time, state, events, .. } = governed;
-        self.committed(*txid);
+        self.views.committed(*txid);
         let txid_of = |seqno| self.txid_of(seqno);
         let as_of = AsOf { network: self.network, txid: *txid, time: *time, txid_of: &txid_of };
         let tables = (Tables(before), Tables(state));

@@ -63,7 +63,7 @@ impl Exchange {
         self.wait_for_snapshot().await?;
         // The certificates are replaced before the snapshot, so they are at least as new as the snapshot.
         let txid = service.snapshot().1;
-        Ok(Response { reply: Reply::text(200, service.certificates.text()), txid: Some(txid) })
+        Ok(Response { reply: Reply::text(200, service.certificates.lock().clone()), txid: Some(txid) })
     }
 
     /// Queries the node.

@@ -102,9 +102,7 @@ impl KeyProvider {
             let mut pace = Pace::begin();
             while let Some(frame) = frames.recv().await {
                 let frame = frame?;
-                timeout(SILENCE_MAX, write_frame(tls, &frame))
-                    .await
-                    .map_err(|_| io::Error::from(ErrorKind::TimedOut))??;
+                timeout(SILENCE_MAX, write_frame(tls, &frame)).await??;
                 pace.add(frame.len())?;
             }
         }

@@ -3,7 +3,7 @@
 //! Another thread verifies the records of a frame, or seals its history. Meanwhile, this one writes the records before them, and reads the next frame.
 
 use std::future::ready;
-use std::io::{self, ErrorKind};
+use std::io;
 use std::panic::resume_unwind;
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
@@ -19,7 +19,6 @@ use synod_types::limits::BLOCK_BYTES_MAX;
 use synod_types::{Decode, Decoder, Digest, LogIndex, View};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
-use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use zeroize::Zeroizing;
 
@@ -31,7 +30,7 @@ use crate::peer::provisioning::{
     PROVISION_TIME_MAX, Provision, ProvisionError, read_frame, read_frame_into, report, write_frame,
 };
 use crate::stored::StoredSnapshots;
-use crate::tls::{applicant_tls, dial_name, key_id};
+use crate::tls::key_id;
 
 /// Where a new node stores a copy.
 pub struct CopyTarget<'h> {
@@ -60,8 +59,8 @@ impl LockedNode {
         S: AsyncRead + AsyncWrite + Unpin,
     {
         let connected = timeout(PROVISION_TIME_MAX, self.request_copy(io)).await;
-        let (mut tls, sending) = connected.map_err(|_| io::Error::from(ErrorKind::TimedOut))??;
-        let mut receiving = Receiving::new(self, provision, target, sending)?;
+        let (mut tls, sending) = connected.map_err(io::Error::from)??;
+        let mut receiving = Receiving::new(self, provision, target, sending);
         let received = receiving.run(&mut tls).await;
         if received.is_err() && !receiving.is_sender_checked {
             receiving.discard_ledger()?;
@@ -74,20 +73,19 @@ impl LockedNode {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        let tls = applicant_tls(self.certificate(), self.key()).map_err(io::Error::other)?;
-        let mut tls = TlsConnector::from(Arc::new(tls)).connect(dial_name(), io).await?;
+        let mut tls = self.connect(io).await?;
         let connection = tls.get_ref().1;
         let exporter = exporter(connection)?;
         let sender = connection.peer_certificates().and_then(|certificates| certificates.first());
         let sender = key_id(sender.ok_or_else(|| io::Error::other("the node sent no certificate"))?);
         let key = Digest(sender.map_err(io::Error::other)?.0);
-        let own = binding(exporter, self.network(), self.key().verifying_key().digest());
+        let own = binding(exporter, self.network, self.key.verifying_key().digest());
         let mut evidence = Vec::new();
         let keep = |theirs| {
             evidence = theirs;
             ready(Ok(Ok(())))
         };
-        exchange(&mut tls, &report(self.platform(), own).await?, keep).await?;
+        exchange(&mut tls, &report(&self.platform, own).await?, keep).await?;
         write_frame(&mut tls, ASK_FOR_COPY).await?;
         Ok((tls, Sending { exporter, key, evidence }))
     }
@@ -132,14 +130,9 @@ type Verified = Result<Vec<LogRecord>, ProvisionError>;
 type Parts = SnapshotCopy<Box<dyn FnMut(Bytes) -> io::Result<()>>>;
 
 impl<'c> Receiving<'c> {
-    fn new(
-        node: &'c LockedNode,
-        provision: &'c Provision,
-        target: CopyTarget<'c>,
-        sending: Sending,
-    ) -> Result<Self, ProvisionError> {
+    fn new(node: &'c LockedNode, provision: &'c Provision, target: CopyTarget<'c>, sending: Sending) -> Self {
         let CopyTarget { snapshots, history, append } = target;
-        Ok(Self {
+        Self {
             node,
             provision,
             sending,
@@ -155,7 +148,7 @@ impl<'c> Receiving<'c> {
             sealing: None,
             is_sender_checked: false,
             ended: None,
-        })
+        }
     }
 
     /// Reads all frames.
@@ -172,7 +165,7 @@ impl<'c> Receiving<'c> {
                     Some(_) => read_frame_into(tls, FRAME_BYTES_MAX, &mut buffers[0]).await,
                 }
             });
-            let frame = reading.await.map_err(|_| io::Error::from(ErrorKind::TimedOut))??;
+            let frame = reading.await.map_err(io::Error::from)??;
             let Some(kind) = frame.first() else { break };
             if pace.bytes == 0 {
                 tracing::info!("copying the ledger and the state of another node");
@@ -240,7 +233,7 @@ impl<'c> Receiving<'c> {
         // A failed attempt may have left one.
         snapshots.remove(index);
         let write = Box::new(move |part: Bytes| snapshots.write(index, &part));
-        self.snapshot = Some(SnapshotCopy::begin(&state, &keys, self.node.key(), random_bytes(), write as _)?);
+        self.snapshot = Some(SnapshotCopy::begin(&state, &keys, &self.node.key, random_bytes(), write as _)?);
         self.index = index;
         ledger.expected = Some(state);
         Ok(())
@@ -273,7 +266,7 @@ impl<'c> Receiving<'c> {
     fn prepare(&mut self, append: Append, committed: (LogIndex, View)) -> Result<Append, ProvisionError> {
         let Provision { keys, slot, .. } = self.provision;
         let view = self.ledger.as_ref().ok_or_else(out_of_order)?.tip.entry_view;
-        let vote = follower_vote(&keys.service, *slot, self.node.network(), view, committed, &append.records);
+        let vote = follower_vote(&keys.service, *slot, self.node.network, view, committed, &append.records);
         // It rarely changes, and replacing it takes two syncs. Equal records have equal ciphertexts.
         let has_changed = std::mem::replace(&mut self.vote, vote.clone()) != vote;
         Ok(Append { vote: has_changed.then_some(vote), ..append })
@@ -338,13 +331,13 @@ impl<'c> Receiving<'c> {
         }
         let Sending { exporter, key: sender, evidence } = &self.sending;
         let nodes = &ledger.tip.signers.keys().nodes;
-        if !nodes.values().any(|key| key == self.node.key().verifying_key()) {
+        if !nodes.values().any(|key| key == self.node.key.verifying_key()) {
             return Err(invalid("the ledger ends before this node was added to the network"));
         }
         let slot = nodes.iter().find(|(_, key): &(_, &VerifyingKey)| key.digest() == *sender);
         let (slot, _) = slot.ok_or_else(|| invalid("the sender is not a node of the network"))?;
-        let binding = binding(*exporter, self.node.network(), *sender);
-        let checked = check_peer(ledger.audit.tables(), *slot, evidence, &binding, self.node.now());
+        let binding = binding(*exporter, self.node.network, *sender);
+        let checked = check_peer(ledger.audit.tables(), *slot, evidence, &binding, self.node.calendar.now());
         checked.map_err(invalid)?.map_err(invalid)?;
         Ok((ledger.tip.index, ledger.tip.entry_view))
     }
