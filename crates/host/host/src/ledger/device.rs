@@ -100,23 +100,25 @@ impl Device {
 
     /// Fills a part of a chunk file with zeros: an earlier record must not seem to follow a new one.
     pub fn clear(&mut self, place: &Place, from: u64, to: u64) -> Result<(), LedgerError> {
-        if self.is_synced(place, from) {
-            self.note_synced(place, from);
-            self.write_state()?;
-            self.sync()?;
-        }
+        self.lower_synced(place.start + from)?;
         self.slots.clear(place.start + from, to - from).map_err(doing("write", &self.path))?;
         self.sync()
     }
 
     /// Removes the last chunk file. Then the ledger ends at this position.
     pub fn remove_last(&mut self, place: &Place, end: u64) -> Result<(), LedgerError> {
+        self.lower_synced(end)?;
+        self.slots.release_of_ledger(place.start).map_err(doing("write", &self.path))
+    }
+
+    /// Stores that nothing after `end` is synced, before records are removed from there.
+    fn lower_synced(&mut self, end: u64) -> Result<(), LedgerError> {
         if self.synced > end {
             self.synced = end;
             self.write_state()?;
             self.sync()?;
         }
-        self.slots.release_of_ledger(place.start).map_err(doing("write", &self.path))
+        Ok(())
     }
 
     /// Syncs everything that was written.

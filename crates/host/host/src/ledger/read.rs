@@ -190,12 +190,6 @@ pub struct Records {
 }
 
 impl Records {
-    /// The records from `index` on, of all files that were not read yet. Earlier files are not read.
-    pub fn starting_at(&self, index: LogIndex) -> Self {
-        let files = self.files.iter().filter(|file| file.next_index > index).cloned().collect();
-        Self { files, from: index, current: None, buffer: Bytes::new() }
-    }
-
     fn open_next(&mut self) -> Option<Result<(), LedgerError>> {
         let file = self.files.pop_front()?;
         self.current = None;
@@ -229,9 +223,8 @@ impl Iterator for Records {
                 let damaged = |damage| LedgerError::FileDamaged { path: path.clone(), damage };
                 return Some(placed.map(|placed| Untrusted::new(placed.record)).map_err(damaged));
             }
-            match self.open_next()? {
-                Ok(()) => {}
-                Err(error) => return Some(Err(error)),
+            if let Err(error) = self.open_next()? {
+                return Some(Err(error));
             }
         }
     }

@@ -118,7 +118,8 @@ fn files_before_the_newest_snapshot_are_checked_when_they_are_read() {
     }
     assert_eq!(world.ledger().read(LedgerRange::Covering(Seqno(4))).unwrap(), [record(2, 1)]);
     world.write(records(41..=41, 1));
-    let from_30: Vec<_> = world.ledger().records().starting_at(LogIndex(30)).map(|it| open(it.unwrap())).collect();
+    let from_30: Vec<_> =
+        world.ledger().reader().starting_at(LogIndex(30)).unwrap().map(|it| open(it.unwrap())).collect();
     assert_eq!(from_30, records(30..=41, 1).records);
 
     let flip = |bytes: &mut Vec<u8>| *bytes.last_mut().unwrap() ^= 1;
