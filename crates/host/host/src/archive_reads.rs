@@ -1,8 +1,8 @@
 //! Reads records in an [archive](crate::archive) on a thread of its own: slow or offline storage must not delay the ledger.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -10,20 +10,18 @@ use synod_types::boundary::{ReadFailed, Ticket, ToEnclave};
 use synod_types::{Seqno, Untrusted};
 
 use crate::ledger::ArchiveRead;
+use crate::lock::Lock;
 use crate::network::Sink;
 
 /// The reads in progress.
 pub struct ArchiveReads {
     sink: Sink,
-    pending: Pending,
+    pending: Arc<Lock<Reads>>,
     /// `None` before the first read.
     thread: Option<Sender<(Ticket, ArchiveRead)>>,
     /// The last archived transaction when an operator was told that the archive is offline.
     reported: Option<Seqno>,
 }
-
-#[derive(Clone, Default)]
-struct Pending(Arc<Mutex<Reads>>);
 
 #[derive(Default)]
 struct Reads {
@@ -33,17 +31,10 @@ struct Reads {
     is_stuck: bool,
 }
 
-impl Pending {
-    fn lock(&self) -> MutexGuard<'_, Reads> {
-        // Each change is a single call.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 impl ArchiveReads {
     /// Results go to `sink`.
     pub fn new(sink: Sink) -> Self {
-        Self { sink, pending: Pending::default(), thread: None, reported: None }
+        Self { sink, pending: Arc::default(), thread: None, reported: None }
     }
 
     /// Begins a read. While the archive does not respond, it fails at once.
@@ -57,7 +48,7 @@ impl ArchiveReads {
         drop(reads);
         let thread = self.thread.get_or_insert_with(|| {
             let (sender, inbox) = channel();
-            let (sink, pending) = (Arc::clone(&self.sink), self.pending.clone());
+            let (sink, pending) = (Arc::clone(&self.sink), Arc::clone(&self.pending));
             // Without a thread, the reads expire.
             let _ = thread::Builder::new().name("archive reads".into()).spawn(move || run(&inbox, &sink, &pending));
             sender
@@ -81,7 +72,7 @@ impl ArchiveReads {
     }
 }
 
-fn run(inbox: &Receiver<(Ticket, ArchiveRead)>, sink: &Sink, pending: &Pending) {
+fn run(inbox: &Receiver<(Ticket, ArchiveRead)>, sink: &Sink, pending: &Lock<Reads>) {
     let mut reported = None;
     while let Ok((ticket, read)) = inbox.recv() {
         if !pending.lock().begun.contains_key(&ticket) {

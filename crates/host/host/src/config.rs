@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer, Serialize};
 use synod_types::{Digest, NodeId};
 
 use crate::HostError;
@@ -29,7 +29,7 @@ use crate::sync::Fsync;
 #[serde(deny_unknown_fields)]
 pub struct NodeConfig {
     /// The id of the network. The host rejects files of other networks.
-    #[serde(with = "network")]
+    #[serde(deserialize_with = "network")]
     pub network: Digest,
     /// The address of the client listener, as `host:port`.
     pub client_address: String,
@@ -192,27 +192,12 @@ impl NodeConfig {
     pub(crate) const fn fsync(&self) -> Fsync {
         if self.unsafe_no_fsync { Fsync::Never } else { Fsync::Always }
     }
-
-    /// The idle timeout of client connections.
-    pub const fn idle_max(&self) -> Duration {
-        Duration::from_secs(self.idle_seconds_max)
-    }
 }
 
-/// Digests are hexadecimal strings.
-mod network {
-    use serde::de::Error;
-    use serde::{Deserialize, Deserializer, Serializer};
-    use synod_types::Digest;
-
-    pub fn serialize<S: Serializer>(network: &Digest, out: S) -> Result<S::Ok, S::Error> {
-        out.collect_str(network)
-    }
-
-    pub fn deserialize<'de, D: Deserializer<'de>>(input: D) -> Result<Digest, D::Error> {
-        let text = String::deserialize(input)?;
-        Digest::from_hex(&text).ok_or_else(|| D::Error::custom("the id of a network is 64 hexadecimal digits"))
-    }
+/// Like the deserializer of [`Digest`], with a message that names the setting.
+fn network<'de, D: Deserializer<'de>>(input: D) -> Result<Digest, D::Error> {
+    let text = String::deserialize(input)?;
+    Digest::from_hex(&text).ok_or_else(|| D::Error::custom("the id of a network is 64 hexadecimal digits"))
 }
 
 /// TOML keys are strings, but slots are numbers.

@@ -265,10 +265,10 @@ impl Host {
             let network = Network::new(&config, addresses, port.outboxes.clone(), Arc::clone(&sink));
             for (socket, listener) in [(clients, Listener::Client), (peers, Listener::Peer)] {
                 let socket = tokio::net::TcpListener::from_std(socket).map_err(failed("a listener"))?;
-                tokio::spawn(network.clone().accept(socket, listener));
+                tokio::spawn(Arc::clone(&network).accept(socket, listener));
             }
-            tokio::spawn(network.clone().sweep());
-            tokio::spawn(network.clone().look_up_peers());
+            tokio::spawn(Arc::clone(&network).sweep());
+            tokio::spawn(Arc::clone(&network).look_up_peers());
             let end = serve(&network, &mut from_enclave, &sink, stop, &mut disk_ended).await?;
             finish(&network, &port.outboxes, &mut from_enclave).await;
             Ok::<_, HostError>(end)
@@ -332,7 +332,7 @@ impl End {
 
 /// Handles messages until the enclave has stopped or the disk has failed.
 async fn serve(
-    network: &Network,
+    network: &Arc<Network>,
     from_enclave: &mut UnboundedReceiver<ToHost>,
     sink: &Sink,
     stop: impl Future<Output = ()>,
@@ -371,7 +371,7 @@ async fn serve(
 }
 
 /// Lets connections send the enclave's last bytes.
-async fn finish(network: &Network, outboxes: &Outboxes, from_enclave: &mut UnboundedReceiver<ToHost>) {
+async fn finish(network: &Arc<Network>, outboxes: &Outboxes, from_enclave: &mut UnboundedReceiver<ToHost>) {
     outboxes.clear();
     while let Ok(message) = from_enclave.try_recv() {
         if !matches!(message, ToHost::Stopped { .. }) {

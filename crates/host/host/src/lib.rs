@@ -31,6 +31,7 @@ mod hello;
 mod host;
 mod kernel_queue;
 mod ledger;
+mod lock;
 mod memory;
 mod network;
 mod outbox;

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::{SocketAddr, TcpListener as StdListener};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use synod_types::boundary::{ConnectionId, Listener, ToEnclave, ToHost};
@@ -17,6 +17,7 @@ use crate::connection::{Activity, Command, Pump, Stage};
 use crate::connection_limits::{ConnectionLimits, Permit};
 use crate::hello::{HELLO_BYTES_MAX, asks_for};
 use crate::kernel_queue;
+use crate::lock::Lock;
 use crate::outbox::{Outbox, Outboxes};
 use crate::peer_addresses::{ChangedFile, PeerAddresses};
 use crate::rate_limit::RateLimit;
@@ -25,23 +26,18 @@ use crate::{HostError, NodeConfig};
 /// Sends messages to the enclave.
 pub type Sink = Arc<dyn Fn(ToEnclave) + Send + Sync>;
 
-/// All connections of a host. Cheap to clone.
-#[derive(Clone)]
+/// All connections of a host.
 pub struct Network {
-    shared: Arc<Shared>,
-}
-
-struct Shared {
     sink: Sink,
     outboxes: Outboxes,
-    addresses: Mutex<PeerAddresses>,
+    addresses: Lock<PeerAddresses>,
     /// Notified when the addresses have changed.
     moved: Notify,
     idle_ticks_max: u64,
     connections_per_second_max: u32,
     next_id: AtomicU64,
     tick: Arc<AtomicU64>,
-    table: Mutex<Table>,
+    table: Lock<Table>,
 }
 
 struct Table {
@@ -58,26 +54,25 @@ struct Entry {
 
 impl Network {
     /// Starts without connections.
-    pub fn new(config: &NodeConfig, addresses: PeerAddresses, outboxes: Outboxes, sink: Sink) -> Self {
+    pub fn new(config: &NodeConfig, addresses: PeerAddresses, outboxes: Outboxes, sink: Sink) -> Arc<Self> {
         let mut limits = ConnectionLimits::new(config.connections_max, config.connections_per_address_max);
         list(addresses.peers(), &mut limits);
-        let shared = Shared {
+        Arc::new(Self {
             sink,
             outboxes,
-            addresses: Mutex::new(addresses),
+            addresses: Lock::new(addresses),
             moved: Notify::new(),
-            idle_ticks_max: config.idle_max().as_secs() / TICK.as_secs(),
+            idle_ticks_max: config.idle_seconds_max / TICK.as_secs(),
             connections_per_second_max: config.connections_per_second_max,
             next_id: AtomicU64::new(2),
             tick: Arc::default(),
-            table: Mutex::new(Table { entries: HashMap::new(), limits }),
-        };
-        Self { shared: Arc::new(shared) }
+            table: Lock::new(Table { entries: HashMap::new(), limits }),
+        })
     }
 
     /// Accepts connections and passes them to the enclave at a limited rate. Never returns.
-    pub async fn accept(self, socket: TcpListener, listener: Listener) {
-        let mut arrived = RateLimit::new(self.shared.connections_per_second_max, Instant::now());
+    pub async fn accept(self: Arc<Self>, socket: TcpListener, listener: Listener) {
+        let mut arrived = RateLimit::new(self.connections_per_second_max, Instant::now());
         loop {
             while let Some((permit, stream)) = arrived.pop(Instant::now()) {
                 self.admit(stream, permit, listener);
@@ -87,7 +82,7 @@ impl Network {
                 accepted = socket.accept() => match accepted {
                     Ok((stream, remote)) => {
                         // Without a permit, the stream is dropped, which closes the connection.
-                        let permit = self.table().limits.acquire(listener, remote);
+                        let permit = self.table.lock().limits.acquire(listener, remote);
                         if let Some(permit) = permit {
                             arrived.push(permit, stream);
                         }
@@ -103,33 +98,33 @@ impl Network {
         }
     }
 
-    fn admit(&self, stream: TcpStream, permit: Permit, listener: Listener) {
+    fn admit(self: &Arc<Self>, stream: TcpStream, permit: Permit, listener: Listener) {
         if permit.is_for_governance() {
-            tokio::spawn(self.clone().accepted_for_governance(stream, permit));
+            tokio::spawn(Arc::clone(self).accepted_for_governance(stream, permit));
         } else {
             self.begin(stream, permit, listener);
         }
     }
 
     /// Admits a connection with a reserved permit if its ClientHello names the governance server. Closes others.
-    async fn accepted_for_governance(self, stream: TcpStream, permit: Permit) {
+    async fn accepted_for_governance(self: Arc<Self>, stream: TcpStream, permit: Permit) {
         if timeout(HELLO_TIME_MAX, is_for_governance(&stream)).await.unwrap_or(false) {
             self.begin(stream, permit, Listener::Client);
         } else {
-            self.table().limits.reject(permit);
+            self.table.lock().limits.reject(permit);
         }
     }
 
-    fn begin(&self, stream: TcpStream, permit: Permit, listener: Listener) {
-        let connection = ConnectionId(self.shared.next_id.fetch_add(2, Ordering::Relaxed));
+    fn begin(self: &Arc<Self>, stream: TcpStream, permit: Permit, listener: Listener) {
+        let connection = ConnectionId(self.next_id.fetch_add(2, Ordering::Relaxed));
         let (commands, activity) = self.enter(connection, Some((listener, permit)));
         let pump = self.pump(connection, stream, commands, activity, listener);
-        (self.shared.sink)(ToEnclave::Accepted { connection, listener });
+        (self.sink)(ToEnclave::Accepted { connection, listener });
         tokio::spawn(pump);
     }
 
     /// Handles a message from the enclave about a connection.
-    pub fn handle(&self, message: ToHost) {
+    pub fn handle(self: &Arc<Self>, message: ToHost) {
         match message {
             ToHost::Connect { connection, node } => self.connect(connection, node),
             ToHost::Consumed { connection, size } => self.command(connection, Command::Consumed(size)),
@@ -141,14 +136,14 @@ impl Network {
     }
 
     /// Closes idle connections and logs rejected ones, once per tick. Never returns.
-    pub async fn sweep(self) {
+    pub async fn sweep(self: Arc<Self>) {
         let mut silent_until = 0;
         loop {
             sleep(TICK).await;
-            let tick = self.shared.tick.fetch_add(1, Ordering::Relaxed) + 1;
-            let mut table = self.table();
+            let tick = self.tick.fetch_add(1, Ordering::Relaxed) + 1;
+            let mut table = self.table.lock();
             for entry in table.entries.values() {
-                if entry.is_overdue(self.shared.idle_ticks_max) {
+                if entry.is_overdue(self.idle_ticks_max) {
                     let _ = entry.commands.send(Command::Kill);
                 }
             }
@@ -168,43 +163,43 @@ impl Network {
     }
 
     /// Resolves the host names of peers in `node.toml`, periodically and after changes. Never returns.
-    pub async fn look_up_peers(self) {
+    pub async fn look_up_peers(self: Arc<Self>) {
         loop {
-            let peers = self.addresses().peers().clone();
+            let peers = self.addresses.lock().peers().clone();
             let names = peers.into_iter().filter(|(_, address)| address.parse::<SocketAddr>().is_err());
             let mut pause = LOOK_UP_EVERY;
             for (node, name) in names {
                 match lookup_host(name).await {
-                    Ok(found) => self.table().limits.set_addresses(node, found.map(|address| address.ip())),
+                    Ok(found) => self.table.lock().limits.set_addresses(node, found.map(|address| address.ip())),
                     // Keep the last result and retry soon.
                     Err(_) => pause = LOOK_UP_AGAIN_AFTER,
                 }
             }
             tokio::select! {
                 () = sleep(pause) => {}
-                () = self.shared.moved.notified() => {}
+                () = self.moved.notified() => {}
             }
         }
     }
 
     /// Whether any connection still has to send bytes or to close.
     pub fn is_sending(&self) -> bool {
-        self.table().entries.values().any(|entry| entry.activity.stage() == Stage::Waiting)
+        self.table.lock().entries.values().any(|entry| entry.activity.stage() == Stage::Waiting)
     }
 
-    fn connect(&self, connection: ConnectionId, node: NodeId) {
-        let network = self.clone();
+    fn connect(self: &Arc<Self>, connection: ConnectionId, node: NodeId) {
+        let network = Arc::clone(self);
         let (commands, activity) = self.enter(connection, None);
         tokio::spawn(async move {
             match network.reach(node).await {
                 Some(stream) => {
                     let pump = network.pump(connection, stream, commands, activity, Listener::Peer);
-                    (network.shared.sink)(ToEnclave::Connected { connection });
+                    (network.sink)(ToEnclave::Connected { connection });
                     pump.await;
                 }
                 None => {
                     network.leave(connection);
-                    (network.shared.sink)(ToEnclave::Closed { connection });
+                    (network.sink)(ToEnclave::Closed { connection });
                 }
             }
         });
@@ -212,36 +207,32 @@ impl Network {
 
     /// Connects to `node`; `None` if it is unreachable or has no known address.
     async fn reach(&self, node: NodeId) -> Option<TcpStream> {
-        let look = self.addresses().needs_refresh(node);
+        let look = self.addresses.lock().needs_refresh(node);
         if let Some(look) = look {
             // Reading the file may block on the disk, so it runs on another thread.
             let seen = tokio::task::spawn_blocking(move || look.read()).await;
             self.learn(seen.expect("reading a file does not panic"));
         }
-        let address = self.addresses().address(node)?;
+        let address = self.addresses.lock().address(node)?;
         let stream = timeout(CONNECT_TIME_MAX, TcpStream::connect(&address)).await.ok().and_then(Result::ok);
-        self.addresses().reached(node, stream.is_some());
+        self.addresses.lock().reached(node, stream.is_some());
         stream
     }
 
     /// Applies changed peer addresses from `node.toml`.
     fn learn(&self, seen: Option<ChangedFile>) {
-        let mut addresses = self.addresses();
+        let mut addresses = self.addresses.lock();
         if seen.is_some_and(|seen| addresses.take(seen)) {
-            let mut table = self.table();
+            let mut table = self.table.lock();
             table.limits.retain_nodes(|node| addresses.peers().contains_key(&node));
             list(addresses.peers(), &mut table.limits);
-            self.shared.moved.notify_one();
+            self.moved.notify_one();
         }
-    }
-
-    fn addresses(&self) -> MutexGuard<'_, PeerAddresses> {
-        self.shared.addresses.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the task of a connection. The enclave can write as soon as this returns, before the task runs.
     fn pump(
-        &self,
+        self: &Arc<Self>,
         id: ConnectionId,
         stream: TcpStream,
         commands: UnboundedReceiver<Command>,
@@ -254,9 +245,9 @@ impl Network {
             kernel_queue::limit(&stream);
         }
         let (stream, writer) = stream.into_split();
-        let (network, sink) = (self.clone(), Arc::clone(&self.shared.sink));
+        let (network, sink) = (Arc::clone(self), Arc::clone(&self.sink));
         let outbox = Arc::new(Outbox::new(id, writer, Arc::clone(&sink), Arc::clone(&activity)));
-        self.shared.outboxes.insert(&outbox);
+        self.outboxes.insert(&outbox);
         async move {
             let Pump { stream, outbox, activity, .. } =
                 Pump { id, stream, outbox, commands, sink, activity }.run().await;
@@ -271,7 +262,7 @@ impl Network {
     }
 
     fn command(&self, connection: ConnectionId, command: Command) {
-        if let Some(entry) = self.table().entries.get(&connection) {
+        if let Some(entry) = self.table.lock().entries.get(&connection) {
             if matches!(command, Command::Close) && entry.activity.stage() == Stage::Quiet {
                 // A stopping host waits for the task to execute this.
                 entry.activity.set_stage(Stage::Waiting);
@@ -287,21 +278,17 @@ impl Network {
         arrived: Option<(Listener, Permit)>,
     ) -> (UnboundedReceiver<Command>, Arc<Activity>) {
         let (commands, receiver) = mpsc::unbounded_channel();
-        let activity = Arc::new(Activity::new(Arc::clone(&self.shared.tick)));
-        self.table().entries.insert(connection, Entry { commands, activity: Arc::clone(&activity), arrived });
+        let activity = Arc::new(Activity::new(Arc::clone(&self.tick)));
+        self.table.lock().entries.insert(connection, Entry { commands, activity: Arc::clone(&activity), arrived });
         (receiver, activity)
     }
 
     fn leave(&self, connection: ConnectionId) {
-        self.shared.outboxes.remove(connection);
-        let mut table = self.table();
+        self.outboxes.remove(connection);
+        let mut table = self.table.lock();
         if let Some((_, permit)) = table.entries.remove(&connection).and_then(|entry| entry.arrived) {
             table.limits.release(permit);
         }
-    }
-
-    fn table(&self) -> MutexGuard<'_, Table> {
-        self.shared.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -10,7 +10,7 @@ use std::collections::{HashMap, VecDeque};
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Waker, ready};
 
 use bytes::{Buf, Bytes};
@@ -18,32 +18,33 @@ use synod_types::boundary::{ConnectionId, ToEnclave};
 use tokio::io::AsyncWrite;
 
 use crate::connection::Activity;
+use crate::lock::Lock;
 use crate::network::Sink;
 
 /// The outboxes of all open connections. The task of each connection owns its outbox.
 #[derive(Clone, Debug, Default)]
-pub struct Outboxes(Arc<Mutex<HashMap<ConnectionId, Weak<Outbox>>>>);
+pub struct Outboxes(Arc<Lock<HashMap<ConnectionId, Weak<Outbox>>>>);
 
 impl Outboxes {
     /// Sends `bytes`, or drops them if the connection has closed.
     pub fn send(&self, connection: ConnectionId, bytes: Bytes) {
-        let outbox = lock(&self.0).get(&connection).and_then(Weak::upgrade);
+        let outbox = self.0.lock().get(&connection).and_then(Weak::upgrade);
         if let Some(outbox) = outbox {
             outbox.send(bytes);
         }
     }
 
     pub fn insert(&self, outbox: &Arc<Outbox>) {
-        lock(&self.0).insert(outbox.id, Arc::downgrade(outbox));
+        self.0.lock().insert(outbox.id, Arc::downgrade(outbox));
     }
 
     pub fn remove(&self, connection: ConnectionId) {
-        lock(&self.0).remove(&connection);
+        self.0.lock().remove(&connection);
     }
 
     /// Removes all outboxes, so that later bytes are dropped. Their tasks continue to send what is queued.
     pub fn clear(&self) {
-        lock(&self.0).clear();
+        self.0.lock().clear();
     }
 }
 
@@ -54,7 +55,7 @@ pub struct Outbox {
     activity: Arc<Activity>,
     /// Whether the task has anything to do. If not, it need not wait for the lock, which a preempted sender may hold.
     needs_task: AtomicBool,
-    state: Mutex<State>,
+    state: Lock<State>,
 }
 
 struct State {
@@ -85,12 +86,12 @@ impl Outbox {
             written: 0,
         };
         // The first poll of the task leaves its waker.
-        Self { id, sink, activity, needs_task: true.into(), state: Mutex::new(state) }
+        Self { id, sink, activity, needs_task: true.into(), state: Lock::new(state) }
     }
 
     /// Writes `bytes` after all earlier ones, and queues what the socket does not accept. Any thread may call this.
     pub fn send(&self, bytes: Bytes) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         if bytes.is_empty() || state.is_shut_down || state.failure.is_some() {
             return;
         }
@@ -109,7 +110,7 @@ impl Outbox {
     /// Ready when all bytes are written. Only the connection's task calls this: [`Self::send`] wakes it.
     pub fn poll_flush(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         if self.needs_task.load(Ordering::Acquire) {
-            let mut state = lock(&self.state);
+            let mut state = self.state.lock();
             state.task.clone_from(cx.waker());
             ready!(self.write(&mut state, cx))?;
             self.needs_task.store(false, Ordering::Release);
@@ -119,14 +120,14 @@ impl Outbox {
 
     /// Closes the sending direction of the socket.
     pub fn poll_shutdown(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         state.is_shut_down = true;
         state.socket.as_mut().poll_shutdown(cx)
     }
 
     /// The number of bytes that the socket has accepted.
     pub fn written(&self) -> usize {
-        lock(&self.state).written
+        self.state.lock().written
     }
 
     /// Writes as much as the socket accepts, and reports it to the enclave.
@@ -157,10 +158,6 @@ fn advance(queue: &mut VecDeque<Bytes>, mut size: usize) {
         size -= front.len();
         queue.pop_front();
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Slices per system call: 64 TLS records of 16 KiB are a megabyte.

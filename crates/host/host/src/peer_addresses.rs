@@ -16,7 +16,7 @@ use synod_types::NodeId;
 use crate::{HostError, NodeConfig};
 
 /// The addresses of the other nodes.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct PeerAddresses {
     /// `None` if the settings were not loaded from a file.
     file: Option<PathBuf>,
@@ -35,13 +35,7 @@ type Stamp = Result<(SystemTime, u64, u64), io::ErrorKind>;
 impl PeerAddresses {
     /// Starts with the addresses in `config`.
     pub fn new(config: &NodeConfig) -> Self {
-        Self {
-            file: config.file.clone(),
-            peers: config.peers.clone(),
-            read: None,
-            unreached: BTreeSet::new(),
-            missing: BTreeSet::new(),
-        }
+        Self { file: config.file.clone(), peers: config.peers.clone(), ..Self::default() }
     }
 
     /// The addresses of all known nodes.

@@ -3,22 +3,22 @@
 use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::path::Path;
-use std::sync::Mutex;
 
 use synod_types::Untrusted;
 use synod_types::boundary::{LogRecord, ToEnclave, ToHost};
 
 use crate::HostError;
+use crate::lock::Lock;
 
 /// The recording file. Each message is a line with its name, followed by its bytes.
 #[derive(Debug)]
-pub struct Recorder(Mutex<BufWriter<File>>);
+pub struct Recorder(Lock<BufWriter<File>>);
 
 impl Recorder {
     pub fn create(path: &Path) -> Result<Self, HostError> {
         let failed = |source| HostError::SetupFailed { what: "the recording of the boundary", source };
         let file = File::options().create(true).append(true).open(path).map_err(failed)?;
-        Ok(Self(Mutex::new(BufWriter::new(file))))
+        Ok(Self(Lock::new(BufWriter::new(file))))
     }
 
     pub fn to_host(&self, message: &ToHost) {
@@ -53,19 +53,15 @@ impl Recorder {
     }
 
     pub fn flush(&self) {
-        let _ = self.lock().flush();
+        let _ = self.0.lock().flush();
     }
 
     fn write(&self, name: &str, bytes: &[u8]) {
-        let mut file = self.lock();
+        let mut file = self.0.lock();
         // Ignore errors: the recording only serves tests, and a full disk also fails the ledger.
         let _ = writeln!(file, "{name} {}", bytes.len());
         let _ = file.write_all(bytes);
         let _ = file.write_all(b"\n");
-    }
-
-    fn lock(&self) -> std::sync::MutexGuard<'_, BufWriter<File>> {
-        self.0.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
     }
 }
 

@@ -13,14 +13,14 @@ use std::fs::File;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use synod_types::chunk::{FILE_HEADER_SIZE, Scan};
-use synod_types::{Decode, DecodeError, Decoder, Encode, Encoder, LogIndex};
+use synod_types::{Decode, Decoder, Encode, Encoder, LogIndex, encode_fields};
 
 use super::chunk_file::Place;
 use super::device::{SECTOR_SIZE, SLOTS, ZEROS};
 use super::{CHUNK_BYTES_MAX, Space};
+use crate::lock::Lock;
 use crate::sealed::Kind;
 use crate::sync::{self, Fsync};
 
@@ -30,7 +30,7 @@ pub struct Slots {
     path: PathBuf,
     file: File,
     fsync: Fsync,
-    contents: Mutex<Vec<Content>>,
+    contents: Lock<Vec<Content>>,
 }
 
 /// What a slot contains.
@@ -59,6 +59,8 @@ pub struct Part {
     pub size: u64,
 }
 
+encode_fields! { Part { kind, number, part, size } }
+
 impl Content {
     const fn is_free(self) -> bool {
         matches!(self, Self::Nothing | Self::Remains)
@@ -77,35 +79,21 @@ impl Content {
             return Self::Ledger(header.first_index);
         }
         // A damaged header of the ledger is noticed because synced records are missing.
-        read_part(&mut Decoder::new(header)).ok().flatten().map_or(Self::Remains, Self::Part)
+        let part = header.strip_prefix(MAGIC).and_then(|rest| Part::decode(&mut Decoder::new(rest)).ok());
+        part.map_or(Self::Remains, Self::Part)
     }
 
     fn part_header(self) -> Vec<u8> {
         let mut out = Encoder::default();
         out.raw(MAGIC);
         match self {
-            Self::Part(Part { kind, number, part, size }) => {
-                (kind as u8).encode(&mut out);
-                number.encode(&mut out);
-                part.encode(&mut out);
-                size.encode(&mut out);
-            }
+            Self::Part(part) => part.encode(&mut out),
             _ => 0_u8.encode(&mut out),
         }
         let mut header = out.finish();
         header.resize(SECTOR_SIZE, 0);
         header
     }
-}
-
-fn read_part(input: &mut Decoder<'_>) -> Result<Option<Part>, DecodeError> {
-    if input.array()? != *MAGIC {
-        return Ok(None);
-    }
-    let kind = u8::decode(input)?;
-    let Some(kind) = Kind::ALL.into_iter().find(|known| *known as u8 == kind) else { return Ok(None) };
-    let (number, part, size) = (u64::decode(input)?, u32::decode(input)?, u64::decode(input)?);
-    Ok(Some(Part { kind, number, part, size }))
 }
 
 impl Slots {
@@ -117,13 +105,13 @@ impl Slots {
             file.read_exact_at(&mut header, start(slot as usize))?;
             Ok(Content::read(&header))
         });
-        let contents = Mutex::new(contents.collect::<io::Result<_>>()?);
+        let contents = Lock::new(contents.collect::<io::Result<_>>()?);
         Ok(Self { path, file, fsync, contents })
     }
 
     /// What each slot contains.
     pub fn contents(&self) -> Vec<Content> {
-        self.lock().clone()
+        self.contents.lock().clone()
     }
 
     /// The chunk files of the ledger, with the first index of each.
@@ -141,7 +129,7 @@ impl Slots {
 
     /// The space that the ledger can still take.
     pub fn space(&self) -> Space {
-        let contents = self.lock();
+        let contents = self.contents.lock();
         let after = contents.iter().rposition(|content| content.is_ledger()).map_or(0, |last| last + 1);
         let free = contents[after..].iter().filter(|content| content.is_free()).count();
         Space { free: (free * CHUNK_BYTES_MAX) as u64, total: (contents.len() * CHUNK_BYTES_MAX) as u64 }
@@ -149,7 +137,7 @@ impl Slots {
 
     /// Takes the next slot for a chunk file. It is zero after the first sector.
     pub fn take_for_ledger(&self, first_index: LogIndex) -> io::Result<usize> {
-        let mut contents = self.lock();
+        let mut contents = self.contents.lock();
         let after = contents.iter().rposition(|content| content.is_ledger()).map_or(0, |last| last + 1);
         let free = contents[after..].iter().position(|content| content.is_free());
         let slot = after + free.ok_or(ErrorKind::StorageFull)?;
@@ -166,7 +154,7 @@ impl Slots {
         self.file.write_all_at(&ZEROS, start)?;
         self.sync()?;
         let slot = (start - SLOTS) as usize / CHUNK_BYTES_MAX;
-        self.lock()[slot] = Content::Nothing;
+        self.contents.lock()[slot] = Content::Nothing;
         Ok(())
     }
 
@@ -178,7 +166,7 @@ impl Slots {
 
     /// Takes the last free slot for a part, and writes its header.
     pub fn take_for_part(&self, part: Part) -> io::Result<usize> {
-        let mut contents = self.lock();
+        let mut contents = self.contents.lock();
         let slot = contents.iter().rposition(|content| content.is_free()).ok_or(ErrorKind::StorageFull)?;
         self.set(&mut contents, slot, Content::Part(part))?;
         Ok(slot)
@@ -186,7 +174,7 @@ impl Slots {
 
     /// Replaces the header of a part.
     pub fn replace(&self, slot: usize, content: Content) -> io::Result<()> {
-        self.set(&mut self.lock(), slot, content)
+        self.set(&mut self.contents.lock(), slot, content)
     }
 
     fn set(&self, contents: &mut [Content], slot: usize, content: Content) -> io::Result<()> {
@@ -218,11 +206,6 @@ impl Slots {
     /// Syncs everything that was written to the device.
     pub fn sync(&self) -> io::Result<()> {
         sync::data(&self.file, &self.path, self.fsync).map_err(io::Error::other)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Vec<Content>> {
-        // Each change is a single assignment.
-        self.contents.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use synod_types::Untrusted;
@@ -11,6 +11,7 @@ use synod_types::boundary::SealedFiles;
 use super::{Kind, Reports};
 use crate::disk_space::has_room;
 use crate::ledger::slots::{Content, PART_BYTES_MAX, Part, Slots};
+use crate::lock::Lock;
 
 /// The files of one kind on a device.
 #[derive(Debug)]
@@ -19,7 +20,7 @@ pub struct SealedSlots {
     kind: Kind,
     /// The reserve of disk space, in MiB, which the files leave free.
     reserve_mib: Option<u64>,
-    files: Mutex<BTreeMap<u64, SealedFile>>,
+    files: Lock<BTreeMap<u64, SealedFile>>,
     reports: Reports,
 }
 
@@ -66,16 +67,11 @@ impl SealedSlots {
             }
         }
         slots.sync()?;
-        Ok(Self { slots, kind, reserve_mib, files: Mutex::new(files), reports: Reports::new(kind) })
-    }
-
-    fn files(&self) -> MutexGuard<'_, BTreeMap<u64, SealedFile>> {
-        // A panic cannot leave the map inconsistent.
-        self.files.lock().unwrap_or_else(PoisonError::into_inner)
+        Ok(Self { slots, kind, reserve_mib, files: Lock::new(files), reports: Reports::new(kind) })
     }
 
     fn read_part(&self, number: u64, mut offset: u64, size: usize) -> io::Result<Untrusted<Bytes>> {
-        let file = self.files().get(&number).cloned().ok_or(ErrorKind::NotFound)?;
+        let file = self.files.lock().get(&number).cloned().ok_or(ErrorKind::NotFound)?;
         if offset.checked_add(size as u64).is_none_or(|end| end > file.size) {
             return Err(ErrorKind::UnexpectedEof.into());
         }
@@ -98,7 +94,7 @@ impl SealedSlots {
 
 impl SealedFiles for SealedSlots {
     fn list(&self) -> io::Result<Untrusted<Vec<u64>>> {
-        let files = self.files();
+        let files = self.files.lock();
         let complete = files.iter().filter(|(_, file)| file.state == State::Complete);
         Ok(Untrusted::new(complete.map(|(number, _)| *number).collect()))
     }
@@ -109,7 +105,7 @@ impl SealedFiles for SealedSlots {
         }
         while !bytes.is_empty() {
             let (slot, offset) = {
-                let mut files = self.files();
+                let mut files = self.files.lock();
                 let incomplete = || SealedFile { slots: Vec::new(), size: 0, state: State::Incomplete };
                 let file = files.entry(number).or_insert_with(incomplete);
                 let part = (file.size / PART_BYTES_MAX) as usize;
@@ -120,7 +116,7 @@ impl SealedFiles for SealedSlots {
             };
             let (now, later) = bytes.split_at(bytes.len().min((PART_BYTES_MAX - offset) as usize));
             self.slots.write_part(slot, offset, now)?;
-            if let Some(file) = self.files().get_mut(&number) {
+            if let Some(file) = self.files.lock().get_mut(&number) {
                 file.size += now.len() as u64;
             }
             bytes = later;
@@ -131,10 +127,10 @@ impl SealedFiles for SealedSlots {
 
     fn complete(&self, number: u64) -> io::Result<()> {
         // Reads do not wait for the sync.
-        let SealedFile { slots, size, .. } = self.files().get(&number).cloned().ok_or(ErrorKind::NotFound)?;
+        let SealedFile { slots, size, .. } = self.files.lock().get(&number).cloned().ok_or(ErrorKind::NotFound)?;
         self.slots.replace(slots[0], Content::Part(self.part(number, 0, size)))?;
         self.slots.sync()?;
-        if let Some(file) = self.files().get_mut(&number) {
+        if let Some(file) = self.files.lock().get_mut(&number) {
             file.state = State::Complete;
         }
         Ok(())
@@ -145,7 +141,7 @@ impl SealedFiles for SealedSlots {
     }
 
     fn remove(&self, number: u64) {
-        let Some(file) = self.files().remove(&number) else { return };
+        let Some(file) = self.files.lock().remove(&number) else { return };
         for slot in file.slots {
             if let Err(error) = self.slots.replace(slot, Content::Remains) {
                 tracing::warn!(slot, %error, "cannot remove a part of a file");
@@ -154,7 +150,7 @@ impl SealedFiles for SealedSlots {
     }
 
     fn discard(&self, number: u64) {
-        if let Some(file) = self.files().get_mut(&number).filter(|file| file.state != State::Discarded) {
+        if let Some(file) = self.files.lock().get_mut(&number).filter(|file| file.state != State::Discarded) {
             self.reports.report(number, &ErrorKind::InvalidData.into());
             file.state = State::Discarded;
             // An incomplete file is removed at the next start.

@@ -5,7 +5,7 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use synod_types::Untrusted;
@@ -14,6 +14,7 @@ use synod_types::boundary::SealedFiles;
 use super::{INCOMPLETE, Kind, Reports};
 use crate::disk_space::has_room;
 use crate::ledger::file_system_space;
+use crate::lock::Lock;
 use crate::sync::{self, Fsync};
 
 /// The files of one kind in a directory.
@@ -25,14 +26,14 @@ pub struct SealedDirectory {
     /// The reserve of disk space, in MiB, which the files leave free.
     reserve_mib: Option<u64>,
     /// The open files by number.
-    open: Mutex<BTreeMap<u64, Arc<File>>>,
+    open: Lock<BTreeMap<u64, Arc<File>>>,
     reports: Reports,
 }
 
 impl SealedDirectory {
     /// The files in this directory.
     pub fn new(directory: &Path, kind: Kind, fsync: Fsync, reserve_mib: Option<u64>) -> Self {
-        let (open, reports) = (Mutex::default(), Reports::new(kind));
+        let (open, reports) = (Lock::default(), Reports::new(kind));
         Self { directory: directory.into(), kind, fsync, reserve_mib, open, reports }
     }
 
@@ -41,8 +42,7 @@ impl SealedDirectory {
     }
 
     fn open(&self, number: u64, path: &Path, options: &OpenOptions) -> io::Result<Arc<File>> {
-        // A panic cannot leave the map inconsistent.
-        let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut open = self.open.lock();
         if let Some(file) = open.get(&number) {
             return Ok(Arc::clone(file));
         }
@@ -97,7 +97,7 @@ impl SealedFiles for SealedDirectory {
     }
 
     fn remove(&self, number: u64) {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner).remove(&number);
+        self.open.lock().remove(&number);
         remove(&self.path(number));
         remove(&self.path(number).with_added_extension(INCOMPLETE));
     }

@@ -13,10 +13,11 @@ pub mod payloads;
 use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 
-use synod_types::LogIndex;
 use synod_types::boundary::SealedFiles;
+use synod_types::{LogIndex, encode_variants};
+
+use crate::lock::Lock;
 
 /// What a file contains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -26,6 +27,8 @@ pub enum Kind {
     /// Older entries of the state.
     History = 2,
 }
+
+encode_variants! { Kind { Snapshot, History } }
 
 impl Kind {
     /// All kinds.
@@ -70,16 +73,16 @@ pub fn is_incomplete(path: &Path) -> bool {
 #[derive(Debug)]
 struct Reports {
     kind: Kind,
-    reported: Mutex<BTreeSet<u64>>,
+    reported: Lock<BTreeSet<u64>>,
 }
 
 impl Reports {
     const fn new(kind: Kind) -> Self {
-        Self { kind, reported: Mutex::new(BTreeSet::new()) }
+        Self { kind, reported: Lock::new(BTreeSet::new()) }
     }
 
     fn report(&self, number: u64, error: &io::Error) {
-        if self.reported.lock().unwrap_or_else(PoisonError::into_inner).insert(number) {
+        if self.reported.lock().insert(number) {
             let hint =
                 "restart the node: if the file is damaged or missing, it applies the ledger and writes the file again";
             let file = self.kind.path(Path::new(""), number);

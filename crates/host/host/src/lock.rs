@@ -1,0 +1,19 @@
+//! A mutex for data that stays consistent when a thread panics.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+/// Like [`Mutex`], but a panic of a thread that holds the lock does not make it unusable.
+#[derive(Debug, Default)]
+pub struct Lock<T>(Mutex<T>);
+
+impl<T> Lock<T> {
+    /// Protects `value`.
+    pub const fn new(value: T) -> Self {
+        Self(Mutex::new(value))
+    }
+
+    /// Waits for the lock.
+    pub fn lock(&self) -> MutexGuard<'_, T> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
