@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 pub use synod_client::now;
-use synod_crypto::x509::{NameRefused, Validity, node_certificate};
+use synod_crypto::x509::{NameRefused, Validity, applicant_certificate, node_certificate};
 use synod_crypto::{Certificate, NodeKey, ServiceKey, VerifyingKey};
 use synod_enclave::StoredLedger;
 use synod_host::begin_ledger;
@@ -67,6 +67,14 @@ pub fn slot_certificate(
     named(node_certificate(service, id, key.verifying_key(), names, Validity::endless(now())))
 }
 
+/// The certificate of a slot's key, until the node gets one from the service at its start.
+///
+/// # Errors
+/// If a name is invalid.
+pub fn provisional_certificate(key: &NodeKey, names: &[String]) -> Result<Certificate, Failure> {
+    named(applicant_certificate(key, names, Validity::endless(now())))
+}
+
 /// Reads the certificate in a PEM file.
 ///
 /// # Errors
@@ -77,10 +85,7 @@ pub fn read_certificate(path: &Path, hint: &str) -> Result<Certificate, Failure>
 }
 
 /// Adds the hint for names that a certificate cannot contain.
-///
-/// # Errors
-/// If there is such a name.
-pub fn named(certificate: Result<Certificate, NameRefused>) -> Result<Certificate, Failure> {
+fn named(certificate: Result<Certificate, NameRefused>) -> Result<Certificate, Failure> {
     certificate.map_err(|refused| Failure::new(refused, "use DNS names or IP addresses for the client addresses"))
 }
 

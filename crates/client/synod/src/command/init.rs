@@ -3,7 +3,6 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use synod_crypto::x509::{Validity, applicant_certificate};
 use synod_crypto::{Certificate, NodeKey};
 use synod_governance::{Action, AddNode};
 use synod_host::NodeConfig;
@@ -13,7 +12,7 @@ use synod_types::Digest;
 use super::join::{Proposal, entry, host_of, make, owner};
 use crate::cli::{NewNodeArgs, NodeInitArgs};
 use crate::failure::{Failure, Hint, already_exists, unreadable};
-use crate::node_dir::{named, now, write_slot};
+use crate::node_dir::{provisional_certificate, write_slot};
 use crate::platform::SLOT_KEY_FILE;
 use crate::sandbox::{Access, LEDGER, NODE_CONFIG, SERVICE_CERTIFICATE, write};
 use crate::{output, platform};
@@ -81,7 +80,7 @@ impl NewNode {
     fn create(args: &NewNodeArgs, key: NodeKey, platform: &Platform) -> Result<Self, Failure> {
         let mut names = vec![host_of(&args.address)?, host_of(&args.client_address)?];
         names.dedup();
-        let certificate = named(applicant_certificate(&key, &names, Validity::endless(now())))?;
+        let certificate = provisional_certificate(&key, &names)?;
         let entry = entry(args, None, &key, platform)?;
         Ok(Self { key, certificate, entry })
     }

@@ -8,7 +8,6 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use synod_attest::{Binding, Evidence};
 use synod_client::{NETWORK_FILE, Network, NetworkFile, NodeLine};
-use synod_crypto::x509::{Validity, applicant_certificate};
 use synod_crypto::{Certificate, NodeKey};
 use synod_governance::bounded::{Blob, Name};
 use synod_governance::entries::Address;
@@ -22,7 +21,7 @@ use synod_types::{ActorId, Decode, NodeId};
 
 use crate::cli::{NewNodeArgs, NodeJoinArgs};
 use crate::failure::{Failure, Hint, already_exists, cannot_read, unreadable, unwritable};
-use crate::node_dir::{first_record, named, node_keys, now, read_certificate, write_network, write_slot};
+use crate::node_dir::{first_record, node_keys, provisional_certificate, read_certificate, write_network, write_slot};
 use crate::output;
 use crate::platform;
 use crate::sandbox::{Access, LEDGER, NODE_CONFIG, SERVICE_CERTIFICATE, write};
@@ -84,7 +83,7 @@ pub fn join(args: &NodeJoinArgs, json: bool) -> Result<(), Failure> {
     let platform = platform::for_new_node(&args.dir, None)?;
     let entry = entry(&args.node, None, &key, &platform)?;
     make(&args.dir, |dir| {
-        write_slot(dir, &key, &certificate(&key, &name)?, &platform)?;
+        write_slot(dir, &key, &provisional_certificate(&key, &[name])?, &platform)?;
         write_network(dir, &dir.join(LEDGER), &like.service_certificate, &like.genesis)?;
         write(&dir.join(NODE_CONFIG), config.to_toml().as_bytes(), Access::Public)
     })?;
@@ -121,7 +120,7 @@ fn replace_key(
     json: bool,
 ) -> Result<(), Failure> {
     let id = NodeId(args.id);
-    let certificate = certificate(key, &host_of(&args.node.client_address)?)?;
+    let certificate = provisional_certificate(key, &[host_of(&args.node.client_address)?])?;
     // The files are for a node on the machine of the template.
     make(&args.dir, |dir| write_slot(dir, key, &certificate, &like.platform))?;
     let note = format!("replace the key of node {id}");
@@ -150,14 +149,8 @@ fn replace_key(
     Ok(())
 }
 
-/// The certificate of a slot's key, until the node gets one from the service at its start.
-fn certificate(key: &NodeKey, name: &str) -> Result<Certificate, Failure> {
-    named(applicant_certificate(key, &[name.to_owned()], Validity::endless(now())))
-}
-
 /// The data of the existing node that serves as a template.
 struct TemplateNode {
-    dir: PathBuf,
     config: NodeConfig,
     platform: Platform,
     /// The template's slot, if known.
@@ -180,7 +173,6 @@ impl TemplateNode {
         let nodes = node_keys(&config.directory, genesis_public.keys.nodes.clone())?;
         let key = read_certificate(&dir.join("slot.crt"), hint)?.verifying_key().ok();
         Ok(Self {
-            dir: dir.into(),
             slot: nodes.iter().find(|(_, known)| Some(*known) == key.as_ref()).map(|(slot, _)| *slot),
             service_certificate: fs::read_to_string(&service_file).map_err(cannot_read(&service_file, hint))?,
             slots: nodes.into_keys().collect(),
@@ -206,7 +198,7 @@ impl TemplateNode {
                 config.peers.insert(slot, place.clone());
             }
             _ => {
-                let dir = self.dir.display();
+                let dir = args.like.display();
                 eprintln!(
                     "hint: add the address of the node in {dir} under [peers] in the new node.toml; {place} is not specific enough"
                 );

@@ -6,7 +6,6 @@ use std::path::Path;
 use synod_crypto::NodeKey;
 use synod_crypto::rotated::names;
 use synod_crypto::slot::slot_of;
-use synod_crypto::x509::{Validity, applicant_certificate};
 use synod_governance::bounded::Blob;
 use synod_governance::{Action, Admission, ReplaceNode};
 use synod_tee::Platform;
@@ -16,7 +15,7 @@ use super::init::{PROPOSAL, release_of};
 use super::join::{Proposal, admission_evidence};
 use crate::cli::NodeRenewArgs;
 use crate::failure::{Failure, Hint};
-use crate::node_dir::{NEXT_SLOT_CERTIFICATE, SLOT_CERTIFICATE, named, now, read_certificate};
+use crate::node_dir::{NEXT_SLOT_CERTIFICATE, SLOT_CERTIFICATE, provisional_certificate, read_certificate};
 use crate::platform::{NEXT_SLOT_KEY_FILE, SLOT_KEY_FILE};
 use crate::sandbox::{Access, write};
 use crate::{image, output, platform};
@@ -83,7 +82,7 @@ impl NextKey {
             );
         }
         let key = platform::readable_or_new_key(dir, platform, NEXT_SLOT_KEY_FILE)?;
-        let certificate = named(applicant_certificate(&key, &names(&certificate), Validity::endless(now())))?;
+        let certificate = provisional_certificate(&key, &names(&certificate))?;
         write(&dir.join(NEXT_SLOT_CERTIFICATE), certificate.to_pem().as_bytes(), Access::Public)?;
         write(&dir.join(file), &platform.seal(name, key.expose_pem().as_bytes()), Access::Secret)?;
 
