@@ -10,7 +10,7 @@ use synod_crypto::{Certificate, NodeKey, chain};
 use synod_governance::bounded::{Blob, Name};
 use synod_governance::document::{Document, FoundingFiles, Problem};
 use synod_governance::entries::{Address, CertificateDer};
-use synod_governance::{AddNode, Constitution, NodeEntry, NodeRole, Role};
+use synod_governance::{AddNode, Constitution, NodeEntry, NodeRole, PublicKeyDer, Role};
 use synod_node::{Genesis, GenesisRefused};
 use synod_types::{ActorId, NodeId};
 
@@ -41,8 +41,7 @@ impl Founding {
     /// # Errors
     /// If the file is unreadable, or the constitution is invalid.
     pub fn read(path: &Path, nodes: u64) -> Result<Self, Refused> {
-        let text = read(path)?;
-        Self::from_text(&text, path.parent().unwrap_or(Path::new("")), nodes).map_err(Refused::sorted)
+        Self::from_text(&read(path)?, path, nodes).map_err(Refused::sorted)
     }
 
     /// Whether the network has the Ethereum adapter.
@@ -76,8 +75,8 @@ impl Founding {
         })
     }
 
-    /// Parses the text. Paths in it are relative to `base`.
-    fn from_text(text: &str, base: &Path, nodes: u64) -> Result<Self, Vec<Problem>> {
+    /// Parses the text of the file at `path`.
+    fn from_text(text: &str, path: &Path, nodes: u64) -> Result<Self, Vec<Problem>> {
         let keys = RefCell::new(BTreeMap::new());
         let node_key = |slot| {
             let key = NodeKey::generate();
@@ -85,9 +84,7 @@ impl Founding {
             keys.borrow_mut().insert(slot, key);
             public
         };
-        let certificate = |file: &str| certificate(&base.join(file));
-        let mut document =
-            Document::parse_founding(text, &FoundingFiles { certificate: &certificate, node_key: &node_key })?;
+        let mut document = parse_founding(text, path, &node_key)?;
         if document.constitution().nodes.is_empty() {
             let members = members(&document);
             for (slot, owner) in (1..=nodes).zip(members.into_iter().cycle()) {
@@ -107,12 +104,8 @@ impl Founding {
     /// If the file is unreadable, or the constitution or a node is invalid.
     pub fn with_nodes(path: &Path, nodes: Vec<AddNode>) -> Result<Genesis, Refused> {
         let text = read(path)?;
-        let base = path.parent().unwrap_or(Path::new(""));
-        let certificate = |file: &str| certificate(&base.join(file));
-        let node_key = |_| Blob::default();
-        let files = FoundingFiles { certificate: &certificate, node_key: &node_key };
         let read = || {
-            let mut document = Document::parse_founding(&text, &files)?;
+            let mut document = parse_founding(&text, path, &|_| Blob::default())?;
             if !document.constitution().nodes.is_empty() {
                 return Err(vec![
                     document.problem("a [[node]] is listed: founders add their nodes with --node".into()),
@@ -138,12 +131,21 @@ pub fn read_expected(path: &Path) -> Result<Constitution, Refused> {
     if let Ok(document) = Document::parse(&text) {
         return Ok(document.constitution().clone());
     }
-    let base = path.parent().unwrap_or(Path::new(""));
-    let certificate = |file: &str| certificate(&base.join(file));
-    let files = FoundingFiles { certificate: &certificate, node_key: &|_| Blob::default() };
-    let mut expected = Document::parse_founding(&text, &files).map_err(Refused::sorted)?.constitution().clone();
+    let document = parse_founding(&text, path, &|_| Blob::default()).map_err(Refused::sorted)?;
+    let mut expected = document.constitution().clone();
     expected.nodes.clear();
     Ok(expected)
+}
+
+/// Parses the founding document from the file at `path`. The paths in it are relative to that file.
+fn parse_founding(
+    text: &str,
+    path: &Path,
+    node_key: &dyn Fn(NodeId) -> PublicKeyDer,
+) -> Result<Document, Vec<Problem>> {
+    let base = path.parent().unwrap_or(Path::new(""));
+    let certificate = |file: &str| certificate(&base.join(file));
+    Document::parse_founding(text, &FoundingFiles { certificate: &certificate, node_key })
 }
 
 /// Reads a constitution file.
@@ -210,7 +212,7 @@ fn members(document: &Document) -> Vec<ActorId> {
 }
 
 /// Peers find each other through node.toml. The address in the constitution is informational.
-fn node(slot: u64, owner: ActorId, public_key: Blob<{ synod_governance::limits::PUBLIC_KEY_BYTES_MAX }>) -> NodeEntry {
+fn node(slot: u64, owner: ActorId, public_key: PublicKeyDer) -> NodeEntry {
     NodeEntry {
         name: Name::new(format!("node-{slot}")).expect("a number makes it no longer than a name may be"),
         owner,
