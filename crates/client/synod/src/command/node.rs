@@ -77,29 +77,21 @@ pub struct NodeLine {
 
 impl NodeLine {
     fn new(entry: &NodeEntry, status: Result<NodeStatus, LinkError>) -> Self {
-        let problem = status.as_ref().err().map(ToString::to_string);
-        let is_refusal = matches!(status, Err(LinkError::Refused { .. }));
-        let disk_low = status.as_ref().ok().map(|status| status.disk_low);
-        let memory_low = status.as_ref().ok().map(|status| status.memory_low);
-        let growth = status.as_ref().ok().and_then(|status| status.growth);
-        let (role, view, last, committed) = match status {
-            Ok(status) => (Some(status.role), Some(status.view), Some(status.last), Some(status.committed)),
-            Err(_) => (None, None, None, None),
-        };
+        let answer = status.as_ref().ok();
         Self {
-            problem,
-            is_refusal,
             id: entry.id.0,
             url: entry.url.clone(),
             pid: entry.pid(),
-            role,
-            view,
-            last,
-            committed,
-            disk_low,
-            memory_low,
-            growth,
+            role: answer.map(|status| status.role.clone()),
+            view: answer.map(|status| status.view),
+            last: answer.map(|status| status.last.clone()),
+            committed: answer.map(|status| status.committed.clone()),
+            disk_low: answer.map(|status| status.disk_low),
+            memory_low: answer.map(|status| status.memory_low),
+            growth: answer.and_then(|status| status.growth),
             dir: entry.dir.as_ref().map(|dir| dir.display().to_string()),
+            problem: status.as_ref().err().map(ToString::to_string),
+            is_refusal: matches!(status, Err(LinkError::Refused { .. })),
         }
     }
 

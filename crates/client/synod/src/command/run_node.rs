@@ -3,7 +3,7 @@
 use std::fs;
 use std::io::{self, IsTerminal, Read};
 use std::os::unix::process::CommandExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -230,22 +230,20 @@ fn host_hint(error: &HostError) -> &'static str {
 }
 
 /// The file with the id of the node's process. Removed when the node stops.
-struct PidFile<'a> {
-    dir: &'a Path,
-}
+struct PidFile(PathBuf);
 
-impl<'a> PidFile<'a> {
-    fn write(dir: &'a Path) -> Result<Self, Failure> {
+impl PidFile {
+    fn write(dir: &Path) -> Result<Self, Failure> {
         let path = dir.join(PID);
         fs::write(&path, format!("{}\n", std::process::id())).map_err(unwritable(&path))?;
-        Ok(Self { dir })
+        Ok(Self(path))
     }
 }
 
-impl Drop for PidFile<'_> {
+impl Drop for PidFile {
     fn drop(&mut self) {
         // Readers check whether the process exists, so a remaining file is harmless.
-        let _ = fs::remove_file(self.dir.join(PID));
+        let _ = fs::remove_file(&self.0);
     }
 }
 

@@ -102,7 +102,7 @@ fn sev_snp(path: &Path, kernel: &[u8], initrd: &[u8]) -> Result<SevSnp, Failure>
         let measurement = firmware.launch(digests, processors);
         Launch {
             processors,
-            measurement: measurement.iter().map(|byte| format!("{byte:02x}")).collect(),
+            measurement: alloy_primitives::hex::encode(measurement),
             code: CodeId::new(Platform::SevSnp, &[&measurement]).to_string(),
         }
     });

@@ -150,9 +150,7 @@ impl NetworkDir {
         let text = serde_json::to_string_pretty(&file).expect("paths of ours are text");
         write(&self.network_file(), text.as_bytes(), Access::Public)
     }
-}
 
-impl NetworkDir {
     /// The network file of an earlier run.
     fn earlier(&self) -> Option<NetworkFile> {
         serde_json::from_slice(&fs::read(self.network_file()).ok()?).ok()

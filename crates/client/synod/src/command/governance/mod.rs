@@ -15,6 +15,5 @@ pub use constitution::constitution;
 pub use proposal::proposal;
 pub use revoke::revoke;
 pub use rule::rule;
-pub use session::actor_ids;
-pub use session::certificates;
+pub use session::{actor_ids, certificates};
 pub use watch::gov;
