@@ -24,7 +24,7 @@ mod verify;
 use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand};
-use synod_client::{ClientError, Network};
+use synod_client::{Client, ClientError, Network};
 
 pub use accountability::*;
 pub use audit::*;
@@ -183,6 +183,14 @@ impl NetworkArgs {
     /// If one of the files is unreadable or invalid.
     pub fn load(&self) -> Result<Network, ClientError> {
         Network::load_as(&self.network, self.identity.as_deref())
+    }
+
+    /// A client of the network, which informs a waiting user. Connects on first use.
+    ///
+    /// # Errors
+    /// If one of the files is unreadable or invalid.
+    pub fn client(&self) -> Result<Client, ClientError> {
+        Client::with_options(self.load()?, crate::output::client_options())
     }
 }
 

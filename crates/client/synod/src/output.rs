@@ -19,6 +19,14 @@ pub fn json(value: &impl Serialize) -> Result<(), Failure> {
     text(&line)
 }
 
+/// Prints `value` with `--json`, and otherwise the result of `as_text`.
+///
+/// # Errors
+/// If standard output is not writable.
+pub fn json_or_text(is_json: bool, value: &impl Serialize, as_text: impl FnOnce() -> String) -> Result<(), Failure> {
+    if is_json { json(value) } else { text(&as_text()) }
+}
+
 /// Prints `text` unchanged.
 ///
 /// # Errors

@@ -18,7 +18,7 @@ use synod_types::{ActorId, Epoch, Seqno, TxId, View};
 use zeroize::Zeroizing;
 
 use super::decrypt::{Granted, epochs};
-use super::ledger::{walk, wrong};
+use super::ledger::walk_blocks;
 use crate::cli::AuditArgs;
 use crate::failure::{Failure, Hint, VERSION, cannot_read, unwritable};
 use crate::output;
@@ -29,11 +29,7 @@ use crate::output;
 /// If the files are damaged, the administrative parts do not open, or the results differ.
 pub fn audit(args: &AuditArgs, json: bool) -> Result<(), Failure> {
     let mut report = Report::new(args, json)?;
-    let checked = walk(&args.dir, |entry| match entry.block {
-        Some(block) => report.block(block),
-        None => Ok(()),
-    })?;
-    let ledger = checked.map_err(|failure| wrong(&failure))?;
+    let ledger = walk_blocks(&args.dir, |block| report.block(block))?;
     report.finish(&ledger, args.html.as_deref())
 }
 
@@ -132,8 +128,6 @@ struct Report {
     /// The last transaction to audit.
     upto: Option<TxId>,
     is_there: bool,
-    last: Option<TxId>,
-    count: u64,
     transactions: Vec<Value>,
     /// The same in words.
     described: Vec<AuditedTransaction>,
@@ -148,8 +142,6 @@ impl Report {
             json,
             upto: args.at,
             is_there: false,
-            last: None,
-            count: 0,
             transactions: Vec::new(),
             described: Vec::new(),
             names: BTreeMap::new(),
@@ -167,8 +159,6 @@ impl Report {
         }
         let governed = self.governance.block(block).map_err(|why| self.governance.failure(block, &why))?;
         let Some(governed) = governed else { return Ok(()) };
-        self.count += 1;
-        self.last = Some(governed.audited.txid);
         if self.json {
             self.transactions.push(as_json(&governed));
         }
@@ -235,16 +225,16 @@ impl Report {
         }
         let audit = &self.governance.audit;
         let constitution = audit.constitution().hint(VERSION)?.as_ref().map(to_toml).unwrap_or_default();
-        let last = self.last.map(|txid| txid.to_string()).unwrap_or_default();
-        let is_committed =
-            self.last.zip(ledger.last_known_committed).is_some_and(|(last, known)| last.seqno <= known.seqno);
+        let (count, last) = (self.described.len(), self.described.last().map(|transaction| transaction.txid));
+        let is_committed = last.zip(ledger.last_known_committed).is_some_and(|(last, known)| last.seqno <= known.seqno);
+        let last = last.map(|txid| txid.to_string()).unwrap_or_default();
         if let Some(file) = html {
             self.write_html(file, ledger, is_committed)?;
         }
         if self.json {
             return output::json(&json!({
                 "ok": true,
-                "governance_transactions": self.count,
+                "governance_transactions": count,
                 "last": last,
                 "last_is_known_committed": is_committed,
                 "tables_digest": audit.tables().digest().to_hex(),
@@ -255,7 +245,7 @@ impl Report {
         if html.is_none() {
             output::text(&if self.upto.is_some() { constitution } else { self.text() })?;
         }
-        eprintln!("governance transactions: {}, up to {last}, all executed again with the same result", self.count);
+        eprintln!("governance transactions: {count}, up to {last}, all executed again with the same result");
         if !is_committed {
             eprintln!("transaction {last} is signed, but may be uncommitted; check the files of another node");
         }

@@ -38,11 +38,7 @@ pub async fn bench(command: BenchCommand, json: bool) -> Result<ExitCode, Failur
             synod_bench::replay(load.network.load()?, &load.into(), &files).await?
         }
     };
-    if json {
-        output::json(&report)?;
-    } else {
-        output::text(&report.table())?;
-    }
+    output::json_or_text(json, &report, || report.table())?;
     Ok(if report.is_right() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 

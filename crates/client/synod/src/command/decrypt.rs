@@ -19,7 +19,7 @@ use synod_types::{ActorId, Decode, Encode, Epoch, TxId};
 use zeroize::Zeroizing;
 
 use super::audit::request_name;
-use super::ledger::{walk, wrong};
+use super::ledger::{walk, walk_blocks};
 use super::recover::{DEVICE, own_key};
 use crate::cli::{AuditCommand, AuditDecryptArgs, AuditShareArgs, LedgerKeyArgs};
 use crate::failure::{Failure, Hint, VERSION, unreadable};
@@ -61,9 +61,8 @@ impl Granted {
     pub fn find(dir: &Path, key: &NodeKey, shares: &[PathBuf]) -> Result<Self, Failure> {
         let shares = shares.iter().map(|file| read_share(file)).collect::<Result<Vec<_>, _>>()?;
         let (mut granted, private) = (Self::default(), PrivateKey::from(key));
-        let mut opened = BTreeMap::<Epoch, Vec<_>>::new();
-        let read = walk(dir, |entry| {
-            let Some(block) = entry.block else { return Ok(()) };
+        let mut opened = BTreeSet::new();
+        walk_blocks(dir, |block| {
             let Some(recovery) = RecoveryRecord::of_block(block).hint(VERSION)? else { return Ok(()) };
             let network = block.header.network;
             for grant in &recovery.grants {
@@ -72,7 +71,7 @@ impl Granted {
             }
             // Only the first record of an epoch counts, so that all organisations use the same one.
             let epoch = recovery.keys.epoch();
-            if shares.iter().all(|share| share.0 != epoch) || opened.contains_key(&epoch) {
+            if shares.iter().all(|share| share.0 != epoch) || opened.contains(&epoch) {
                 return Ok(());
             }
             let of_epoch = shares.iter().filter(|share| share.0 == epoch);
@@ -84,10 +83,9 @@ impl Granted {
             let keys = recovery.keys.combine_session(&found);
             let keys = keys.hint("get the shares of more organisations: synod audit share")?;
             granted.add_session(&keys);
-            opened.insert(epoch, found);
+            opened.insert(epoch);
             Ok(())
         })?;
-        read.map_err(|failure| wrong(&failure))?;
         Ok(granted)
     }
 
@@ -158,8 +156,8 @@ fn restored_beside(node: &Path) -> Result<Option<LedgerKeys>, Failure> {
     let nodes = beside.map(|entry| entry.path()).filter(|dir| dir.join(NODE_CONFIG).exists());
     let keys: Vec<_> = nodes.filter_map(keys_of).flatten().map(|slot| slot.key).collect();
     let mut records = KeyRecords::default();
-    let read = walk(node, |entry| entry.block.map_or(Ok(()), |block| records.note(block).hint(VERSION)))?;
-    Ok(records.restore(read.map_err(|failure| wrong(&failure))?.network, &keys))
+    let ledger = walk_blocks(node, |block| records.note(block).hint(VERSION))?;
+    Ok(records.restore(ledger.network, &keys))
 }
 
 fn read_share(file: &Path) -> Result<(Epoch, ActorId, SealedSessionShares), Failure> {
@@ -174,15 +172,14 @@ fn share(args: &AuditShareArgs) -> Result<(), Failure> {
     let certificate = read_certificate(&args.to, AUDITOR_KEY)?;
     let recipient = VerifyingKey::from_spki_der(certificate.spki_der()).hint(AUDITOR_KEY)?;
     let mut first = None;
-    let read = walk(&args.dir, |entry| {
-        if let (Some(block), None) = (entry.block, &first) {
+    walk_blocks(&args.dir, |block| {
+        if first.is_none() {
             let recovery = RecoveryRecord::of_block(block).hint(VERSION)?;
             let recovery = recovery.filter(|recovery| recovery.keys.epoch() == Epoch(args.epoch));
             first = recovery.map(|recovery| (block.header.network, recovery));
         }
         Ok(())
     })?;
-    read.map_err(|failure| wrong(&failure))?;
     let (network, recovery) = first
         .ok_or_else(|| format!("the ledger contains no epoch {}", args.epoch))
         .hint("synod ledger show prints the entries that begin an epoch")?;
@@ -204,7 +201,7 @@ fn decrypt(args: &AuditDecryptArgs, json: bool) -> Result<(), Failure> {
     let key = NodeKey::from_pem(&pem).map_err(|_| format!("{} contains no key on P-256", args.key.display()));
     let granted = Granted::find(&args.dir, &key.hint(AUDITOR_KEY)?, &args.shares)?;
     let (mut count, mut sealed) = (0_u64, BTreeSet::new());
-    let read = walk(&args.dir, |entry| {
+    walk(&args.dir, |entry| {
         let Some(block) = entry.block.filter(|block| block.header.count > 0) else { return Ok(()) };
         let Some(keys) = granted.0.get(&block.header.epoch) else {
             sealed.insert(block.header.epoch);
@@ -219,7 +216,6 @@ fn decrypt(args: &AuditDecryptArgs, json: bool) -> Result<(), Failure> {
         }
         Ok(())
     })?;
-    read.map_err(|failure| wrong(&failure))?;
     if granted.0.is_empty() {
         let hint = "let members accept a proposal with the action grant_auditor, and copy the ledger again";
         return Err(Failure::new("this ledger contains no keys for this auditor", hint));

@@ -7,7 +7,7 @@ use std::process::ExitCode;
 
 use bytes::Bytes;
 use serde_json::json;
-use synod_ledger::{BlockKind, Report, VerifiedEntry, Verifier};
+use synod_ledger::{BlockKind, Report, SealedBlock, VerifiedEntry, Verifier};
 use synod_node::AuditRefused;
 use synod_types::chunk::parse_file_name;
 
@@ -43,24 +43,17 @@ fn verify(args: &LedgerArgs, json: bool) -> Result<(), Failure> {
         let new = path.with_added_extension("new");
         fs::write(&new, committed).and_then(|()| fs::rename(&new, path)).map_err(unwritable(path))?;
     }
-    let report = match verified.and_then(|()| verifier.finish()) {
-        Ok(report) => report,
-        Err(failure) if json => {
-            output::json(&json!({
-                "ok": false,
-                "file": failure.file,
-                "offset": failure.offset,
-                "reason": failure.reason.to_string(),
-            }))?;
-            return Err(wrong(&failure));
-        }
-        Err(failure) => return Err(wrong(&failure)),
-    };
-    if json {
-        output::json(&as_json(&report))?
-    } else {
-        output::text(&as_text(&report))?
+    let report = verified.and_then(|()| verifier.finish());
+    if json && let Err(failure) = &report {
+        output::json(&json!({
+            "ok": false,
+            "file": failure.file,
+            "offset": failure.offset,
+            "reason": failure.reason.to_string(),
+        }))?;
     }
+    let report = report.map_err(|failure| wrong(&failure))?;
+    output::json_or_text(json, &as_json(&report), || as_text(&report))?;
     if report.recoveries > 0 {
         eprintln!(
             "a new node continued this ledger {}: only synod ledger audit checks that members approved it",
@@ -87,7 +80,7 @@ fn show(args: &ShowArgs, json: bool) -> Result<(), Failure> {
     let keys = audit::keys(args.key.as_deref(), &args.dir)?;
     let is_keyless = keys.is_empty();
     let mut governance = Some(Governance::new(keys));
-    let shown = walk(&args.dir, |entry| {
+    walk(&args.dir, |entry| {
         let mut happened = None;
         if let (Some(open), Some(block)) = (&mut governance, entry.block) {
             match open.block(block) {
@@ -105,7 +98,7 @@ fn show(args: &ShowArgs, json: bool) -> Result<(), Failure> {
         let lines = happened.iter().flat_map(|governed| &governed.lines);
         output::text(&lines.fold(entry_text(entry), |text, line| text + "             " + line + "\n"))
     })?;
-    shown.map(drop).map_err(|failure| wrong(&failure))
+    Ok(())
 }
 
 /// Converts a verification error to a failure with a hint.
@@ -117,16 +110,28 @@ pub fn wrong(failure: &synod_ledger::Failure) -> Failure {
 /// Verifies the files of a ledger in order; `on_entry` receives each entry.
 ///
 /// # Errors
-/// If there are no files, one is unreadable, or `on_entry` fails.
-pub fn walk(
-    dir: &Path,
-    on_entry: impl FnMut(&VerifiedEntry<'_>) -> Result<(), Failure>,
-) -> Result<Result<Report, synod_ledger::Failure>, Failure> {
+/// If there are no files, one is unreadable or damaged, or `on_entry` fails.
+pub fn walk(dir: &Path, on_entry: impl FnMut(&VerifiedEntry<'_>) -> Result<(), Failure>) -> Result<Report, Failure> {
     let mut verifier = Verifier::new();
-    Ok(walk_with(&mut verifier, dir, on_entry)?.and_then(|()| verifier.finish()))
+    walk_with(&mut verifier, dir, on_entry)?.and_then(|()| verifier.finish()).map_err(|failure| wrong(&failure))
 }
 
-fn walk_with(
+/// Like [`walk`], but only for the entries that are blocks.
+///
+/// # Errors
+/// As [`walk`].
+pub fn walk_blocks(
+    dir: &Path,
+    mut on_block: impl FnMut(&SealedBlock) -> Result<(), Failure>,
+) -> Result<Report, Failure> {
+    walk(dir, |entry| entry.block.map_or(Ok(()), &mut on_block))
+}
+
+/// Like [`walk`], but continues `verifier`. The inner error is the damage that it has found.
+///
+/// # Errors
+/// If there are no files, one is unreadable, or `on_entry` fails.
+pub fn walk_with(
     verifier: &mut Verifier,
     dir: &Path,
     mut on_entry: impl FnMut(&VerifiedEntry<'_>) -> Result<(), Failure>,
@@ -139,7 +144,6 @@ fn walk_with(
     };
     files.drain(..files.partition_point(|(path, _)| begins_before(path)).saturating_sub(1));
     let progress = output::progress("verifying", files.iter().map(|(_, size)| size).sum());
-    let mut told = Ok(());
     for (path, size) in files {
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
         let bytes = fs::read(&path).map_err(|error| {
@@ -152,6 +156,7 @@ fn walk_with(
                 None => unreadable(&path)(error),
             }
         })?;
+        let mut told = Ok(());
         let checked = verifier.file(&name, Bytes::from(bytes), |entry| {
             if told.is_ok() {
                 told = on_entry(entry);
@@ -162,7 +167,6 @@ fn walk_with(
             return Ok(Err(failure));
         }
         told?;
-        told = Ok(());
         progress.inc(size);
     }
     progress.finish_and_clear();

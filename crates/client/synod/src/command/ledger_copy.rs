@@ -2,10 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
+use synod_ledger::Verifier;
 use synod_node::{KeyRecords, RecoveryRecord};
 use synod_types::{Digest, Epoch, LogIndex, Seqno, Time, TxId, View};
 
-use super::ledger::{walk, wrong};
+use super::ledger::{walk_with, wrong};
 use crate::failure::{Failure, Hint, VERSION};
 
 /// A verified copy of a ledger.
@@ -39,15 +40,16 @@ impl LedgerCopy {
     pub fn read(dir: &Path) -> Result<Self, Failure> {
         let (mut records, mut roots) = (KeyRecords::default(), Vec::new());
         let (mut end, mut epoch, mut time) = Default::default();
-        let report = walk(dir, |entry| {
+        let mut verifier = Verifier::new();
+        let verified = walk_with(&mut verifier, dir, |entry| {
             let Some(block) = entry.block else { return Ok(()) };
             records.note(block).hint(VERSION)?;
             roots.push((block.header.last_seqno(), block.header.root));
             (end, epoch, time) = ((entry.record.view, entry.record.index), block.header.epoch, block.header.time);
             Ok(())
         })?;
-        let report =
-            report.map_err(|failure| Failure::new(format!("{}: {failure}", dir.display()), wrong(&failure).hint()))?;
+        let damaged = |failure| Failure::new(format!("{}: {failure}", dir.display()), wrong(&failure).hint());
+        let report = verified.and_then(|()| verifier.finish()).map_err(damaged)?;
         let (dir, network, last) = (dir.to_owned(), report.network, report.last_signed);
         let committed = report.last_known_committed.map(|txid| txid.seqno).unwrap_or_default();
         Ok(Self { dir, network, epoch, last, committed, time, end, roots, records })

@@ -23,7 +23,7 @@ pub async fn log(command: LogCommand, json: bool) -> Result<(), Failure> {
 }
 
 async fn put(args: LogPutArgs, json: bool) -> Result<(), Failure> {
-    let client = Client::with_options(args.network.load()?, output::client_options())?;
+    let client = args.network.client()?;
     let mut readers = ids_of(&client, &args.reader).await?;
     readers.extend(args.group.iter().map(|name| format!("group:{name}")));
     let path = match readers[..] {
@@ -34,7 +34,7 @@ async fn put(args: LogPutArgs, json: bool) -> Result<(), Failure> {
 }
 
 async fn set_group(args: LogGroupArgs, json: bool) -> Result<(), Failure> {
-    let client = Client::with_options(args.network.load()?, output::client_options())?;
+    let client = args.network.client()?;
     let actors = ids_of(&client, &args.actors).await?;
     let request = Request::put(format!("/app/log/groups/{}", args.name), actors.join(","));
     write(&client, request, json.then(|| json!({"group": args.name, "actors": actors}))).await
@@ -74,10 +74,7 @@ async fn get(args: LogGetArgs, json: bool) -> Result<(), Failure> {
             let txid = answer.txid.map(|txid| txid.to_string());
             output::json(&json!({"key": args.key, "message": String::from_utf8_lossy(&answer.body), "txid": txid}))
         }
-        200 => {
-            output::bytes(&answer.body)?;
-            output::text("\n")
-        }
+        200 => output::verbatim(&answer.body),
         404 if args.author.is_some() => Err(Failure::new(
             format!("this author has no message at key {} that you may read", args.key),
             "check the key, and ask the author to add you to the readers",

@@ -4,8 +4,8 @@ use std::fs::File;
 use std::io::Read as _;
 
 use serde_json::json;
+use synod_client::PayloadRecord;
 use synod_client::governance::Governance;
-use synod_client::{Client, PayloadRecord};
 use synod_crypto::random_bytes;
 use synod_payloads::PAYLOAD_BYTES_MAX;
 
@@ -24,14 +24,10 @@ pub async fn payload(command: PayloadCommand, json: bool) -> Result<(), Failure>
         PayloadCommand::Get(args) => get(args).await,
         PayloadCommand::List(network) => list(&network, json).await,
         PayloadCommand::Delete(args) => {
-            let record = client(&args.network)?.delete_payload(args.id).await?;
+            let record = args.network.client()?.delete_payload(args.id).await?;
             if json { output::json(&json!(record)) } else { output::text(&line(&record)) }
         }
     }
-}
-
-fn client(network: &NetworkArgs) -> Result<Client, Failure> {
-    Ok(Client::with_options(network.load()?, output::client_options())?)
 }
 
 async fn put(args: PayloadPutArgs, json: bool) -> Result<(), Failure> {
@@ -41,7 +37,7 @@ async fn put(args: PayloadPutArgs, json: bool) -> Result<(), Failure> {
         let message = format!("{} has more than {} bytes", args.file.display(), PAYLOAD_BYTES_MAX - SALT_SIZE);
         return Err(Failure::new(message, "split it"));
     }
-    let client = client(&args.network)?;
+    let client = args.network.client()?;
     let holders = actor_ids(&Governance::new(&client), &args.holder).await?;
     let (record, txid) = client.create_payload(&holders, &content).await?;
     if let Err(error) = client.write_payload(record.id, &holders, content.into()).await {
@@ -60,13 +56,13 @@ async fn put(args: PayloadPutArgs, json: bool) -> Result<(), Failure> {
 }
 
 async fn get(PayloadGetArgs { payload, raw }: PayloadGetArgs) -> Result<(), Failure> {
-    let content = client(&payload.network)?.read_payload(payload.id).await?;
+    let content = payload.network.client()?.read_payload(payload.id).await?;
     let file = content.get(if raw { 0 } else { SALT_SIZE }..).ok_or("another program has stored this payload");
     output::bytes(file.hint("add --raw")?)
 }
 
 async fn list(network: &NetworkArgs, json: bool) -> Result<(), Failure> {
-    let (client, mut all) = (client(network)?, Vec::<PayloadRecord>::new());
+    let (client, mut all) = (network.client()?, Vec::<PayloadRecord>::new());
     loop {
         let page = client.payloads_after(all.last().map_or(0, |last| last.id)).await?;
         if page.is_empty() {

@@ -7,7 +7,7 @@ use std::process::ExitCode;
 
 use serde::Serialize;
 use serde_json::json;
-use synod_client::{Client, ReportedProof};
+use synod_client::ReportedProof;
 use synod_governance::entries::Consequence;
 use synod_ledger::{BlockKind, SealedBlock, Tip, check};
 use synod_misbehaviour::{InvalidBlock, Offence, Proof, ProofRefused, Verified};
@@ -15,7 +15,7 @@ use synod_node::{Audit, Replayed};
 use synod_types::{Decode, Digest, TxId};
 
 use super::decrypt::Granted;
-use super::ledger::{walk, wrong};
+use super::ledger::walk;
 use super::receipt::service;
 use super::replay::{Replayer, unusable};
 use crate::cli::{NodeProofsArgs, VerifyProofArgs};
@@ -39,7 +39,7 @@ struct Listed {
 /// # Errors
 /// If no node responds, or a file is not writable.
 pub async fn list(args: NodeProofsArgs, json: bool) -> Result<(), Failure> {
-    let client = Client::with_options(args.network.load()?, output::client_options())?;
+    let client = args.network.client()?;
     let (mut proofs, mut has_response) = (BTreeMap::<Digest, (Proof, Option<Consequence>)>::new(), false);
     for (node, reported) in client.proofs().await {
         let Some(reported) = reported else {
@@ -134,11 +134,10 @@ fn compare(
     mut on_entry: impl FnMut(Option<&SealedBlock>, &Tip) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     let mut was_listed = false;
-    let read = walk(dir, |entry| {
+    let ledger = walk(dir, |entry| {
         was_listed |= entry.tip.signers.keys().node(proof.node) == Some(&proof.key);
         on_entry(entry.block, entry.tip)
     })?;
-    let ledger = read.map_err(|failure| wrong(&failure))?;
     let other =
         |what: &str| Err(Failure::new(what.to_owned(), "use a ledger of the network to which the proof belongs"));
     if args.service.is_some() && service(args.service.as_deref(), None)?.first_key().hint(FIRST_KEY)? != ledger.service
@@ -191,7 +190,7 @@ fn execute(
 fn replay(block: &SealedBlock, dir: &Path, keys: Granted) -> Result<Replayed, Failure> {
     let before = |apply: &mut dyn FnMut(&SealedBlock) -> Result<(), Failure>| {
         let is_needed = |own: &&SealedBlock| own.header.count > 0 && own.header.index < block.header.index;
-        walk(dir, |entry| entry.block.filter(is_needed).map_or(Ok(()), &mut *apply))?.map_err(|failure| wrong(&failure))
+        walk(dir, |entry| entry.block.filter(is_needed).map_or(Ok(()), &mut *apply))
     };
     if block.header.kind == BlockKind::Application {
         let mut state = Replayer::new(&keys);

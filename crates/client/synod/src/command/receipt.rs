@@ -5,7 +5,7 @@ use std::path::Path;
 
 use alloy_primitives::{B256, hex};
 use serde_json::{Value, json};
-use synod_client::{Client, ReceiptError, Service, Verification, service_text};
+use synod_client::{ReceiptError, Service, Verification, service_text};
 use synod_evm::Origin;
 use synod_ledger::{ReceiptRefused, VerifiedReceipt, adapter_claims};
 use synod_types::{ActorId, Digest};
@@ -26,7 +26,7 @@ pub async fn receipt(command: ReceiptCommand, json: bool) -> Result<(), Failure>
 }
 
 async fn get(args: ReceiptGetArgs, json: bool) -> Result<(), Failure> {
-    let client = Client::with_options(args.network.load()?, output::client_options())?;
+    let client = args.network.client()?;
     let receipt = client.receipt(args.txid).await?;
     match &args.out {
         Some(path) => {

@@ -8,7 +8,7 @@ use synod_node::{AuditRefused, Replay, ReplayError, ReplayKeys, Replayed};
 use synod_types::TxId;
 
 use super::decrypt::Granted;
-use super::ledger::{walk, wrong};
+use super::ledger::walk;
 use crate::cli::ReplayArgs;
 use crate::failure::{Failure, VERSION};
 use crate::{adapters, output};
@@ -41,18 +41,13 @@ struct Invalid {
 pub fn replay(args: &ReplayArgs, json: bool) -> Result<ExitCode, Failure> {
     let keys = Granted::of_user(&args.dir, &args.keys)?;
     let (mut state, mut summary) = (Replayer::new(&keys), Summary::default());
-    let read = walk(&args.dir, |entry| {
+    walk(&args.dir, |entry| {
         let Some(block) = entry.block.filter(|block| block.header.count > 0) else { return Ok(()) };
         summary.add(block, state.check(block)?);
         state.apply(block)
     })?;
-    read.map_err(|failure| wrong(&failure))?;
     summary.ok = summary.invalid.is_empty();
-    if json {
-        output::json(&summary)?
-    } else {
-        output::text(&summary.text())?
-    }
+    output::json_or_text(json, &summary, || summary.text())?;
     if summary.ok {
         return Ok(ExitCode::SUCCESS);
     }

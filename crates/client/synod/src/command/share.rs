@@ -117,12 +117,8 @@ fn show(args: &ShareShowArgs, json: bool) -> Result<(), Failure> {
     let key = ShareKey::open(&args.key)?;
     let digest = sha256(&[&key.spki()]).to_hex();
     let Some(ledger) = &args.ledger else {
-        return match json {
-            true => {
-                output::json(&json!({"key": digest, "holder": null, "epoch": null, "needed": null, "holders": null}))
-            }
-            false => output::text(&format!("share key {digest}\n")),
-        };
+        let facts = json!({"key": digest, "holder": null, "epoch": null, "needed": null, "holders": null});
+        return output::json_or_text(json, &facts, || format!("share key {digest}\n"));
     };
     let copy = LedgerCopy::read(ledger)?;
     let recovery = copy.recovery()?;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::process::ExitCode;
 
+use alloy_primitives::hex;
 use serde::{Deserialize, Serialize};
 use synod_attest::{Assurance, Binding, CodeId, Evidence, Platform, Roots};
 use synod_client::attestation::{NodeEvidence, NodeRefused, Requirement, appraise, assurance};
@@ -23,7 +24,7 @@ use crate::output;
 use crate::sandbox::{Access, write};
 
 /// The result for one node. Programs rely on the field names.
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 struct Verdict {
     id: u64,
     url: String,
@@ -88,7 +89,7 @@ const BUNDLED_BYTES_MAX: usize = 1 << 20;
 /// # Errors
 /// If the network file is unusable, or no node responds.
 pub async fn node(args: VerifyNodeArgs, json: bool) -> Result<ExitCode, Failure> {
-    let client = Client::with_options(args.network.load()?, output::client_options())?;
+    let client = args.network.client()?;
     let Trusted { network, constitution, reported } = args.trust.constitution_for(&client).await?;
 
     let mut bundled = Vec::new();
@@ -188,11 +189,7 @@ fn report(
         has_rules: constitution.node_policy().is_some(),
         nodes: verdicts,
     };
-    if json {
-        output::json(&verified)?;
-    } else {
-        output::text(&verified.text())?;
-    }
+    output::json_or_text(json, &verified, || verified.text())?;
     if trust.constitution.is_some() && verified.nodes.iter().any(|node| node.has_other_key) {
         eprintln!("hint: {}", if scope == Scope::Bundle { OTHER_TIME } else { OUTDATED });
     }
@@ -309,11 +306,7 @@ pub fn measure(args: &MeasureArgs, json: bool) -> Result<(), Failure> {
     };
     let build = build.hint("name a readable program file")?;
     let code = CodeId::new(Platform::Software, &[&build.0]).to_string();
-    if json {
-        output::json(&serde_json::json!({"platform": "software", "code": code}))
-    } else {
-        output::text(&(code + "\n"))
-    }
+    output::json_or_text(json, &serde_json::json!({"platform": "software", "code": code}), || code + "\n")
 }
 
 fn chosen(nodes: Vec<NodeEntry>, url: Option<&str>) -> Result<Vec<NodeEntry>, Failure> {
@@ -367,7 +360,6 @@ impl Verdict {
         {
             return refused(reason);
         }
-        let hex = |bytes: &Vec<u8>| bytes.iter().map(|byte| format!("{byte:02x}")).collect();
         Self {
             accepted: reasons.is_empty(),
             platform: Some(claims.platform.to_string()),
@@ -377,7 +369,7 @@ impl Verdict {
             },
             code: Some(claims.code.to_string()),
             signed_at: evidence.evidence.signed_at().map(Time::seconds),
-            measurements: claims.measurements.iter().map(|(name, bytes)| (*name, hex(bytes))).collect(),
+            measurements: claims.measurements.iter().map(|(name, bytes)| (*name, hex::encode(bytes))).collect(),
             reasons: reasons.iter().map(ToString::to_string).collect(),
             ..refused(String::new())
         }
@@ -394,20 +386,9 @@ impl Verdict {
 
     /// A node that proves nothing.
     fn refused(id: u64, url: &str, reason: String) -> Self {
-        Self {
-            id,
-            url: url.into(),
-            accepted: false,
-            checked: true,
-            platform: None,
-            assurance: Assurance::None,
-            code: None,
-            signed_at: None,
-            measurements: BTreeMap::new(),
-            // The text may come from the node: it must not control the terminal.
-            reasons: vec![reason.replace(char::is_control, " ")],
-            has_other_key: false,
-        }
+        // The text may come from the node: it must not control the terminal.
+        let reasons = vec![reason.replace(char::is_control, " ")];
+        Self { id, url: url.into(), accepted: false, checked: true, reasons, ..Self::default() }
     }
 }
 

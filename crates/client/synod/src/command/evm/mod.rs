@@ -35,7 +35,7 @@ pub async fn evm(EvmCommand::Import(args): EvmCommand, json: bool) -> Result<(),
     let first = export::genesis_block(&genesis);
     let Survey { blocks, transactions, head, merge } =
         Survey::of(genesis.config.chain_id, &first, export::blocks(&chain)?)?;
-    let client = Client::with_options(network.load()?, output::client_options())?;
+    let client = network.client()?;
     let proposal =
         proposal(&client, json!({"name": instance, "chain_id": genesis.config.chain_id, "continues": head})).await?;
 
@@ -95,12 +95,10 @@ impl Survey {
                 let message = format!("block {} has a transaction for chain {other}, not {chain_id}", header.number);
                 return Err(Failure::new(message, "check chainId in the genesis file"));
             }
-            survey = Self {
-                blocks: survey.blocks + 1,
-                transactions: survey.transactions + body.transactions.len(),
-                head: header.hash_slow(),
-                merge: survey.merge.or(header.difficulty.is_zero().then_some(header.number)),
-            };
+            survey.blocks += 1;
+            survey.transactions += body.transactions.len();
+            survey.head = header.hash_slow();
+            survey.merge = survey.merge.or(header.difficulty.is_zero().then_some(header.number));
         }
         Ok(survey)
     }

@@ -48,17 +48,13 @@ pub async fn revoke(args: RevokeArgs, json: bool) -> Result<(), Failure> {
     let txid = match session.governance.submit(&Request::Revoke(list)).await {
         Err(GovernanceError::Refused(refusal)) if names_own && refusal.code == REVOKED => {
             eprintln!("hint: use another certificate from now on: the list revokes the one of this command");
-            return match json {
-                true => output::json(&json!({"txid": null, "revoked": count})),
-                false => output::text(&format!("revocation list in force: it revokes {}\n", certificates(count))),
-            };
+            None
         }
-        answer => txid_of(&answer?)?,
+        answer => Some(txid_of(&answer?)?),
     };
-    match json {
-        true => output::json(&json!({"txid": txid, "revoked": count})),
-        false => output::text(&format!("revocation list in force at {txid}: it revokes {}\n", certificates(count))),
-    }
+    let at = txid.as_ref().map(|txid| format!(" at {txid}")).unwrap_or_default();
+    let text = || format!("revocation list in force{at}: it revokes {}\n", certificates(count));
+    output::json_or_text(json, &json!({"txid": txid, "revoked": count}), text)
 }
 
 /// The error code for revoked certificates.

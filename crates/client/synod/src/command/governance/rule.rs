@@ -47,10 +47,8 @@ async fn remove(args: RuleRemoveArgs, json: bool) -> Result<(), Failure> {
 
 async fn done(session: &Session, request: &Request, rule: Digest, what: &str, json: bool) -> Result<(), Failure> {
     let txid = txid_of(&session.submit(request).await?)?;
-    match json {
-        true => output::json(&json!({"rule": rule.to_hex(), "txid": txid})),
-        false => output::text(&format!("rule {rule} {what} at {txid}\n")),
-    }
+    let facts = json!({"rule": rule.to_hex(), "txid": txid});
+    output::json_or_text(json, &facts, || format!("rule {rule} {what} at {txid}\n"))
 }
 
 async fn next_counter(session: &Session) -> Result<u64, Failure> {
