@@ -1,8 +1,12 @@
 //! The bounded codec of Synod's own formats.
 //!
 //! Integers are little-endian with fixed width. A byte string is a `u32` length and its bytes. A list is a `u32`
-//! count and its items. Every value has exactly one encoding, so digests of encodings are stable. Decoding never
+//! count and its items. An array of bytes has no length.
+//!
+//! Every value has exactly one encoding, so digests of encodings are stable. Decoding never
 //! allocates more than the input size, and errors name the field and its offset.
+
+use std::sync::Arc;
 
 use bytes::Bytes;
 
@@ -329,13 +333,31 @@ impl<T: Decode> Decode for Option<T> {
     }
 }
 
-impl Encode for Bytes {
+impl<const N: usize> Encode for [u8; N] {
     fn encode(&self, out: &mut Encoder) {
-        out.bytes(self);
+        out.raw(self);
     }
 }
 
-impl Encode for [u8] {
+impl<const N: usize> Decode for [u8; N] {
+    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
+        input.array()
+    }
+}
+
+impl<T: Encode> Encode for Arc<T> {
+    fn encode(&self, out: &mut Encoder) {
+        T::encode(self, out);
+    }
+}
+
+impl<T: Decode> Decode for Arc<T> {
+    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
+        T::decode(input).map(Self::new)
+    }
+}
+
+impl Encode for Bytes {
     fn encode(&self, out: &mut Encoder) {
         out.bytes(self);
     }

@@ -6,7 +6,7 @@
 use synod_crypto::chain::{self, ChainRefused};
 use synod_crypto::statement::{SignedStatement, Unsigned};
 use synod_crypto::{Algorithm, Certificate, PlatformKey, sha256};
-use synod_types::{ActorId, Decode, DecodeError, Decoder, Encode, Encoder, Time};
+use synod_types::{ActorId, Decode, Encode, Time, encode_fields};
 
 use crate::binding::{Binding, ReportData};
 use crate::claims::{Claims, CodeId};
@@ -48,18 +48,7 @@ impl SoftwareReport {
     }
 }
 
-impl Encode for SoftwareReport {
-    fn encode(&self, out: &mut Encoder) {
-        out.raw(&self.binary);
-        out.raw(&self.report_data);
-    }
-}
-
-impl Decode for SoftwareReport {
-    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        Ok(Self { binary: input.array()?, report_data: input.array()? })
-    }
-}
+encode_fields! { SoftwareReport { binary, report_data } }
 
 pub(crate) fn verify(now: Time, bytes: &[u8], roots: &Roots) -> Result<Claims, EvidenceRefused> {
     let malformed = EvidenceRefused::Malformed { what: "software report" };

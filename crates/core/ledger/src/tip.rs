@@ -3,10 +3,7 @@
 use std::sync::Arc;
 
 use synod_crypto::SALT_SIZE;
-use synod_types::{
-    ConfigurationChange, ConfigurationStep, Decode, DecodeError, Decoder, Digest, Encode, Encoder, Epoch, LogIndex,
-    Seqno, Time, View,
-};
+use synod_types::{ConfigurationChange, ConfigurationStep, Digest, Epoch, LogIndex, Seqno, Time, View, encode_fields};
 
 use crate::block::SealedBlock;
 use crate::chain::{chain_next, configuration_entry_digest, engine_entry_digest};
@@ -147,42 +144,9 @@ impl Tip {
     }
 }
 
-impl Encode for Tip {
-    fn encode(&self, out: &mut Encoder) {
-        self.network.encode(out);
-        self.index.encode(out);
-        self.entry_view.encode(out);
-        self.chain.encode(out);
-        self.seqno.encode(out);
-        self.tx_view.encode(out);
-        self.root.encode(out);
-        self.time.encode(out);
-        self.committed.encode(out);
-        self.epoch.encode(out);
-        self.open_view.encode(out);
-        out.raw(&self.salt);
-        self.signers.encode(out);
-        self.admin_is_public.encode(out);
-    }
-}
-
-impl Decode for Tip {
-    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        Ok(Self {
-            network: Digest::decode(input.reading("tip"))?,
-            index: LogIndex::decode(input)?,
-            entry_view: View::decode(input)?,
-            chain: Digest::decode(input)?,
-            seqno: Seqno::decode(input)?,
-            tx_view: View::decode(input)?,
-            root: Digest::decode(input)?,
-            time: Time::decode(input)?,
-            committed: Seqno::decode(input)?,
-            epoch: Epoch::decode(input)?,
-            open_view: View::decode(input)?,
-            salt: input.array()?,
-            signers: Arc::new(Signers::decode(input)?),
-            admin_is_public: bool::decode(input)?,
-        })
+encode_fields! {
+    Tip as "tip" {
+        network, index, entry_view, chain, seqno, tx_view, root, time, committed, epoch, open_view, salt, signers,
+        admin_is_public
     }
 }

@@ -14,7 +14,7 @@ use std::fmt;
 use alloy_primitives::{Address, B256, hex};
 use synod_crypto::sha256;
 use synod_kv::{Lookup, MapName, Tx};
-use synod_types::{ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, Time};
+use synod_types::{ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, Time, encode_fields};
 use synod_worker::CallContext;
 
 /// A message whose signature and nonce were checked.
@@ -132,18 +132,7 @@ impl fmt::Debug for Token {
     }
 }
 
-impl Encode for Token {
-    fn encode(&self, out: &mut Encoder) {
-        out.raw(&self.key);
-        out.raw(&self.secret);
-    }
-}
-
-impl Decode for Token {
-    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        Ok(Self { key: input.array()?, secret: input.array()? })
-    }
-}
+encode_fields! { Token { key, secret } }
 
 impl Encode for Login {
     fn encode(&self, out: &mut Encoder) {
