@@ -78,7 +78,7 @@ impl Constitution {
             Action::ReplaceNode(change) => {
                 let old = self.nodes.get(&change.node)?;
                 let key = change.public_key.as_ref().unwrap_or(&old.public_key);
-                let owner = change.owner.map_or(old.owner, |owner| owner.0);
+                let owner = change.owner.unwrap_or(old.owner);
                 (change.admission(), change.evidence.as_ref()?, key, owner)
             }
             _ => return None,

@@ -12,7 +12,7 @@ use synod_crypto::{Certificate, NodeKey};
 use synod_governance::bounded::{Blob, Name};
 use synod_governance::entries::Address;
 use synod_governance::limits::EVIDENCE_BYTES_MAX;
-use synod_governance::{Action, AddNode, Admission, NodeRole, Owner, ReplaceNode};
+use synod_governance::{Action, AddNode, Admission, NodeRole, ReplaceNode};
 use synod_host::NodeConfig;
 use synod_ledger::{GenesisPublic, SealedBlock, check_genesis};
 use synod_tee::Platform;
@@ -128,7 +128,7 @@ fn replace_key(
     let replace = ReplaceNode {
         node: id,
         name: Some(name),
-        owner: Some(Owner(owner)),
+        owner: Some(owner),
         public_key: Some(public_key),
         address: Some(address),
         evidence,

@@ -34,7 +34,7 @@ pub use release_rule::{ReleaseValue, SetReleaseRule};
 pub use remove_actor::RemoveActor;
 pub use remove_node::RemoveNode;
 pub use replace_actor::ReplaceActor;
-pub use replace_node::{Owner, ReplaceNode};
+pub use replace_node::ReplaceNode;
 pub use resume_network::ResumeNetwork;
 pub use revoke_auditor::RevokeAuditor;
 pub(crate) use roster::Roster;

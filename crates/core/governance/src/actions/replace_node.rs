@@ -25,7 +25,7 @@ record! {
         pub name: Option<Name>,
         /// Its new owner.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        pub owner: Option<Owner>,
+        pub owner: Option<ActorId>,
         /// Its new key.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub public_key: Option<Blob<PUBLIC_KEY_BYTES_MAX>>,
@@ -38,27 +38,10 @@ record! {
     }
 }
 
-/// An optional actor id.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-#[serde(transparent)]
-pub struct Owner(pub ActorId);
-
-impl synod_types::Encode for Owner {
-    fn encode(&self, out: &mut synod_types::Encoder) {
-        self.0.encode(out);
-    }
-}
-
-impl synod_types::Decode for Owner {
-    fn decode(input: &mut synod_types::Decoder<'_>) -> Result<Self, synod_types::DecodeError> {
-        ActorId::decode(input).map(Self)
-    }
-}
-
 impl ReplaceNode {
     /// The change that the node requests.
     pub(crate) fn admission(&self) -> Admission {
-        Admission { slot: Some(self.node), owner: self.owner.map(|owner| owner.0) }
+        Admission { slot: Some(self.node), owner: self.owner }
     }
 
     /// The node's new entry, or the reason against its evidence.
@@ -71,7 +54,7 @@ impl ReplaceNode {
         let is_new_key = self.public_key.as_ref().is_some_and(|key| *key != old.public_key);
         NodeEntry {
             name: self.name.clone().unwrap_or_else(|| old.name.clone()),
-            owner: self.owner.map_or(old.owner, |owner| owner.0),
+            owner: self.owner.unwrap_or(old.owner),
             public_key: self.public_key.clone().unwrap_or_else(|| old.public_key.clone()),
             address: self.address.clone().unwrap_or_else(|| old.address.clone()),
             role: old.role,
@@ -113,7 +96,7 @@ impl ActionHandler for ReplaceNode {
             }
         };
         add("name", self.name.as_ref().map(|name| format!("{:?}", name.as_str())));
-        add("owner", self.owner.map(|owner| owner.0.to_hex()));
+        add("owner", self.owner.map(|owner| owner.to_hex()));
         add("key", self.public_key.as_ref().map(|key| synod_crypto::sha256(&[key]).to_hex()));
         add("address", self.address.as_ref().map(ToString::to_string));
         add("evidence", self.evidence.as_ref().map(|evidence| format!("of {} bytes", evidence.len())));
@@ -136,6 +119,6 @@ impl ActionHandler for ReplaceNode {
 
     fn is_about(&self, actor: &ActorId, tables: Tables<'_>) -> Read<bool> {
         let is_owner = tables.node(self.node)?.is_some_and(|node| node.owner == *actor);
-        Ok(is_owner && self.owner.is_none_or(|owner| owner.0 == *actor))
+        Ok(is_owner && self.owner.is_none_or(|owner| owner == *actor))
     }
 }

@@ -268,7 +268,7 @@ mod tests {
         let add = || AddActor { name: name("A"), certificate: certificate(), pins: Pins::default() };
         let remove = RemoveActor { id: actor(1) };
         let replace = ReplaceActor { id: actor(1), name: Some(name("B")), certificate: None, pins: None };
-        let owner = Some(Owner(actor(2)));
+        let owner = Some(actor(2));
         let replace_node =
             ReplaceNode { node: NodeId(1), owner, name: None, public_key: None, address: None, evidence: None };
         let measurement = || Blob::new(vec![1; 32]).unwrap();

@@ -140,7 +140,7 @@ fn nodes() -> Vec<Row> {
     let replace =
         ReplaceNode { node: NodeId(2), owner: None, name: None, public_key: None, address: None, evidence: None };
     let moved = ReplaceNode { address: Some(Address::new("192.0.2.7:7001").unwrap()), ..replace.clone() };
-    let given = ReplaceNode { owner: Some(Owner(b.id())), name: Some(name("two")), ..replace };
+    let given = ReplaceNode { owner: Some(b.id()), name: Some(name("two")), ..replace };
     let runs = format!("code {} on platform \"software\"", world::code(BUILD).to_hex());
     let steps = vec![
         (Action::AddNode(entry), format!("\"vn2\" of \"Alpha\" at vn2.example.org:7001, key {key}, {runs}")),

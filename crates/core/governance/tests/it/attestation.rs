@@ -238,7 +238,7 @@ fn evidence_admits_a_node_only_for_its_slot_and_owner() {
         let (public_key, evidence) = (Some(new.public_key.clone()), new.evidence.clone());
         Action::ReplaceNode(ReplaceNode { node: NodeId(node), name: None, owner, public_key, address: None, evidence })
     };
-    for action in [replace(2, Some(Owner(a.id()))), replace(2, None)] {
+    for action in [replace(2, Some(a.id())), replace(2, None)] {
         assert_eq!(refusals(world.propose(&b, vec![action])), ["EvidenceRefused"]);
     }
     assert!(world.propose(&b, vec![Action::AddNode(new)]).is_ok());

@@ -69,7 +69,7 @@ fn each_predicate_holds_only_as_documented() {
     let replace = |owner: Option<&Org>| {
         Action::ReplaceNode(ReplaceNode {
             node: NodeId(1),
-            owner: owner.map(|org| Owner(org.id())),
+            owner: owner.map(|org| org.id()),
             name: None,
             public_key: None,
             address: Some(node("vn2", a.id()).address),

@@ -30,7 +30,7 @@ fn members_can_replace_the_founder() {
     assert_eq!(world.decide(&[&d, &a, &b], vec![set_policy(None, Some(Policy::MOfN(3)))]), Status::Accepted);
     let nodes = vec![Action::ReplaceNode(ReplaceNode {
         node: synod_types::NodeId(1),
-        owner: Some(Owner(b.id())),
+        owner: Some(b.id()),
         name: None,
         public_key: None,
         address: None,
