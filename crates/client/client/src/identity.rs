@@ -14,6 +14,7 @@ use zeroize::Zeroizing;
 
 use crate::ClientError;
 use crate::governance::statement::fixed_size;
+use crate::network::IdentityFiles;
 use crate::pkcs11::{self, DeviceKey, Uri};
 
 /// An actor's certificate chain and private key. `Debug` prints neither.
@@ -66,16 +67,8 @@ impl Identity {
     /// # Errors
     /// If a file is unreadable or contains no matching PEM data.
     pub fn load_pair(path: &Path) -> Result<Self, ClientError> {
-        let stem = match path.extension().and_then(|extension| extension.to_str()) {
-            Some("crt" | "key") => path.with_extension(""),
-            _ => path.to_path_buf(),
-        };
-        let with = |extension: &str| {
-            let mut name = stem.clone().into_os_string();
-            name.push(extension);
-            std::path::PathBuf::from(name)
-        };
-        Self::load(&with(".crt"), &with(".key"))
+        let files = IdentityFiles::of(path);
+        Self::load(&files.certificate, &files.key)
     }
 
     /// Signs `message` with ECDSA on P-256 or P-384, or with Ed25519. ECDSA signatures are in DER; see

@@ -152,6 +152,25 @@ pub struct IdentityFiles {
     pub key: PathBuf,
 }
 
+impl IdentityFiles {
+    /// `PATH.crt` and `PATH.key`. `path` may name either of them.
+    ///
+    /// ```
+    /// # use synod_client::IdentityFiles;
+    /// for path in ["bank.example", "bank.example.crt", "bank.example.key"] {
+    ///     assert_eq!(IdentityFiles::of(path).certificate.to_str(), Some("bank.example.crt"));
+    /// }
+    /// ```
+    pub fn of(path: impl AsRef<Path>) -> Self {
+        let path = path.as_ref();
+        let stem = match path.extension().and_then(|extension| extension.to_str()) {
+            Some("crt" | "key") => path.with_extension(""),
+            _ => path.to_path_buf(),
+        };
+        Self { certificate: stem.with_added_extension("crt"), key: stem.with_added_extension("key") }
+    }
+}
+
 /// One node in a network file.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

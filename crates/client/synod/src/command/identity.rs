@@ -3,10 +3,11 @@
 use std::fs::OpenOptions;
 use std::io::Write as _;
 use std::os::unix::fs::OpenOptionsExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use rustls_pki_types::pem::PemObject;
 use serde_json::json;
+use synod_client::IdentityFiles;
 use synod_client::pkcs11::{Uri, Usage};
 use synod_crypto::x509::{
     RenewalRefused, Validity, actor_certificate, issued_actor_certificate, monitor_certificate,
@@ -39,8 +40,9 @@ pub fn identity(command: &IdentityCommand, json: bool) -> Result<(), Failure> {
 
 fn new(args: &IdentityNewArgs, json: bool) -> Result<(), Failure> {
     Name::new(args.name.clone()).hint("choose another name with --name")?;
+    let files = IdentityFiles::of(&args.out);
     // Before a key is created in an HSM.
-    if let Some(file) = [".key", ".crt"].map(|extension| with(&args.out, extension)).iter().find(|file| file.exists()) {
+    if let Some(file) = [&files.key, &files.certificate].into_iter().find(|file| file.exists()) {
         return Err(Failure::new(format!("cannot write {}: it exists", file.display()), "choose another --out"));
     }
     let key = ActorKey::generate();
@@ -62,8 +64,8 @@ fn new(args: &IdentityNewArgs, json: bool) -> Result<(), Failure> {
     };
     let pem: String = chain.iter().map(Certificate::to_pem).collect();
     let key = args.hsm.as_ref().map_or_else(|| key.expose_pem(), |uri| format!("{uri}\n").into());
-    write_new(&with(&args.out, ".key"), key.as_bytes(), 0o600)?;
-    write_new(&with(&args.out, ".crt"), pem.as_bytes(), 0o644)?;
+    write_new(&files.key, key.as_bytes(), 0o600)?;
+    write_new(&files.certificate, pem.as_bytes(), 0o644)?;
     print(&chain, json)
 }
 
@@ -85,8 +87,8 @@ fn renew(args: &IdentityRenewArgs, json: bool) -> Result<(), Failure> {
     let note = format!("renew the certificate of {}", new.common_name().unwrap_or_default());
     let proposal = Proposal::text(note, action);
 
-    let path = with(&stem(&args.path), ".crt");
-    write(&with(&path, ".old"), old.to_pem().as_bytes(), Access::Public)?;
+    let path = IdentityFiles::of(&args.path).certificate;
+    write(&path.with_added_extension("old"), old.to_pem().as_bytes(), Access::Public)?;
     write(&path, new.to_pem().as_bytes(), Access::Public)?;
     if json {
         let valid_until = new.valid_until().seconds();
@@ -138,8 +140,8 @@ fn authority(path: &Path) -> Result<(Certificate, ActorKey, String), Failure> {
 
 /// Reads the certificate PATH.crt and its key PATH.key.
 fn pair(path: &Path, hint: &str) -> Result<(Certificate, ActorKey), Failure> {
-    let certificate = certificates(&with(&stem(path), ".crt"))?.swap_remove(0);
-    let file = with(&stem(path), ".key");
+    let IdentityFiles { certificate, key: file } = IdentityFiles::of(path);
+    let certificate = certificates(&certificate)?.swap_remove(0);
     let key = std::fs::read_to_string(&file).map_err(unreadable(&file))?;
     let key = ActorKey::from_pem(&key).hint(hint)?;
     if certificate.spki_der() != key.verifying_key().to_spki_der() {
@@ -149,7 +151,7 @@ fn pair(path: &Path, hint: &str) -> Result<(Certificate, ActorKey), Failure> {
 }
 
 fn show(args: &IdentityShowArgs, json: bool) -> Result<(), Failure> {
-    let path = if args.path.exists() { args.path.clone() } else { with(&stem(&args.path), ".crt") };
+    let path = if args.path.exists() { args.path.clone() } else { IdentityFiles::of(&args.path).certificate };
     print(&certificates(&path)?, json)
 }
 
@@ -189,19 +191,6 @@ fn certificates(path: &Path) -> Result<Vec<Certificate>, Failure> {
 fn write_new(path: &Path, content: &[u8], mode: u32) -> Result<(), Failure> {
     let write = || OpenOptions::new().write(true).create_new(true).mode(mode).open(path)?.write_all(content);
     write().map_err(|error| Failure::new(format!("cannot write {}: {error}", path.display()), "choose another --out"))
-}
-
-fn stem(path: &Path) -> PathBuf {
-    match path.extension().and_then(|extension| extension.to_str()) {
-        Some("crt" | "key") => path.with_extension(""),
-        _ => path.to_path_buf(),
-    }
-}
-
-fn with(path: &Path, extension: &str) -> PathBuf {
-    let mut name = path.as_os_str().to_owned();
-    name.push(extension);
-    name.into()
 }
 
 /// The validity of leaves in days: a year, because the organisation can issue the next one without a vote.

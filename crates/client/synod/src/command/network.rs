@@ -65,7 +65,7 @@ pub fn new(args: &NetworkNewArgs, json: bool) -> Result<(), Failure> {
     let clients = NetworkFile {
         encapsulate: false,
         service_certificate: SERVICE_CERTIFICATE.into(),
-        identity: IdentityFiles { certificate: identity.with_extension("crt"), key: identity.with_extension("key") },
+        identity: IdentityFiles::of(identity),
         nodes: genesis
             .constitution
             .nodes

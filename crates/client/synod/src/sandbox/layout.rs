@@ -171,7 +171,7 @@ impl NetworkDir {
     fn made_identity(&self) -> IdentityFiles {
         let first = ["participants/participant-1", "members/member-1"];
         let who = first.into_iter().find(|who| self.path.join(format!("{who}.crt")).exists()).unwrap_or(first[0]);
-        IdentityFiles { certificate: format!("{who}.crt").into(), key: format!("{who}.key").into() }
+        IdentityFiles::of(who)
     }
 
     /// The remote nodes of an earlier network file.
@@ -200,9 +200,7 @@ impl NodeDir {
 
 /// The paths PATH.crt and PATH.key, made absolute because the network's directory may be elsewhere.
 fn identity_files(path: &Path) -> Result<IdentityFiles, Failure> {
-    let path = std::path::absolute(path).hint("set --identity to PATH of PATH.crt and PATH.key")?;
-    let with = |extension: &str| PathBuf::from(format!("{}.{extension}", path.display()));
-    Ok(IdentityFiles { certificate: with("crt"), key: with("key") })
+    std::path::absolute(path).map(IdentityFiles::of).hint("set --identity to PATH of PATH.crt and PATH.key")
 }
 
 /// The addresses on which a node listens.
