@@ -97,7 +97,8 @@ pub async fn log(network: Network, load: &Load, options: &LogOptions) -> Result<
     let home = if reads_percent == 100 { Home::Spread } else { Home::Leader };
     let plan = Plan::new(load, home, 1);
     let mut run = run::run(&client, plan, loads).await?;
-    let written = run.workloads.iter().map(|load| load.written).max().unwrap_or(0) * lanes;
+    // Connections take turns in the keys, so the slowest one decides up to which key all were written.
+    let written = run.workloads.iter().map(|load| load.written).min().unwrap_or(0) * lanes;
     let written = if reads_percent > 0 { keys } else { written };
     for problem in messages.verify(&client, written).await {
         run.add_problem(problem);
