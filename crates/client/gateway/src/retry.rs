@@ -378,7 +378,8 @@ mod tests {
         let taken: Value = (0..8).map(|nonce| json!({"jsonrpc": "2.0", "id": nonce, "result": nonce})).collect();
         assert_eq!((&answers, node.seen().len()), (&taken, 3));
 
-        let private = |nonce| json!({"jsonrpc": "2.0", "id": nonce, "method": SENDING_PRIVATELY, "params": [nonce]});
+        let method = SENDING_PRIVATELY[0];
+        let private = |nonce| json!({"jsonrpc": "2.0", "id": nonce, "method": method, "params": [nonce]});
         assert_eq!(post(address, (0..8).map(private).collect()).await, taken);
     }
 
