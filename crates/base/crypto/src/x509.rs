@@ -260,7 +260,7 @@ impl<P: Purpose> rcgen::SigningKey for Signer<'_, P> {
     }
 }
 
-/// Encodes an ECDSA signature for X.509: a DER sequence of two integers (RFC 3279, section 2.2.3).
+/// Encodes one of the two integers of an ECDSA signature in DER (RFC 3279, section 2.2.3).
 fn der_integer(big_endian: &[u8]) -> Vec<u8> {
     let zeros = big_endian.iter().take_while(|byte| **byte == 0).count().min(big_endian.len() - 1);
     let digits = &big_endian[zeros..];

@@ -41,7 +41,7 @@ pub(crate) const NODES: Map<NodeId, NodeEntry> = Map::from_static("gov.nodes");
 pub(crate) const NODES_LAST: Map<(), u64> = Map::from_static("gov.nodes_last");
 pub(crate) const ADAPTERS: Map<u8, AdapterEntry> = Map::from_static("gov.adapters");
 pub(crate) const CODE: Map<Vec<u8>, CodeEntry> = Map::from_static("gov.code");
-/// Key digest and product to the rule.
+/// The rules by their issuer and feed.
 pub(crate) const RELEASES: Map<Vec<u8>, ReleaseRule> = Map::from_static("gov.releases");
 pub(crate) const TEES: Map<u8, TeeRule> = Map::from_static("gov.tees");
 pub(crate) const RULES: Map<(), Rules> = Map::from_static("gov.rules");

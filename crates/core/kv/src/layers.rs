@@ -52,7 +52,7 @@ impl Layers {
     }
 
     /// From the next block on, entries of append-only maps that are in `disk` leave memory. Entries that take
-    /// `memtable_bytes` form a [full](State::full) memtable. Without this, all stay in memory.
+    /// `memtable_bytes` form a [full](State::full_memtables) memtable. Without this, all stay in memory.
     pub fn set_disk_maps(&mut self, disk: Arc<dyn DiskMaps>, memtable_bytes: usize) {
         self.disk = Some((disk, memtable_bytes));
     }

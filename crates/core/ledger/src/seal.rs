@@ -427,7 +427,7 @@ fn check_size(content: Option<&Content>, admin: Option<&AdminRecord>, recovery: 
     if size <= limits::BLOCK_BYTES_MAX { Ok(()) } else { Err(BlockTooLarge { size }) }
 }
 
-/// An upper bound of a part's encoded size that is close to the real value.
+/// An upper bound of a part's encoded size without its checkpoint, for which [`BLOCK_OVERHEAD_MAX`] has room.
 fn content_size(content: &Content) -> usize {
     let call = |call: &CallRecord| {
         CALL_OVERHEAD + call.input.len() + call.write_set.as_ref().map_or(0, Bytes::len) + call.reply.len()

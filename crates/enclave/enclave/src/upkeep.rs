@@ -49,7 +49,7 @@ fn request((adapter, Due { actor, call }): (AdapterId, Due), ids: &mut RequestId
     }
 }
 
-/// Completion queue 0 is never used, so responses are dropped.
+/// No request of a session has this token, so responses are dropped.
 const NO_SESSION: u64 = 0;
 
 /// How often adapters are asked. Ethereum tools wait for up to five empty blocks after a transaction, which arrive at

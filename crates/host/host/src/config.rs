@@ -42,7 +42,7 @@ pub struct NodeConfig {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unsafe_no_fsync: bool,
     /// The disk reserve in MiB. When less is free on too many nodes, the network accepts only governance
-    /// transactions. By default 1 GiB, or half of a disk that is smaller than 2 GiB.
+    /// transactions. By default 1 GiB, or a quarter of a disk that is smaller than 4 GiB.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk_reserve_mib: Option<u64>,
     /// The memory reserve in MiB, with the same effect. By default 512 MiB, or a sixteenth of the memory if that is less.

@@ -182,7 +182,7 @@ impl NetworkDir {
 }
 
 impl NodeDir {
-    /// The node directory at `path`, of node `id`.
+    /// The node's ID.
     pub fn id(&self) -> NodeId {
         self.id
     }

@@ -155,7 +155,7 @@ record! {
         pub count: Count,
         /// Each policy that applied, with its verdict. Empty if the decision needed no ballots.
         pub policies: List<PolicyCount, ACTIONS_MAX>,
-        /// The reasons for a failure, each with its code and text.
+        /// The codes of the reasons for a failure.
         #[serde(default)]
         pub reasons: List<Note, REASONS_MAX>,
     }

@@ -18,16 +18,16 @@ use crate::requests::inbox::{Waiting, take_matching};
 #[derive(Debug, Default)]
 pub struct LedgerReads {
     last_ticket: u64,
-    /// LedgerReads for lagging followers, with the first entry of each.
+    /// Reads for lagging followers, with the first entry of each.
     for_peers: BTreeMap<Ticket, LogIndex>,
-    /// LedgerReads for governance responses. The inbox limits their number.
+    /// Reads for governance responses. The inbox limits their number.
     governance: VecDeque<ClientRead>,
     /// Whether the last turn was for governance.
     was_governance: bool,
     waiting: BTreeMap<ActorId, VecDeque<ClientRead>>,
     /// The actors with waiting reads, in order.
     turns: VecDeque<ActorId>,
-    /// LedgerReads in progress; `None` if the read has expired.
+    /// Reads in progress; `None` if the read has expired.
     under_way: BTreeMap<Ticket, Option<ClientRead>>,
     /// Reads that wait for forgotten keys. They have places of their own, and do not delay other reads.
     deferred: Vec<ClientRead>,
@@ -173,7 +173,7 @@ impl LedgerReads {
         self.under_way.remove(&ticket)?.map(|read| read.purpose)
     }
 
-    /// Removes expired reads of clients. LedgerReads in progress keep their places until they end.
+    /// Removes expired reads of clients. Reads in progress keep their places until they end.
     pub fn expired(&mut self, now: Time) -> Vec<Purpose> {
         let late = |read: &ClientRead| read.deadline <= now;
         let mut expired: Vec<_> =
