@@ -273,5 +273,7 @@ fn with_evm<D: Database<Error = StateError>, I>(
     let outcome = run(&mut evm);
     evm.frame_stack.clear();
     FRAMES.set(evm.frame_stack);
-    outcome.inspect(|outcome| meter::spend(outcome.result.gas().total_gas_spent()))
+    let outcome = outcome?;
+    meter::spend(outcome.result.gas().total_gas_spent());
+    Ok(outcome)
 }

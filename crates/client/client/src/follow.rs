@@ -24,11 +24,16 @@ impl Client {
                 self.set_nodes(network.nodes);
                 self.authenticate_as(network.identity)
             });
-            let words = followed.as_ref().err().map(ToString::to_string);
-            if let Some(error) = followed.err().filter(|_| words != complaint) {
-                complain(&error);
+            match followed {
+                Ok(()) => complaint = None,
+                Err(error) => {
+                    let words = Some(error.to_string());
+                    if complaint != words {
+                        complain(&error);
+                        complaint = words;
+                    }
+                }
             }
-            complaint = words;
             sleep(LOOK_EVERY).await;
         }
     }

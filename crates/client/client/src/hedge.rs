@@ -66,9 +66,13 @@ impl Client {
                     race.0.spawn(ask(place));
                     timeout(nodes.at(place).hedge_delay(), race.next()).await.ok().flatten()
                 }
-                None => match race.next().await {
-                    Some(answer) => Some(answer),
-                    None => break denied.ok_or_else(|| last.expect("a node that was asked answers or fails"))?,
+                None => match (race.next().await, denied.take()) {
+                    (Some(answer), before) => {
+                        denied = before;
+                        Some(answer)
+                    }
+                    (None, Some(denied)) => break denied,
+                    (None, None) => return Err(last.expect("a node that was asked answers or fails")),
                 },
             };
             match answer {

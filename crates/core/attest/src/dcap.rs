@@ -15,6 +15,7 @@ use rustls_pki_types::SignatureVerificationAlgorithm;
 use synod_crypto::sha256;
 use synod_types::Time;
 
+use crate::binding::ReportData;
 use crate::claims::{Claims, CodeId, TcbStatus, sha384};
 use crate::evidence::EvidenceRefused;
 use crate::platform::Platform;
@@ -88,17 +89,29 @@ fn shorten(mut message: String) -> String {
 /// The longest message of the library that an error repeats, in bytes: all of its own texts fit.
 const MESSAGE_BYTES_MAX: usize = 300;
 
-fn sgx(report: &EnclaveReport) -> Claims {
-    Claims {
+/// The part of a quote that depends on the platform.
+struct Body {
+    platform: Platform,
+    code: CodeId,
+    measurements: BTreeMap<&'static str, Vec<u8>>,
+    report_data: ReportData,
+    debug: bool,
+    migratable: bool,
+}
+
+fn sgx(report: &EnclaveReport) -> Body {
+    Body {
+        platform: Platform::Sgx,
+        code: CodeId::new(Platform::Sgx, &[&report.mr_enclave]),
         measurements: [("MRENCLAVE", report.mr_enclave.to_vec())].into(),
         report_data: report.report_data,
         // ATTRIBUTES.DEBUG: Intel SDM, volume 3D, section 36.7.1.
         debug: report.attributes[0] & 2 != 0,
-        ..Claims::new(Platform::Sgx, CodeId::new(Platform::Sgx, &[&report.mr_enclave]))
+        migratable: false,
     }
 }
 
-fn tdx(report: &TDReport10) -> Claims {
+fn tdx(report: &TDReport10) -> Body {
     let registers = [
         ("MRTD", report.mr_td),
         ("RTMR0", report.rt_mr0),
@@ -106,32 +119,41 @@ fn tdx(report: &TDReport10) -> Claims {
         ("RTMR2", report.rt_mr2),
         ("RTMR3", report.rt_mr3),
     ];
-    Claims {
+    Body {
+        platform: Platform::Tdx,
+        code: CodeId::new(Platform::Tdx, &[&report.mr_td, &report.rt_mr1, &report.rt_mr2]),
         measurements: registers.map(|(name, register)| (name, register.to_vec())).into(),
         report_data: report.report_data,
         // ATTRIBUTES: Intel TDX Module ABI Specification 348551, table 3.23. Any bit of the first byte makes the domain
         // untrusted; bit 29 is MIGRATABLE.
         debug: report.td_attributes[0] != 0,
         migratable: report.td_attributes[3] & 0x20 != 0,
-        ..Claims::new(Platform::Tdx, CodeId::new(Platform::Tdx, &[&report.mr_td, &report.rt_mr1, &report.rt_mr2]))
     }
 }
 
-/// Completes `body`, the claims that depend on the platform.
-fn claims(verified: &QuoteClaims, body: Claims) -> Claims {
+fn claims(verified: &QuoteClaims, body: Body) -> Claims {
     let pck = &verified.platform.pck;
     let mut tcb: BTreeMap<_, _> = versions("sgxtcbcomp", &pck.cpu_svn).collect();
     tcb.extend(verified.report.as_td10().into_iter().flat_map(|td| versions("tdxtcbcomp", &td.tee_tcb_svn)));
     tcb.insert("pcesvn".to_owned(), pck.pce_svn.into());
     tcb.insert("tcbEvaluationDataNumber".to_owned(), verified.tcb.eval_data_number);
     Claims {
+        platform: body.platform,
+        code: body.code,
+        measurements: body.measurements,
+        report_data: body.report_data,
+        launch_id: None,
+        release: None,
+        debug: body.debug,
+        migratable: body.migratable,
+        privilege_level: 0,
         family: pck.fmspc.iter().map(|byte| format!("{byte:02X}")).collect(),
         tcb,
         tcb_status: Some(status(verified.tcb.status)),
         advisories: verified.tcb.advisory_ids.clone(),
         chip: pck.ppid.clone(),
+        operator: None,
         valid_until: Time(verified.earliest_expiration_date.saturating_sub(1).saturating_mul(1_000_000)),
-        ..body
     }
 }
 

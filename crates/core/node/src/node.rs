@@ -198,7 +198,8 @@ impl Node {
         } else if role == Role::Joining && self.is_validating() {
             role = Role::Validator;
         }
-        let (epoch, last, committed) = (last.epoch, self.log.chain.last().txid(), self.log.history.committed());
+        let epoch = last.epoch;
+        let (last, committed) = (self.log.chain.last().txid(), self.log.history.committed());
         let FreeSpace { disk_low, memory_low, .. } = self.requests.free_space;
         let pause = self.governance.committed_pause();
         Status { id: self.id, role, view, leader, last, committed, epoch, disk_low, memory_low, pause }
@@ -435,7 +436,8 @@ impl Node {
                 resuming.confirm(now, from, seen, known_nodes)
             }
             (Engine::Running(consensus), Some(unconfirmed_peers)) => {
-                let (vote, view_at) = (self.promises.vote_record.vote, |index| consensus.view_at(index));
+                let vote = self.promises.vote_record.vote;
+                let view_at = |index| consensus.view_at(index);
                 let standing = LocalState { node: self.id, vote, last: consensus.last(), view_at: &view_at };
                 unconfirmed_peers.confirm(&standing, from, seen, !is_unlisted)
             }

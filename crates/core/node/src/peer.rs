@@ -105,22 +105,31 @@ impl Encode for PeerMessage {
     fn encode(&self, out: &mut Encoder) {
         match self {
             Self::Consensus(ConsensusMessage { chain, vote, bytes }) => {
-                chain.encode(tagged(out, 0));
+                0u8.encode(out);
+                chain.encode(out);
                 vote.as_deref().copied().encode(out);
                 out.raw(bytes);
             }
-            Self::Forward(requests) => tagged(out, 1).list(requests),
-            Self::ForwardReply(responses) => tagged(out, 2).list(responses),
+            Self::Forward(requests) => {
+                1u8.encode(out);
+                out.list(requests);
+            }
+            Self::ForwardReply(responses) => {
+                2u8.encode(out);
+                out.list(responses);
+            }
             Self::Resume => 3u8.encode(out),
             Self::Remembered { promise, known_nodes } => {
-                promise.encode(tagged(out, 4));
+                4u8.encode(out);
+                promise.encode(out);
                 known_nodes.known_at.encode(out);
                 for nodes in [&known_nodes.voters, &known_nodes.others] {
                     out.list(&nodes.iter().copied().collect::<Vec<_>>());
                 }
             }
             Self::Synced { acknowledged, space_low, continuous } => {
-                acknowledged.encode(tagged(out, 5));
+                5u8.encode(out);
+                acknowledged.encode(out);
                 space_low.encode(out);
                 continuous.is_some().encode(out);
                 if let Some(Prefix { seqno, salt }) = continuous {
@@ -129,25 +138,41 @@ impl Encode for PeerMessage {
                 }
             }
             Self::Removed => 6u8.encode(out),
-            Self::RequestKeys(check) => check.encode(tagged(out, 7)),
-            Self::Keys(keys) => tagged(out, 8).bytes(&keys.expose_bytes()),
-            Self::RequestShare(record) => tagged(out, 9).raw(record),
-            Self::Share(share) => share.encode(tagged(out, 10)),
+            Self::RequestKeys(check) => {
+                7u8.encode(out);
+                check.encode(out);
+            }
+            Self::Keys(keys) => {
+                8u8.encode(out);
+                out.bytes(&keys.expose_bytes());
+            }
+            Self::RequestShare(record) => {
+                9u8.encode(out);
+                out.raw(record);
+            }
+            Self::Share(share) => {
+                10u8.encode(out);
+                share.encode(out);
+            }
             Self::RequestAcknowledgement { view, index } => {
-                view.encode(tagged(out, 11));
+                11u8.encode(out);
+                view.encode(out);
                 index.encode(out);
             }
-            Self::Acknowledged(acknowledged) => acknowledged.encode(tagged(out, 12)),
-            Self::Proof(proof) => proof.encode(tagged(out, 13)),
-            Self::Challenge(lease) => lease.encode(tagged(out, 14)),
+            Self::Acknowledged(acknowledged) => {
+                12u8.encode(out);
+                acknowledged.encode(out);
+            }
+            Self::Challenge(lease) => {
+                14u8.encode(out);
+                lease.encode(out);
+            }
+            Self::Proof(proof) => {
+                13u8.encode(out);
+                proof.encode(out);
+            }
         }
     }
-}
-
-/// Writes the kind of a message. Its fields follow.
-fn tagged(out: &mut Encoder, kind: u8) -> &mut Encoder {
-    kind.encode(out);
-    out
 }
 
 impl PeerMessage {
@@ -234,13 +259,16 @@ encode_fields! { SessionValidity { seqno, valid_until } }
 impl Encode for Response {
     fn encode(&self, out: &mut Encoder) {
         self.token.encode(out);
-        self.result.is_ok().encode(out);
         match &self.result {
             Ok(answer) => {
+                true.encode(out);
                 answer.txid.encode(out);
                 out.list(&answer.replies);
             }
-            Err(refusal) => refusal.encode(out),
+            Err(refusal) => {
+                false.encode(out);
+                refusal.encode(out);
+            }
         }
     }
 }

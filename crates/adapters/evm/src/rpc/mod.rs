@@ -94,9 +94,13 @@ pub(crate) fn finish(
 fn member(reader: &Reader<'_>, item: &Item, replies: &mut impl Iterator<Item = Reply>) -> String {
     let outcome = match &item.work {
         Work::Answer(member) => return member.clone(),
-        Work::Call | Work::CallReceipt => match replies.next() {
+        Work::Call => match replies.next() {
+            Some(reply) => return call_member(&reply),
+            None => Err(not_executed()),
+        },
+        Work::CallReceipt => match replies.next() {
             // The other requests of the batch may have used up what it may read.
-            Some(reply) if item.work == Work::CallReceipt && is_taken(&reply) => receipt(reader, &reply.body)
+            Some(reply) if is_taken(&reply) => receipt(reader, &reply.body)
                 .map_err(|_| RpcError::limit("response too large: the transaction is committed, ask for its receipt")),
             Some(reply) => return call_member(&reply),
             None => Err(not_executed()),

@@ -132,16 +132,21 @@ fn claims(report: &Report, vcek: &Vcek) -> Claims {
     };
     let components = components(vcek.family).iter();
     Claims {
+        platform: Platform::SevSnp,
+        code: CodeId::new(Platform::SevSnp, &[&report.measurement]),
         measurements: BTreeMap::from([("MEASUREMENT", report.measurement.to_vec())]),
         report_data: report.report_data,
         launch_id: Some(report.report_id),
+        release: None,
         debug: report.policy >> 19 & 1 == 1,
         migratable: report.policy >> 18 & 1 == 1,
         privilege_level: report.privilege_level,
         family: vcek.family.to_owned(),
         tcb: components.map(|component| (component.name.to_owned(), lowest(component.byte))).collect(),
+        tcb_status: None,
+        advisories: Vec::new(),
         chip: vcek.hardware_id.clone(),
+        operator: None,
         valid_until: vcek.valid_until,
-        ..Claims::new(Platform::SevSnp, CodeId::new(Platform::SevSnp, &[&report.measurement]))
     }
 }

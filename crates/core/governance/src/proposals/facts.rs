@@ -77,6 +77,7 @@ impl<'t> Facts<'t> {
         proposal: &Proposal,
         mut pending: impl FnMut(&ActorId) -> Read<u32>,
     ) -> Read<Vec<Case<'a>>> {
+        let proposer = proposal.proposer;
         let mut before: BTreeMap<ActorId, u32> = BTreeMap::new();
         let mut cases = Vec::new();
         for action in proposal.actions.iter() {
@@ -92,7 +93,7 @@ impl<'t> Facts<'t> {
             let policy = if subject.has_evidence { self.tables.node_policy()? } else { None };
             let code_is_approved = policy.as_ref().is_some_and(|policy| !policy.allows_unknown_code);
             let tee_is_allowed = subject.has_evidence && self.tables.allows_platforms()?;
-            let (proposer, kind) = (proposal.proposer, action.kind());
+            let kind = action.kind();
             cases.push(Case { facts: self, proposer, kind, subject, code_is_approved, tee_is_allowed, nodes_pending });
         }
         Ok(cases)

@@ -209,7 +209,9 @@ where
         let Ok(header) = header.check(Ok::<_, std::convert::Infallible>);
         let (digest, size) = (sha256(&[&header]), header.len() as u64);
         let header = Header::from_bytes(&header)?;
-        header.open(network, std::iter::once(own)).ok_or(SnapshotRefused::OtherKey)?;
+        if header.open(network, std::iter::once(own)).is_none() {
+            return Err(SnapshotRefused::OtherKey);
+        }
         let keys = keys(header.check).ok_or(SnapshotRefused::KeysUnknown)?;
         Ok(Self { parts, key: SealingKey::snapshot(&keys, own, network, digest), number: 1, size })
     }

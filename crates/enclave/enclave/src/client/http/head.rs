@@ -111,11 +111,18 @@ pub fn parse_any_size(input: &[u8]) -> Result<Option<Head<'_>>, Failure> {
         Err(httparse::Error::TooManyHeaders) => return Err(too_large("the request has more than 64 headers")),
         Err(error) => return Err(malformed(format!("not an HTTP/1.1 request: {error}"))),
     };
-    let framing = read_framing(request.version == Some(1), request.headers)?;
+    let http11 = request.version == Some(1);
+    let framing = read_framing(http11, request.headers)?;
     let (options, refused) = read_options(request.headers);
     let method = method(request.method.unwrap_or(""));
     let target = origin_form(request.path.unwrap_or(""));
-    let facts = Facts { method: method.as_ref().ok().copied(), options, ..framing };
+    let facts = Facts {
+        method: method.as_ref().ok().copied(),
+        body_size: framing.body_size,
+        keep_alive: framing.keep_alive.unwrap_or(http11),
+        expects_continue: framing.expects_continue && http11,
+        options,
+    };
     let refused = method.err().or(target.as_ref().err().cloned()).or(refused);
     Ok(Some(Head { target: target.unwrap_or("/"), size, facts, refused }))
 }
@@ -134,8 +141,13 @@ pub fn method(name: &str) -> Result<Method, Failure> {
     }
 }
 
-/// Returns the facts without method and options.
-fn read_framing(http11: bool, headers: &[httparse::Header<'_>]) -> Result<Facts, Failure> {
+struct ReadFraming {
+    body_size: usize,
+    keep_alive: Option<bool>,
+    expects_continue: bool,
+}
+
+fn read_framing(http11: bool, headers: &[httparse::Header<'_>]) -> Result<ReadFraming, Failure> {
     let (mut body_size, mut lengths, mut hosts) = (0, 0, 0);
     let (mut keep_alive, mut expects_continue) = (None, false);
     for header in headers {
@@ -183,8 +195,7 @@ fn read_framing(http11: bool, headers: &[httparse::Header<'_>]) -> Result<Facts,
     if hosts > 1 || (http11 && hosts == 0) {
         return Err(malformed("the request has no host header, or two"));
     }
-    let (keep_alive, expects_continue) = (keep_alive.unwrap_or(http11), expects_continue && http11);
-    Ok(Facts { method: None, body_size, keep_alive, expects_continue, options: ReadOptions::default() })
+    Ok(ReadFraming { body_size, keep_alive, expects_continue })
 }
 
 fn read_length(value: &[u8]) -> Result<usize, Failure> {
