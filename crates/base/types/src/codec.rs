@@ -1,7 +1,7 @@
 //! The bounded codec of Synod's own formats.
 //!
 //! Integers are little-endian with fixed width. A byte string is a `u32` length and its bytes. A list is a `u32`
-//! count and its items. An array of bytes has no length.
+//! count and its items. An array of bytes has no length prefix.
 //!
 //! Every value has exactly one encoding, so digests of encodings are stable. Decoding never
 //! allocates more than the input size, and errors name the field and its offset.

@@ -106,7 +106,7 @@ pub fn already_exists(path: &Path, hint: &str) -> Failure {
 }
 
 /// The hint for data that this program cannot decode.
-pub const VERSION: &str = "use the version of synod that the network runs";
+pub const SAME_VERSION: &str = "use the version of synod that the network runs";
 
 /// Adds hints to errors.
 pub trait Hint<T> {

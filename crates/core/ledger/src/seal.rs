@@ -443,7 +443,7 @@ const CALL_OVERHEAD: usize = 48;
 const REQUEST_OVERHEAD: usize = 56;
 /// An upper bound of a part's overhead: format, seed, counts, the authentication tag.
 const PART_OVERHEAD: usize = 64;
-/// An upper bound for header, lengths, signatures, and the public part with every node's key.
+/// An upper bound for header, lengths, signatures, a checkpoint, and the public part with every node's key.
 const BLOCK_OVERHEAD_MAX: usize = 8 << 10;
 
 /// The block would be too large.

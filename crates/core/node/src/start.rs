@@ -161,7 +161,7 @@ pub struct Start {
     pub(crate) snapshot: Option<TxId>,
     /// The entry of the snapshot, if another node has sent it.
     pub(crate) copy: Option<LogIndex>,
-    /// The voters of the genesis document, and the times. [`Self::finish`] draws the seed.
+    /// The settings of the engine, with the voters of the genesis document. [`Self::finish`] draws the seed.
     pub(crate) consensus: synod_consensus::Config,
 }
 

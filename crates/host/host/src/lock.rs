@@ -3,6 +3,8 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// Like [`Mutex`], but a panic of a thread that holds the lock does not make it unusable.
+///
+/// Each user changes the data in one step, such as an assignment or an insertion, so a panic leaves it consistent.
 #[derive(Debug, Default)]
 pub struct Lock<T>(Mutex<T>);
 

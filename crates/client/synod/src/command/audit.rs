@@ -20,7 +20,7 @@ use zeroize::Zeroizing;
 use super::decrypt::{Granted, epochs};
 use super::ledger::walk_blocks;
 use crate::cli::AuditArgs;
-use crate::failure::{Failure, Hint, VERSION, cannot_read, unwritable};
+use crate::failure::{Failure, Hint, SAME_VERSION, cannot_read, unwritable};
 use crate::output;
 
 /// Executes the governance transactions of a ledger again, and reports them.
@@ -164,7 +164,7 @@ impl Report {
         }
         let Governed { audited, lines, .. } = governed;
         if self.names.is_empty() || audited.status == Some(Status::Accepted) {
-            let actors = Tables::new(self.governance.audit.tables()).actors().hint(VERSION)?;
+            let actors = Tables::new(self.governance.audit.tables()).actors().hint(SAME_VERSION)?;
             self.names.extend(actors.into_iter().map(|(id, actor)| (id, actor.name.as_str().to_owned())));
         }
         self.described.push(AuditedTransaction { txid: audited.txid, time: audited.time, lines });
@@ -197,7 +197,7 @@ impl Report {
 
     fn write_html(&self, file: &Path, ledger: &synod_ledger::Report, is_committed: bool) -> Result<(), Failure> {
         let audit = &self.governance.audit;
-        let constitution = audit.constitution().hint(VERSION)?;
+        let constitution = audit.constitution().hint(SAME_VERSION)?;
         let transactions: Vec<_> = self.described.iter().map(|transaction| self.with_names(transaction)).collect();
         let report = AuditReport {
             network: ledger.network,
@@ -208,7 +208,7 @@ impl Report {
             upto: self.upto,
             is_committed,
             transactions: &transactions,
-            constitution: &constitution.ok_or_else(|| Failure::new("the ledger has no constitution", VERSION))?,
+            constitution: &constitution.ok_or_else(|| Failure::new("the ledger has no constitution", SAME_VERSION))?,
             tables: audit.tables().digest(),
         };
         fs::write(file, report.html()).map_err(unwritable(file))?;
@@ -224,7 +224,7 @@ impl Report {
             return Err(Failure::new(format!("the ledger has no transaction {upto}"), hint));
         }
         let audit = &self.governance.audit;
-        let constitution = audit.constitution().hint(VERSION)?.as_ref().map(to_toml).unwrap_or_default();
+        let constitution = audit.constitution().hint(SAME_VERSION)?.as_ref().map(to_toml).unwrap_or_default();
         let (count, last) = (self.described.len(), self.described.last().map(|transaction| transaction.txid));
         let is_committed = last.zip(ledger.last_known_committed).is_some_and(|(last, known)| last.seqno <= known.seqno);
         let last = last.map(|txid| txid.to_string()).unwrap_or_default();

@@ -22,7 +22,7 @@ use super::audit::request_name;
 use super::ledger::{walk, walk_blocks};
 use super::recover::{DEVICE, own_key};
 use crate::cli::{AuditCommand, AuditDecryptArgs, AuditShareArgs, LedgerKeyArgs};
-use crate::failure::{Failure, Hint, VERSION, unreadable};
+use crate::failure::{Failure, Hint, SAME_VERSION, unreadable};
 use crate::node_dir::read_certificate;
 use crate::provision::{SlotKey, ask_running_nodes};
 use crate::sandbox::{Access, NODE_CONFIG, write_new};
@@ -63,7 +63,7 @@ impl Granted {
         let (mut granted, private) = (Self::default(), PrivateKey::from(key));
         let mut opened = BTreeSet::new();
         walk_blocks(dir, |block| {
-            let Some(recovery) = RecoveryRecord::of_block(block).hint(VERSION)? else { return Ok(()) };
+            let Some(recovery) = RecoveryRecord::of_block(block).hint(SAME_VERSION)? else { return Ok(()) };
             let network = block.header.network;
             for grant in &recovery.grants {
                 let keys = open_grant(network, grant, &private).hint(AUDITOR_KEY)?;
@@ -156,7 +156,7 @@ fn restored_beside(node: &Path) -> Result<Option<LedgerKeys>, Failure> {
     let nodes = beside.map(|entry| entry.path()).filter(|dir| dir.join(NODE_CONFIG).exists());
     let keys: Vec<_> = nodes.filter_map(keys_of).flatten().map(|slot| slot.key).collect();
     let mut records = KeyRecords::default();
-    let ledger = walk_blocks(node, |block| records.note(block).hint(VERSION))?;
+    let ledger = walk_blocks(node, |block| records.note(block).hint(SAME_VERSION))?;
     Ok(records.restore(ledger.network, &keys))
 }
 
@@ -174,7 +174,7 @@ fn share(args: &AuditShareArgs) -> Result<(), Failure> {
     let mut first = None;
     walk_blocks(&args.dir, |block| {
         if first.is_none() {
-            let recovery = RecoveryRecord::of_block(block).hint(VERSION)?;
+            let recovery = RecoveryRecord::of_block(block).hint(SAME_VERSION)?;
             let recovery = recovery.filter(|recovery| recovery.keys.epoch() == Epoch(args.epoch));
             first = recovery.map(|recovery| (block.header.network, recovery));
         }
@@ -254,13 +254,19 @@ fn transactions(block: &SealedBlock, keys: &GrantedKeys) -> Result<Vec<Transacti
     let mut found = Vec::new();
     let mut add = |actor, request, call: CallRecord, writes: &[u8]| -> Result<(), Failure> {
         let txid = TxId::new(block.header.view, block.header.first_seqno.plus(found.len() as u64));
-        found.push(Transaction { txid, actor, request, call, writes: WriteSet::from_bytes(writes).hint(VERSION)? });
+        found.push(Transaction {
+            txid,
+            actor,
+            request,
+            call,
+            writes: WriteSet::from_bytes(writes).hint(SAME_VERSION)?,
+        });
         Ok(())
     };
     if let Some(admin) = admin {
         let record = match admin.detail.is_empty() {
             true => None,
-            false => Some(RequestRecord::from_shared(&admin.detail).hint(VERSION)?),
+            false => Some(RequestRecord::from_shared(&admin.detail).hint(SAME_VERSION)?),
         };
         let call = record.as_ref().and_then(|record| record.calls.first()).cloned().unwrap_or_default();
         let request = Request::from_bytes(&call.input).map_or("genesis", |request| request_name(&request));

@@ -7,7 +7,7 @@ use synod_node::{KeyRecords, RecoveryRecord};
 use synod_types::{Digest, Epoch, LogIndex, Seqno, Time, TxId, View};
 
 use super::ledger::{walk_with, wrong};
-use crate::failure::{Failure, Hint, VERSION};
+use crate::failure::{Failure, Hint, SAME_VERSION};
 
 /// A verified copy of a ledger.
 pub struct LedgerCopy {
@@ -43,7 +43,7 @@ impl LedgerCopy {
         let mut verifier = Verifier::new();
         let verified = walk_with(&mut verifier, dir, |entry| {
             let Some(block) = entry.block else { return Ok(()) };
-            records.note(block).hint(VERSION)?;
+            records.note(block).hint(SAME_VERSION)?;
             roots.push((block.header.last_seqno(), block.header.root));
             (end, epoch, time) = ((entry.record.view, entry.record.index), block.header.epoch, block.header.time);
             Ok(())
@@ -84,7 +84,7 @@ impl LedgerCopy {
     /// # Errors
     /// If this version cannot decode it.
     pub fn recovery(&self) -> Result<RecoveryRecord, Failure> {
-        self.records.recovery().hint(VERSION)
+        self.records.recovery().hint(SAME_VERSION)
     }
 
     /// The root over all transactions.

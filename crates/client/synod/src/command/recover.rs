@@ -35,7 +35,7 @@ use super::ledger_copy::LedgerCopy;
 use super::network::read_node;
 use super::share::ShareKey;
 use crate::cli::{RecoverApproveArgs, RecoverCommand, RecoverFinishArgs, RecoverPlanArgs, RecoverPrepareArgs};
-use crate::failure::{Failure, Hint, VERSION, already_exists, unreadable};
+use crate::failure::{Failure, Hint, SAME_VERSION, already_exists, unreadable};
 use crate::provision::SlotKey;
 use crate::provision::approvals::{APPROVALS, Approvals, MORE_SHARES};
 use crate::sandbox::{Access, LEDGER, NODE_CONFIG, read_expected, write, write_new};
@@ -147,7 +147,7 @@ impl Plan {
     /// has the names and certificates of the organisations, and the rules that the member knows. `rules` are tables with the rules of
     /// the plan and of copies.
     fn check_node(&self, known: &Constitution, rules: &[State]) -> Result<(), Failure> {
-        let with_rules = |tables: &State| known.clone().with_node_rules(Tables::new(tables)).hint(VERSION);
+        let with_rules = |tables: &State| known.clone().with_node_rules(Tables::new(tables)).hint(SAME_VERSION);
         let mut constitutions = rules.iter().map(with_rules).collect::<Result<Vec<_>, _>>()?;
         let action = Action::AddNode(self.body.node.clone());
         match constitutions[0].appraise(&action, now()) {
@@ -233,10 +233,10 @@ fn approve(args: &RecoverApproveArgs) -> Result<(), Failure> {
         None => Constitution::named(plan.body.node.name.clone()),
     };
     plan.show(&known);
-    let mut rules = vec![plan.record.tables().hint(VERSION)?];
+    let mut rules = vec![plan.record.tables().hint(SAME_VERSION)?];
     if let Some(own) = &own {
         eprintln!("your copy  ends with transaction {} of {}", own.last, events::time(own.time));
-        rules.push(own.recovery()?.tables().hint(VERSION)?);
+        rules.push(own.recovery()?.tables().hint(SAME_VERSION)?);
     }
     plan.check_node(&known, &rules)?;
     eprintln!("All other nodes are removed. The new node gets the network's keys.");

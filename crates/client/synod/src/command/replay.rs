@@ -10,7 +10,7 @@ use synod_types::TxId;
 use super::decrypt::Granted;
 use super::ledger::walk;
 use crate::cli::ReplayArgs;
-use crate::failure::{Failure, VERSION};
+use crate::failure::{Failure, SAME_VERSION};
 use crate::{adapters, output};
 
 /// The result. Programs rely on the field names.
@@ -133,7 +133,7 @@ impl<'k> Replayer<'k> {
 /// Explains why `block` cannot be executed.
 pub fn unusable(block: &SealedBlock, error: &ReplayError) -> Failure {
     let txid = TxId::new(block.header.view, block.header.first_seqno);
-    let hint = if matches!(error, ReplayError::Block(AuditRefused::Open(_))) { KEYS } else { VERSION };
+    let hint = if matches!(error, ReplayError::Block(AuditRefused::Open(_))) { KEYS } else { SAME_VERSION };
     Failure::new(format!("transaction {txid}: {error}"), hint)
 }
 

@@ -81,7 +81,8 @@ impl Node {
             let conviction = self.committed_tables().conviction(node, Offence::Equivocation).expect(READABLE);
             conviction.is_some_and(|conviction| conviction.view == view.0)
         };
-        self.accountability.proofs.equivocation_in(view).is_some() || self.log.seals.keys.slots().any(is_convicted)
+        self.accountability.proofs.equivocation_in(view).is_some()
+            || self.log.seals.key_history.slots().any(is_convicted)
     }
 
     /// Holds `evidence` against `node`, if it is signed with one of the node's keys.

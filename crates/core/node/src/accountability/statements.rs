@@ -229,7 +229,7 @@ impl Node {
 
     /// Every key that the slot `node` has in this log.
     pub(crate) fn keys_of(&self, node: NodeId) -> impl Iterator<Item = &VerifyingKey> {
-        self.log.chain.last().tip.signers.keys().node(node).into_iter().chain(self.log.seals.keys.keys_of(node))
+        self.log.chain.last().tip.signers.keys().node(node).into_iter().chain(self.log.seals.key_history.keys_of(node))
     }
 
     /// The key with which `peer` has authenticated, if this log knows it.

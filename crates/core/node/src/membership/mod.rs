@@ -71,7 +71,7 @@ impl Node {
         let Engine::Running(consensus) = &self.engine else { return false };
         let last = self.log.chain.last();
         let nodes = &last.tip.signers.keys().nodes;
-        self.log.seals.is_listed(last) && consensus.participants().all(|node| nodes.contains_key(&node))
+        self.log.seals.lists_own_key(last) && consensus.participants().all(|node| nodes.contains_key(&node))
     }
 
     /// As leader, makes at most one step towards the node list. Every node checks whether it was removed or replaced.
@@ -111,7 +111,7 @@ impl Node {
             return None;
         }
         let (keys, configuration) = (last.keys(), consensus.configuration());
-        let may_lead = self.log.seals.is_listed(self.log.chain.last());
+        let may_lead = self.log.seals.lists_own_key(self.log.chain.last());
         let validators = self.governance.validators();
         let voters = || keys.nodes.keys().filter(|node| !validators.contains(node));
         // This runs after each event, so avoid allocations when there is nothing to do.
@@ -331,6 +331,8 @@ impl Membership {
     pub fn has_unlisted_key(&self, log: &Log, peer: NodeId) -> bool {
         let Some(proved) = self.peer_keys.get(&peer) else { return false };
         let last = log.chain.last().tip.signers.keys().node(peer);
-        log.is_listed(peer) && !log.seals.keys.had_key(peer, *proved) && last.is_none_or(|key| key.digest() != *proved)
+        log.is_listed(peer)
+            && !log.seals.key_history.had_key(peer, *proved)
+            && last.is_none_or(|key| key.digest() != *proved)
     }
 }

@@ -44,7 +44,7 @@ impl Log {
 
     /// Whether members have removed `node` in a committed decision.
     pub fn was_removed(&self, node: NodeId) -> bool {
-        !self.is_listed(node) && self.seals.keys.had_slot(node)
+        !self.is_listed(node) && self.seals.key_history.had_slot(node)
     }
 
     /// The status of a transaction, as far as this node knows.

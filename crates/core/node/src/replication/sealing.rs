@@ -39,7 +39,7 @@ pub struct Seals {
     /// The session keys that this node has not forgotten.
     pub ring: KeyRing,
     /// Every public key of the network, up to the last committed block.
-    pub keys: Arc<KeyHistory>,
+    pub key_history: Arc<KeyHistory>,
     own_key: VerifyingKey,
     network: Digest,
 }
@@ -57,11 +57,11 @@ impl Seals {
     ) -> Result<(Self, GenesisPublic, Position), CheckRefused> {
         let block = decode(genesis)?;
         let (public, tip) = check_genesis(&block)?;
-        let (own_key, keys) = (node_key.verifying_key().clone(), Arc::new(KeyHistory::new(&public.keys)));
+        let (own_key, key_history) = (node_key.verifying_key().clone(), Arc::new(KeyHistory::new(&public.keys)));
         let first = session.iter().find(|keys| public.fits(keys)).ok_or(CheckRefused::FirstKeysUnknown)?.clone();
         let history = HistoryKey::of_first_epoch(&NetworkKeys { service: service_key.clone(), session: first.clone() });
         let sealer = Sealer::new(id, node_key, service_key.clone(), first);
-        let seals = Self { id, service_key, ring: KeyRing::new(&session), keys, own_key, network: tip.network };
+        let seals = Self { id, service_key, ring: KeyRing::new(&session), key_history, own_key, network: tip.network };
         let position = Position::genesis(tip, genesis.clone(), block, sealer, history.link(Epoch(1)));
         Ok((seals, public, position))
     }
@@ -88,11 +88,11 @@ impl Seals {
 
     /// Whether this node's slot ever had this node's key in a committed block.
     pub fn had_own_key(&self) -> bool {
-        self.keys.had_key(self.id, self.own_key.digest())
+        self.key_history.had_key(self.id, self.own_key.digest())
     }
 
     /// Whether the node list at `position` contains this node with its own key.
-    pub fn is_listed(&self, position: &Position) -> bool {
+    pub fn lists_own_key(&self, position: &Position) -> bool {
         position.tip.signers.keys().node(self.id) == Some(&self.own_key)
     }
 
@@ -230,12 +230,12 @@ impl Seals {
 
     /// Notes the keys after a committed block. Returns whether the service key is new.
     pub fn note_keys(&mut self, tip: &Tip) -> bool {
-        Arc::make_mut(&mut self.keys).note(tip.signers.keys())
+        Arc::make_mut(&mut self.key_history).note(tip.signers.keys())
     }
 
     /// The keys for opening committed blocks on another thread.
     pub fn block_keys(&self) -> BlockKeys {
-        BlockKeys { ring: self.ring.clone(), history: Arc::clone(&self.keys), network: self.network }
+        BlockKeys { ring: self.ring.clone(), history: Arc::clone(&self.key_history), network: self.network }
     }
 
     /// Encrypts the vote record for the host.

@@ -280,7 +280,7 @@ impl Node {
             salt,
             services: self.log.services.clone(),
             governed: self.log.governed,
-            key_history: Arc::clone(&self.log.seals.keys),
+            key_history: Arc::clone(&self.log.seals.key_history),
             key_records: self.log.key_records.clone(),
             history: self.log.history.clone(),
             prefix: consensus.prefix(position.tip.index, position.tip.seqno.next()),
@@ -369,7 +369,7 @@ impl Start {
         };
         self.node.requests.table = requests;
         self.node.governance = governance;
-        self.node.log.seals.keys = Arc::new(state.key_history);
+        self.node.log.seals.key_history = Arc::new(state.key_history);
         let (txid, time) = state.governed;
         let restored = RestoredHistory {
             views: history.last_of_views().collect(),

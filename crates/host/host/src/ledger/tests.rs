@@ -121,6 +121,7 @@ fn files_before_the_newest_snapshot_are_checked_when_they_are_read() {
     let from_30: Vec<_> =
         world.ledger().reader().starting_at(LogIndex(30)).unwrap().map(|it| open(it.unwrap())).collect();
     assert_eq!(from_30, records(30..=41, 1).records);
+    assert_eq!(world.all(), records(1..=41, 1).records);
 
     let flip = |bytes: &mut Vec<u8>| *bytes.last_mut().unwrap() ^= 1;
     world.change(0, flip).unwrap();

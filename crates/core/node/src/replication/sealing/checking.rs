@@ -133,7 +133,7 @@ impl Seals {
             BlockKind::Governance | BlockKind::Recovery => {
                 let recovery = match self.recovery_after(parent, &position.tables, block.header.time) {
                     // This node may get no keys any more, but must learn that members have removed its key.
-                    Err(_) if self.is_listed(parent) && !self.is_listed(position) => {
+                    Err(_) if self.lists_own_key(parent) && !self.lists_own_key(position) => {
                         RecoveryRecord::from_bytes(&position.recovery)?;
                         return Ok(());
                     }
@@ -188,7 +188,7 @@ impl Seals {
             EntryKind::Engine => opens_view,
             EntryKind::Configuration => change.is_some_and(|change| record.payload == change.to_bytes()),
             EntryKind::Block => {
-                !opens_view && decode(record).is_ok_and(|block| check_alone(&block, &*self.keys).is_ok())
+                !opens_view && decode(record).is_ok_and(|block| check_alone(&block, &*self.key_history).is_ok())
             }
         }
     }
