@@ -97,10 +97,12 @@ pub async fn log(network: Network, load: &Load, options: &LogOptions) -> Result<
     let home = if reads_percent == 100 { Home::Spread } else { Home::Leader };
     let plan = Plan::new(load, home, 1);
     let mut run = run::run(&client, plan, loads).await?;
-    // Connections take turns in the keys, so the slowest one decides up to which key all were written.
-    let written = run.workloads.iter().map(|load| load.written).min().unwrap_or(0) * lanes;
-    let written = if reads_percent > 0 { keys } else { written };
-    for problem in messages.verify(&client, written).await {
+    let written: Vec<_> = if reads_percent > 0 {
+        (0..keys).collect()
+    } else {
+        run.workloads.iter().flat_map(LogLoad::written_keys).collect()
+    };
+    for problem in messages.verify(&client, &written).await {
         run.add_problem(problem);
     }
     let workload = match reads_percent {

@@ -39,13 +39,12 @@ impl Messages {
         Ok(())
     }
 
-    /// Reads some of the messages from every node, and returns the mismatches.
-    pub(crate) async fn verify(&self, client: &Client, written: u64) -> Vec<String> {
-        let count = written.min(self.bodies.len() as u64);
-        let step = (count / VERIFY_KEYS).max(1);
+    /// Reads the messages of some `written` keys from every node, and returns the mismatches.
+    pub(crate) async fn verify(&self, client: &Client, written: &[u64]) -> Vec<String> {
+        let step = (written.len() / VERIFY_KEYS).max(1);
         let mut problems = Vec::new();
         for node in client.nodes() {
-            for key in (0..count).step_by(usize::try_from(step).unwrap_or(usize::MAX)) {
+            for &key in written.iter().step_by(step) {
                 let request = Request { at_least: client.mark(), ..Request::get(path(key)) };
                 match client.send_to(node.id, &request).await {
                     Ok(answer) => problems.extend(self.check_read(key, &answer).err()),
@@ -82,6 +81,8 @@ fn note(client: &Client, answer: &Response) -> Result<(), BenchError> {
 pub(crate) struct LogLoad {
     messages: Rc<Messages>,
     reads_percent: u64,
+    /// The first key.
+    first: u64,
     next: u64,
     stride: u64,
     /// The accumulated share of reads in percent, which spreads them evenly.
@@ -93,7 +94,13 @@ pub(crate) struct LogLoad {
 impl LogLoad {
     /// The share of connection `lane` of `lanes`: every `lanes`-th key from `lane` on.
     pub(crate) fn new(messages: Rc<Messages>, reads_percent: u64, lane: u64, lanes: u64) -> Self {
-        Self { messages, reads_percent, next: lane, stride: lanes, due: 0, written: 0 }
+        Self { messages, reads_percent, first: lane, next: lane, stride: lanes, due: 0, written: 0 }
+    }
+
+    /// The keys that this connection has written, if it sent no reads.
+    pub(crate) fn written_keys(&self) -> impl Iterator<Item = u64> {
+        let keys = (0..self.written).map(|number| self.first + number * self.stride);
+        keys.take_while(|key| *key < self.messages.bodies.len() as u64)
     }
 }
 
@@ -144,7 +151,7 @@ const FIRST_KEY: u64 = 1 << 40;
 const STORE_DEPTH: usize = 512;
 
 /// The number of keys to read from every node at the end.
-const VERIFY_KEYS: u64 = 100;
+const VERIFY_KEYS: usize = 100;
 
 #[cfg(test)]
 mod tests {
@@ -169,6 +176,13 @@ mod tests {
             assert_eq!(message(123_456, size).len(), size);
         }
         assert_ne!(message(1, 32), message(2, 32));
+    }
+
+    #[test]
+    fn only_written_keys_are_read_back() {
+        for (written, keys) in [(0, &[][..]), (2, &[1, 4]), (1_000, &[1, 4, 7])] {
+            assert_eq!(LogLoad { written, ..load(0) }.written_keys().collect::<Vec<_>>(), keys);
+        }
     }
 
     #[test]
