@@ -154,20 +154,19 @@ pub struct IdentityFiles {
 
 impl IdentityFiles {
     /// `PATH.crt` and `PATH.key`. `path` may name either of them.
-    ///
-    /// ```
-    /// # use synod_client::IdentityFiles;
-    /// for path in ["bank.example", "bank.example.crt", "bank.example.key"] {
-    ///     assert_eq!(IdentityFiles::of(path).certificate.to_str(), Some("bank.example.crt"));
-    /// }
-    /// ```
     pub fn of(path: impl AsRef<Path>) -> Self {
         let path = path.as_ref();
         let stem = match path.extension().and_then(|extension| extension.to_str()) {
             Some("crt" | "key") => path.with_extension(""),
             _ => path.to_path_buf(),
         };
-        Self { certificate: stem.with_added_extension("crt"), key: stem.with_added_extension("key") }
+        // `with_added_extension` would move the files of `keys/` out of that directory.
+        let with = |extension: &str| {
+            let mut name = stem.clone().into_os_string();
+            name.push(extension);
+            name.into()
+        };
+        Self { certificate: with(".crt"), key: with(".key") }
     }
 }
 
@@ -278,6 +277,14 @@ mod tests {
         assert_eq!(local.pid(), None);
         std::fs::write(dir.path().join("pid"), format!("{}\n", std::process::id())).unwrap();
         assert_eq!(local.pid(), Some(std::process::id()));
+    }
+
+    #[test]
+    fn an_identity_is_named_with_or_without_an_extension() {
+        for (path, stem) in [("bank.example", "bank.example"), ("a.b.crt", "a.b"), ("a.key", "a"), ("keys/", "keys/")] {
+            let IdentityFiles { certificate, key } = IdentityFiles::of(path);
+            assert_eq!([certificate, key], ["crt", "key"].map(|end| PathBuf::from(format!("{stem}.{end}"))));
+        }
     }
 
     #[test]
