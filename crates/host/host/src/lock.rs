@@ -4,7 +4,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// Like [`Mutex`], but a panic of a thread that holds the lock does not make it unusable.
 ///
-/// Each user changes the data in one step, such as an assignment or an insertion, so a panic leaves it consistent.
+/// Use it only for data that a panic between two changes leaves usable.
 #[derive(Debug, Default)]
 pub struct Lock<T>(Mutex<T>);
 
