@@ -27,6 +27,14 @@ pub fn check(block: &SealedBlock, tip: &Tip) -> Result<Tip, BlockRefused> {
     Ok(tip.after(block, public.as_ref()))
 }
 
+/// Like [`check`] for an application block, whose tip follows from its header. The caller must still pass the block to
+/// [`check_alone`], with the signers of `tip`.
+pub(crate) fn check_position(block: &SealedBlock, tip: &Tip) -> Result<Tip, BlockRefused> {
+    assert_eq!(block.header.kind, BlockKind::Application, "other blocks may change the signers");
+    check_continues(block, tip)?;
+    Ok(tip.after(block, None))
+}
+
 /// Checks that `block` is complete, and that a node and the service of `keys` signed it, regardless of its position.
 ///
 /// For blocks with a known position that are read back from untrusted storage.

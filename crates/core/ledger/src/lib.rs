@@ -22,6 +22,7 @@ mod chain;
 mod check;
 mod claims;
 mod content;
+mod deferred;
 mod epoch;
 mod genesis;
 mod governance;
@@ -42,6 +43,7 @@ pub use chain::{CHAIN_START, chain_next, configuration_entry_digest, engine_entr
 pub use check::{BlockRefused, check, check_alone};
 pub use claims::{NO_CLAIMS, adapter_claims, governance_claims};
 pub use content::{ActorRecord, AdminRecord, CallRecord, Checkpoint, Content, RequestRecord};
+pub use deferred::DeferredChecks;
 pub use epoch::EpochPublic;
 pub use genesis::{GenesisPublic, NodeKeys, check_genesis};
 pub use governance::GovernancePublic;

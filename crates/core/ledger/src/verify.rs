@@ -17,7 +17,8 @@ use synod_types::{
 };
 
 use crate::block::SealedBlock;
-use crate::check::{BlockRefused, check};
+use crate::check::{BlockRefused, check, check_position};
+use crate::deferred::DeferredChecks;
 use crate::genesis::{GenesisPublic, check_genesis};
 use crate::header::BlockKind;
 use crate::signers::Signers;
@@ -245,11 +246,31 @@ impl Verifier {
     ///
     /// # Errors
     /// The first error. The verifier is unusable afterwards.
-    pub fn file(
+    pub fn file(&mut self, name: &str, bytes: Bytes, on_entry: impl FnMut(&VerifiedEntry<'_>)) -> Result<(), Failure> {
+        self.scan(name, bytes, on_entry, None)
+    }
+
+    /// Like [`Self::file`], but returns the slow checks instead of running them. Until they have passed, an application block
+    /// of this file may be forged: do not store or report it.
+    ///
+    /// # Errors
+    /// As [`Self::file`].
+    pub fn file_deferring(
+        &mut self,
+        name: &str,
+        bytes: Bytes,
+        on_entry: impl FnMut(&VerifiedEntry<'_>),
+    ) -> Result<DeferredChecks, Failure> {
+        let mut deferred = DeferredChecks::new(name);
+        self.scan(name, bytes, on_entry, Some(&mut deferred)).map(|()| deferred)
+    }
+
+    fn scan(
         &mut self,
         name: &str,
         bytes: Bytes,
         mut on_entry: impl FnMut(&VerifiedEntry<'_>),
+        mut deferred: Option<&mut DeferredChecks>,
     ) -> Result<(), Failure> {
         let fail = |offset: usize, reason| Failure { file: name.to_owned(), offset: offset as u64, reason };
         let damaged = |damage: Damage| fail(damage.offset, FailureReason::Damaged(damage));
@@ -272,7 +293,8 @@ impl Verifier {
                 is_overlap_checked |= is_last && tip.is_some_and(|tip| ends_with(tip, &placed.record));
                 continue;
             }
-            let (signers, block) = self.record(&placed).map_err(|reason| fail(placed.offset, reason))?;
+            let (signers, block) =
+                self.record(&placed, deferred.as_deref_mut()).map_err(|reason| fail(placed.offset, reason))?;
             on_entry(&VerifiedEntry {
                 file: name,
                 offset: placed.offset as u64,
@@ -314,7 +336,11 @@ impl Verifier {
     }
 
     /// Verifies a record. Returns the signers at this point, and the block.
-    fn record(&mut self, placed: &Placed) -> Result<(Arc<Signers>, Option<SealedBlock>), FailureReason> {
+    fn record(
+        &mut self,
+        placed: &Placed,
+        deferred: Option<&mut DeferredChecks>,
+    ) -> Result<(Arc<Signers>, Option<SealedBlock>), FailureReason> {
         let record = &placed.record;
         let Some(state) = &mut self.state else {
             let block = block_of(record)?;
@@ -330,7 +356,14 @@ impl Verifier {
         match record.kind {
             EntryKind::Block => {
                 let block = block_of(record)?;
-                state.block(&block)?;
+                let tip = match deferred.filter(|_| block.header.kind == BlockKind::Application) {
+                    Some(deferred) => {
+                        deferred.push(placed.offset, block.clone(), Arc::clone(&signers));
+                        check_position(&block, &state.tip)
+                    }
+                    None => check(&block, &state.tip),
+                };
+                state.add_block(&block, tip.map_err(FailureReason::Refused)?);
                 Ok((signers, Some(block)))
             }
             EntryKind::Engine | EntryKind::Configuration => {
@@ -398,15 +431,14 @@ impl State {
         })
     }
 
-    fn block(&mut self, block: &SealedBlock) -> Result<(), FailureReason> {
-        self.tip = check(block, &self.tip).map_err(FailureReason::Refused)?;
+    fn add_block(&mut self, block: &SealedBlock, tip: Tip) {
+        self.tip = tip;
         self.blocks += 1;
         self.recoveries += u64::from(block.header.kind == BlockKind::Recovery);
         self.engine_entries_after_last_block = 0;
         if self.views.last().is_none_or(|(_, view)| *view != self.tip.tx_view) {
             self.views.push((block.header.first_seqno, self.tip.tx_view));
         }
-        Ok(())
     }
 
     fn engine_entry(&mut self, record: &LogRecord) -> Result<(), FailureReason> {

@@ -3,7 +3,7 @@ use crate::common::{Network, content, engine_record, files, moment, records};
 use bytes::Bytes;
 use proptest::prelude::*;
 use synod_crypto::ServiceKey;
-use synod_ledger::{BlockRefused, Failure, FailureReason, Report, SealedBlock, TornTail, Verifier};
+use synod_ledger::{BlockRefused, DeferredChecks, Failure, FailureReason, Report, SealedBlock, TornTail, Verifier};
 use synod_types::boundary::LogRecord;
 use synod_types::chunk::{FILE_HEADER_SIZE, RECORD_OVERHEAD, parse_file_name};
 use synod_types::{Decode, Encode, LogIndex, TxId, View};
@@ -54,6 +54,7 @@ fn reports_match_the_ledger() {
         torn_tail: None,
     };
     assert_eq!(report, expected);
+    assert_eq!(verify_deferring(&files).unwrap(), expected);
 
     let mut seen = Vec::new();
     let mut verifier = Verifier::expecting(network.service.verifying_key().clone());
@@ -102,7 +103,17 @@ fn each_changed_byte_is_located() {
     }
 }
 
-/// Like the test above, for an attacker who repairs both CRCs.
+/// Verifies all files before it runs any deferred check.
+fn verify_deferring(files: &Files) -> Result<Report, Failure> {
+    let (mut verifier, mut deferred) = (Verifier::new(), Vec::new());
+    let scanned = files.iter().try_for_each(|(name, bytes)| {
+        verifier.file_deferring(name, Bytes::copy_from_slice(bytes), |_| ()).map(|checks| deferred.push(checks))
+    });
+    deferred.into_iter().try_for_each(DeferredChecks::run).and(scanned)?;
+    verifier.finish()
+}
+
+/// Like `each_changed_byte_is_located`, for an attacker who repairs both CRCs.
 #[test]
 fn changed_bytes_with_repaired_checksums_are_located() {
     let network = Network::new();
@@ -117,6 +128,7 @@ fn changed_bytes_with_repaired_checksums_are_located() {
             changed[place].payload = Bytes::from(payload);
             let failure = verify(&files(id, &changed, 3)).expect_err(&format!("record {place}, byte {at}"));
             assert_eq!(failure.file, files(id, &whole, 3)[place / 3].0, "record {place}, byte {at}");
+            assert_eq!(verify_deferring(&files(id, &changed, 3)).unwrap_err().file, failure.file);
             assert_eq!(failure.offset, (FILE_HEADER_SIZE + offset) as u64, "record {place}, byte {at}");
         }
     }
