@@ -172,25 +172,35 @@ async fn a_copy_of_several_frames_is_complete_or_discarded() {
     let network = Network::new(3);
     let served = Arc::new(Mutex::new(vec![network.genesis.clone()]));
     let (host, _other) = start_two(&network, &served);
-    let three_frames = async {
+    let six_frames = async {
         let mut client = network.connect(&host).await;
-        for _ in 0..300 {
+        for _ in 0..720 {
             assert_eq!(client.put(1, &"x".repeat(60_000)).await.0, 200);
         }
         loop {
             let log = write_until_copied(&network, &host, &served).await;
-            if log.iter().map(|record| record.payload.len()).sum::<usize>() > 17 << 20 {
+            if log.iter().map(|record| record.payload.len()).sum::<usize>() > 41 << 20 {
                 return log;
             }
         }
     };
-    let log = timeout(SOON, three_frames).await.unwrap();
+    let log = timeout(SOON, six_frames).await.unwrap();
 
     for writes_max in 0..3 {
         let failed = ask_with_disk(&network, &host, 2, writes_max).await.0;
         assert!(
             matches!(&failed, Err(ProvisionError::Connection(error)) if error.kind() == io::ErrorKind::StorageFull)
         );
+    }
+    // No chain covers a signature, so only the thread that verifies the frame can find this.
+    for place in [10, log.len() / 2, log.len() - 1] {
+        let mut block = SealedBlock::from_bytes(&log[place].payload).unwrap();
+        block.service_signature.0[0] ^= 1;
+        served.lock().unwrap().clone_from(&log);
+        served.lock().unwrap()[place] = block.to_record();
+        let (copied, copy) = ask(&network, &host, 2).await;
+        assert!(copied.unwrap_err().to_string().contains("the signature of the service is invalid"));
+        assert_eq!(copy, std::slice::from_ref(&network.genesis));
     }
     for place in [log.len() / 2, log.len() - 1] {
         served.lock().unwrap().clone_from(&log);

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use synod_crypto::{AuditorKeys, SessionKeys};
-use synod_ledger::{KeyHistory, SealedBlock, Tip, VerifiedEntry, Verifier, check_genesis};
+use synod_ledger::{DeferredChecks, KeyHistory, SealedBlock, Tip, VerifiedEntry, Verifier, check_genesis};
 use synod_node::{Audit, KeyRecords, ReceivedState};
 use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::chunk::{FileHeader, append_record};
@@ -11,7 +11,8 @@ use synod_types::{Decode, Digest};
 use super::invalid;
 use crate::peer::provisioning::ProvisionError;
 
-/// A ledger whose signatures and governance transactions were checked from the genesis block on.
+/// A ledger whose order and governance transactions were checked from the genesis block on. It is verified once all its
+/// [`PendingRecords`] are.
 pub(super) struct CheckedLedger {
     verifier: Verifier,
     pub(super) audit: Audit,
@@ -39,12 +40,12 @@ impl CheckedLedger {
             key_records: KeyRecords::default(),
             expected: None,
         };
-        ledger.check(file.into())?;
+        ledger.check(file.into())?.verify()?;
         Ok(ledger)
     }
 
     /// Checks the next chunk file, and returns its records.
-    pub(super) fn check(&mut self, file: Bytes) -> Result<Vec<LogRecord>, ProvisionError> {
+    pub(super) fn check(&mut self, file: Bytes) -> Result<PendingRecords, ProvisionError> {
         let Self { verifier, audit, tip, key_history, key_records, expected, .. } = self;
         let mut records = Vec::new();
         let mut check = |entry: &VerifiedEntry<'_>| {
@@ -68,11 +69,25 @@ impl CheckedLedger {
                 checked = check(entry);
             }
         };
-        verifier.file("copy", file, on_entry).map_err(invalid)?;
+        let deferred = verifier.file_deferring("copy", file, on_entry).map_err(invalid)?;
         checked?;
         if records.last().is_none_or(|last| last.kind != EntryKind::Block) {
             return Err(invalid("no signature covers the last records"));
         }
-        Ok(records)
+        Ok(PendingRecords { records, deferred })
+    }
+}
+
+/// Records that continue the ledger, but may be forged. The last one is a block.
+pub(super) struct PendingRecords {
+    records: Vec<LogRecord>,
+    deferred: DeferredChecks,
+}
+
+impl PendingRecords {
+    /// Checks their digests and signatures.
+    pub(super) fn verify(self) -> Result<Vec<LogRecord>, ProvisionError> {
+        self.deferred.run().map_err(invalid)?;
+        Ok(self.records)
     }
 }

@@ -1,7 +1,9 @@
 //! The receiver of a copy: requests it, checks the frames and their sender, and stores the content.
 //!
-//! Another thread verifies the records of a frame, or seals its history. Meanwhile, this one writes the records before them, and reads the next frame.
+//! Other threads verify the records of several frames at once, or seal the history of a frame. Meanwhile, this one writes the verified records
+//! in order, and reads the next frame.
 
+use std::collections::VecDeque;
 use std::future::ready;
 use std::io;
 use std::panic::resume_unwind;
@@ -110,9 +112,12 @@ struct Receiving<'c> {
     vote: Bytes,
     /// The session keys of all epochs.
     session: Vec<SessionKeys>,
-    /// `None` before the keys, and while `verifying` has it.
+    /// The view of the last written record. `None` before the first one, and after a failed write.
+    written_view: Option<View>,
+    /// `None` before the keys.
     ledger: Option<CheckedLedger>,
-    verifying: Option<JoinHandle<(CheckedLedger, Verified)>>,
+    /// The frames of records that are not written yet, oldest first.
+    verifying: VecDeque<JoinHandle<Verified>>,
     /// The entry of the snapshot.
     index: LogIndex,
     snapshot: Option<Parts>,
@@ -140,8 +145,9 @@ impl<'c> Receiving<'c> {
             append,
             vote: Bytes::new(),
             session: Vec::new(),
+            written_view: None,
             ledger: None,
-            verifying: None,
+            verifying: VecDeque::new(),
             index: LogIndex(0),
             snapshot: None,
             history: Some(FilesCopy::begin(history, random_bytes())),
@@ -154,10 +160,10 @@ impl<'c> Receiving<'c> {
     /// Reads all frames.
     async fn run(&mut self, tls: &mut (impl AsyncRead + Unpin)) -> Result<(), ProvisionError> {
         let (mut pace, mut logged) = (Pace::begin(), Instant::now());
-        // The other thread still uses the buffer of the frame before.
-        let mut buffers = [(); 2].map(|()| BytesMut::with_capacity(2 * FRAME_BYTES));
+        // Other threads still use the buffers of the frames before.
+        let mut buffers = [(); FRAMES_VERIFYING_MAX + 1].map(|()| BytesMut::with_capacity(2 * FRAME_BYTES));
         loop {
-            buffers.reverse();
+            buffers.rotate_left(1);
             let reading = timeout(SILENCE_MAX, async {
                 match self.snapshot {
                     // The first part of the state contains the service's keys.
@@ -189,8 +195,7 @@ impl<'c> Receiving<'c> {
 
     fn frame(&mut self, kind: u8, content: Bytes) -> Result<(), ProvisionError> {
         if kind != RECORDS {
-            let verified = self.join_verifying()?;
-            self.write(verified)?;
+            self.write_verified(0)?;
         }
         if let Some(sealing) = self.sealing.take() {
             self.history = Some(join(sealing)?);
@@ -239,22 +244,21 @@ impl<'c> Receiving<'c> {
         Ok(())
     }
 
-    /// Begins to verify records, and writes the previous ones to the ledger meanwhile.
+    /// Begins to verify records, and writes earlier ones to the ledger meanwhile.
     fn records(&mut self, file: Bytes) -> Result<(), ProvisionError> {
-        let previous = self.join_verifying()?;
-        let mut ledger = self.ledger.take_if(|_| !self.is_sender_checked).ok_or_else(out_of_order)?;
-        self.verifying = Some(thread::spawn(move || {
-            let verified = ledger.check(file);
-            (ledger, verified)
-        }));
-        self.write(previous)
+        let pending = self.ledger.as_mut().filter(|_| !self.is_sender_checked).ok_or_else(out_of_order)?.check(file)?;
+        self.verifying.push_back(thread::spawn(|| pending.verify()));
+        self.write_verified(FRAMES_VERIFYING_MAX)
     }
 
-    /// Waits for the records that are being verified, if there are any. Returns their write.
-    fn join_verifying(&mut self) -> Result<Option<Append>, ProvisionError> {
-        let Some((ledger, verified)) = self.verifying.take().map(join) else { return Ok(None) };
-        self.ledger = Some(ledger);
-        self.prepare(Append { records: verified?, ..Append::default() }, self.genesis()).map(Some)
+    /// Waits for the oldest frames and writes their records, until at most `remaining` frames are left.
+    fn write_verified(&mut self, remaining: usize) -> Result<(), ProvisionError> {
+        while self.verifying.len() > remaining
+            && let Some(oldest) = self.verifying.pop_front()
+        {
+            self.write(Append { records: join(oldest)?, ..Append::default() }, self.genesis())?;
+        }
+        Ok(())
     }
 
     fn genesis(&self) -> (LogIndex, View) {
@@ -262,44 +266,34 @@ impl<'c> Receiving<'c> {
         (index, view)
     }
 
-    /// Makes `append` the next write, after a vote record according to which the entries up to `committed` are committed.
-    fn prepare(&mut self, append: Append, committed: (LogIndex, View)) -> Result<Append, ProvisionError> {
+    /// Writes `append`, after a vote record according to which the entries up to `committed` are committed.
+    fn write(&mut self, append: Append, committed: (LogIndex, View)) -> Result<(), ProvisionError> {
         let Provision { keys, slot, .. } = self.provision;
-        let view = self.ledger.as_ref().ok_or_else(out_of_order)?.tip.entry_view;
+        // After a failure, the content of this disk is unknown, so nothing else may be written.
+        let previous = self.written_view.take();
+        // The tip of the ledger is not verified yet, so its view must not reach the disk.
+        let view = append.records.last().map(|last| last.view).or(previous).ok_or_else(out_of_order)?;
         let vote = follower_vote(&keys.service, *slot, self.node.network, view, committed, &append.records);
         // It rarely changes, and replacing it takes two syncs. Equal records have equal ciphertexts.
         let has_changed = std::mem::replace(&mut self.vote, vote.clone()) != vote;
-        Ok(Append { vote: has_changed.then_some(vote), ..append })
-    }
-
-    fn write(&mut self, prepared: Option<Append>) -> Result<(), ProvisionError> {
-        let written = prepared.map_or(Ok(()), &mut *self.append);
-        if written.is_err() {
-            // The content of this disk is unknown now, so nothing else may be written.
-            (self.ledger, self.verifying) = (None, None);
-        }
-        Ok(written?)
+        (self.append)(Append { vote: has_changed.then_some(vote), ..append })?;
+        self.written_view = Some(view);
+        Ok(())
     }
 
     /// Removes all records but the genesis block.
     fn discard_ledger(&mut self) -> Result<(), ProvisionError> {
-        if let Some((ledger, _)) = self.verifying.take().map(join) {
-            self.ledger = Some(ledger);
-        }
-        let genesis = self.genesis();
-        if self.ledger.as_ref().is_none_or(|ledger| ledger.tip.index == genesis.0) {
+        if self.written_view.is_none() {
             return Ok(());
         }
-        let truncation =
-            self.prepare(Append { truncate_from: Some(genesis.0.next()), ..Append::default() }, genesis)?;
-        self.write(Some(truncation))
+        let genesis = self.genesis();
+        self.write(Append { truncate_from: Some(genesis.0.next()), ..Append::default() }, genesis)
     }
 
     /// Begins to seal parts of the history. Its first frame shows that the ledger is complete.
     fn history(&mut self, content: Bytes) -> Result<(), ProvisionError> {
         if !self.is_sender_checked {
-            let commit = self.prepare(Append::default(), self.check_sender()?)?;
-            self.write(Some(commit))?;
+            self.write(Append::default(), self.check_sender()?)?;
             self.is_sender_checked = true;
         }
         let mut history = self.history.take().ok_or_else(out_of_order)?;
@@ -322,6 +316,7 @@ impl<'c> Receiving<'c> {
 
     /// Checks the sender with the node list and the rules at the end of the ledger, which is complete. Returns its last entry.
     fn check_sender(&self) -> Result<(LogIndex, View), ProvisionError> {
+        assert!(self.verifying.is_empty(), "all records are verified before a frame of another kind");
         let ledger = self.ledger.as_ref().ok_or_else(out_of_order)?;
         if ledger.expected.is_some() {
             return Err(invalid("the ledger ends before the snapshot"));
@@ -364,6 +359,10 @@ fn out_of_order() -> ProvisionError {
 
 /// The largest frame: almost complete, with another block.
 const FRAME_BYTES_MAX: usize = FRAME_BYTES + BLOCK_BYTES_MAX + (1 << 20);
+
+/// The most frames of a copy that are verified while the next one arrives. Each has a thread, which verifies 5 MB of the smallest blocks
+/// a second, or 800 MB of large ones.
+const FRAMES_VERIFYING_MAX: usize = 4;
 
 /// How often the log reports progress.
 const PROGRESS_EVERY: Duration = Duration::from_secs(10);
