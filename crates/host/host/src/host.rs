@@ -19,11 +19,13 @@ use crate::disk::{self, Job};
 use crate::disk_space::SpaceMonitor;
 use crate::ledger::device::is_device;
 use crate::ledger::{Ledger, RecordReader, Records};
+use crate::ledger_reads::LedgerReads;
 use crate::network::{self, Network, Sink};
 use crate::outbox::Outboxes;
 use crate::peer_addresses::PeerAddresses;
 use crate::record::Recorder;
 use crate::sealed::Kind;
+use crate::sealed::directory::SealedDirectory;
 use crate::sealed::payloads::PayloadDirectory;
 use crate::{HostError, NodeConfig, quarantine};
 
@@ -169,6 +171,15 @@ impl Host {
         Arc::clone(&self.history)
     }
 
+    /// Like [`Self::history`], to write a copy from another node before the enclave runs.
+    pub fn history_for_copy(&self) -> Arc<dyn SealedFiles> {
+        let NodeConfig { directory, disk_reserve_mib, .. } = &self.config;
+        if is_device(directory) {
+            return self.history();
+        }
+        Arc::new(SealedDirectory::new(directory, Kind::History, self.config.fsync(), *disk_reserve_mib).for_copy())
+    }
+
     /// The files with payloads; `None` on a device, where each would take a whole slot.
     pub fn payloads(&self) -> Option<Arc<dyn SealedFiles>> {
         let NodeConfig { directory, disk_reserve_mib, .. } = &self.config;
@@ -254,9 +265,10 @@ impl Host {
         let (disk_done, mut disk_ended) = oneshot::channel();
         let disk_sink = Arc::clone(&sink);
         let monitor = SpaceMonitor::new(config.disk_reserve_mib, config.memory_reserve_mib, snapshots);
+        let reads = LedgerReads::start(&sink).map_err(failed("the thread for reads"))?;
         let disk = thread::Builder::new().name("disk".into()).spawn(move || {
             // If the receiver is gone, the host has ended for another reason.
-            let _ = disk_done.send(disk::run(ledger, monitor, &jobs, &disk_sink));
+            let _ = disk_done.send(disk::run(ledger, monitor, reads, &jobs, &disk_sink));
         });
         let disk = disk.map_err(failed("the disk thread"))?;
 

@@ -130,7 +130,7 @@ impl<'a> KeyRequests<'a> {
         let Some(address) = self.config.peers.get(&peer).filter(|_| host.snapshot_interval().is_some()) else {
             return Ok(false);
         };
-        let (snapshots, history) = (StoredSnapshots::new(host.snapshots()), host.history());
+        let (snapshots, history) = (StoredSnapshots::new(host.snapshots()), host.history_for_copy());
         let mut written = Ok(());
         let mut append = |append: Append| {
             written = host.write_behind(&append);

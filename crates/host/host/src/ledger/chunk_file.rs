@@ -7,12 +7,12 @@ use std::path::PathBuf;
 use std::sync::OnceLock;
 
 use bytes::Bytes;
-use rustix::fs::{Advice, fadvise};
 use synod_types::boundary::LogRecord;
 use synod_types::chunk::{Damage, FILE_HEADER_SIZE, FileHeader, Placed, RECORD_OVERHEAD, START_SIZE, Scan, read_start};
 use synod_types::{Digest, LogIndex, Seqno};
 
 use super::error::{LedgerError, doing};
+use crate::page_cache;
 
 /// The place of a chunk file: a file of its own, or a slot of a device.
 #[derive(Clone, Debug)]
@@ -35,12 +35,10 @@ impl Place {
         file.read_exact_at(bytes, self.start + offset).map_err(doing("read", &self.path))
     }
 
-    /// Asks the kernel to start writing the first `size` bytes, and to drop those that are on disk from the page cache. A long copy then
-    /// reuses the same memory, and leaves the cache to other files.
+    /// Evicts the first `size` bytes from the [page cache](page_cache).
     pub fn leave_cache(&self, size: u64) {
         if let Ok(file) = File::open(&self.path) {
-            // Only advice.
-            let _ = fadvise(file, self.start, NonZeroU64::new(size), Advice::DontNeed);
+            page_cache::evict(&file, self.start, NonZeroU64::new(size));
         }
     }
 }
@@ -115,6 +113,21 @@ impl ChunkFile {
         }
         let archived = |source| LedgerError::ArchiveOffline { path: self.place.path.clone(), source };
         Ok(fs::metadata(&self.place.path).map_err(archived)?.len())
+    }
+
+    /// Whether the index is in memory.
+    pub fn is_indexed(&self) -> bool {
+        self.entries.get().is_some()
+    }
+
+    /// Reads the whole file, unless its index is in memory.
+    pub fn load_index(&self) -> Result<(), LedgerError> {
+        self.entries().map(drop)
+    }
+
+    /// Frees the index of a file that no longer grows.
+    pub fn drop_index(&mut self) {
+        self.entries.take();
     }
 
     /// The index of the file. The first call for an old file reads all of it.

@@ -8,7 +8,7 @@
 //! ```
 //! On a raw device, each chunk file has a slot: see [`device`].
 //!
-//! Only a sparse index is in memory: one entry per [`chunk_file::ENTRY_BYTES`] of a file.
+//! Only a sparse index is in memory: one entry per [`chunk_file::ENTRY_BYTES`] of a file, for [`INDEXES_MAX`] files.
 
 mod chunk_file;
 mod copy;
@@ -41,7 +41,7 @@ pub use copy::{begin_ledger, copy_ledger, move_ledger, write_ledger};
 use device::Device;
 pub use error::LedgerError;
 pub(crate) use error::doing;
-pub use read::{ArchiveRead, RecordReader, Records};
+pub use read::{ArchiveRead, RecordReader, Records, UnindexedRead};
 
 /// The log records of one node, on disk.
 #[derive(Debug)]
@@ -187,6 +187,12 @@ impl Ledger {
         self.files.last().map(|file| file.next_index)
     }
 
+    /// Frees the indexes of the oldest files, if more than `kept` are in memory beside that of the last file.
+    pub fn limit_indexes(&mut self, kept: usize) {
+        let indexed = self.files.iter_mut().rev().skip(1).filter(|file| file.is_indexed());
+        indexed.skip(kept).for_each(|file| Arc::make_mut(file).drop_index());
+    }
+
     fn append(&mut self, record: &LogRecord) -> Result<(), LedgerError> {
         if self.next_index().is_some_and(|next| next != record.index) {
             return Err(LedgerError::RecordOutOfOrder { expected: self.next_index(), found: record.index });
@@ -212,6 +218,12 @@ impl Ledger {
     fn begin_file(&mut self, first_index: LogIndex) -> Result<(), LedgerError> {
         self.flush()?;
         self.sync()?;
+        // Followers and clients soon ask for the records of the last file, but rarely for older ones.
+        if let [.., older, _] = &self.files[..]
+            && !older.is_archived()
+        {
+            older.place.leave_cache(older.size);
+        }
         if let Storage::Device(device) = &self.storage {
             let (place, file) = device.begin(first_index)?;
             self.current = Some(file);
@@ -254,6 +266,8 @@ impl Ledger {
         if removed {
             sync::directory(&self.directory, self.fsync)?;
         }
+        // The last file grows again, so it needs its index.
+        self.files.last().map(|file| file.load_index()).transpose()?;
         let Some(file) = self.files.last_mut().filter(|file| file.next_index > from) else {
             return self.open_current();
         };
@@ -320,6 +334,10 @@ pub fn file_system_space(directory: &Path) -> io::Result<Space> {
 /// The maximum size of a chunk file. It holds the largest record, and is small enough to be read as a whole when a node
 /// starts.
 const CHUNK_BYTES_MAX: usize = BLOCK_BYTES_MAX + (1 << 20);
+
+/// The most files of the ledger whose indexes stay in memory: 50 MB for 70 GB of records at most. The first read of another file takes
+/// as long as reading all of it.
+pub const INDEXES_MAX: usize = 2_048;
 
 /// The size at which the buffer is written within a group.
 const BUFFER_BYTES_MAX: usize = 4 << 20;

@@ -46,7 +46,9 @@ impl Ledger {
         let first = self.files.partition_point(|file| file.next_index <= from);
         for file in &self.files[first..] {
             let start = file.first_index.max(from);
-            if start > to || start >= file.next_index || !read.add(file, start)? {
+            // The next read begins there, as an `UnindexedRead`.
+            let is_slow = start > from && !file.is_indexed();
+            if is_slow || start > to || start >= file.next_index || !read.add(file, start)? {
                 break;
             }
         }
@@ -58,9 +60,22 @@ impl Ledger {
     }
 
     fn read_covering(&self, seqno: Seqno) -> Result<LogRecord, LedgerError> {
-        let is_before = |file: &Arc<ChunkFile>| file.known_first_seqno().is_some_and(|first| first <= seqno);
-        let last = self.files.iter().rfind(|file| is_before(file));
-        last.ok_or(LedgerError::NoSuchTransaction(seqno))?.covering(seqno)
+        self.file_covering(seqno).ok_or(LedgerError::NoSuchTransaction(seqno))?.covering(seqno)
+    }
+
+    fn file_covering(&self, seqno: Seqno) -> Option<&Arc<ChunkFile>> {
+        self.files.iter().rfind(|file| file.known_first_seqno().is_some_and(|first| first <= seqno))
+    }
+
+    /// The read, if it begins in a file whose index is not in memory.
+    pub fn unindexed(&self, range: LedgerRange) -> Option<UnindexedRead> {
+        let file = match range {
+            LedgerRange::Indexes { from, .. } => {
+                self.files.get(self.files.partition_point(|file| file.next_index <= from))
+            }
+            LedgerRange::Covering(seqno) => self.file_covering(seqno),
+        };
+        file.filter(|file| !file.is_indexed()).map(|file| UnindexedRead { file: Arc::clone(file), range })
     }
 
     /// The read, if its records are in an archive or may be there.
@@ -75,6 +90,34 @@ impl Ledger {
         };
         let upto = Seqno(first_seqno.0.saturating_sub(1));
         is_in_archive.then(|| ArchiveRead { files: self.files[..count].to_vec(), range, upto })
+    }
+}
+
+/// A read that must first scan a whole file, which takes tens of milliseconds.
+#[derive(Debug)]
+pub struct UnindexedRead {
+    file: Arc<ChunkFile>,
+    range: LedgerRange,
+}
+
+impl UnindexedRead {
+    /// Reads the records of the range that are in this file.
+    ///
+    /// # Errors
+    /// If the file is unreadable or damaged.
+    pub fn read(&self) -> Result<Vec<LogRecord>, LedgerError> {
+        read_file(&self.file, self.range)
+    }
+}
+
+fn read_file(file: &ChunkFile, range: LedgerRange) -> Result<Vec<LogRecord>, LedgerError> {
+    match range {
+        LedgerRange::Indexes { from, to, bytes_max } => {
+            let mut read = Reading { to, left: bytes_max, records: Vec::new() };
+            read.add(file, from)?;
+            Ok(read.records)
+        }
+        LedgerRange::Covering(seqno) => file.covering(seqno).map(|record| vec![record]),
     }
 }
 
@@ -95,11 +138,8 @@ impl ArchiveRead {
     /// If the archive cannot be read, or a file in it is damaged.
     pub fn read(&self) -> Result<Vec<LogRecord>, LedgerError> {
         match self.range {
-            LedgerRange::Indexes { from, to, bytes_max } => {
-                let file = self.files.partition_point(|file| file.next_index <= from);
-                let mut read = Reading { to, left: bytes_max, records: Vec::new() };
-                read.add(&self.files[file], from)?;
-                Ok(read.records)
+            LedgerRange::Indexes { from, .. } => {
+                read_file(&self.files[self.files.partition_point(|file| file.next_index <= from)], self.range)
             }
             LedgerRange::Covering(seqno) => {
                 // The first file is always there.
@@ -115,7 +155,7 @@ impl ArchiveRead {
                         after = middle;
                     }
                 }
-                self.files[first].covering(seqno).map(|record| vec![record])
+                read_file(&self.files[first], self.range)
             }
         }
     }

@@ -11,6 +11,7 @@ use tempfile::TempDir;
 use super::*;
 use crate::disk::{self, Job};
 use crate::disk_space::SpaceMonitor;
+use crate::ledger_reads::LedgerReads;
 use crate::network::Sink;
 
 const NETWORK: Digest = Digest([7; 32]);
@@ -70,7 +71,7 @@ impl World {
             ToEnclave::FreeSpace(_) => {}
             message => sink(message),
         });
-        disk::run(self.ledger.take().unwrap(), monitor, jobs, &sink)
+        disk::run(self.ledger.take().unwrap(), monitor, LedgerReads::start(&sink).unwrap(), jobs, &sink)
     }
 
     fn all(&mut self) -> Vec<LogRecord> {
@@ -347,6 +348,38 @@ fn one_group_is_one_ticket() {
         matches!(&seen[..], [Persisted { ticket: Ticket(3) }, LedgerRead { ticket: Ticket(9), records: Ok(read) }] if read.len() == 1),
         "{seen:?}"
     );
+}
+
+#[test]
+fn files_without_an_index_are_read_on_another_thread() {
+    let mut world = World::new();
+    world.write(records(1..=40, 1));
+    let (sender, results) = std::sync::mpsc::channel();
+    let sink: Sink = Arc::new(move |message| sender.send((std::thread::current().id(), message)).unwrap());
+    let mut reads = LedgerReads::start(&sink).unwrap();
+    let ledger = world.ledger();
+    for range in [indexes(2, 40, usize::MAX), LedgerRange::Covering(record(2, 1).first_seqno)] {
+        ledger.limit_indexes(1);
+        for is_indexed in [false, true] {
+            reads.begin(ledger, Ticket(1), range);
+            let (thread, ToEnclave::LedgerRead { records, .. }) = results.recv().unwrap() else { panic!() };
+            assert_eq!(records.unwrap().remove(0).check(Ok::<_, ()>), Ok(record(2, 1)));
+            assert_eq!(thread == std::thread::current().id(), is_indexed);
+        }
+        assert_eq!(ledger.files.iter().filter(|file| file.is_indexed()).count(), 3, "the first and the last two");
+    }
+}
+
+#[test]
+fn a_file_without_an_index_grows_again_after_a_truncation() {
+    for from in 2..=20 {
+        let mut world = World::new();
+        world.write(records(1..=30, 1));
+        world.ledger().limit_indexes(0);
+        world.ledger().chunk_bytes_max = 2_000;
+        world.write(Append { truncate_from: Some(LogIndex(from)), ..records(from..=from, 2) });
+        assert_eq!(world.all(), [records(1..=from - 1, 1).records, vec![record(from, 2)]].concat());
+    }
 }
 
 #[test]

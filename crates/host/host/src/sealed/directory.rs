@@ -15,6 +15,7 @@ use super::{INCOMPLETE, Kind, Reports};
 use crate::disk_space::has_room;
 use crate::ledger::file_system_space;
 use crate::lock::Lock;
+use crate::page_cache;
 use crate::sync::{self, Fsync};
 
 /// The files of one kind in a directory.
@@ -28,13 +29,20 @@ pub struct SealedDirectory {
     /// The open files by number.
     open: Lock<BTreeMap<u64, Arc<File>>>,
     reports: Reports,
+    /// See [`Self::for_copy`].
+    is_for_copy: bool,
 }
 
 impl SealedDirectory {
     /// The files in this directory.
     pub fn new(directory: &Path, kind: Kind, fsync: Fsync, reserve_mib: Option<u64>) -> Self {
         let (open, reports) = (Lock::default(), Reports::new(kind));
-        Self { directory: directory.into(), kind, fsync, reserve_mib, open, reports }
+        Self { directory: directory.into(), kind, fsync, reserve_mib, open, reports, is_for_copy: false }
+    }
+
+    /// For a long copy, while the node writes no ledger. Each file is synced only when it is complete, and leaves the page cache.
+    pub fn for_copy(self) -> Self {
+        Self { is_for_copy: true, ..self }
     }
 
     fn path(&self, number: u64) -> PathBuf {
@@ -71,8 +79,14 @@ impl SealedFiles for SealedDirectory {
         }
         let (file, path) = self.incomplete(number)?;
         (&*file).write_all(bytes)?;
-        // Bit by bit, so that the ledger's next sync does not wait for the whole file.
-        sync::data(&file, &path, self.fsync).map_err(io::Error::other)
+        if !self.is_for_copy {
+            // Bit by bit, so that the ledger's next sync does not wait for the whole file.
+            sync::data(&file, &path, self.fsync).map_err(io::Error::other)?;
+        }
+        if self.is_for_copy || self.kind == Kind::Snapshot {
+            page_cache::evict(&file, 0, None);
+        }
+        Ok(())
     }
 
     fn complete(&self, number: u64) -> io::Result<()> {

@@ -1,0 +1,86 @@
+//! Answers the enclave's reads of the ledger. Slow ones run on other threads, because the disk thread must continue to sync.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::mpsc::{Sender, channel};
+use std::time::{Duration, Instant};
+use std::{io, thread};
+
+use synod_types::Untrusted;
+use synod_types::boundary::{LedgerRange, LogRecord, ReadFailed, Ticket, ToEnclave};
+
+use crate::archive_reads::ArchiveReads;
+use crate::error::explained;
+use crate::ledger::{INDEXES_MAX, Ledger, LedgerError, UnindexedRead};
+use crate::lock::Lock;
+use crate::network::Sink;
+
+/// The reads in progress. The enclave limits their number.
+pub struct LedgerReads {
+    results: Arc<Results>,
+    archive: ArchiveReads,
+    unindexed: Sender<(Ticket, UnindexedRead)>,
+    indexes_limited_at: Instant,
+}
+
+impl LedgerReads {
+    /// Starts a thread, which ends after this value. Results go to `sink`.
+    pub fn start(sink: &Sink) -> io::Result<Self> {
+        let results = Arc::new(Results { sink: Arc::clone(sink), reported: Lock::default() });
+        let ((unindexed, inbox), shared) = (channel::<(Ticket, UnindexedRead)>(), Arc::clone(&results));
+        let run = move || inbox.into_iter().for_each(|(ticket, read)| shared.send(ticket, read.read()));
+        thread::Builder::new().name("ledger reads".into()).spawn(run)?;
+        Ok(Self {
+            results,
+            archive: ArchiveReads::new(Arc::clone(sink)),
+            unindexed,
+            indexes_limited_at: Instant::now(),
+        })
+    }
+
+    /// Answers a read, or passes it to another thread.
+    pub fn begin(&mut self, ledger: &Ledger, ticket: Ticket, range: LedgerRange) {
+        if let Some(read) = ledger.in_archive(range) {
+            self.archive.begin(ticket, read);
+        } else if let Some(read) = ledger.unindexed(range) {
+            self.unindexed.send((ticket, read)).expect("the thread ends only after this sender");
+        } else {
+            self.results.send(ticket, ledger.read(range));
+        }
+    }
+
+    /// Answers late reads of the archive, and frees indexes. Call it every few seconds at least.
+    pub fn expire(&mut self, ledger: &mut Ledger) {
+        self.archive.expire();
+        if self.indexes_limited_at.elapsed() >= LIMIT_INDEXES_EVERY {
+            ledger.limit_indexes(INDEXES_MAX);
+            self.indexes_limited_at = Instant::now();
+        }
+    }
+}
+
+struct Results {
+    sink: Sink,
+    /// The errors in the log. Clients and other nodes cause reads, and must not fill it.
+    reported: Lock<BTreeSet<String>>,
+}
+
+impl Results {
+    fn send(&self, ticket: Ticket, records: Result<Vec<LogRecord>, LedgerError>) {
+        let records = records.map_err(|error| {
+            let mut reported = self.reported.lock();
+            if reported.len() < REPORTS_MAX && reported.insert(error.to_string()) {
+                tracing::warn!(error = %explained(&error), "the ledger could not be read");
+            }
+            ReadFailed::Unreadable
+        });
+        let records = records.map(|records| records.into_iter().map(Untrusted::new).collect());
+        (self.sink)(ToEnclave::LedgerRead { ticket, records });
+    }
+}
+
+/// The most failed reads that the log names.
+const REPORTS_MAX: usize = 100;
+
+/// In this time, reads of a fast disk add fewer indexes than [`INDEXES_MAX`].
+const LIMIT_INDEXES_EVERY: Duration = Duration::from_secs(30);
