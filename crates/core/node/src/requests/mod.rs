@@ -6,6 +6,7 @@ pub mod digest;
 pub mod disk_space;
 pub mod fair_queue;
 pub mod inbox;
+mod index;
 pub mod quota;
 pub mod refused;
 pub mod table;

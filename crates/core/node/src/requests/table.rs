@@ -17,6 +17,7 @@ use synod_types::{ActorId, RequestId, Seqno, encode_fields};
 use crate::event::ClientRequest;
 use crate::requests::digest::RequestDigest;
 use crate::requests::inbox::REQUEST_TIMEOUT;
+use crate::requests::index::RequestIndex;
 
 /// The age at which request IDs expire. A client sends the last retry [`RETRY_TIME_MAX`] after the first attempt. It
 /// may wait for [`REQUEST_TIMEOUT`] at a follower and again at the leader, so it is ordered at most 50 s after the
@@ -79,9 +80,23 @@ pub struct Known {
 pub struct RequestTable {
     /// There are few actors, so a number for each keeps a key at 20 bytes.
     actors: HashMap<ActorId, u32>,
-    done: HashMap<RequestKey, Known>,
-    /// The requests of each block and its age, oldest first, for expiry and for snapshots.
-    blocks: VecDeque<Executed>,
+    index: RequestIndex,
+    /// Oldest first.
+    blocks: VecDeque<Block>,
+}
+
+/// The requests of a block.
+struct Block {
+    age: Duration,
+    /// The number of its first request. Numbers wrap around: far fewer than 2^32 requests fit into memory.
+    first: u32,
+    requests: Arc<[(RequestKey, Known)]>,
+}
+
+impl Block {
+    fn keys(&self) -> impl Iterator<Item = RequestKey> {
+        self.requests.iter().map(|(key, _)| *key)
+    }
 }
 
 /// The age of a block and its requests.
@@ -109,7 +124,16 @@ impl RequestTable {
 
     /// The request, if it was executed.
     pub fn find(&self, key: RequestKey) -> Option<Known> {
-        self.done.get(&key).copied()
+        let requests = self.index.candidates(key).map(|number| self.request(number));
+        // Only a faulty leader repeats a key. The result must not depend on the order of the candidates even then.
+        requests.filter(|(other, _)| *other == key).map(|(_, known)| known).max_by_key(|known| known.seqno)
+    }
+
+    /// The request with a number from the index.
+    fn request(&self, number: u32) -> (RequestKey, Known) {
+        let place = |number: u32| number.wrapping_sub(self.blocks[0].first);
+        let block = &self.blocks[self.blocks.partition_point(|block| place(block.first) <= place(number)) - 1];
+        block.requests[number.wrapping_sub(block.first) as usize]
     }
 
     /// The last transaction of `request`, if exactly this request was executed. `key` is its key.
@@ -120,9 +144,10 @@ impl RequestTable {
 
     /// Adds the requests of the next block, which has the age `age`.
     pub fn push(&mut self, age: Duration, requests: impl IntoIterator<Item = (RequestKey, Known)>) {
-        let requests: Arc<[_]> = requests.into_iter().collect();
-        self.done.extend(requests.iter().copied());
-        self.blocks.push_back((age, requests));
+        let first = self.blocks.back().map_or(FIRST_NUMBER, |last| last.first.wrapping_add(last.requests.len() as u32));
+        let block = Block { age, first, requests: requests.into_iter().collect() };
+        self.index.insert(first, block.keys());
+        self.blocks.push_back(block);
     }
 
     /// A table with these actors, to add the blocks of a snapshot to.
@@ -139,7 +164,8 @@ impl RequestTable {
     pub fn committed(&self, uncommitted: usize) -> ExecutedRequests {
         let mut actors: Vec<_> = self.actors.iter().map(|(actor, number)| (*number, *actor)).collect();
         actors.sort_unstable();
-        let blocks = self.blocks.iter().take(self.blocks.len() - uncommitted).cloned().collect();
+        let blocks = self.blocks.iter().take(self.blocks.len() - uncommitted);
+        let blocks = blocks.map(|block| (block.age, Arc::clone(&block.requests))).collect();
         ExecutedRequests { actors: actors.into_iter().map(|(_, actor)| actor).collect(), blocks }
     }
 
@@ -148,22 +174,21 @@ impl RequestTable {
     /// # Panics
     /// If the table is empty.
     pub fn pop(&mut self) {
-        let (_, requests) = self.blocks.pop_back().expect("a truncated block was pushed before");
-        for (key, _) in &*requests {
-            self.done.remove(key);
-        }
+        let block = self.blocks.pop_back().expect("a truncated block was pushed before");
+        self.index.remove(block.first, block.keys());
     }
 
     /// Removes the requests that have expired at `age`, the age of a committed block. Committed blocks cannot be
     /// truncated.
     pub fn forget(&mut self, age: Duration) {
-        while let Some((_, requests)) = self.blocks.pop_front_if(|(done_at, _)| age.saturating_sub(*done_at) > WINDOW) {
-            for (key, _) in &*requests {
-                self.done.remove(key);
-            }
+        while let Some(block) = self.blocks.pop_front_if(|block| age.saturating_sub(block.age) > WINDOW) {
+            self.index.remove(block.first, block.keys());
         }
     }
 }
+
+/// Close to the end, so that numbers wrap around in every test, and not first after a day of load.
+const FIRST_NUMBER: u32 = u32::MAX - 2;
 
 #[cfg(test)]
 mod tests {
@@ -215,7 +240,26 @@ mod tests {
         });
         assert_eq!(found, [Some(known(2)), Some(known(3)), None]);
         restored.forget(WINDOW + Duration::from_micros(1));
-        assert!(restored.done.is_empty());
+        assert_eq!(keys.map(|key| restored.find(key)), [None; 3]);
+    }
+
+    /// So many keys that some hashes of the index collide. Blocks without requests lie in between.
+    #[test]
+    fn a_burst_is_found_until_each_block_expires() {
+        let key = |number: u64| RequestKey { actor: 0, id: RequestId(u128::from(number).to_le_bytes()) };
+        let mut table = RequestTable::default();
+        for second in 0..30 {
+            let numbers = 10_000 * second..10_000 * (second + 1);
+            table.push(Duration::from_secs(second), []);
+            table.push(Duration::from_secs(second), numbers.map(|number| (key(number), known(number))));
+        }
+        for expired in [0, 1, 29, 30] {
+            table.forget(WINDOW + Duration::from_secs(expired));
+            for number in 0..310_000 {
+                let is_known = (10_000 * expired..300_000).contains(&number);
+                assert_eq!(table.find(key(number)), is_known.then(|| known(number)));
+            }
+        }
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! The digest of a state. All nodes compute the same after the same entry.
 
-use synod_crypto::sha256;
+use synod_crypto::{Hasher, sha256};
 use synod_kv::State;
 use synod_types::{Digest, Encode, Encoder};
 
@@ -12,14 +12,15 @@ use crate::requests::table::ExecutedRequests;
 /// It excludes entries of append-only maps, which no transaction reads, and who pays for an entry. The latter can differ, because a leader
 /// charges the calls of a block one by one. Only its own decisions about quotas depend on that.
 pub fn state_digest(state: &NodeState, requests: &ExecutedRequests, tables: &State, maps: &State) -> Digest {
-    let requests = encode_requests(requests);
-    sha256(&[&shared_part(state), &sha256(&[&requests]).0, &tables.digest().0, &maps.digest().0])
+    sha256(&[&shared_part(state), &requests_digest(requests).0, &tables.digest().0, &maps.digest().0])
 }
 
 /// Each node has its own numbers for actors, so their IDs count.
-fn encode_requests(requests: &ExecutedRequests) -> Vec<u8> {
-    let mut out = Encoder::default();
+fn requests_digest(requests: &ExecutedRequests) -> Digest {
+    let mut hasher = Hasher::default();
+    // Block by block: all of them may take hundreds of megabytes.
     for (age, executed) in &requests.blocks {
+        let mut out = Encoder::default();
         parts::micros(*age).encode(&mut out);
         out.count(executed.len());
         for (key, known) in &**executed {
@@ -27,8 +28,9 @@ fn encode_requests(requests: &ExecutedRequests) -> Vec<u8> {
             key.id().encode(&mut out);
             known.encode(&mut out);
         }
+        hasher.update(&out.finish());
     }
-    out.finish()
+    hasher.finish()
 }
 
 /// What all nodes have alike, apart from requests and maps. The keys of the service follow from the session keys and the log.
