@@ -19,16 +19,16 @@ pub async fn run(service: Arc<Service>) {
     let mut ids = RequestIds::new();
     let mut turn = interval(INTERVAL);
     turn.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut leads = service.leads();
     loop {
         turn.tick().await;
+        // Followers sleep here, without a timer.
+        drop(leads.wait_for(|leads| *leads).await.expect("the service owns the sender"));
         submit_due_calls(&service, &mut ids);
     }
 }
 
 fn submit_due_calls(service: &Service, ids: &mut RequestIds) {
-    if !service.leads() {
-        return;
-    }
     let now = service.calendar.now();
     // If an adapter panics, it is asked again in the next round.
     let due = catch_unwind(AssertUnwindSafe(|| service.reader.due(now))).unwrap_or_default();
@@ -61,18 +61,21 @@ mod tests {
     use super::*;
     use crate::testing::{ACTOR, World};
 
-    #[test]
-    fn a_leader_submits_due_calls() {
-        let (world, mut ids) = (World::new(), RequestIds::new());
-        let mut turn = || {
-            submit_due_calls(&world.service, &mut ids);
+    #[tokio::test(start_paused = true)]
+    async fn a_leader_submits_due_calls() {
+        let world = World::new();
+        tokio::spawn(run(Arc::clone(&world.service)));
+        let turns = async || {
+            tokio::time::sleep(2 * INTERVAL).await;
             world.submitted().concat()
         };
         world.commit(&request((AdapterId(0), Due { actor: ACTOR, call: "due=later".into() }), &mut RequestIds::new()));
-        assert_eq!(turn(), [], "a follower leaves it to the leader");
+        assert_eq!(turns().await, [], "a follower leaves it to the leader");
         world.service.set_leads(true);
-        let ordered = turn();
-        assert_eq!((ordered.len(), ordered[0].actor, &ordered[0].calls[0][..]), (1, ACTOR, &b"later=done"[..]));
-        assert_ne!(turn()[0].request_id, ordered[0].request_id, "each turn is a request of its own");
+        let ordered = turns().await;
+        assert_eq!((ordered[0].actor, &ordered[0].calls[0][..]), (ACTOR, &b"later=done"[..]));
+        assert_ne!(ordered[1].request_id, ordered[0].request_id, "each turn is a request of its own");
+        world.service.set_leads(false);
+        assert_eq!(turns().await, []);
     }
 }

@@ -1,6 +1,5 @@
 //! Shared state of all client sessions.
 
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
 use synod_governance::renewal::Expiring;
@@ -9,7 +8,7 @@ use synod_node::governance_tables::kind;
 use synod_node::{Event as NodeEvent, GovernanceCommitted, Query, QueryAnswer, Refusal};
 use synod_types::{ActorId, Seqno, Time, TxId, View, limits};
 use synod_worker::{ActorFacts, Committed, Reader};
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 
 use crate::client::actors::Actors;
 use crate::client::attestation::Attester;
@@ -79,7 +78,7 @@ pub struct Service {
     /// Weak, because they refer to this. Their repair task owns them.
     payloads: OnceLock<Weak<Payloads>>,
     read_indexes: Lock<ReadIndexes>,
-    leads: AtomicBool,
+    leads: watch::Sender<bool>,
 }
 
 /// The quotas of all sessions with one purpose.
@@ -145,7 +144,7 @@ impl Service {
             pools,
             payloads: OnceLock::new(),
             read_indexes: Lock::default(),
-            leads: AtomicBool::new(false),
+            leads: watch::Sender::new(false),
         }
     }
 
@@ -201,13 +200,13 @@ impl Service {
     }
 
     /// Whether this node believes that it is the leader.
-    pub fn leads(&self) -> bool {
-        self.leads.load(Ordering::Relaxed)
+    pub fn leads(&self) -> watch::Receiver<bool> {
+        self.leads.subscribe()
     }
 
     /// Sets whether this node is the leader.
     pub fn set_leads(&self, leads: bool) {
-        self.leads.store(leads, Ordering::Relaxed);
+        self.leads.send_if_modified(|led| std::mem::replace(led, leads) != leads);
     }
 
     /// The latest committed snapshot, and the id of its last transaction.
