@@ -178,7 +178,7 @@ mod tests {
             token: 1,
             result: Ok(Answer { txid: TxId::default(), replies: vec![Reply::text(200, MARKER)] }),
         };
-        let mut table = RequestTable::default();
+        let mut table = RequestTable::new(&[0; 32]);
         check(&table.key(request.actor, request.request_id));
         check(&table);
         check(&Event::Requests(vec![request.clone()]));

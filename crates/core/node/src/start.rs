@@ -207,7 +207,7 @@ impl Start {
             engine: Engine::Idle,
             log,
             leader: Leader::default(),
-            requests: Requests::default(),
+            requests: Requests::new(&config.seed),
             reads: Reads::default(),
             membership: Membership::default(),
             promises: Promises::default(),

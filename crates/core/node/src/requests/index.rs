@@ -3,18 +3,18 @@
 //! A busy node remembers millions of requests. A map with their keys would take five times the memory, and hash all keys again
 //! whenever it grows, while no block commits.
 
-use std::hash::{BuildHasher, RandomState};
+use std::hash::{Hash, Hasher};
 
 use hashbrown::HashTable;
+use siphasher::sip::SipHasher13;
 
 use crate::requests::table::RequestKey;
 
 /// The numbers of requests, by a hash of their keys.
-#[derive(Default)]
 pub struct RequestIndex {
     entries: HashTable<Entry>,
     /// Has a secret key, because clients choose request IDs.
-    hasher: RandomState,
+    hasher: SipHasher13,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -24,6 +24,18 @@ struct Entry {
 }
 
 impl RequestIndex {
+    /// An empty index. Clients must not know `seed`.
+    pub fn new(seed: &[u8; 32]) -> Self {
+        let digest = synod_crypto::sha256(&[b"synod request index", seed]);
+        let key = digest.0.first_chunk().expect("a digest is longer than a key");
+        Self { entries: HashTable::new(), hasher: SipHasher13::new_with_key(key) }
+    }
+
+    /// An empty index with the same secret.
+    pub const fn emptied(&self) -> Self {
+        Self { entries: HashTable::new(), hasher: self.hasher }
+    }
+
     /// The numbers of all requests with this key, and rarely of others, in any order.
     pub fn candidates(&self, key: RequestKey) -> impl Iterator<Item = u32> {
         let hash = self.hash(key);
@@ -54,7 +66,9 @@ impl RequestIndex {
     }
 
     fn hash(&self, key: RequestKey) -> u32 {
-        self.hasher.hash_one(key) as u32
+        let mut hasher = self.hasher;
+        key.hash(&mut hasher);
+        hasher.finish() as u32
     }
 }
 

@@ -22,7 +22,6 @@ use crate::requests::inbox::Inbox;
 use crate::requests::table::RequestTable;
 
 /// The requests of clients, and the responses of the current event.
-#[derive(Default)]
 pub struct Requests {
     /// Requests outside blocks.
     pub inbox: Inbox,
@@ -38,4 +37,19 @@ pub struct Requests {
     pub to_reauthenticate: Vec<ClientRequest>,
     /// Responses to forwarded requests.
     pub peer_responses: BTreeMap<NodeId, Vec<Response>>,
+}
+
+impl Requests {
+    /// Starts without requests. `seed` is that of [`RequestTable::new`].
+    pub fn new(seed: &[u8; 32]) -> Self {
+        Self {
+            inbox: Inbox::default(),
+            table: RequestTable::new(seed),
+            disk_space: DiskSpace::default(),
+            free_space: FreeSpace::default(),
+            responses: Vec::new(),
+            to_reauthenticate: Vec::new(),
+            peer_responses: BTreeMap::new(),
+        }
+    }
 }

@@ -76,7 +76,6 @@ pub struct Known {
 }
 
 /// The requests within the window, up to the tip of the log.
-#[derive(Default)]
 pub struct RequestTable {
     /// There are few actors, so a number for each keeps a key at 20 bytes.
     actors: HashMap<ActorId, u32>,
@@ -116,6 +115,11 @@ encode_fields! {
 }
 
 impl RequestTable {
+    /// An empty table. Clients must not know `seed`: they could choose IDs that make lookups slow.
+    pub fn new(seed: &[u8; 32]) -> Self {
+        Self { actors: HashMap::new(), index: RequestIndex::new(seed), blocks: VecDeque::new() }
+    }
+
     /// The key of a request.
     pub fn key(&mut self, actor: ActorId, id: RequestId) -> RequestKey {
         let next = u32::try_from(self.actors.len()).expect("actors are listed in the ledger, far below 2^32");
@@ -150,12 +154,12 @@ impl RequestTable {
         self.blocks.push_back(block);
     }
 
-    /// A table with these actors, to add the blocks of a snapshot to.
-    pub fn of(actors: &[ActorId]) -> Self {
-        Self { actors: actors.iter().copied().zip(0..).collect(), ..Self::default() }
+    /// An empty table with the same seed and these actors, to add the blocks of a snapshot to.
+    pub fn emptied(&self, actors: &[ActorId]) -> Self {
+        Self { actors: actors.iter().copied().zip(0..).collect(), index: self.index.emptied(), blocks: VecDeque::new() }
     }
 
-    /// The number of actors in [`Self::of`], and of those that followed.
+    /// The number of actors in [`Self::emptied`], and of those that followed.
     pub fn actors(&self) -> usize {
         self.actors.len()
     }
@@ -204,7 +208,7 @@ mod tests {
 
     #[test]
     fn requests_are_known_until_their_window_ends() {
-        let mut table = RequestTable::default();
+        let mut table = RequestTable::new(&[0; 32]);
         let first = key(&mut table, 1, 1);
         table.push(Duration::ZERO, [(first, known(2))]);
         table.forget(WINDOW);
@@ -215,7 +219,7 @@ mod tests {
 
     #[test]
     fn truncating_a_block_forgets_only_its_requests() {
-        let mut table = RequestTable::default();
+        let mut table = RequestTable::new(&[0; 32]);
         let (kept, lost) = (key(&mut table, 1, 1), key(&mut table, 1, 2));
         table.push(Duration::ZERO, [(kept, known(2))]);
         table.push(Duration::from_secs(1), [(lost, known(3))]);
@@ -225,12 +229,12 @@ mod tests {
 
     #[test]
     fn snapshots_contain_the_committed_requests() {
-        let mut table = RequestTable::default();
+        let mut table = RequestTable::new(&[0; 32]);
         let keys = [(1, 1), (2, 1), (1, 2)].map(|(actor, id)| key(&mut table, actor, id));
         table.push(Duration::ZERO, [(keys[0], known(2)), (keys[1], known(3))]);
         table.push(Duration::from_secs(1), [(keys[2], known(4))]);
         let committed = table.committed(1);
-        let mut restored = RequestTable::of(&committed.actors);
+        let mut restored = table.emptied(&committed.actors);
         for (age, requests) in committed.blocks {
             restored.push(age, requests.iter().copied());
         }
@@ -247,7 +251,7 @@ mod tests {
     #[test]
     fn a_burst_is_found_until_each_block_expires() {
         let key = |number: u64| RequestKey { actor: 0, id: RequestId(u128::from(number).to_le_bytes()) };
-        let mut table = RequestTable::default();
+        let mut table = RequestTable::new(&[0; 32]);
         for second in 0..30 {
             let numbers = 10_000 * second..10_000 * (second + 1);
             table.push(Duration::from_secs(second), []);
@@ -263,8 +267,18 @@ mod tests {
     }
 
     #[test]
+    fn the_latest_use_of_a_repeated_key_counts() {
+        let mut table = RequestTable::new(&[0; 32]);
+        let repeated = key(&mut table, 1, 1);
+        (2..=3).for_each(|seqno| table.push(Duration::ZERO, [(repeated, known(seqno))]));
+        assert_eq!(table.find(repeated), Some(known(3)));
+        table.pop();
+        assert_eq!(table.find(repeated), Some(known(2)));
+    }
+
+    #[test]
     fn two_actors_may_use_the_same_id() {
-        let mut table = RequestTable::default();
+        let mut table = RequestTable::new(&[0; 32]);
         let (one, other) = (key(&mut table, 1, 1), key(&mut table, 2, 1));
         table.push(Duration::ZERO, [(one, known(2))]);
         assert_eq!(table.find(other), None);

@@ -40,7 +40,7 @@ use crate::node::{Engine, Node};
 use crate::reads::history::History;
 use crate::recover::entry;
 use crate::replication::chain::{Chain, Position};
-use crate::requests::table::{ExecutedRequests, RequestTable};
+use crate::requests::table::ExecutedRequests;
 use crate::resume::Disk;
 use crate::start::Start;
 pub use copy::{ReceivedState, SnapshotCopy, open_snapshot};
@@ -324,7 +324,7 @@ impl Start {
         let session_keys = seals.ring.find_all(&state.epochs).ok_or(SnapshotRefused::KeysUnknown)?;
         let Some(current) = session_keys.last().cloned() else { return Err(parts.damaged()) };
 
-        let mut requests = RequestTable::of(&state.requesters);
+        let mut requests = self.node.requests.table.emptied(&state.requesters);
         let (mut tables, mut maps) = (State::default(), State::default());
         let mut manifest = Vec::new();
         let mut read = |part: &[u8], is_last| {
