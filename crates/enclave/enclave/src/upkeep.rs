@@ -10,18 +10,16 @@ use synod_crypto::RequestIds;
 use synod_node::{ClientRequest, Event, SessionValidity};
 use synod_types::AdapterId;
 use synod_worker::Due;
-use tokio::time::{MissedTickBehavior, interval};
+use tokio::time::sleep;
 
 use crate::client::service::Service;
 
 /// Submits due calls while this node is the leader, until the task is dropped.
 pub async fn run(service: Arc<Service>) {
     let mut ids = RequestIds::new();
-    let mut turn = interval(INTERVAL);
-    turn.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut leads = service.leads();
     loop {
-        turn.tick().await;
+        sleep(INTERVAL).await;
         // Followers sleep here, without a timer.
         drop(leads.wait_for(|leads| *leads).await.expect("the service owns the sender"));
         submit_due_calls(&service, &mut ids);
@@ -66,14 +64,14 @@ mod tests {
         let world = World::new();
         tokio::spawn(run(Arc::clone(&world.service)));
         let turns = async || {
-            tokio::time::sleep(2 * INTERVAL).await;
+            sleep(INTERVAL * 3 / 2).await;
             world.submitted().concat()
         };
         world.commit(&request((AdapterId(0), Due { actor: ACTOR, call: "due=later".into() }), &mut RequestIds::new()));
         assert_eq!(turns().await, [], "a follower leaves it to the leader");
         world.service.set_leads(true);
         let ordered = turns().await;
-        assert_eq!((ordered[0].actor, &ordered[0].calls[0][..]), (ACTOR, &b"later=done"[..]));
+        assert_eq!((ordered.len(), ordered[0].actor, &ordered[0].calls[0][..]), (2, ACTOR, &b"later=done"[..]));
         assert_ne!(ordered[1].request_id, ordered[0].request_id, "each turn is a request of its own");
         world.service.set_leads(false);
         assert_eq!(turns().await, []);
