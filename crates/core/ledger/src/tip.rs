@@ -99,7 +99,7 @@ impl Tip {
         Self::after_block(block, signers, public.admin.is_some())
     }
 
-    /// The tip after a validated block with this public part.
+    /// The tip after a block with this public part. It is valid only if the block is.
     pub(crate) fn after(&self, block: &SealedBlock, public: Option<&GovernancePublic>) -> Self {
         let header = &block.header;
         let signers = match (header.kind, public) {

@@ -88,7 +88,7 @@ impl Decode for State {
     }
 }
 
-/// A verified entry.
+/// A verified entry. With [`Verifier::file_deferring`], the entry and its tip count only after the deferred checks.
 #[derive(Clone, Debug)]
 pub struct VerifiedEntry<'a> {
     /// Its file.
@@ -254,7 +254,7 @@ impl Verifier {
     /// of this file may be forged: do not store or report it.
     ///
     /// # Errors
-    /// As [`Self::file`].
+    /// The first error in this file. Its cause may be in the deferred checks of the file before.
     pub fn file_deferring(
         &mut self,
         name: &str,
@@ -262,7 +262,11 @@ impl Verifier {
         on_entry: impl FnMut(&VerifiedEntry<'_>),
     ) -> Result<DeferredChecks, Failure> {
         let mut deferred = DeferredChecks::new(name);
-        self.scan(name, bytes, on_entry, Some(&mut deferred)).map(|()| deferred)
+        match self.scan(name, bytes, on_entry, Some(&mut deferred)) {
+            Ok(()) => Ok(deferred),
+            // The cause may be a changed header in an earlier block.
+            Err(failure) => deferred.run().and(Err(failure)),
+        }
     }
 
     fn scan(

@@ -128,7 +128,8 @@ fn changed_bytes_with_repaired_checksums_are_located() {
             changed[place].payload = Bytes::from(payload);
             let failure = verify(&files(id, &changed, 3)).expect_err(&format!("record {place}, byte {at}"));
             assert_eq!(failure.file, files(id, &whole, 3)[place / 3].0, "record {place}, byte {at}");
-            assert_eq!(verify_deferring(&files(id, &changed, 3)).unwrap_err().file, failure.file);
+            let deferred = verify_deferring(&files(id, &changed, 3)).unwrap_err();
+            assert_eq!((&deferred.file, deferred.offset), (&failure.file, failure.offset));
             assert_eq!(failure.offset, (FILE_HEADER_SIZE + offset) as u64, "record {place}, byte {at}");
         }
     }

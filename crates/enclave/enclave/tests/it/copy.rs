@@ -79,6 +79,9 @@ async fn ask_with_disk(network: &Network, host: &Arc<MemoryHost>, slot: u64, wri
         if writes > writes_max {
             return Err(io::ErrorKind::StorageFull.into());
         }
+        // A crash would leave a forged record on disk, even if the copy discards it later.
+        let genuine = host.log();
+        assert!(append.records.iter().all(|record| *record == genuine[record.index.0 as usize - 1]));
         log.retain(|record| append.truncate_from.is_none_or(|from| record.index < from));
         log.extend(append.records);
         Ok(())

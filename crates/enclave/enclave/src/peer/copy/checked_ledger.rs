@@ -50,6 +50,7 @@ impl CheckedLedger {
         let mut records = Vec::new();
         let mut check = |entry: &VerifiedEntry<'_>| {
             if let Some(block) = entry.block {
+                // Both ignore application blocks, which are not verified yet.
                 audit.block(block).map_err(invalid)?;
                 key_records.note(block)?;
             }
