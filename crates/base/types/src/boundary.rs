@@ -171,7 +171,7 @@ pub enum Restart {
 /// The log records to read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LedgerRange {
-    /// Records from `from` to `to` inclusive: at least one, then as many as fit into `bytes_max`.
+    /// Records from `from` to `to` inclusive: at least one, then at most as many as fit into `bytes_max`.
     Indexes {
         /// The first.
         from: LogIndex,

@@ -210,6 +210,7 @@ mod tests {
         let world = World::new(&[6]);
         let mut ledger = world.open();
         world.archived();
+        ledger.limit_indexes(0);
         let offline = world.dir.path().join("offline");
         fs::rename(&world.archiver.archive, &offline).unwrap();
         for is_last in [false, true] {

@@ -9,7 +9,7 @@ use crate::ledger::{Ledger, LedgerError};
 use crate::ledger_reads::LedgerReads;
 use crate::network::Sink;
 
-/// Jobs for the disk thread, executed in order.
+/// Jobs for the disk thread, begun in order. Slow reads may finish after later jobs.
 #[derive(Debug)]
 pub enum Job {
     /// Append records.

@@ -335,7 +335,7 @@ pub fn file_system_space(directory: &Path) -> io::Result<Space> {
 /// starts.
 const CHUNK_BYTES_MAX: usize = BLOCK_BYTES_MAX + (1 << 20);
 
-/// The most files of the ledger whose indexes stay in memory: 50 MB for 70 GB of records at most. The first read of another file takes
+/// The most files of the ledger whose indexes stay in memory: some 50 MB for 70 GB of records. The first read of another file takes
 /// as long as reading all of it.
 pub const INDEXES_MAX: usize = 2_048;
 

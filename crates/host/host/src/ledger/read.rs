@@ -16,7 +16,7 @@ use super::slots::Slots;
 use super::{CHUNK_BYTES_MAX, Ledger, Storage};
 
 impl Ledger {
-    /// Reads the records in `range`, including all records written before.
+    /// Reads the records in `range`, including all records written before. Stops before a further file without an index.
     ///
     /// # Errors
     /// If the record does not exist or cannot be read.

@@ -166,6 +166,16 @@ mod tests {
     }
 
     #[test]
+    fn complete_files_of_a_copy_survive_a_power_loss() {
+        let directory = tempfile::tempdir().unwrap();
+        let copy = files(directory.path(), 0).for_copy();
+        copy.append(1, b"first").unwrap();
+        copy.complete(1).unwrap();
+        sync::safe::lose_power(directory.path());
+        assert_eq!(read(&files(directory.path(), 0), 1, 0, 5).unwrap(), "first");
+    }
+
+    #[test]
     fn a_crash_leaves_only_complete_files() {
         let directory = tempfile::tempdir().unwrap();
         let crashed = files(directory.path(), 0);
