@@ -32,11 +32,6 @@ impl Frontend for EvmFrontend {
         plan(actor, request).unwrap_or_else(|error| Plan::Answer(error.reply()))
     }
 
-    fn plan_takes_long(&self, request: &Request<'_>) -> bool {
-        let is_rpc = request.path.split_once('/').is_none_or(|(_, rest)| rest.starts_with("t/"));
-        request.method == Method::Post && !(is_rpc && rpc::is_single_read(request.body))
-    }
-
     fn read(&self, state: &State, actor: &ActorFacts, query: &[u8]) -> Reply {
         match query.split_first() {
             Some((&RPC, token)) => self.finish_rpc(state, actor, token, Vec::new()),
@@ -204,28 +199,5 @@ fn finish_import(replies: &[Reply]) -> Reply {
     match refused {
         Some(refused) => refused.clone(),
         None => Reply::json(200, json!({"transactions": replies.len()}).to_string()),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_single_small_reads_are_planned_at_once() {
-        let large = format!(r#"{{"method":"eth_call","params":["{}"]}}"#, "0".repeat(1_024));
-        for (path, body, takes_long) in [
-            ("main", r#"{"id":1,"method":"eth_getLogs","params":[{}]}"#, false),
-            ("main/t/00", r#"{"id":1,"method":"eth_call"}"#, false),
-            ("main", &large, true),
-            ("main", r#"{"id":"eth_call","method":"eth_sendRawTransaction"}"#, true),
-            ("main", r#"{"method":"eth_call","method":"eth_sendRawTransaction"}"#, true),
-            ("main", r#"{"method":"synod_login"}"#, true),
-            ("main", r#"[{"method":"eth_sendRawTransaction"},"eth_call",[]]"#, true),
-            ("main/transactions", r#"{"method":"eth_call","transactions":[]}"#, true),
-        ] {
-            let request = Request { method: Method::Post, path, query: "", body: body.as_bytes(), now: Time(0) };
-            assert_eq!(EvmFrontend::default().plan_takes_long(&request), takes_long, "{path} {body}");
-        }
     }
 }

@@ -76,12 +76,6 @@ pub trait Frontend: Send + Sync {
     /// Plans a request, and does all work that needs no state, such as decoding and signature recovery.
     fn plan(&self, actor: &ActorFacts, request: &Request<'_>) -> Plan;
 
-    /// Whether [`Self::plan`] may take longer than some microseconds for this request, whose body has at most 4 KiB. Such plans, and
-    /// those of larger requests, run on another thread than the sessions. By default, POST requests do: they may contain signatures.
-    fn plan_takes_long(&self, request: &Request<'_>) -> bool {
-        request.method == Method::Post
-    }
-
     /// Answers the query of a [`Plan::Read`] on a committed snapshot.
     fn read(&self, state: &State, actor: &ActorFacts, query: &[u8]) -> Reply;
 

@@ -34,8 +34,8 @@ mod viewer;
 mod visible;
 
 pub(crate) use params::Word;
+pub(crate) use plan::plan;
 pub use plan::{Sender, sender};
-pub(crate) use plan::{is_single_read, plan};
 
 use alloy_primitives::{B256, hex as digits};
 use synod_kv::State;

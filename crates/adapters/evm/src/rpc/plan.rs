@@ -63,21 +63,6 @@ pub(crate) fn plan(
     if calls.is_empty() { Plan::Read(token) } else { Plan::Execute { calls, then: Then::Finish(token) } }
 }
 
-/// Whether a body is one of the frequent reads. Their plans verify no signature.
-pub(crate) fn is_single_read(body: &[u8]) -> bool {
-    let is_read = |method: Cow<'_, str>| {
-        method.starts_with("eth_get")
-            || matches!(&*method, "eth_call" | "eth_blockNumber" | "eth_chainId" | "eth_estimateGas")
-    };
-    // Serde also reads a struct from an array, which is a batch here.
-    body.starts_with(b"{")
-        && body.len() <= SINGLE_READ_BYTES_MAX
-        && serde_json::from_slice::<Request<'_>>(body).is_ok_and(|request| request.method.is_some_and(is_read))
-}
-
-/// The largest read that the sessions plan themselves: parsing it takes some microseconds.
-const SINGLE_READ_BYTES_MAX: usize = 1 << 10;
-
 enum Body<'a> {
     Single(&'a str),
     Many(Vec<&'a RawValue>),
@@ -125,8 +110,7 @@ fn plan_request(actor: ActorId, credential: &Credential, json: &str) -> Planned 
     }
 }
 
-/// The call that a method needs, if it needs one. Methods that send transactions must also be in [`sender`]. Those of
-/// [`is_single_read`] must verify no signature here.
+/// The call that a method needs, if it needs one. Methods that send transactions must also be in [`sender`].
 fn plan_call(
     actor: ActorId,
     credential: &Credential,

@@ -180,9 +180,8 @@ struct Exchange {
 impl Exchange {
     /// Lets the adapter's frontend plan the request, then reads or writes as planned.
     fn call_adapter(self, service: &Service, adapter: AdapterId, request: &Request<'_>) -> Result<Responding, Failed> {
-        if request.body.len() > INLINE_BYTES_MAX
-            || service.reader.frontend(adapter).is_some_and(|frontend| frontend.plan_takes_long(request))
-        {
+        // POST bodies may contain signatures, and verifying one takes as long as a hundred reads.
+        if request.method == Method::Post || request.body.len() > INLINE_BYTES_MAX {
             let Request { method, now, .. } = *request;
             let (path, query) = (request.path.to_owned(), request.query.to_owned());
             let (body, actor) = (Bytes::copy_from_slice(request.body), self.actor);
