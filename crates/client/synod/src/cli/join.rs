@@ -68,7 +68,7 @@ pub struct NodeJoinArgs {
 
 const EXAMPLE: &str = "\
 Example:
-  synod node join --dir net/node-4 --like net/node-1 --id 4 --name node-4 \\
+  synod node join --dir net/node-4 --like net/node-3 --id 4 --name node-4 \\
       --owner net/members/member-1.crt --address node-4.example.org:7000 \\
       --client-address 127.0.0.1:8104 --peer-address 127.0.0.1:8204 \\
       --add-to net/network.json > add-node.toml

@@ -17,7 +17,7 @@ use synod_types::{Decode, LogIndex, Seqno, TxId};
 
 use super::ledger::files;
 use crate::cli::BackupArgs;
-use crate::failure::{Failure, Hint, unreadable, unwritable};
+use crate::failure::{Failure, Hint, cannot_read, unreadable, unwritable};
 use crate::{image, output};
 
 /// What a copy contains.
@@ -95,7 +95,8 @@ fn copy(node: &Path, to: &Path) -> Result<Option<Copied>, Failure> {
         if place < kept && present[place].0.file_name() == path.file_name() {
             continue;
         }
-        let bytes = Bytes::from(fs::read(path).map_err(unreadable(path))?);
+        let hint = "the copy is incomplete; make the ledger and its archive readable, and run the command again";
+        let bytes = Bytes::from(fs::read(path).map_err(cannot_read(path, hint))?);
         let Some(records) = read(&bytes).filter(|records| next.is_none_or(|next| next == records.first)) else {
             return Ok(None);
         };

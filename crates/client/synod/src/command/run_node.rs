@@ -93,6 +93,10 @@ pub fn run(args: &NodeRunArgs) -> Result<(), Failure> {
             return Err(host_failure(&host.refuse(error.to_string())));
         }
         Err(EnclaveError::KeySealed { name, source }) => return Err(platform::refused(name, &source)),
+        Err(error @ EnclaveError::LedgerUnreadable(_)) => {
+            let hint = "make the ledger and its archive readable; synod ledger verify names a damaged file";
+            return Err(Failure::new(error, hint));
+        }
         Err(error) if dir.join(NEXT_SLOT_KEY_FILE.0).exists() => return Err(Failure::new(error, NEXT_KEY)),
         Err(error) => return Err(Failure::new(error, COMPARE)),
     };
