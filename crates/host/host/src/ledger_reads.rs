@@ -11,7 +11,7 @@ use synod_types::boundary::{LedgerRange, LogRecord, ReadFailed, Ticket, ToEnclav
 
 use crate::archive_reads::ArchiveReads;
 use crate::error::explained;
-use crate::ledger::{INDEXES_MAX, Ledger, LedgerError, UnindexedRead};
+use crate::ledger::{Ledger, LedgerError, UnindexedRead};
 use crate::lock::Lock;
 use crate::network::Sink;
 
@@ -81,6 +81,10 @@ impl Results {
 
 /// The most failed reads that the log names.
 const REPORTS_MAX: usize = 100;
+
+/// The most files of the ledger whose indexes stay in memory: some 50 MB for 70 GB of records. The first read of another file takes
+/// as long as reading all of it.
+const INDEXES_MAX: usize = 2_048;
 
 /// In this time, reads of a fast disk add fewer indexes than [`INDEXES_MAX`].
 const LIMIT_INDEXES_EVERY: Duration = Duration::from_secs(30);

@@ -8,7 +8,7 @@
 //! ```
 //! On a raw device, each chunk file has a slot: see [`device`].
 //!
-//! Only a sparse index is in memory: one entry per [`chunk_file::ENTRY_BYTES`] of a file, for [`INDEXES_MAX`] files.
+//! Only a sparse index is in memory: one entry per [`chunk_file::ENTRY_BYTES`] of a file, for a [limited](Ledger::limit_indexes) number of files.
 
 mod chunk_file;
 mod copy;
@@ -334,10 +334,6 @@ pub fn file_system_space(directory: &Path) -> io::Result<Space> {
 /// The maximum size of a chunk file. It holds the largest record, and is small enough to be read as a whole when a node
 /// starts.
 const CHUNK_BYTES_MAX: usize = BLOCK_BYTES_MAX + (1 << 20);
-
-/// The most files of the ledger whose indexes stay in memory: some 50 MB for 70 GB of records. The first read of another file takes
-/// as long as reading all of it.
-pub const INDEXES_MAX: usize = 2_048;
 
 /// The size at which the buffer is written within a group.
 const BUFFER_BYTES_MAX: usize = 4 << 20;
