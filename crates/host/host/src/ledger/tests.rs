@@ -114,6 +114,12 @@ fn files_before_the_newest_snapshot_are_checked_when_they_are_read() {
     fs::write(world.directory.path().join("snapshot_00000000000000000030.sealed"), b"").unwrap();
     world.reopen().unwrap();
     assert_eq!(world.all(), records(1..=40, 1).records);
+    let mut read = world.ledger().read(indexes(1, 40, usize::MAX)).unwrap();
+    assert_eq!(read.last().unwrap().index.next(), world.ledger().files[1].first_index, "a read scans one file at most");
+    while read.len() < 40 {
+        read.extend(world.ledger().read(indexes(read.len() as u64 + 1, 40, usize::MAX)).unwrap());
+    }
+    assert_eq!(read, records(1..=40, 1).records);
     for (from, to) in [(1, 40), (2, 2), (7, 23)] {
         assert_eq!(world.ledger().read(indexes(from, to, usize::MAX)).unwrap(), records(from..=to, 1).records);
     }
