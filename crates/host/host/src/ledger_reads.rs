@@ -82,9 +82,9 @@ impl Results {
 /// The most failed reads that the log names.
 const REPORTS_MAX: usize = 100;
 
-/// The most files of the ledger whose indexes stay in memory: some 50 MB for 70 GB of records. The first read of another file takes
-/// as long as reading all of it.
+/// The most files of the ledger whose indexes stay in memory: some 50 MB for 70 GB of records. The first read of another file loads
+/// its index from disk. On a raw device, it scans the whole file.
 const INDEXES_MAX: usize = 2_048;
 
-/// In this time, reads of a fast disk add fewer indexes than [`INDEXES_MAX`].
-const LIMIT_INDEXES_EVERY: Duration = Duration::from_secs(30);
+/// In this time, reads add about as many indexes as [`INDEXES_MAX`].
+const LIMIT_INDEXES_EVERY: Duration = Duration::from_secs(1);

@@ -12,6 +12,7 @@ use synod_types::chunk::{Damage, FILE_HEADER_SIZE, FileHeader, Placed, RECORD_OV
 use synod_types::{Digest, LogIndex, Seqno};
 
 use super::error::{LedgerError, doing};
+use super::index_file::{self, Entry};
 use crate::page_cache;
 
 /// The place of a chunk file: a file of its own, or a slot of a device.
@@ -55,14 +56,6 @@ pub struct ChunkFile {
     first_seqno: OnceLock<Seqno>,
     /// Offsets of some records; always of the first one. Empty until the file is read.
     entries: OnceLock<Vec<Entry>>,
-}
-
-/// The offset of one record.
-#[derive(Clone, Copy, Debug)]
-struct Entry {
-    index: LogIndex,
-    first_seqno: Seqno,
-    offset: u64,
 }
 
 impl ChunkFile {
@@ -120,9 +113,16 @@ impl ChunkFile {
         self.entries.get().is_some()
     }
 
-    /// Reads the whole file, unless its index is in memory.
+    /// Loads the index, unless it is in memory.
     pub fn load_index(&self) -> Result<(), LedgerError> {
         self.entries().map(drop)
+    }
+
+    /// Stores the index of a file that is full.
+    pub fn store_index(&self) {
+        if let Some(entries) = self.entries.get() {
+            index_file::write(self, self.size, entries);
+        }
     }
 
     /// Frees the index of a file that no longer grows.
@@ -130,13 +130,24 @@ impl ChunkFile {
         self.entries.take();
     }
 
-    /// The index of the file. The first call for an old file reads all of it.
+    /// The index of the file. The first call for an old file reads it from disk.
     fn entries(&self) -> Result<&[Entry], LedgerError> {
         if let Some(entries) = self.entries.get() {
             return Ok(entries);
         }
-        let mut bytes = vec![0; self.size()? as usize];
+        let size = self.size()?;
+        let entries = match index_file::read(self, size) {
+            Some(entries) => entries,
+            None => self.build_index(size).inspect(|entries| index_file::write(self, size, entries))?,
+        };
+        Ok(self.entries.get_or_init(|| entries))
+    }
+
+    /// Reads and checks all `size` bytes of the file, and returns its index.
+    fn build_index(&self, size: u64) -> Result<Vec<Entry>, LedgerError> {
+        let mut bytes = vec![0; size as usize];
         self.place.read_exact_at(&mut bytes, 0)?;
+        self.place.leave_cache(size);
         let bytes = Bytes::from(bytes);
         let mut read = Self::new(self.place.clone(), self.first_index);
         for placed in Scan::new(bytes.clone()).map_err(|damage| self.damaged(damage))? {
@@ -145,7 +156,7 @@ impl ChunkFile {
         if read.next_index != self.next_index || bytes[read.size as usize..].iter().any(|byte| *byte != 0) {
             return Err(LedgerError::FileCutShort { path: self.place.path.clone(), offset: read.size as usize });
         }
-        Ok(self.entries.get_or_init(|| read.entries.into_inner().unwrap_or_default()))
+        Ok(read.entries.into_inner().unwrap_or_default())
     }
 
     /// Adds `record` to the index.
@@ -161,6 +172,7 @@ impl ChunkFile {
 
     /// Removes the record at `from` and all later ones from the index. `size` is the new size of the file.
     pub fn cut(&mut self, from: LogIndex, size: u64) {
+        index_file::remove(self);
         if let Some(entries) = self.entries.get_mut() {
             entries.retain(|entry| entry.index < from);
         }

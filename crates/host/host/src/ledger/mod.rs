@@ -5,6 +5,7 @@
 //! lock                              locked while a process uses the directory
 //! vote                              the last vote record
 //! ledger_<first index>.chunk ...    records without gaps, see synod_types::chunk
+//! ledger_<first index>.index ...    for each full chunk file, see index_file
 //! ```
 //! On a raw device, each chunk file has a slot: see [`device`].
 //!
@@ -14,6 +15,7 @@ mod chunk_file;
 mod copy;
 pub mod device;
 mod error;
+mod index_file;
 mod open;
 mod read;
 pub mod slots;
@@ -218,6 +220,9 @@ impl Ledger {
     fn begin_file(&mut self, first_index: LogIndex) -> Result<(), LedgerError> {
         self.flush()?;
         self.sync()?;
+        if let Some(full) = self.files.last() {
+            full.store_index();
+        }
         // Followers and clients soon ask for the records of the last file, but rarely for older ones.
         if let [.., older, _] = &self.files[..]
             && !older.is_archived()
@@ -254,6 +259,7 @@ impl Ledger {
             self.current = None;
             match &mut self.storage {
                 Storage::Directory { .. } => {
+                    index_file::remove(&file);
                     fs::remove_file(&file.place.path).map_err(doing("remove", &file.place.path))?;
                     removed = true;
                 }

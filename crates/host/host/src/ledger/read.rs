@@ -93,7 +93,7 @@ impl Ledger {
     }
 }
 
-/// A read that must first scan a whole file, which takes tens of milliseconds.
+/// A read that must first load an index. Without a stored one, it scans the whole file, which takes tens of milliseconds.
 #[derive(Debug)]
 pub struct UnindexedRead {
     file: Arc<ChunkFile>,

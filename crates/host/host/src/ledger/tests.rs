@@ -132,7 +132,7 @@ fn files_before_the_newest_snapshot_are_checked_when_they_are_read() {
 
     let flip = |bytes: &mut Vec<u8>| *bytes.last_mut().unwrap() ^= 1;
     world.change(0, flip).unwrap();
-    assert!(matches!(world.ledger().read(indexes(1, 1, 0)), Err(LedgerError::FileDamaged { .. })));
+    assert!(matches!(world.ledger().read(indexes(1, 40, usize::MAX)), Err(LedgerError::FileDamaged { .. })));
     assert_eq!(world.ledger().read(indexes(20, 20, 0)).unwrap(), [record(20, 1)]);
     let last = world.files().len() - 1;
     assert!(matches!(world.change(last, flip), Err(LedgerError::FileDamaged { .. })));
