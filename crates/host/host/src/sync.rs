@@ -43,6 +43,14 @@ pub fn directory(path: &Path, fsync: Fsync) -> Result<(), LedgerError> {
     Ok(())
 }
 
+/// Syncs all files of the file system with this directory, in one call.
+pub fn file_system(directory: &Path, fsync: Fsync) -> Result<(), LedgerError> {
+    sync(directory, fsync, || Ok(rustix::fs::syncfs(File::open(directory)?)?))?;
+    #[cfg(test)]
+    safe::note_files(directory, fsync);
+    Ok(())
+}
+
 fn sync(path: &Path, fsync: Fsync, work: impl FnOnce() -> io::Result<()>) -> Result<(), LedgerError> {
     match fsync {
         Fsync::Always => work().map_err(|source| LedgerError::SyncFailed { path: path.into(), source }),
@@ -78,6 +86,14 @@ pub mod safe {
         if let (Fsync::Always, Ok(bytes)) = (fsync, fs::read(path)) {
             let inode = file.metadata().unwrap().ino();
             SAFE.with_borrow_mut(|safe| safe.files.insert(inode, bytes));
+        }
+    }
+
+    pub fn note_files(directory: &Path, fsync: Fsync) {
+        for path in fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()) {
+            if let Ok(file) = File::open(&path) {
+                note_file(&file, &path, fsync);
+            }
         }
     }
 

@@ -1,4 +1,4 @@
-//! Opens a ledger directory. Every record is read once, and only a torn tail is truncated.
+//! Opens a ledger directory. The records that a start needs are read once, and only a torn tail is truncated.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::path::{Path, PathBuf};
@@ -226,7 +226,7 @@ fn cut(file: ChunkFile, offset: usize) -> Result<Option<ChunkFile>, LedgerError>
     Ok(Some(file))
 }
 
-/// Syncs everything that was read. It may be only in the page cache: written by a process that died before its sync,
+/// Syncs the whole ledger. It may be only in the page cache: written by a process that died before its sync,
 /// by one without syncs, or by a file copy. Syncing data that is already on disk costs little.
 ///
 /// Records and vote are synced before directory entries. A power loss in between is harmless, because nothing is
@@ -236,7 +236,13 @@ fn sync_all(directory: &Path, files: &[Arc<ChunkFile>], fsync: Fsync) -> Result<
         return Ok(());
     }
     // Those in an archive were synced there, and it may be offline.
-    for path in files.iter().filter(|file| !file.is_archived()).map(|file| &file.place.path) {
+    let (read, unread): (Vec<_>, Vec<_>) =
+        files.iter().filter(|file| !file.is_archived()).partition(|file| file.is_indexed());
+    // A sync for each old file would make every start slower as the ledger grows.
+    if !unread.is_empty() {
+        sync::file_system(directory, fsync)?;
+    }
+    for path in read.iter().map(|file| &file.place.path) {
         let file = File::open(path).map_err(doing("open", path))?;
         sync::file(&file, path, fsync)?;
     }

@@ -405,10 +405,10 @@ fn a_failed_write_is_never_reported_as_persisted() {
 }
 
 #[test]
-fn opening_a_ledger_syncs_what_it_reads() {
+fn opening_a_ledger_syncs_all_of_it() {
     // Each row leaves unsynced bytes, as a killed process does. Then the ledger is opened, and power is lost.
     type Leave = fn(&mut Ledger);
-    let rows: [(&str, u64, Leave); 4] = [
+    let rows: [(&str, u64, Leave); 5] = [
         ("records at the end of the last file", 7, |ledger| {
             records(6..=7, 1).records.iter().for_each(|record| ledger.append(record).unwrap());
             ledger.flush().unwrap();
@@ -416,6 +416,11 @@ fn opening_a_ledger_syncs_what_it_reads() {
         ("files that are all new", 40, |ledger| {
             ledger.fsync = Fsync::Never;
             ledger.write(&[records(6..=40, 1)]).unwrap();
+        }),
+        ("files before a snapshot, which are not read", 40, |ledger| {
+            ledger.fsync = Fsync::Never;
+            ledger.write(&[records(6..=40, 1)]).unwrap();
+            fs::write(ledger.directory.join("snapshot_00000000000000000030.sealed"), b"").unwrap();
         }),
         ("a vote", 5, |ledger| vote::replace(&ledger.directory, b"second", Fsync::Never).unwrap()),
         ("a cut", 3, |ledger| {
