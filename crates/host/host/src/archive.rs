@@ -193,6 +193,18 @@ mod tests {
         assert_eq!(ledger.records().count(), 10);
     }
 
+    /// The disk thread must never wait for the archive, not even for a file whose index is in memory.
+    #[test]
+    fn reads_of_the_first_file_end_before_the_archive() {
+        let world = World::new(&[6]);
+        let ledger = world.open();
+        assert!((1..=10).all(|index| read(&ledger, index)));
+        world.archived();
+        let range = LedgerRange::Indexes { from: LogIndex(1), to: LogIndex(10), bytes_max: usize::MAX };
+        assert!(ledger.in_archive(range).is_none());
+        assert_eq!(ledger.read(range).unwrap(), [record(1)]);
+    }
+
     #[test]
     fn without_snapshots_all_files_stay() {
         assert_eq!(World::new(&[]).archived(), []);

@@ -75,10 +75,13 @@ impl ArchiveReads {
 fn run(inbox: &Receiver<(Ticket, ArchiveRead)>, sink: &Sink, pending: &Lock<Reads>) {
     let mut reported = None;
     while let Ok((ticket, read)) = inbox.recv() {
-        if !pending.lock().begun.contains_key(&ticket) {
-            // It has expired.
+        let mut reads = pending.lock();
+        if !reads.begun.contains_key(&ticket) {
+            // It has expired in the queue, perhaps after the last read ended. No later read would clear the flag.
+            reads.is_stuck = false;
             continue;
         }
+        drop(reads);
         let records = read.read().map_err(|error| {
             // Clients and other nodes cause reads, and must not fill the log.
             if reported.replace(read.upto) != Some(read.upto) {

@@ -16,7 +16,8 @@ use super::slots::Slots;
 use super::{CHUNK_BYTES_MAX, Ledger, Storage};
 
 impl Ledger {
-    /// Reads the records in `range`, including all records written before. Stops before a further file without an index.
+    /// Reads the records in `range`, including all records written before. Stops early if the next file is archived or has
+    /// no index in memory.
     ///
     /// # Errors
     /// If the record does not exist or cannot be read.
@@ -46,8 +47,8 @@ impl Ledger {
         let first = self.files.partition_point(|file| file.next_index <= from);
         for file in &self.files[first..] {
             let start = file.first_index.max(from);
-            // The next read begins there, as an `UnindexedRead`.
-            let is_slow = start > from && !file.is_indexed();
+            // The next read begins there, on another thread.
+            let is_slow = start > from && (!file.is_indexed() || file.is_archived());
             if is_slow || start > to || start >= file.next_index || !read.add(file, start)? {
                 break;
             }
