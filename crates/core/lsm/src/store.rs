@@ -28,6 +28,8 @@ pub struct Store {
     is_merge_failed: bool,
     /// The newest memtable when the host could not write.
     failed_at: Option<Seqno>,
+    /// Whether the store was opened with files.
+    is_continued: bool,
 }
 
 /// The snapshots of a node.
@@ -104,6 +106,7 @@ impl Store {
         let newest = listed.last().copied().unwrap_or_default();
         let unknown = present.iter().copied().filter(|number| *number <= newest || listed.is_empty()).collect();
         let snapshots = std::iter::repeat_n(unknown, older).chain([listed]).collect();
+        let is_continued = !files_listed.is_empty();
         let current = SortedFiles { pages: Arc::new(Pages::new(files)), files: files_listed };
         let mut store = Self {
             rng: ChaCha20Rng::from_seed(seed),
@@ -115,6 +118,7 @@ impl Store {
             snapshots_kept: kept,
             is_merge_failed: false,
             failed_at: None,
+            is_continued,
         };
         store.remove_unused();
         Ok(store)
@@ -132,11 +136,25 @@ impl Store {
     /// If the host cannot write or read. The entries then stay in memory or in the files before. A call tries again once another
     /// memtable is full.
     pub fn flush(&mut self, state: &dyn Fn() -> State) -> io::Result<()> {
+        self.try_flush_below(LEVELS_MAX, state)
+    }
+
+    /// Like [`Self::flush`], while the node starts. It merges only if the node writes all files during this start. A merge of
+    /// older files may take minutes, however short the start is otherwise. The next [`Self::flush`] catches up.
+    ///
+    /// # Errors
+    /// As [`Self::flush`].
+    pub fn flush_at_start(&mut self, state: &dyn Fn() -> State) -> io::Result<()> {
+        self.try_flush_below(if self.is_continued { 0 } else { LEVELS_MAX }, state)
+    }
+
+    /// Flushes, unless that has failed since the last memtable became full.
+    fn try_flush_below(&mut self, level: u8, state: &dyn Fn() -> State) -> io::Result<()> {
         let newest = state().full_memtables().last().map(Memtable::upto);
         if self.failed_at.is_some() && self.failed_at == newest {
             return Ok(());
         }
-        let flushed = self.flush_below(LEVELS_MAX, state);
+        let flushed = self.flush_below(level, state);
         self.failed_at = newest.filter(|_| flushed.is_err());
         self.remove_unused();
         flushed

@@ -10,7 +10,9 @@ use bytes::Bytes;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use synod_crypto::Hasher;
-use synod_kv::{AppendOnly, Entry, HistoryError, Key, Layers, MapName, ReadBudget, State, Stored, Value, WriteSet};
+use synod_kv::{
+    AppendOnly, DiskMaps, Entry, HistoryError, Key, Layers, MapName, ReadBudget, State, Stored, Value, WriteSet,
+};
 use synod_lsm::{CopyPart, FilesCopy, ManifestRefused, Snapshots, Store};
 use synod_types::boundary::SealedFiles;
 use synod_types::limits::VALUE_BYTES_MAX;
@@ -239,6 +241,26 @@ fn large_files_are_searched_and_merged() {
     assert!(node.disk.size() < entries * 11 / 10, "{} bytes are left", node.disk.size());
     node.restart();
     node.check(0, &[]).unwrap();
+}
+
+#[test]
+fn a_restart_does_not_wait_for_merges() {
+    // Writes four memtables during a start. Returns the number of files that the next state has.
+    let start = |node: &mut Node| {
+        node.restart();
+        (0..4).for_each(|key| node.write(&[(0, vec![key], vec![3; MEMTABLE_BYTES])]));
+        let committed = node.layers.committed().clone();
+        node.store.flush_at_start(&|| committed.clone()).unwrap();
+        node.write(&[]);
+        node.take_snapshot();
+        node.store.latest().get().files().len()
+    };
+    let mut node = Node::new();
+    assert_eq!(start(&mut node), 1, "a node that applies its whole ledger merges");
+    assert_eq!(start(&mut node), 5);
+    node.flush().unwrap();
+    assert_eq!(node.store.latest().get().files().len(), 2);
+    node.check(0, &[2]).unwrap();
 }
 
 #[test]

@@ -1,9 +1,10 @@
 //! Moves older entries of append-only maps from memory to disk.
 
+use std::io;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender};
 
-use synod_kv::DiskMaps;
+use synod_kv::{DiskMaps, State};
 use synod_lsm::{Latest, Store};
 use synod_types::Seqno;
 use synod_worker::{Reader, Worker};
@@ -18,9 +19,11 @@ pub enum ToHistory {
 
 /// Writes and merges files until the senders have ended.
 pub fn run(mut store: Store, inbox: &Receiver<ToHistory>, reader: &Reader) {
+    // The start may have left merges.
+    flush(&mut store, reader, Store::flush);
     while let Ok(message) = inbox.recv() {
         match message {
-            ToHistory::Full => flush(&mut store, reader),
+            ToHistory::Full => flush(&mut store, reader, Store::flush),
             ToHistory::SnapshotCompleted(files) => store.snapshot_completed(&*files),
         }
     }
@@ -57,13 +60,15 @@ impl Flusher {
 /// Writes the full memtables of a starting node, which applies its ledger.
 pub fn flush_at_start(store: &mut Store, memtable_bytes: usize, worker: &mut Worker) {
     if !worker.layers().committed().full_memtables().is_empty() {
-        flush(store, &worker.reader());
+        flush(store, &worker.reader(), Store::flush_at_start);
     }
     worker.set_disk_maps(store.latest().get(), memtable_bytes);
 }
 
-fn flush(store: &mut Store, reader: &Reader) {
-    if let Err(error) = store.flush(&|| reader.latest().state.clone()) {
+type Flush = fn(&mut Store, &dyn Fn() -> State) -> io::Result<()>;
+
+fn flush(store: &mut Store, reader: &Reader, flush: Flush) {
+    if let Err(error) = flush(store, &|| reader.latest().state.clone()) {
         tracing::warn!(%error, "history stays in memory, because it cannot be written");
     }
 }
