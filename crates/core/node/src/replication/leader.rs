@@ -115,8 +115,11 @@ impl Node {
         Some(arrived.after(delay))
     }
 
+    /// Whether the uncommitted blocks are few and small enough for another one.
     fn can_add_layer(&self) -> bool {
+        let bytes = self.log.chain.uncommitted().map(|position| position.record.payload.len());
         self.leader.layers.count() < self.governance.rules().blocks_uncommitted_max as usize
+            && (self.is_governance_next() || bytes.sum::<usize>() < UNCOMMITTED_BYTES_MAX)
     }
 
     fn close_block_if_due(&mut self, now: Time) {
@@ -440,6 +443,10 @@ fn begun(requests: &[Batched], calls: usize) -> usize {
 /// The most bytes of requests in a block, unless a single request is larger. With write sets and replies of similar
 /// size, the block stays far below the size limit.
 const BLOCK_REQUEST_BYTES_MAX: usize = 4 << 20;
+
+/// The size of uncommitted blocks at which applications wait. Heartbeats queue behind these blocks, and a follower needs up to
+/// 100 ms to check this much. It is also the most that a leader replicates in one round trip, apart from its last block.
+const UNCOMMITTED_BYTES_MAX: usize = 8 << 20;
 
 /// The request as the ledger stores it: enough to apply it, to answer a retry, and to execute it again. Claims include
 /// the adapter's name, because adapters can return any digest.

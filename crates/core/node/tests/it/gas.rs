@@ -1,5 +1,7 @@
 //! Expensive requests and crashing adapters, in parallel with ordinary requests.
 
+use std::time::Duration;
+
 use synod_governance::Action;
 use synod_types::AdapterId;
 
@@ -19,6 +21,27 @@ fn governance_waits_for_one_full_block_at_most() {
     let seqnos: Vec<_> = tokens.into_iter().map(|token| cluster.answer(token).unwrap().txid.seqno).collect();
     assert_eq!(governed, seqnos[0].next());
     assert!(seqnos.windows(2).all(|pair| pair[0] < pair[1]) && seqnos[1] == governed.next(), "{seqnos:?}");
+}
+
+/// Without followers, nothing commits. The messages fill five blocks of 4 MiB, each as a call and as a write.
+#[test]
+fn large_uncommitted_blocks_stop_only_applications() {
+    let mut cluster = Cluster::new(3);
+    let leader = cluster.run_until_leader();
+    cluster.run_idle();
+    let (founder, network, before) = (founder_of(&cluster), network(&cluster, leader), cluster.entries(leader));
+    let followers: Vec<_> = cluster.nodes().filter(|node| *node != leader).collect();
+    cluster.partition(&[leader], &followers);
+    let large: Vec<_> = (0..150).map(|key| (founder.id(), AdapterId(0), put(key, &"x".repeat(64_000)))).collect();
+    let tokens = cluster.send_at_once(leader, &large);
+    cluster.run_for(Duration::from_millis(50));
+    assert_eq!(cluster.entries(leader), before + 2);
+    let add = vec![Action::AddParticipant(Organisation::new("Line", 7).add("Line"))];
+    cluster.send_at_once(leader, &[(founder.id(), AdapterId::GOVERNANCE, founder.propose(network, 1, add))]);
+    cluster.run_for(Duration::from_millis(50));
+    assert_eq!(cluster.entries(leader), before + 3);
+    cluster.heal();
+    assert!(tokens.into_iter().all(|token| cluster.answer(token).is_ok()));
 }
 
 #[test]
