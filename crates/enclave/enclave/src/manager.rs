@@ -90,7 +90,14 @@ impl Manager {
                 timings.arrived(&requests);
                 self.node.handle(self.clock.now(), Event::Requests(requests));
             }
+            let mut acted = Instant::now();
             for message in others {
+                if acted.elapsed() >= ACTIONS_DELAY_MAX {
+                    if let Some(reason) = self.act(&mut timings) {
+                        return Some(reason);
+                    }
+                    acted = Instant::now();
+                }
                 self.handle(message, &mut timings);
             }
             if let Some(reason) = self.act(&mut timings) {
@@ -398,6 +405,10 @@ impl Probe for BlockProbe {
 
 /// Messages handled before the node's actions are executed.
 const MESSAGES_AT_ONCE: usize = 256;
+
+/// After this time, the actions are executed before further messages. Checking several large blocks takes as long as an election
+/// timeout, and the responses to heartbeats must not wait for all of them.
+const ACTIONS_DELAY_MAX: Duration = Duration::from_millis(10);
 
 #[cfg(test)]
 mod tests {
