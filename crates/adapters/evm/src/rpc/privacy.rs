@@ -200,8 +200,7 @@ impl Private<'_> {
 /// The receipt and the transaction at `at` in `group`.
 pub(super) fn load(group: &Reader<'_>, at: Position) -> Result<(VisibleReceipt, SignedTransaction), RpcError> {
     let (block, receipt) = (group.block_at(at.block)?.ok_or(DAMAGED)?, group.receipt(at)?);
-    let stored = group.store.transaction(at)?.ok_or(DAMAGED)?;
-    group.count_read(stored.raw.len())?;
+    let stored = group.transaction(at)?;
     let log_indexes = (receipt.first_log..receipt.next_log()).collect();
     Ok((VisibleReceipt { block, index: at.index, receipt, log_indexes, stored: None }, stored))
 }

@@ -17,6 +17,7 @@ use super::viewer::Viewer;
 use super::visible::Visible;
 use crate::access::Policy;
 use crate::block::{Block, Position};
+use crate::call::SignedTransaction;
 use crate::code_cache::CodeCache;
 use crate::error::StateError;
 use crate::instance::{Instance, Kind};
@@ -164,9 +165,24 @@ impl<'a> Reader<'a> {
 
     /// The receipt of a transaction that exists, with its hidden logs.
     pub(super) fn receipt(&self, at: Position) -> Result<Receipt, RpcError> {
+        self.check_reads_left()?;
         let receipt = self.store.receipt(at)?.ok_or(StateError::Damaged("receipt"))?;
         self.count_read(receipt.logs.iter().map(|log| LOG_BYTES + log.data.data.len()).sum())?;
         Ok(receipt)
+    }
+
+    /// A transaction that exists, even if it is hidden.
+    pub(super) fn transaction(&self, at: Position) -> Result<SignedTransaction, RpcError> {
+        self.check_reads_left()?;
+        let stored = self.store.transaction(at)?.ok_or(StateError::Damaged("transaction"))?;
+        self.count_read(stored.raw.len())?;
+        Ok(stored)
+    }
+
+    /// The size of a record is known only after it was loaded. Without this check, each further request of a batch
+    /// that has reached its limit could still load megabytes.
+    fn check_reads_left(&self) -> Result<(), RpcError> {
+        if self.reads_left.get() > 0 { Ok(()) } else { Err(too_much()) }
     }
 
     /// The number of the block that `id` names. A number may name a block that is not there yet.

@@ -22,7 +22,6 @@ use super::viewer::Viewer;
 use crate::access::Parties;
 use crate::block::{Block, Position};
 use crate::call::SignedTransaction;
-use crate::error::StateError;
 use crate::receipt::Receipt;
 
 /// The records of an instance that a viewer may read.
@@ -70,7 +69,7 @@ impl Visible<'_> {
             if !self.viewer.sees_all && !self.may_read_transaction(&self.reader.receipt(at)?)? {
                 return Ok(None);
             }
-            Ok(Some(VisibleTransaction { block, index: at.index, stored: self.stored(at)? }))
+            Ok(Some(VisibleTransaction { block, index: at.index, stored: self.reader.transaction(at)? }))
         };
         self.padded_unless(lookup, Option::is_some)
     }
@@ -110,7 +109,8 @@ impl Visible<'_> {
 
     /// A block's transactions, with their indexes and hashes.
     pub(super) fn transactions(&self, block: &Block) -> Result<Vec<(u32, SignedTransaction, B256)>, RpcError> {
-        let load = |(index, hash)| Ok((index, self.stored(Position { block: block.header.number, index })?, hash));
+        let load =
+            |(index, hash)| Ok((index, self.reader.transaction(Position { block: block.header.number, index })?, hash));
         self.hashes(block)?.into_iter().map(load).collect()
     }
 
@@ -211,7 +211,7 @@ impl Visible<'_> {
     ) -> Result<Option<VisibleReceipt>, RpcError> {
         let at = Position { block: block.header.number, index };
         let (receipt, log_indexes) = self.logs(at, &[], allowance)?;
-        let stored = self.may_read_transaction(&receipt)?.then(|| self.stored(at)).transpose()?;
+        let stored = self.may_read_transaction(&receipt)?.then(|| self.reader.transaction(at)).transpose()?;
         // The gas would reveal the size of hidden logs, and which way the contracts took.
         let receipt = match self.hidden_parties(&receipt) {
             Some(_) => Receipt { gas_used: 0, cumulative_gas_used: 0, ..receipt },
@@ -224,12 +224,6 @@ impl Visible<'_> {
             log_indexes,
             stored,
         }))
-    }
-
-    fn stored(&self, at: Position) -> Result<SignedTransaction, RpcError> {
-        let stored = self.reader.store.transaction(at)?.ok_or(StateError::Damaged("transaction"))?;
-        self.reader.count_read(stored.raw.len())?;
-        Ok(stored)
     }
 
     /// The parties of a transaction, unless the viewer may read all of it without asking a contract.

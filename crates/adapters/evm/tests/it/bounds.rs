@@ -66,6 +66,25 @@ fn a_blocks_logs_leave_room_for_those_of_others() {
     assert!(answers.as_array().unwrap().iter().all(|answer| answer["result"].is_string()), "{answers}");
 }
 
+/// The budget of the state counts each load of a record.
+#[test]
+fn a_batch_at_its_limit_loads_no_further_receipts() {
+    let mut network = token::network(&[]);
+    let logs = hex::decode("6200ea605b5f5fa0600190038060045700").unwrap();
+    let tx = TxLegacy { gas_limit: 30_000_000, ..wallet::legacy(0, TxKind::Create, 0, logs.into()) };
+    network.result("eth_sendRawTransaction", json!([Wallet::new(1).signed(tx)]));
+    let filter = json!({"fromBlock": "0x1", "toBlock": "0x1", "topics": [null]});
+    let request = json!({"jsonrpc": "2.0", "id": 1, "method": "eth_getLogs", "params": [filter]});
+    let mut steps = |count| {
+        let left = |network: &Network| network.worker.reader().latest().state.budget().left();
+        let before = left(&network);
+        let answers = network.post(&json!(vec![&request; count]).to_string());
+        assert!(answers[count - 1]["error"]["message"].as_str().unwrap().contains("reads too much"), "{answers}");
+        before - left(&network)
+    };
+    assert_eq!(steps(40), steps(80));
+}
+
 #[test]
 fn a_request_spends_the_gas_of_two_large_transactions() {
     let mut network = token::network(&[]);
