@@ -13,10 +13,12 @@
 //! **What the new node relies on:** it verifies all signatures of the ledger, and executes the governance requests in it again. The committed
 //! ledger must contain the digest of the state; otherwise, the node applies the whole ledger when it starts. The history has no digest. So the
 //! sender must be in the last node list of that ledger, which must contain the new node too, and satisfy the members' rules for what nodes run.
-//! Otherwise, nothing of the copy stays on disk. A removed node could send an older ledger, but only one from after the new node was added.
+//! Otherwise, the node discards the copy. A removed node could send an older ledger, but only one from after the new node was added.
 //!
 //! The records come from the disk of the sender, whose host may add some that were never committed. The chain shows this. Until it is checked,
-//! none of them count as committed.
+//! the vote record names none of them as committed.
+//!
+//! **After a crash** during a copy, the verified records stay. The node applies them when it starts, and gets the rest from the leader.
 
 mod checked_ledger;
 mod source;

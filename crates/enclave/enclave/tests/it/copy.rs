@@ -12,6 +12,7 @@ use synod_enclave::{
 use synod_governance::{Action, RemoveNode};
 use synod_ledger::{BlockHeader, BlockKind, Moment, PublicChange, SealedBlock, Sealer, check_genesis, open_admin};
 use synod_types::boundary::{Append, EntryKind, Listener, LogRecord, SealedFiles};
+use synod_types::chunk::{FILE_HEADER_SIZE, RECORD_OVERHEAD};
 use synod_types::{Decode, Encode, NodeId, Seqno, Untrusted, View};
 use tokio::io::duplex;
 use tokio::time::timeout;
@@ -195,6 +196,16 @@ async fn a_copy_of_several_frames_is_complete_or_discarded() {
             matches!(&failed, Err(ProvisionError::Connection(error)) if error.kind() == io::ErrorKind::StorageFull)
         );
     }
+    // Reordered, dropped and repeated. In the last case, the first frame is already on disk.
+    let frames = frames(&log[1..]);
+    for order in [&[1, 0][..], &[0, 2], &[0, 0], &[0, 1, 2, 3, 4, 0]] {
+        let records = order.iter().flat_map(|frame: &usize| frames[*frame].clone());
+        *served.lock().unwrap() = std::iter::once(network.genesis.clone()).chain(records).collect();
+        let (copied, copy) = ask(&network, &host, 2).await;
+        let refused = copied.unwrap_err().to_string();
+        assert!(refused.contains("the file starts with record"), "{order:?}: {refused}");
+        assert_eq!(copy, std::slice::from_ref(&network.genesis), "{order:?}");
+    }
     // No chain covers a signature, so only the thread that verifies the frame can find this.
     for place in [10, log.len() / 2, log.len() - 1] {
         let mut block = SealedBlock::from_bytes(&log[place].payload).unwrap();
@@ -212,6 +223,20 @@ async fn a_copy_of_several_frames_is_complete_or_discarded() {
         assert!(copied.unwrap_err().to_string().contains("the record does not match its block"));
         assert_eq!(copy, std::slice::from_ref(&network.genesis));
     }
+}
+
+/// Splits records as the sender does, so that each frame is valid by itself.
+fn frames(records: &[LogRecord]) -> Vec<Vec<LogRecord>> {
+    let (mut frames, mut size) = (vec![Vec::new()], 1 + FILE_HEADER_SIZE);
+    for record in records {
+        frames.last_mut().unwrap().push(record.clone());
+        size += RECORD_OVERHEAD + record.payload.len();
+        if record.kind == EntryKind::Block && size >= 8 << 20 {
+            frames.push(Vec::new());
+            size = 1 + FILE_HEADER_SIZE;
+        }
+    }
+    frames
 }
 
 /// A ledger with genuine signatures, in which the proposal from `log` changes the node list.

@@ -186,8 +186,9 @@ impl<'c> Receiving<'c> {
         let Some((snapshot, manifest)) = self.ended.take() else {
             return if pace.bytes == 0 { Ok(()) } else { Err(out_of_order()) };
         };
-        snapshot.finish(&manifest)?;
-        self.snapshots.complete(self.index, usize::MAX)?;
+        let completed = snapshot.finish(&manifest).and_then(|()| self.snapshots.complete(self.index, usize::MAX));
+        // The node then applies the ledger, and needs the space.
+        completed.inspect_err(|_| self.snapshots.remove(self.index))?;
         let seconds = pace.begun.elapsed().as_secs();
         tracing::info!(mib = pace.bytes >> 20, seconds, "copied the ledger and the state of another node");
         Ok(())
@@ -271,7 +272,7 @@ impl<'c> Receiving<'c> {
         let Provision { keys, slot, .. } = self.provision;
         // After a failure, the content of this disk is unknown, so nothing else may be written.
         let previous = self.written_view.take();
-        // The tip of the ledger is not verified yet, so its view must not reach the disk.
+        // The view comes from verified records only.
         let view = append.records.last().map(|last| last.view).or(previous).ok_or_else(out_of_order)?;
         let vote = follower_vote(&keys.service, *slot, self.node.network, view, committed, &append.records);
         // It rarely changes, and replacing it takes two syncs. Equal records have equal ciphertexts.
