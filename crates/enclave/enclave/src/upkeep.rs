@@ -17,7 +17,7 @@ use crate::client::service::Service;
 /// Submits due calls while this node is the leader, until the task is dropped.
 pub async fn run(service: Arc<Service>) {
     let mut ids = RequestIds::new();
-    let mut leads = service.leads();
+    let mut leads = service.watch_leadership();
     loop {
         sleep(INTERVAL).await;
         // Followers sleep here, without a timer.

@@ -199,8 +199,8 @@ impl Service {
         self.payloads.get_or_init(|| Arc::downgrade(payloads));
     }
 
-    /// Whether this node believes that it is the leader.
-    pub fn leads(&self) -> watch::Receiver<bool> {
+    /// Watches whether this node believes that it is the leader.
+    pub fn watch_leadership(&self) -> watch::Receiver<bool> {
         self.leads.subscribe()
     }
 
