@@ -121,15 +121,39 @@ impl<'a> KeyRequests<'a> {
         }
     }
 
-    /// Copies the ledger and the state of a peer to a new node. If this fails, the node gets the rest of the ledger from the leader, and executes
-    /// it. Returns whether the ledger has more than the genesis block now.
+    /// Copies the ledger and the state to a new node: from `first`, or else from another peer in its settings. If all fail, the node gets the rest of the
+    /// ledger from the leader, and executes it. Returns whether the ledger has more than the genesis block now.
     ///
     /// # Errors
     /// If the ledger is not writable.
-    async fn copy(&self, peer: NodeId, slot: usize, provision: &Provision, host: &mut Host) -> Result<bool, Failure> {
-        let Some(address) = self.config.peers.get(&peer).filter(|_| host.snapshot_interval().is_some()) else {
+    async fn copy(&self, first: NodeId, slot: usize, provision: &Provision, host: &mut Host) -> Result<bool, Failure> {
+        if host.snapshot_interval().is_none() {
             return Ok(false);
-        };
+        }
+        // Not the addresses in `provision`: they may include a removed node, which could send a ledger with a false end.
+        let mut peers = self.config.peers.clone();
+        for (peer, address) in peers.remove_entry(&first).into_iter().chain(peers) {
+            match self.copy_from(&address, slot, provision, host).await? {
+                Ok(()) => return Ok(!host.is_new()),
+                Err(error) => tracing::warn!(%peer, %error, "cannot copy the state of this node"),
+            }
+            // A copy that fails after its ledger was verified leaves that ledger.
+            if !host.is_new() {
+                break;
+            }
+        }
+        tracing::warn!("no copy of the state has arrived; applying the whole ledger instead");
+        Ok(!host.is_new())
+    }
+
+    /// Copies from one peer. The outer error is that of the ledger's disk, after which nothing else may be written.
+    async fn copy_from(
+        &self,
+        address: &str,
+        slot: usize,
+        provision: &Provision,
+        host: &mut Host,
+    ) -> Result<Result<(), ProvisionError>, Failure> {
         let (snapshots, history) = (StoredSnapshots::new(host.snapshots()), host.history_for_copy());
         let mut written = Ok(());
         let mut append = |append: Append| {
@@ -141,11 +165,9 @@ impl<'a> KeyRequests<'a> {
             let io = connect(address).await?;
             self.nodes[slot].copy(io, provision, target).await
         };
-        if let Err(error) = copying.await {
-            tracing::warn!(%peer, %error, "cannot copy the state of this node; applying the whole ledger instead");
-        }
+        let copied = copying.await;
         written.and_then(|()| host.sync()).hint("check the ledger's directory")?;
-        Ok(!host.is_new())
+        Ok(copied)
     }
 
     /// Whether the node waits for the approvals of a recovery: it is new, and has a ledger but no peer to ask.

@@ -1,11 +1,13 @@
 //! Nodes that start from snapshots of their state.
 
 use std::fs;
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
 use synod_e2e::{Client, RunningNode, Sandbox, Stopped, decide, join_node, run, status, wait_until};
-use synod_types::chunk::parse_file_name;
+use synod_types::LogIndex;
+use synod_types::chunk::{file_name, parse_file_name};
 
 /// Messages of this size fill the interval between snapshots, 1 MiB, with two hundred writes.
 const MESSAGE_BYTES: usize = 8 << 10;
@@ -155,6 +157,25 @@ fn new_nodes_copy_the_state() {
     }
     compare_history(clients);
     sandbox.synod(&["bench", "erc20", "--duration", "1", "--batch", "50", "--depth", "20"]).succeeded();
+}
+
+/// Only the last node has an undamaged ledger. The new node begins with the one that answers first, usually another one.
+#[test]
+fn a_failed_copy_is_repeated_with_another_node() {
+    let stopped = Sandbox::start().stop();
+    stopped.nodes.iter().for_each(|node| node.configure([("snapshot_interval_mib", 1.into())]));
+    let sandbox = stopped.resume();
+    write_until_copies_are_offered(&sandbox);
+    let (dir, proposal) = join_node(&sandbox, 4, "node-4.example.org:7000");
+    decide(&sandbox.dir, &proposal);
+    for node in &sandbox.nodes[..2] {
+        let chunk = fs::File::options().write(true).open(node.dir.join("ledger").join(file_name(LogIndex(1))));
+        chunk.expect("a node has a ledger").write_all_at(b"damage", 500_000).expect("a file can be written");
+    }
+
+    let process = RunningNode::start(&dir);
+    let said = wait_until("the node starts", || Some(process.said()).filter(|said| said.contains("from a snapshot")));
+    assert!(said.contains("copied the ledger and the state") && !said.contains("the whole ledger"), "{said}");
 }
 
 /// Writes until all nodes have a snapshot whose digest is in the ledger. The leader adds the digest to a later block.
