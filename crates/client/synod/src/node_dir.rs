@@ -143,11 +143,17 @@ fn records_in(files: Vec<(PathBuf, u64)>) -> impl Iterator<Item = io::Result<Log
         let scan = std::fs::read(&path).and_then(|bytes| Scan::new(Bytes::from(bytes)).map_err(io::Error::other));
         let (scan, refused) = match scan {
             Ok(scan) => (Some(scan), None),
-            Err(error) => (None, Some(Err(error))),
+            Err(error) => (None, Some(Err(naming_file(&path, &error)))),
         };
         scan.into_iter().flatten().map_while(|placed| Some(Ok(placed.ok()?.record))).chain(refused)
     };
     files.into_iter().flat_map(read)
+}
+
+/// The error with the name of the ledger's file, and its place in the archive if it is there.
+fn naming_file(path: &Path, error: &io::Error) -> io::Error {
+    let archived = std::fs::read_link(path).map(|target| format!(", which was archived as {}", target.display()));
+    io::Error::new(error.kind(), format!("cannot read {}{}: {error}", path.display(), archived.unwrap_or_default()))
 }
 
 /// The node list of a ledger. `first` is that of its genesis block. The node may be running.
@@ -158,7 +164,7 @@ pub fn node_keys(
     ledger: &Path,
     first: BTreeMap<NodeId, VerifyingKey>,
 ) -> Result<BTreeMap<NodeId, VerifyingKey>, Failure> {
-    let (mut nodes, hint) = (first, "use the directory of an up-to-date node");
+    let (mut nodes, hint) = (first, "use the directory of an up-to-date node whose ledger and archive are readable");
     for record in records(ledger)? {
         let record = record.hint(hint)?;
         if record.kind != EntryKind::Block {

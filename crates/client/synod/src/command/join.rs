@@ -189,6 +189,10 @@ impl TemplateNode {
         config.client_address.clone_from(&args.node.client_address);
         config.peer_address.clone_from(&args.node.peer_address);
         config.directory = LEDGER.into();
+        // Nodes that share an archive have only one copy of their old files.
+        if config.archive.take().is_some() {
+            eprintln!("hint: set `archive` in the new node.toml to a directory of its own");
+        }
         config.record_boundary = config.record_boundary.map(|_| "boundary".into());
         config.file = None;
         config.peers.remove(&NodeId(args.id));

@@ -76,6 +76,24 @@ fn new_directories_contain_network_and_peers() {
 }
 
 #[test]
+fn new_nodes_do_not_share_an_archive() {
+    let net = made_for_test(1);
+    let file = net.path().join("node-1/node.toml");
+    fs::write(&file, format!("archive = \"/archive\"\n{}", fs::read_to_string(&file).unwrap())).unwrap();
+    join(&args(net.path(), &[]), true).unwrap();
+    assert_eq!(NodeConfig::load(&net.path().join("node-4/node.toml")).unwrap().archive, None);
+}
+
+#[test]
+fn an_offline_archive_is_named() {
+    let net = made_for_test(1);
+    let link = net.path().join("node-1/ledger").join(synod_types::chunk::file_name(synod_types::LogIndex(2)));
+    std::os::unix::fs::symlink(net.path().join("archive/offline"), link).unwrap();
+    let failure = join(&args(net.path(), &[]), true).unwrap_err().to_string();
+    assert!(failure.contains("archive/offline"), "{failure}");
+}
+
+#[test]
 fn later_joiners_find_earlier_ones_in_the_network_file() {
     let net = made_for_test(3);
     join(&args(net.path(), &[]), true).unwrap();
