@@ -107,7 +107,7 @@ pub enum Command {
     /// Verify or show the files of a ledger. Needs no running node.
     #[command(subcommand)]
     Ledger(LedgerCommand),
-    /// Copy the ledger of a node, which may be running. A later copy to the same directory adds only what is new.
+    /// Copy the ledger of a node, which may be running. A later copy to the same directory adds the new files, and writes the last one again.
     ///
     /// With --json: {"files", "bytes", "last"}: what was written, and the last transaction in the copy.
     Backup(BackupArgs),

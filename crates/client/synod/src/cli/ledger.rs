@@ -9,7 +9,9 @@ use super::ReplayArgs;
 /// The commands for ledgers.
 #[derive(Debug, Subcommand)]
 pub enum LedgerCommand {
-    /// Verify every byte: framing, chain, roots, signatures. Exit status 1, with the position, if one is wrong.
+    /// Verify every byte of the ledger: framing, chain, roots, signatures. Exit status 1, with the position, if one is wrong.
+    ///
+    /// Does not read snapshots and history: only their node can decrypt them.
     ///
     /// A torn tail after a crash is not tampering. Prints the last signed and the last known committed transaction
     /// separately.

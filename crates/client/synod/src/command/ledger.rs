@@ -150,7 +150,7 @@ pub fn walk_with(
             let archived = fs::read_link(&path).ok().filter(|_| error.kind() == ErrorKind::NotFound);
             match archived {
                 Some(archived) => {
-                    let hint = "make the archive readable; or verify only what is new, with --continue FILE";
+                    let hint = "make the archive readable; --continue FILE skips only the files that an earlier run with FILE has verified";
                     Failure::new(format!("{name} was archived as {}, which is missing", archived.display()), hint)
                 }
                 None => unreadable(&path)(error),

@@ -263,7 +263,8 @@ const INSTALL_KEY: &str = "if members replaced the key, copy the new slot.key an
 
 const NEXT_KEY: &str = "if members accepted the node's new key, start the node with the version that created the key";
 
-const COMPARE: &str = "compare the directory with that of another node; synod ledger verify checks its ledger";
+const COMPARE: &str = "synod ledger verify checks the ledger; a node cannot start from a backup or from the ledger of another node, so \
+                       add a new node instead, and remove this one";
 
 /// Exit status after a failed sync. The disk may lack data that the operating system reports as written.
 pub const DISK_FAILED: u8 = 74;
