@@ -227,7 +227,14 @@ impl ChunkFile {
     fn records_of(&self, region: usize) -> Result<Vec<Result<LogRecord, LedgerError>>, LedgerError> {
         let record =
             |placed: Result<Placed, _>| placed.map(|placed| placed.record).map_err(|damage| self.damaged(damage));
-        Ok(self.scan(region)?.map(record).collect())
+        let (entries, mut scan) = (self.entries()?, self.scan(region)?);
+        let mut records: Vec<_> = scan.by_ref().map(record).collect();
+        // Zeros at the end of the region look like a torn tail. The reader must not continue after a gap.
+        if scan.next_index() != entries.get(region + 1).map_or(self.next_index, |next| next.index) {
+            let offset = entries[region].offset as usize;
+            records.push(Err(LedgerError::RecordsUnreadable { path: self.place.path.clone(), offset }));
+        }
+        Ok(records)
     }
 
     /// Scans one region of the file.

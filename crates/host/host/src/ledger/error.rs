@@ -49,6 +49,14 @@ pub enum LedgerError {
         /// Position and kind of the damage.
         damage: Damage,
     },
+    /// A part of a file has fewer records than when it was indexed.
+    #[error("{path} lacks records after byte {offset}")]
+    RecordsUnreadable {
+        /// The file.
+        path: PathBuf,
+        /// The offset of the part.
+        offset: usize,
+    },
     /// A file is truncated although a later one exists, which no crash explains.
     #[error("{path} ends early at byte {offset}, but a later file exists")]
     FileCutShort {

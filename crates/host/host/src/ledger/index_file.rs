@@ -132,6 +132,18 @@ mod tests {
     }
 
     #[test]
+    fn a_region_that_ends_in_zeros_is_not_skipped() {
+        let mut world = World::new();
+        let mut bytes = fs::read(&world.chunk).unwrap();
+        let end = FILE_HEADER_SIZE + 2 * (bytes.len() - FILE_HEADER_SIZE) / 3;
+        bytes[end - 100..end].fill(0);
+        fs::write(&world.chunk, bytes).unwrap();
+        assert!(matches!(world.read(2), Err(LedgerError::RecordsUnreadable { .. })));
+        let all = LedgerRange::Indexes { from: LogIndex(1), to: LogIndex(3), bytes_max: usize::MAX };
+        assert!(matches!(world.ledger.read(all), Err(LedgerError::RecordsUnreadable { .. })));
+    }
+
+    #[test]
     fn unusable_indexes_are_written_again() {
         let mut world = World::new();
         let whole = fs::read(&world.index).unwrap();
