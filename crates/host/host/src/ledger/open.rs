@@ -236,13 +236,13 @@ fn sync_all(directory: &Path, files: &[Arc<ChunkFile>], fsync: Fsync) -> Result<
         return Ok(());
     }
     // Those in an archive were synced there, and it may be offline.
-    let (read, unread): (Vec<_>, Vec<_>) =
-        files.iter().filter(|file| !file.is_archived()).partition(|file| file.is_indexed());
-    // A sync for each old file would make every start slower as the ledger grows.
-    if !unread.is_empty() {
-        sync::file_system(directory, fsync)?;
+    let mut files: Vec<_> = files.iter().filter(|file| !file.is_archived()).collect();
+    // A sync for each old file would make every start slower as the ledger grows. One call also waits for the writes of other
+    // programs, and may report their errors. The sync of each file then decides.
+    if files.iter().any(|file| !file.is_indexed()) && sync::file_system(directory, fsync).is_ok() {
+        files.retain(|file| file.is_indexed());
     }
-    for path in read.iter().map(|file| &file.place.path) {
+    for path in files.iter().map(|file| &file.place.path) {
         let file = File::open(path).map_err(doing("open", path))?;
         sync::file(&file, path, fsync)?;
     }
