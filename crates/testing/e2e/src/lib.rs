@@ -22,5 +22,5 @@ pub use load::{Acknowledged, Load};
 pub use members::{decide, free_ports, join_node, join_node_like};
 pub use node::{RunningNode, copy_files};
 pub use sandbox::{Node, Options, Sandbox, Stopped, reserve_machine};
-pub use status::{NodeStatus, leader, status, wait_until};
+pub use status::{NodeStatus, leader, status, wait_until, wait_within};
 pub use volume::Volume;

@@ -87,13 +87,21 @@ pub fn leader(sandbox: &Sandbox) -> NodeStatus {
 ///
 /// # Panics
 /// If there is no result within [`PATIENCE`].
-pub fn wait_until<T>(what: &str, mut ask: impl FnMut() -> Option<T>) -> T {
-    let end = Instant::now() + PATIENCE;
+pub fn wait_until<T>(what: &str, ask: impl FnMut() -> Option<T>) -> T {
+    wait_within(PATIENCE, what, ask)
+}
+
+/// Like [`wait_until`], for slow conditions.
+///
+/// # Panics
+/// If there is no result within `patience`.
+pub fn wait_within<T>(patience: Duration, what: &str, mut ask: impl FnMut() -> Option<T>) -> T {
+    let end = Instant::now() + patience;
     loop {
         if let Some(answer) = ask() {
             return answer;
         }
-        assert!(Instant::now() < end, "timeout after {PATIENCE:?}: {what}");
+        assert!(Instant::now() < end, "timeout after {patience:?}: {what}");
         thread::sleep(BETWEEN_QUESTIONS);
     }
 }

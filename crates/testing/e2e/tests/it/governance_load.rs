@@ -1,6 +1,7 @@
 //! Governance while applications saturate the network.
 
 use std::fs;
+use std::ops::RangeInclusive;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -31,39 +32,48 @@ fn committed(sandbox: &Sandbox) -> u64 {
     leader(sandbox).committed.map_or(0, |txid| txid.seqno.0)
 }
 
-/// Each by a process of its own, which connects, proves its identity, asks for what it must know, signs and submits.
-#[test]
-fn governance_stays_responsive_under_application_load() {
-    let sandbox = Sandbox::alone();
-    let mut load = Load::start(&sandbox);
-    let before = committed(&sandbox);
+/// The median times of these proposals, and of a vote on each. Each command is a process of its own, which connects, proves its
+/// identity, asks for what it must know, signs and submits.
+fn govern(sandbox: &Sandbox, numbers: RangeInclusive<u64>) -> [Duration; 2] {
     let member = sandbox.dir.join("members/member-1").display().to_string();
-    let govern = |arguments: &[&str]| {
+    let run = |arguments: &[&str]| {
         let begun = Instant::now();
         let answer = sandbox.synod(&[arguments, &["--identity", &member, "--json"]].concat());
         (begun.elapsed(), answer.succeeded().json())
     };
     let (mut proposals, mut votes) = (Vec::new(), Vec::new());
-    for number in 1..=COUNT {
+    for number in numbers {
         let file = sandbox.dir.join(format!("proposal-{number}.toml"));
         let text = format!("note = \"{number}\"\n[[action]]\naction = \"set_lease\"\nseconds = {}\n", 60 + number);
         fs::write(&file, text).expect("a file can be written");
-        let (took, answer) = govern(&["proposal", "submit", &file.display().to_string()]);
+        let (took, answer) = run(&["proposal", "submit", &file.display().to_string()]);
         assert_eq!(answer["proposal"], number);
         proposals.push(took);
-        let (took, answer) = govern(&["ballot", "submit", &number.to_string(), "accept"]);
+        let (took, answer) = run(&["ballot", "submit", &number.to_string(), "accept"]);
         assert_eq!(answer["status"], "Open", "one of three members is not enough");
         votes.push(took);
     }
+    [proposals, votes].map(|mut times| {
+        times.sort();
+        times[times.len() / 2]
+    })
+}
+
+#[test]
+fn governance_stays_responsive_under_application_load() {
+    let sandbox = Sandbox::alone();
+    let idle = govern(&sandbox, 1..=3);
+    let mut load = Load::start(&sandbox);
+    let before = committed(&sandbox);
+    let loaded = govern(&sandbox, 4..=15);
     assert!(load.0.try_wait().expect("its state can be asked for").is_none(), "the load went on to the end");
     assert!(committed(&sandbox) > before + 1_000, "and so did the network");
-    for (what, mut times) in [("proposals", proposals), ("votes", votes)] {
-        times.sort();
-        let half = times[times.len() / 2];
-        println!("{what}: from {:?} to {:?}, half of them within {half:?}", times[0], times[times.len() - 1]);
-        // Only half of them, because the machine may be busy with other tests.
-        assert!(half < Duration::from_secs(1), "{what}: {times:?}");
+    for ((what, idle), loaded) in ["proposals", "votes"].into_iter().zip(idle).zip(loaded) {
+        println!("{what}: {idle:?} without load, {loaded:?} with it");
+        // The command shares the cores with the load, so a slow machine needs more than a second without any queue.
+        assert!(loaded < Duration::from_secs(1).max(SLOWDOWN_MAX * idle), "{what}: {loaded:?}, {idle:?} without load");
     }
 }
 
-const COUNT: u64 = 12;
+/// How many times as long as without load a command may take.
+const SLOWDOWN_MAX: u32 = 10;

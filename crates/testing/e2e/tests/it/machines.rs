@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use synod_crypto::{PlatformKey, pem};
 use synod_e2e::{
-    Client, Finished, Node, Sandbox, Stopped, decide, free_ports, next_build, reserve_machine, run, synod, wait_until,
+    Client, Finished, Node, Sandbox, Stopped, decide, free_ports, next_build, reserve_machine, run, synod, wait_within,
 };
 use synod_tee::{Build, Platform};
 
@@ -29,8 +29,8 @@ const WROTE_SNAPSHOT: &str = "wrote a snapshot of the state";
 /// What a node logs when it continues from a snapshot.
 const FROM_SNAPSHOT: &str = "starting from a snapshot";
 
-/// Three emulated machines boot within 20 seconds on two idle cores.
-const BOOT_TIME_MAX: Duration = Duration::from_secs(180);
+/// Three emulated machines boot within 20 seconds on two idle cores. On slow ones, a fourth has needed 30 seconds to catch up.
+const EMULATION_TIME_MAX: Duration = Duration::from_secs(180);
 
 /// Moves a network into virtual machines. They keep their data when all of them lose power at once, so none can copy it
 /// from another. Then a fourth machine joins, keeps the keys that it gets, and is upgraded. Neither the disks nor the network
@@ -51,13 +51,13 @@ fn nodes_in_virtual_machines_keep_and_hide_their_data() {
         machines
     };
     let write = |node: &Node, key: u64, message: &str| {
-        wait_until("a node accepts a write", || {
+        wait_within(EMULATION_TIME_MAX, "a node accepts a write", || {
             let mut client = Client::connect(&node.address, &identity).ok()?;
             client.put(&format!("/app/log/{key}"), message).ok().filter(|response| response.status == 200)
         });
     };
     let wait_for_message = |node: &Node, key: u64, message: &str| {
-        wait_until("the node has the message", || {
+        wait_within(EMULATION_TIME_MAX, "the node has the message", || {
             let read = Client::connect(&node.address, &identity).ok()?.get(&format!("/app/log/{key}")).ok()?;
             (read.status == 200 && read.text() == message).then_some(())
         });
@@ -167,7 +167,7 @@ fn a_machine_recovers_a_lost_network() {
     finish(&[shares, votes].concat()).succeeded();
     machine.wait_until_running();
 
-    wait_until("the node serves the old data, and accepts more", || {
+    wait_within(EMULATION_TIME_MAX, "the node serves the old data, and accepts more", || {
         let mut client = Client::connect(&rescue.address, &identity).ok()?;
         client.get("/app/log/1").ok().filter(|read| read.text() == MESSAGE)?;
         client.get(&format!("/node/receipt/{}", written.trim())).ok().filter(|receipt| receipt.status == 200)?;
@@ -278,9 +278,9 @@ impl Machine {
     }
 
     fn wait_for(&self, line: &str, count: usize) {
-        let deadline = Instant::now() + BOOT_TIME_MAX;
+        let deadline = Instant::now() + EMULATION_TIME_MAX;
         while self.log().matches(line).count() < count {
-            assert!(Instant::now() < deadline, "the log lacks {count} lines {line:?} after {BOOT_TIME_MAX:?}");
+            assert!(Instant::now() < deadline, "the log lacks {count} lines {line:?} after {EMULATION_TIME_MAX:?}");
             thread::sleep(Duration::from_millis(100));
         }
     }
