@@ -130,7 +130,7 @@ impl<'a> KeyRequests<'a> {
         if host.snapshot_interval().is_none() {
             return Ok(false);
         }
-        // Not the addresses in `provision`: they may include a removed node, which could send a ledger with a false end.
+        // Only peers that the operator has configured: a removed node could send a ledger with a false end.
         let mut peers = self.config.peers.clone();
         for (peer, address) in peers.remove_entry(&first).into_iter().chain(peers) {
             match self.copy_from(&address, slot, provision, host).await? {

@@ -444,8 +444,8 @@ fn begun(requests: &[Batched], calls: usize) -> usize {
 /// size, the block stays far below the size limit.
 const BLOCK_REQUEST_BYTES_MAX: usize = 4 << 20;
 
-/// The size of uncommitted blocks at which applications wait. Heartbeats queue behind these blocks, and a follower needs up to
-/// 100 ms to check this much. It is also the most that a leader replicates in one round trip, apart from its last block.
+/// Applications wait while the uncommitted blocks have this many bytes, and governance only if they have the next turn. Heartbeats
+/// queue behind these blocks, and a follower needs up to 100 ms to check this much.
 const UNCOMMITTED_BYTES_MAX: usize = 8 << 20;
 
 /// The request as the ledger stores it: enough to apply it, to answer a retry, and to execute it again. Claims include
