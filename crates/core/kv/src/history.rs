@@ -105,8 +105,9 @@ pub struct Memtable {
 /// The number of tables that are merged.
 const TABLES_PER_LEVEL: usize = 4;
 
-/// The size from which a table is not merged again, in bytes: merging it takes some 10 ms.
-const TABLE_BYTES_MAX: usize = 8 << 20;
+/// The size from which a table is not merged again, in bytes. A further merge would pause the worker for some 10 ms, and spare each read
+/// only a few searches.
+const TABLE_BYTES_MAX: usize = 2 << 20;
 
 impl AppendOnly {
     /// The map with this name.

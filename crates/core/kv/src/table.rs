@@ -8,7 +8,6 @@
 
 use std::cmp::Ordering;
 use std::convert::Infallible;
-use std::iter::Peekable;
 
 use synod_types::Decoder;
 use synod_types::limits::{KEY_BYTES_MAX, MAP_NAME_BYTES_MAX, VALUE_BYTES_MAX};
@@ -205,40 +204,55 @@ fn size(number: usize) -> [u8; 4] {
 }
 
 /// The entries of several sources in order. Of equal keys, only the entry of the last source remains.
-pub struct Merged<I: Iterator>(Vec<Peekable<I>>);
+pub struct Merged<K, V, I> {
+    sources: Vec<I>,
+    /// The next entry of each source with the number of that source, the smallest key last.
+    heads: Vec<(K, V, usize)>,
+    /// The sources that have no entry in `heads`, and have not ended.
+    pending: Vec<usize>,
+}
 
-impl<I: Iterator> Merged<I> {
+impl<K: Ord, V, E, I: Iterator<Item = Result<(K, V), E>>> Merged<K, V, I> {
     /// Merges sources, the oldest first.
     pub fn new(sources: impl IntoIterator<Item = I>) -> Self {
-        Self(sources.into_iter().map(Iterator::peekable).collect())
+        let sources: Vec<_> = sources.into_iter().collect();
+        Self { heads: Vec::with_capacity(sources.len()), pending: (0..sources.len()).collect(), sources }
+    }
+
+    /// Searches from the smallest key on. Many keys begin with a block number, so a source often stays the first for a long run.
+    fn insert(&mut self, mut head: (K, V, usize)) {
+        for (place, other) in self.heads.iter_mut().enumerate().rev() {
+            match other.0.cmp(&head.0) {
+                Ordering::Less => {}
+                Ordering::Greater => return self.heads.insert(place + 1, head),
+                Ordering::Equal => {
+                    if other.2 < head.2 {
+                        std::mem::swap(other, &mut head);
+                    }
+                    // It is outdated.
+                    return self.pending.push(head.2);
+                }
+            }
+        }
+        self.heads.insert(0, head);
     }
 }
 
-impl<K: Ord, V, E, I: Iterator<Item = Result<(K, V), E>>> Iterator for Merged<I> {
+impl<K: Ord, V, E, I: Iterator<Item = Result<(K, V), E>>> Iterator for Merged<K, V, I> {
     type Item = Result<(K, V), E>;
 
+    /// After an error, the rest of its source is missing.
     fn next(&mut self) -> Option<Self::Item> {
-        let mut first: Option<usize> = None;
-        for index in 0..self.0.len() {
-            let (before, rest) = self.0.split_at_mut(index);
-            let key = match rest[0].peek() {
-                None => continue,
-                Some(Err(_)) => return rest[0].next(),
-                Some(Ok((key, _))) => key,
-            };
-            let order = first.map_or(Ordering::Less, |first| match before[first].peek() {
-                Some(Ok((earlier, _))) => key.cmp(earlier),
-                _ => unreachable!("the first source has an entry"),
-            });
-            if order == Ordering::Equal {
-                // It is outdated.
-                first.map(|first| before[first].next());
-            }
-            if order != Ordering::Greater {
-                first = Some(index);
+        while let Some(source) = self.pending.pop() {
+            match self.sources[source].next() {
+                Some(Ok((key, value))) => self.insert((key, value, source)),
+                Some(Err(error)) => return Some(Err(error)),
+                None => {}
             }
         }
-        self.0[first?].next()
+        let (key, value, source) = self.heads.pop()?;
+        self.pending.push(source);
+        Some(Ok((key, value)))
     }
 }
 
@@ -280,6 +294,13 @@ mod tests {
                 assert!(!is_accepted(&[&before[..], &[wrong]].concat(), 0));
             }
         }
+    }
+
+    #[test]
+    fn errors_precede_later_entries() {
+        let sources = [vec![Ok((1, ())), Ok((3, ()))], vec![Ok((2, ())), Err("damaged")]];
+        let merged: Vec<_> = Merged::new(sources.map(Vec::into_iter)).take(3).collect();
+        assert_eq!(merged, [Ok((1, ())), Ok((2, ())), Err("damaged")]);
     }
 
     proptest! {
