@@ -4,6 +4,9 @@
 //! Reads beyond an actor's [allowance](crate::read_time) run in a pool with low priority.
 //! In a pool, actors take turns, and no actor can occupy all threads ([`FairQueue`]). Each connection has only a few jobs
 //! in a pool at once, so that the actor's other connections do not wait long. Jobs of cancelled requests are skipped.
+//!
+//! A thread delivers the results of consecutive [short](Length::Short) jobs of one actor together. Otherwise, each recovered
+//! signature would cost two switches between threads.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Condvar, PoisonError};
@@ -11,6 +14,7 @@ use std::time::{Duration, Instant};
 use std::{io, thread};
 
 use synod_types::ActorId;
+use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
 use crate::client::purpose::Purpose;
@@ -71,7 +75,23 @@ impl Pools {
     }
 }
 
-type Job = Box<dyn FnOnce() + Send>;
+struct Job {
+    /// The runtime of its request, if the job is short.
+    short: Option<Handle>,
+    run: Box<dyn FnOnce() -> Delivery + Send>,
+}
+
+/// Passes the result of a job to its request.
+type Delivery = Box<dyn FnOnce() + Send>;
+
+/// How long a job may take.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Length {
+    /// A few milliseconds at most. The results of the actor's previous jobs may wait for it.
+    Short,
+    /// Any time.
+    Unknown,
+}
 
 /// Threads with a shared job queue. They end when this is dropped and the queue is empty.
 pub struct Pool(Arc<Queue>);
@@ -120,21 +140,34 @@ impl Pool {
         turn: impl Send + 'static,
         job: impl FnOnce() -> T + Send + 'static,
     ) -> Option<T> {
-        let (sender, result) = oneshot::channel();
-        self.push(actor, move || {
-            let _turn = turn;
-            if !sender.is_closed() {
-                let _ = sender.send(job());
-            }
-        });
-        result.await.ok()
+        self.run_with_length(actor, turn, Length::Unknown, job).await
     }
 
-    fn push(&self, actor: ActorId, job: impl FnOnce() + Send + 'static) {
+    /// Like [`Self::run`], for a job whose length is known.
+    pub async fn run_with_length<T: Send + 'static>(
+        &self,
+        actor: ActorId,
+        turn: impl Send + 'static,
+        length: Length,
+        job: impl FnOnce() -> T + Send + 'static,
+    ) -> Option<T> {
+        let (sender, receiver) = oneshot::channel();
+        let run = move || -> Delivery {
+            let result = (!sender.is_closed()).then(job);
+            Box::new(move || {
+                let _turn = turn;
+                let _ = sender.send(result);
+            })
+        };
+        self.push(actor, Job { short: (length == Length::Short).then(Handle::current), run: Box::new(run) });
+        receiver.await.ok()?
+    }
+
+    fn push(&self, actor: ActorId, job: Job) {
         let mut jobs = self.0.jobs.lock();
         // A job above its actor's limit needs no other thread: the one that ends an earlier job continues with it.
         let needs_thread = jobs.waiting.is_below_limit(actor);
-        jobs.waiting.push(actor, Box::new(job));
+        jobs.waiting.push(actor, job);
         if needs_thread && jobs.idle > 0 {
             self.0.more.notify_one();
         }
@@ -151,11 +184,25 @@ impl Drop for Pool {
 impl Queue {
     /// Runs jobs until the queue is closed and empty.
     fn work(&self) {
-        while let Some((actor, job)) = self.next() {
+        let mut batch = Vec::new();
+        let mut next = self.next();
+        while let Some((actor, job)) = next {
             // A job owns its state or only reads shared state, so a panic leaves nothing inconsistent.
-            let _ = catch_unwind(AssertUnwindSafe(job));
-            self.jobs.lock().waiting.done(actor);
+            batch.extend(catch_unwind(AssertUnwindSafe(job.run)));
+            next = self.finish(actor);
+            let joins = next.as_ref().is_some_and(|(other, job)| *other == actor && job.short.is_some());
+            if !joins || batch.len() >= BATCH_RESULTS_MAX {
+                deliver(std::mem::take(&mut batch), job.short);
+            }
+            next = next.or_else(|| self.next());
         }
+    }
+
+    /// Ends a job of `actor`, and returns the next one if it can start at once.
+    fn finish(&self, actor: ActorId) -> Option<(ActorId, Job)> {
+        let mut jobs = self.jobs.lock();
+        jobs.waiting.done(actor);
+        jobs.waiting.pop()
     }
 
     fn next(&self) -> Option<(ActorId, Job)> {
@@ -171,6 +218,17 @@ impl Queue {
             jobs = self.more.wait(jobs).unwrap_or_else(PoisonError::into_inner);
             jobs.idle -= 1;
         }
+    }
+}
+
+/// Delivers several results from within the runtime of their requests. From outside, each would wake the runtime's thread, which then
+/// preempts this one.
+fn deliver(batch: Vec<Delivery>, runtime: Option<Handle>) {
+    let runtime = runtime.filter(|_| batch.len() > 1);
+    let deliver = || batch.into_iter().for_each(|deliver| deliver());
+    match runtime {
+        Some(runtime) => drop(runtime.spawn(async { deliver() })),
+        None => deliver(),
     }
 }
 
@@ -228,6 +286,9 @@ const GOVERNANCE_THREADS: usize = 1;
 /// Plans of one connection in the pool at once. Most take less than a hundred microseconds, and the threads should
 /// not run idle before the session sends more.
 pub const POOL_PLANS_MAX: usize = 16;
+
+/// Results that a thread delivers together: few enough that the other plans of their connection keep two threads busy.
+const BATCH_RESULTS_MAX: usize = 6;
 
 /// Reads of one connection in the pool at once: each may take a second and delays others.
 pub const POOL_READS_MAX: usize = 4;

@@ -6,15 +6,25 @@ use tokio::sync::Semaphore;
 use super::*;
 use crate::testing::ACTOR;
 
+/// A job without a result.
+fn job(run: impl FnOnce() + Send + 'static) -> Job {
+    let run = || -> Delivery {
+        run();
+        Box::new(|| ())
+    };
+    Job { short: None, run: Box::new(run) }
+}
+
 /// A pool of one thread, which is busy until the sender is dropped.
 fn busy_pool() -> (Pool, Sender<()>) {
     let pool = Pool::start("test", 1).unwrap();
     let (release, held) = channel::<()>();
     let (begun, has_begun) = channel();
-    pool.push(ACTOR, move || {
+    let wait = move || {
         let _ = begun.send(());
         let _ = held.recv();
-    });
+    };
+    pool.push(ACTOR, job(wait));
     has_begun.recv().unwrap();
     (pool, release)
 }
@@ -52,12 +62,51 @@ fn actors_with_many_jobs_do_not_delay_others() {
     let other = ActorId([2; 32]);
     for (actor, name) in [(ACTOR, "one"), (ACTOR, "two"), (ACTOR, "three"), (other, "other")] {
         let done = done.clone();
-        pool.push(actor, move || {
-            let _ = done.send(name);
-        });
+        pool.push(actor, job(move || done.send(name).unwrap()));
     }
     drop((done, release));
     assert_eq!(log.iter().collect::<Vec<_>>(), ["one", "other", "two", "three"]);
+}
+
+/// Queues the jobs at once. Returns the order in which they run (`r`) and deliver (`d`, or `D` from within the runtime).
+async fn order(jobs: &[(ActorId, Length)]) -> String {
+    let (pool, release) = busy_pool();
+    let (log, mut logged) = tokio::sync::mpsc::unbounded_channel();
+    let (unfinished, finished) = channel::<()>();
+    // It separates the jobs from the one that keeps the pool busy.
+    pool.push(ActorId([9; 32]), job(|| ()));
+    for (actor, length) in jobs {
+        let (log, unfinished) = (log.clone(), unfinished.clone());
+        let run = move || -> Delivery {
+            log.send('r').unwrap();
+            drop(unfinished);
+            Box::new(move || log.send(if Handle::try_current().is_ok() { 'D' } else { 'd' }).unwrap())
+        };
+        pool.push(*actor, Job { short: (*length == Length::Short).then(Handle::current), run: Box::new(run) });
+    }
+    drop((log, unfinished, release));
+    // This blocks the runtime, so it delivers only after all jobs have run.
+    assert!(finished.recv().is_err());
+    let mut order = String::new();
+    while let Some(step) = logged.recv().await {
+        order.push(step);
+    }
+    order
+}
+
+#[tokio::test]
+async fn results_wait_only_for_short_jobs_of_their_actor() {
+    let (short, long) = ((ACTOR, Length::Short), (ACTOR, Length::Unknown));
+    assert_eq!(order(&[short]).await, "rd");
+    assert_eq!(order(&[short; 3]).await, "rrrDDD");
+    assert_eq!(order(&[short, long]).await, "rdrd");
+    assert_eq!(order(&[short, (ActorId([2; 32]), Length::Short)]).await, "rdrd");
+}
+
+#[tokio::test]
+async fn batches_of_results_are_limited() {
+    let order = order(&[(ACTOR, Length::Short); BATCH_RESULTS_MAX + 1]).await;
+    assert_eq!((order.matches('D').count(), order.matches('d').count()), (BATCH_RESULTS_MAX, 1));
 }
 
 #[cfg(target_os = "linux")]
