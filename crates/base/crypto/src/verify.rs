@@ -48,6 +48,8 @@ impl Decode for Signature {
 pub struct VerifyingKey {
     point: [u8; PUBLIC_KEY_SIZE],
     parsed: ParsedPublicKey,
+    /// Nodes compare it for each message of a peer.
+    digest: Digest,
 }
 
 impl VerifyingKey {
@@ -61,7 +63,7 @@ impl VerifyingKey {
             return Err(SignatureInvalid);
         }
         let parsed = ParsedPublicKey::new(&ECDSA_P256_SHA256_FIXED, point).map_err(|_| SignatureInvalid)?;
-        Ok(Self { point, parsed })
+        Ok(Self { point, parsed, digest: sha256(&[&SPKI_PREFIX, &point]) })
     }
 
     /// Parses a DER SubjectPublicKeyInfo (RFC 5480) for the named curve P-256.
@@ -88,12 +90,12 @@ impl VerifyingKey {
     }
 
     /// The digest of the SubjectPublicKeyInfo, which identifies the key.
-    pub fn digest(&self) -> Digest {
-        sha256(&[&SPKI_PREFIX, &self.point])
+    pub const fn digest(&self) -> Digest {
+        self.digest
     }
 
     /// The id of the actor with this key.
-    pub fn actor_id(&self) -> ActorId {
+    pub const fn actor_id(&self) -> ActorId {
         ActorId(self.digest().0)
     }
 
