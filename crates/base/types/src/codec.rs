@@ -46,11 +46,14 @@ pub trait Encode {
 
     /// Returns the encoding.
     fn to_bytes(&self) -> Vec<u8> {
-        let mut out = Encoder::default();
+        let mut out = Encoder::with_capacity(ENCODING_BYTES_TYPICAL);
         self.encode(&mut out);
         out.finish()
     }
 }
+
+/// The first size of a buffer for an encoding. An empty one would be reallocated three times up to this size.
+const ENCODING_BYTES_TYPICAL: usize = 64;
 
 /// A value that can be decoded from its canonical encoding.
 pub trait Decode: Sized {

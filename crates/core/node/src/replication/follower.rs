@@ -244,8 +244,10 @@ impl Node {
         self.commit_governance(position);
         if let Some(layer) = layer {
             for done in layer.requests {
-                for waiting in done.waiting {
-                    self.requests.respond(waiting, done.answer.clone());
+                // Only retries need a copy.
+                let answers = std::iter::repeat_n(done.answer, done.waiting.len());
+                for (waiting, answer) in done.waiting.into_iter().zip(answers) {
+                    self.requests.respond(waiting, answer);
                 }
             }
             for (waiting, result) in layer.readers {

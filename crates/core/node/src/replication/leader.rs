@@ -10,16 +10,17 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use rand_chacha::rand_core::Rng;
-use synod_ledger::{ActorRecord, CallRecord, Content, RequestRecord, adapter_claims};
-use synod_types::{AdapterId, Encode, LogIndex, Time, TxId, View};
+use synod_ledger::Content;
+use synod_types::{AdapterId, LogIndex, Time, TxId, View};
 use synod_worker::{ActorFacts, BlockEnv, Call, DecidedSettings, Execute, Executed, Outcome, ToWorker};
 
-use crate::event::{Action, Answer, ClientRequest, Refusal};
+use crate::event::{Action, Answer, Refusal};
 use crate::node::{Engine, Node};
 use crate::probe::Stage;
 use crate::replication::chain::{Position, Readable};
 use crate::replication::follower::readable;
 use crate::replication::layers::{Done, Layer, Layers, Reader};
+use crate::replication::records::{replies, request_record};
 use crate::requests::digest::RequestDigest;
 use crate::requests::inbox::{GOVERNANCE_RUN_MAX, Lane, REQUEST_TIMEOUT, Waiting};
 use crate::requests::table::{Known, RequestKey};
@@ -377,7 +378,8 @@ impl Node {
     fn propose_executed(&mut self, executing: Executing, executed: Executed) {
         self.probe.passed(Stage::Executed);
         let view = executing.env.view;
-        let mut outcomes = executed.outcomes.into_iter();
+        let mut replies = replies(&executed.outcomes);
+        let mut rest = executed.outcomes.into_iter();
         let mut seqno = executing.base.seqno;
         let mut records = Vec::with_capacity(executing.requests.len());
         let mut known = Vec::with_capacity(executing.requests.len());
@@ -385,22 +387,22 @@ impl Node {
         let mut readers = Vec::new();
         for batched in executing.requests {
             let request = &batched.waiting.request;
-            let outcomes: Vec<_> = outcomes.by_ref().take(request.calls.len()).collect();
+            let outcomes = &rest.as_slice()[..request.calls.len()];
             let writes = outcomes.iter().filter(|outcome| outcome.write_set.is_some()).count() as u64;
             // The request was ordered, so the network has this adapter.
             let adapter = &self.governance.adapters()[usize::from(request.adapter.0)];
-            let record = (writes > 0).then(|| request_record(request, adapter, batched.actor, &outcomes));
+            let record = request_record(request, adapter, batched.actor, outcomes, &mut replies);
             seqno = seqno.plus(writes);
             let txid = if seqno == executing.base.seqno { executing.base } else { TxId::new(view, seqno) };
-            let answer = Answer { txid, replies: outcomes.into_iter().map(|outcome| outcome.reply).collect() };
+            let outcomes = rest.by_ref().take(request.calls.len());
+            let answer = Answer { txid, replies: outcomes.map(|outcome| outcome.reply).collect() };
             let waiting = std::iter::once(batched.waiting).chain(batched.retries);
-            match record {
-                Some(record) => {
-                    records.push(record);
-                    known.push((batched.key, Known { seqno: txid.seqno, asked: batched.asked }));
-                    done.push(Done { key: batched.key, answer: Ok(answer), waiting: waiting.collect() });
-                }
-                None => readers.extend(waiting.map(|waiting| (waiting, Ok(answer.clone())))),
+            if writes > 0 {
+                records.push(record);
+                known.push((batched.key, Known { seqno: txid.seqno, asked: batched.asked }));
+                done.push(Done { key: batched.key, answer: Ok(answer), waiting: waiting.collect() });
+            } else {
+                readers.extend(waiting.map(|waiting| (waiting, Ok(answer.clone()))));
             }
         }
         let checkpoint = self.snapshots.newer_than(self.log.chain.last().announced);
@@ -447,48 +449,3 @@ const BLOCK_REQUEST_BYTES_MAX: usize = 4 << 20;
 /// Applications wait while the uncommitted blocks have this many bytes, and governance only if they have the next turn. Heartbeats
 /// queue behind these blocks, and a follower needs up to 100 ms to check this much.
 const UNCOMMITTED_BYTES_MAX: usize = 8 << 20;
-
-/// The request as the ledger stores it: enough to apply it, to answer a retry, and to execute it again. Claims include
-/// the adapter's name, because adapters can return any digest.
-fn request_record(request: &ClientRequest, adapter: &str, actor: ActorFacts, outcomes: &[Outcome]) -> RequestRecord {
-    let call = |(input, outcome): (&bytes::Bytes, &Outcome)| CallRecord {
-        input: input.clone(),
-        write_set: outcome.write_set.clone(),
-        claims: outcome.claims.map(|digest| adapter_claims(adapter, digest)),
-        reply: outcome.reply.to_bytes().into(),
-    };
-    RequestRecord {
-        adapter: request.adapter,
-        actor: ActorRecord { id: actor.id, kind: actor.kind as u8 },
-        request_id: request.request_id,
-        calls: request.calls.iter().zip(outcomes).map(call).collect(),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use synod_types::{ActorId, Digest, RequestId};
-    use synod_worker::{ActorKind, Reply};
-
-    use super::*;
-    use crate::event::SessionValidity;
-
-    #[test]
-    fn claims_include_the_adapter() {
-        let actor = ActorFacts { id: ActorId([1; 32]), kind: ActorKind::Participant };
-        let request = ClientRequest {
-            token: 1,
-            actor: actor.id,
-            validity: SessionValidity::default(),
-            request_id: RequestId([2; 16]),
-            adapter: AdapterId(0),
-            calls: vec!["call".into()],
-        };
-        let digest = Digest([3; 32]);
-        let outcome = Outcome { write_set: Some("".into()), claims: Some(digest), reply: Reply::text(200, "") };
-        let claimed =
-            |adapter| request_record(&request, adapter, actor, std::slice::from_ref(&outcome)).calls[0].claims;
-        assert_eq!(claimed("log"), Some(adapter_claims("log", digest)));
-        assert_ne!(claimed("log"), claimed("evm"));
-    }
-}

@@ -4,6 +4,7 @@ pub mod chain;
 pub mod follower;
 pub mod layers;
 pub mod leader;
+mod records;
 pub mod sealing;
 pub mod synced;
 
