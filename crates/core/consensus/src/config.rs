@@ -30,15 +30,15 @@ pub struct Config {
 }
 
 impl Config {
-    /// Defaults for node `id` among `voters`. Elections start after 500 to 1,000 ms of silence, so writes continue
+    /// Defaults for node `id` among `voters`. Elections start after 600 to 1,000 ms of silence, so writes continue
     /// within two seconds after a leader's crash, even if the first election has a split vote. Heartbeats are sent
-    /// every 100 ms: a follower tolerates four lost ones, and an idle node sends ten small messages per second.
+    /// every 200 ms, and may be 400 ms late. With twice as many, three idle nodes used more than 1 % of a core.
     pub fn new(id: NodeId, voters: impl IntoIterator<Item = NodeId>, seed: u64) -> Self {
         Self {
             id,
             voters: voters.into_iter().collect(),
-            election_timeout: (Duration::from_millis(500), Duration::from_millis(1_000)),
-            heartbeat: Duration::from_millis(100),
+            election_timeout: (Duration::from_millis(600), Duration::from_millis(1_000)),
+            heartbeat: Duration::from_millis(200),
             tick: Duration::from_millis(10),
             seed,
             retained_bytes_max: RETAINED_BYTES_MAX,

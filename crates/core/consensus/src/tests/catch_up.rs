@@ -39,7 +39,7 @@ fn followers_far_behind_are_served_from_the_ledger() {
         network.run();
     }
     network.cut.clear();
-    network.pass(200);
+    network.pass(400);
     assert!(serve(&mut network, leader, 7) >= 7);
     assert_eq!(network.committed[lagging.0 as usize - 1], network.committed[leader.0 as usize - 1]);
     assert_eq!(network.committed[0].len(), 52);
@@ -60,7 +60,7 @@ fn failed_ledger_reads_are_retried_one_at_a_time() {
     network.pass(1_000);
     assert_eq!(wishes(&network), 1, "many heartbeats, one wish");
     assert_eq!(serve(&mut network, leader, 0), 1);
-    network.pass(200);
+    network.pass(400);
     assert_eq!(wishes(&network), 1, "again after it failed");
     serve(&mut network, leader, 100);
     assert_eq!(network.committed[lagging.0 as usize - 1].len(), 7);

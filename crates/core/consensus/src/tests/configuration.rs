@@ -38,7 +38,7 @@ impl Network {
     fn change(&mut self, leader: NodeId, change: ConfigurationChange) -> LogRecord {
         let record = self.node(leader).change_configuration(change).unwrap();
         self.run();
-        self.pass(300);
+        self.pass(600);
         record
     }
 
@@ -66,7 +66,7 @@ fn learners_receive_the_log_before_they_vote() {
     network.run();
     assert_ne!(network.last_committed(leader), &block);
     network.cut.clear();
-    network.pass(300);
+    network.pass(600);
     assert_eq!(network.last_committed(leader), &block);
 
     network.change(leader, promote(4));
@@ -85,7 +85,7 @@ fn added_nodes_can_lead_and_removed_nodes_do_not_disturb() {
     network.change(leader, promote(4));
     network.node(leader).transfer_leadership(NodeId(4)).unwrap();
     network.run();
-    network.pass(300);
+    network.pass(600);
     assert_eq!(network.node(NodeId(4)).role(), Role::Leader);
     network.propose(NodeId(4), b"of the new_node");
     network.run();
@@ -98,7 +98,7 @@ fn added_nodes_can_lead_and_removed_nodes_do_not_disturb() {
     assert_eq!((network.node(NodeId(4)).role(), network.node(NodeId(4)).view()), (Role::Leader, view));
     let block = network.propose(NodeId(4), b"without the first leader");
     network.run();
-    network.pass(300);
+    network.pass(600);
     assert!(stay.iter().all(|id| network.last_committed(NodeId(*id)) == &block));
     assert_ne!(network.last_committed(leader), &block);
 }

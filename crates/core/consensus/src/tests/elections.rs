@@ -11,7 +11,7 @@ fn after_a_leaders_death_writes_go_on_within_two_seconds() {
         let configs = (1..=3).map(|id| Config { seed: seed * 3 + id, ..config(id, 3) });
         let mut network = Network::with(configs);
         let leader = network.elect();
-        network.pass(seed * 7 % 100);
+        network.pass(seed * 7 % 200);
         network.cut = vec![leader];
         let killed = network.now;
         let next = network.elect();
@@ -39,8 +39,8 @@ fn an_idle_network_wakes_for_heartbeats_only() {
         network.tick();
         wakes += 1;
     }
-    // A hundred heartbeats and twenty quorum checks, most of them at the same time.
-    assert!((100..=121).contains(&wakes), "{wakes}");
+    // Fifty heartbeats and seventeen quorum checks, most of them at the same time.
+    assert!((50..=68).contains(&wakes), "{wakes}");
     assert_eq!(network.node(leader).role(), Role::Leader);
 }
 
@@ -48,7 +48,7 @@ fn an_idle_network_wakes_for_heartbeats_only() {
 fn leaders_without_a_majority_step_down() {
     let (mut network, leader, others) = Network::elected(3);
     network.cut = others;
-    network.pass(1_100);
+    network.pass(1_300);
     assert_eq!(network.node(leader).role(), Role::Follower);
     assert_eq!(network.node(leader).leader(), None);
 }
@@ -86,7 +86,7 @@ fn failed_transfers_end_after_the_minimum_election_timeout() {
     let (mut network, leader, others) = Network::elected(3);
     network.cut = vec![others[0]];
     network.node(leader).transfer_leadership(others[0]).unwrap();
-    network.pass(400);
+    network.pass(500);
     assert!(network.node(leader).next_block().is_err());
     network.pass(200);
     assert!(network.node(leader).next_block().is_ok());
@@ -111,7 +111,7 @@ fn election_timeouts_derive_from_the_seed() {
     let mut distinct = timeouts(1);
     distinct.dedup();
     assert_eq!(distinct.len(), 3);
-    assert!(timeouts(1).iter().all(|time| (500_000..1_000_000).contains(&time.0)));
+    assert!(timeouts(1).iter().all(|time| (600_000..1_000_000).contains(&time.0)));
 
     // A candidate without success draws a new timeout for each role.
     let mut node = fresh(&config(1, 3));
@@ -156,8 +156,8 @@ fn times_and_voters_that_contradict_each_other_are_refused() {
         (Config { voters: vec![NodeId(0), NodeId(1)], ..base.clone() }, NodeZero),
         (Config { id: NodeId(0), ..base.clone() }, NodeZero),
         (Config { tick: ms(0), ..base.clone() }, TimesOutOfOrder),
-        (Config { tick: ms(200), ..base.clone() }, TimesOutOfOrder),
-        (Config { heartbeat: ms(500), ..base.clone() }, TimesOutOfOrder),
+        (Config { tick: ms(300), ..base.clone() }, TimesOutOfOrder),
+        (Config { heartbeat: ms(600), ..base.clone() }, TimesOutOfOrder),
         (Config { election_timeout: (ms(500), ms(500)), ..base.clone() }, TimesOutOfOrder),
         (Config { election_timeout: (ms(500), Duration::MAX), ..base.clone() }, TimesOutOfOrder),
     ];

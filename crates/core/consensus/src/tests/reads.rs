@@ -46,7 +46,7 @@ fn reads_wait_for_a_leader() {
     let mut network = Network::new(3);
     network.node(NodeId(2)).read_index(5).unwrap();
     network.elect();
-    network.pass(200);
+    network.pass(400);
     let answers = answers(&network);
     assert_eq!(answers.len(), 1);
     assert_eq!((answers[0].0, answers[0].1), (NodeId(2), 5));

@@ -13,7 +13,7 @@ use synod_types::{LogIndex, NodeId, Time, View};
 use crate::node::{Engine, Node};
 use crate::peer::PeerMessage;
 
-/// How long after a sync the announcement is sent: about a heartbeat interval, so that it costs nothing under load.
+/// How long after a sync the announcement is sent: long enough that it costs little under load.
 /// Until then only the leader knows of an acknowledgement.
 pub const ANNOUNCE_DELAY: Duration = Duration::from_millis(100);
 

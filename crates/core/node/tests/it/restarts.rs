@@ -25,7 +25,7 @@ fn restarted_networks_elect_within_the_shortest_timeout() {
     cluster.restart_all();
     let restarted = cluster.now();
     cluster.run_until_leader();
-    assert!(cluster.now().since(restarted) < Duration::from_millis(500));
+    assert!(cluster.now().since(restarted) < Duration::from_millis(600));
 }
 
 #[test]

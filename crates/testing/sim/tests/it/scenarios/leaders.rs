@@ -117,7 +117,7 @@ fn stopping_leaders_transfer_leadership_without_an_election() {
     world.shut_down(leader).unwrap();
     let asked_at = world.now();
     world.await_successor(leader);
-    let least_election_timeout = 500_000;
+    let least_election_timeout = 600_000;
     assert!(world.now().since(asked_at) < least_election_timeout, "a hand-over is no election after a silence");
     world.end_well();
 }
