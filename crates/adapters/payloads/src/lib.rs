@@ -67,6 +67,11 @@ pub fn record_for(view: &impl Lookup, actor: ActorId, id: u64) -> Result<Record,
     READERS.has(view, &(actor, id)).then(|| record(view, id)).flatten().ok_or(Refusal::PayloadNotFound)
 }
 
+/// Whether any payload has a record, even a deleted one.
+pub fn has_records(view: &impl Lookup) -> bool {
+    RECORDS.range(view, ..).next().is_some()
+}
+
 /// The IDs of the payloads that the nodes of `holder` must store, ascending.
 pub fn held_by(view: &impl Lookup, holder: ActorId) -> impl Iterator<Item = u64> {
     HELD.range(view, (holder, 0)..=(holder, u64::MAX)).flatten().map(|((_, id), _)| id)

@@ -5,7 +5,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use synod_payloads::{held_by, record};
+use synod_payloads::{has_records, held_by, record};
 use synod_types::ActorId;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
@@ -23,6 +23,10 @@ struct Missing {
 
 /// Runs until the task is dropped. Comparing does not wait for fetching, which may take hours on a new node.
 pub async fn run(payloads: Arc<Payloads>) {
+    // Most networks have no payloads. Their nodes need not wake the disk's thread.
+    while !has_records(&payloads.sessions.context.service.reader.latest().state) {
+        sleep(PAUSE_MIN).await;
+    }
     let (found, mut missing) = watch::channel(Missing::default());
     // Records without content cost an author little, and must not delay deletions.
     let remove = payloads.repeat(Payloads::remove_deleted, drop);
