@@ -49,7 +49,7 @@ impl Workload for CallLoad {
     }
 
     fn check_response(&mut self, _tag: u64, response: &Response) -> Result<(), String> {
-        if response.body.ends_with(self.expected.as_bytes()) { Ok(()) } else { Err(response.summary()) }
+        if response.body.ends_with(self.expected.as_bytes()) { Ok(()) } else { Err(rpc::failure(response)) }
     }
 }
 

@@ -112,7 +112,7 @@ impl Workload for HistoryLoad {
         let (method, params, field, expected) = self.ask(tag);
         let answer: Value = serde_json::from_slice(&response.body).map_err(|_| response.summary())?;
         let is_right = answer["result"].pointer(field) == Some(&expected);
-        if is_right { Ok(()) } else { Err(format!("{method} {params}: {}", response.summary())) }
+        if is_right { Ok(()) } else { Err(format!("{method} {params}: {}", rpc::failure(response))) }
     }
 }
 

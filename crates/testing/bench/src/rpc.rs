@@ -52,6 +52,16 @@ pub(crate) async fn batch(client: &Client, calls: &[(&str, Value)]) -> Result<Ve
     results(&response, calls.len()).ok_or_else(|| RpcError::Refused { method, summary: response.summary() })
 }
 
+/// Why a response to a single call is not the expected one. A JSON-RPC error has the status 200.
+pub(crate) fn failure(response: &Response) -> String {
+    match serde_json::from_slice::<Value>(&response.body) {
+        Ok(answer) if response.status == 200 => {
+            answer["error"]["message"].as_str().unwrap_or("the result is not the expected one").to_owned()
+        }
+        _ => response.summary(),
+    }
+}
+
 fn envelope(id: usize, method: &str, params: &Value) -> Value {
     json!({"jsonrpc": "2.0", "id": id, "method": method, "params": params})
 }
@@ -76,6 +86,17 @@ pub(crate) const LIVE_INSTANCE: &str = "/app/evm/main";
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn failures_show_the_error_of_the_call() {
+        for (status, body, expected) in [
+            (200, r#"{"id":1,"error":{"code":-32603,"message":"unreadable"}}"#, "unreadable"),
+            (200, r#"{"id":1,"result":null}"#, "the result is not the expected one"),
+            (502, "", "status 502"),
+        ] {
+            assert_eq!(failure(&Response { status, txid: None, body: body.into() }), expected);
+        }
+    }
 
     fn check(body: &'static str, count: usize, expected: Option<Vec<Result<Value, String>>>) {
         let response = Response { status: 200, txid: None, body: body.into() };
