@@ -83,6 +83,8 @@ if len(sys.argv) != 3:
     sys.exit(__doc__)
 synod, pictures = sys.argv[1:]
 print("P-256 signatures/s:", output("openssl", "speed", "-seconds", "2", "ecdsap256").split()[-2])
+with Sandbox(synod) as sandbox:
+    print(f"idle: {sandbox.idle_percent(20):.2f} % of a core", flush=True)
 table = {}
 for name in (name for name in WORKLOADS if name != "mainnet" or MAINNET):
     with Sandbox(synod, "--policy", "confidential" if name == "call" else "transparent") as sandbox:

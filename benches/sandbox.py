@@ -4,6 +4,7 @@ import json
 import pathlib
 import subprocess
 import tempfile
+import time
 
 MAINNET = sorted(map(str, pathlib.Path(__file__).resolve().parents[2].glob("shared/mainnet/*.json.gz")))
 
@@ -38,6 +39,17 @@ class Sandbox:
 
     def __exit__(self, *_):
         self.process.communicate()
+
+    def idle_percent(self, seconds):
+        """The CPU time that all nodes use together without load, in percent of one core."""
+        time.sleep(3)  # for the work that follows a start
+        status = subprocess.run([self.synod, "node", "status", "--json", "--nodes", self.nodes], capture_output=True, check=True)
+        # The CPU clock of each process, as clock_getcpuclockid(3) returns it on Linux. /proc counts only hundredths of a second.
+        clocks = [~node["pid"] << 3 | 2 for node in json.loads(status.stdout)["nodes"]]
+        used_ns = lambda: sum(map(time.clock_gettime_ns, clocks))
+        before = used_ns()
+        time.sleep(seconds)
+        return (used_ns() - before) / 1e7 / seconds
 
     def bench(self, *arguments):
         """Transactions a second, the median and the p99 to a quorum in ms, and the CPU of all nodes for each in µs."""
