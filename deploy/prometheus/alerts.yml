@@ -72,6 +72,13 @@ groups:
           summary: "A node that is still listed has misbehaved."
           description: "Save the proof with `synod node proofs`, and inform the members. They decide whether to remove the node."
 
+      - alert: SynodHistoryDamaged
+        expr: synod_history_damaged == 1
+        labels: { severity: warning }
+        annotations:
+          summary: "The node {{ $labels.instance }} cannot read some of its history."
+          description: "Check its disk. Then restart it while all other nodes run: it writes the history again."
+
       - alert: SynodDiskLow
         expr: synod_disk_low == 1
         for: 1m

@@ -1,6 +1,7 @@
 //! The files at one time, and how pages are read.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use quick_cache::Weighter;
@@ -17,6 +18,13 @@ pub struct SortedFiles {
     pub(crate) pages: Arc<Pages>,
     /// Oldest first.
     pub(crate) files: Vec<Arc<SortedFile>>,
+}
+
+impl SortedFiles {
+    /// Whether a page of these or earlier files was damaged or unreadable, since the store was opened.
+    pub fn is_damaged(&self) -> bool {
+        self.pages.is_damaged.load(Ordering::Relaxed)
+    }
 }
 
 /// The version of the manifest and the files.
@@ -78,6 +86,7 @@ pub struct Pages {
     pub files: Arc<dyn SealedFiles>,
     /// By the number of the file and the place in it.
     cache: Cache<(u64, u64), Arc<Table>, BySize>,
+    is_damaged: AtomicBool,
 }
 
 /// The size of all pages in memory, in bytes: the upper pages of the trees for some terabytes of history.
@@ -101,7 +110,7 @@ impl Weighter<(u64, u64), Arc<Table>> for BySize {
 impl Pages {
     pub fn new(files: Arc<dyn SealedFiles>) -> Self {
         let count = CACHE_BYTES as usize / PAGE_BYTES;
-        Self { files, cache: Cache::with_weighter(count, CACHE_BYTES, BySize) }
+        Self { files, cache: Cache::with_weighter(count, CACHE_BYTES, BySize), is_damaged: false.into() }
     }
 
     /// A page, from memory if it is there.
@@ -119,14 +128,17 @@ impl Pages {
 
     /// Reads a page from disk.
     pub fn read(&self, file: &SortedFile, pointer: Pointer) -> Result<Table, HistoryError> {
+        let failed = || {
+            self.is_damaged.store(true, Ordering::Relaxed);
+            HistoryError::Unreadable
+        };
         for _ in 0..2 {
-            let sealed = self.files.read(file.number, pointer.offset, pointer.size as usize);
-            let sealed = sealed.map_err(|_| HistoryError::Unreadable)?;
+            let sealed = self.files.read(file.number, pointer.offset, pointer.size as usize).map_err(|_| failed())?;
             if let Ok(page) = sealed.check(|sealed: Bytes| file.open(pointer, &sealed).ok_or(())) {
                 return Ok(page);
             }
         }
         self.files.discard(file.number);
-        Err(HistoryError::Unreadable)
+        Err(failed())
     }
 }

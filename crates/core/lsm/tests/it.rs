@@ -325,8 +325,10 @@ fn changed_files_are_noticed_and_removed() {
     let read = |state| map(0).get(state, &[&4_095u32.to_be_bytes()[..], &[1; 900]].concat());
     // Pages in memory remain usable.
     let restarted = Store::open(node.disk.clone(), &state.manifest(), SNAPSHOTS, [9; 32]).unwrap();
-    assert_eq!(read(&State::default().with_disk_maps(restarted.latest().get())), Err(HistoryError::Unreadable));
-    assert!(!node.disk.files.lock().unwrap().contains_key(&number));
+    let files = restarted.latest().get();
+    assert!(!files.is_damaged());
+    assert_eq!(read(&State::default().with_disk_maps(Arc::clone(&files) as _)), Err(HistoryError::Unreadable));
+    assert!(files.is_damaged() && !node.disk.files.lock().unwrap().contains_key(&number));
     let restarted = Store::open(node.disk.clone(), &state.manifest(), SNAPSHOTS, [9; 32]);
     assert!(matches!(restarted, Err(ManifestRefused::Missing { number: missing }) if missing == number));
 }

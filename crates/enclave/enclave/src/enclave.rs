@@ -371,6 +371,7 @@ fn resume(
     service.serving.set(node.availability());
     if let Some(store) = &store {
         keys.copy.set_history(store.latest());
+        service.history.get_or_init(|| store.latest());
     }
     let history = store.map(|store| (store, memtable_bytes));
     let reexecutor = Reexecutor::new(&kits);

@@ -22,6 +22,10 @@ pub fn reply(service: &Service, reader: &ActorFacts, valid_until: Time) -> Reply
     let tables = Tables::new(&latest.state);
     let nodes = tables.nodes().unwrap_or_default();
     let voters = nodes.values().filter(|node| node.role.is_voter()).count();
+    let damaged = service.history.get().map(|history| {
+        let help = "Whether a file with history was damaged or unreadable since the node's start.";
+        gauge("synod_history_damaged", help, history.get().is_damaged().into())
+    });
     let parts = [
         service.metrics.text(),
         gauge("synod_nodes", "Nodes in the node list.", nodes.len() as u64),
@@ -36,6 +40,7 @@ pub fn reply(service: &Service, reader: &ActorFacts, valid_until: Time) -> Reply
             "When the certificates of this client expire.",
             valid_until.seconds(),
         ),
+        damaged.unwrap_or_default(),
         usage::metrics(service, reader),
     ];
     Reply::text(200, parts.concat())

@@ -4,6 +4,7 @@ use std::sync::{Arc, OnceLock, Weak};
 
 use synod_governance::renewal::Expiring;
 use synod_governance::{Tables, UnchangedTables};
+use synod_lsm::Latest;
 use synod_node::governance_tables::kind;
 use synod_node::{Event as NodeEvent, GovernanceCommitted, Query, QueryAnswer, Refusal};
 use synod_types::{ActorId, Seqno, Time, TxId, View, limits};
@@ -75,6 +76,8 @@ pub struct Service {
     governance_reads: Arc<Quota>,
     /// Thread pools for long plans and reads.
     pub pools: Pools,
+    /// The files with history, if this node moves any to disk.
+    pub history: OnceLock<Latest>,
     /// Weak, because they refer to this. Their repair task owns them.
     payloads: OnceLock<Weak<Payloads>>,
     read_indexes: Lock<ReadIndexes>,
@@ -142,6 +145,7 @@ impl Service {
             governance_sessions: Quotas::new(GOVERNANCE_BODIES_BYTES_MAX, GOVERNANCE_BODIES_BYTES_PER_ACTOR_MAX),
             governance_reads: Quota::new(GOVERNANCE_READS_MAX, GOVERNANCE_READS_PER_ACTOR_MAX),
             pools,
+            history: OnceLock::new(),
             payloads: OnceLock::new(),
             read_indexes: Lock::default(),
             leads: watch::Sender::new(false),
