@@ -63,7 +63,7 @@ def draw(file, title, across, curves):
 
 
 def latency_curve(peak):
-    rates = [round(peak * part, -3) for part in (0.02, 0.15, 0.3, 0.45, 0.6, 0.75, 0.9)]
+    rates = [round(peak * part, -2) for part in (0.02, 0.15, 0.3, 0.45, 0.6, 0.75, 0.9)]
     with Sandbox(synod) as sandbox:
         results = [median_of(3, sandbox, ["log", "--depth", "1000", "--duration", "1", "--rate", f"{rate:.0f}"]) for rate in rates]
     curves = {name: [(rate, result[f"{name}_ms"]) for rate, result in zip(rates, results)] for name in ("p50", "p99")}
