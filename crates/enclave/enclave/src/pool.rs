@@ -76,8 +76,8 @@ impl Pools {
 }
 
 struct Job {
-    /// The runtime of its request, if the job is short.
-    short: Option<Handle>,
+    /// The runtime that delivers its batch. Only short jobs extend a batch, so others have none.
+    batch_runtime: Option<Handle>,
     run: Box<dyn FnOnce() -> Delivery + Send>,
 }
 
@@ -87,10 +87,17 @@ type Delivery = Box<dyn FnOnce() + Send>;
 /// How long a job may take.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Length {
-    /// A few milliseconds at most. The results of the actor's previous jobs may wait for it.
+    /// Usually a tenth of a millisecond, and some 10 ms for hostile input. The results of the actor's previous jobs may wait for it.
     Short,
     /// Any time.
     Unknown,
+}
+
+impl Length {
+    /// The length of the plan for a body of `size` bytes.
+    pub const fn of_plan(size: usize) -> Self {
+        if size <= SHORT_PLAN_BYTES_MAX { Self::Short } else { Self::Unknown }
+    }
 }
 
 /// Threads with a shared job queue. They end when this is dropped and the queue is empty.
@@ -133,7 +140,7 @@ impl Pool {
     }
 
     /// Runs a job of `actor` and returns its result; `None` if it panicked. `turn` is the connection's permit for the
-    /// job, and is dropped when the job has ended.
+    /// job, and is dropped when the result is delivered.
     pub async fn run<T: Send + 'static>(
         &self,
         actor: ActorId,
@@ -159,7 +166,7 @@ impl Pool {
                 let _ = sender.send(result);
             })
         };
-        self.push(actor, Job { short: (length == Length::Short).then(Handle::current), run: Box::new(run) });
+        self.push(actor, Job { batch_runtime: (length == Length::Short).then(Handle::current), run: Box::new(run) });
         receiver.await.ok()?
     }
 
@@ -190,9 +197,10 @@ impl Queue {
             // A job owns its state or only reads shared state, so a panic leaves nothing inconsistent.
             batch.extend(catch_unwind(AssertUnwindSafe(job.run)));
             next = self.finish(actor);
-            let joins = next.as_ref().is_some_and(|(other, job)| *other == actor && job.short.is_some());
-            if !joins || batch.len() >= BATCH_RESULTS_MAX {
-                deliver(std::mem::take(&mut batch), job.short);
+            let extends_batch =
+                next.as_ref().is_some_and(|(other, job)| *other == actor && job.batch_runtime.is_some());
+            if !extends_batch || batch.len() >= BATCH_RESULTS_MAX {
+                deliver(std::mem::take(&mut batch), job.batch_runtime);
             }
             next = next.or_else(|| self.next());
         }
@@ -225,10 +233,10 @@ impl Queue {
 /// preempts this one.
 fn deliver(batch: Vec<Delivery>, runtime: Option<Handle>) {
     let runtime = runtime.filter(|_| batch.len() > 1);
-    let deliver = || batch.into_iter().for_each(|deliver| deliver());
+    let run = || batch.into_iter().for_each(|delivery| delivery());
     match runtime {
-        Some(runtime) => drop(runtime.spawn(async { deliver() })),
-        None => deliver(),
+        Some(runtime) => drop(runtime.spawn(async { run() })),
+        None => run(),
     }
 }
 
@@ -286,6 +294,10 @@ const GOVERNANCE_THREADS: usize = 1;
 /// Plans of one connection in the pool at once. Most take less than a hundred microseconds, and the threads should
 /// not run idle before the session sends more.
 pub const POOL_PLANS_MAX: usize = 16;
+
+/// The largest body with a short plan: twice that of a token transfer. It can contain up to 93 signatures, and a result may wait
+/// for five such plans.
+const SHORT_PLAN_BYTES_MAX: usize = 1 << 10;
 
 /// Results that a thread delivers together: few enough that the other plans of their connection keep two threads busy.
 const BATCH_RESULTS_MAX: usize = 6;

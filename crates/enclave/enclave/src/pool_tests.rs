@@ -12,7 +12,7 @@ fn job(run: impl FnOnce() + Send + 'static) -> Job {
         run();
         Box::new(|| ())
     };
-    Job { short: None, run: Box::new(run) }
+    Job { batch_runtime: None, run: Box::new(run) }
 }
 
 /// A pool of one thread, which is busy until the sender is dropped.
@@ -82,7 +82,7 @@ async fn order(jobs: &[(ActorId, Length)]) -> String {
             drop(unfinished);
             Box::new(move || log.send(if Handle::try_current().is_ok() { 'D' } else { 'd' }).unwrap())
         };
-        pool.push(*actor, Job { short: (*length == Length::Short).then(Handle::current), run: Box::new(run) });
+        pool.push(*actor, Job { batch_runtime: (*length == Length::Short).then(Handle::current), run: Box::new(run) });
     }
     drop((log, unfinished, release));
     // This blocks the runtime, so it delivers only after all jobs have run.
@@ -96,7 +96,7 @@ async fn order(jobs: &[(ActorId, Length)]) -> String {
 
 #[tokio::test]
 async fn results_wait_only_for_short_jobs_of_their_actor() {
-    let (short, long) = ((ACTOR, Length::Short), (ACTOR, Length::Unknown));
+    let (short, long) = ((ACTOR, Length::of_plan(450)), (ACTOR, Length::of_plan(4 << 10)));
     assert_eq!(order(&[short]).await, "rd");
     assert_eq!(order(&[short; 3]).await, "rrrDDD");
     assert_eq!(order(&[short, long]).await, "rdrd");
@@ -107,6 +107,22 @@ async fn results_wait_only_for_short_jobs_of_their_actor() {
 async fn batches_of_results_are_limited() {
     let order = order(&[(ACTOR, Length::Short); BATCH_RESULTS_MAX + 1]).await;
     assert_eq!((order.matches('D').count(), order.matches('d').count()), (BATCH_RESULTS_MAX, 1));
+}
+
+#[tokio::test]
+async fn batches_release_the_turns_of_failed_jobs() {
+    let (pool, release) = busy_pool();
+    let turns = Arc::new(Semaphore::new(4));
+    let [first, panicked, cancelled, last] = [0, 1, 2, 3].map(|number| {
+        let turn = Arc::clone(&turns).try_acquire_owned().unwrap();
+        let job = move || assert_ne!(number, 1, "as asked");
+        let mut result = Box::pin(pool.run_with_length(ACTOR, turn, Length::Short, job));
+        assert!(result.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
+        result
+    });
+    drop((cancelled, release));
+    assert_eq!([first.await, panicked.await, last.await], [Some(()), None, Some(())]);
+    assert!(turns.acquire_many(4).await.is_ok());
 }
 
 #[cfg(target_os = "linux")]

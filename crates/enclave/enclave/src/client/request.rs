@@ -234,13 +234,15 @@ impl Exchange {
         plan: impl FnOnce(&Service) -> Plan + Send + 'static,
     ) -> Result<Plan, Failed> {
         let Connection { service, writes, plans, purpose, .. } = &*self.connection;
-        let length = if size <= INLINE_BYTES_MAX { Length::Short } else { Length::Unknown };
         // Dropped when the plan is there. The request submits its write before any other runs, so it keeps its place.
-        let _place = writes.reserve(self.number, length == Length::Short);
+        let _place = writes.reserve(self.number, size <= INLINE_BYTES_MAX);
         let turn = permit(plans).await;
         let shared = Arc::clone(service);
-        let plan =
-            service.pools.plans(*purpose).run_with_length(self.actor.id, turn, length, move || plan(&shared)).await;
+        let plan = service
+            .pools
+            .plans(*purpose)
+            .run_with_length(self.actor.id, turn, Length::of_plan(size), move || plan(&shared))
+            .await;
         plan.ok_or_else(|| panicked().into())
     }
 }
