@@ -20,7 +20,7 @@ use crate::probe::Stage;
 use crate::replication::chain::{Position, Readable};
 use crate::replication::follower::readable;
 use crate::replication::layers::{Done, Layer, Layers, Reader};
-use crate::replication::records::{replies, request_record};
+use crate::replication::records::request_record;
 use crate::requests::digest::RequestDigest;
 use crate::requests::inbox::{GOVERNANCE_RUN_MAX, Lane, REQUEST_TIMEOUT, Waiting};
 use crate::requests::table::{Known, RequestKey};
@@ -378,7 +378,6 @@ impl Node {
     fn propose_executed(&mut self, executing: Executing, executed: Executed) {
         self.probe.passed(Stage::Executed);
         let view = executing.env.view;
-        let mut replies = replies(&executed.outcomes);
         let mut rest = executed.outcomes.into_iter();
         let mut seqno = executing.base.seqno;
         let mut records = Vec::with_capacity(executing.requests.len());
@@ -391,13 +390,13 @@ impl Node {
             let writes = outcomes.iter().filter(|outcome| outcome.write_set.is_some()).count() as u64;
             // The request was ordered, so the network has this adapter.
             let adapter = &self.governance.adapters()[usize::from(request.adapter.0)];
-            let record = request_record(request, adapter, batched.actor, outcomes, &mut replies);
+            let record = (writes > 0).then(|| request_record(request, adapter, batched.actor, outcomes));
             seqno = seqno.plus(writes);
             let txid = if seqno == executing.base.seqno { executing.base } else { TxId::new(view, seqno) };
             let outcomes = rest.by_ref().take(request.calls.len());
             let answer = Answer { txid, replies: outcomes.map(|outcome| outcome.reply).collect() };
             let waiting = std::iter::once(batched.waiting).chain(batched.retries);
-            if writes > 0 {
+            if let Some(record) = record {
                 records.push(record);
                 known.push((batched.key, Known { seqno: txid.seqno, asked: batched.asked }));
                 done.push(Done { key: batched.key, answer: Ok(answer), waiting: waiting.collect() });

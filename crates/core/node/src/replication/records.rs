@@ -2,44 +2,30 @@
 
 use bytes::Bytes;
 use synod_ledger::{ActorRecord, CallRecord, RequestRecord, adapter_claims};
-use synod_types::{Encode, Encoder};
+use synod_types::Encode;
 use synod_worker::{ActorFacts, Outcome};
 
 use crate::event::ClientRequest;
 
-/// The encoded replies of a block, in order. They share one buffer.
-pub fn replies(outcomes: &[Outcome]) -> impl Iterator<Item = Bytes> + use<> {
-    let mut out = Encoder::default();
-    let mut encode = |outcome: &Outcome| {
-        let start = out.size();
-        outcome.reply.encode(&mut out);
-        start..out.size()
-    };
-    let places: Vec<_> = outcomes.iter().map(&mut encode).collect();
-    let buffer = Bytes::from(out.finish());
-    places.into_iter().map(move |place| buffer.slice(place))
-}
-
 /// The request as the ledger stores it: enough to apply it, to answer a retry, and to execute it again. Claims include
-/// the adapter's name, because adapters can return any digest. Takes one of `replies` for each call.
+/// the adapter's name, because adapters can return any digest.
 pub fn request_record(
     request: &ClientRequest,
     adapter: &str,
     actor: ActorFacts,
     outcomes: &[Outcome],
-    replies: &mut impl Iterator<Item = Bytes>,
 ) -> RequestRecord {
-    let call = |((input, outcome), reply): ((&Bytes, &Outcome), Bytes)| CallRecord {
+    let call = |(input, outcome): (&Bytes, &Outcome)| CallRecord {
         input: input.clone(),
         write_set: outcome.write_set.clone(),
         claims: outcome.claims.map(|digest| adapter_claims(adapter, digest)),
-        reply,
+        reply: outcome.reply.to_bytes().into(),
     };
     RequestRecord {
         adapter: request.adapter,
         actor: ActorRecord { id: actor.id, kind: actor.kind as u8 },
         request_id: request.request_id,
-        calls: request.calls.iter().zip(outcomes).zip(replies).map(call).collect(),
+        calls: request.calls.iter().zip(outcomes).map(call).collect(),
     }
 }
 
@@ -64,8 +50,7 @@ mod tests {
         };
         let digest = Digest([3; 32]);
         let outcomes = [Outcome { write_set: Some("".into()), claims: Some(digest), reply: Reply::text(200, "") }];
-        let claimed =
-            |adapter| request_record(&request, adapter, actor, &outcomes, &mut replies(&outcomes)).calls[0].claims;
+        let claimed = |adapter| request_record(&request, adapter, actor, &outcomes).calls[0].claims;
         assert_eq!(claimed("log"), Some(adapter_claims("log", digest)));
         assert_ne!(claimed("log"), claimed("evm"));
     }
