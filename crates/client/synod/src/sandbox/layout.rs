@@ -115,7 +115,9 @@ impl NetworkDir {
         let network = network_of(&nodes[0].path.join(LEDGER))?;
         for (node, place) in nodes.iter().zip(&listen_addresses) {
             let file = node.path.join(NODE_CONFIG);
-            let earlier = fs::read_to_string(&file).ok().and_then(|text| NodeConfig::parse(&text).ok());
+            let warn = |error: &String| eprintln!("warning: replacing the invalid {}: {error}", file.display());
+            let earlier =
+                fs::read_to_string(&file).ok().and_then(|text| NodeConfig::parse(&text).inspect_err(warn).ok());
             let mut config = earlier.clone().unwrap_or_else(|| NodeConfig::new(network, "", "", LEDGER));
             config.client_address.clone_from(&place.client);
             config.peer_address.clone_from(&place.peer);
