@@ -77,7 +77,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The node {{ $labels.instance }} cannot read some of its history."
-          description: "Check its disk. Then restart it while all other nodes run: it writes the history again."
+          description: "Check its disk and its log. Then restart it while all other nodes run. If it has removed a damaged file, it writes its history again."
 
       - alert: SynodDiskLow
         expr: synod_disk_low == 1
