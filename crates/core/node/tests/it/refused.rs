@@ -1,5 +1,6 @@
 //! Refusals of governance requests, by a leader that may be deposed or that cannot seal transactions.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use synod_governance::{Action, AddNode};
@@ -85,6 +86,14 @@ fn isolated_leaders_send_no_refusals() {
 /// A removed node participates until its replacement is reachable. Until then no transaction is sealed.
 #[test]
 fn retried_node_changes_are_answered_before_reconfiguration() {
+    // The length of the partition determines which node leads afterwards.
+    let removed_node_led: BTreeSet<_> =
+        (0..8).map(|step| retry_a_node_change(Duration::from_millis(3_000 + 150 * step))).collect();
+    assert_eq!(removed_node_led, [false, true].into());
+}
+
+/// Returns whether the removed node led after the partition.
+fn retry_a_node_change(partition: Duration) -> bool {
     let mut cluster = Cluster::new(3);
     let leader = cluster.run_until_leader();
     let [other, dead] = others(&cluster, &[leader])[..] else { panic!("three nodes") };
@@ -97,13 +106,15 @@ fn retried_node_changes_are_answered_before_reconfiguration() {
     cluster.submit_governance(leader, 1_000, 51, ballot.clone());
     cluster.run_until_filed(other, entries);
     cluster.partition(&[leader], &[other]);
-    cluster.run_for(Duration::from_secs(3));
+    cluster.run_for(partition);
     cluster.reconnect();
     // The request went to the next leader, which answers it from the ledger.
     let answer = cluster.answer(1_000);
     assert!(body(&answer).1.contains("Accepted"), "{answer:?}");
     let before = cluster.now();
-    for node in [leader, other] {
+    // A removed node cannot forward requests.
+    let removed_node_leads = cluster.status(leader).role == Role::Leader;
+    for node in removed_node_leads.then_some(leader).into_iter().chain([other]) {
         assert_eq!(cluster.govern(node, founder.id(), 51, ballot.clone()), answer, "node {node}");
     }
     assert!(cluster.now().since(before) < Duration::from_secs(1), "at once");
@@ -111,4 +122,5 @@ fn retried_node_changes_are_answered_before_reconfiguration() {
     cluster.start(NodeId(4));
     run_until_voter(&mut cluster, NodeId(4));
     run_until_removed(&mut cluster, leader);
+    removed_node_leads
 }
