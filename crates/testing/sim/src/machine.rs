@@ -9,6 +9,7 @@ use synod_ledger::SealedBlock;
 use synod_lsm::{ManifestRefused, Snapshots, Store};
 use synod_node::{
     Action, Config, Event, Node, QueryAnswer, Reexecution, Refusal, Response, Snapshot, Start, Status, StopReason,
+    Times,
 };
 use synod_types::boundary::EntryKind;
 use synod_types::{Decode, Epoch, LogIndex, NodeId, RequestId, Seqno, Time, TxId, Untrusted, View};
@@ -48,6 +49,8 @@ pub struct Machine {
 pub struct StartFacts {
     /// Its seed.
     pub seed: [u8; 32],
+    /// Its times of elections; `None` for the defaults.
+    pub times: Option<Times>,
     /// How many bytes of committed entries it keeps in memory.
     pub retained_bytes_max: usize,
     /// After how many bytes of the log it takes a snapshot.
@@ -284,7 +287,7 @@ fn start(
         node_key: consortium.node_key(id),
         keys: consortium.ledger_keys(&blocks).expect("the share holders can restore the keys"),
         seed: facts.seed,
-        times: None,
+        times: facts.times,
     };
     let mut records = disk.readable().cloned().map(Untrusted::new);
     let genesis = records.next().expect("a disk holds the genesis block");

@@ -9,7 +9,7 @@ mod faults;
 mod links;
 mod workload;
 
-use synod_node::Lie;
+use synod_node::{Lie, Times};
 
 use self::decisions::decision;
 use self::faults::faults;
@@ -76,6 +76,8 @@ pub struct Swarm {
     pub corrupted_ppm: u32,
     /// A deliberately broken part. Seeds never draw one.
     pub sabotage: Option<Sabotage>,
+    /// The times of elections; `None` for the defaults. Seeds never draw others.
+    pub times: Option<Times>,
     /// The maximum initial clock error, in microseconds.
     pub skew_max: u64,
     /// The maximum clock drift, in microseconds per second.
@@ -228,6 +230,7 @@ impl Swarm {
             power_fails_ppm: 1_000_000,
             corrupted_ppm: 0,
             sabotage: None,
+            times: None,
             skew_max: 0,
             drift_max_ppm: 0,
             retained_bytes_max: 0,

@@ -48,6 +48,7 @@ impl World {
         }
         let facts = StartFacts {
             seed: self.node_seeds.bytes(),
+            times: self.swarm.times,
             retained_bytes_max: self.swarm.retained_bytes_max,
             snapshot_interval: self.swarm.snapshot_interval,
             is_snapshot_damaged: self.chance.chance(self.swarm.snapshots_damaged_ppm),

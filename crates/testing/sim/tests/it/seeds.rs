@@ -2,7 +2,9 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
+use std::time::Duration;
 
+use synod_node::Times;
 use synod_sim::swarm::{Decision, Delay, DiskFaults, Fault, Target, Workload};
 use synod_sim::{Failure, Probes, Report, Swarm, simulate, simulate_liar, simulate_swarm};
 
@@ -65,18 +67,26 @@ fn two_thousand_seeds_pass_and_reach_every_fault() {
     }
 }
 
+/// Repeats a run that has found a bug, with the times of elections that nodes had then. Other times lead to another run.
+fn repeat_with_liar(seed: u64) -> Report {
+    let ms = Duration::from_millis;
+    let times = Some(Times { election_timeout: (ms(500), ms(1_000)), heartbeat: ms(100) });
+    simulate_swarm(seed, Swarm { times, ..Swarm::draw_with_liar(seed) }, false)
+        .unwrap_or_else(|failure| panic!("{failure}"))
+}
+
 /// In these runs, a leader restarts on a history that it has shown to no other node.
 #[test]
 fn a_node_that_accepts_no_append_keeps_announcing_its_log() {
     for seed in [7_704, 9_953, 16_338] {
-        simulate_liar(seed, false).unwrap_or_else(|failure| panic!("{failure}"));
+        repeat_with_liar(seed);
     }
 }
 
 /// A leader restarts on such a history, and entries of later views follow the fork in both logs. So no announcement shows it.
 #[test]
 fn a_node_that_finds_two_blocks_of_its_own_shows_the_hidden_one() {
-    let report = simulate_liar(23_011_033, false).unwrap_or_else(|failure| panic!("{failure}"));
+    let report = repeat_with_liar(23_011_033);
     assert_eq!((report.probes.lies_proven, report.probes.liars_ejected), (1, 1));
 }
 
