@@ -1,7 +1,9 @@
 //! Retries at several nodes while leaders change.
 
 use synod_node::BLOCK_TIME_AHEAD_MAX;
+use synod_sim::World;
 use synod_sim::scenario::calm;
+use synod_types::NodeId;
 
 use super::{ONE, OTHER};
 
@@ -85,7 +87,18 @@ fn requests_of_lost_blocks_run_again_once() {
 fn abandoned_requests_of_lost_blocks_are_not_reported_as_done() {
     // The same node leads again when the request is retried. It must not remember its first attempt.
     let mut world = calm(3);
-    let leader = world.await_leader();
+    // Among equal peers, a leader hands over to the highest slot.
+    let leader = NodeId(3);
+    let hand_over = |world: &mut World| {
+        world.run_for(1_000_000);
+        let other = world.await_leader();
+        if other != leader {
+            world.shut_down(other).unwrap();
+            world.run_for(2_000_000);
+        }
+        assert_eq!(world.await_leader(), leader);
+    };
+    hand_over(&mut world);
     let view = world.status(leader).unwrap().view;
     world.isolate(leader);
     let held = world.synced(leader);
@@ -97,13 +110,7 @@ fn abandoned_requests_of_lost_blocks_are_not_reported_as_done() {
     world.await_answer(fresh);
     world.rejoin(leader);
     world.run_to("the lost block is cut off", |world| world.probes().truncations > 0);
-    world.run_for(200_000);
-    while world.leader() != Some(leader) {
-        let other = world.await_leader();
-        world.shut_down(other).unwrap();
-        world.run_for(2_000_000);
-        world.await_leader();
-    }
+    hand_over(&mut world);
     world.ask_again_at(ONE, request, leader);
     assert!(world.await_answer(request).txid.view > view);
     world.end_well();
