@@ -11,6 +11,7 @@ mod configuration;
 pub mod ids;
 pub mod limits;
 mod redact;
+pub mod text;
 mod untrusted;
 
 pub use codec::{Decode, DecodeError, Decoder, Encode, Encoder};

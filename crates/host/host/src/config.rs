@@ -153,10 +153,16 @@ impl NodeConfig {
     /// # Errors
     /// If the file cannot be read or is not valid. The message names file and line.
     pub fn load(path: &Path) -> Result<Self, HostError> {
-        let text = std::fs::read_to_string(path)
+        let mut bytes = Vec::new();
+        std::fs::File::open(path)
+            .and_then(|file| std::io::Read::read_to_end(&mut std::io::Read::take(file, FILE_BYTES_MAX + 1), &mut bytes))
             .map_err(|source| HostError::ConfigUnreadable { path: path.into(), source })?;
-        let mut config =
-            Self::parse(&text).map_err(|reason| HostError::ConfigNotValid { path: path.into(), reason })?;
+        let not_valid = |reason| HostError::ConfigNotValid { path: path.into(), reason };
+        if bytes.len() as u64 > FILE_BYTES_MAX {
+            return Err(not_valid(format!("the file is too large: it may have {} KiB", FILE_BYTES_MAX >> 10)));
+        }
+        let text = synod_types::text::decode(&bytes).map_err(|refused| not_valid(refused.to_string()))?;
+        let mut config = Self::parse(&text).map_err(not_valid)?;
         let base = path.parent().unwrap_or(Path::new(""));
         config.directory = base.join(&config.directory);
         config.archive = config.archive.map(|archive| base.join(archive));
@@ -222,6 +228,9 @@ mod peers {
         BTreeMap::<String, String>::deserialize(input)?.into_iter().map(slot).collect()
     }
 }
+
+/// The largest `node.toml`, in bytes: a hundred times one with all peers and comments.
+const FILE_BYTES_MAX: u64 = 1 << 20;
 
 #[cfg(test)]
 mod tests {

@@ -63,9 +63,18 @@ const MAY_NAME: &[(&str, &[&str])] = &[
         ],
     ),
     ("synod-host", &["synod-types"]),
+    ("synod-files", &["synod-types", "synod-crypto"]),
     (
         "synod-client",
-        &["synod-types", "synod-crypto", "synod-attest", "synod-ledger", "synod-governance", "synod-encapsulation"],
+        &[
+            "synod-types",
+            "synod-crypto",
+            "synod-attest",
+            "synod-ledger",
+            "synod-governance",
+            "synod-encapsulation",
+            "synod-files",
+        ],
     ),
     (
         "synod-describe",
@@ -75,7 +84,10 @@ const MAY_NAME: &[(&str, &[&str])] = &[
         "synod-console",
         &["synod-types", "synod-crypto", "synod-attest", "synod-governance", "synod-client", "synod-describe"],
     ),
-    ("synod-gateway", &["synod-types", "synod-crypto", "synod-evm", "synod-sawtooth", "synod-client", "synod-console"]),
+    (
+        "synod-gateway",
+        &["synod-types", "synod-crypto", "synod-evm", "synod-sawtooth", "synod-files", "synod-client", "synod-console"],
+    ),
     (
         "synod",
         &[
@@ -97,6 +109,7 @@ const MAY_NAME: &[(&str, &[&str])] = &[
             "synod-tee",
             "synod-enclave",
             "synod-host",
+            "synod-files",
             "synod-client",
             "synod-describe",
             "synod-console",

@@ -1,0 +1,60 @@
+//! Reads private keys.
+
+use std::fmt;
+use std::path::Path;
+
+use rustls_pki_types::PrivateKeyDer;
+use synod_crypto::{Purpose, SigningKey};
+use zeroize::Zeroizing;
+
+use crate::contents::{Contents, StoredKey};
+use crate::passphrase::{CONVERT, open_pkcs8};
+use crate::{FileError, invalid};
+
+/// A private key, or its place.
+pub enum PrivateKey {
+    /// The key itself.
+    Memory(PrivateKeyDer<'static>),
+    /// The URI of a key in an HSM (RFC 7512).
+    Hsm(String),
+}
+
+impl fmt::Debug for PrivateKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("PrivateKey(<redacted>)")
+    }
+}
+
+/// Reads the one private key of a file, and decrypts it.
+///
+/// # Errors
+/// If there is none or several, or the passphrase is missing or wrong.
+pub fn private_key(path: &Path) -> Result<PrivateKey, FileError> {
+    let mut contents = Contents::read(path)?;
+    if contents.keys.len() > 1 {
+        return Err(invalid(path)(format!("it contains {} private keys; keep only one", contents.keys.len())));
+    }
+    let der = match contents.keys.pop().ok_or_else(|| contents.lacks("private key")).map_err(invalid(path))? {
+        StoredKey::Hsm(uri) => return Ok(PrivateKey::Hsm(uri)),
+        StoredKey::Plain(der) => der,
+        StoredKey::Encrypted(der) => open_pkcs8(&der, path).map_err(invalid(path))?,
+        StoredKey::LegacyEncrypted => {
+            return Err(invalid(path)(format!("the key is encrypted in OpenSSL's traditional format; {CONVERT}")));
+        }
+    };
+    let key = PrivateKeyDer::try_from(&der[..]).map_err(|_| "the private key is damaged").map_err(invalid(path))?;
+    Ok(PrivateKey::Memory(key.clone_key()))
+}
+
+/// Like [`private_key`], for a use that needs a key on P-256 in memory.
+///
+/// # Errors
+/// As [`private_key`], or if the key has another type.
+pub fn p256_key<P: Purpose>(path: &Path) -> Result<SigningKey<P>, FileError> {
+    match private_key(path)? {
+        PrivateKey::Memory(key) => {
+            SigningKey::from_der(Zeroizing::new(key).secret_der()).map_err(|_| invalid(path)("the key is not on P-256"))
+        }
+        PrivateKey::Hsm(_) => Err(invalid(path)("it names a key in an HSM, and this command needs the key itself")),
+    }
+}

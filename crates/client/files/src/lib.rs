@@ -1,0 +1,111 @@
+//! Reads the files of users: documents, certificates, keys and revocation lists. This crate is internal.
+//!
+//! A file gives the same result however an editor, a shell or a PKI has saved it. Its content decides the format, not its name. If
+//! it can mean two things, the error says so. Sizes are checked before anything is parsed.
+//!
+//! | what | forms |
+//! |---|---|
+//! | text | UTF-8 and UTF-16, with or without a byte order mark; any line ending |
+//! | certificates | PEM with anything around it, base64, DER, PKCS #7, PKCS #12 |
+//! | private keys | PKCS #8 (also encrypted), SEC 1 and PKCS #1 in PEM or DER; PKCS #12; the URI of a key in an HSM |
+
+mod armor;
+mod certificates;
+mod contents;
+mod keys;
+mod passphrase;
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+
+use serde::de::DeserializeOwned;
+use zeroize::Zeroizing;
+
+pub use certificates::{certificate, certificates, chain, leaf_first, pem_text, revocation_list};
+pub use keys::{PrivateKey, p256_key, private_key};
+pub use passphrase::{PASSPHRASE_VARIABLE, Prompt, ask_for_passphrases};
+
+/// Why a file is not usable.
+#[derive(Debug, thiserror::Error)]
+pub enum FileError {
+    /// The system cannot read it.
+    #[error("cannot read {}: {error}", path.display())]
+    Unreadable {
+        /// The file.
+        path: PathBuf,
+        /// The system's error.
+        error: io::Error,
+    },
+    /// Its content is not what it should be.
+    #[error("{}: {reason}", path.display())]
+    Invalid {
+        /// The file.
+        path: PathBuf,
+        /// The cause, and where it helps, the way to convert the file.
+        reason: String,
+    },
+}
+
+/// Reads a file of at most `bytes_max` bytes. It may be a pipe.
+///
+/// # Errors
+/// If it is unreadable or larger.
+pub fn bytes(path: &Path, bytes_max: usize) -> Result<Vec<u8>, FileError> {
+    let unreadable = |error| FileError::Unreadable { path: path.into(), error };
+    let file = File::open(path).map_err(unreadable)?;
+    let size = file.metadata().map_err(unreadable)?.len();
+    // One allocation, so that no copy of a secret stays behind.
+    let mut bytes = Vec::with_capacity(usize::try_from(size).unwrap_or(usize::MAX).min(bytes_max) + 1);
+    file.take(bytes_max as u64 + 1).read_to_end(&mut bytes).map_err(unreadable)?;
+    if bytes.len() > bytes_max { Err(too_large(path, bytes_max)) } else { Ok(bytes) }
+}
+
+/// Reads a [text file](synod_types::text) of at most `bytes_max` bytes in UTF-8.
+///
+/// # Errors
+/// If it is unreadable, larger, or not text.
+pub fn text(path: &Path, bytes_max: usize) -> Result<String, FileError> {
+    let saved = bytes(path, EXPANSION * bytes_max).map_err(|error| match error {
+        FileError::Invalid { .. } => too_large(path, bytes_max),
+        unreadable => unreadable,
+    })?;
+    let text = synod_types::text::decode(&Zeroizing::new(saved)).map_err(invalid(path))?;
+    if text.len() > bytes_max { Err(too_large(path, bytes_max)) } else { Ok(text) }
+}
+
+/// Reads a passphrase, a PIN or a token: the first line of a file.
+///
+/// # Errors
+/// As [`text`].
+pub fn secret(path: &Path) -> Result<Zeroizing<String>, FileError> {
+    let text = Zeroizing::new(text(path, SMALL_FILE_BYTES_MAX)?);
+    Ok(Zeroizing::new(text.lines().next().unwrap_or_default().to_owned()))
+}
+
+/// Reads a JSON file of at most `bytes_max` bytes.
+///
+/// # Errors
+/// As [`text`], or if it does not have the form of `T`.
+pub fn json<T: DeserializeOwned>(path: &Path, bytes_max: usize) -> Result<T, FileError> {
+    let text = text(path, bytes_max)?;
+    let explained = |error: serde_json::Error| synod_types::text::explain(&error.to_string(), &text, error.line());
+    serde_json::from_str(&text).map_err(explained).map_err(invalid(path))
+}
+
+fn invalid<R: ToString>(path: &Path) -> impl Fn(R) -> FileError {
+    move |reason| FileError::Invalid { path: path.into(), reason: reason.to_string() }
+}
+
+fn too_large(path: &Path, bytes_max: usize) -> FileError {
+    invalid(path)(format!("the file is too large: it may have {} KiB", bytes_max >> 10))
+}
+
+/// The largest file with settings, keys, certificates or a signature, in bytes: a bundle of all public CAs has a quarter of it.
+pub const SMALL_FILE_BYTES_MAX: usize = 1 << 20;
+
+/// The largest constitution, plan or bundle of evidence, in bytes: a thousand actors with the largest certificates fit.
+pub const LARGE_FILE_BYTES_MAX: usize = 32 << 20;
+
+/// UTF-16 doubles a text, and CRLF adds to it.
+const EXPANSION: usize = 3;
