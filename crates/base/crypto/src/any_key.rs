@@ -1,14 +1,17 @@
-//! Public keys of actors and certificate authorities: P-256, P-384 and Ed25519, and RSA for verifying certificates
-//! only.
+//! Public keys of actors and certificate authorities: P-256, P-384 and Ed25519, and for verifying certificates also P-521
+//! and RSA.
 
 use aws_lc_rs::signature::{
     ECDSA_P256_SHA256_ASN1, ECDSA_P256_SHA256_FIXED, ECDSA_P384_SHA384_ASN1, ECDSA_P384_SHA384_FIXED, ED25519,
     RSA_PKCS1_2048_8192_SHA256, RSA_PKCS1_2048_8192_SHA384, RSA_PKCS1_2048_8192_SHA512, UnparsedPublicKey,
     VerificationAlgorithm,
 };
+use rustls_pki_types::SubjectPublicKeyInfoDer;
+use webpki::RawPublicKeyEntity;
 use x509_parser::prelude::FromDer;
 use x509_parser::x509::{AlgorithmIdentifier, SubjectPublicKeyInfo};
 
+use crate::der;
 use crate::verify::SignatureInvalid;
 
 /// The signature algorithm of a statement.
@@ -71,8 +74,38 @@ impl Algorithm {
     }
 }
 
-/// Verifies the signature of a certificate or revocation list in X.509 format.
-pub(crate) fn verify_x509(
+/// The accepted signature algorithms of certificates and revocation lists.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Algorithms {
+    /// P-256 with SHA-256, P-384 with SHA-384, Ed25519 and RSASSA-PKCS1-v1_5. Ledgers of the first protocol depend on this list.
+    Basic,
+    /// Also all others with which `webpki` verifies chains: further pairs of curve and digest, P-521 and RSASSA-PSS.
+    All,
+}
+
+impl Algorithms {
+    /// Whether the key in `spki_der` has signed this certificate or revocation list.
+    pub(crate) fn is_signed(self, spki_der: &[u8], signed: &[u8]) -> bool {
+        let mut fields = der::fields(signed);
+        let (Some(message), Some(algorithm), Some(bits)) = (fields.next(), fields.next(), fields.next()) else {
+            return false;
+        };
+        // The first byte of a BIT STRING counts its unused bits.
+        let (message, signature) = (message.raw, bits.content.get(1..).unwrap_or_default());
+        let parsed = AlgorithmIdentifier::from_der(algorithm.raw);
+        parsed.is_ok_and(|(_, parsed)| verify_basic(spki_der, &parsed, message, signature).is_ok())
+            || self == Self::All && is_signed_for_webpki(spki_der, algorithm.content, message, signature)
+    }
+}
+
+fn is_signed_for_webpki(spki_der: &[u8], algorithm: &[u8], message: &[u8], signature: &[u8]) -> bool {
+    let spki = SubjectPublicKeyInfoDer::from(spki_der);
+    let Ok(key) = RawPublicKeyEntity::try_from(&spki) else { return false };
+    let mut candidates = webpki::ALL_VERIFICATION_ALGS.iter().filter(|known| *known.signature_alg_id() == *algorithm);
+    candidates.any(|known| key.verify_signature(*known, message, signature).is_ok())
+}
+
+fn verify_basic(
     spki_der: &[u8],
     algorithm: &AlgorithmIdentifier<'_>,
     message: &[u8],

@@ -81,6 +81,12 @@ impl Certificate {
         parse(&self.der).is_ok_and(|certificate| check_is_authority(&certificate).is_ok())
     }
 
+    /// Whether the certificate names `issuer`'s subject as its issuer. The signature is not verified.
+    pub fn names_issuer(&self, issuer: &Self) -> bool {
+        let (Ok(own), Ok(issuer)) = (parse(&self.der), parse(&issuer.der)) else { return false };
+        own.issuer().as_raw() == issuer.subject().as_raw()
+    }
+
     /// The id of the actor with the certificate's key.
     pub fn actor_id(&self) -> ActorId {
         ActorId(self.spki_digest().0)

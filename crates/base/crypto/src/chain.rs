@@ -4,6 +4,7 @@
 //! revocation (RFC 5280, section 6). It trusts the anchor without checks, so this module checks the anchor's own
 //! dates, CA flag and path length. It also checks the leaf's key usage, which `webpki` ignores.
 
+mod authority;
 mod leaf;
 mod refusal;
 mod usage;
@@ -21,10 +22,12 @@ use self::leaf::describe;
 use self::usage::{
     basic_constraints, check_client_usage, check_is_code_signer, check_is_monitor, check_key, check_usage,
 };
-use crate::any_key::verify_x509;
+use crate::any_key::Algorithms;
 use crate::crl::revokes;
+use crate::der;
 use crate::digest::sha256;
 
+pub use self::authority::check_can_issue;
 pub use self::leaf::Leaf;
 pub(crate) use self::leaf::alternative_names;
 pub use self::refusal::ChainRefused;
@@ -37,9 +40,9 @@ pub const ACTORS: &str = "the actor's";
 /// Verifies that the first certificate of `presented` was issued under `anchor`, or has the same key, and may
 /// authenticate and sign at `at`.
 ///
-/// `presented` is the leaf, followed by intermediate certificates in any order. `crl` is a
-/// [`crate::crl::RevocationList`] that was accepted for this anchor. Its revocations remain in force after the list
-/// expires.
+/// `presented` is the leaf, followed by intermediate certificates in any order. `crl` contains the
+/// [revocation lists](crate::crl::RevocationList) that were accepted for this anchor and the CAs below it, one after another.
+/// Their revocations remain in force after they expire.
 ///
 /// # Errors
 /// The first error found.
@@ -152,7 +155,7 @@ fn verify_until(
         // The key can issue any leaf, so its renewed certificate is equivalent to the registered one.
         check_dates(&leaf, at, "the leaf's")?;
         check_client_usage(&leaf)?;
-        if read_list(crl)?.is_some_and(|list| revokes(&list, &leaf)) {
+        if read_lists(crl)?.iter().any(|list| revokes(list, &leaf)) {
             return Err(ChainRefused::Revoked);
         }
         return Ok(describe(&leaf, until, Vec::new()));
@@ -174,7 +177,7 @@ fn verify_until(
 
 /// Whether a chain of signatures leads from the first certificate of `presented` to `anchor`, or both have the same
 /// key, regardless of other errors. Clients without such a chain must not learn that the anchor exists.
-pub fn leads_to(anchor: &[u8], presented: &[Vec<u8>]) -> bool {
+pub fn leads_to(anchor: &[u8], presented: &[Vec<u8>], algorithms: Algorithms) -> bool {
     let Some((leaf, between)) = presented.split_first() else { return false };
     let (Ok(leaf), Ok(anchor)) = (parse(leaf), parse(anchor)) else { return false };
     if has_key_of(&leaf, &anchor) {
@@ -183,6 +186,10 @@ pub fn leads_to(anchor: &[u8], presented: &[Vec<u8>]) -> bool {
     if check_cost(between.iter().map(Vec::as_slice).filter(|der| parse(der).is_ok())).is_err() {
         return false;
     }
+    let is_signed_by = |subject: &X509Certificate<'_>, issuer: &X509Certificate<'_>| {
+        subject.issuer().as_raw() == issuer.subject().as_raw()
+            && algorithms.is_signed(issuer.public_key().raw, subject.as_raw())
+    };
     let mut untried: Vec<_> = between.iter().filter_map(|der| parse(der).ok()).collect();
     let mut reached = vec![leaf];
     // Visit each certificate at most once.
@@ -197,12 +204,6 @@ pub fn leads_to(anchor: &[u8], presented: &[Vec<u8>]) -> bool {
 
 fn has_key_of(certificate: &X509Certificate<'_>, other: &X509Certificate<'_>) -> bool {
     certificate.public_key().raw == other.public_key().raw
-}
-
-fn is_signed_by(subject: &X509Certificate<'_>, issuer: &X509Certificate<'_>) -> bool {
-    let (algorithm, signature) = (&subject.signature_algorithm, &subject.signature_value.data);
-    subject.issuer().as_raw() == issuer.subject().as_raw()
-        && verify_x509(issuer.public_key().raw, algorithm, subject.tbs_certificate.as_ref(), signature).is_ok()
 }
 
 /// Checks that `der` can be registered as an actor's certificate at `at`: it is well-formed, valid, and a CA or
@@ -259,12 +260,10 @@ fn build_path(
     let anchors = [anchor_from_trusted_cert(&anchor).map_err(refused)?];
     let between: Vec<_> = between.iter().map(|der| CertificateDer::from(der.as_slice())).collect();
     let entity = EndEntityCert::try_from(&leaf).map_err(refused)?;
-    let list = read_list(crl)?;
+    let lists = read_lists(crl)?;
     // A malformed certificate cannot be looked up in the list: reject it.
-    let is_revoked = |der: &CertificateDer<'_>| match (&list, parse(der)) {
-        (Some(list), Ok(certificate)) => revokes(list, &certificate),
-        (Some(_), Err(_)) => true,
-        (None, _) => false,
+    let is_revoked = |der: &CertificateDer<'_>| {
+        lists.iter().any(|list| parse(der).map_or(true, |certificate| revokes(list, &certificate)))
     };
     // `webpki` ignores lists with a distribution point that differs from the certificate's.
     let check_revocation = |path: &VerifiedPath<'_>| {
@@ -290,8 +289,15 @@ fn build_path(
 /// `id-kp-codeSigning`, 1.3.6.1.5.5.7.3.3 (RFC 5280, section 4.2.1.12), in DER without tag and length.
 const CODE_SIGNING: &[u8] = &[0x2b, 6, 1, 5, 5, 7, 3, 3];
 
-fn read_list(crl: Option<&[u8]>) -> Result<Option<CertRevocationList<'_>>, ChainRefused> {
-    Ok(crl.map(BorrowedCertRevocationList::from_der).transpose().map_err(refused)?.map(CertRevocationList::from))
+fn read_lists(crl: Option<&[u8]>) -> Result<Vec<CertRevocationList<'_>>, ChainRefused> {
+    let (mut lists, mut rest) = (Vec::new(), crl.unwrap_or_default());
+    while !rest.is_empty() {
+        // A malformed rest is refused as a whole.
+        let list = der::elements(rest).next().map_or(rest, |list| list.raw);
+        lists.push(BorrowedCertRevocationList::from_der(list).map_err(refused)?.into());
+        rest = &rest[list.len()..];
+    }
+    Ok(lists)
 }
 
 pub(crate) fn parse(der: &[u8]) -> Result<X509Certificate<'_>, ChainRefused> {

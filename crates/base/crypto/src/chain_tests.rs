@@ -67,7 +67,7 @@ fn under(issuer: &Made, params: CertificateParams) -> Made {
 
 fn check_crl(anchor: &[u8], der: &[u8], at: Time) -> Result<u64, ChainRefused> {
     let list = RevocationList::from_der(der)?;
-    list.check(anchor, at).map(|()| list.number)
+    list.check(anchor, at, Algorithms::All).map(|()| list.number)
 }
 
 fn crl(issuer: &Made, number: u64, revoked: &[&Made]) -> Vec<u8> {
@@ -167,7 +167,7 @@ fn signature_paths_are_found_despite_other_errors() {
     let [top, actor, department, end] = house();
     let leads = |anchor: &Made, presented: &[&Made]| {
         let presented: Vec<_> = presented.iter().map(|made| made.der.clone()).collect();
-        leads_to(&anchor.der, &presented)
+        leads_to(&anchor.der, &presented, Algorithms::All)
     };
     assert!(leads(&actor, &[&actor]) && leads(&actor, &[&end, &department]));
     assert!(leads(&top, &[&end, &top, &actor, &department]), "in any order");
@@ -181,8 +181,8 @@ fn signature_paths_are_found_despite_other_errors() {
     let (namesake, unrelated) = (root(ca("actor", 1)), root(leaf("unrelated")));
     assert!(!leads(&actor, &[&under(&namesake, leaf("leaf")), &namesake]));
     assert!(!leads(&actor, &[&unrelated, &end, &department, &actor]), "later certificates do not belong to its chain");
-    assert!(!leads_to(&actor.der, &[b"garbage".to_vec()]));
-    assert!(leads_to(&actor.der, &[end.der, b"garbage".to_vec(), department.der]));
+    assert!(!leads_to(&actor.der, &[b"garbage".to_vec()], Algorithms::All));
+    assert!(leads_to(&actor.der, &[end.der, b"garbage".to_vec(), department.der], Algorithms::All));
 }
 
 #[test]

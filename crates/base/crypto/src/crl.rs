@@ -1,6 +1,6 @@
-//! Certificate revocation lists (RFC 5280, section 5) that actors register.
+//! Certificate revocation lists (RFC 5280, section 5) that actors register, for their own CA or one below it.
 //!
-//! A list revokes the certificates with the listed serial numbers that were issued in the actor's name. Its
+//! A list revokes the certificates with the listed serial numbers that were issued in its issuer's name. Its
 //! distribution point is ignored, because the actor submits the list itself. A registered list replaces the previous
 //! one. Delta lists and lists for some kinds of certificates are therefore rejected: they would reinstate the
 //! certificates that they omit.
@@ -12,13 +12,14 @@ use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::{IssuingDistributionPoint, ParsedExtension};
 use x509_parser::prelude::{CertificateRevocationList, FromDer};
 
-use crate::any_key::verify_x509;
+use crate::any_key::Algorithms;
 use crate::chain::{ChainRefused, key_usage, parse, refused, seconds};
 
 /// A well-formed revocation list. [`RevocationList::check`] verifies it for an actor.
 pub struct RevocationList<'d> {
     /// The CRL number (section 5.2.3): later lists have higher ones.
     pub number: u64,
+    der: &'d [u8],
     list: CertificateRevocationList<'d>,
     entries: CertRevocationList<'d>,
 }
@@ -44,7 +45,7 @@ impl<'d> RevocationList<'d> {
                 _ => {}
             }
         }
-        Ok(Self { number, list, entries })
+        Ok(Self { number, der, list, entries })
     }
 
     /// Checks that the key of the DER certificate `anchor` signed this list, no later than `at`. The certificate may
@@ -52,7 +53,7 @@ impl<'d> RevocationList<'d> {
     ///
     /// # Errors
     /// The first error found.
-    pub fn check(&self, anchor: &[u8], at: Time) -> Result<(), ChainRefused> {
+    pub fn check(&self, anchor: &[u8], at: Time, algorithms: Algorithms) -> Result<(), ChainRefused> {
         let (actor, list) = (parse(anchor)?, &self.list);
         if list.issuer().as_raw() != actor.subject().as_raw() {
             return Err(ChainRefused::OtherAuthority);
@@ -61,9 +62,9 @@ impl<'d> RevocationList<'d> {
         if !may_sign {
             return Err(ChainRefused::Usage { whose: "the actor's", usage: "signing revocation lists" });
         }
-        let signature = &list.signature_value.data;
-        verify_x509(actor.public_key().raw, &list.signature_algorithm, list.tbs_cert_list.as_ref(), signature)
-            .map_err(|_| ChainRefused::Signature)?;
+        if !algorithms.is_signed(actor.public_key().raw, self.der) {
+            return Err(ChainRefused::Signature);
+        }
         if seconds(list.last_update().timestamp()) > at.seconds() {
             return Err(ChainRefused::NotValidYet { whose: "the list's" });
         }
@@ -71,6 +72,16 @@ impl<'d> RevocationList<'d> {
             return Err(ChainRefused::RevokesActor);
         }
         Ok(())
+    }
+
+    /// Whether the key of this DER certificate has signed the list.
+    pub fn is_signed_by(&self, certificate: &[u8]) -> bool {
+        parse(certificate).is_ok_and(|issuer| Algorithms::All.is_signed(issuer.public_key().raw, self.der))
+    }
+
+    /// The name of its issuer, for messages.
+    pub fn issuer(&self) -> String {
+        self.list.issuer().to_string()
     }
 
     /// Whether the list contains this DER certificate.

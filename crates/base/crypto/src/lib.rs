@@ -12,7 +12,9 @@ mod certificate;
 pub mod chain;
 pub mod cose;
 pub mod crl;
+pub mod der;
 mod digest;
+pub mod issue;
 pub mod labels;
 pub mod pem;
 mod request_ids;
@@ -25,7 +27,7 @@ pub mod statement;
 mod verify;
 pub mod x509;
 
-pub use any_key::Algorithm;
+pub use any_key::{Algorithm, Algorithms};
 pub use certificate::{Certificate, CertificateRefused};
 pub use digest::{Hasher, HmacKey, derive, sha256, sha512};
 pub use request_ids::RequestIds;

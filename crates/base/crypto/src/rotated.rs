@@ -22,7 +22,7 @@ use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::FromDer;
 use x509_parser::x509::X509Name;
 
-use crate::any_key::verify_x509;
+use crate::any_key::Algorithms;
 use crate::certificate::Certificate;
 use crate::chain::{ChainRefused, alternative_names, check_dates, check_is_authority, parse};
 use crate::sign::ServiceKey;
@@ -64,8 +64,7 @@ pub fn is_endorsed(certificate: &Certificate, by: &VerifyingKey) -> bool {
 
 /// Whether `by` signed the certificate.
 pub(crate) fn is_signed(certificate: &X509Certificate<'_>, by: &VerifyingKey) -> bool {
-    let message = certificate.tbs_certificate.as_ref();
-    verify_x509(&by.to_spki_der(), &certificate.signature_algorithm, message, &certificate.signature_value.data).is_ok()
+    Algorithms::Basic.is_signed(&by.to_spki_der(), certificate.as_raw())
 }
 
 /// Reissues `certificate` with the key `service`: same node, names, key and dates.

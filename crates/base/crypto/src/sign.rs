@@ -96,9 +96,7 @@ impl<P: Purpose> SigningKey<P> {
         let mut der = Zeroizing::new(vec![0x30, 0x31, 0x02, 0x01, 0x01, 0x04, 0x20]);
         der.extend_from_slice(scalar);
         der.extend_from_slice(&[0xa0, 0x0a, 0x06, 0x08, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x03, 0x01, 0x07]);
-        EcdsaKeyPair::from_private_key_der(&ECDSA_P256_SHA256_FIXED_SIGNING, &der)
-            .map(Self::of_pair)
-            .map_err(|_| KeyRefused { purpose: P::NAME })
+        Self::from_der(&der)
     }
 
     fn of_pair(pair: EcdsaKeyPair) -> Self {
@@ -112,6 +110,16 @@ impl<P: Purpose> SigningKey<P> {
     /// If `der` is not a P-256 key in this format.
     pub fn from_pkcs8_der(der: &[u8]) -> Result<Self, KeyRefused> {
         EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, der)
+            .map(Self::of_pair)
+            .map_err(|_| KeyRefused { purpose: P::NAME })
+    }
+
+    /// Parses a DER private key in the format of PKCS #8 or SEC 1.
+    ///
+    /// # Errors
+    /// If `der` is not a P-256 key in one of these formats.
+    pub fn from_der(der: &[u8]) -> Result<Self, KeyRefused> {
+        EcdsaKeyPair::from_private_key_der(&ECDSA_P256_SHA256_FIXED_SIGNING, der)
             .map(Self::of_pair)
             .map_err(|_| KeyRefused { purpose: P::NAME })
     }

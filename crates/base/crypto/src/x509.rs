@@ -11,13 +11,13 @@ use rcgen::{
 };
 use synod_types::{GOVERNANCE_NAME, NodeId, Time};
 
-use crate::NodeKey;
 use crate::certificate::Certificate;
 use crate::chain::{MONITORING, check_is_authority, parse};
 use crate::secret::random_bytes;
 use crate::sign::{ActorKey, Purpose, ServiceKey, SigningKey};
 use crate::slot::slot_name;
-use crate::verify::VerifyingKey;
+use crate::verify::{SIGNATURE_SIZE, VerifyingKey};
+use crate::{NodeKey, der};
 
 /// The validity period of a certificate, in whole seconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -173,7 +173,7 @@ pub(crate) fn authority(name: &str, validity: Validity) -> CertificateParams {
     params
 }
 
-fn leaf(name: &str, validity: Validity) -> CertificateParams {
+pub(crate) fn leaf(name: &str, validity: Validity) -> CertificateParams {
     let mut params = named(name, validity);
     params.is_ca = IsCa::ExplicitNoCa;
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
@@ -216,7 +216,7 @@ pub(crate) fn signed<P: Purpose>(
 
 /// A random serial number, because every node issues certificates under the same name. Positive, and at most 20 bytes
 /// (RFC 5280, section 4.1.2.2).
-fn serial() -> SerialNumber {
+pub(crate) fn serial() -> SerialNumber {
     let mut digits: [u8; 20] = random_bytes();
     digits[0] = digits[0] & 0x7f | 0x40;
     SerialNumber::from_slice(&digits)
@@ -226,7 +226,7 @@ fn own(made: rcgen::Certificate) -> Certificate {
     Certificate::from_der(made.der().to_vec()).expect("a certificate of ours is one that we read")
 }
 
-struct Subject<'a>(&'a VerifyingKey);
+pub(crate) struct Subject<'a>(pub &'a VerifyingKey);
 
 impl PublicKeyData for Subject<'_> {
     fn der_bytes(&self) -> &[u8] {
@@ -252,24 +252,21 @@ impl<P: Purpose> PublicKeyData for Signer<'_, P> {
 
 impl<P: Purpose> rcgen::SigningKey for Signer<'_, P> {
     fn sign(&self, message: &[u8]) -> Result<Vec<u8>, rcgen::Error> {
-        let signature = self.0.sign(message).0;
-        let (r, s) = signature.split_at(32);
-        let integers = [der_integer(r), der_integer(s)].concat();
-        let size = u8::try_from(integers.len()).expect("two integers of at most 35 bytes");
-        Ok([&[0x30, size], &integers[..]].concat())
+        Ok(der_signature(&self.0.sign(message).0))
     }
 }
 
-/// Encodes one of the two integers of an ECDSA signature in DER (RFC 3279, section 2.2.3).
+/// Converts an ECDSA signature on P-256 from `r || s` to DER (RFC 3279, section 2.2.3).
+pub fn der_signature(signature: &[u8; SIGNATURE_SIZE]) -> Vec<u8> {
+    let (r, s) = signature.split_at(SIGNATURE_SIZE / 2);
+    der::encode(der::SEQUENCE, &[&der_integer(r), &der_integer(s)])
+}
+
 fn der_integer(big_endian: &[u8]) -> Vec<u8> {
     let zeros = big_endian.iter().take_while(|byte| **byte == 0).count().min(big_endian.len() - 1);
     let digits = &big_endian[zeros..];
-    let pad = digits[0] >= 0x80;
-    let size = u8::try_from(digits.len() + usize::from(pad)).expect("at most 33 bytes");
-    let mut out = vec![0x02, size];
-    out.extend(pad.then_some(0));
-    out.extend_from_slice(digits);
-    out
+    let sign = if digits[0] < 0x80 { &[][..] } else { &[0] };
+    der::encode(der::INTEGER, &[sign, digits])
 }
 
 /// The name is neither a DNS name nor an address.

@@ -1,7 +1,9 @@
 //! Trust anchors.
 
-use synod_crypto::sha256;
+use synod_crypto::{Algorithms, sha256};
 use synod_types::Digest;
+
+use crate::{Evidence, software};
 
 /// The trust anchors of all platforms.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,8 +33,15 @@ pub struct VendorRoots {
 pub struct Operator {
     /// Its registered certificate, DER.
     pub certificate: Vec<u8>,
-    /// Its revocation list, DER, as accepted by [`synod_crypto::crl::RevocationList`].
+    /// Its revocation list and those of its sub-CAs, one after another in DER, as accepted by [`synod_crypto::crl::RevocationList`].
     pub crl: Option<Vec<u8>>,
+}
+
+impl Operator {
+    /// Whether the signer of a software report has a certificate of this operator, signed with these algorithms.
+    pub fn has_certified(&self, evidence: &Evidence, algorithms: Algorithms) -> bool {
+        software::is_vouched_for(&evidence.report, self, algorithms)
+    }
 }
 
 impl Roots {

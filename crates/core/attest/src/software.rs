@@ -5,14 +5,14 @@
 
 use synod_crypto::chain::{self, ChainRefused};
 use synod_crypto::statement::{SignedStatement, Unsigned};
-use synod_crypto::{Algorithm, Certificate, PlatformKey, sha256};
+use synod_crypto::{Algorithm, Algorithms, Certificate, PlatformKey, sha256};
 use synod_types::{ActorId, Decode, Encode, Time, encode_fields};
 
 use crate::binding::{Binding, ReportData};
 use crate::claims::{Claims, CodeId};
 use crate::evidence::{Evidence, EvidenceRefused};
 use crate::platform::Platform;
-use crate::roots::Roots;
+use crate::roots::{Operator, Roots};
 
 /// The payload of a software report: 48 and 64 bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,6 +73,12 @@ pub(crate) fn verify(now: Time, bytes: &[u8], roots: &Roots) -> Result<Claims, E
     })
 }
 
+/// Whether the chain of the report's signer leads to `operator` with these algorithms.
+pub(crate) fn is_vouched_for(report: &[u8], operator: &Operator, algorithms: Algorithms) -> bool {
+    let statement = SignedStatement::read(report, CHAIN_CERTIFICATES_MAX);
+    statement.is_ok_and(|statement| chain::leads_to(&operator.certificate, &statement.unsigned.chain, algorithms))
+}
+
 /// When the report was signed, as its signer states.
 pub(crate) fn signed_at(report: &[u8]) -> Option<Time> {
     Some(SignedStatement::read(report, CHAIN_CERTIFICATES_MAX).ok()?.unsigned.created_at)
@@ -85,7 +91,8 @@ fn platform_key(chain: &[Vec<u8>], now: Time, roots: &Roots) -> Result<(Vec<u8>,
     if let Some(own) = own.filter(|own| roots.platform_keys.contains(&own.spki_digest())) {
         return Ok((own.spki_der().to_vec(), None, Time(u64::MAX)));
     }
-    let operator = roots.operators.iter().find(|operator| chain::leads_to(&operator.certificate, chain));
+    let operator =
+        roots.operators.iter().find(|operator| chain::leads_to(&operator.certificate, chain, Algorithms::All));
     let operator = operator.ok_or(ChainRefused::OtherAuthority)?;
     let leaf = chain::verify_code_signer(&operator.certificate, chain, now, operator.crl.as_deref())?;
     let operator = Certificate::from_der(operator.certificate.clone()).ok().map(|certificate| certificate.actor_id());

@@ -41,6 +41,11 @@ impl Admission {
         Evidence::from_bytes(evidence).map_err(|_| malformed)
     }
 
+    /// The encoded evidence in `signed`, without a check of the signature.
+    pub(crate) fn unverified(signed: &[u8]) -> &[u8] {
+        signed.get(SIGNATURE_SIZE..).unwrap_or_default()
+    }
+
     fn message(&self, evidence: &[u8]) -> Vec<u8> {
         let mut out = Encoder::default();
         self.slot.encode(&mut out);

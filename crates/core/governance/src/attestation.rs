@@ -6,11 +6,12 @@
 use std::collections::BTreeMap;
 
 use synod_attest::{
-    Binding, Claims, CodeId, EvidenceRefused, Operator, Platform, PlatformRule, Publisher, Release, Roots, TcbMinimum,
+    Binding, Claims, CodeId, Evidence, EvidenceRefused, Operator, Platform, PlatformRule, Publisher, Release, Roots,
+    TcbMinimum,
 };
-use synod_crypto::sha256;
+use synod_crypto::{Algorithms, sha256};
 use synod_kv::Tx;
-use synod_types::{ActorId, Digest, Time};
+use synod_types::{ActorId, Decode, Digest, Time};
 
 use crate::actions::reason::Reason;
 use crate::actions::{Action, violation};
@@ -21,6 +22,7 @@ use crate::entries::{
     TcbComponent, TcbVersion, TeeRule,
 };
 use crate::format::bounded::{List, Name};
+use crate::protocol::CORPORATE_PKI;
 use crate::tables::{NODES, Read, Tables};
 
 impl Tables<'_> {
@@ -44,10 +46,22 @@ impl Tables<'_> {
     pub fn operators(&self, owner: ActorId) -> Read<Vec<Operator>> {
         let vouching = self.actors()?.into_iter().filter(|(id, actor)| *id == owner || actor.role == Role::Member);
         let operator = |(id, actor): (ActorId, crate::ActorEntry)| {
-            let crl = self.revoked(&id)?.map(|crl| crl.der.to_vec());
+            let lists = self.revoked(&id)?.into_iter().chain(self.sub_ca_crls(&id)?.into_values());
+            let crl = lists.map(|list| list.der.to_vec()).reduce(|all, list| [all, list].concat());
             Ok(Operator { crl, ..operator(&actor.certificate) })
         };
         vouching.map(operator).collect()
+    }
+
+    /// Those [operators](Self::operators) whose certificate in this encoded evidence counts under the protocol in force.
+    pub(crate) fn operators_for(&self, owner: ActorId, evidence: &[u8]) -> Read<Vec<Operator>> {
+        let mut operators = self.operators(owner)?;
+        if self.protocol()? < CORPORATE_PKI
+            && let Ok(evidence) = Evidence::from_bytes(evidence)
+        {
+            operators.retain(|operator| operator.has_certified(&evidence, Algorithms::Basic));
+        }
+        Ok(operators)
     }
 }
 

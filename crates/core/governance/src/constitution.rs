@@ -9,8 +9,8 @@ use synod_types::{ActorId, Digest, NodeId, Seqno, Time};
 use crate::actions::reason::Reason;
 use crate::actions::{
     Action, ActionKind, AddActor, ApproveCode, DenyCode, PolicyKey, Roster, SetAutoVote, SetBlocks, SetConsequences,
-    SetEpochs, SetLease, SetPolicy, SetProposalExpiry, SetProposers, SetReleaseRule, SetRestart, SetSample,
-    SetShareKey, SetShareThreshold, SetStateQuota, SetTeeRule, check_node, violation,
+    SetEpochs, SetLease, SetPolicy, SetProposalExpiry, SetProposers, SetProtocol, SetReleaseRule, SetRestart,
+    SetSample, SetShareKey, SetShareThreshold, SetStateQuota, SetTeeRule, check_node, violation,
 };
 use crate::check::check;
 use crate::context::Env;
@@ -21,9 +21,10 @@ use crate::entries::{
 use crate::format::bounded::Name;
 use crate::limits::ADAPTERS_MAX;
 use crate::policy::Policy;
+use crate::protocol;
 use crate::tables::{
-    ADAPTERS, CODE, CONSEQUENCES, EPOCHS, EXPIRY, LEASE, NETWORK, NODES, NODES_LAST, POLICIES, PROPOSERS, PublicKeyDer,
-    RESTART, RULES, Read, SAMPLE_PERCENT, SERVICE, SHARE_KEYS, SHARE_THRESHOLD, STATE_QUOTA, Tables,
+    ADAPTERS, CODE, CONSEQUENCES, EPOCHS, EXPIRY, LEASE, NETWORK, NODES, NODES_LAST, POLICIES, PROPOSERS, PROTOCOL,
+    PublicKeyDer, RESTART, RULES, Read, SAMPLE_PERCENT, SERVICE, SHARE_KEYS, SHARE_THRESHOLD, STATE_QUOTA, Tables,
 };
 
 /// The constitution. Fields that are `None` and missing list entries have their documented defaults.
@@ -31,6 +32,8 @@ use crate::tables::{
 pub struct Constitution {
     /// Settings that only genesis can choose.
     pub network: NetworkEntry,
+    /// The [protocol number](crate::protocol), if the constitution names one.
+    pub protocol: Option<u32>,
     /// The members and participants.
     pub actors: Vec<(Role, AddActor)>,
     /// The nodes by slot.
@@ -114,6 +117,7 @@ impl Constitution {
     pub fn named(name: Name) -> Self {
         Self {
             network: NetworkEntry { name, admin: AdminPart::default() },
+            protocol: None,
             actors: Vec::new(),
             nodes: BTreeMap::new(),
             adapters: Vec::new(),
@@ -136,6 +140,11 @@ impl Constitution {
             auditors: Vec::new(),
             service: ServiceEntry::default(),
         }
+    }
+
+    /// The protocol in force under this constitution.
+    pub fn protocol_number(&self) -> u32 {
+        self.protocol.unwrap_or(protocol::FIRST)
     }
 
     /// The writes of the genesis transaction of a network that starts at `time`.
@@ -196,6 +205,7 @@ impl Constitution {
         let Some(network) = tables.network()? else { return Ok(None) };
         let mut constitution = Self::named(network.name.clone());
         constitution.network = network;
+        constitution.protocol = PROTOCOL.get(state, &())?;
         constitution.actors = tables
             .actors()?
             .into_values()
@@ -266,6 +276,10 @@ impl Constitution {
     /// Applies genesis with the same actions and checks as proposals.
     fn write(&self, genesis: &mut Genesis<'_>) -> Read<()> {
         NETWORK.put(&mut genesis.tx, &(), &self.network);
+        // First, because the checks of other actions depend on it.
+        if self.protocol_number() != protocol::FIRST {
+            genesis.act(Location::Whole, &Action::SetProtocol(SetProtocol { number: self.protocol_number() }))?;
+        }
         for (place, (role, actor)) in self.actors.iter().enumerate() {
             let action = match role {
                 Role::Member => Action::AddMember(actor.clone()),

@@ -14,12 +14,10 @@ use synod_types::Seqno;
 
 use crate::context::{Env, Work};
 use crate::conviction::{convict, rotate_service_key};
-use crate::entries::{CrlEntry, Pause, Restart, Status};
+use crate::entries::{Pause, Restart, Status};
 use crate::event::Event;
-use crate::format::bounded::Blob;
-use crate::identity::{Caller, check_crl};
+use crate::identity::Caller;
 use crate::lease;
-use crate::limits::CRL_BYTES_MAX;
 use crate::proposals::ballot::{vote, withdraw};
 use crate::proposals::decide::{close_expired, status_of};
 use crate::proposals::propose::propose;
@@ -27,7 +25,8 @@ use crate::proposals::rules::{remove_rule, set_rule};
 use crate::recovery::recover;
 use crate::refused::Refused;
 use crate::request::Request;
-use crate::tables::{PAUSE, ProposalId, REVOKED};
+use crate::revocation::{revoke, revoke_below};
+use crate::tables::{PAUSE, ProposalId};
 
 /// The result of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,7 +54,8 @@ pub fn execute(state: &State, env: &Env, caller: &Caller, request: &Request) -> 
         Request::Vote(statement) => Some(vote(&mut work, caller, statement)?),
         Request::SetStandingRule(statement) => done(set_rule(&mut work, caller, statement))?,
         Request::RemoveStandingRule(statement) => done(remove_rule(&mut work, caller, statement))?,
-        Request::Revoke(crl) => done(revoke(&mut work, caller, crl))?,
+        Request::Revoke(crl) => done(revoke(&mut work, caller.actor, crl))?,
+        Request::RevokeBelow { list, chain } => done(revoke_below(&mut work, caller.actor, list, chain))?,
         Request::CloseExpired if work.events.is_empty() => return Err(Refused::NothingExpired),
         Request::CloseExpired => None,
         Request::Recover(approvals) => done(recover(&mut work, approvals))?,
@@ -80,15 +80,5 @@ fn pause(work: &mut Work<'_>) -> Result<(), Refused> {
     let after = Seqno(work.env.seqno.0.saturating_sub(1));
     PAUSE.put(&mut work.tx, &(), &Pause { after: after.0, root: work.env.root });
     work.events.push(Event::Paused { after });
-    Ok(())
-}
-
-fn revoke(work: &mut Work<'_>, caller: &Caller, crl: &Blob<CRL_BYTES_MAX>) -> Result<(), Refused> {
-    let id = caller.actor;
-    let entry = work.tables().actor(&id)?.ok_or(Refused::NotAnActor { id })?;
-    let known = work.tables().revoked(&id)?;
-    let number = check_crl(&entry, known.as_ref(), crl, work.env.time).map_err(|why| Refused::Crl { why })?;
-    REVOKED.put(&mut work.tx, &id, &CrlEntry { number, der: crl.clone() });
-    work.events.push(Event::ActorChanged { id });
     Ok(())
 }

@@ -2,7 +2,7 @@
 //!
 //! An actor is identified by an X.509 certificate, usually an organisation's intermediate CA. Any leaf under it that
 //! matches the actor's pins authenticates as the actor, so renewing a leaf needs no vote. The organisation revokes
-//! leaves with a revocation list signed by the actor's certificate. If a chain contains the certificates of two actors,
+//! leaves with revocation lists, signed by the actor's certificate or by a CA below it. If a chain contains the certificates of two actors,
 //! such as an organisation and one of its departments, the one nearest to the leaf is authenticated.
 //!
 //! An actor's id is the digest of its key. After the registered certificate expires, a new certificate of the same key
@@ -13,15 +13,15 @@
 //! [`identify_monitor`].
 
 use synod_crypto::chain::{self, ChainRefused, Leaf};
-use synod_crypto::crl::RevocationList;
-use synod_crypto::sha256;
+use synod_crypto::{Algorithms, Certificate, sha256};
 use synod_kv::{KeyCodec, State};
 use synod_types::{ActorId, Digest, Seqno, Time};
 
-use crate::entries::{ActorEntry, CertificateDer, CrlEntry, Pins, Role};
+use crate::entries::{ActorEntry, CertificateDer, Pins, Role};
 use crate::format::bounded::Name;
 use crate::limits::{CERTIFICATE_BYTES_MAX, CHAIN_CERTIFICATES_MAX};
-use crate::tables::{ACTORS, REVOKED, Read, Tables};
+use crate::protocol::CORPORATE_PKI;
+use crate::tables::{ACTORS, REVOKED, Read, SUB_CA_CRLS, SUB_CA_CRLS_CHANGED, Tables};
 
 /// An authenticated actor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -123,7 +123,7 @@ impl AuthDependencies {
     pub fn of(state: &State, ids: &[ActorId]) -> Self {
         let written = |id: &ActorId| {
             let key = id.key_bytes();
-            (state.version(ACTORS.name(), &key), state.version(REVOKED.name(), &key))
+            (state.version(ACTORS.name(), &key), last_list(state, id))
         };
         Self(ids.iter().map(written).collect())
     }
@@ -144,15 +144,22 @@ impl LastChange {
     /// Reads the last changes from these tables.
     pub fn of(state: &State) -> Self {
         let actors = state.newest(ACTORS.name()).unwrap_or_default();
-        Self { actors, any: actors.max(state.newest(REVOKED.name()).unwrap_or_default()) }
+        let lists = state.newest(REVOKED.name()).max(state.newest(SUB_CA_CRLS_CHANGED.name()));
+        Self { actors, any: actors.max(lists.unwrap_or_default()) }
     }
 
     /// Whether chains of `actor` may authenticate differently in `state`, from which this was read, than after `seqno`.
     /// Removed actors have no entry here; check for them separately.
     pub fn is_after(&self, seqno: Seqno, state: &State, actor: &ActorId) -> bool {
         // Revocation lists of other actors are irrelevant, and must not force a new check.
-        seqno < self.any && (seqno < self.actors || Some(seqno) < state.version(REVOKED.name(), &actor.key_bytes()))
+        seqno < self.any && (seqno < self.actors || Some(seqno) < last_list(state, actor))
     }
+}
+
+/// The last transaction in which this actor registered a revocation list.
+fn last_list(state: &State, actor: &ActorId) -> Option<Seqno> {
+    let key = actor.key_bytes();
+    state.version(REVOKED.name(), &key).max(state.version(SUB_CA_CRLS_CHANGED.name(), &key))
 }
 
 /// An authenticated actor with its entry and leaf.
@@ -188,13 +195,12 @@ fn find_actor(
     }
     let mut refused = IdentityRefused::UnknownActor;
     for der in presented {
-        let Ok(certificate) = synod_crypto::Certificate::from_der(der.clone()) else {
+        let Ok(certificate) = Certificate::from_der(der.clone()) else {
             return Ok(Err(ChainRefused::Malformed { what: "certificate" }.into()));
         };
         let id = certificate.actor_id();
         let Some(entry) = tables.actor(&id)? else { continue };
-        let crl = tables.revoked(&id)?;
-        let verified = verify(entry.certificate.as_slice(), crl.as_ref().map(|crl| &crl.der[..]));
+        let verified = verify(entry.certificate.as_slice(), Some(&lists_for(tables, id, presented)?));
         match verified.and_then(|(leaf, scope)| check_leaf(&entry.pins, &leaf).map(|()| (leaf, scope))) {
             // The client chooses the order of the certificates, so the verified path decides which actor is nearest to
             // the leaf.
@@ -204,7 +210,7 @@ fn find_actor(
             Ok(_) => {}
             // Chains that do not lead to an actor's certificate must not reveal whether that actor exists.
             Err(why) if refused == IdentityRefused::UnknownActor => {
-                if chain::leads_to(entry.certificate.as_slice(), presented) {
+                if chain::leads_to(entry.certificate.as_slice(), presented, Algorithms::All) {
                     refused = why;
                 }
             }
@@ -212,6 +218,19 @@ fn find_actor(
         }
     }
     Ok(Err(refused))
+}
+
+/// The revocation lists of the actor `id` and of its sub-CAs in `presented`, one after another. A sub-CA is found by its key, so it
+/// cannot revoke in the name of another one.
+fn lists_for(tables: Tables<'_>, id: ActorId, presented: &[Vec<u8>]) -> Read<Vec<u8>> {
+    let mut lists = tables.revoked(&id)?.map(|list| list.der.to_vec()).unwrap_or_default();
+    if SUB_CA_CRLS_CHANGED.has(tables.0, &id) {
+        for issuer in presented.iter().skip(1).filter_map(|der| Certificate::from_der(der.clone()).ok()) {
+            let list = SUB_CA_CRLS.get(tables.0, &(id, issuer.spki_digest()))?;
+            lists.extend_from_slice(list.as_ref().map_or(&[], |list| &list.der));
+        }
+    }
+    Ok(lists)
 }
 
 fn any_is_actor(tables: Tables<'_>, keys: &[Digest]) -> Read<bool> {
@@ -256,21 +275,15 @@ pub fn check_actor_certificate(certificate: &CertificateDer, at: Time) -> Result
     Ok(chain::check_anchor(certificate.as_slice(), at)?)
 }
 
-/// Checks a revocation list that the actor registers at ledger time `at`, and returns its number.
-///
-/// # Errors
-/// The first error.
-pub(crate) fn check_crl(
-    entry: &ActorEntry,
-    known: Option<&CrlEntry>,
-    der: &[u8],
+/// Like [`check_actor_certificate`], with the rules of the protocol in force for CAs.
+pub(crate) fn check_registration(
+    tables: Tables<'_>,
+    certificate: &CertificateDer,
     at: Time,
-) -> Result<u64, IdentityRefused> {
-    let list = RevocationList::from_der(der)?;
-    list.check(entry.certificate.as_slice(), at)?;
-    let number = list.number;
-    match known {
-        Some(known) if number <= known.number => Err(IdentityRefused::CrlNotNewer { number, last: known.number }),
-        _ => Ok(number),
+) -> Read<Result<(), IdentityRefused>> {
+    let checked = check_actor_certificate(certificate, at);
+    if tables.protocol()? < CORPORATE_PKI {
+        return Ok(checked);
     }
+    Ok(chain::check_can_issue(certificate.as_slice()).map_err(IdentityRefused::from).and(checked))
 }

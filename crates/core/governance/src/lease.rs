@@ -144,7 +144,8 @@ fn appraise(
     is_signed().ok_or_else(|| refused("the node has not signed it for the open challenge".into()))?;
     // Without rules, members have not asked what nodes run.
     let (Some(policy), Some(admitted)) = (work.tables().node_policy()?, &entry.claims) else { return Ok(None) };
-    let roots = Roots { vendors: work.env.vendors, ..entry.roots(work.tables().operators(entry.owner)?) };
+    let operators = work.tables().operators_for(entry.owner, &renewal.evidence)?;
+    let roots = Roots { vendors: work.env.vendors, ..entry.roots(operators) };
     let evidence = Evidence::from_bytes(&renewal.evidence).map_err(|_| EvidenceRefused::Malformed { what: "evidence" });
     let claims = evidence.and_then(|evidence| evidence.verify(work.env.time, &binding.report_data(), &roots));
     let claims = claims.map_err(|why| refused(why.to_string()))?;

@@ -15,6 +15,12 @@ pub const PUBLIC_KEY_BYTES_MAX: usize = 2 << 10;
 /// The largest certificate revocation list, in bytes: some 6,000 revoked leaves. It is read whenever a leaf is checked.
 pub const CRL_BYTES_MAX: usize = 256 << 10;
 
+/// The most sub-CAs of one actor with a revocation list: its departments, with some generations of their keys.
+pub const SUB_CA_CRLS_MAX: usize = 64;
+
+/// The most bytes in these lists together: every node keeps them in memory.
+pub const SUB_CA_CRL_BYTES_MAX: usize = 4 * CRL_BYTES_MAX;
+
 /// The most certificates that a signer presents: leaf, three of the organisation's own, and the actor's.
 pub const CHAIN_CERTIFICATES_MAX: usize = 5;
 

@@ -8,7 +8,7 @@ use crate::actions::ActionKind;
 use crate::entries::Status;
 use crate::format::macros::coded;
 use crate::identity::IdentityRefused;
-use crate::limits::{PROPOSALS_A_DAY_MAX, STANDING_RULES_MAX};
+use crate::limits::{PROPOSALS_A_DAY_MAX, STANDING_RULES_MAX, SUB_CA_CRL_BYTES_MAX, SUB_CA_CRLS_MAX};
 use crate::proposals::standing::RuleRefused;
 use crate::statement::StatementRefused;
 use crate::tables::ProposalId;
@@ -167,6 +167,25 @@ coded! {
             /// The reason.
             why: IdentityRefused,
         } => "submit the list with --identity of the organisation that signed it, and give it a higher number than the last",
+        /// The lists of the actor's sub-CAs exceed their limits.
+        #[error("an actor has at most {SUB_CA_CRLS_MAX} revocation lists of sub-CAs, with {SUB_CA_CRL_BYTES_MAX} bytes in all")]
+        TooManyCrls => "replace large lists by ones without expired certificates, or revoke the whole sub-CA in the actor's own list",
+        /// The request needs a higher protocol.
+        #[error("{what} needs protocol {needed}")]
+        ProtocolTooLow {
+            /// What the request contains.
+            what: &'static str,
+            /// The first protocol with it.
+            needed: u32,
+        } => "upgrade all nodes, and let members raise the protocol with the action set_protocol",
+        /// A node could not follow the decision. Only the leader knows this, and refuses to order the request.
+        #[error("not every node reports that it knows protocol {number}; all of them know {known}")]
+        ProtocolUnknown {
+            /// The requested protocol.
+            number: u32,
+            /// The highest one that all nodes know.
+            known: u32,
+        } => "upgrade and start every listed node, or remove it; `synod node status` shows what each node knows",
         /// The members approved the recovery of a ledger with another end.
         #[error("the members approved another history than that of this ledger")]
         OtherHistory => "use the copy of the ledger for which the recovery was planned",

@@ -6,10 +6,13 @@ use crate::entries::EncodedProof;
 use crate::format::bounded::{Blob, List};
 use crate::format::macros::tagged;
 use crate::lease::Renewal;
-use crate::limits::{APPROVALS_MAX, CRL_BYTES_MAX, STATEMENT_BYTES_MAX};
+use crate::limits::{APPROVALS_MAX, CERTIFICATE_BYTES_MAX, CHAIN_CERTIFICATES_MAX, CRL_BYTES_MAX, STATEMENT_BYTES_MAX};
 
 /// A signed statement, see [`crate::statement`].
 pub type Statement = Blob<STATEMENT_BYTES_MAX>;
+
+/// The certificate of a CA below an actor, and those between the two, DER.
+pub type SubCaChain = List<Blob<CERTIFICATE_BYTES_MAX>, CHAIN_CERTIFICATES_MAX>;
 
 tagged! {
     /// A request of an actor.
@@ -32,7 +35,7 @@ tagged! {
         7 => Recover(List<Statement, APPROVALS_MAX>),
         /// Pauses the network after a stop of all nodes. Only a leader makes this request, in the name of its owner.
         8 => Pause,
-        /// Convicts a node. Only nodes make this request and the following ones, in the name of their owners.
+        /// Convicts a node. Only nodes make this request and the next three, in the name of their owners.
         9 => Convict(EncodedProof),
         /// Replaces the service key after a conviction.
         10 => RotateServiceKey,
@@ -40,6 +43,13 @@ tagged! {
         11 => AdvanceLease(NodeId),
         /// Renews a node's lease.
         12 => RenewLease(Renewal),
+        /// Revokes certificates that a CA below the actor has issued.
+        13 => RevokeBelow {
+            /// The revocation list of that CA, DER.
+            list: Blob<CRL_BYTES_MAX>,
+            /// The certificates from that CA to the actor.
+            chain: SubCaChain,
+        },
     }
 }
 
@@ -49,11 +59,11 @@ impl Request {
         matches!(self, Self::Convict(_) | Self::RotateServiceKey | Self::AdvanceLease(_) | Self::RenewLease(_))
     }
 
-    /// Whether an encoded request is a [`Request::Revoke`].
+    /// Whether an encoded request is a [`Request::Revoke`] or a [`Request::RevokeBelow`].
     pub fn is_revocation(encoded: &[u8]) -> bool {
-        encoded.first() == Some(&REVOKE)
+        encoded.first().is_some_and(|tag| REVOCATIONS.contains(tag))
     }
 }
 
-/// The first byte of [`Request::Revoke`].
-const REVOKE: u8 = 5;
+/// The first bytes of [`Request::Revoke`] and [`Request::RevokeBelow`].
+const REVOCATIONS: [u8; 2] = [5, 13];

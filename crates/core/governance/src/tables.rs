@@ -34,6 +34,12 @@ pub(crate) const NETWORK: Map<(), NetworkEntry> = Map::from_static("gov.network"
 pub(crate) const ACTORS: Map<ActorId, ActorEntry> = Map::from_static("gov.actors");
 pub(crate) const REVOKED: Map<ActorId, CrlEntry> = Map::from_static("gov.revoked");
 /// The keys with which actors can open their shares of the network's keys without a node.
+/// By actor, and digest of the sub-CA's key.
+pub(crate) const SUB_CA_CRLS: Map<(ActorId, Digest), CrlEntry> = Map::from_static("gov.sub_ca_crls");
+/// Written with each list of an actor's sub-CA, so that one version covers all of them.
+pub(crate) const SUB_CA_CRLS_CHANGED: Map<ActorId, Mark> = Map::from_static("gov.sub_ca_crls_changed");
+/// Empty for the first protocol.
+pub(crate) const PROTOCOL: Map<(), u32> = Map::from_static("gov.protocol");
 pub(crate) const SHARE_KEYS: Map<ActorId, PublicKeyDer> = Map::from_static("gov.share_keys");
 pub(crate) const AUDITORS: Map<Digest, AuditorEntry> = Map::from_static("gov.auditors");
 pub(crate) const NODES: Map<NodeId, NodeEntry> = Map::from_static("gov.nodes");
@@ -171,6 +177,17 @@ impl<'s> Tables<'s> {
     /// The newest revocation list of an actor.
     pub fn revoked(&self, id: &ActorId) -> Read<Option<CrlEntry>> {
         REVOKED.get(self.0, id)
+    }
+
+    /// The newest revocation lists of the CAs below an actor, by the digests of their keys.
+    pub fn sub_ca_crls(&self, id: &ActorId) -> Read<BTreeMap<Digest, CrlEntry>> {
+        let bounds = (*id, Digest([0; 32]))..=(*id, Digest([0xff; 32]));
+        SUB_CA_CRLS.range(self.0, bounds).map(|entry| entry.map(|((_, key), list)| (key, list))).collect()
+    }
+
+    /// The [protocol number](crate::protocol) in force.
+    pub fn protocol(&self) -> Read<u32> {
+        Ok(PROTOCOL.get(self.0, &())?.unwrap_or(crate::protocol::FIRST))
     }
 
     /// The key with which an actor can open its share of the network's keys without a node.

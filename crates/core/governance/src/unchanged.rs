@@ -6,7 +6,8 @@
 use synod_kv::State;
 
 use crate::tables::{
-    ACTORS, ADAPTERS, AUDITORS, CODE, CONVICTIONS, NODES, RELEASES, REVOKED, SHARE_KEYS, SHARE_THRESHOLD, TEES,
+    ACTORS, ADAPTERS, AUDITORS, CODE, CONVICTIONS, NODES, RELEASES, REVOKED, SHARE_KEYS, SHARE_THRESHOLD,
+    SUB_CA_CRLS_CHANGED, TEES,
 };
 
 /// Compares two states, one derived from the other.
@@ -35,7 +36,7 @@ impl<'s> UnchangedTables<'s> {
 
     /// Whether the actors' revocation lists are unchanged.
     pub fn revoked(self) -> bool {
-        self.0.shares(self.1, REVOKED.name())
+        [REVOKED.name(), SUB_CA_CRLS_CHANGED.name()].into_iter().all(|name| self.0.shares(self.1, name))
     }
 
     /// Whether the nodes are unchanged.

@@ -23,7 +23,7 @@ use crate::snapshot::Snapshot;
 
 pub use self::query::{Query, QueryAnswer, TxStatus};
 pub use self::request::{Answer, ClientRequest, Refusal, Response, SessionValidity};
-pub use self::status::{Availability, Role, Status};
+pub use self::status::{Availability, Protocols, Role, Status};
 pub use self::stop_reason::StopReason;
 
 /// An event. [`crate::Node::handle`] takes its time as a separate argument.
@@ -36,6 +36,13 @@ pub enum Event {
         peer: NodeId,
         /// The digest of the key (SubjectPublicKeyInfo, DER).
         key: Digest,
+    },
+    /// The handshake with a peer has shown which protocols it knows. Without this event, it knows only the first.
+    PeerProtocol {
+        /// The peer.
+        peer: NodeId,
+        /// The highest [protocol](synod_governance::protocol) that both nodes know.
+        protocol: u32,
     },
     /// A channel to another node is open in both directions.
     PeerConnected(NodeId),

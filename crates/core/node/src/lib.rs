@@ -44,8 +44,9 @@ pub use accountability::adversary::Lie;
 pub use accountability::reexecution::{Reexecuted, Reexecution};
 pub use accountability::replay::{Replay, ReplayError, ReplayKeys, Replayed};
 pub use event::{
-    Action, Answer, Availability, ClientRequest, EntryFault, Event, GovernanceCommitted, NewService, OldKeys, Query,
-    QueryAnswer, Refusal, Report, Response, RestoredHistory, Role, SessionValidity, Status, StopReason, TxStatus,
+    Action, Answer, Availability, ClientRequest, EntryFault, Event, GovernanceCommitted, NewService, OldKeys,
+    Protocols, Query, QueryAnswer, Refusal, Report, Response, RestoredHistory, Role, SessionValidity, Status,
+    StopReason, TxStatus,
 };
 pub use forgetting::SHARES_TIMEOUT;
 pub use governance::audit::{Audit, AuditRefused, Audited};

@@ -12,7 +12,7 @@ use synod_types::{Encode, LogIndex, NodeId, Time, Untrusted, View, limits};
 
 use crate::accountability::Accountability;
 use crate::epochs::DeferredMessage;
-use crate::event::{Action, Availability, Event, Role, Status, StopReason};
+use crate::event::{Action, Availability, Event, Protocols, Role, Status, StopReason};
 use crate::forgetting::Forgetting;
 use crate::governance::tables::GovernanceTables;
 use crate::membership::Membership;
@@ -127,6 +127,7 @@ impl Node {
         self.advance(now);
         match event {
             Event::PeerAuthenticated { peer, key } => drop(self.membership.peer_keys.insert(peer, key)),
+            Event::PeerProtocol { peer, protocol } => drop(self.membership.peer_protocols.insert(peer, protocol)),
             Event::PeerConnected(peer) => self.on_peer_connected(peer),
             Event::PeerClosed(peer) => self.on_peer_closed(peer),
             Event::PeerMessage { from, bytes } => self.on_peer_message(now, from, bytes),
@@ -202,7 +203,8 @@ impl Node {
         let (last, committed) = (self.log.chain.last().txid(), self.log.history.committed());
         let FreeSpace { disk_low, memory_low, .. } = self.requests.free_space;
         let pause = self.governance.committed_pause();
-        Status { id: self.id, role, view, leader, last, committed, epoch, disk_low, memory_low, pause }
+        let protocol = Protocols { in_force: self.governance.protocol(), known_by_all: self.protocol_of_all() };
+        Status { id: self.id, role, view, leader, last, committed, epoch, disk_low, memory_low, pause, protocol }
     }
 
     /// The last log entry that all nodes have on disk, and the last one of this node; `None` unless it leads.
@@ -289,6 +291,7 @@ impl Node {
         self.flush_answers();
         self.announce_availability();
         self.drop_dead_branch();
+        self.stop_if_outdated();
     }
 
     /// Handles the effects of the engine until none is left.
@@ -358,6 +361,7 @@ impl Node {
 
     fn on_peer_closed(&mut self, peer: NodeId) {
         self.membership.peer_keys.remove(&peer);
+        self.membership.peer_protocols.remove(&peer);
         if let Engine::Running(consensus) = &mut self.engine
             && consensus.configuration().contains(peer)
         {

@@ -66,6 +66,12 @@ pub enum ChainRefused {
         /// The constraint.
         what: &'static str,
     },
+    /// No leaf of this CA could authenticate.
+    #[error("nodes would refuse every certificate that this CA issues: {why}")]
+    AllLeavesRefused {
+        /// The property of the CA.
+        why: &'static str,
+    },
     /// Another error of the verifier.
     #[error("the chain is not valid: {what}")]
     Other {

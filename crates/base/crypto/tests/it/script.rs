@@ -86,7 +86,7 @@ fn change(script: &mut Script<'_>, house: &mut [Vec<u8>; 5]) {
 
 fn check_crl(anchor: &[u8], der: &[u8]) -> Result<u64, ChainRefused> {
     let list = RevocationList::from_der(der)?;
-    list.check(anchor, NOW).map(|()| list.number)
+    list.check(anchor, NOW, synod_crypto::Algorithms::All).map(|()| list.number)
 }
 
 fn check(house: &[Vec<u8>; 5], presented: &[Vec<u8>]) -> Reached {
@@ -94,7 +94,7 @@ fn check(house: &[Vec<u8>; 5], presented: &[Vec<u8>]) -> Reached {
     let sound = &*HOUSE;
     for der in house {
         let _ = chain::check_anchor(der, NOW);
-        let _ = chain::leads_to(der, presented);
+        let _ = chain::leads_to(der, presented, synod_crypto::Algorithms::All);
         let _ = chain::verify(der, presented, NOW, None);
         let _ = slot::slot_of(der);
         if let Ok(certificate) = Certificate::from_der(der.clone()) {
@@ -118,7 +118,10 @@ fn check(house: &[Vec<u8>; 5], presented: &[Vec<u8>]) -> Reached {
                 assert!(issued.is_some() || is_actors, "the leaf was never issued");
                 assert!(list.is_none() || issued != Some(REVOKED), "a leaf that was revoked");
                 assert!(!leaf.spki.is_empty());
-                assert!(chain::leads_to(&sound[ACTOR], presented), "what is verified has a path");
+                assert!(
+                    chain::leads_to(&sound[ACTOR], presented, synod_crypto::Algorithms::All),
+                    "what is verified has a path"
+                );
                 reached.chains += 1;
             }
             Err(refused) => drop(reached.refused.insert(format!("{refused:?}"))),

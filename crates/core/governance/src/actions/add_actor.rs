@@ -9,7 +9,7 @@ use crate::context::Env;
 use crate::entries::{ActorEntry, CertificateDer, Pins};
 use crate::format::bounded::Name;
 use crate::format::macros::record;
-use crate::identity::check_actor_certificate;
+use crate::identity::check_registration;
 use crate::limits::ACTORS_MAX;
 use crate::proposals::standing::Subject;
 use crate::tables::{ACTORS, Read, Tables};
@@ -30,7 +30,7 @@ record! {
 impl ActionHandler for AddActor {
     fn check(&self, context: &ActionContext<'_>, reasons: &mut Vec<Reason>) -> Read<()> {
         check_pins(&self.pins, reasons);
-        if let Err(why) = check_actor_certificate(&self.certificate, context.env.time) {
+        if let Err(why) = check_registration(context.tables, &self.certificate, context.env.time)? {
             reasons.push(Reason::CertificateUnusable { name: self.name.clone(), why });
         }
         if context.roster.len() >= ACTORS_MAX {

@@ -64,7 +64,8 @@ pub(super) fn with_claims(
     env: &Env,
 ) -> Read<Result<NodeEntry, Reason>> {
     let Some(evidence) = evidence else { return Ok(Ok(node)) };
-    let roots = Roots { vendors: env.vendors, ..Roots::production(tables.operators(node.owner)?) };
+    let operators = tables.operators_for(node.owner, Admission::unverified(evidence))?;
+    let roots = Roots { vendors: env.vendors, ..Roots::production(operators) };
     Ok(match NodeClaims::verify(admission, evidence, &node.public_key, env.time, &roots) {
         Ok(claims) => Ok(NodeEntry { claims: Some(claims), ..node }),
         // No rule needs it.

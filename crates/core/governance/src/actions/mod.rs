@@ -19,6 +19,7 @@ mod set_adapter;
 mod set_auto_vote;
 mod set_policy;
 mod set_proposers;
+mod set_protocol;
 mod set_share_key;
 mod set_tee_rule;
 mod settings;
@@ -44,6 +45,7 @@ pub use set_adapter::SetAdapter;
 pub use set_auto_vote::SetAutoVote;
 pub use set_policy::SetPolicy;
 pub use set_proposers::SetProposers;
+pub use set_protocol::SetProtocol;
 pub use set_share_key::SetShareKey;
 pub use set_tee_rule::SetTeeRule;
 pub use settings::{
@@ -60,6 +62,7 @@ use crate::context::Env;
 use crate::entries::{Proposers, Role};
 use crate::format::bounded::Name;
 use crate::proposals::standing::Subject;
+use crate::protocol;
 use crate::tables::{Read, Tables};
 
 /// The behaviour of an action. It may read only the tables, the action and the facts of the transaction, so that
@@ -250,9 +253,18 @@ registry! {
     33 => ResumeNetwork(ResumeNetwork), "resume_network", "Lets the network serve applications again after a stop of all nodes.";
     34 => SetSample(SetSample), "set_sample", "Sets the percentage of blocks that followers execute again; without a value, none.";
     35 => SetConsequences(SetConsequences), "set_consequences", "Sets what happens to convicted nodes; without a value, the default applies.";
+    36 => SetProtocol(SetProtocol), "set_protocol", "Raises the protocol number, once all nodes know it.";
 }
 
 impl ActionKind {
+    /// The first [protocol](crate::protocol) that has this kind.
+    pub const fn protocol(self) -> u32 {
+        match self {
+            Self::SetProtocol => protocol::CORPORATE_PKI,
+            _ => protocol::FIRST,
+        }
+    }
+
     /// The kind's number in formats.
     pub const fn tag(self) -> u8 {
         self as u8
@@ -326,12 +338,27 @@ impl Action {
     pub(crate) fn check_and_apply(&self, tx: &mut Tx<'_>, env: &Env, roster: &mut Roster) -> Read<Vec<Reason>> {
         let (handler, kind) = (self.handler(), self.kind());
         let mut reasons = Vec::new();
+        if let Some(kind) = self.kind_in_use()
+            && kind.protocol() > Tables(tx).protocol()?
+        {
+            return Ok(vec![Reason::KindNeedsProtocol { kind, needed: kind.protocol() }]);
+        }
         handler.check(&ActionContext { tables: Tables(tx), env, kind, roster }, &mut reasons)?;
         if reasons.is_empty() {
             handler.apply(kind, env, tx)?;
             roster.follow(&handler.actors(), Tables(tx))?;
         }
         Ok(reasons)
+    }
+
+    /// The kind that the protocol in force must have: the one for which the action sets a rule, or else its own.
+    const fn kind_in_use(&self) -> Option<ActionKind> {
+        match self {
+            Self::SetProtocol(_) => None,
+            Self::SetPolicy(set) => set.kind,
+            Self::SetProposers(SetProposers { kind, .. }) | Self::SetAutoVote(SetAutoVote { kind, .. }) => Some(*kind),
+            _ => Some(self.kind()),
+        }
     }
 
     /// The policies that must accept the action.

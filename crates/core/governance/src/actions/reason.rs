@@ -132,6 +132,20 @@ coded! {
         /// The action has no effect.
         #[error("the action changes nothing")]
         NothingChanges => "remove the action",
+        /// The protocol number only rises.
+        #[error("the network already uses protocol {in_force}")]
+        ProtocolNotAbove {
+            /// The number in force.
+            in_force: u32,
+        } => "choose a higher number; `synod node status` shows which one all nodes know",
+        /// The protocol in force does not have this kind of action.
+        #[error("this use of {kind} needs protocol {needed}")]
+        KindNeedsProtocol {
+            /// The kind.
+            kind: ActionKind,
+            /// The first protocol with it.
+            needed: u32,
+        } => "upgrade all nodes, and raise the protocol first with the action set_protocol",
         /// The network serves applications.
         #[error("the network is not paused")]
         NotPaused => "remove the action",

@@ -11,7 +11,7 @@ use crate::context::Env;
 use crate::entries::{ActorEntry, AutoVote, CertificateDer, Pins};
 use crate::format::bounded::{List, Name};
 use crate::format::macros::record;
-use crate::identity::check_actor_certificate;
+use crate::identity::check_registration;
 use crate::proposals::standing::Subject;
 use crate::tables::{ACTORS, AUTO_VOTES, NODES, POLICIES, Read, SHARE_KEYS, Tables};
 
@@ -66,7 +66,7 @@ impl ActionHandler for ReplaceActor {
         }
         check_pins(&new.pins, reasons);
         if let Some(certificate) = &self.certificate {
-            if let Err(why) = check_actor_certificate(certificate, context.env.time) {
+            if let Err(why) = check_registration(context.tables, certificate, context.env.time)? {
                 reasons.push(Reason::CertificateUnusable { name: new.name.clone(), why });
             }
             let known = certificate.actor_id().filter(|id| *id != self.id);

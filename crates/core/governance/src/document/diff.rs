@@ -76,6 +76,7 @@ fn facts(constitution: &Constitution) -> BTreeMap<String, String> {
         "network".into(),
         format!("{:?}, administration {}", constitution.network.name.as_str(), short(&constitution.network.admin)),
     );
+    add("protocol".into(), constitution.protocol_number().to_string());
     for (role, actor) in &constitution.actors {
         let id = actor.certificate.actor_id().map_or_else(String::new, |id| id.to_hex());
         let certificate = synod_crypto::sha256(&[actor.certificate.as_slice()]);

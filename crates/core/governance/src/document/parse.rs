@@ -83,6 +83,7 @@ struct ParsedNetwork {
     name: Name,
     #[serde(default)]
     admin: AdminPart,
+    protocol: Option<u32>,
 }
 
 #[derive(Deserialize)]
@@ -171,7 +172,8 @@ impl Document {
     fn read(text: &str, files: Option<&FoundingFiles<'_>>) -> Result<Self, Vec<Problem>> {
         let parsed: Parsed = toml::from_str(text).map_err(|error| {
             let at = error.span().map_or(0, |span| span.start);
-            vec![problem(text, at, error.message().to_owned())]
+            let Problem { line, column, reason } = problem(text, at, error.message().to_owned());
+            vec![Problem { line, column, reason: synod_types::text::explain(&reason, text, line) }]
         })?;
         let constitution = Constitution::named(parsed.network.name.clone());
         let document = Self { constitution, text: text.to_owned(), places: BTreeMap::new() };
@@ -217,6 +219,11 @@ impl Document {
         self.problem_at(Location::Whole, reason)
     }
 
+    /// Lets a new network begin with the latest protocol, unless the document names one.
+    pub fn add_protocol(&mut self) {
+        self.constitution.protocol.get_or_insert(crate::protocol::LATEST);
+    }
+
     /// Sets what the nodes run that do not say it.
     pub fn add_claims(&mut self, claims: &NodeClaims) {
         for node in self.constitution.nodes.values_mut() {
@@ -259,6 +266,7 @@ pub(super) struct Reader<'a> {
 impl Reader<'_> {
     fn read(&mut self, parsed: Parsed) {
         self.document.constitution.network.admin = parsed.network.admin;
+        self.document.constitution.protocol = parsed.network.protocol;
         parsed.member.into_iter().for_each(|actor| self.actor(Role::Member, actor));
         parsed.participant.into_iter().for_each(|actor| self.actor(Role::Participant, actor));
         parsed.node.into_iter().for_each(|node| self.node(node));

@@ -11,6 +11,7 @@ use crate::actions::ActionKind;
 use crate::constitution::Constitution;
 use crate::entries::{Consequences, Epochs, Pins, Role, Rules, ServiceEntry};
 use crate::limits::STATE_QUOTA_BYTES;
+use crate::protocol;
 
 /// Writes the document of `constitution`. [`super::Document::parse`] reads it back.
 ///
@@ -44,6 +45,11 @@ impl Writer<'_> {
             "Who can read governance in the ledger's files: \"sealed\" (key holders) or \"public\". Cannot change.",
         );
         self.key("admin", &constitution.network.admin);
+        // Clients compare the documents of all nodes. Under the first protocol, those of all releases must be equal.
+        if constitution.protocol_number() != protocol::FIRST {
+            self.comment("The formats and rules that nodes use. Members raise it once all nodes know a higher one.");
+            self.key("protocol", &constitution.protocol_number());
+        }
     }
 
     fn actors(&mut self, constitution: &Constitution) {
@@ -149,7 +155,8 @@ impl Writer<'_> {
         self.heading("Kinds of actions that standing rules may accept, and the minimum conditions of such rules.");
         self.section("auto_votes");
         constitution.auto_votes.iter().for_each(|(kind, value)| self.key(kind.name(), value));
-        let kinds: Vec<_> = ActionKind::ALL.iter().map(|kind| kind.name()).collect();
+        let in_force = ActionKind::ALL.iter().filter(|kind| kind.protocol() <= constitution.protocol_number());
+        let kinds: Vec<_> = in_force.map(|kind| kind.name()).collect();
         self.heading("The kinds of actions:");
         kinds.chunks(5).for_each(|names| self.comment(&names.join(", ")));
     }

@@ -223,6 +223,13 @@ mod tests {
             (Request::SetStandingRule(statement()), "03060000007369676e6564"),
             (Request::RemoveStandingRule(statement()), "04060000007369676e6564"),
             (Request::Revoke(Blob::new(&b"crl"[..]).unwrap()), "050300000063726c"),
+            (
+                Request::RevokeBelow {
+                    list: Blob::new(&b"crl"[..]).unwrap(),
+                    chain: List::new(vec![Blob::new(&b"ca"[..]).unwrap()]).unwrap(),
+                },
+                "0d0300000063726c01000000020000006361",
+            ),
             (Request::CloseExpired, "06"),
             (Request::Recover(List::new(vec![statement()]).unwrap()), "0701000000060000007369676e6564"),
             (Request::Pause, "08"),
@@ -317,7 +324,10 @@ mod tests {
             Action::SetSample(SetSample { percent: Some(1) }),
             Action::SetConsequences(SetConsequences { value: Some(Consequences::default()) }),
         ];
-        assert_eq!(actions.len(), ActionKind::ALL.len(), "one of each kind");
+        let set_protocol = Action::SetProtocol(crate::SetProtocol { number: 2 });
+        assert_eq!(hex(&set_protocol.to_bytes()), "2402000000");
+        assert_eq!(Action::from_bytes(&set_protocol.to_bytes()), Ok(set_protocol));
+        assert_eq!(actions.len() + 1, ActionKind::ALL.len(), "one of each kind");
         let mut all = Vec::new();
         // 20 and 21 belonged to actions that were removed.
         for (tag, action) in (1..20).chain(22..=35).zip(&actions) {
@@ -333,7 +343,7 @@ mod tests {
             "{}",
             hex(&all)
         );
-        assert!([0, 20, 21, 36].iter().all(|tag| Action::from_bytes(&[*tag, 1, 0]).is_err()));
+        assert!([0, 20, 21, 37].iter().all(|tag| Action::from_bytes(&[*tag, 1, 0]).is_err()));
     }
 
     #[test]

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use synod_kv::Tx;
+use synod_kv::{State, Tx};
 use synod_types::{ActorId, Digest};
 
 use crate::actions::Action;
 use crate::actions::reason::ActionReason;
-use crate::context::{Work, signed, statement_digest};
+use crate::context::{Env, Work, signed, statement_digest};
 use crate::entries::{ActorEntry, Proposal, Proposers, Role};
 use crate::event::Event;
 use crate::format::bounded::{Blob, List, Note};
@@ -19,7 +19,7 @@ use crate::limits::{
     PROPOSALS_OPEN_BYTES_PER_PARTICIPANT_MAX, PROPOSALS_OPEN_MAX, PROPOSALS_OPEN_OF_PARTICIPANTS_MAX,
     PROPOSALS_OPEN_PER_ACTOR_MAX, PROPOSALS_OPEN_PER_PARTICIPANT_MAX,
 };
-use crate::proposals::decide::{apply_actions, decide, excess_evidence, expire_key};
+use crate::proposals::decide::{apply_actions, close_expired, decide, excess_evidence, expire_key};
 use crate::proposals::rules::vote_by_rules;
 use crate::refused::Refused;
 use crate::request::Statement;
@@ -38,22 +38,52 @@ pub(crate) fn propose(work: &mut Work<'_>, caller: &Caller, statement: &Statemen
     if let Some(id) = work.tables().proposal_by_digest(&digest)? {
         return Err(Refused::ProposalKnown { id });
     }
-    check_may_propose(work, proposer, entry.role, &body.actions)?;
-    check_quotas(work, proposer, entry.role, statement.len())?;
-    let expires = expiry(work, &body)?;
-    let reasons = try_actions(work, entry.role, &body.actions)?;
-    if !reasons.is_empty() {
-        return Err(Refused::Actions { reasons });
-    }
-
-    if entry.role == Role::Participant {
-        count_of_day(work, proposer)?;
-    }
+    let draft = Draft { proposer, actions: &body.actions, expires: body.expires, size: statement.len() };
+    let expires = admit(work, entry.role, &draft)?;
     let (id, proposal) = open(work, body, entry, expires, statement_digest(statement))?;
     if vote_by_rules(work, id, &proposal)? {
         decide(work, id, &proposal)?;
     }
     Ok(id)
+}
+
+/// What decides whether a proposal is opened, apart from its signature.
+#[derive(Clone, Copy, Debug)]
+pub struct Draft<'a> {
+    /// The proposer.
+    pub proposer: ActorId,
+    /// The actions.
+    pub actions: &'a [Action],
+    /// The expiry that the proposer asks for.
+    pub expires: Option<u64>,
+    /// The size of the signed statement in bytes.
+    pub size: usize,
+}
+
+/// Checks a proposal exactly as its submission would, and writes nothing.
+///
+/// # Errors
+/// The refusal that the submission would get.
+pub fn check_draft(state: &State, env: &Env, draft: &Draft<'_>) -> Result<(), Refused> {
+    let mut work = Work { state, env, tx: Tx::new(state), events: Vec::new() };
+    close_expired(&mut work)?;
+    let entry = work.tables().actor(&draft.proposer)?.ok_or(Refused::NotAnActor { id: draft.proposer })?;
+    admit(&mut work, entry.role, draft).map(drop)
+}
+
+/// Checks a proposal, and counts it for a participant's day. Returns its expiry.
+fn admit(work: &mut Work<'_>, role: Role, draft: &Draft<'_>) -> Result<Option<u64>, Refused> {
+    check_may_propose(work, draft.proposer, role, draft.actions)?;
+    check_quotas(work, draft.proposer, role, draft.size)?;
+    let expires = expiry(work, draft.expires)?;
+    let reasons = try_actions(work, role, draft.actions)?;
+    if !reasons.is_empty() {
+        return Err(Refused::Actions { reasons });
+    }
+    if role == Role::Participant {
+        count_of_day(work, draft.proposer)?;
+    }
+    Ok(expires)
 }
 
 /// Opens a proposal in the name of `proposer` that has no signed statement. `cause` is the digest of what leads to it. Standing
@@ -189,9 +219,9 @@ fn count_of_day(work: &mut Work<'_>, proposer: ActorId) -> Result<(), Refused> {
 /// A day in microseconds.
 const DAY_US: u64 = 86_400 * 1_000_000;
 
-fn expiry(work: &Work<'_>, body: &ProposalBody) -> Result<Option<u64>, Refused> {
+fn expiry(work: &Work<'_>, requested: Option<u64>) -> Result<Option<u64>, Refused> {
     let now = work.env.time;
-    let Some(expires) = body.expires else {
+    let Some(expires) = requested else {
         let default = work.tables().settings()?.proposal_expiry_seconds;
         return Ok(default.map(|seconds| now.after(Duration::from_secs(seconds)).0));
     };

@@ -176,7 +176,9 @@ pub fn event(event: &Event, before: Tables<'_>, after: Tables<'_>, as_of: &AsOf<
         Event::ActorAdded { id } => ("actor_added", actor_fields(id, actor(id)?, None)),
         Event::ActorChanged { id } => {
             let (old, new) = (before.revoked(id)?, after.revoked(id)?);
-            ("actor_changed", actor_fields(id, actor(id)?, new.filter(|new| old.as_ref() != Some(new))))
+            let (old_below, new_below) = (before.sub_ca_crls(id)?, after.sub_ca_crls(id)?);
+            let below = new_below.into_iter().find(|(key, new)| old_below.get(key) != Some(new)).map(|(_, new)| new);
+            ("actor_changed", actor_fields(id, actor(id)?, new.filter(|new| old.as_ref() != Some(new)).or(below)))
         }
         Event::ActorRemoved { id } => ("actor_removed", actor_fields(id, actor(id)?, None)),
         Event::Recovered { node, members } => {

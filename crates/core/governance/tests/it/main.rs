@@ -10,6 +10,7 @@ mod document;
 mod identity;
 mod model;
 mod pause;
+mod protocol;
 mod recovery;
 mod refusals;
 mod renewal;

@@ -28,6 +28,17 @@ pub struct Status {
     pub memory_low: bool,
     /// The pause, while the network waits for a vote after a stop of all nodes.
     pub pause: Option<Pause>,
+    /// The protocol numbers.
+    pub protocol: Protocols,
+}
+
+/// What a node knows about the network's [protocol number](synod_governance::protocol).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Protocols {
+    /// The number in the constitution.
+    pub in_force: u32,
+    /// The highest number that every listed node reports.
+    pub known_by_all: u32,
 }
 
 /// The role of a node.

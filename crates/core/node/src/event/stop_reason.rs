@@ -53,6 +53,14 @@ pub enum StopReason {
         /// This node.
         node: NodeId,
     },
+    /// Members have raised the protocol beyond what this program knows.
+    #[error("the network uses protocol {in_force}, and this program knows only up to {known}; upgrade it")]
+    ProtocolUnknown {
+        /// The network's protocol.
+        in_force: u32,
+        /// The highest one of this program.
+        known: u32,
+    },
     /// The node renews its lease with a new enclave.
     #[error("restarting to renew the lease")]
     LeaseRenewal,
@@ -68,7 +76,7 @@ impl StopReason {
     /// Whether the node may be restarted with the same disk.
     pub const fn restart(&self) -> Restart {
         match self {
-            Self::Shutdown => Restart::Allowed,
+            Self::Shutdown | Self::ProtocolUnknown { .. } => Restart::Allowed,
             Self::DiskRolledBack { .. } | Self::VoteRolledBack { .. } => Restart::Refused,
             Self::CredentialReplaced { .. } | Self::Suspended { .. } => Restart::Allowed,
             Self::LeaseRenewal | Self::BranchDropped { .. } => Restart::Required,

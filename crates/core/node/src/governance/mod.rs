@@ -85,6 +85,9 @@ impl Node {
         let outcome = self.forge_admission(outcome);
         let (parent, before) = (self.log.chain.last(), self.governance.state());
         let tables = after(before, &outcome.writes, &env);
+        if let Err(refused) = self.check_protocol(request, &tables) {
+            return self.refuse_as_leader(waiting, Ok(Answer { txid: base, replies: vec![refusal(&refused)] }));
+        }
         let service = rotates(before, &tables).then(|| self.log.seals.next_service(parent, &parent.tip.salt));
         let mut change = public_change(before, &tables, service.as_deref());
         if let Some(Err(short)) = change.nodes.as_ref().map(|nodes| self.check_remaining_quorum(now, nodes)) {

@@ -39,6 +39,7 @@ struct View {
     pause: Option<Pause>,
     validators: Arc<BTreeSet<NodeId>>,
     sample_percent: u32,
+    protocol: u32,
     lease: Option<Duration>,
     is_rotation_due: bool,
 }
@@ -148,6 +149,11 @@ impl GovernanceTables {
         self.committed.sample_percent
     }
 
+    /// The protocol number at the tip.
+    pub fn protocol(&self) -> u32 {
+        self.tip().protocol
+    }
+
     /// How long a lease lasts, in the committed tables.
     pub const fn lease(&self) -> Option<Duration> {
         self.committed.lease
@@ -207,6 +213,7 @@ impl View {
         };
         let (lease, is_rotation_due) = (lease_seconds.map(Duration::from_secs), tables.is_rotation_due());
         let pause = tables.pause()?;
+        let protocol = tables.protocol()?;
         let epoch_length = Duration::from_secs(epochs.length_seconds);
         let key_lifetime = Duration::from_secs(epochs.key_lifetime_seconds);
         Ok(Self {
@@ -221,6 +228,7 @@ impl View {
             pause,
             validators,
             sample_percent,
+            protocol,
             lease,
             is_rotation_due,
             state,

@@ -13,6 +13,7 @@
 
 pub mod attestation;
 pub mod ignored_leader;
+mod protocol;
 pub mod quorum_check;
 pub mod reconfigure;
 pub mod unlisted_peers;
@@ -44,6 +45,8 @@ pub struct Membership {
     pub removed: bool,
     /// The authenticated keys of connected peers.
     pub peer_keys: BTreeMap<NodeId, Digest>,
+    /// The highest protocol that this node and each connected peer both know.
+    pub peer_protocols: BTreeMap<NodeId, u32>,
     /// When the last message of each participant arrived.
     pub last_heard: BTreeMap<NodeId, Time>,
     /// The limits on leaders that are not in the node list.

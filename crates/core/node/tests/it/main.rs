@@ -16,6 +16,7 @@ mod keys;
 mod membership;
 mod organisation;
 mod pause;
+mod protocol;
 mod quorum_check;
 mod quota;
 mod reads;

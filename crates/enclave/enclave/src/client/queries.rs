@@ -62,6 +62,11 @@ fn status_reply(service: &Service, status: &Status) -> Reply {
         "disk_low": status.disk_low,
         "memory_low": status.memory_low,
         "growth": service.growth.json(),
+        "protocol": {
+            "in_force": status.protocol.in_force,
+            "known": synod_governance::protocol::LATEST,
+            "known_by_all": status.protocol.known_by_all,
+        },
     });
     // The following fields appear only if an operator or member has to act.
     if let Some(pause) = status.pause {

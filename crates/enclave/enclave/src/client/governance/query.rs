@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use synod_governance::bounded::List;
 use synod_governance::limits::ACTIONS_MAX;
 use synod_governance::view::{self, AsOf, Wanted};
-use synod_governance::{Action, ProposalId, Refused, Tables};
+use synod_governance::{Action, Draft, ProposalId, Refused, Tables, check_draft};
 use synod_node::governance_refusal;
 use synod_types::{ActorId, TxId};
 use synod_worker::Reply;
@@ -74,13 +74,22 @@ impl GovernanceQuery {
             },
             Self::Rules(member) => json(&view::rules(tables, &as_of, member.as_ref().unwrap_or(reader))?),
             Self::DryRun { body, .. } => {
-                let actions = match serde_json::from_slice::<Actions>(body) {
-                    Ok(Actions { actions }) if actions.is_empty() => {
+                let Actions { actions, proposal } = match serde_json::from_slice::<Actions>(body) {
+                    Ok(Actions { actions, .. }) if actions.is_empty() => {
                         return Ok(governance_refusal(&Refused::NoActions));
                     }
-                    Ok(Actions { actions }) => actions,
+                    Ok(asked) => asked,
                     Err(error) => return Ok(not_actions(&error).reply()),
                 };
+                if let Some(Terms { expires, size }) = proposal {
+                    let draft = Draft { proposer: *reader, actions: &actions, expires, size: size as usize };
+                    match check_draft(state, &settings::next_env(service, snapshot), &draft) {
+                        Ok(()) => {}
+                        // These reasons are reported below, together with those of adapters.
+                        Err(Refused::Actions { .. }) if settings::try_out(service, snapshot, &actions)?.is_err() => {}
+                        Err(refused) => return Ok(governance_refusal(&refused)),
+                    }
+                }
                 match settings::try_out(service, snapshot, &actions)? {
                     Ok(changes) => json(&view::changes(changes, &as_of)),
                     Err(reasons) => governance_refusal(&Refused::Actions { reasons }),
@@ -94,6 +103,16 @@ impl GovernanceQuery {
 #[serde(deny_unknown_fields)]
 struct Actions {
     actions: List<Action, ACTIONS_MAX>,
+    /// Asks for the checks of a proposal of the client, too: its right to propose, its quota and the expiry.
+    proposal: Option<Terms>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Terms {
+    expires: Option<u64>,
+    /// The size of the signed proposal in bytes.
+    size: u32,
 }
 
 fn not_actions(error: &serde_json::Error) -> Failure {

@@ -33,16 +33,7 @@ pub fn try_out(
     actions: &[Action],
 ) -> Read<Result<Vec<Change>, Vec<ActionReason>>> {
     let refused = refused(service, actions);
-    // Check certificates against the current time: the last transaction may be old.
-    let time = service.calendar.now();
-    let env = Env {
-        network: service.governance.network,
-        seqno: snapshot.txid.seqno.next(),
-        time,
-        root: synod_types::Digest::default(),
-        vendors: VendorRoots::PRODUCTION,
-    };
-    let tried = dry_run(&snapshot.state, &env, actions)?;
+    let tried = dry_run(&snapshot.state, &next_env(service, snapshot), actions)?;
     if refused.is_empty() {
         return Ok(tried);
     }
@@ -51,6 +42,18 @@ pub fn try_out(
     // Reasons against the combined result come last.
     reasons.sort_by_key(|reason| reason.action.unwrap_or(usize::MAX));
     Ok(Err(reasons))
+}
+
+/// The facts of a transaction that would follow `snapshot` now.
+pub fn next_env(service: &Service, snapshot: &GovernanceSnapshot) -> Env {
+    Env {
+        network: service.governance.network,
+        seqno: snapshot.txid.seqno.next(),
+        // Check certificates against the current time: the last transaction may be old.
+        time: service.calendar.now(),
+        root: synod_types::Digest::default(),
+        vendors: VendorRoots::PRODUCTION,
+    }
 }
 
 /// The response to a proposal whose settings an adapter rejects. Proposals that already exist are submitted, and get

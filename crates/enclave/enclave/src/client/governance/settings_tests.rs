@@ -112,6 +112,7 @@ async fn the_status_lists_settings_that_an_adapter_refused() {
             disk_low: false,
             memory_low: false,
             pause: None,
+            protocol: synod_node::Protocols { in_force: 1, known_by_all: 2 },
         };
         parliament.world.answer(token, Ok(QueryAnswer::Status(status)));
         let mut answer = String::new();

@@ -1,0 +1,26 @@
+//! The protocol number: one switch for all formats and rules that earlier releases do not know.
+//!
+//! Each new block format, peer message and rule of governance belongs to a number. Below that number, a node behaves on the wire
+//! and on disk as the earlier release does. Members raise the number with [`SetProtocol`](crate::SetProtocol), and a leader
+//! orders that only if every node knows it. So a network upgrades one node at a time.
+
+use crate::actions::Action;
+
+/// The protocol of networks whose constitution has no number: that of release 0.1.0.
+pub const FIRST: u32 = 1;
+
+/// Revocation lists and platform certificates with every algorithm that authenticates, revocation lists of sub-CAs, and no
+/// registration of a CA whose leaves would all be refused.
+pub const CORPORATE_PKI: u32 = 2;
+
+/// The highest protocol that this program knows. New networks begin with it.
+pub const LATEST: u32 = CORPORATE_PKI;
+
+/// The highest protocol that these actions ask for. Nodes that do not know it may not even decode them.
+pub fn requested(actions: &[Action]) -> Option<u32> {
+    let number = |action: &Action| match action {
+        Action::SetProtocol(set) => Some(set.number),
+        _ => None,
+    };
+    actions.iter().filter_map(number).max()
+}
