@@ -3,6 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
+use synod_files::FileError;
 use synod_types::NodeId;
 
 use crate::LinkError;
@@ -82,6 +83,14 @@ pub enum ClientError {
 }
 
 impl ClientError {
+    /// Converts the error of a file with this expected content.
+    pub(crate) fn of_file(what: &'static str) -> impl FnOnce(FileError) -> Self {
+        move |error| match error {
+            FileError::Unreadable { path, error } => Self::FileUnreadable { what, path, source: error },
+            FileError::Invalid { path, reason } => Self::FileNotValid { what, path, reason },
+        }
+    }
+
     /// The refusal in a node's response.
     pub(crate) fn refused(node: NodeId, response: &crate::Response) -> Self {
         let hint = response.error().and_then(|error| error.hint);
@@ -95,10 +104,10 @@ impl ClientError {
                 "use --identity PATH with PATH.crt and PATH.key, such as members/member-1, or correct the network file"
             }
             Self::FileNotValid { what: "key", .. } => {
-                "use an unencrypted PEM key; openssl pkey -in KEY -out PLAIN decrypts one"
+                "use one private key as PEM, DER or PKCS #12, or the URI of a key in an HSM"
             }
             Self::FileNotValid { what: "certificate", .. } => {
-                "use a PEM file with the leaf certificate first, then its issuers"
+                "use a file with the leaf certificate and its issuers, as PEM, DER, PKCS #7 or PKCS #12"
             }
             Self::FileUnreadable { .. } => {
                 "set SYNOD_NODES (or --nodes) to the network.json that synod sandbox wrote, or to its directory"

@@ -7,15 +7,14 @@ use std::sync::{Arc, OnceLock};
 use rustls::SignatureScheme;
 use rustls::crypto::aws_lc_rs::sign::any_supported_type;
 use rustls::sign::{CertifiedKey, SigningKey};
-use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use synod_crypto::{Algorithm, Certificate};
-use zeroize::Zeroizing;
+use synod_files::PrivateKey;
 
 use crate::ClientError;
 use crate::governance::statement::fixed_size;
 use crate::network::IdentityFiles;
-use crate::pkcs11::{self, DeviceKey, Uri};
+use crate::pkcs11::{DeviceKey, Uri};
 
 /// An actor's certificate chain and private key. `Debug` prints neither.
 #[derive(Clone)]
@@ -36,25 +35,26 @@ impl Identity {
         Self { certificates, key: Arc::new(Key::Memory(key)) }
     }
 
-    /// Reads certificate and key from PEM files. For a key in an HSM, the file `key` contains its [URI](Uri::parse).
+    /// Reads a certificate chain and its key, each as PEM, DER or PKCS #12. Both may be in one file. For a key in an HSM, the file
+    /// `key` contains its [URI](Uri::parse). The passphrase of an encrypted key is in the file that the environment variable
+    /// `SYNOD_KEY_PASSPHRASE_FILE` names.
     ///
     /// # Errors
-    /// If a file is unreadable or contains no matching PEM data.
+    /// If a file is unreadable or does not contain this.
     pub fn load(certificate: &Path, key: &Path) -> Result<Self, ClientError> {
-        let certificates = read_certificates("certificate", certificate)?;
-        let text = Zeroizing::new(read("key", key)?);
-        if let Some(uri) = str::from_utf8(&text).ok().map(str::trim).filter(|text| pkcs11::is_uri(text)) {
-            return Ok(Self { certificates, key: Arc::new(Key::Device(Uri::parse(uri)?, OnceLock::new())) });
-        }
-        let key = PrivateKeyDer::from_pem_slice(&text).map_err(|error| ClientError::FileNotValid {
-            what: "key",
-            path: key.into(),
-            reason: match String::from_utf8_lossy(&text).contains(ENCRYPTED) {
-                true => "the key is encrypted, and synod does not ask for passphrases".into(),
-                false => error.to_string(),
-            },
-        })?;
-        Ok(Self::new(certificates, key))
+        let listed = synod_files::certificates(certificate).map_err(ClientError::of_file("certificate"))?;
+        let key = match synod_files::private_key(key).map_err(ClientError::of_file("key"))? {
+            PrivateKey::Memory(key) => Key::Memory(key),
+            PrivateKey::Hsm(uri) => Key::Device(Uri::parse(&uri)?, OnceLock::new()),
+        };
+        let is_of_first = |key: &PrivateKeyDer<'_>| {
+            any_supported_type(key).is_ok_and(|key| key.public_key().is_some_and(|own| *own == *listed[0].spki_der()))
+        };
+        let chain = match &key {
+            Key::Memory(key) if is_of_first(key) => listed,
+            _ => synod_files::leaf_first(listed),
+        };
+        Ok(Self { certificates: chain.iter().map(Certificate::to_pki).collect(), key: Arc::new(key) })
     }
 
     /// The certificates in DER, leaf first.
@@ -65,7 +65,7 @@ impl Identity {
     /// Reads `PATH.crt` and `PATH.key`, with or without an extension in `path`.
     ///
     /// # Errors
-    /// If a file is unreadable or contains no matching PEM data.
+    /// If a file is unusable: see [`Self::load`].
     pub fn load_pair(path: &Path) -> Result<Self, ClientError> {
         let files = IdentityFiles::of(path);
         Self::load(&files.certificate, &files.key)
@@ -122,25 +122,4 @@ impl fmt::Debug for Identity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Identity(<redacted>)")
     }
-}
-
-/// Marks an encrypted key in its first line (RFC 7468, section 11) or in its header (RFC 1421).
-const ENCRYPTED: &str = "ENCRYPTED";
-
-/// Reads the certificates of a PEM file, at least one.
-pub(crate) fn read_certificates(what: &'static str, path: &Path) -> Result<Vec<CertificateDer<'static>>, ClientError> {
-    let text = read(what, path)?;
-    let refused = |reason: String| ClientError::FileNotValid { what, path: path.into(), reason };
-    let certificates = CertificateDer::pem_slice_iter(&text)
-        .collect::<Result<Vec<_>, _>>()
-        .map_err(|error| refused(error.to_string()))?;
-    if certificates.is_empty() {
-        return Err(refused("it holds no certificate in PEM form".into()));
-    }
-    Ok(certificates)
-}
-
-/// Reads a file; `what` describes it in errors.
-pub(crate) fn read(what: &'static str, path: &Path) -> Result<Vec<u8>, ClientError> {
-    std::fs::read(path).map_err(|source| ClientError::FileUnreadable { what, path: path.into(), source })
 }

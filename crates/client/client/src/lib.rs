@@ -59,6 +59,8 @@ pub use receipt::{ReceiptError, Service, Verification, verify_receipt};
 pub use request::{Method, Request};
 pub use response::{ErrorBody, Response};
 pub use service::{KnownKey, NodeKeyReport, ServiceCertificates, ServiceInForce};
-pub use status::{ActorUsage, CertificateExpiring, Growth, NodeStatus, Outcome, SettingsRefused, StateUsage, Trend};
+pub use status::{
+    ActorUsage, CertificateExpiring, Growth, NodeProtocol, NodeStatus, Outcome, SettingsRefused, StateUsage, Trend,
+};
 pub use synod_crypto::RequestIds;
 pub use tls::tls_config;

@@ -21,9 +21,9 @@ use std::path::{Path, PathBuf};
 
 use rustls_pki_types::CertificateDer;
 use serde::{Deserialize, Serialize};
+use synod_files::SMALL_FILE_BYTES_MAX;
 use synod_types::NodeId;
 
-use crate::identity::{read, read_certificates};
 use crate::{ClientError, Identity};
 
 /// A network from the perspective of one client.
@@ -82,7 +82,9 @@ impl Network {
         }
         let nodes = resolve(nodes, encapsulate, path.as_ref(), &base)?;
         Ok(Self {
-            service: read_certificates("service certificate", &base.join(service_certificate))?.swap_remove(0),
+            service: synod_files::certificates(&base.join(service_certificate))
+                .map_err(ClientError::of_file("service certificate"))?[0]
+                .to_pki(),
             identity: match identity {
                 Some(path) => Identity::load_pair(path)?,
                 None => Identity::load(&base.join(own.certificate), &base.join(own.key))?,
@@ -95,8 +97,12 @@ impl Network {
 /// Reads the network file at `path`, or in the directory at `path`. Returns it with the base directory of its paths.
 fn read_file(path: &Path) -> Result<(NetworkFile, PathBuf), ClientError> {
     let path = if path.is_dir() { path.join(NETWORK_FILE) } else { path.to_path_buf() };
-    let text = read("network file", &path)?;
-    let file: NetworkFile = serde_json::from_slice(&text).map_err(|error| not_valid(&path, error.to_string()))?;
+    let file: NetworkFile =
+        synod_files::json(&path, SMALL_FILE_BYTES_MAX).map_err(ClientError::of_file("network file"))?;
+    let mut ids = std::collections::BTreeSet::new();
+    if let Some(node) = file.nodes.iter().find(|node| !ids.insert(node.id)) {
+        return Err(not_valid(&path, format!("node {} is listed twice", node.id)));
+    }
     Ok((file, path.parent().unwrap_or(Path::new(".")).to_path_buf()))
 }
 
@@ -122,9 +128,8 @@ fn not_valid(path: &Path, reason: String) -> ClientError {
 /// If one of the two is unreadable.
 pub fn service_text(path: &Path) -> Result<String, ClientError> {
     let (file, base) = read_file(path)?;
-    let service = base.join(file.service_certificate);
-    let text = String::from_utf8(read("service certificate", &service)?);
-    text.map_err(|_| ClientError::FileNotValid { what: "service certificate", path: service, reason: "not PEM".into() })
+    let text = synod_files::pem_text(&base.join(file.service_certificate));
+    Ok(text.map_err(ClientError::of_file("service certificate"))?.to_string())
 }
 
 /// The JSON form of the network file.
@@ -146,14 +151,15 @@ pub struct NetworkFile {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct IdentityFiles {
-    /// The certificate, PEM.
+    /// The certificate and its issuers.
     pub certificate: PathBuf,
-    /// The private key, PEM.
+    /// The private key.
     pub key: PathBuf,
 }
 
 impl IdentityFiles {
-    /// `PATH.crt` and `PATH.key`. `path` may name either of them.
+    /// `PATH.crt` and `PATH.key`. `path` may name either of them. Without such files, it may also name an existing file
+    /// with both, such as `desk.p12`, or a certificate beside its key, such as `desk.cer` beside `desk.key`.
     pub fn of(path: impl AsRef<Path>) -> Self {
         let path = path.as_ref();
         let stem = match path.extension().and_then(|extension| extension.to_str()) {
@@ -166,7 +172,15 @@ impl IdentityFiles {
             name.push(extension);
             name.into()
         };
-        Self { certificate: with(".crt"), key: with(".key") }
+        let usual = Self { certificate: with(".crt"), key: with(".key") };
+        if usual.certificate.exists() || stem != path || !path.is_file() || path.extension().is_none() {
+            return usual;
+        }
+        let is_archive = path
+            .extension()
+            .is_some_and(|ending| ["p12", "pfx"].iter().any(|known| ending.eq_ignore_ascii_case(known)));
+        let beside = Some(path.with_extension("key")).filter(|key| !is_archive && key.exists());
+        Self { certificate: path.into(), key: beside.unwrap_or_else(|| path.into()) }
     }
 }
 

@@ -1,6 +1,6 @@
 //! Keys on P-256 in an HSM (PKCS #11). They never leave the device.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -9,20 +9,23 @@ use cryptoki::error::{Error, RvError};
 use cryptoki::mechanism::Mechanism;
 use cryptoki::object::{Attribute, AttributeType, ObjectClass, ObjectHandle};
 use cryptoki::session::{Session, UserType};
+use cryptoki::slot::TokenInfo;
 use cryptoki::types::AuthPin;
 use percent_encoding::percent_decode_str;
 use rustls::sign::{Signer, SigningKey};
 use rustls::{SignatureAlgorithm, SignatureScheme};
 use rustls_pki_types::SubjectPublicKeyInfoDer;
-use synod_crypto::{VerifyingKey, sha256};
+use synod_crypto::x509::der_signature;
+use synod_crypto::{VerifyingKey, random_bytes, sha256};
 use synod_types::Digest;
-use zeroize::Zeroizing;
 
 /// Where a key is: a URI as in RFC 7512.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Uri {
-    token: String,
-    object: String,
+    /// The attributes that select the token, by name.
+    token: BTreeMap<String, String>,
+    object: Option<String>,
+    id: Option<Vec<u8>>,
     module: PathBuf,
     pin_source: Option<PathBuf>,
 }
@@ -62,28 +65,38 @@ pub fn is_uri(text: &str) -> bool {
 }
 
 impl Uri {
-    /// Parses `pkcs11:token=NAME;object=NAME?module-path=FILE&pin-source=FILE`.
+    /// Parses `pkcs11:token=NAME;object=NAME?module-path=FILE&pin-source=FILE`. `serial`, `model` and `manufacturer` select a
+    /// token too, and `id` a key, as in the URIs that p11tool prints.
     ///
     /// # Errors
     /// If it has another form.
     pub fn parse(text: &str) -> Result<Self, DeviceError> {
         let rest = text.strip_prefix(SCHEME).ok_or("it does not begin with pkcs11:").map_err(hint(FORM))?;
-        let (path, query) = rest.split_once('?').unwrap_or_default();
-        let mut uri = Self::default();
+        let (path, query) = rest.split_once('?').unwrap_or((rest, ""));
+        let (mut uri, mut names) = (Self::default(), BTreeSet::new());
         for attribute in path.split(';').chain(query.split('&')).filter(|attribute| !attribute.is_empty()) {
             let (name, value) = attribute.split_once('=').ok_or("an attribute has no value").map_err(hint(FORM))?;
-            let value = percent_decode_str(value).decode_utf8().map_err(hint(FORM))?.into_owned();
+            if !names.insert(name) {
+                return Err(hint(FORM)(format!("the attribute {name:?} is listed twice")));
+            }
+            let text = || percent_decode_str(value).decode_utf8().map(String::from).map_err(hint(FORM));
             match name {
-                "token" => uri.token = value,
-                "object" => uri.object = value,
-                "module-path" => uri.module = value.into(),
-                "pin-source" => uri.pin_source = Some(value.strip_prefix("file:").unwrap_or(&value).into()),
+                "token" | "serial" | "model" | "manufacturer" => drop(uri.token.insert(name.into(), text()?)),
+                "object" => uri.object = Some(text()?).filter(|label| !label.is_empty()),
+                "id" => uri.id = Some(percent_decode_str(value).collect()),
+                // Both halves of the pair are needed.
+                "type" if ["private", "public"].contains(&value) => {}
+                "module-path" => uri.module = text()?.into(),
+                "pin-source" => uri.pin_source = Some(text()?.trim_start_matches("file:").into()),
+                "pin-value" => return Err(hint(FORM)("a PIN in a URI would show in files and lists of processes")),
                 _ => return Err(hint(FORM)(format!("the attribute {name:?} is not supported"))),
             }
         }
-        match uri.token.is_empty() || uri.object.is_empty() || uri.module.as_os_str().is_empty() {
-            true => Err(hint(FORM)("token, object and module-path are required")),
-            false => Ok(uri),
+        let names_token =
+            ["token", "serial"].iter().any(|name| uri.token.get(*name).is_some_and(|value| !value.is_empty()));
+        match names_token && (uri.object.is_some() || uri.id.is_some()) && !uri.module.as_os_str().is_empty() {
+            true => Ok(uri),
+            false => Err(hint(FORM)("token, object and module-path are required")),
         }
     }
 
@@ -94,7 +107,7 @@ impl Uri {
     pub fn open(&self) -> Result<KeyPair, DeviceError> {
         let session = self.session()?;
         let halves = self.find(&session, ObjectClass::PRIVATE_KEY)?.zip(self.find(&session, ObjectClass::PUBLIC_KEY)?);
-        let missing = || format!("the token {:?} has no key pair {:?}", self.token, self.object);
+        let missing = || format!("the token {:?} has no key pair {:?}", self.token_name(), self.key_name());
         let (private, public) = halves
             .ok_or_else(missing)
             .map_err(hint("check `object` in the URI; without `pin-source`, a private key is not visible"))?;
@@ -107,12 +120,14 @@ impl Uri {
     /// If the key exists, or the device refuses.
     pub fn create(&self, usage: Usage) -> Result<KeyPair, DeviceError> {
         let session = self.session()?;
-        if self.find(&session, ObjectClass::PRIVATE_KEY)?.is_some() {
-            let what = format!("the token {:?} already has a key {:?}", self.token, self.object);
+        if self.find(&session, ObjectClass::PRIVATE_KEY)?.or(self.find(&session, ObjectClass::PUBLIC_KEY)?).is_some() {
+            let what = format!("the token {:?} already has a key {:?}", self.token_name(), self.key_name());
             return Err(hint("choose another object")(what));
         }
-        let label = || Attribute::Label(self.object.clone().into_bytes());
-        let public = [Attribute::Token(true), Attribute::EcParams(P256.to_vec()), label()];
+        let label = || Attribute::Label(self.object.clone().unwrap_or_default().into_bytes());
+        // Other tools find the two halves by their common ID.
+        let id = Attribute::Id(self.id.clone().unwrap_or_else(|| random_bytes::<20>().to_vec()));
+        let public = [Attribute::Token(true), Attribute::EcParams(P256.to_vec()), label(), id.clone()];
         let private = [
             Attribute::Token(true),
             Attribute::Private(true),
@@ -121,6 +136,7 @@ impl Uri {
             Attribute::Sign(usage == Usage::Sign),
             Attribute::Derive(usage == Usage::Derive),
             label(),
+            id,
         ];
         let created = session.generate_key_pair(&Mechanism::EccKeyPairGen, &public, &private);
         let (public, private) =
@@ -128,15 +144,47 @@ impl Uri {
         KeyPair::new(session, private, public)
     }
 
+    /// Removes a key pair that was [created](Self::create) just now, and has turned out unusable.
+    ///
+    /// # Errors
+    /// If the device refuses.
+    pub fn discard(&self) -> Result<(), DeviceError> {
+        let session = self.session()?;
+        for class in [ObjectClass::PRIVATE_KEY, ObjectClass::PUBLIC_KEY] {
+            self.find(&session, class)?.map_or(Ok(()), |half| session.destroy_object(half)).map_err(hint(DEVICE))?;
+        }
+        Ok(())
+    }
+
+    fn token_name(&self) -> &str {
+        self.token.get("token").or(self.token.get("serial")).map_or("", String::as_str)
+    }
+
+    fn key_name(&self) -> &str {
+        self.object.as_deref().unwrap_or("with this id")
+    }
+
+    fn selects(&self, token: &TokenInfo) -> bool {
+        self.token.iter().all(|(name, wanted)| {
+            let value = match name.as_str() {
+                "token" => token.label(),
+                "serial" => token.serial_number(),
+                "model" => token.model(),
+                _ => token.manufacturer_id(),
+            };
+            value.trim_end() == wanted
+        })
+    }
+
     /// Opens a session at the device, and logs in if there is a PIN.
     fn session(&self) -> Result<Session, DeviceError> {
         let module = module(&self.module)?;
         let slots = module.get_slots_with_token().map_err(hint(DEVICE))?;
-        let is_wanted = |slot: &cryptoki::slot::Slot| {
-            module.get_token_info(*slot).is_ok_and(|info| info.label().trim_end() == self.token)
-        };
+        let is_wanted =
+            |slot: &cryptoki::slot::Slot| module.get_token_info(*slot).is_ok_and(|info| self.selects(&info));
         let slot = slots.into_iter().find(is_wanted);
-        let slot = slot.ok_or_else(|| format!("the device has no token {:?}", self.token)).map_err(hint(DEVICE))?;
+        let slot =
+            slot.ok_or_else(|| format!("the device has no token {:?}", self.token_name())).map_err(hint(DEVICE))?;
         let session = module.open_rw_session(slot).map_err(hint(DEVICE))?;
         if let Some(file) = &self.pin_source {
             self.log_in(&session, file).map_err(hint("check the PIN in pin-source"))?;
@@ -147,9 +195,8 @@ impl Uri {
     fn log_in(&self, session: &Session, file: &Path) -> Result<(), String> {
         // Clients retry, and devices lock a token after a few wrong attempts.
         static WRONG: Mutex<Vec<Digest>> = Mutex::new(Vec::new());
-        let pin = std::fs::read_to_string(file).map_err(|error| format!("cannot read {}: {error}", file.display()))?;
-        let pin = Zeroizing::new(pin);
-        let attempt = sha256(&[self.token.as_bytes(), &[0], pin.as_bytes()]);
+        let pin = synod_files::secret(file).map_err(|error| error.to_string())?;
+        let attempt = sha256(&[self.token_name().as_bytes(), &[0], pin.as_bytes()]);
         let mut wrong = WRONG.lock().unwrap_or_else(PoisonError::into_inner);
         if !wrong.contains(&attempt) {
             match session.login(UserType::User, Some(&AuthPin::from(pin.trim_end()))) {
@@ -158,12 +205,18 @@ impl Uri {
                 Err(error) => return Err(error.to_string()),
             }
         }
-        Err(format!("the token {:?} refuses the PIN", self.token))
+        Err(format!("the token {:?} refuses the PIN", self.token_name()))
     }
 
     fn find(&self, session: &Session, class: ObjectClass) -> Result<Option<ObjectHandle>, DeviceError> {
-        let wanted = [Attribute::Class(class), Attribute::Label(self.object.clone().into_bytes())];
-        Ok(session.find_objects(&wanted).map_err(hint(DEVICE))?.first().copied())
+        let mut wanted = vec![Attribute::Class(class)];
+        wanted.extend(self.object.clone().map(|label| Attribute::Label(label.into_bytes())));
+        wanted.extend(self.id.clone().map(Attribute::Id));
+        match session.find_objects(&wanted).map_err(hint(DEVICE))?[..] {
+            [] => Ok(None),
+            [only] => Ok(Some(only)),
+            _ => Err(hint("add the id of one to the URI")(format!("the token has several keys {:?}", self.key_name()))),
+        }
     }
 }
 
@@ -192,10 +245,14 @@ impl KeyPair {
         Ok(Self { session, private, public })
     }
 
-    fn sign(&self, message: &[u8]) -> Result<Vec<u8>, DeviceError> {
+    /// Signs with ECDSA and SHA-256. The signature is in DER.
+    ///
+    /// # Errors
+    /// If the device refuses.
+    pub fn sign(&self, message: &[u8]) -> Result<Vec<u8>, DeviceError> {
         let signature = self.session.sign(&Mechanism::Ecdsa, self.private, &sha256(&[message]).0);
         let signature = signature.map_err(hint("check that the key may sign"))?;
-        Ok(to_der(&signature.try_into().map_err(|_| hint(DEVICE)("the signature has the wrong size"))?))
+        Ok(der_signature(&signature.try_into().map_err(|_| hint(DEVICE)("the signature has the wrong size"))?))
     }
 }
 
@@ -244,16 +301,6 @@ impl Signer for DeviceKey {
     }
 }
 
-/// Converts `r || s` to DER (RFC 3279, section 2.2.3).
-fn to_der(signature: &[u8; 64]) -> Vec<u8> {
-    let element = |tag: u8, content: &[u8]| [&[tag, content.len() as u8], content].concat();
-    let integer = |number: &[u8]| {
-        let digits = &number[number.iter().position(|byte| *byte != 0).unwrap_or(number.len() - 1)..];
-        element(0x02, &[if digits[0] < 0x80 { &[][..] } else { &[0] }, digits].concat())
-    };
-    element(0x30, &signature.chunks(32).flat_map(integer).collect::<Vec<_>>())
-}
-
 fn hint<E: ToString>(hint: &'static str) -> impl FnOnce(E) -> DeviceError {
     move |error| DeviceError { message: error.to_string(), hint }
 }
@@ -275,13 +322,18 @@ mod tests {
         let uri =
             Uri::parse("pkcs11:token=port%20of%20x;object=share?module-path=/lib/x.so&pin-source=file:/pin").unwrap();
         let expected = Uri {
-            token: "port of x".into(),
-            object: "share".into(),
+            token: [("token".into(), "port of x".into())].into(),
+            object: Some("share".into()),
+            id: None,
             module: "/lib/x.so".into(),
             pin_source: Some("/pin".into()),
         };
         assert_eq!(uri, expected);
+        let printed = "pkcs11:model=SoftHSM%20v2;serial=07;id=%01%ff;type=private?module-path=/lib/x.so";
+        assert_eq!(Uri::parse(printed).unwrap().id, Some(vec![1, 0xff]));
         for malformed in [
+            "pkcs11:token=a;object=b;object=c?module-path=d",
+            "pkcs11:token=a;object=b?module-path=d&pin-value=1234",
             "pkcs11:",
             "pkcs11:token=a;object=b",
             "pkcs11:token?module-path=c",
@@ -295,7 +347,7 @@ mod tests {
     fn signatures_have_the_shortest_integers() {
         let mut signature = [0; 64];
         (signature[31], signature[62]) = (0x7f, 0x80);
-        assert_eq!(to_der(&signature), [0x30, 8, 2, 1, 0x7f, 2, 3, 0, 0x80, 0]);
-        assert_eq!(to_der(&[0xff; 64]).len(), 72);
+        assert_eq!(der_signature(&signature), [0x30, 8, 2, 1, 0x7f, 2, 3, 0, 0x80, 0]);
+        assert_eq!(der_signature(&[0xff; 64]).len(), 72);
     }
 }

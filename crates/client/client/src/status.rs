@@ -43,6 +43,26 @@ pub struct NodeStatus {
     pub settings_refused: Vec<SettingsRefused>,
 }
 
+/// What a node reports about the network's [protocol number](synod_governance::protocol).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct NodeProtocol {
+    /// The number in the constitution.
+    pub in_force: u32,
+    /// The highest number that this node's program knows.
+    pub known: u32,
+    /// The highest number that all listed nodes report to this one. Members can raise the number up to it.
+    pub known_by_all: u32,
+}
+
+/// A node that reports nothing knows only the first protocol.
+impl Default for NodeProtocol {
+    fn default() -> Self {
+        let first = synod_governance::protocol::FIRST;
+        Self { in_force: first, known: first, known_by_all: first }
+    }
+}
+
 /// Why an adapter has refused its latest settings.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SettingsRefused {

@@ -112,6 +112,7 @@ impl<'c> Sections<'c> {
             |seconds: Option<u64>, word| seconds.map_or("never".into(), |it| format!("{word} {}", duration(it)));
         let delay = Duration::from_micros(rules.block_delay_us);
         let fixed = [
+            ("Protocol", constitution.protocol_number().to_string()),
             ("Proposals expire", or_never(constitution.proposal_expiry_seconds, "after")),
             ("Quota of state per actor", format::size(constitution.state_quota_bytes.unwrap_or(STATE_QUOTA_BYTES))),
             ("Length of an epoch", duration(epochs.length_seconds)),

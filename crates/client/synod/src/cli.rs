@@ -166,12 +166,13 @@ pub struct NetworkArgs {
     /// directory, and sets SYNOD_NODES to it for the command in --exec.
     #[arg(long = "nodes", env = "SYNOD_NODES", value_name = "FILE")]
     pub network: PathBuf,
-    /// Authenticate as PATH.crt with the key PATH.key, both PEM [default: the network file's identity].
+    /// Authenticate as PATH.crt with the key PATH.key, or with one file such as desk.p12 [default: the network file's identity].
     ///
     /// In a sandbox, the default is a participant, which cannot vote. To vote, use a member, such as
     /// DIR/members/member-1.
     ///
-    /// The .crt may contain a chain: the leaf first, up to the actor's own certificate.
+    /// The .crt may contain a chain, up to the actor's own certificate. For an encrypted key, set SYNOD_KEY_PASSPHRASE_FILE, or
+    /// answer the prompt.
     #[arg(long, env = "SYNOD_IDENTITY", value_name = "PATH")]
     pub identity: Option<PathBuf>,
 }

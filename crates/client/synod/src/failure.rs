@@ -5,6 +5,8 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::{fmt, io};
 
+use crate::output::printable;
+
 /// The error of a command.
 #[derive(Debug)]
 pub struct Failure {
@@ -53,21 +55,14 @@ impl fmt::Display for Failure {
     }
 }
 
-/// Escapes characters that control a terminal or the direction of text: the message may quote a file or a node.
-fn printable(text: &str) -> String {
-    let is_printable = |c: char| {
-        c == '\n'
-            || !c.is_control()
-                && !matches!(c, '\u{61c}' | '\u{200b}'..='\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
-    };
-    let mut printable = String::with_capacity(text.len());
-    for c in text.chars() {
-        match is_printable(c) {
-            true => printable.push(c),
-            false => printable.extend(c.escape_unicode()),
-        }
+impl From<synod_files::FileError> for Failure {
+    fn from(error: synod_files::FileError) -> Self {
+        let hint = match error {
+            synod_files::FileError::Unreadable { .. } => "check the path",
+            synod_files::FileError::Invalid { .. } => "correct the file, or use another one",
+        };
+        Self::new(error, hint)
     }
-    printable
 }
 
 impl From<synod_client::ClientError> for Failure {

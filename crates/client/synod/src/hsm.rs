@@ -5,7 +5,7 @@ use cryptoki::mechanism::elliptic_curve::{EcKdf, Ecdh1DeriveParams};
 use cryptoki::object::{Attribute, AttributeType, KeyType, ObjectClass};
 pub use synod_client::pkcs11::is_uri;
 use synod_client::pkcs11::{DeviceError, KeyPair, Uri, Usage};
-use synod_threshold::{KeyAgreement, KeyUnavailable, PublicKey};
+use synod_threshold::{KeyAgreement, KeyUnavailable, PrivateKey, PublicKey};
 use zeroize::Zeroizing;
 
 use crate::failure::{Failure, Hint};
@@ -30,11 +30,28 @@ impl DeviceKey {
     /// # Errors
     /// If the URI is malformed, the key exists, or the device refuses.
     pub fn create(uri: &str) -> Result<Self, Failure> {
-        Self::new(Uri::parse(uri)?.create(Usage::Derive)?)
+        let uri = Uri::parse(uri)?;
+        Self::new(uri.create(Usage::Derive)?).inspect_err(|_| drop(uri.discard()))
     }
 
+    /// Tries one agreement. Some devices create such a key and then refuse to use it, which would show only in a recovery.
     fn new(pair: KeyPair) -> Result<Self, Failure> {
-        Ok(Self { public: PublicKey::from_point(pair.public.point()).hint("use a key pair on P-256")?, pair })
+        let key = Self { public: PublicKey::from_point(pair.public.point()).hint("use a key pair on P-256")?, pair };
+        let peer = PrivateKey::from_seed(&synod_crypto::random_bytes());
+        let hint = "the device must allow CKM_ECDH1_DERIVE with CKD_NULL, and reveal the derived secret; or use a key in a file";
+        let secret = key.derive(peer.public_key());
+        let secret = secret
+            .map_err(|error| {
+                format!("the HSM refuses a key agreement (ECDH), so this key could open no share: {error}")
+            })
+            .hint(hint)?;
+        match peer.agree(&key.public) {
+            Ok(expected) if expected == secret => Ok(key),
+            _ => Err(Failure::new(
+                "the HSM's key agreement (ECDH) does not match the public key",
+                "check that the URI names one key pair",
+            )),
+        }
     }
 
     fn derive(&self, peer: &PublicKey) -> Result<Zeroizing<[u8; 32]>, cryptoki::error::Error> {
@@ -42,6 +59,7 @@ impl DeviceKey {
         let template = [
             Attribute::Class(ObjectClass::SECRET_KEY),
             Attribute::KeyType(KeyType::GENERIC_SECRET),
+            Attribute::ValueLen(32.into()),
             Attribute::Sensitive(false),
             Attribute::Extractable(true),
             Attribute::Token(false),

@@ -4,10 +4,11 @@
 //! crates do the work: `synod-enclave` and `synod-host` implement nodes, `synod-client` clients, `synod-gateway` the
 //! Ethereum gateway, and `synod-bench` the benchmarks.
 
-/// Replaces the standard macro, which panics if the reader of standard error has gone, as in `2>&1 | head`.
+/// Replaces the standard macro, which panics if the reader of standard error has gone, as in `2>&1 | head`. Messages quote files, nodes
+/// and other users, so none may control the terminal.
 macro_rules! eprint {
     ($($arguments:tt)*) => {
-        drop(std::io::Write::write_fmt(&mut std::io::stderr(), format_args!($($arguments)*)))
+        drop(std::io::Write::write_all(&mut std::io::stderr(), $crate::output::printable(&format!($($arguments)*)).as_bytes()))
     };
 }
 
@@ -19,6 +20,7 @@ macro_rules! eprintln {
 }
 
 mod adapters;
+mod authority;
 mod cli;
 mod command;
 mod failure;
@@ -26,6 +28,7 @@ mod hsm;
 mod image;
 mod node_dir;
 mod output;
+mod overwrite;
 mod platform;
 mod provision;
 mod sandbox;
@@ -55,6 +58,7 @@ fn main() -> ExitCode {
         Ok(cli) => cli,
         Err(error) => return misuse::report(&error, &arguments),
     };
+    synod_files::ask_for_passphrases(output::ask_for_passphrase);
     // Many commands read or create private keys.
     let hidden = synod_tee::hide_memory().hint("synod needs Linux");
     let status = hidden.and_then(|()| run(command.unwrap_or_else(Command::sandbox), json));
@@ -76,7 +80,7 @@ fn run(command: Command, json: bool) -> Result<ExitCode, Failure> {
         Command::Node(NodeCommand::Run(args)) => command::run_node::run(&args)?,
         Command::Node(NodeCommand::Init(args)) => command::init::init(&args, json)?,
         Command::Node(NodeCommand::Join(args)) => command::join::join(&args, json)?,
-        Command::Node(NodeCommand::Vouch(args)) => command::identity::vouch(&args)?,
+        Command::Node(NodeCommand::Vouch(args)) => command::vouch::vouch(&args)?,
         Command::Node(NodeCommand::Renew(args)) => command::renew::renew(&args, json)?,
         Command::Node(NodeCommand::Reseal(args)) => command::run_node::reseal(&args)?,
         Command::Node(NodeCommand::Service(args)) => wait_for(command::service::service(args, json))?,

@@ -7,7 +7,7 @@
 //! ```
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
@@ -25,7 +25,7 @@ use synod_types::limits::BLOCK_BYTES_MAX;
 use synod_types::{Decode, LogIndex, NodeId};
 
 use crate::command::ledger::files;
-use crate::failure::{Failure, Hint, cannot_read, unreadable};
+use crate::failure::{Failure, Hint, cannot_read};
 use crate::platform::{KeyFile, SLOT_KEY_FILE};
 use crate::sandbox::{Access, SERVICE_CERTIFICATE, write};
 
@@ -75,13 +75,12 @@ pub fn provisional_certificate(key: &NodeKey, names: &[String]) -> Result<Certif
     named(applicant_certificate(key, names, Validity::endless(now())))
 }
 
-/// Reads the certificate in a PEM file.
+/// Reads the one certificate that a file stands for.
 ///
 /// # Errors
-/// If the file is unreadable, or with `hint` if it contains no certificate.
+/// With `hint`, if the file is unusable.
 pub fn read_certificate(path: &Path, hint: &str) -> Result<Certificate, Failure> {
-    let text = fs::read_to_string(path).map_err(unreadable(path))?;
-    Certificate::from_pem(&text).map_err(|refused| Failure::new(format!("{}: {refused}", path.display()), hint))
+    synod_files::certificate(path).hint(hint)
 }
 
 /// Adds the hint for names that a certificate cannot contain.

@@ -1,11 +1,13 @@
 //! Prints data to standard output, and progress to standard error.
 
 use std::io::{self, ErrorKind, IsTerminal, Write};
+use std::path::Path;
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
 use serde::Serialize;
 use synod_client::ClientOptions;
+use zeroize::Zeroizing;
 
 use crate::failure::{Failure, Hint};
 
@@ -14,9 +16,8 @@ use crate::failure::{Failure, Hint};
 /// # Errors
 /// If standard output is not writable.
 pub fn json(value: &impl Serialize) -> Result<(), Failure> {
-    let mut line = serde_json::to_string(value).expect("what is printed has a JSON form");
-    line.push('\n');
-    text(&line)
+    let line = serde_json::to_string(value).expect("what is printed has a JSON form");
+    text(&(printable_json(&line) + "\n"))
 }
 
 /// Prints `value` with `--json`, and otherwise the result of `as_text`.
@@ -27,7 +28,7 @@ pub fn json_or_text(is_json: bool, value: &impl Serialize, as_text: impl FnOnce(
     if is_json { json(value) } else { text(&as_text()) }
 }
 
-/// Prints `text` unchanged.
+/// Prints `text`: see [`bytes`].
 ///
 /// # Errors
 /// If standard output is not writable.
@@ -35,26 +36,60 @@ pub fn text(text: &str) -> Result<(), Failure> {
     bytes(text.as_bytes())
 }
 
-/// Prints `bytes` unchanged.
+/// Prints `bytes`: unchanged to a file or a pipe, and as [`printable`] text to a terminal.
 ///
 /// # Errors
 /// If standard output is not writable.
 pub fn bytes(bytes: &[u8]) -> Result<(), Failure> {
     let mut out = std::io::stdout().lock();
-    match out.write_all(bytes).and_then(|()| out.flush()) {
+    let shown = out.is_terminal().then(|| printable(&String::from_utf8_lossy(bytes)));
+    match out.write_all(shown.as_ref().map_or(bytes, String::as_bytes)).and_then(|()| out.flush()) {
         // The reader, such as `head`, has closed the pipe.
         Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(()),
         other => other.map_err(|error| Failure::new(error, "check where standard output goes")),
     }
 }
 
-/// Prints a node's response unchanged.
+/// Prints a node's response as a line: see [`bytes`].
 ///
 /// # Errors
 /// If standard output is not writable.
 pub fn verbatim(body: &[u8]) -> Result<(), Failure> {
     bytes(body)?;
     text("\n")
+}
+
+/// Escapes the characters that control a terminal or the direction of text.
+pub fn printable(text: &str) -> String {
+    escaped(text, |character| character.escape_unicode().to_string())
+}
+
+/// Like [`printable`], with the escapes of JSON. They keep its value.
+fn printable_json(json: &str) -> String {
+    escaped(json, |character| format!("\\u{:04x}", u32::from(character)))
+}
+
+fn escaped(text: &str, escape: impl Fn(char) -> String) -> String {
+    let is_hidden =
+        |c| matches!(c, '\u{61c}' | '\u{200b}'..='\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+    let mut printable = String::with_capacity(text.len());
+    for character in text.chars() {
+        match character {
+            '\n' | '\t' => printable.push(character),
+            _ if character.is_control() || is_hidden(character) => printable.push_str(&escape(character)),
+            _ => printable.push(character),
+        }
+    }
+    printable
+}
+
+/// Asks for the passphrase of a file on a terminal. Does not ask in scripts.
+pub fn ask_for_passphrase(file: &Path) -> Option<Zeroizing<String>> {
+    if !(io::stdin().is_terminal() && io::stderr().is_terminal()) {
+        return None;
+    }
+    eprint!("passphrase of {}: ", file.display());
+    console::Term::stderr().read_secure_line().ok().map(Zeroizing::new)
 }
 
 /// Asks for confirmation on a terminal. Does not ask in scripts.
@@ -109,4 +144,17 @@ pub fn spinner(what: impl Into<String>) -> ProgressBar {
 pub fn progress(what: impl Into<String>, total: u64) -> ProgressBar {
     let style = ProgressStyle::with_template("{msg} {wide_bar} {pos}/{len} {eta}").expect("a constant template");
     ProgressBar::new(total).with_style(style).with_message(what.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn escaped_json_keeps_its_value() {
+        let text = "\u{1b}]0;title\u{7}\u{9b}2J\u{7f}\u{202e}é\r\n";
+        let json = printable_json(&serde_json::to_string(text).unwrap());
+        assert_eq!(json, r#""\u001b]0;title\u0007\u009b2J\u007f\u202eé\r\n""#);
+        assert_eq!(serde_json::from_str::<String>(&json).unwrap(), text);
+    }
 }

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use synod_attest::{Claims, CodeId};
 use synod_crypto::x509::{Validity, platform_certificate};
-use synod_crypto::{ActorKey, AuditorKeys, NodeKey, PlatformKey};
+use synod_crypto::{ActorKey, AuditorKeys, Certificate, NodeKey, PlatformKey};
 use synod_enclave::SLOT_KEY;
 use synod_governance::entries::NodeClaims;
 use synod_tee::{Build, Platform, UnsealError, protected_by, read_endorsements};
@@ -18,8 +18,9 @@ use crate::cli::NodeAuditorKeyArgs;
 use crate::failure::{Failure, Hint, already_exists, cannot_read, unreadable};
 use crate::image;
 use crate::node_dir::now;
+use crate::overwrite::keep_old;
 use crate::provision::ask_running_nodes;
-use crate::sandbox::{Access, write};
+use crate::sandbox::{Access, write, write_new};
 
 /// The file of a sealed key in a node's directory, and the name under which the key is sealed.
 pub type KeyFile = (&'static str, &'static str);
@@ -63,23 +64,19 @@ fn processor(node: &Path) -> Option<synod_attest::Platform> {
 /// # Errors
 /// If the key is unreadable, or cannot be written.
 pub fn for_new_node(node: &Path, operator: Option<(&ActorKey, &str)>) -> Result<Platform, Failure> {
-    let path = key_file(node)?;
-    if !path.exists() {
+    if !key_file(node)?.exists() {
         // Without an operator, the certificate is under a key that no network knows, so its evidence proves nothing.
         let unknown = ActorKey::generate();
         if operator.is_none() {
             eprintln!("warning: no organisation vouches for this machine; `synod node vouch` does");
         }
-        create(&path, operator.unwrap_or((&unknown, "unknown")))?;
+        let (key, validity) = (PlatformKey::generate(), Validity::days(now(), VOUCHED_DAYS));
+        let certificate =
+            platform_certificate(operator.unwrap_or((&unknown, "unknown")), key.verifying_key(), validity);
+        write_certificates(node, &[certificate])?;
+        write_new(&key_file(node)?, key.expose_pem().as_bytes(), Access::Secret)?;
     }
     of_node(node)
-}
-
-fn create(key_file: &Path, operator: (&ActorKey, &str)) -> Result<PathBuf, Failure> {
-    let key = PlatformKey::generate();
-    let certificate = write_certificate(key_file, &key, operator)?;
-    write(key_file, key.expose_pem().as_bytes(), Access::Secret)?;
-    Ok(certificate)
 }
 
 /// Whether the node in the directory `node` has a key, but not the `platform.key` that can read it.
@@ -90,28 +87,45 @@ pub fn lacks_platform_key(node: &Path) -> Result<bool, Failure> {
     Ok(node.join(SLOT_KEY_FILE.0).exists() && !key_file(node)?.exists())
 }
 
-/// Issues a certificate for the platform's key, and returns its path. If there is no key yet, creates one.
+/// The key of the software platform of the node in the directory `node`.
 ///
 /// # Errors
-/// If the key is unreadable, or the certificate cannot be written.
-pub fn vouch(node: &Path, operator: (&ActorKey, &str)) -> Result<PathBuf, Failure> {
-    let path = key_file(node)?;
-    match path.exists() {
-        true => write_certificate(&path, &read_key(&path)?, operator),
-        false => create(&path, operator),
-    }
+/// If it is unreadable.
+pub fn key(node: &Path) -> Result<PlatformKey, Failure> {
+    read_key(&key_file(node)?)
 }
 
-fn write_certificate(key_file: &Path, key: &PlatformKey, operator: (&ActorKey, &str)) -> Result<PathBuf, Failure> {
-    let certificate = platform_certificate(operator, key.verifying_key(), Validity::days(now(), VOUCHED_DAYS));
-    let path = key_file.with_extension("crt");
-    write(&path, certificate.to_pem().as_bytes(), Access::Public)?;
+/// Like [`key`], but creates the key if there is none.
+///
+/// # Errors
+/// If it is unreadable, or cannot be written.
+pub fn key_or_new(node: &Path) -> Result<PlatformKey, Failure> {
+    let path = key_file(node)?;
+    if !path.exists() {
+        write_new(&path, PlatformKey::generate().expose_pem().as_bytes(), Access::Secret)?;
+    }
+    read_key(&path)
+}
+
+/// Writes the chain of the platform's key, and returns its path.
+///
+/// # Errors
+/// If the file cannot be written.
+pub fn write_certificates(node: &Path, chain: &[Certificate]) -> Result<PathBuf, Failure> {
+    let path = key_file(node)?.with_extension("crt");
+    // The file may have the endorsements of a processor, or the certificate of another key.
+    let is_of_key = synod_files::certificates(&path).is_ok_and(|old| old[0].spki_der() == chain[0].spki_der());
+    if path.exists() && !is_of_key {
+        let old = keep_old(&path, Access::Public)?;
+        eprintln!("warning: {} was for another key; it is kept as {}", path.display(), old.display());
+    }
+    write(&path, chain.iter().map(Certificate::to_pem).collect::<String>().as_bytes(), Access::Public)?;
     Ok(path)
 }
 
 /// The validity of an operator's certificate for a platform, in days. Shorter than that of an actor, because nodes do not
 /// serve revocation lists.
-const VOUCHED_DAYS: u32 = 365;
+pub const VOUCHED_DAYS: u32 = 365;
 
 /// Creates a key that is only in the memory of this virtual machine, for a processor that cannot derive one.
 ///
@@ -124,8 +138,7 @@ pub fn create_key_in_memory(node: &Path) -> Result<(), Failure> {
 fn read_key(path: &Path) -> Result<PlatformKey, Failure> {
     let hint = "copy platform.key from the machine on which the node was created: the node's key is sealed to it; if it is lost, \
                 create a new one: synod node vouch --dir DIR --issuer PATH";
-    let text = fs::read_to_string(path).map(Zeroizing::new).map_err(cannot_read(path, hint))?;
-    PlatformKey::from_pem(&text).hint("use the platform.key with which the node was created")
+    synod_files::p256_key(path).hint(hint)
 }
 
 /// Reads a key of the node in the directory `node`, in PEM.
@@ -206,7 +219,7 @@ pub async fn export_auditor_key(args: &NodeAuditorKeyArgs) -> Result<(), Failure
         return Err(already_exists(&args.out, "choose a new file with --out"));
     }
     let keys = ask_running_nodes(&args.dir).await?;
-    write(&args.out, AuditorKeys::new(&keys.session).to_pem().as_bytes(), Access::Secret)
+    write_new(&args.out, AuditorKeys::new(&keys.session).to_pem().as_bytes(), Access::Secret)
 }
 
 /// Explains why the key `name` cannot be unsealed.
@@ -225,7 +238,11 @@ pub fn refused(name: &str, error: &UnsealError) -> Failure {
     Failure::new(format!("cannot read the {name}: {error}"), hint)
 }
 
-fn key_file(node: &Path) -> Result<PathBuf, Failure> {
+/// The file of the platform's key, next to the directory `node`.
+///
+/// # Errors
+/// If the path is not usable.
+pub fn key_file(node: &Path) -> Result<PathBuf, Failure> {
     let node = std::path::absolute(node).hint("choose another directory with --dir")?;
     Ok(node.with_file_name("platform.key"))
 }

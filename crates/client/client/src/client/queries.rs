@@ -6,7 +6,7 @@ use synod_types::{NodeId, Seqno, TxId};
 use tokio::time::{Instant, sleep_until};
 
 use super::{Client, PAUSE_FIRST};
-use crate::{ClientError, LinkError, NodeStatus, Outcome, Request, Response, StateUsage};
+use crate::{ClientError, LinkError, NodeProtocol, NodeStatus, Outcome, Request, Response, StateUsage};
 
 impl Client {
     /// The status of each node, in the order of the network file.
@@ -24,6 +24,23 @@ impl Client {
     /// If the node does not respond, or refuses.
     pub async fn status(&self, node: NodeId) -> Result<NodeStatus, LinkError> {
         status(&self.send_to(node, &Request::get("/node/status")).await?)
+    }
+
+    /// The status of one node, and the protocols that it knows.
+    ///
+    /// # Errors
+    /// If the node does not respond, or refuses.
+    pub async fn status_and_protocol(&self, node: NodeId) -> Result<(NodeStatus, NodeProtocol), LinkError> {
+        let response = self.send_to(node, &Request::get("/node/status")).await?;
+        Ok((status(&response)?, protocol(&response)))
+    }
+
+    /// What any node reports about protocols.
+    ///
+    /// # Errors
+    /// If no node responds.
+    pub async fn protocol(&self) -> Result<NodeProtocol, ClientError> {
+        Ok(protocol(&self.send(Request::get("/node/status")).await?))
     }
 
     /// The application state that the client's actor uses; for a member, that of all actors.
@@ -98,6 +115,14 @@ impl Client {
         }
         Err(ClientError::refused(self.preferred(), &response))
     }
+}
+
+fn protocol(response: &Response) -> NodeProtocol {
+    #[derive(Deserialize)]
+    struct Answer {
+        protocol: NodeProtocol,
+    }
+    serde_json::from_slice(&response.body).map(|Answer { protocol }| protocol).unwrap_or_default()
 }
 
 fn status(response: &Response) -> Result<NodeStatus, LinkError> {

@@ -155,6 +155,26 @@ impl Governance {
         understood(self.client.send(Request::post("/gov/dry-run", body)).await?)
     }
 
+    /// Like [`Self::dry_run`], with all checks of the submission of this proposal, whose signed statement has `size` bytes.
+    ///
+    /// # Errors
+    /// If no node responds, or the proposal would be refused.
+    pub async fn dry_run_proposal(
+        &self,
+        proposal: &synod_governance::ProposalBody,
+        size: usize,
+    ) -> Result<ApiResponse<ChangeList>, GovernanceError> {
+        let terms = serde_json::json!({ "expires": proposal.expires, "size": size });
+        let body = serde_json::json!({ "actions": proposal.actions, "proposal": terms }).to_string();
+        match understood(self.client.send(Request::post("/gov/dry-run", body)).await?) {
+            // Nodes of release 0.1.0 check only the actions.
+            Err(GovernanceError::Refused(refusal)) if refusal.code == "ActionsNotValid" => {
+                self.dry_run(&proposal.actions).await
+            }
+            answer => answer,
+        }
+    }
+
     /// Submits a request and waits until it is committed.
     ///
     /// # Errors

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
-use synod_client::{Client, LinkError, NodeStatus, Request};
+use synod_client::{Client, LinkError, NodeProtocol, NodeStatus, Request};
 use synod_types::{NodeId, TxId};
 use tokio::time::timeout;
 
@@ -13,6 +13,8 @@ pub struct Sample {
     at: Instant,
     /// The status of each node in the network file, or the reason why it is missing.
     pub statuses: BTreeMap<NodeId, Result<NodeStatus, String>>,
+    /// What each node that responds knows about protocols.
+    pub protocols: BTreeMap<NodeId, NodeProtocol>,
     /// The leader's totals for the replication to a quorum, and to all nodes.
     replication: Option<[Total; 2]>,
 }
@@ -27,12 +29,15 @@ struct Total {
 impl Sample {
     pub async fn take(client: &Client) -> Self {
         let status = async |node| {
-            let status = timeout(RESPONSE_TIME_MAX, client.status(node)).await.unwrap_or(Err(LinkError::TimedOut));
+            let status =
+                timeout(RESPONSE_TIME_MAX, client.status_and_protocol(node)).await.unwrap_or(Err(LinkError::TimedOut));
             (node, status.map_err(|error| error.to_string()))
         };
         let at = Instant::now();
         let statuses = join_all(client.nodes().into_iter().map(|node| status(node.id))).await;
-        let mut sample = Self { at, statuses: statuses.into_iter().collect(), replication: None };
+        let protocols = statuses.iter().filter_map(|(node, answer)| Some((*node, answer.as_ref().ok()?.1))).collect();
+        let statuses = statuses.into_iter().map(|(node, answer)| (node, answer.map(|(status, _)| status))).collect();
+        let mut sample = Self { at, statuses, protocols, replication: None };
         if let Some((leader, _)) = sample.leader()
             && let Ok(Ok(metrics)) =
                 timeout(RESPONSE_TIME_MAX, client.send_to(leader, &Request::get("/node/metrics"))).await
@@ -151,6 +156,7 @@ mod tests {
         Sample {
             at: start + Duration::from_secs(seconds),
             statuses: [(NodeId(node), Ok(serde_json::from_value(status).unwrap()))].into(),
+            protocols: BTreeMap::new(),
             replication: Total::find(&metrics, "x").filter(|_| role == "leader").map(|total| [total; 2]),
         }
     }

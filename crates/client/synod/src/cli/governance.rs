@@ -303,9 +303,12 @@ pub struct RevokeArgs {
     /// The identity.
     #[command(flatten)]
     pub network: NetworkArgs,
-    /// The certificate revocation list: DER or PEM, signed with the key of the actor's own certificate, and with a
-    /// number above that of the last list.
+    /// The certificate revocation list: DER or PEM, signed by the actor's own CA or by one below it, and with a
+    /// number above that of this CA's last list.
     pub crl: PathBuf,
+    /// The certificates from the sub-CA that signed the list up to the actor, unless the identity's chain has them.
+    #[arg(long, value_name = "FILE")]
+    pub issuer: Option<PathBuf>,
 }
 
 /// The commands for governance events.
@@ -361,6 +364,7 @@ pub enum IdentityCommand {
 
 /// The identity to create.
 #[derive(Debug, Args)]
+#[command(group = clap::ArgGroup::new("leaf").args(["issuer", "csr"]))]
 pub struct IdentityNewArgs {
     /// The certificate's common name.
     #[arg(long)]
@@ -368,15 +372,18 @@ pub struct IdentityNewArgs {
     /// The output: PATH.crt and PATH.key, which must not exist.
     #[arg(long, value_name = "PATH")]
     pub out: PathBuf,
-    /// Issue the certificate under the authority PATH.crt with the key PATH.key, created with --ca. OUT.crt contains
-    /// both certificates.
+    /// Issue the certificate under the authority PATH.crt with the key PATH.key, of any type. OUT.crt contains
+    /// the whole chain.
     #[arg(long, value_name = "PATH", conflicts_with = "ca")]
     pub issuer: Option<PathBuf>,
+    /// Write a certificate signing request for your own CA to OUT.csr, instead of a certificate.
+    #[arg(long, conflicts_with_all = ["ca", "days"])]
+    pub csr: bool,
     /// Create the key in an HSM: pkcs11:token=NAME;object=NAME?module-path=FILE&pin-source=FILE. OUT.key then contains this URI.
-    #[arg(long, value_name = "URI", requires = "issuer", conflicts_with = "ca")]
+    #[arg(long, value_name = "URI", requires = "leaf", conflicts_with = "ca")]
     pub hsm: Option<String>,
     /// Issue a certificate that can only read the metrics of nodes, such as for Prometheus.
-    #[arg(long, requires = "issuer", conflicts_with = "ca")]
+    #[arg(long, requires = "leaf", conflicts_with = "ca")]
     pub monitor: bool,
     /// Create a certificate authority, which issues leaves.
     #[arg(long)]
@@ -402,7 +409,7 @@ pub struct IdentityRenewArgs {
 /// The certificate to show.
 #[derive(Debug, Args)]
 pub struct IdentityShowArgs {
-    /// The certificate, PEM; with or without .crt at the end.
+    /// The certificate; with or without .crt at the end.
     pub path: PathBuf,
 }
 

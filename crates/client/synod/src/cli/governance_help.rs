@@ -28,13 +28,14 @@ Other actions, with their keys:
   replace_member       id, certificate, name, pins
   add_participant, remove_participant, replace_participant: as for members
   add_node             as `synod node join` prints it
-  replace_node         node, name, owner, public_key, address, code, platform
+  replace_node         node, name, owner, public_key, address, evidence
   remove_node          node
   approve_code         measurement, framework, adapter, adapter_version, source_commit
   deny_code, forget_code: measurement
   set_proposers        kind, value: \"members\" or \"actors\"
   set_auto_vote        kind, value: { require = [PREDICATE, ..] }, see `synod rule set --help`
   set_proposal_expiry, set_lease: seconds
+  set_protocol         number: one that all nodes know, see `synod node status`
   set_sample           percent: how many blocks of 100 a follower executes again
   set_consequences     value: { contradiction, invalid_block }, each \"eject\", \"suspend\" or \"propose\"
   set_state_quota      bytes of the applications' state that one actor may use

@@ -71,10 +71,12 @@ pub enum NodeCommand {
     /// Then nodes that are low on disk space or memory, and certificates that expire within 90 days or have expired: those of
     /// actors, and the leaf of this identity.
     ///
+    /// Then the protocol number, and which nodes know a higher one.
+    ///
     /// Last, the organisations that own nodes. If all nodes stop, enough of these organisations must start theirs:
     /// only together can they decrypt the ledger. A warning appears if too few of them respond.
     ///
-    /// With --json: {"nodes": [{"id", "url", "pid", "role", "view", "last", "committed", "disk_low", "memory_low", "growth", "dir", "problem"}],
+    /// With --json: {"nodes": [{"id", "url", "pid", "role", "view", "last", "committed", "disk_low", "memory_low", "growth", "protocol": {"in_force", "known", "known_by_all"}, "dir", "problem"}],
     /// "state": {"quota", "actors": [{"id", "name", "used"}]}, "certificates": [{"holder": "member", "participant" or "leaf",
     /// "name", "expires": seconds since 1970}], "keys": {"needed", "holders": [{"name", "reachable"}]}}; a node that does not
     /// answer has null for all but id, url, dir and problem, which says why, and "state" and "keys" are null if no node reports
@@ -94,15 +96,20 @@ pub struct NodeServiceArgs {
 
 /// The machine to vouch for.
 #[derive(Debug, Args)]
+#[command(group = clap::ArgGroup::new("authority").args(["issuer", "csr", "certificate"]).required(true))]
 pub struct NodeVouchArgs {
     /// The directory of a node on this machine.
     #[arg(long)]
     pub dir: PathBuf,
-    /// The organisation: PATH.crt and PATH.key, from `synod identity new --ca`.
-    ///
-    /// Authorities with other tools issue a certificate with the extended key usage codeSigning for the key platform.key.
+    /// The organisation's CA: PATH.crt and its key PATH.key, which may name a key in an HSM.
     #[arg(long, value_name = "PATH")]
-    pub issuer: PathBuf,
+    pub issuer: Option<PathBuf>,
+    /// Write the certificate signing request platform.csr, for a CA that keeps its key.
+    #[arg(long)]
+    pub csr: bool,
+    /// Install that CA's answer: the certificate with the extended key usage codeSigning, and its issuers.
+    #[arg(long, value_name = "FILE")]
+    pub certificate: Option<PathBuf>,
 }
 
 /// The node that gets a new key.

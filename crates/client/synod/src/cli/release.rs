@@ -25,10 +25,10 @@ pub struct ReleaseSignArgs {
     /// The code IDs, from `synod measure` or from measurement.json of an image.
     #[arg(value_name = "ID", required = true)]
     pub code: Vec<FixedBytes<48>>,
-    /// The signing key: P-256, as PKCS #8 in PEM.
+    /// The signing key: P-256.
     #[arg(long, value_name = "FILE")]
     pub key: PathBuf,
-    /// The certificates in PEM: first that of the key, with the extended key usage codeSigning, and last your root.
+    /// The certificates: first that of the key, with the extended key usage codeSigning, and last your root.
     #[arg(long, value_name = "FILE")]
     pub certificates: PathBuf,
     /// The security version. Increase it when a release fixes a vulnerability, so that members can refuse older ones.

@@ -40,13 +40,27 @@ pub fn audit(args: &AuditArgs, json: bool) -> Result<(), Failure> {
 /// If the file is unreadable or contains no such keys.
 pub fn keys(file: Option<&Path>, dir: &Path) -> Result<AuditorKeys, Failure> {
     let Some(file) = file else { return Ok(AuditorKeys::default()) };
-    let bytes = Zeroizing::new(fs::read(file).map_err(cannot_read(file, "set the file with --key"))?);
-    let text = Zeroizing::new(String::from_utf8_lossy(&bytes).into_owned());
-    if let Ok(key) = NodeKey::from_pem(&text) {
-        return Ok(Granted::find(dir, &key, &[])?.into_admin_keys());
+    match exported_keys(file)? {
+        Some(keys) => Ok(keys),
+        None => Ok(Granted::find(dir, &private_key(file)?, &[])?.into_admin_keys()),
     }
-    let keys = AuditorKeys::from_pem(&text).map_err(|_| format!("{} contains no auditor's keys", file.display()));
-    keys.hint("export the keys with synod node auditor-key --dir NODE --out FILE")
+}
+
+/// The keys in a file from `synod node auditor-key`; `None` for another file.
+///
+/// # Errors
+/// If the file is unusable.
+pub fn exported_keys(file: &Path) -> Result<Option<AuditorKeys>, Failure> {
+    Ok(AuditorKeys::from_pem(&synod_files::pem_text(file).hint("set the file with --key")?).ok())
+}
+
+/// The private key of an auditor.
+///
+/// # Errors
+/// If the file contains none.
+pub fn private_key(file: &Path) -> Result<NodeKey, Failure> {
+    let key = synod_files::p256_key(file).map_err(|error| format!("there are no auditor's keys in {error}"));
+    key.hint("use the auditor's private key, or export the keys with synod node auditor-key --dir NODE --out FILE")
 }
 
 /// Executes the governance transactions of a ledger again, block by block.
@@ -211,7 +225,10 @@ impl Report {
             constitution: &constitution.ok_or_else(|| Failure::new("the ledger has no constitution", SAME_VERSION))?,
             tables: audit.tables().digest(),
         };
-        fs::write(file, report.html()).map_err(unwritable(file))?;
+        let html = report.html();
+        let title = html.lines().find(|line| line.contains("<title>")).unwrap_or(&html);
+        let is_older = |old: &[u8]| String::from_utf8_lossy(old).lines().any(|line| line == title);
+        crate::overwrite::replace_older(file, html.as_bytes(), "an earlier audit of this network", is_older)?;
         eprintln!("wrote the audit to {}", file.display());
         Ok(())
     }
@@ -279,7 +296,7 @@ pub const fn request_name(request: &Request) -> &'static str {
         Request::Vote(_) => "vote",
         Request::SetStandingRule(_) => "set_standing_rule",
         Request::RemoveStandingRule(_) => "remove_standing_rule",
-        Request::Revoke(_) => "revoke",
+        Request::Revoke(_) | Request::RevokeBelow { .. } => "revoke",
         Request::CloseExpired => "close_expired",
         Request::Recover(_) => "recover",
         Request::Pause => "pause",

@@ -16,7 +16,6 @@ use synod_ledger::{CallRecord, RequestRecord, SealedBlock, open_admin, open_appl
 use synod_node::{GrantedKeys, KeyRecords, RecoveryRecord, open_grant};
 use synod_threshold::{PrivateKey, SealedSessionShares};
 use synod_types::{ActorId, Decode, Encode, Epoch, TxId};
-use zeroize::Zeroizing;
 
 use super::audit::request_name;
 use super::ledger::{walk, walk_blocks};
@@ -95,11 +94,9 @@ impl Granted {
     /// If a file is unusable, or the ledger is damaged.
     pub fn of_user(dir: &Path, args: &LedgerKeyArgs) -> Result<Self, Failure> {
         let Some(file) = &args.key else { return Self::of_operator(dir) };
-        let pem = Zeroizing::new(fs::read_to_string(file).map_err(unreadable(file))?);
-        if let Ok(key) = NodeKey::from_pem(&pem) {
-            return Self::find(dir, &key, &args.shares);
-        }
-        let keys = super::audit::keys(Some(file), dir)?;
+        let Some(keys) = super::audit::exported_keys(file)? else {
+            return Self::find(dir, &super::audit::private_key(file)?, &args.shares);
+        };
         let admin_only = |epoch| (epoch, GrantedKeys { epoch, application: None, admin: keys.of(epoch).cloned() });
         Ok(Self(keys.epochs().map(admin_only).collect()))
     }
@@ -162,7 +159,7 @@ fn restored_beside(node: &Path) -> Result<Option<LedgerKeys>, Failure> {
 
 fn read_share(file: &Path) -> Result<(Epoch, ActorId, SealedSessionShares), Failure> {
     let hint = "use the output of synod audit share";
-    let share: AuditorShare = serde_json::from_slice(&fs::read(file).map_err(unreadable(file))?).hint(hint)?;
+    let share: AuditorShare = synod_files::json(file, synod_files::SMALL_FILE_BYTES_MAX).hint(hint)?;
     let holder = ActorId::from_hex(&share.holder).ok_or("the share holder is malformed").hint(hint)?;
     Ok((Epoch(share.epoch), holder, SealedSessionShares::from_bytes(&share.shares).hint(hint)?))
 }
@@ -197,8 +194,7 @@ fn share(args: &AuditShareArgs) -> Result<(), Failure> {
 }
 
 fn decrypt(args: &AuditDecryptArgs, json: bool) -> Result<(), Failure> {
-    let pem = Zeroizing::new(fs::read_to_string(&args.key).map_err(unreadable(&args.key))?);
-    let key = NodeKey::from_pem(&pem).map_err(|_| format!("{} contains no key on P-256", args.key.display()));
+    let key = synod_files::p256_key(&args.key);
     let granted = Granted::find(&args.dir, &key.hint(AUDITOR_KEY)?, &args.shares)?;
     let (mut count, mut sealed) = (0_u64, BTreeSet::new());
     walk(&args.dir, |entry| {

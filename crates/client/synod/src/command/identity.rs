@@ -1,30 +1,25 @@
 //! `synod identity new|renew|show`: certificates and keys of actors.
 
-use std::fs::OpenOptions;
-use std::io::Write as _;
-use std::os::unix::fs::OpenOptionsExt as _;
-use std::path::Path;
-
-use rustls_pki_types::pem::PemObject;
 use serde_json::json;
 use synod_client::IdentityFiles;
-use synod_client::pkcs11::{Uri, Usage};
+use synod_client::pkcs11::{self, Uri};
+use synod_crypto::issue::{NewLeaf, Usage};
 use synod_crypto::x509::{
-    RenewalRefused, Validity, actor_certificate, issued_actor_certificate, monitor_certificate,
-    organisation_certificate, renewed_certificate,
+    RenewalRefused, Validity, actor_certificate, der_signature, organisation_certificate, renewed_certificate,
 };
-use synod_crypto::{ActorKey, Certificate};
+use synod_crypto::{ActorKey, Certificate, pem};
 use synod_governance::bounded::Name;
 use synod_governance::entries::CertificateDer;
 use synod_governance::{Action, ReplaceActor};
 
 use super::join::Proposal;
-use crate::cli::{IdentityCommand, IdentityNewArgs, IdentityRenewArgs, IdentityShowArgs, NodeVouchArgs};
-use crate::failure::{Failure, Hint, unreadable};
+use crate::authority::Authority;
+use crate::cli::{IdentityCommand, IdentityNewArgs, IdentityRenewArgs, IdentityShowArgs};
+use crate::failure::{Failure, Hint};
 use crate::node_dir::{VALID_DAYS, now};
 use crate::output;
-use crate::platform;
-use crate::sandbox::{Access, write};
+use crate::overwrite::keep_old;
+use crate::sandbox::{Access, write, write_new};
 
 /// Creates, renews or shows a certificate.
 ///
@@ -41,37 +36,62 @@ pub fn identity(command: &IdentityCommand, json: bool) -> Result<(), Failure> {
 fn new(args: &IdentityNewArgs, json: bool) -> Result<(), Failure> {
     Name::new(args.name.clone()).hint("choose another name with --name")?;
     let files = IdentityFiles::of(&args.out);
+    let public = if args.csr { files.key.with_extension("csr") } else { files.certificate.clone() };
     // Before a key is created in an HSM.
-    if let Some(file) = [&files.key, &files.certificate].into_iter().find(|file| file.exists()) {
+    if let Some(file) = [&files.key, &files.certificate, &public].into_iter().find(|file| file.exists()) {
         return Err(Failure::new(format!("cannot write {}: it exists", file.display()), "choose another --out"));
     }
+    let authority = args.issuer.as_deref().map(Authority::open).transpose()?;
+    let device = args.hsm.as_deref().map(|uri| Uri::parse(uri)?.create(pkcs11::Usage::Sign)).transpose()?;
     let key = ActorKey::generate();
     // Certificates without an issuer are registered with the network, so renewing one needs a vote.
-    let days = args.days.unwrap_or(if args.issuer.is_some() { LEAF_DAYS } else { VALID_DAYS });
-    let validity = Validity::days(now(), days);
-    let chain = match &args.issuer {
-        Some(issuer) => {
-            let (issuer, issuer_key, name) = authority(issuer)?;
-            let public = match &args.hsm {
-                Some(uri) => Uri::parse(uri)?.create(Usage::Sign)?.public,
-                None => key.verifying_key().clone(),
-            };
-            let issue = if args.monitor { monitor_certificate } else { issued_actor_certificate };
-            vec![issue((&issuer_key, &name), &public, &args.name, validity), issuer]
-        }
-        None if args.ca => vec![organisation_certificate(&key, &args.name, validity)],
-        None => vec![actor_certificate(&key, &args.name, validity)],
+    let days = args.days.unwrap_or(if authority.is_some() { LEAF_DAYS } else { VALID_DAYS });
+    let leaf = NewLeaf {
+        name: &args.name,
+        key: device.as_ref().map_or(key.verifying_key(), |pair| &pair.public),
+        usage: if args.monitor { Usage::Monitor } else { Usage::Actor },
+        validity: Validity::days(now(), days),
     };
-    let pem: String = chain.iter().map(Certificate::to_pem).collect();
-    let key = args.hsm.as_ref().map_or_else(|| key.expose_pem(), |uri| format!("{uri}\n").into());
-    write_new(&files.key, key.as_bytes(), 0o600)?;
-    write_new(&files.certificate, pem.as_bytes(), 0o644)?;
+    let write_both = |text: String| {
+        let secret = args.hsm.as_ref().map_or_else(|| key.expose_pem(), |uri| format!("{uri}\n").into());
+        write_new(&files.key, secret.as_bytes(), Access::Secret)?;
+        write_new(&public, text.as_bytes(), Access::Public)
+    };
+    if args.csr {
+        let sign = |message: &[u8]| match &device {
+            Some(pair) => pair.sign(message),
+            None => Ok(der_signature(&key.sign(message).0)),
+        };
+        write_both(pem::encode(CSR_LABEL, &leaf.request(sign)?))?;
+        let (request, answer) = (public.display(), files.certificate.display());
+        eprintln!(
+            "hint: send {request} to your CA; save its certificate, followed by its issuers up to your actor, as {answer}"
+        );
+        return output::json_or_text(json, &json!({"request": public}), || format!("{request}\n"));
+    }
+    let chain = match &authority {
+        Some(authority) => authority.issue(&leaf)?,
+        None if args.ca => vec![organisation_certificate(&key, &args.name, leaf.validity)],
+        None => vec![actor_certificate(&key, &args.name, leaf.validity)],
+    };
+    write_both(chain.iter().map(Certificate::to_pem).collect())?;
     print(&chain, json)
 }
 
 fn renew(args: &IdentityRenewArgs, json: bool) -> Result<(), Failure> {
     let hint = "renew it with the tool that created it, for the same key and subject";
-    let (old, key) = pair(&args.path, hint)?;
+    let IdentityFiles { certificate: path, key: key_file } = IdentityFiles::of(&args.path);
+    let old = synod_files::chain(&path)?.swap_remove(0);
+    let key: ActorKey = synod_files::p256_key(&key_file).hint(hint)?;
+    if old.spki_der() != key.verifying_key().to_spki_der() {
+        return Err(Failure::new(format!("the key {} does not match its certificate", key_file.display()), hint));
+    }
+    if synod_files::private_key(&path).is_ok() {
+        return Err(Failure::new(
+            format!("{} also contains the key", path.display()),
+            "keep the certificate in a file of its own",
+        ));
+    }
     let new = renewed_certificate(&key, &old, Validity::days(now(), args.days)).map_err(|refused| {
         let hint = match refused {
             RenewalRefused::Issued => {
@@ -87,8 +107,7 @@ fn renew(args: &IdentityRenewArgs, json: bool) -> Result<(), Failure> {
     let note = format!("renew the certificate of {}", new.common_name().unwrap_or_default());
     let proposal = Proposal::text(note, action);
 
-    let path = IdentityFiles::of(&args.path).certificate;
-    write(&path.with_added_extension("old"), old.to_pem().as_bytes(), Access::Public)?;
+    let kept = keep_old(&path, Access::Public)?;
     write(&path, new.to_pem().as_bytes(), Access::Public)?;
     if json {
         let valid_until = new.valid_until().seconds();
@@ -96,63 +115,14 @@ fn renew(args: &IdentityRenewArgs, json: bool) -> Result<(), Failure> {
     }
     output::text(&proposal)?;
     let days = output::days(args.days.into());
-    eprintln!("{} is valid for {days}; the previous certificate is in {0}.old", path.display());
+    eprintln!("{} is valid for {days}; the previous certificate is in {}", path.display(), kept.display());
     eprintln!("hint: submit the printed proposal, and ask members to accept it: synod proposal submit FILE");
     Ok(())
 }
 
-/// Vouches for the code on this machine: issues a certificate for the platform's key.
-///
-/// # Errors
-/// If a file is not readable or writable.
-pub fn vouch(args: &NodeVouchArgs) -> Result<(), Failure> {
-    let (_, key, name) = authority(&args.issuer)?;
-    let needs_new_key = platform::lacks_platform_key(&args.dir)?;
-    let path = platform::vouch(&args.dir, (&key, &name))?;
-    eprintln!("{name} vouches for the code on this machine: wrote {}", path.display());
-    let dir = args.dir.display();
-    if needs_new_key {
-        eprintln!(
-            "warning: there was no platform.key, so this created one, which cannot read the key of the node in {dir}"
-        );
-        eprintln!(
-            "hint: copy the old platform.key to this machine and run this command again, or create a new key for the node: synod node renew --dir {dir}"
-        );
-    } else if args.dir.exists() {
-        eprintln!("hint: restart the nodes on this machine");
-    } else {
-        eprintln!("hint: create a node: synod node init --dir {dir}");
-    }
-    Ok(())
-}
-
-/// Reads the certificate, the key and the name of an authority.
-fn authority(path: &Path) -> Result<(Certificate, ActorKey, String), Failure> {
-    let hint =
-        "use an authority created by synod identity new --ca; for your own authority, issue leaves with its tools";
-    let (certificate, key) = pair(path, hint)?;
-    if !certificate.is_authority() {
-        return Err(Failure::new(format!("{} cannot issue certificates", path.display()), hint));
-    }
-    let name = certificate.common_name().ok_or_else(|| Failure::new("the authority has no name", hint))?.to_owned();
-    Ok((certificate, key, name))
-}
-
-/// Reads the certificate PATH.crt and its key PATH.key.
-fn pair(path: &Path, hint: &str) -> Result<(Certificate, ActorKey), Failure> {
-    let IdentityFiles { certificate, key: file } = IdentityFiles::of(path);
-    let certificate = certificates(&certificate)?.swap_remove(0);
-    let key = std::fs::read_to_string(&file).map_err(unreadable(&file))?;
-    let key = ActorKey::from_pem(&key).hint(hint)?;
-    if certificate.spki_der() != key.verifying_key().to_spki_der() {
-        return Err(Failure::new(format!("the key {} does not match its certificate", file.display()), hint));
-    }
-    Ok((certificate, key))
-}
-
 fn show(args: &IdentityShowArgs, json: bool) -> Result<(), Failure> {
     let path = if args.path.exists() { args.path.clone() } else { IdentityFiles::of(&args.path).certificate };
-    print(&certificates(&path)?, json)
+    print(&synod_files::certificates(&path)?, json)
 }
 
 fn print(chain: &[Certificate], json: bool) -> Result<(), Failure> {
@@ -175,23 +145,8 @@ fn print(chain: &[Certificate], json: bool) -> Result<(), Failure> {
     output::text(&chain.iter().map(line).collect::<String>())
 }
 
-fn certificates(path: &Path) -> Result<Vec<Certificate>, Failure> {
-    let hint = format!("use a certificate in PEM instead of {}", path.display());
-    let text = std::fs::read(path).map_err(unreadable(path))?;
-    let certificates: Vec<_> = rustls_pki_types::CertificateDer::pem_slice_iter(&text)
-        .map(|der| Certificate::from_der(der.map_err(|error| Failure::new(error, hint.clone()))?.to_vec()).hint(&*hint))
-        .collect::<Result<_, _>>()?;
-    if certificates.is_empty() {
-        return Err(Failure::new(format!("{} contains no certificate", path.display()), hint));
-    }
-    Ok(certificates)
-}
-
-/// Writes a new file. Never overwrites an existing key.
-fn write_new(path: &Path, content: &[u8], mode: u32) -> Result<(), Failure> {
-    let write = || OpenOptions::new().write(true).create_new(true).mode(mode).open(path)?.write_all(content);
-    write().map_err(|error| Failure::new(format!("cannot write {}: {error}", path.display()), "choose another --out"))
-}
+/// The PEM label of a certificate signing request (RFC 7468, section 7).
+pub const CSR_LABEL: &str = "CERTIFICATE REQUEST";
 
 /// The validity of leaves in days: a year, because the organisation can issue the next one without a vote.
 const LEAF_DAYS: u32 = 365;

@@ -9,10 +9,11 @@ use synod_host::NodeConfig;
 use synod_tee::Platform;
 use synod_types::Digest;
 
-use super::join::{Proposal, entry, host_of, make, owner};
+use super::join::{Proposal, entry, host_of, owner};
 use crate::cli::{NewNodeArgs, NodeInitArgs};
 use crate::failure::{Failure, Hint, already_exists, unreadable};
 use crate::node_dir::{provisional_certificate, write_slot};
+use crate::overwrite::{is_vacant, make};
 use crate::platform::SLOT_KEY_FILE;
 use crate::sandbox::{Access, LEDGER, NODE_CONFIG, SERVICE_CERTIFICATE, write};
 use crate::{output, platform};
@@ -22,8 +23,12 @@ use crate::{output, platform};
 /// # Errors
 /// If the directory exists, or an argument is invalid.
 pub fn init(args: &NodeInitArgs, json: bool) -> Result<(), Failure> {
-    if fs::symlink_metadata(&args.dir).is_ok() {
+    if !is_vacant(&args.dir) {
         return Err(already_exists(&args.dir, "choose a new directory with --dir; an existing node keeps its own"));
+    }
+    let mut slots = std::collections::BTreeSet::new();
+    if let Some((slot, _)) = args.peers.iter().find(|(slot, _)| !slots.insert(*slot)) {
+        return Err(Failure::new(format!("peer {slot} is listed twice"), "name one address for each peer"));
     }
     // Created now in any case, because this reports invalid arguments.
     let platform = platform::for_new_node(&args.dir, None)?;

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use synod_attest::{Binding, Evidence};
 use synod_client::{NETWORK_FILE, Network, NetworkFile, NodeLine};
-use synod_crypto::{Certificate, NodeKey};
+use synod_crypto::NodeKey;
 use synod_governance::bounded::{Blob, Name};
 use synod_governance::entries::Address;
 use synod_governance::limits::EVIDENCE_BYTES_MAX;
@@ -20,9 +20,10 @@ use synod_types::boundary::LogRecord;
 use synod_types::{ActorId, Decode, NodeId};
 
 use crate::cli::{NewNodeArgs, NodeJoinArgs};
-use crate::failure::{Failure, Hint, already_exists, cannot_read, unreadable, unwritable};
+use crate::failure::{Failure, Hint, already_exists, cannot_read};
 use crate::node_dir::{first_record, node_keys, provisional_certificate, read_certificate, write_network, write_slot};
 use crate::output;
+use crate::overwrite::{is_vacant, make};
 use crate::platform;
 use crate::sandbox::{Access, LEDGER, NODE_CONFIG, SERVICE_CERTIFICATE, write};
 
@@ -57,7 +58,7 @@ impl Proposal {
 /// # Errors
 /// If the directory exists, the template node is incomplete, or an argument is invalid.
 pub fn join(args: &NodeJoinArgs, json: bool) -> Result<(), Failure> {
-    if args.dir.symlink_metadata().is_ok() {
+    if !is_vacant(&args.dir) {
         return Err(already_exists(&args.dir, "choose a new directory with --dir; an existing node must keep its own"));
     }
     let like = TemplateNode::read(&args.like)?;
@@ -241,7 +242,7 @@ pub fn admission_evidence(
     platform: &Platform,
     release: Option<&Path>,
 ) -> Result<Blob<EVIDENCE_BYTES_MAX>, Failure> {
-    let release = release.map(|path| fs::read(path).map_err(unreadable(path))).transpose()?;
+    let release = release.map(|path| synod_files::bytes(path, EVIDENCE_BYTES_MAX)).transpose()?;
     let evidence = platform.evidence(&Binding::admission(key.verifying_key().digest()));
     let evidence = evidence.hint("try again: the machine's host may limit how often the processor reports")?;
     Blob::new(admission.sign(key, &Evidence { release, ..evidence })).hint("vouch with a shorter certificate chain")
@@ -255,13 +256,14 @@ pub fn owner(owner: &str) -> Result<ActorId, Failure> {
     if let Some(id) = ActorId::from_hex(owner) {
         return Ok(id);
     }
-    let hint =
-        "set --owner to an actor's id of 64 hexadecimal digits, or to a file with the actor's certificate in PEM";
-    let text = fs::read_to_string(owner)
-        .map_err(|error| Failure::new(format!("{owner} is not an actor's id, and cannot be read: {error}"), hint))?;
-    let certificate =
-        Certificate::from_pem(&text).map_err(|refused| Failure::new(format!("{owner}: {refused}"), hint))?;
-    Ok(certificate.actor_id())
+    let hint = "set --owner to an actor's id of 64 hexadecimal digits, or to a file with the actor's certificate";
+    match synod_files::certificate(Path::new(owner)) {
+        Ok(certificate) => Ok(certificate.actor_id()),
+        Err(synod_files::FileError::Unreadable { error, .. }) => {
+            Err(Failure::new(format!("{owner} is not an actor's id, and cannot be read: {error}"), hint))
+        }
+        Err(invalid) => Err(Failure::new(invalid, hint)),
+    }
 }
 
 /// The DNS name or IP address in `host:port`.
@@ -294,8 +296,7 @@ fn network_line(args: &NodeJoinArgs) -> Result<NodeLine, Failure> {
 fn network_with(file: &Path, line: &NodeLine) -> Result<(PathBuf, String), Failure> {
     let file = if file.is_dir() { file.join(NETWORK_FILE) } else { file.to_owned() };
     let hint = "set --add-to to a network file";
-    let text = fs::read(&file).map_err(cannot_read(&file, hint))?;
-    let mut network: NetworkFile = serde_json::from_slice(&text).hint(hint)?;
+    let mut network: NetworkFile = synod_files::json(&file, synod_files::SMALL_FILE_BYTES_MAX).hint(hint)?;
     if network.nodes.iter().any(|node| node.id == line.id) {
         let what = format!("{} already lists node {}", file.display(), line.id);
         return Err(Failure::new(what, "choose another slot with --id, or remove that node from the file"));
@@ -322,21 +323,6 @@ fn add_peers(file: &Path, own: NodeId, peers: &mut BTreeMap<NodeId, String>) {
             peers.entry(node.id).or_insert(place);
         }
     }
-}
-
-/// Creates a directory atomically: either it does not exist, or it is complete.
-///
-/// # Errors
-/// If it cannot be created or filled.
-pub fn make(dir: &Path, fill: impl FnOnce(&Path) -> Result<(), Failure>) -> Result<(), Failure> {
-    let parent = dir.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    fs::create_dir_all(parent).map_err(unwritable(parent))?;
-    let draft = tempfile::Builder::new().prefix(".node-").tempdir_in(parent).map_err(unwritable(parent))?;
-    fill(draft.path())?;
-    fs::rename(draft.path(), dir).map_err(unwritable(dir))?;
-    // The temporary directory has been renamed.
-    let _ = draft.keep();
-    Ok(())
 }
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ use synod_types::chunk::parse_file_name;
 
 use super::audit::{self, Governance};
 use crate::cli::{LedgerArgs, LedgerCommand, ShowArgs};
-use crate::failure::{Failure, Hint, cannot_read, unreadable, unwritable};
+use crate::failure::{Failure, Hint, cannot_read, unreadable};
 use crate::output;
 use crate::sandbox::LEDGER;
 
@@ -40,8 +40,7 @@ fn verify(args: &LedgerArgs, json: bool) -> Result<(), Failure> {
     }
     let verified = walk_with(&mut verifier, &args.dir, |_| Ok(()))?;
     if let (Ok(()), Some(path), Some(committed)) = (&verified, &args.verified, verifier.committed()) {
-        let new = path.with_added_extension("new");
-        fs::write(&new, committed).and_then(|()| fs::rename(&new, path)).map_err(unwritable(path))?;
+        crate::sandbox::write(path, &committed, crate::sandbox::Access::Public)?;
     }
     let report = verified.and_then(|()| verifier.finish());
     if json && let Err(failure) = &report {

@@ -28,3 +28,4 @@ pub mod service;
 pub mod share;
 mod share_backup;
 pub mod verify;
+pub mod vouch;

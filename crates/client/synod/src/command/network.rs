@@ -1,6 +1,5 @@
 //! `synod network new`: creates a network from the constitution and the founders' nodes. No founder gets another one's keys.
 
-use std::fs;
 use std::path::Path;
 
 use synod_client::{IdentityFiles, NETWORK_FILE, NetworkFile, NodeLine};
@@ -13,7 +12,7 @@ use synod_types::{Decode, Epoch};
 
 use super::join::Proposal;
 use crate::cli::NetworkNewArgs;
-use crate::failure::{Failure, Hint, unreadable};
+use crate::failure::{Failure, Hint, already_exists};
 use crate::node_dir::{SLOT_CERTIFICATE, now, read_certificate, write_network, write_slot};
 use crate::platform::SLOT_KEY_FILE;
 use crate::sandbox::{Access, Founding, GENESIS, NODE_CONFIG, SERVICE_CERTIFICATE, write};
@@ -29,6 +28,14 @@ pub fn new(args: &NetworkNewArgs, json: bool) -> Result<(), Failure> {
         return Err(Failure::new(
             format!("the node in {} already belongs to a network", args.dir.display()),
             "create another node with synod node init",
+        ));
+    }
+    if let Some(file) =
+        [SERVICE_CERTIFICATE, GENESIS, NETWORK_FILE].map(|name| args.out.join(name)).iter().find(|file| file.exists())
+    {
+        return Err(already_exists(
+            file,
+            "choose a new directory with --out: these files may be those of another network",
         ));
     }
     let platform = platform::of_node(&args.dir)?;
@@ -101,7 +108,7 @@ pub fn read_node(file: &Path) -> Result<AddNode, Failure> {
 }
 
 fn read(path: &Path) -> Result<String, Failure> {
-    fs::read_to_string(path).map_err(unreadable(path))
+    Ok(synod_files::text(path, synod_files::SMALL_FILE_BYTES_MAX)?)
 }
 
 const OWN_NODE: &str = "set --dir to the directory that synod node init created for your node";

@@ -1,10 +1,12 @@
 //! `synod node status`, and the entry point of `synod node run`.
 
+mod protocol;
+
 use serde::Serialize;
 use std::process::ExitCode;
 use synod_client::{
-    CertificateExpiring, Client, Growth, Identity, LinkError, NodeEntry, NodeStatus, Request, SettingsRefused,
-    StateUsage, Trend,
+    CertificateExpiring, Client, Growth, Identity, LinkError, NodeEntry, NodeProtocol, NodeStatus, Request,
+    SettingsRefused, StateUsage, Trend,
 };
 use synod_crypto::Certificate;
 use synod_governance::Constitution;
@@ -67,6 +69,7 @@ pub struct NodeLine {
     disk_low: Option<bool>,
     memory_low: Option<bool>,
     growth: Option<Growth>,
+    protocol: Option<NodeProtocol>,
     dir: Option<String>,
     /// The reason for a missing status.
     problem: Option<String>,
@@ -89,6 +92,7 @@ impl NodeLine {
             disk_low: answer.map(|status| status.disk_low),
             memory_low: answer.map(|status| status.memory_low),
             growth: answer.and_then(|status| status.growth),
+            protocol: None,
             dir: entry.dir.as_ref().map(|dir| dir.display().to_string()),
             problem: status.as_ref().err().map(ToString::to_string),
             is_refusal: matches!(status, Err(LinkError::Refused { .. })),
@@ -123,6 +127,9 @@ pub async fn status(args: NetworkArgs, json: bool) -> Result<ExitCode, Failure> 
     let client = Client::new(network)?;
     let mut nodes = ask(&client).await;
     nodes.certificates.extend(leaf);
+    for node in nodes.nodes.iter_mut().filter(|node| node.role.is_some()) {
+        node.protocol = client.status_and_protocol(NodeId(node.id)).await.ok().map(|(_, protocol)| protocol);
+    }
     nodes.state = usage(&client, &nodes).await;
     let has_response = nodes.nodes.iter().any(|node| node.role.is_some());
     let constitution = if has_response { key_holders::constitution(&client).await } else { None };
@@ -137,6 +144,7 @@ pub async fn status(args: NetworkArgs, json: bool) -> Result<ExitCode, Failure> 
         output::text(&nodes.growth_text())?;
         output::text(&nodes.space_text())?;
         output::text(&certificates_text(&nodes.certificates, now().seconds()))?;
+        output::text(&protocol::text(nodes.nodes.iter().map(|node| (node.id, node.protocol))))?;
         nodes.keys.iter().try_for_each(|keys| output::text(&keys.text()))?;
     }
     if let Some(constitution) = &constitution {

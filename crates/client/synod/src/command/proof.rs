@@ -1,7 +1,6 @@
 //! `synod node proofs` and `synod verify proof`: proofs of misbehaviour.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -19,7 +18,7 @@ use super::ledger::walk;
 use super::receipt::service;
 use super::replay::{Replayer, unusable};
 use crate::cli::{NodeProofsArgs, VerifyProofArgs};
-use crate::failure::{Failure, Hint, unreadable};
+use crate::failure::{Failure, Hint};
 use crate::output;
 use crate::sandbox::{Access, write};
 
@@ -86,13 +85,16 @@ pub async fn list(args: NodeProofsArgs, json: bool) -> Result<(), Failure> {
     ))
 }
 
+/// The largest file with a proof, in bytes: several of the largest blocks in base64.
+const PROOF_FILE_BYTES_MAX: usize = 8 * synod_types::limits::BLOCK_BYTES_MAX;
+
 /// Verifies a proof. Exit status 3 if that needs a ledger.
 ///
 /// # Errors
 /// If the proof does not hold, or cannot be checked.
 pub fn verify(args: &VerifyProofArgs, json: bool) -> Result<ExitCode, Failure> {
-    let text = fs::read(&args.file).map_err(unreadable(&args.file))?;
-    let proof = Proof::from_pem(&String::from_utf8_lossy(&text)).map_err(refused)?;
+    let text = synod_files::text(&args.file, PROOF_FILE_BYTES_MAX)?;
+    let proof = Proof::from_pem(&text).map_err(refused)?;
     let (proven, wrong) = match (proof.verify_evidence().map_err(refused)?, &args.ledger) {
         (verified, None) => {
             let first = service(args.service.as_deref(), args.network.as_deref())?.first_key().hint(FIRST_KEY)?;

@@ -30,7 +30,14 @@ async fn get(args: ReceiptGetArgs, json: bool) -> Result<(), Failure> {
     let receipt = client.receipt(args.txid).await?;
     match &args.out {
         Some(path) => {
-            fs::write(path, &receipt).map_err(unwritable(path))?;
+            let keys = if path.is_file() { client.service().await.ok() } else { None };
+            let service = keys.and_then(|found| Service::from_pem(found.certificates.to_pem()).ok());
+            let is_older = |old: &[u8]| {
+                service
+                    .and_then(|service| service.verify(old).ok())
+                    .is_some_and(|old| old.receipt.txid.seqno <= args.txid.seqno)
+            };
+            crate::overwrite::replace_older(path, &receipt, "an earlier receipt of this network", is_older)?;
             eprintln!("wrote the receipt of {} to {}", args.txid, path.display());
             Ok(())
         }
@@ -41,7 +48,7 @@ async fn get(args: ReceiptGetArgs, json: bool) -> Result<(), Failure> {
 
 fn verify(args: &ReceiptVerifyArgs, json: bool) -> Result<(), Failure> {
     let service = service(args.service.as_deref(), args.network.as_deref())?;
-    let bytes = fs::read(&args.file).map_err(unreadable(&args.file))?;
+    let bytes = synod_files::bytes(&args.file, synod_files::SMALL_FILE_BYTES_MAX)?;
     let Verification { receipt: verified, key, until } = service.verify(&unhex(bytes)).map_err(refused)?;
     let proven = proven(args, &verified)?;
     let claims = verified.claims.map(|claims| claims.to_hex());
@@ -198,7 +205,7 @@ fn refused(error: ReceiptError) -> Failure {
 pub fn service(file: Option<&Path>, network: Option<&Path>) -> Result<Service, Failure> {
     let hint = "set the service's certificate with --service";
     let text = match (file, network) {
-        (Some(path), _) => fs::read_to_string(path).map_err(unreadable(path))?,
+        (Some(path), _) => synod_files::pem_text(path)?.to_string(),
         (None, Some(network)) => service_text(network)?,
         (None, None) => return Err(Failure::new("the service's certificate is missing", hint)),
     };
@@ -208,7 +215,8 @@ pub fn service(file: Option<&Path>, network: Option<&Path>) -> Result<Service, F
 /// Decodes a receipt in hexadecimal digits. Other input is returned unchanged.
 fn unhex(bytes: Vec<u8>) -> Vec<u8> {
     // The first byte of COSE data is not a hexadecimal digit.
-    hex::decode(bytes.trim_ascii()).unwrap_or(bytes)
+    let digits = synod_types::text::decode(&bytes).map(|text| text.replace(char::is_whitespace, ""));
+    digits.ok().and_then(|digits| hex::decode(digits).ok()).unwrap_or(bytes)
 }
 
 #[cfg(test)]

@@ -18,6 +18,7 @@ use synod_client::{Identity, now};
 use synod_crypto::{VerifyingKey, sha256};
 use synod_describe::{events, evidence};
 use synod_enclave::{LockedNode, seal_shares};
+use synod_files::{LARGE_FILE_BYTES_MAX, SMALL_FILE_BYTES_MAX};
 use synod_governance::bounded::Blob;
 use synod_governance::statement::prepare as prepare_statement;
 use synod_governance::{Action, Constitution, RecoveryBody, Statement, Tables};
@@ -91,7 +92,7 @@ struct Plan {
 impl Plan {
     fn load(path: &Path) -> Result<Self, Failure> {
         let hint = "use the file from synod recover plan";
-        let file: PlanFile = serde_json::from_slice(&fs::read(path).map_err(unreadable(path))?).hint(hint)?;
+        let file: PlanFile = synod_files::json(path, LARGE_FILE_BYTES_MAX).hint(hint)?;
         Ok(Self {
             network: Digest::from_hex(&file.network).ok_or("the network's ID is malformed").hint(hint)?,
             body: RecoveryBody::from_bytes(&file.to_sign).hint(hint)?,
@@ -343,13 +344,15 @@ fn pass_to_machine(plan: &Plan, approvals: &Approvals, dir: &Path, json: bool) -
 /// Continues `copy` in the directory of the new node.
 fn continue_copy(plan: &Plan, approvals: &Approvals, copy: &Path, dir: &Path, json: bool) -> Result<(), Failure> {
     let network = plan.network;
-    let mut config = NodeConfig::parse(&fs::read_to_string(dir.join(NODE_CONFIG)).hint(NEW_NODE)?).hint(NEW_NODE)?;
+    let mut config =
+        NodeConfig::parse(&synod_files::text(&dir.join(NODE_CONFIG), SMALL_FILE_BYTES_MAX).hint(NEW_NODE)?)
+            .hint(NEW_NODE)?;
     let own = own_slot(dir)?;
     if own.key.verifying_key().to_spki_der() != plan.body.node.public_key[..] {
         return Err(Failure::new("the members approved another node", NEW_NODE));
     }
     let ledger = dir.join(LEDGER);
-    if ledger.exists() {
+    if !crate::overwrite::is_vacant(&ledger) {
         return Err(already_exists(&ledger, NEW_NODE));
     }
     let (platform, stored) = (Arc::new(platform::of_node(dir)?), node_dir::stored(copy)?);
@@ -404,8 +407,8 @@ fn read_approvals(files: &[PathBuf]) -> Result<Approvals, Failure> {
         let refused = |why: String| {
             Failure::new(format!("{}: {why}", file.display()), "let this organisation approve the plan again")
         };
-        let approval: ApprovalFile = serde_json::from_slice(&fs::read(file).map_err(unreadable(file))?)
-            .map_err(|error| refused(error.to_string()))?;
+        let approval: ApprovalFile =
+            synod_files::json(file, LARGE_FILE_BYTES_MAX).hint("let this organisation approve the plan again")?;
         approvals.statements.extend(approval.statement);
         if let (Some(holder), Some(shares)) = (approval.holder, approval.shares) {
             let holder = ActorId::from_hex(&holder).ok_or_else(|| refused("the share holder is malformed".into()))?;

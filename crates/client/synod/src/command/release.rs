@@ -1,16 +1,14 @@
 //! `synod release`: publishers sign which builds they released, and members read what they signed.
 
-use std::fs;
-
 use serde_json::json;
 use synod_attest::{CodeId, Publisher, Release};
 use synod_crypto::ActorKey;
-use zeroize::Zeroizing;
 
 use super::governance::certificates;
 use crate::cli::{ReleaseCommand, ReleaseSignArgs};
-use crate::failure::{Failure, Hint, unreadable, unwritable};
+use crate::failure::{Failure, Hint};
 use crate::output;
+use crate::overwrite::replace_older;
 
 /// Signs or verifies a release, and prints it.
 ///
@@ -20,7 +18,7 @@ pub fn release(command: &ReleaseCommand, json: bool) -> Result<(), Failure> {
     let Release { publisher: Publisher { issuer, feed }, svn, code } = match command {
         ReleaseCommand::Sign(args) => sign(args)?,
         ReleaseCommand::Show(args) => {
-            let message = fs::read(&args.file).map_err(unreadable(&args.file))?;
+            let message = synod_files::bytes(&args.file, synod_files::SMALL_FILE_BYTES_MAX)?;
             let refused = |why| format!("{} is not a valid release: {why}", args.file.display());
             Release::verify(&message).map_err(refused).hint("get release.cose from the publisher again")?
         }
@@ -40,9 +38,8 @@ pub fn release(command: &ReleaseCommand, json: bool) -> Result<(), Failure> {
 }
 
 fn sign(args: &ReleaseSignArgs) -> Result<Release, Failure> {
-    let pem = Zeroizing::new(fs::read_to_string(&args.key).map_err(unreadable(&args.key))?);
-    let key = ActorKey::from_pem(&pem).map_err(|_| format!("{} contains no P-256 key", args.key.display()));
-    let key = key.hint("openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 creates one")?;
+    let key: ActorKey = synod_files::p256_key(&args.key)
+        .hint("openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 creates one")?;
     let chain = certificates(&args.certificates)?;
     let [_, .., root] = &chain[..] else {
         return Err(Failure::new(format!("{} has fewer than two certificates", args.certificates.display()), CHAIN));
@@ -50,7 +47,9 @@ fn sign(args: &ReleaseSignArgs) -> Result<Release, Failure> {
     let code = args.code.iter().map(|id| CodeId(id.0)).collect();
     let release = Release { publisher: Publisher::with_root(root, args.feed.clone()), svn: args.svn.into(), code };
     let message = release.sign(&key, &chain).map_err(|why| format!("nodes would refuse the release: {why}"));
-    fs::write(&args.out, message.hint(CHAIN)?).map_err(unwritable(&args.out))?;
+    let is_older =
+        |old: &[u8]| Release::verify(old).is_ok_and(|old| old.publisher == release.publisher && old.svn <= release.svn);
+    replace_older(&args.out, &message.hint(CHAIN)?, "an earlier release of this publisher", is_older)?;
     Ok(release)
 }
 

@@ -76,7 +76,13 @@ impl NextKey {
         let slot = slot_of(certificate.der()).hint(hint)?;
         let (file, name) = NEXT_SLOT_KEY_FILE;
         // Members may be voting on the key from an earlier call.
-        if dir.join(file).exists() {
+        if dir.join(file).exists() && platform::readable_key(dir, platform, NEXT_SLOT_KEY_FILE)?.is_none() {
+            let old = crate::overwrite::keep_old(&dir.join(file), Access::Secret)?;
+            eprintln!(
+                "warning: this build cannot read the key that an earlier call created; it is kept as {}",
+                old.display()
+            );
+        } else if dir.join(file).exists() {
             eprintln!(
                 "using the key that an earlier call created; after a theft, remove {file} and {NEXT_SLOT_CERTIFICATE} first"
             );

@@ -8,7 +8,7 @@ use synod_types::TxId;
 use crate::cli::NodeServiceArgs;
 use crate::failure::{Failure, Hint};
 use crate::output;
-use crate::sandbox::{Access, write};
+use crate::overwrite::replace_older;
 
 /// Prints the service's current certificate, or writes it to a file.
 ///
@@ -21,8 +21,13 @@ pub async fn service(args: NodeServiceArgs, json: bool) -> Result<(), Failure> {
     let found = Client::with_options(network, output::client_options())?.service().await?;
     let certificates = &found.certificates;
     if let Some(path) = &args.out {
-        // Written atomically, because this may be the pinned file.
-        write(path, certificates.to_pem().as_bytes(), Access::Public)?;
+        let is_older = |old: &[u8]| {
+            let key = synod_types::text::decode(old)
+                .ok()
+                .and_then(|old| Certificate::from_pem(&old).ok()?.verifying_key().ok());
+            certificates.history.terms().any(|(term, _)| Some(&term.key) == key.as_ref())
+        };
+        replace_older(path, certificates.to_pem().as_bytes(), "an earlier certificate of this service", is_older)?;
     }
     if json {
         return output::json(&as_json(&found, &pinned.to_hex()));

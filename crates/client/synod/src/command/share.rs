@@ -1,6 +1,5 @@
 //! `synod share`: keys with which organisations open their shares of the network's keys without a node.
 
-use std::fs;
 use std::path::Path;
 
 use serde_json::json;
@@ -15,7 +14,7 @@ use super::ledger_copy::LedgerCopy;
 use super::recover::DEVICE;
 use super::share_backup::{backup, restore};
 use crate::cli::{ShareCommand, ShareNewArgs, ShareShowArgs};
-use crate::failure::{Failure, Hint, unreadable};
+use crate::failure::{Failure, Hint};
 use crate::hsm::{self, DeviceKey};
 use crate::output;
 use crate::sandbox::{Access, write_new};
@@ -50,7 +49,10 @@ impl ShareKey {
         if hsm::is_uri(place) {
             return DeviceKey::open(place).map(Self::Device);
         }
-        Ok(Self::File(PrivateKey::from(&read(place)?)))
+        match synod_files::private_key(Path::new(place)) {
+            Ok(synod_files::PrivateKey::Hsm(uri)) => DeviceKey::open(&uri).map(Self::Device),
+            _ => Ok(Self::File(PrivateKey::from(&read(place)?))),
+        }
     }
 
     fn spki(&self) -> PublicKeyDer {
@@ -80,9 +82,8 @@ impl KeyAgreement for ShareKey {
 /// # Errors
 /// If there is none.
 pub fn read(file: &str) -> Result<NodeKey, Failure> {
-    let pem = Zeroizing::new(fs::read_to_string(file).map_err(unreadable(Path::new(file)))?);
-    let key = NodeKey::from_pem(&pem).map_err(|_| format!("{file} contains no share key"));
-    key.hint("use the file from synod share new; decrypt a backup first with synod share restore")
+    synod_files::p256_key(Path::new(file))
+        .hint("use the file from synod share new; decrypt a backup first with synod share restore")
 }
 
 fn new(args: &ShareNewArgs, json: bool) -> Result<(), Failure> {

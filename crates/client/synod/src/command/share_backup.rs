@@ -6,7 +6,6 @@
 //! PBKDF2-HMAC-SHA-256 (RFC 8018) derives a key for AES-256-GCM. Each backup has a random salt and so a key of its own. The nonce
 //! is therefore zero.
 
-use std::fs;
 use std::num::NonZeroU32;
 use std::path::Path;
 
@@ -18,7 +17,7 @@ use zeroize::Zeroizing;
 
 use super::share;
 use crate::cli::ShareCopyArgs;
-use crate::failure::{Failure, Hint, unreadable};
+use crate::failure::{Failure, Hint};
 use crate::sandbox::{Access, write_new};
 use crate::{hsm, output};
 
@@ -33,7 +32,7 @@ pub fn backup(args: &ShareCopyArgs, json: bool) -> Result<(), Failure> {
             "create a backup as the device's maker describes",
         ));
     }
-    let (key, passphrase) = (share::read(&args.file)?, passphrase(&args.passphrase_file)?);
+    let (key, passphrase) = (share::read(&args.file)?, synod_files::secret(&args.passphrase_file)?);
     if passphrase.chars().count() < PASSPHRASE_CHARACTERS_MIN {
         let why = format!("the passphrase has fewer than {PASSPHRASE_CHARACTERS_MIN} characters");
         return Err(Failure::new(why, "use a random one: openssl rand -base64 24"));
@@ -49,9 +48,12 @@ pub fn backup(args: &ShareCopyArgs, json: bool) -> Result<(), Failure> {
 /// If the passphrase is wrong, the backup is damaged, or the new file exists.
 pub fn restore(args: &ShareCopyArgs, json: bool) -> Result<(), Failure> {
     let file = &args.file;
-    let text = fs::read_to_string(file).map_err(unreadable(Path::new(file)))?;
+    let text = synod_files::pem_text(Path::new(file))?;
     let sealed = pem::decode(TAG, &text).ok_or_else(|| format!("{file} contains no backup of a share key"));
-    let key = open(&sealed.hint("use the file from synod share backup")?, &passphrase(&args.passphrase_file)?);
+    let (sealed, passphrase) =
+        (sealed.hint("use the file from synod share backup")?, synod_files::secret(&args.passphrase_file)?);
+    // In backups of release 0.1.0, the byte order mark of the file is part of the passphrase.
+    let key = open(&sealed, &passphrase).or_else(|| open(&sealed, &Zeroizing::new(["\u{feff}", &passphrase].concat())));
     let key = key.ok_or_else(|| format!("cannot decrypt {file}: the passphrase is wrong, or the file is damaged"));
     let key = key.hint("check the first line of --passphrase-file, or use another copy of the backup")?;
     write_new(&args.out, key.expose_pem().as_bytes(), Access::Secret)?;
@@ -65,11 +67,6 @@ fn report(key: &NodeKey, done: &str, hint: &str, json: bool) -> Result<(), Failu
     }
     eprintln!("{done} the share key {digest}\nhint: {hint}");
     Ok(())
-}
-
-fn passphrase(file: &Path) -> Result<Zeroizing<String>, Failure> {
-    let text = Zeroizing::new(fs::read_to_string(file).map_err(unreadable(file))?);
-    Ok(Zeroizing::new(text.lines().next().unwrap_or_default().into()))
 }
 
 fn seal(key: &NodeKey, passphrase: &str, salt: &[u8; SALT_SIZE]) -> Vec<u8> {

@@ -100,7 +100,12 @@ pub async fn node(args: VerifyNodeArgs, json: bool) -> Result<ExitCode, Failure>
     let bundle = Bundle { constitution: reported, nodes: bundled };
     if let Some(file) = &args.save {
         let text = serde_json::to_string_pretty(&bundle).expect("a bundle has a JSON form");
-        write(file, text.as_bytes(), Access::Public)?;
+        let network = |toml: &str| Document::parse(toml).ok().map(|document| document.constitution().network.clone());
+        let is_older = |old: &[u8]| {
+            serde_json::from_slice::<Bundle>(old)
+                .is_ok_and(|old| network(&old.constitution) == network(&bundle.constitution))
+        };
+        crate::overwrite::replace_older(file, text.as_bytes(), "earlier evidence of this network", is_older)?;
     }
     if args.url.is_none() {
         warn_if_outdated(&constitution, &bundle.nodes);
@@ -126,7 +131,10 @@ fn warn_if_outdated(constitution: &Constitution, nodes: &[BundledNode]) {
 /// # Errors
 /// If a file is unreadable or malformed.
 pub fn bundle(args: &VerifyBundleArgs, json: bool) -> Result<ExitCode, Failure> {
-    let text = fs::read_to_string(&args.file).map_err(unreadable(&args.file))?;
+    let text = synod_files::text(&args.file, synod_files::LARGE_FILE_BYTES_MAX).map_err(|error| match error {
+        synod_files::FileError::Invalid { .. } => Failure::from(error).with_exit(MALFORMED),
+        unreadable => unreadable.into(),
+    })?;
     let hint = "use a file from `synod verify node --save`";
     let malformed = |failure: Failure| failure.with_exit(MALFORMED);
     let Bundle { constitution, nodes } = serde_json::from_str(&text).hint(hint).map_err(malformed)?;
@@ -224,7 +232,7 @@ impl TrustArgs {
     /// The constitution that the user trusts.
     fn constitution(&self) -> Result<Option<Constitution>, Failure> {
         let Some(path) = &self.constitution else { return Ok(None) };
-        let text = fs::read_to_string(path).map_err(unreadable(path))?;
+        let text = synod_files::text(path, synod_files::LARGE_FILE_BYTES_MAX)?;
         let refused = |why: String| {
             let hint = "use the output of synod constitution show; synod constitution diff FILE compares it with the \
                 founders' file";

@@ -67,6 +67,16 @@ pub fn build(args: &ImageBuildArgs, json: bool) -> Result<(), Failure> {
     if cfg!(not(target_arch = "x86_64")) {
         return Err(Failure::new("images are for x86-64 only", "build the image on such a machine"));
     }
+    let is_image =
+        synod_files::json::<serde_json::Value>(&args.out.join(MEASUREMENT), synod_files::SMALL_FILE_BYTES_MAX)
+            .is_ok_and(|measurement| measurement.get("initrd_sha256").is_some());
+    let other = [KERNEL, INITRD, MEASUREMENT].map(|name| args.out.join(name)).into_iter().find(|file| file.exists());
+    if let Some(file) = other.filter(|_| !is_image) {
+        return Err(crate::failure::already_exists(
+            &file,
+            "choose a new directory with --out: this one has no image of Synod",
+        ));
+    }
     let working = output::spinner("building the image");
     let kernel = Kernel::read(args.kernel.as_deref())?;
     let initrd = initrd(&kernel)?;

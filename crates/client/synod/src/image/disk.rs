@@ -1,14 +1,17 @@
 //! `synod image disk` and `synod image export`.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 
+use rustix::fs::{FlockOperation, fcntl_lock};
+use rustix::io::Errno;
 use synod_host::{NodeConfig, copy_ledger, move_ledger};
 
 use super::settings::{Interface, Settings};
 use crate::cli::{ImageDiskArgs, ImageExportArgs};
-use crate::failure::{Failure, Hint, unwritable};
+use crate::failure::{Failure, Hint, already_exists, unwritable};
 use crate::sandbox::NODE_CONFIG;
 
 /// Makes the disk of a node's VM. If the disk exists, replaces its settings; the VM may be running.
@@ -21,9 +24,13 @@ pub fn disk(args: &ImageDiskArgs) -> Result<(), Failure> {
         Interface { address: args.address, prefix: args.prefix, gateway: args.gateway, name_server: args.name_server };
     let settings = Settings::of_node(&args.dir, config, interface)?;
     let content = if args.out.exists() {
-        Settings::read(&args.out).map_err(|_| {
+        let old = Settings::read(&args.out).map_err(|_| {
             Failure::new(format!("{} is not the disk of a node", args.out.display()), "choose a new file with --out")
         })?;
+        if !old.is_same_node(&settings) {
+            let what = format!("{} is the disk of another node, and has its key", args.out.display());
+            return Err(Failure::new(what, "set --dir to the node of this disk, or choose a new file with --out"));
+        }
         settings.write(&args.out)?;
         "new settings"
     } else {
@@ -41,14 +48,36 @@ pub fn disk(args: &ImageDiskArgs) -> Result<(), Failure> {
 pub fn export(args: &ImageExportArgs) -> Result<(), Failure> {
     check_stopped(&args.disk)?;
     let network = Settings::read(&args.disk)?.node.network;
-    copy_ledger(&args.disk, &args.out, network).hint("choose a new directory with --out")
+    let (out, hint) = (&args.out, "choose a new directory with --out");
+    if crate::command::ledger::files(out).is_ok() {
+        return Err(Failure::new(format!("{} already contains a ledger", out.display()), hint));
+    }
+    fs::create_dir_all(out).map_err(unwritable(out))?;
+    // Within the directory, which may be a mount point.
+    let draft = tempfile::Builder::new().prefix(".export-").tempdir_in(out).map_err(unwritable(out))?;
+    copy_ledger(&args.disk, draft.path(), network).hint("check the disk, and the free space in --out")?;
+    let names = fs::read_dir(&draft).and_then(|entries| entries.map(|entry| Ok(entry?.file_name())).collect());
+    let names: BTreeSet<_> = names.map_err(unwritable(out))?;
+    if let Some(name) = names.iter().find(|name| out.join(name).symlink_metadata().is_ok()) {
+        return Err(already_exists(&out.join(name), hint));
+    }
+    // The first file comes last: an interrupted export must not look like a shorter ledger.
+    let moved = names.iter().rev().try_for_each(|name| fs::rename(draft.path().join(name), out.join(name)));
+    moved.and_then(|()| File::open(out)?.sync_all()).map_err(unwritable(out))
 }
 
 /// Fails if QEMU uses the disk: its content changes, and opening it could cut off a write in progress.
 pub fn check_stopped(disk: &Path) -> Result<(), Failure> {
-    match UnixStream::connect(disk.with_file_name(MONITOR)) {
-        Ok(_) => Err(Failure::new(format!("a virtual machine uses {}", disk.display()), "stop synod image run first")),
-        Err(_) => Ok(()),
+    // QEMU locks single bytes with fcntl, which Linux keeps apart from the flock of nodes.
+    let conflict = |file| fcntl_lock(file, FlockOperation::NonBlockingLockExclusive).err();
+    let opened = File::options().write(true).open(disk);
+    let is_locked = opened.is_ok_and(|file| matches!(conflict(file), Some(Errno::AGAIN | Errno::ACCESS)));
+    match is_locked || UnixStream::connect(disk.with_file_name(MONITOR)).is_ok() {
+        true => Err(Failure::new(
+            format!("a virtual machine uses {}", disk.display()),
+            "stop synod image run, or your own QEMU, first",
+        )),
+        false => Ok(()),
     }
 }
 
@@ -80,6 +109,8 @@ pub const MONITOR: &str = "monitor";
 #[cfg(test)]
 mod tests {
     use std::ffi::OsString;
+    use std::io::{BufRead, BufReader, Write};
+    use std::process::Stdio;
 
     use clap::Parser;
 
@@ -107,6 +138,47 @@ mod tests {
         copy_ledger(&args.out, &net.path().join("copy"), Settings::read(&args.out).unwrap().node.network).unwrap();
         disk(&args).unwrap();
         assert!(!net.path().join(".disk.draft").exists());
+    }
+
+    #[test]
+    fn the_disk_of_another_node_is_refused() {
+        let (net, other) = (made_for_test(2), made_for_test(1));
+        disk(&args(net.path())).unwrap();
+        for dir in [net.path().join("node-2"), other.path().join("node-1")] {
+            let refused = disk(&ImageDiskArgs { dir, ..args(net.path()) }).unwrap_err().to_string();
+            assert!(refused.contains("the disk of another node"), "{refused}");
+        }
+    }
+
+    #[test]
+    fn an_export_changes_nothing_that_was_there() {
+        let net = made_for_test(1);
+        disk(&args(net.path())).unwrap();
+        let args = ImageExportArgs { disk: net.path().join("disk"), out: net.path().join("volume") };
+        fs::create_dir_all(args.out.join("lost+found")).unwrap();
+        fs::write(args.out.join("notes.new"), "mine").unwrap();
+        export(&args).unwrap();
+        assert!(crate::command::ledger::walk(&args.out, |_| Ok(())).is_ok() && args.out.join("notes.new").exists());
+        assert!(export(&args).unwrap_err().to_string().contains("already contains a ledger"));
+    }
+
+    #[test]
+    fn an_export_waits_for_any_qemu() {
+        let net = made_for_test(1);
+        disk(&args(net.path())).unwrap();
+        let disk = net.path().join("disk");
+        let mut qemu = synod_tools::command("qemu-system-x86_64");
+        qemu.args(["-S", "-nodefaults", "-display", "none", "-qmp", "stdio", "-drive"]);
+        qemu.arg(format!("file={},format=raw,if=virtio", disk.display()));
+        let mut qemu = qemu.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        // QEMU answers a command only after it has set up its devices.
+        qemu.stdin.as_mut().unwrap().write_all(b"{\"execute\": \"qmp_capabilities\"}\n").unwrap();
+        BufReader::new(qemu.stdout.as_mut().unwrap()).lines().nth(1).unwrap().unwrap();
+        let refused = check_stopped(&disk);
+        qemu.kill().unwrap();
+        qemu.wait().unwrap();
+        assert!(refused.unwrap_err().to_string().contains("a virtual machine uses"));
+        check_stopped(&disk).unwrap();
     }
 
     #[test]

@@ -25,10 +25,12 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use rustix::fs::{Advice, fadvise};
 use serde::{Deserialize, Serialize};
+use synod_crypto::Certificate;
+use synod_crypto::slot::slot_of;
 use synod_host::{LEDGER_START, NodeConfig};
 
 use super::disk::DISK;
-use crate::command::init::{PROPOSAL, RELEASE, REQUEST, creates_keys_at_start};
+use crate::command::init::{NO_NETWORK, PROPOSAL, RELEASE, REQUEST, creates_keys_at_start};
 use crate::failure::{Failure, Hint, unreadable, unwritable};
 use crate::node_dir::{NEXT_SLOT_CERTIFICATE, SLOT_CERTIFICATE};
 use crate::platform::{NEXT_SLOT_KEY_FILE, SLOT_KEY_FILE};
@@ -83,8 +85,18 @@ impl Settings {
             return Err(unreadable(&node.join(missing))(ErrorKind::NotFound.into()));
         }
         let path = node.with_file_name(ENDORSEMENTS);
-        let endorsements = fs::read_to_string(&path).map_err(unreadable(&path))?;
+        let endorsements = synod_files::text(&path, synod_files::SMALL_FILE_BYTES_MAX)?;
         Ok(Self { interface, node: config, endorsements, operator_files, node_files })
+    }
+
+    /// Whether `new` may replace these settings: it belongs to the same network and slot, as far as these have one yet.
+    pub fn is_same_node(&self, new: &Self) -> bool {
+        let slot = |settings: &Self| {
+            let pem = BASE64_STANDARD.decode(settings.node_files.get(SLOT_CERTIFICATE)?).ok()?;
+            slot_of(Certificate::from_pem(str::from_utf8(&pem).ok()?).ok()?.der()).ok()
+        };
+        [NO_NETWORK, new.node.network].contains(&self.node.network)
+            && slot(self).zip(slot(new)).is_none_or(|(old, new)| old == new)
     }
 
     /// Writes the operator's settings to a disk.

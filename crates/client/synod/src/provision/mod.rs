@@ -26,7 +26,7 @@ use tokio::runtime::Builder;
 use self::requests::{KeyRequests, ask_once};
 pub use self::slot_key::SlotKey;
 use crate::command::init::PROPOSAL;
-use crate::failure::{Failure, Hint, unreadable, unwritable};
+use crate::failure::{Failure, Hint, unwritable};
 use crate::node_dir::{self, NEXT_SLOT_CERTIFICATE, now, write_slot};
 use crate::platform::{self, NEXT_SLOT_KEY_FILE};
 use crate::sandbox::{Access, NODE_CONFIG, SERVICE_CERTIFICATE, write};
@@ -130,7 +130,7 @@ pub async fn ask_running_nodes(dir: &Path) -> Result<LedgerKeys, Failure> {
 /// # Errors
 /// If the file is not valid or not writable.
 pub fn add_peers(file: &Path, peers: impl IntoIterator<Item = (NodeId, String)>) -> Result<(), Failure> {
-    let text = fs::read_to_string(file).map_err(unreadable(file))?;
+    let text = synod_files::text(file, synod_files::SMALL_FILE_BYTES_MAX)?;
     let mut config = NodeConfig::parse(&text).hint("correct node.toml")?;
     let mut lines = String::new();
     for (slot, address) in peers {

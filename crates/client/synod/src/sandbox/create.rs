@@ -32,6 +32,7 @@ use crate::platform;
 pub fn create(dir: &NetworkDir, args: &SandboxArgs) -> Result<(), Failure> {
     let validity = Validity::days(now(), VALID_DAYS);
     let mut genesis = Genesis::new("sandbox", now()).hint(MISTAKE)?;
+    genesis.constitution.protocol = Some(synod_governance::protocol::LATEST);
     genesis.constitution.network.admin = match args.admin {
         Admin::Sealed => AdminPart::Sealed,
         Admin::Public => AdminPart::Public,

@@ -2,7 +2,6 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::Path;
 
 use synod_client::Identity;
@@ -10,12 +9,12 @@ use synod_crypto::{Certificate, NodeKey, chain};
 use synod_governance::bounded::{Blob, Name};
 use synod_governance::document::{Document, FoundingFiles, Problem};
 use synod_governance::entries::{Address, CertificateDer};
-use synod_governance::{AddNode, Constitution, NodeEntry, NodeRole, PublicKeyDer, Role};
+use synod_governance::{AddNode, Constitution, NodeEntry, NodeRole, PublicKeyDer, Role, protocol};
 use synod_node::{Genesis, GenesisRefused};
 use synod_types::{ActorId, NodeId};
 
 use crate::adapters;
-use crate::failure::{Failure, cannot_read};
+use crate::failure::{Failure, Hint};
 use crate::node_dir::now;
 use crate::platform;
 
@@ -95,7 +94,7 @@ impl Founding {
         if let Ok(claims) = platform::own_claims() {
             document.add_claims(&claims);
         }
-        Ok(Self { genesis: checked(&document)?, keys: keys.into_inner() })
+        Ok(Self { genesis: checked(&mut document)?, keys: keys.into_inner() })
     }
 
     /// Reads the document at `path`, which lists no nodes, and adds these nodes.
@@ -115,7 +114,7 @@ impl Founding {
                 let entry = document.admitted(node, now());
                 document.add_node(slot, entry);
             }
-            checked(&document)
+            checked(&mut document)
         };
         read().map_err(Refused::sorted)
     }
@@ -151,13 +150,17 @@ fn parse_founding(
 /// Reads a constitution file.
 fn read(path: &Path) -> Result<String, Refused> {
     let hint = "use a TOML file with a constitution";
-    fs::read_to_string(path).map_err(cannot_read(path, hint)).map_err(Refused::Unreadable)
+    synod_files::text(path, synod_files::LARGE_FILE_BYTES_MAX).hint(hint).map_err(Refused::Unreadable)
 }
 
 /// The genesis data of this constitution, if it can found a network.
-fn checked(document: &Document) -> Result<Genesis, Vec<Problem>> {
+fn checked(document: &mut Document) -> Result<Genesis, Vec<Problem>> {
+    document.add_protocol();
     let genesis = Genesis { constitution: document.constitution().clone(), time: now() };
     let mut problems = document.genesis_writes(genesis.time).err().unwrap_or_default();
+    if genesis.constitution.protocol_number() > protocol::LATEST {
+        problems.push(document.problem(format!("this program knows protocols only up to {}", protocol::LATEST)));
+    }
     if genesis.constitution.adapters.is_empty() {
         let reason =
             "there is no [[adapter]]: the network could not serve applications, and members cannot add adapters later";
@@ -224,7 +227,5 @@ fn node(slot: u64, owner: ActorId, public_key: PublicKeyDer) -> NodeEntry {
 }
 
 fn certificate(file: &Path) -> Result<CertificateDer, String> {
-    let text = fs::read_to_string(file).map_err(|error| format!("cannot read {}: {error}", file.display()))?;
-    let read = Certificate::from_pem(&text).map_err(|refused| format!("{}: {refused}", file.display()))?;
-    Ok(CertificateDer::of(&read))
+    synod_files::certificate(file).map(|read| CertificateDer::of(&read)).map_err(|error| error.to_string())
 }

@@ -17,13 +17,14 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use synod_client::{IdentityFiles, NETWORK_FILE, Network, NetworkFile, NodeEntry, NodeLine};
 use synod_governance::document::Document;
 use synod_host::NodeConfig;
 use synod_types::NodeId;
+use tempfile::{NamedTempFile, PersistError};
 
 use super::create::network_of;
 use super::founding::has_ethereum;
@@ -77,6 +78,17 @@ impl NetworkDir {
         self.network_file().exists()
     }
 
+    /// Checks that a new network overwrites nothing. `names` are the files and folders that it creates beside the usual ones.
+    ///
+    /// # Errors
+    /// If one of them has content.
+    pub fn check_vacant(&self, names: &[&str]) -> Result<(), Failure> {
+        let usual = [SERVICE_CERTIFICATE, GENESIS, ADMIN_KEY, "node-1"];
+        let mut paths = usual.iter().chain(names).map(|name| self.path.join(name));
+        let hint = format!("restore {NETWORK_FILE} to continue that network, or choose another --dir for a new one");
+        paths.find(|path| !crate::overwrite::is_vacant(path)).map_or(Ok(()), |path| Err(already_exists(&path, &hint)))
+    }
+
     /// Whether the network has the Ethereum adapter, as a new one without a constitution file does.
     pub fn has_ethereum(&self) -> bool {
         let genesis = fs::read_to_string(self.path.join(GENESIS)).ok();
@@ -115,9 +127,7 @@ impl NetworkDir {
         let network = network_of(&nodes[0].path.join(LEDGER))?;
         for (node, place) in nodes.iter().zip(&listen_addresses) {
             let file = node.path.join(NODE_CONFIG);
-            let warn = |error: &String| eprintln!("warning: replacing the invalid {}: {error}", file.display());
-            let earlier =
-                fs::read_to_string(&file).ok().and_then(|text| NodeConfig::parse(&text).inspect_err(warn).ok());
+            let earlier = valid_config(&file)?;
             let mut config = earlier.clone().unwrap_or_else(|| NodeConfig::new(network, "", "", LEDGER));
             config.client_address.clone_from(&place.client);
             config.peer_address.clone_from(&place.peer);
@@ -155,7 +165,7 @@ impl NetworkDir {
 
     /// The network file of an earlier run.
     fn earlier(&self) -> Option<NetworkFile> {
-        serde_json::from_slice(&fs::read(self.network_file()).ok()?).ok()
+        synod_files::json(&self.network_file(), synod_files::SMALL_FILE_BYTES_MAX).ok()
     }
 
     /// Whether clients use a generated key, not one from `--identity`.
@@ -234,6 +244,19 @@ fn listen_addresses(nodes: &[NodeDir]) -> Result<Vec<ListenAddresses>, Failure> 
     Ok(ports.chunks_exact(2).map(place).collect())
 }
 
+/// The settings in this `node.toml`, if it exists and is valid. An invalid one is kept beside it.
+fn valid_config(file: &Path) -> Result<Option<NodeConfig>, Failure> {
+    if !file.exists() {
+        return Ok(None);
+    }
+    let text = synod_files::text(file, synod_files::SMALL_FILE_BYTES_MAX).map_err(|error| error.to_string());
+    text.and_then(|text| NodeConfig::parse(&text)).map(Some).or_else(|error| {
+        let old = crate::overwrite::keep_old(file, Access::Public)?;
+        eprintln!("warning: replacing the invalid {}, which is kept as {}: {error}", file.display(), old.display());
+        Ok(None)
+    })
+}
+
 /// The read permissions of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {
@@ -248,7 +271,8 @@ pub enum Access {
 /// # Errors
 /// If the file is not writable.
 pub fn write(path: &Path, content: &[u8], access: Access) -> Result<(), Failure> {
-    write_whole(path, content, access).map_err(|error| unwritable(format!("cannot write {}", path.display()), &error))
+    write_whole(path, content, access, NamedTempFile::persist)
+        .map_err(|error| unwritable(format!("cannot write {}", path.display()), &error))
 }
 
 /// Writes a new file.
@@ -256,10 +280,12 @@ pub fn write(path: &Path, content: &[u8], access: Access) -> Result<(), Failure>
 /// # Errors
 /// If it exists, or is not writable.
 pub fn write_new(path: &Path, content: &[u8], access: Access) -> Result<(), Failure> {
-    match path.exists() {
-        true => Err(already_exists(path, "choose a new file with --out")),
-        false => write(path, content, access),
-    }
+    write_whole(path, content, access, NamedTempFile::persist_noclobber).map_err(|error| match error.kind() {
+        io::ErrorKind::AlreadyExists if path.symlink_metadata().is_ok() => {
+            already_exists(path, "choose a new file with --out")
+        }
+        _ => unwritable(format!("cannot write {}", path.display()), &error),
+    })
 }
 
 fn unwritable(what: String, error: &io::Error) -> Failure {
@@ -270,17 +296,21 @@ fn unwritable(what: String, error: &io::Error) -> Failure {
     Failure::new(format!("{what}: {error}"), hint)
 }
 
-fn write_whole(path: &Path, content: &[u8], access: Access) -> io::Result<()> {
-    let parent = path.parent().unwrap_or(Path::new("."));
+fn write_whole<'p>(
+    path: &'p Path,
+    content: &[u8],
+    access: Access,
+    rename: fn(NamedTempFile, &'p Path) -> Result<File, PersistError>,
+) -> io::Result<()> {
+    let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
     fs::create_dir_all(parent)?;
-    let mode = if access == Access::Secret { 0o600 } else { 0o644 };
-    let name = path.file_name().unwrap_or_default().to_string_lossy();
-    // Two processes may write the same file at once.
-    let draft = parent.join(format!(".{name}.{}.draft", std::process::id()));
-    let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(mode).open(&draft)?;
-    file.write_all(content)?;
-    file.sync_all()?;
-    fs::rename(&draft, path)
+    let mode = fs::Permissions::from_mode(if access == Access::Secret { 0o600 } else { 0o644 });
+    let mut draft = tempfile::Builder::new().suffix(".draft").permissions(mode).tempfile_in(parent)?;
+    draft.write_all(content)?;
+    draft.as_file().sync_all()?;
+    rename(draft, path)?;
+    // A key must survive a power loss, once its public half is printed.
+    File::open(parent)?.sync_all()
 }
 
 /// The file name of the service's certificate, in the network's and in each node's directory.

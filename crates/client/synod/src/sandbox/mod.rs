@@ -145,6 +145,7 @@ fn prepare(dir: &NetworkDir, args: &SandboxArgs, founding: Option<Founding>) -> 
             resumed(dir)?
         }
         Some(founding) => {
+            dir.check_vacant(&[])?;
             create::found(dir, &founding, "synod constitution check FILE checks a constitution")?;
             founding.keys.keys().map(|id| dir.node(id.0)).collect()
         }
@@ -155,6 +156,7 @@ fn prepare(dir: &NetworkDir, args: &SandboxArgs, founding: Option<Founding>) -> 
             ));
         }
         None => {
+            dir.check_vacant(&["members", "participants", layout::ACCOUNTS])?;
             let making = output::spinner("creating keys, certificates and the genesis block");
             create::create(dir, args)?;
             making.finish_and_clear();

@@ -1,74 +1,57 @@
 //! `synod backup`: copies the ledger of a node, which may be running.
 //!
-//! Committed records never change, so a later copy into the same directory adds only what is new. Records at the end may not be
-//! committed yet, and a new leader may replace them: their files are copied again.
+//! A later backup into the same directory adds only what is new. It changes nothing unless the node continues the [copy].
+
+mod copy;
 
 use std::fs::{self, File};
-use std::io::{Read, Write};
+use std::io;
 use std::path::{Path, PathBuf};
 
-use bytes::Bytes;
 use serde_json::json;
 use synod_client::Network;
-use synod_ledger::SealedBlock;
-use synod_types::boundary::EntryKind;
-use synod_types::chunk::{START_SIZE, Scan, Tail, read_start};
-use synod_types::{Decode, LogIndex, Seqno, TxId};
+use synod_types::chunk::parse_file_name;
+use synod_types::{LogIndex, View};
 
-use super::ledger::files;
+use self::copy::{Chunk, Copy, Refused, Unusable};
+use super::ledger::{files, ledger_dir};
 use crate::cli::BackupArgs;
 use crate::failure::{Failure, Hint, cannot_read, unreadable, unwritable};
+use crate::sandbox::{LEDGER, NODE_CONFIG};
 use crate::{image, output};
-
-/// What a copy contains.
-struct Copied {
-    /// The number of files that were written.
-    files: usize,
-    /// Their size in bytes.
-    bytes: usize,
-    /// The last transaction in the copy.
-    last: TxId,
-}
 
 /// Copies the ledger.
 ///
 /// # Errors
-/// If the node has no ledger files, or one of the directories is not usable.
+/// If the node has no ledger files or does not continue the copy, or one of the directories is not usable.
 pub fn backup(args: &BackupArgs, json: bool) -> Result<(), Failure> {
     let node = match (&args.node, &args.network) {
         (Some(node), _) => node.clone(),
         (None, Some(network)) => local_node(network)?,
         (None, None) => return Err(Failure::new("no node was named", "set --node to a node's directory")),
     };
-    fs::create_dir_all(&args.dir).map_err(unwritable(&args.dir))?;
-    let mut attempts = 1;
-    let Copied { files, bytes, last } = loop {
-        match copy(&node, &args.dir)? {
-            Some(copied) => break copied,
-            // A new leader replaced records while they were read.
-            None if attempts < ATTEMPTS_MAX => attempts += 1,
-            None => {
-                let hint = "synod ledger verify checks the node's ledger; if it is intact, try again";
-                return Err(Failure::new("the ledger changed during each attempt, or it is damaged", hint));
-            }
-        }
-    };
-    let dir = args.dir.display();
+    if node.join(image::DISK).exists() {
+        let hint = "stop the VM, and export the ledger: synod image export --disk DIR/disk --out COPY";
+        return Err(Failure::new("this node runs in a VM, which has its ledger", hint));
+    }
+    files(&node)?;
+    let _locks = lock(&args.dir)?;
+    let Copy { files_written: files, bytes_written: bytes, last, replaced, .. } =
+        update_with_retries(&node, &args.dir)?;
+    if let Some(replaced) = replaced {
+        eprintln!("a new leader has replaced records at the end of the copy; they are kept in {}", replaced.display());
+    }
     if json {
         return output::json(&json!({"files": files, "bytes": bytes, "last": last.to_string()}));
     }
-    output::text(&format!(
-        "copied {files} file(s), {} KiB; the copy ends with transaction {last}\n",
-        bytes.div_ceil(1024)
-    ))?;
+    let size = bytes.div_ceil(1024);
+    output::text(&format!("copied {files} file(s), {size} KiB; the copy ends with transaction {last}\n"))?;
+    let dir = args.dir.display();
     eprintln!(
         "hint: synod ledger verify {dir} checks the copy; synod recover continues the network from it after a disaster"
     );
     Ok(())
 }
-
-/// How often to try again if the ledger changes meanwhile. Changes of the leader are rare.
-const ATTEMPTS_MAX: usize = 5;
 
 /// The directory of the first node in the network file that is on this machine.
 fn local_node(network: &Path) -> Result<PathBuf, Failure> {
@@ -77,105 +60,166 @@ fn local_node(network: &Path) -> Result<PathBuf, Failure> {
     node.ok_or("the network file names no node on this machine").hint("set --node to a node's directory")
 }
 
-/// Copies new and changed files; `None` if records changed while they were read.
-fn copy(node: &Path, to: &Path) -> Result<Option<Copied>, Failure> {
-    if node.join(image::DISK).exists() {
-        let hint = "stop the VM, and export the ledger: synod image export --disk DIR/disk --out COPY";
-        return Err(Failure::new("this node runs in a VM, which has its ledger", hint));
+/// Creates the copy's directory, and keeps other backups and nodes out of it.
+fn lock(dir: &Path) -> Result<Vec<File>, Failure> {
+    fs::create_dir_all(dir).map_err(unwritable(dir))?;
+    let real = fs::canonicalize(dir).map_err(unreadable(dir))?;
+    if ledger_dir(dir) != dir || real.ends_with(LEDGER) && real.with_file_name(NODE_CONFIG).exists() {
+        let what = format!("{} is the directory of a node, or its ledger", dir.display());
+        return Err(Failure::new(what, "name the copy's own directory first, and the node with --node"));
     }
-    let source = files(node)?;
-    let is_empty = fs::read_dir(to).map_err(unreadable(to))?.next().is_none();
-    let present = if is_empty { Vec::new() } else { files(to)? };
-    let kept = unchangeable(&present)?;
-    let progress = output::progress("copying", source.iter().map(|(_, size)| size).sum());
-    let mut copied = Copied { files: 0, bytes: 0, last: TxId::default() };
-    let mut next = None;
-    for (place, (path, size)) in source.iter().enumerate() {
-        progress.inc(*size);
-        if place < kept && present[place].0.file_name() == path.file_name() {
-            continue;
+    let mut locks = vec![File::open(dir).map_err(unreadable(dir))?];
+    locks.extend(File::open(dir.join("lock")).ok());
+    if locks.iter().any(|lock| matches!(lock.try_lock(), Err(fs::TryLockError::WouldBlock))) {
+        let what = format!("a node or another backup uses {}", dir.display());
+        return Err(Failure::new(what, "wait until it has ended, or choose another directory"));
+    }
+    Ok(locks)
+}
+
+/// Why an attempt has ended early.
+enum Interrupted {
+    /// A file of the source is damaged, or a new leader has replaced records while they were read.
+    Changed(String),
+    Failed(Failure),
+}
+
+impl From<Failure> for Interrupted {
+    fn from(failure: Failure) -> Self {
+        Self::Failed(failure)
+    }
+}
+
+fn update_with_retries(node: &Path, dir: &Path) -> Result<Copy, Failure> {
+    let mut attempts = 1;
+    loop {
+        let mut copy = open(dir)?;
+        match update(&mut copy, node) {
+            Ok(()) => return Ok(copy),
+            Err(Interrupted::Failed(failure)) => return Err(failure),
+            Err(Interrupted::Changed(_)) if attempts < ATTEMPTS_MAX => attempts += 1,
+            Err(Interrupted::Changed(how)) => {
+                let hint = "synod ledger verify checks the node's ledger; if it is intact, try again";
+                return Err(Failure::new(
+                    format!("the ledger changed during each attempt, or it is damaged: {how}"),
+                    hint,
+                ));
+            }
         }
-        let hint = "the copy is incomplete; make the ledger and its archive readable, and run the command again";
-        let bytes = Bytes::from(fs::read(path).map_err(cannot_read(path, hint))?);
-        let Some(records) = read(&bytes).filter(|records| next.is_none_or(|next| next == records.first)) else {
-            return Ok(None);
-        };
-        next = Some(records.next);
-        copied.last = records.last.unwrap_or(copied.last);
-        write(&to.join(path.file_name().unwrap_or_default()), &bytes[..records.size])?;
-        copied.files += 1;
-        copied.bytes += records.size;
+    }
+}
+
+fn open(dir: &Path) -> Result<Copy, Failure> {
+    let entries = fs::read_dir(dir).and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
+    let mut paths: Vec<PathBuf> = entries.map_err(unreadable(dir))?;
+    paths.retain(|path| first_index(path).is_some());
+    paths.sort();
+    Copy::open(dir, &paths).map_err(|(path, why)| {
+        let what = format!("cannot continue the copy: {}", describe(&path, &why));
+        Failure::new(what, format!("the copy is unchanged; {NEW_DIRECTORY}"))
+    })
+}
+
+/// Adds the new records of the node's ledger to the copy.
+fn update(copy: &mut Copy, node: &Path) -> Result<(), Interrupted> {
+    let mut source = files(node)?;
+    let (network, source_view) = network_and_view(&source)?;
+    if let Some(own) = copy.network().filter(|own| *own != network) {
+        return Err(refusal(Refused::OtherNetwork(own)).into());
+    }
+    let (from, copy_end) = (copy.compared_from(), copy.next_index());
+    let Some(first) = source.iter().rposition(|(path, _)| first_index(path) <= Some(from)) else {
+        let what = format!("the node's ledger lacks the file with record {from}");
+        return Err(Failure::new(what, "back up a node with a complete ledger").into());
+    };
+    let source = source.split_off(first);
+    let progress = output::progress("copying", source.iter().map(|(_, size)| size).sum());
+    let mut previous: Option<(&Path, _, LogIndex)> = None;
+    for (path, size) in &source {
+        let (stamp_before, chunk) = (stamp(path), read(path)?);
+        if previous.is_some_and(|(path, then, next)| stamp(path) != then || next != chunk.header.first_index) {
+            return Err(Interrupted::Changed(format!("{} does not continue the file before it", path.display())));
+        }
+        copy.add(&chunk, source_view).map_err(refusal)?;
+        previous = Some((path, stamp_before, chunk.next_index()));
+        progress.inc(*size);
     }
     progress.finish_and_clear();
-    // Their records were replaced by fewer ones.
-    for (path, _) in present.iter().skip(source.len()) {
-        fs::remove_file(path).map_err(unwritable(path))?;
+    match previous {
+        Some((_, _, source_end)) if source_end < copy_end && copy.replaced.is_none() => {
+            let (lacking, last) = (copy_end.0 - source_end.0, copy.last);
+            let what = format!(
+                "the copy is newer than the node, which lacks its last {lacking} record(s), up to transaction {last}"
+            );
+            let hint = "the copy is unchanged; if the node only lags, try again later; if its disk was replaced by an older one, do not start it";
+            Err(Failure::new(what, hint).into())
+        }
+        _ => Ok(()),
     }
-    File::open(to).and_then(|directory| directory.sync_all()).map_err(unwritable(to))?;
-    Ok(Some(copied))
 }
 
-/// The number of files at the beginning of a copy that can never change: all of their records are committed.
-fn unchangeable(files: &[(PathBuf, u64)]) -> Result<usize, Failure> {
-    let mut committed = Seqno(0);
+/// The network of a ledger, and the view of its last record.
+fn network_and_view(files: &[(PathBuf, u64)]) -> Result<(synod_types::Digest, View), Interrupted> {
     for (path, _) in files.iter().rev() {
-        let bytes = Bytes::from(fs::read(path).map_err(unreadable(path))?);
-        if let Some(Records { committed: Some(known), .. }) = read(&bytes) {
-            committed = known;
-            break;
+        let chunk = read(path)?;
+        if let Some(last) = chunk.records.last() {
+            return Ok((chunk.header.network, last.view));
         }
     }
-    let mut kept = 0;
-    for (path, _) in files.iter().skip(1) {
-        let mut start = [0; START_SIZE];
-        let is_read = File::open(path).and_then(|mut file| file.read_exact(&mut start)).is_ok();
-        let first_seqno = is_read.then(|| read_start(&start).ok()).flatten().map(|(_, first_seqno)| first_seqno);
-        // The file before contains only transactions up to this one.
-        if first_seqno.is_none_or(|first| first > committed.next()) {
-            break;
+    Err(Failure::new("the node's ledger has no record", "wait until the node has joined its network").into())
+}
+
+fn read(path: &Path) -> Result<Chunk, Interrupted> {
+    Chunk::read(path).map_err(|why| match why {
+        // A new leader's records may need fewer files.
+        Unusable::Unreadable(error) if error.kind() != io::ErrorKind::NotFound || path.is_symlink() => {
+            let hint = "the copy is incomplete; make the ledger and its archive readable, and run the command again";
+            cannot_read(path, hint)(error).into()
         }
-        kept += 1;
+        other => Interrupted::Changed(describe(path, &other)),
+    })
+}
+
+fn describe(path: &Path, why: &Unusable) -> String {
+    match why {
+        Unusable::Unreadable(error) => format!("cannot read {}: {error}", path.display()),
+        Unusable::Damaged(damage) => format!("{} is {damage}", path.display()),
+        Unusable::NoHeader => format!("{} ends within its header", path.display()),
     }
-    Ok(kept)
 }
 
-/// The complete records of a file.
-struct Records {
-    first: LogIndex,
-    next: LogIndex,
-    size: usize,
-    /// The last transaction.
-    last: Option<TxId>,
-    /// The last transaction that the blocks declare committed.
-    committed: Option<Seqno>,
-}
-
-/// Reads a file; `None` if it is damaged, perhaps because it changed meanwhile.
-fn read(bytes: &Bytes) -> Option<Records> {
-    let mut scan = Scan::new(bytes.clone()).ok()?;
-    let first = scan.header()?.first_index;
-    let mut records = Records { first, next: first, size: bytes.len(), last: None, committed: None };
-    for placed in &mut scan {
-        let record = placed.ok()?.record;
-        if record.kind == EntryKind::Block {
-            let header = SealedBlock::from_shared(&record.payload).ok()?.header;
-            records.committed = Some(header.committed);
-            records.last = (record.count > 0).then(|| TxId::new(record.view, header.last_seqno())).or(records.last);
+fn refusal(refused: Refused) -> Failure {
+    let what = match refused {
+        Refused::OtherNetwork(own) => format!("the copy belongs to another network than the node: {own}"),
+        Refused::OtherHistory(index) => {
+            format!("the node has another history than the copy: committed record {index} differs")
         }
-    }
-    records.next = scan.next_index();
-    if let Tail::Torn { offset } = scan.tail() {
-        records.size = offset;
-    }
-    Some(records)
+        Refused::NotNewer(index) => {
+            format!("record {index} of the node differs from that of the copy, and the node's ledger is not newer")
+        }
+        Refused::Unwritable(error) => {
+            let hint =
+                "the copy is whole, but not current; free some space or make it writable, and run the command again";
+            return Failure::new(format!("cannot write the copy: {error}"), hint);
+        }
+    };
+    Failure::new(what, format!("the copy is unchanged; check --node, or {NEW_DIRECTORY}"))
 }
 
-/// Replaces a file. An interrupted backup leaves the old or the new one.
-fn write(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
-    let temporary = path.with_added_extension("new");
-    let written = File::create(&temporary).and_then(|mut file| {
-        file.write_all(bytes)?;
-        file.sync_all()
-    });
-    written.and_then(|()| fs::rename(&temporary, path)).map_err(unwritable(path))
+fn first_index(path: &Path) -> Option<LogIndex> {
+    parse_file_name(path.file_name()?.to_str()?)
 }
+
+/// Changes when the file does.
+fn stamp(path: &Path) -> Option<(u64, std::time::SystemTime)> {
+    let metadata = fs::metadata(path).ok()?;
+    Some((metadata.len(), metadata.modified().ok()?))
+}
+
+/// How often to try again if the ledger changes meanwhile. Changes of the leader are rare.
+const ATTEMPTS_MAX: usize = 5;
+
+const NEW_DIRECTORY: &str = "keep this copy and back up into a new directory";
+
+#[cfg(test)]
+mod tests;

@@ -58,9 +58,11 @@ async fn compare(args: &ConstitutionDiffArgs, json: bool) -> Result<(), Failure>
         ));
     }
     let mut in_force = parse(&view.toml)?;
-    let expected = read_expected(&args.file).map_err(|refused| refused.into_failure(&args.file))?;
+    let mut expected = read_expected(&args.file).map_err(|refused| refused.into_failure(&args.file))?;
     let mut nodes = Vec::new();
     if expected.nodes.is_empty() {
+        // The program that founds a network chooses its protocol, unless the document does.
+        expected.protocol = expected.protocol.or(in_force.protocol);
         // Users compare the keys themselves.
         let whole = in_force.clone();
         in_force.nodes.clear();
@@ -106,8 +108,18 @@ fn settings(toml: &str, name: &str) -> Result<String, Failure> {
         return Err(Failure::new(format!("the network has no adapter {name:?}"), hint));
     };
     let text = String::from_utf8_lossy(&adapter.settings);
-    let json = serde_json::from_str::<Value>(&text).and_then(|value| serde_json::to_string_pretty(&value));
-    Ok(json.unwrap_or_else(|_| text.into_owned()) + "\n")
+    let json = serde_json::from_str::<Value>(&text).ok().filter(is_exact);
+    Ok(json.map_or_else(|| text.into_owned(), |value| format!("{value:#}")) + "\n")
+}
+
+/// Whether the parser has rounded no number, such as a balance above 2^64. Members edit the output and propose it.
+fn is_exact(value: &Value) -> bool {
+    match value {
+        Value::Number(number) => !number.is_f64(),
+        Value::Array(items) => items.iter().all(is_exact),
+        Value::Object(fields) => fields.values().all(is_exact),
+        _ => true,
+    }
 }
 
 /// The document with shortened lines, because settings may list a thousand accounts.

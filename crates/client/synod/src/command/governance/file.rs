@@ -3,14 +3,16 @@
 //! They have the serde form of the governance crate, with two additions: actors can be given by name instead of id, and
 //! certificates and adapter settings can be given as files.
 
-use std::fs;
 use std::path::Path;
 
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use synod_files::FileError;
+use synod_governance::limits::{ADAPTER_SETTINGS_BYTES_MAX, PROPOSAL_BYTES_MAX};
 use synod_governance::{Action, ActionKind, Constitution, StandingRule};
 use toml::{Spanned, Table, Value};
 
-use crate::failure::{Failure, unreadable};
+use crate::failure::{Failure, Hint};
 
 /// A proposal file.
 #[derive(Debug)]
@@ -36,7 +38,7 @@ struct Parsed {
 /// The first error, with its line.
 pub fn proposal(path: &Path, constitution: &Constitution) -> Result<Proposal, Failure> {
     let source = Source::read(path, "see synod proposal submit --help for the format")?;
-    let parsed: Parsed = toml::from_str(&source.text).map_err(|error| source.refuse(error.span(), error.message()))?;
+    let parsed: Parsed = source.parse()?;
     let base = path.parent().unwrap_or(Path::new("."));
     let mut actions = Vec::new();
     for (place, table) in (1..).zip(parsed.action) {
@@ -54,16 +56,15 @@ pub fn proposal(path: &Path, constitution: &Constitution) -> Result<Proposal, Fa
 /// The first error, with its line.
 pub fn rule(path: &Path, constitution: &Constitution) -> Result<StandingRule, Failure> {
     let source = Source::read(path, "see synod rule set --help for the format")?;
-    let table: Table = toml::from_str(&source.text).map_err(|error| source.refuse(error.span(), error.message()))?;
+    let table: Table = source.parse()?;
     let mut value = Value::Table(table);
     resolve(&mut value, constitution).map_err(|reason| source.refuse(None, &reason))?;
     value.try_into().map_err(|error| source.refuse(None, &with_field(&error)))
 }
 
 fn action(mut table: Table, base: &Path, constitution: &Constitution) -> Result<Action, String> {
-    for key in ["certificate", "settings"] {
-        take_file(&mut table, key, base)?;
-    }
+    take_file(&mut table, "certificate", base, |file| synod_files::certificate(file).map(|read| read.to_pem()))?;
+    take_file(&mut table, "settings", base, |file| synod_files::text(file, ADAPTER_SETTINGS_BYTES_MAX))?;
     list_pins(&mut table);
     let kind = table.remove("action").ok_or("missing field `action`")?;
     let kind: ActionKind = kind.try_into().map_err(|error: toml::de::Error| error.message().to_owned())?;
@@ -78,10 +79,18 @@ fn with_field(error: &toml::de::Error) -> String {
 }
 
 /// Replaces `<key>_file` by `key` with the content of the file, relative to `base`.
-fn take_file(table: &mut Table, key: &str, base: &Path) -> Result<(), String> {
+fn take_file(
+    table: &mut Table,
+    key: &str,
+    base: &Path,
+    read: fn(&Path) -> Result<String, FileError>,
+) -> Result<(), String> {
     let Some(file) = table.remove(&format!("{key}_file")) else { return Ok(()) };
     let file = base.join(file.as_str().ok_or_else(|| format!("{key}_file must be a path"))?);
-    let text = fs::read_to_string(&file).map_err(|error| format!("cannot read {key} {}: {error}", file.display()))?;
+    let text = read(&file).map_err(|error| match error {
+        FileError::Unreadable { error, .. } => format!("cannot read {key} {}: {error}", file.display()),
+        invalid => invalid.to_string(),
+    })?;
     match table.insert(key.into(), Value::String(text)) {
         Some(_) => Err(format!("give {key} or {key}_file, not both")),
         None => Ok(()),
@@ -138,18 +147,33 @@ struct Source<'a> {
 
 impl<'a> Source<'a> {
     fn read(path: &'a Path, hint: &'static str) -> Result<Self, Failure> {
-        Ok(Self { path, text: fs::read_to_string(path).map_err(unreadable(path))?, hint })
+        Ok(Self { path, text: synod_files::text(path, FILE_BYTES_MAX).hint(hint)?, hint })
+    }
+
+    fn parse<T: DeserializeOwned>(&self) -> Result<T, Failure> {
+        toml::from_str(&self.text).map_err(|error| {
+            let line = error.span().map_or(1, |span| self.line_of(span.start));
+            self.refuse(error.span(), &synod_types::text::explain(error.message().trim_end(), &self.text, line))
+        })
+    }
+
+    fn line_of(&self, offset: usize) -> usize {
+        self.text.bytes().take(offset).filter(|byte| *byte == b'\n').count() + 1
     }
 
     fn refuse(&self, span: Option<std::ops::Range<usize>>, reason: &str) -> Failure {
-        let line = span.map(|span| self.text[..span.start.min(self.text.len())].matches('\n').count() + 1);
-        let line = line.map(|line| format!(", line {line}")).unwrap_or_default();
+        let line = span.map(|span| format!(", line {}", self.line_of(span.start))).unwrap_or_default();
         Failure::new(format!("{}{line}: {}", self.path.display(), reason.trim_end()), self.hint)
     }
 }
 
+/// The largest file with a proposal or a rule, in bytes. Hexadecimal digits and escapes double the largest proposal.
+const FILE_BYTES_MAX: usize = 2 * PROPOSAL_BYTES_MAX;
+
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use synod_governance::bounded::Name;
     use synod_governance::entries::{CertificateDer, Pins};
     use synod_governance::{ActionKind, AddActor, Role};
@@ -239,6 +263,7 @@ mod tests {
                 "give settings or settings_file, not both",
             ),
             ("[[action]\n", "line 1", "p.toml"),
+            ("\u{feff}\r\nnote = “why”\r\n", "line 2", "typographic quotation mark"),
         ] {
             let refused = parse(text).unwrap_err();
             assert!(refused.contains(line) && refused.contains(reason), "{text}: {refused}");

@@ -5,14 +5,17 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
 use serde::{Deserialize, Serialize};
 use synod_client::governance::finish;
 use synod_crypto::Certificate;
+use synod_files::{LARGE_FILE_BYTES_MAX, SMALL_FILE_BYTES_MAX};
 use synod_governance::bounded::Blob;
 use synod_governance::statement::{Body, Unsigned};
 use synod_types::{Digest, Time};
 
-use crate::failure::{Failure, Hint, already_exists, unreadable};
+use crate::failure::{Failure, Hint, already_exists};
 use crate::sandbox::{self, Access};
 
 /// The JSON form of an unsigned statement.
@@ -39,8 +42,7 @@ impl Prepared {
     pub fn load<B: Body>(path: &Path) -> Result<Unsigned, Failure> {
         let path = json_of(path);
         let hint = format!("use the output of the prepare command, not {}", path.display());
-        let bytes = fs::read(&path).hint(hint.clone())?;
-        let prepared: Self = serde_json::from_slice(&bytes).hint(hint.clone())?;
+        let prepared: Self = synod_files::json(&path, LARGE_FILE_BYTES_MAX).hint(hint.clone())?;
         if prepared.content_type != B::CONTENT_TYPE {
             let found = format!("this is {}, not {}", prepared.content_type, B::CONTENT_TYPE);
             return Err(Failure::new(found, "submit it with the command that prepared it"));
@@ -80,8 +82,12 @@ impl Prepared {
 /// # Errors
 /// If the signature is invalid.
 pub fn signed(unsigned: &Unsigned, signature: &Path) -> Result<Vec<u8>, Failure> {
-    let bytes = fs::read(signature).map_err(unreadable(signature))?;
+    let bytes = synod_files::bytes(signature, SMALL_FILE_BYTES_MAX)?;
+    // Key services and HSM tools print a signature as text.
+    let text = synod_types::text::decode(&bytes).unwrap_or_default().replace(char::is_whitespace, "");
+    let decoded = alloy_primitives::hex::decode(&text).ok().or_else(|| BASE64_STANDARD.decode(&text).ok());
     finish(unsigned, &bytes)
+        .or_else(|_| finish(unsigned, &decoded.unwrap_or_default()))
         .hint("sign the unchanged output of the prepare command with the key of the certificate given by --signer")
 }
 
@@ -95,8 +101,13 @@ pub fn write(out: &Path, unsigned: &Unsigned) -> Result<(), Failure> {
         return Err(Failure::new("the statement needs the name ending in .json", "choose another name for --out"));
     }
     // Only earlier statements are replaced.
-    let is_statement = fs::read(&json).is_ok_and(|bytes| serde_json::from_slice::<Prepared>(&bytes).is_ok());
-    if let Some(other) = [json.as_path(), out].into_iter().find(|file| file.exists()).filter(|_| !is_statement) {
+    let earlier = synod_files::json::<Prepared>(&json, LARGE_FILE_BYTES_MAX).ok().and_then(Prepared::unsigned);
+    let is_earlier = |file: &Path| {
+        earlier
+            .as_ref()
+            .is_some_and(|earlier| file == json || fs::read(file).is_ok_and(|old| old == earlier.to_be_signed()))
+    };
+    if let Some(other) = [json.as_path(), out].into_iter().find(|file| file.exists() && !is_earlier(file)) {
         return Err(already_exists(other, "choose a new file with --out"));
     }
     let text = serde_json::to_string_pretty(&Prepared::of(unsigned)?).expect("texts and numbers have a JSON form");

@@ -9,7 +9,7 @@ use synod_crypto::random_bytes;
 use synod_describe::{evidence, proposal as show, settings_diff};
 use synod_governance::bounded::{Blob, List, Note};
 use synod_governance::document::Document;
-use synod_governance::{Action, ProposalBody, Request, WithdrawalBody};
+use synod_governance::{Action, ProposalBody, Refused, Request, WithdrawalBody, protocol};
 use synod_types::Digest;
 
 use crate::cli::{
@@ -76,11 +76,21 @@ async fn dry_run(args: ProposalSubmitArgs, json: bool) -> Result<(), Failure> {
     let session = Session::open(&args.network)?;
     let path = args.file.as_deref().expect("the command line has a file if nothing is prepared");
     let signer = session.signer(None).await?;
-    let actions = file::proposal(path, &signer.constitution)?.actions;
-    let answer = match session.governance.dry_run(&actions).await {
+    let body = body(path, &args.terms, &signer)?;
+    // The signature shows that the key works and that the proposal fits. It does not leave this process.
+    let size = session.sign(&body, &signer)?.len();
+    let answer = match session.governance.dry_run_proposal(&body, size).await {
         Ok(answer) => answer,
         Err(error) => return Err(session.explain(error).await),
     };
+    let actions = body.actions;
+    if let Some(number) = protocol::requested(&actions) {
+        let known = session.governance.client().protocol().await?.known_by_all;
+        if number > known {
+            let refused = Refused::ProtocolUnknown { number, known };
+            return Err(Failure::new(format!("{refused} ({})", refused.code()), refused.hint()));
+        }
+    }
     if json {
         return output::verbatim(&answer.body);
     }

@@ -1,11 +1,9 @@
 //! The connection of one command to a network's governance, as one actor.
 
 use std::fmt::Write as _;
-use std::fs;
 use std::path::Path;
 
 use rustls_pki_types::CertificateDer;
-use rustls_pki_types::pem::PemObject;
 use serde_json::json;
 use synod_client::governance::{ApiResponse, Governance, GovernanceError, Refusal, Signer};
 use synod_client::{Client, Identity};
@@ -16,7 +14,7 @@ use synod_governance::view::RequestResult;
 use synod_governance::{Constitution, Request, Statement};
 
 use crate::cli::NetworkArgs;
-use crate::failure::{Failure, unreadable};
+use crate::failure::{Failure, Hint};
 use crate::output;
 use synod_types::ActorId;
 
@@ -148,10 +146,8 @@ pub fn txid_of<T>(answer: &ApiResponse<T>) -> Result<String, Failure> {
 /// # Errors
 /// If the file contains none.
 pub fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, Failure> {
-    let hint = format!("use the certificate of the signing key instead of {}", path.display());
-    let text = fs::read(path).map_err(unreadable(path))?;
-    let read = CertificateDer::pem_slice_iter(&text).collect::<Result<_, _>>();
-    read.map_err(|error| Failure::new(format!("{} contains no certificates: {error}", path.display()), hint))
+    let chain = synod_files::chain(path).hint("use the certificate of the signing key, with its issuers")?;
+    Ok(chain.iter().map(synod_crypto::Certificate::to_pki).collect())
 }
 
 impl From<GovernanceError> for Failure {

@@ -4,6 +4,8 @@ use clap::Parser;
 
 use zeroize::Zeroizing;
 
+use synod_crypto::Certificate;
+
 use super::*;
 use crate::cli::{Cli, Command, NodeCommand};
 use crate::platform::{KeyFile, SLOT_KEY_FILE};

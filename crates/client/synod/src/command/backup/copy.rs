@@ -1,0 +1,236 @@
+//! A copy of a ledger that only grows.
+//!
+//! Each block covers all earlier records with its chain digest. So a source that has one of the copy's committed blocks has all
+//! records before it, and only the copy's last files are compared. New records are appended to the copy's own bytes, and each
+//! change is one rename or removal: after a crash, the copy is a ledger with everything that it knew as committed.
+//!
+//! A new leader may have replaced records at the end. The copy cannot prove that they were never committed, so it keeps them in a
+//! file beside the ledger.
+
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+
+use bytes::Bytes;
+use synod_ledger::SealedBlock;
+use synod_types::boundary::{EntryKind, LogRecord};
+use synod_types::chunk::{Damage, FileHeader, Scan, append_record, file_name};
+use synod_types::{Digest, LogIndex, Seqno, TxId, View};
+
+/// The complete records of one file.
+#[derive(Clone)]
+pub struct Chunk {
+    /// The file's header.
+    pub header: FileHeader,
+    /// The records.
+    pub records: Vec<LogRecord>,
+}
+
+/// Why a file has no usable records.
+#[derive(Debug)]
+pub enum Unusable {
+    /// The system cannot read it.
+    Unreadable(io::Error),
+    /// It is damaged, or changed while it was read.
+    Damaged(Damage),
+    /// It ends within its header.
+    NoHeader,
+}
+
+impl Chunk {
+    /// Reads a file, without an incomplete write at its end.
+    pub fn read(path: &Path) -> Result<Self, Unusable> {
+        let scan = Scan::new(Bytes::from(fs::read(path).map_err(Unusable::Unreadable)?)).map_err(Unusable::Damaged)?;
+        let header = *scan.header().ok_or(Unusable::NoHeader)?;
+        let records = scan.map(|placed| placed.map(|placed| placed.record)).collect::<Result<_, _>>();
+        Ok(Self { header, records: records.map_err(Unusable::Damaged)? })
+    }
+
+    /// The index after its last record.
+    pub fn next_index(&self) -> LogIndex {
+        self.records.last().map_or(self.header.first_index, |last| last.index.next())
+    }
+
+    fn to_bytes(&self) -> Vec<u8> {
+        let mut bytes = self.header.to_bytes().to_vec();
+        self.records.iter().for_each(|record| append_record(record, &mut bytes));
+        bytes
+    }
+}
+
+/// Why a source may not change the copy.
+#[derive(Debug)]
+pub enum Refused {
+    /// The copy belongs to this other network.
+    OtherNetwork(Digest),
+    /// The source has another record at this index, and the copy's is committed.
+    OtherHistory(LogIndex),
+    /// The source has another record at this index, and no later view.
+    NotNewer(LogIndex),
+    /// The copy is not writable.
+    Unwritable(io::Error),
+}
+
+impl From<io::Error> for Refused {
+    fn from(error: io::Error) -> Self {
+        Self::Unwritable(error)
+    }
+}
+
+/// A copy in a directory.
+pub struct Copy {
+    dir: PathBuf,
+    /// The last files, from one with a committed transaction on. Empty for a new copy.
+    end: Vec<Chunk>,
+    /// The last transaction that its blocks declare committed.
+    committed: Seqno,
+    /// Its last transaction.
+    pub last: TxId,
+    /// The number of files that were written.
+    pub files_written: usize,
+    /// Their size in bytes.
+    pub bytes_written: usize,
+    /// The file with the records that the source has replaced, if any.
+    pub replaced: Option<PathBuf>,
+    /// Runs after each change, to check what a crash would leave.
+    #[cfg(test)]
+    pub after_change: fn(&Path),
+}
+
+impl Copy {
+    /// Reads the end of the copy in `dir`, whose ledger has these files.
+    pub fn open(dir: &Path, files: &[PathBuf]) -> Result<Self, (PathBuf, Unusable)> {
+        let (mut end, mut committed) = (Vec::<Chunk>::new(), Seqno(0));
+        for path in files.iter().rev() {
+            let chunk = Chunk::read(path).map_err(|why| (path.clone(), why))?;
+            committed = chunk.records.iter().filter_map(declared_committed).fold(committed, Seqno::max);
+            let has_committed = chunk.records.iter().any(|record| record.count > 0 && record.first_seqno <= committed);
+            end.insert(0, chunk);
+            if has_committed {
+                break;
+            }
+        }
+        Ok(Self {
+            dir: dir.into(),
+            last: end.iter().rev().find_map(last_transaction).unwrap_or_default(),
+            end,
+            committed,
+            files_written: 0,
+            bytes_written: 0,
+            replaced: None,
+            #[cfg(test)]
+            after_change: |_| (),
+        })
+    }
+
+    /// The network, unless the copy is new.
+    pub fn network(&self) -> Option<Digest> {
+        self.end.first().map(|chunk| chunk.header.network)
+    }
+
+    /// The first record that a source must have.
+    pub fn compared_from(&self) -> LogIndex {
+        self.end.first().map_or(LogIndex(1), |chunk| chunk.header.first_index)
+    }
+
+    /// The index after its last record.
+    pub fn next_index(&self) -> LogIndex {
+        self.end.last().map_or(LogIndex(1), Chunk::next_index)
+    }
+
+    /// Adds what is new in the next file of a source whose last record has `source_view`.
+    pub fn add(&mut self, source: &Chunk, source_view: View) -> Result<(), Refused> {
+        if let Some(own) = self.network().filter(|own| *own != source.header.network) {
+            return Err(Refused::OtherNetwork(own));
+        }
+        let from = self.compared_from();
+        let is_new = |record: &LogRecord| record.index >= from && self.record(record.index) != Some(record);
+        let Some(first_new) = source.records.iter().position(is_new) else { return Ok(()) };
+        let new = &source.records[first_new..];
+        if let Some(own) = self.record(new[0].index) {
+            // The rule of Raft's elections (dissertation, section 3.6.1): the log whose last entry has the later view is newer.
+            match self.records().next_back() {
+                _ if own.first_seqno <= self.committed => return Err(Refused::OtherHistory(own.index)),
+                Some(last) if last.view >= source_view => return Err(Refused::NotNewer(own.index)),
+                _ => self.truncate(own.index)?,
+            }
+        }
+        Ok(self.append(source.header, new)?)
+    }
+
+    fn records(&self) -> impl DoubleEndedIterator<Item = &LogRecord> {
+        self.end.iter().flat_map(|chunk| &chunk.records)
+    }
+
+    fn record(&self, index: LogIndex) -> Option<&LogRecord> {
+        let chunk = self.end.iter().rfind(|chunk| chunk.header.first_index <= index)?;
+        chunk.records.get(usize::try_from(index.0 - chunk.header.first_index.0).ok()?)
+    }
+
+    /// Moves the records from `index` on out of the ledger.
+    fn truncate(&mut self, index: LogIndex) -> io::Result<()> {
+        let records: Vec<_> = self.records().filter(|record| record.index >= index).cloned().collect();
+        let replaced = Chunk { header: FileHeader { first_index: index, ..self.end[0].header }, records }.to_bytes();
+        let digest = synod_crypto::sha256(&[&replaced]).to_hex();
+        let path = self.dir.join(format!("replaced_{index}_{}", &digest[..8]));
+        self.write(&path, &replaced)?;
+        self.replaced = Some(path);
+        while let Some(later) = self.end.pop_if(|chunk| chunk.header.first_index >= index) {
+            fs::remove_file(self.dir.join(file_name(later.header.first_index)))?;
+            self.sync()?;
+        }
+        let Some(mut last) = self.end.pop() else { return Ok(()) };
+        last.records.retain(|record| record.index < index);
+        self.store(last)
+    }
+
+    /// Appends records of the source's file with this header. Nodes may begin their files at different records.
+    fn append(&mut self, source: FileHeader, new: &[LogRecord]) -> io::Result<()> {
+        // A part of the source's file is no larger than a file may be.
+        let continued = self.end.pop_if(|last| last.header.first_index >= source.first_index);
+        let begun = || Chunk { header: FileHeader { first_index: new[0].index, ..source }, records: Vec::new() };
+        let mut chunk = continued.unwrap_or_else(begun);
+        chunk.records.extend_from_slice(new);
+        // All later records of the source are new, too.
+        self.end.clear();
+        self.store(chunk)
+    }
+
+    /// Writes the copy's last file.
+    fn store(&mut self, chunk: Chunk) -> io::Result<()> {
+        let bytes = chunk.to_bytes();
+        self.write(&self.dir.join(file_name(chunk.header.first_index)), &bytes)?;
+        self.files_written += 1;
+        self.bytes_written += bytes.len();
+        self.end.push(chunk);
+        self.last = self.end.iter().rev().find_map(last_transaction).unwrap_or(self.last);
+        Ok(())
+    }
+
+    fn write(&self, path: &Path, bytes: &[u8]) -> io::Result<()> {
+        // One name, so that interrupted backups leave at most one draft.
+        let draft = self.dir.join(".backup.draft");
+        let mut file = File::create(&draft)?;
+        file.write_all(bytes)?;
+        file.sync_all()?;
+        fs::rename(&draft, path)?;
+        self.sync()
+    }
+
+    /// Makes a change durable before the next one, so that a power loss leaves no gap.
+    fn sync(&self) -> io::Result<()> {
+        #[cfg(test)]
+        (self.after_change)(&self.dir);
+        File::open(&self.dir)?.sync_all()
+    }
+}
+
+fn declared_committed(record: &LogRecord) -> Option<Seqno> {
+    let block = (record.kind == EntryKind::Block).then(|| SealedBlock::from_shared(&record.payload))?;
+    Some(block.ok()?.header.committed)
+}
+
+fn last_transaction(chunk: &Chunk) -> Option<TxId> {
+    let block = chunk.records.iter().rfind(|record| record.count > 0)?;
+    Some(TxId::new(block.view, Seqno(block.first_seqno.0.saturating_add(u64::from(block.count) - 1))))
+}

@@ -1,0 +1,140 @@
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
+use synod_ledger::SealedBlock;
+use synod_types::boundary::LogRecord;
+use synod_types::chunk::{FileHeader, append_record, file_name};
+use synod_types::{Decode, Digest, Encode, Seqno};
+use tempfile::TempDir;
+
+use super::*;
+use crate::node_dir::first_record;
+use crate::sandbox::made_for_test;
+
+static GENESIS: LazyLock<LogRecord> =
+    LazyLock::new(|| first_record(&made_for_test(1).path().join("node-1/ledger")).unwrap());
+
+/// A ledger with one transaction for each digit, which is its view. `|` begins a file. Each block declares all but the two
+/// before it committed.
+fn ledger_of(network: u8, views: &str) -> TempDir {
+    let (dir, mut index) = (tempfile::tempdir().unwrap(), 1);
+    for file in views.split('|') {
+        let header = FileHeader { network: Digest([network; 32]), first_index: LogIndex(index) };
+        let mut bytes = header.to_bytes().to_vec();
+        for view in file.bytes().map(|digit| View((digit - b'0').into())) {
+            let mut block = SealedBlock::from_bytes(&GENESIS.payload).unwrap();
+            block.header.committed = Seqno(index.saturating_sub(3));
+            let (first_seqno, payload) = (Seqno(index), block.to_bytes().into());
+            append_record(
+                &LogRecord { index: LogIndex(index), view, first_seqno, payload, ..GENESIS.clone() },
+                &mut bytes,
+            );
+            index += 1;
+        }
+        fs::write(dir.path().join(file_name(header.first_index)), bytes).unwrap();
+    }
+    dir
+}
+
+fn ledger(views: &str) -> TempDir {
+    ledger_of(1, views)
+}
+
+/// The views of a ledger, which must have no gap.
+fn views(dir: &Path) -> String {
+    let records: Vec<_> = files(dir).unwrap().iter().flat_map(|(path, _)| Chunk::read(path).unwrap().records).collect();
+    assert!(records.iter().map(|record| record.index.0).eq(1..=records.len() as u64));
+    records.iter().map(|record| record.view.to_string()).collect()
+}
+
+fn content(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    let paths = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
+    paths.map(|path| (path.clone(), fs::read(path).unwrap_or_default())).collect()
+}
+
+fn run(copy: &Path, node: &Path) -> Result<(), String> {
+    let args = BackupArgs { dir: copy.into(), node: Some(node.into()), network: None };
+    backup(&args, true).map_err(|failure| failure.to_string())
+}
+
+#[test]
+fn a_newer_source_extends_the_copy() {
+    for (old, new) in [
+        ("111", "111"),
+        ("111", "11111|12"),
+        ("111|", "111|22"),
+        ("111111|1", "11|1111111|2|"),
+        ("11|11|111", "111111111"),
+        ("11111|1|1", "111112"),
+        ("11111|1|1", "111|1|2222|2"),
+    ] {
+        let (copy, node) = (ledger(old), ledger(new));
+        run(copy.path(), node.path()).unwrap();
+        assert_eq!(views(copy.path()), new.replace('|', ""), "{old} to {new}");
+    }
+}
+
+#[test]
+fn other_sources_change_nothing() {
+    for (old, network, new, cause) in [
+        ("11111|11", 1, "11", "newer than the node"),
+        ("11111|11", 1, "11111|1", "lacks its last 1 record(s), up to transaction 1.7"),
+        ("11111|11", 2, "11111|1111", "another network"),
+        ("11111|11", 2, "1", "another network"),
+        ("11111|11", 1, "111222222", "committed record 4 differs"),
+        ("1111|1111|11", 1, "1222|2222|222", "another history"),
+        ("11111|33", 1, "11111|222", "not newer"),
+    ] {
+        let (copy, node) = (ledger(old), ledger_of(network, new));
+        let before = content(copy.path());
+        let refused = run(copy.path(), node.path()).unwrap_err();
+        assert!(refused.contains(cause), "{old} to {new}: {refused}");
+        assert!(content(copy.path()) == before, "{old} to {new}");
+    }
+}
+
+#[test]
+fn a_crash_at_any_step_loses_no_record() {
+    let (dir, node) = (ledger("11111|1|1"), ledger("1111|22|2|22"));
+    let mut copy = open(dir.path()).unwrap();
+    copy.after_change = |dir| {
+        let now = views(dir);
+        assert!(now.starts_with("1111") && ("1111111".starts_with(&now) || "111122222".starts_with(&now)), "{now}");
+        let replaced = content(dir).into_keys().find(|path| path.to_string_lossy().contains("replaced_5_")).unwrap();
+        assert_eq!(Chunk::read(&replaced).unwrap().records.len(), 3);
+    };
+    assert!(update(&mut copy, node.path()).is_ok());
+    assert_eq!((views(dir.path()).as_str(), copy.last.to_string().as_str()), ("111122222", "2.9"));
+}
+
+#[test]
+fn a_damaged_source_leaves_the_copy() {
+    let (copy, node) = (ledger("1111"), ledger("111111"));
+    let path = node.path().join(file_name(LogIndex(1)));
+    let mut bytes = fs::read(&path).unwrap();
+    bytes[200] ^= 1;
+    fs::write(path, bytes).unwrap();
+    assert!(run(copy.path(), node.path()).unwrap_err().contains("damaged"));
+    assert_eq!(views(copy.path()), "1111");
+}
+
+#[test]
+fn a_fresh_volume_takes_the_first_copy() {
+    let (copy, node) = (tempfile::tempdir().unwrap(), ledger("111|12"));
+    fs::create_dir(copy.path().join("lost+found")).unwrap();
+    fs::write(copy.path().join(".backup.draft"), "of an interrupted backup").unwrap();
+    run(copy.path(), node.path()).unwrap();
+    assert_eq!(views(copy.path()), "11112");
+}
+
+#[test]
+fn a_node_is_never_the_target() {
+    let net = made_for_test(2);
+    for target in ["node-2", "node-2/ledger"] {
+        let refused = run(&net.path().join(target), &net.path().join("node-1")).unwrap_err();
+        assert!(refused.contains("the directory of a node"), "{refused}");
+    }
+    let copy = net.path().join("copy");
+    let _other_backup = lock(&copy).unwrap();
+    assert!(run(&copy, &net.path().join("node-1")).unwrap_err().contains("another backup"));
+}

@@ -1,0 +1,43 @@
+//! The part of `synod node status` on the protocol number.
+
+use std::collections::BTreeMap;
+
+use synod_client::NodeProtocol;
+
+/// The protocol in force, and what the nodes know that have responded.
+pub fn text(nodes: impl Iterator<Item = (u64, Option<NodeProtocol>)>) -> String {
+    let reports: Vec<_> = nodes.filter_map(|(id, report)| Some((id, report?))).collect();
+    let Some(in_force) = reports.iter().map(|(_, report)| report.in_force).max() else { return String::new() };
+    let mut by_known = BTreeMap::<u32, Vec<String>>::new();
+    reports.iter().for_each(|(id, report)| by_known.entry(report.known).or_default().push(id.to_string()));
+    let known: Vec<_> =
+        by_known.iter().map(|(known, ids)| format!("up to {known} known by node {}", ids.join(", "))).collect();
+    let next = match reports.iter().map(|(_, report)| report.known_by_all).min() {
+        Some(of_all) if of_all > in_force => format!("; members can raise it to {of_all} with the action set_protocol"),
+        _ => String::new(),
+    };
+    format!("\nprotocol {in_force} is in force; {}{next}\n", known.join("; "))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn shown(reports: &[(u32, u32)]) -> String {
+        let report =
+            |(known, all)| serde_json::from_value(json!({"in_force": 1, "known": known, "known_by_all": all})).ok();
+        text((1..).zip(reports.iter().copied().map(report)))
+    }
+
+    #[test]
+    fn an_upgrade_shows_who_is_behind() {
+        assert_eq!(shown(&[]), "");
+        let mixed = "\nprotocol 1 is in force; up to 1 known by node 2; up to 2 known by node 1, 3\n";
+        assert_eq!(shown(&[(2, 1), (1, 1), (2, 1)]), mixed);
+        assert!(
+            shown(&[(2, 2), (2, 2)]).ends_with("node 1, 2; members can raise it to 2 with the action set_protocol\n")
+        );
+    }
+}
