@@ -18,6 +18,7 @@ mod refusal;
 mod request;
 mod response;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde::Deserialize;
@@ -77,6 +78,19 @@ impl Adapter for Corda {
 
     fn configure(&mut self, tx: &mut Tx<'_>, _old: &[u8], new: &[u8]) -> Result<(), SetupError> {
         self.genesis(tx, new)
+    }
+
+    fn review(&self, _old: &[u8], new: &[u8]) -> Result<(), SetupError> {
+        let refused = |reason: String| SetupError { adapter: NAME, reason };
+        let Settings { notaries } = serde_json::from_slice(new).map_err(|error| refused(error.to_string()))?;
+        let mut seen = BTreeSet::new();
+        for NotarySettings { name, group, actors } in &notaries {
+            if !seen.insert((name, group)) {
+                return Err(refused(format!("the notary {name:?} of group {group:?} is listed twice")));
+            }
+            ActorNames::check_distinct(actors).map_err(|reason| refused(format!("notary {name:?}: {reason}")))?;
+        }
+        Ok(())
     }
 
     fn is_repeatable(&self, _input: &[u8]) -> bool {

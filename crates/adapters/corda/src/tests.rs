@@ -170,3 +170,14 @@ fn only_the_actors_of_a_notary_use_it() {
     assert_eq!(json(&world.post(BANK, "decision", lookup.as_bytes())), json!({"result": "Success", "txid": "2.2"}));
     assert_eq!(json(&world.post(other, "decision", lookup.as_bytes()))["error"]["code"], "NotaryNotAllowed");
 }
+
+#[test]
+fn notaries_and_their_actors_are_listed_once() {
+    let notary =
+        |group: &str, count: usize| json!({"name": NOTARY, "group": group, "actors": vec![BANK.to_hex(); count]});
+    let review = |notaries: &[Value]| Corda.review(b"", json!({"notaries": notaries}).to_string().as_bytes());
+    assert_eq!(review(&[notary("g", 1), notary("h", 1)]), Ok(()));
+    for twice in [vec![notary("g", 1), notary("g", 0)], vec![notary("g", 2)]] {
+        assert!(review(&twice).unwrap_err().reason.ends_with("is listed twice"), "{twice:?}");
+    }
+}

@@ -69,6 +69,10 @@ impl Adapter for Sawtooth {
         settings::store(tx, new).map_err(|reason| SetupError { adapter: NAME, reason })
     }
 
+    fn review(&self, _old: &[u8], new: &[u8]) -> Result<(), SetupError> {
+        settings::review(new).map_err(|reason| SetupError { adapter: NAME, reason })
+    }
+
     fn is_repeatable(&self, _input: &[u8]) -> bool {
         true
     }

@@ -1,8 +1,10 @@
 //! The settings: who executes which family, where it may write, and who else reads.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 use serde::Deserialize;
+use serde::de::{Deserializer, Error as _, MapAccess, Visitor};
 use synod_kv::{Lookup, Map, Tx};
 use synod_types::ActorId;
 use synod_worker::ActorNames;
@@ -67,6 +69,48 @@ pub fn store(tx: &mut Tx<'_>, settings: &[u8]) -> Result<(), String> {
     }
     EXECUTORS.replace(tx, families.iter().map(|(name, family)| (name.clone(), &family.executors[..])))?;
     READERS.replace(tx, [(String::new(), &readers[..])])
+}
+
+/// Refuses a family or an actor that is listed twice. [`store`] keeps only the later entry of a family.
+pub fn review(settings: &[u8]) -> Result<(), String> {
+    #[derive(Deserialize)]
+    struct Reviewed {
+        #[serde(rename = "families")]
+        _families: DistinctFamilies,
+        #[serde(default)]
+        readers: Vec<String>,
+    }
+
+    let reviewed: Reviewed = serde_json::from_slice(settings).map_err(|error| error.to_string())?;
+    ActorNames::check_distinct(&reviewed.readers).map_err(|reason| format!("readers: {reason}"))
+}
+
+/// Checks the families while they are read.
+struct DistinctFamilies;
+
+impl<'de> Deserialize<'de> for DistinctFamilies {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_map(Self)
+    }
+}
+
+impl<'de> Visitor<'de> for DistinctFamilies {
+    type Value = Self;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("families by name")
+    }
+
+    fn visit_map<M: MapAccess<'de>>(self, mut map: M) -> Result<Self, M::Error> {
+        let mut names = BTreeSet::new();
+        while let Some((name, family)) = map.next_entry::<String, Family>()? {
+            ActorNames::check_distinct(&family.executors).map_err(M::Error::custom)?;
+            if let Some(name) = names.replace(name) {
+                return Err(M::Error::custom(format_args!("the family {name:?} is listed twice")));
+            }
+        }
+        Ok(self)
+    }
 }
 
 /// Where `actor` may write for `family`; `None` unless it is an executor of it.

@@ -270,3 +270,17 @@ fn small_calls_cause_little_work() {
     noisy.receipts[0].events = vec![event; 2];
     world.check(&noisy, "events and attributes");
 }
+
+#[test]
+fn families_and_actors_are_listed_once() {
+    let review = |other: &str, executors: usize, readers: usize| {
+        let family = json!({"namespaces": ["01"], "executors": vec![EXECUTOR.to_hex(); executors]});
+        let readers = json!(vec![READER.to_hex(); readers]);
+        let settings = format!(r#"{{"families": {{"shop": {family}, "{other}": {family}}}, "readers": {readers}}}"#);
+        Sawtooth.review(b"", settings.as_bytes())
+    };
+    assert_eq!(review("bank", 1, 1), Ok(()));
+    for refused in [review("shop", 1, 1), review("bank", 2, 1), review("bank", 1, 2)] {
+        assert!(refused.unwrap_err().reason.contains("is listed twice"));
+    }
+}

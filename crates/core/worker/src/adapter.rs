@@ -50,6 +50,16 @@ pub trait Adapter: Send {
     /// If the new settings are invalid, or change something that cannot change. The old settings stay in force.
     fn configure(&mut self, tx: &mut Tx<'_>, old: &[u8], new: &[u8]) -> Result<(), SetupError>;
 
+    /// Looks for likely mistakes in new settings that the adapter accepts, such as a key that is listed twice. `old` is
+    /// empty for a new network. Called before settings are proposed or found a network, and never for decided ones. So a
+    /// release may add checks here, whereas the results of [`Adapter::genesis`] and [`Adapter::configure`] are in ledgers.
+    ///
+    /// # Errors
+    /// If the settings should not be proposed.
+    fn review(&self, _old: &[u8], _new: &[u8]) -> Result<(), SetupError> {
+        Ok(())
+    }
+
     /// Starts a block, before the first call of this adapter. The writes become part of the first transaction, and are
     /// dropped if no call writes.
     fn open(&mut self, _tx: &mut Tx<'_>, _block: &BlockEnv) {}

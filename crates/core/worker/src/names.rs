@@ -1,5 +1,7 @@
 //! Names for actors. A protocol has its own names for parties and roles, and members assign them to actors in the adapter's settings.
 
+use std::collections::BTreeSet;
+
 use synod_kv::{Lookup, Map, Tx};
 use synod_types::ActorId;
 
@@ -56,6 +58,16 @@ impl ActorNames {
             }
         }
         Ok(())
+    }
+
+    /// Checks a list of IDs in settings, for [`crate::Adapter::review`]. A repeated ID often stands in place of another.
+    ///
+    /// # Errors
+    /// The reason for a [`crate::SetupError`], if an actor is listed twice.
+    pub fn check_distinct(actors: &[String]) -> Result<(), String> {
+        let mut seen = BTreeSet::new();
+        let repeated = actors.iter().find(|actor| !seen.insert(actor.to_ascii_lowercase()));
+        repeated.map_or(Ok(()), |actor| Err(format!("the actor {actor:.80} is listed twice")))
     }
 
     /// Whether `actor` has this name.

@@ -6,7 +6,7 @@ use synod_kv::State;
 use synod_types::{AdapterId, Seqno, Time};
 
 use crate::block::Slot;
-use crate::settings::try_settings;
+use crate::settings::{review, try_settings};
 use crate::{AdapterKit, AdapterSettings, Due, Frontend, SettingsRefused, SetupError};
 
 /// An immutable snapshot of the committed state.
@@ -87,9 +87,11 @@ impl Reader {
     /// milliseconds.
     ///
     /// # Errors
-    /// If the adapter refuses the settings. Unknown adapters accept everything.
+    /// If the adapter refuses the settings, or [finds a mistake](crate::Adapter::review) in them. Unknown adapters accept everything.
     pub fn try_settings(&self, name: &str, settings: &[u8]) -> Result<(), SetupError> {
         let Some(kit) = self.shared.adapters.iter().find(|kit| kit.name == name) else { return Ok(()) };
-        try_settings(&mut Slot::new(kit), &self.latest().state, settings).map(drop)
+        let (mut slot, latest) = (Slot::new(kit), self.latest());
+        try_settings(&mut slot, &latest.state, settings)?;
+        review(&slot, &latest.state, settings)
     }
 }

@@ -111,6 +111,16 @@ pub fn try_settings(slot: &mut Slot, state: &State, settings: &[u8]) -> Result<W
     Ok(writes)
 }
 
+/// Lets an adapter review `settings`, which it accepts in this state.
+///
+/// # Errors
+/// If the adapter finds a mistake, or panics.
+pub fn review(slot: &Slot, state: &State, settings: &[u8]) -> Result<(), SetupError> {
+    let in_force = AdapterSettings::of(state, slot.name).ok().flatten().unwrap_or_default().in_force;
+    let reviewed = setup_writes(slot.name, state, |_| slot.adapter.review(&in_force, settings));
+    reviewed.map(drop).map_err(|refused| SetupError { reason: cut(&refused.reason), ..refused })
+}
+
 /// The writes of `setup`, which gives settings to `adapter` in this state.
 ///
 /// # Errors

@@ -67,6 +67,11 @@ impl Adapter for Scripted {
         if new == b"bad" { Err(SetupError { adapter: self.name, reason: "bad".into() }) } else { Ok(()) }
     }
 
+    fn review(&self, old: &[u8], new: &[u8]) -> Result<(), SetupError> {
+        let reason = format!("doubtful after {}", String::from_utf8_lossy(old));
+        if new == b"doubtful" { Err(SetupError { adapter: self.name, reason }) } else { Ok(()) }
+    }
+
     fn open(&mut self, tx: &mut Tx<'_>, block: &BlockEnv) {
         self.calls = 0;
         self.panics_later = false;

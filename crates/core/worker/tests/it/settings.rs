@@ -115,6 +115,14 @@ fn checking_settings_writes_nothing() {
 }
 
 #[test]
+fn a_review_stops_proposals_but_not_decisions() {
+    let mut worker = worker();
+    assert_eq!(worker.reader().try_settings("a", b"doubtful").unwrap_err().reason, "doubtful after first");
+    assert_eq!(configure(&mut worker, A, 7, "doubtful").outcomes[0].reply.status, 200);
+    assert!(Worker::genesis(&kits(), &[(A, b"doubtful")]).is_ok());
+}
+
+#[test]
 #[should_panic(expected = "settings are those of this network's adapters")]
 fn configuring_an_unknown_adapter_panics() {
     configure(&mut worker(), AdapterId(2), 7, "x");
