@@ -23,6 +23,7 @@ use crate::live::{LiveBlock, Submission};
 use crate::maps::INSTANCES;
 use crate::meter;
 use crate::privacy::group::{GroupId, Groups};
+use crate::proposed;
 use crate::refusal::TxRefused;
 use crate::rpc::error::RpcError;
 use crate::rpc::render;
@@ -48,6 +49,10 @@ impl Adapter for EvmAdapter {
 
     fn configure(&mut self, tx: &mut Tx<'_>, old: &[u8], new: &[u8]) -> Result<(), SetupError> {
         configure(tx, old, new).map_err(|reason| SetupError { adapter: crate::NAME, reason })
+    }
+
+    fn review(&self, old: &[u8], new: &[u8]) -> Result<(), SetupError> {
+        proposed::review(old, new).map_err(|reason| SetupError { adapter: crate::NAME, reason })
     }
 
     fn open(&mut self, _tx: &mut Tx<'_>, _block: &BlockEnv) {

@@ -1,17 +1,20 @@
 //! Genesis allocations: the initial accounts of an instance.
 //!
-//! The JSON form is that of geth's genesis files: address to `balance`, `nonce`, `code` and
-//! `storage`, all optional, numbers in hexadecimal with `0x` or in decimal.
+//! The JSON form here is that of decided settings: address to `balance`, `nonce`, `code` and `storage`, all optional. Ledgers
+//! record what it writes and what it refuses, so it must never change. It differs from [geth's](crate::geth): a word of
+//! storage without `0x` is decimal, and all other fields are skipped. [`crate::proposed`] keeps new settings clear of this.
 
 use std::collections::BTreeMap;
 
 use alloy_primitives::{Address, Bytes, U256, keccak256};
 use serde::Deserialize;
+use serde_json::{Map, Value, json};
 use synod_kv::{Lookup, Tx};
 use synod_types::limits::REQUEST_BODY_BYTES_MAX;
 use synod_types::{Decode, DecodeError, Decoder, Encode, Encoder};
 
 use crate::account::{Account, word_encode};
+use crate::geth;
 use crate::hex::{self, Number};
 use crate::maps::Maps;
 use crate::settle::{put_account, put_slot};
@@ -62,9 +65,45 @@ impl Alloc {
         let account = Allocated { nonce: Number(nonce), code: hex::Data(code), ..Allocated::default() };
         self.0.entry(hex::Key(address)).or_insert(account);
     }
+
+    /// The JSON form, with `0x` before all values.
+    pub(crate) fn to_json(&self) -> String {
+        let accounts = self.0.iter().map(|(hex::Key(address), account)| (format!("{address:#x}"), account.to_json()));
+        Value::Object(accounts.collect()).to_string()
+    }
+}
+
+impl From<geth::Accounts> for Alloc {
+    fn from(geth::Accounts(accounts): geth::Accounts) -> Self {
+        let allocated = |geth::Account { balance, nonce, code, storage }: geth::Account| Allocated {
+            balance: Number(balance),
+            nonce: Number(nonce),
+            code: hex::Data(code),
+            storage: storage.into_iter().map(|(slot, word)| (hex::Key(slot), Number(word))).collect(),
+        };
+        Self(accounts.into_iter().map(|(address, account)| (hex::Key(address), allocated(account))).collect())
+    }
 }
 
 impl Allocated {
+    /// Without empty fields, because the size of settings is limited.
+    fn to_json(&self) -> Value {
+        let slot = |(slot, word): (&hex::Key<U256>, &Number<U256>)| {
+            (format!("{:#x}", slot.0), Value::from(format!("{:#x}", word.0)))
+        };
+        let mut account = json!({"balance": format!("{:#x}", self.balance.0)});
+        if self.nonce.0 != 0 {
+            account["nonce"] = format!("{:#x}", self.nonce.0).into();
+        }
+        if !self.code.0.is_empty() {
+            account["code"] = self.code.0.to_string().into();
+        }
+        if !self.storage.is_empty() {
+            account["storage"] = self.storage.iter().map(slot).collect::<Map<_, _>>().into();
+        }
+        account
+    }
+
     fn write(&self, tx: &mut Tx<'_>, maps: &Maps, address: Address) {
         let code = &self.code.0;
         let code_hash = (!code.is_empty()).then(|| keccak256(code));
@@ -139,6 +178,7 @@ mod tests {
         assert_eq!(alloc.len(), 3);
         let account = &alloc.0[&hex::Key(Address::with_last_byte(0xff))];
         assert_eq!((account.nonce.0, account.storage.len(), account.code.0.len()), (7, 2, 2));
+        assert_eq!(serde_json::from_str::<Alloc>(&alloc.to_json()).unwrap(), alloc);
         assert_eq!(Alloc::from_bytes(&alloc.to_bytes()), Ok(alloc));
     }
 

@@ -12,13 +12,14 @@ use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 use synod_types::limits::REQUEST_CALLS_MAX;
 
-use crate::alloc::Alloc;
 use crate::block_extras::{BlockExtras, Uncle};
 use crate::call::{ANCESTORS_MAX, Action, SignedTransaction};
 use crate::error::HttpError;
 use crate::fork::{self, Activation, Forks};
+use crate::geth::Accounts;
 use crate::hex::{self, Data, Number};
 use crate::historic;
+use crate::json_keys::{AnyCase, distinct};
 use crate::signed::{self, Malleable, SignedRefused};
 
 /// The parameters of a new historic instance. A file of `mainnet/` with an additional chain id is valid input, because
@@ -31,8 +32,8 @@ struct Create {
     /// Forks by block number or time.
     forks: Option<Vec<ForkAt>>,
     #[serde(default)]
-    alloc: Alloc,
-    #[serde(default, alias = "blockHashes")]
+    alloc: Accounts,
+    #[serde(default, alias = "blockHashes", deserialize_with = "distinct")]
     block_hashes: BTreeMap<Word64, Fixed<32>>,
 }
 
@@ -77,16 +78,23 @@ pub(crate) fn create(body: &[u8]) -> Result<Action, HttpError> {
         )));
     }
     let ancestors = create.block_hashes.into_iter().map(|(Word64(number), Fixed(hash))| (number, hash.into()));
-    Ok(Action::Create { chain_id: create.chain_id.0, forks, alloc: create.alloc, ancestors: ancestors.collect() })
+    Ok(Action::Create {
+        chain_id: create.chain_id.0,
+        forks,
+        alloc: create.alloc.into(),
+        ancestors: ancestors.collect(),
+    })
 }
 
 /// The call that adds accounts: the body is an object of accounts.
 pub(crate) fn allocate(body: &[u8]) -> Result<Action, HttpError> {
-    json(body).map(Action::Allocate)
+    json::<Accounts>(body).map(|accounts| Action::Allocate(accounts.into()))
 }
 
 fn json<'b, T: Deserialize<'b>>(body: &'b [u8]) -> Result<T, HttpError> {
-    serde_json::from_slice(body).map_err(|error| HttpError::bad_request(error.to_string()))
+    serde_json::from_slice::<AnyCase<T>>(body)
+        .map(|read| read.0)
+        .map_err(|error| HttpError::bad_request(error.to_string()))
 }
 
 fn forks(create: &Create) -> Result<Forks, HttpError> {

@@ -34,10 +34,12 @@ mod error;
 mod evm;
 mod fork;
 mod frontend;
+pub mod geth;
 mod hex;
 mod historic;
 mod import;
 mod instance;
+mod json_keys;
 mod live;
 mod log_index;
 mod maps;
@@ -45,6 +47,7 @@ mod meter;
 mod precompiles;
 mod predeploys;
 mod privacy;
+mod proposed;
 mod protocol;
 mod query;
 mod receipt;
@@ -66,6 +69,7 @@ pub use crate::access::siwe::LOGIN_STATEMENT;
 pub use crate::claims::{Origin, claims};
 pub use crate::instance::is_name as is_instance_name;
 pub use crate::privacy::quorum::payload_key;
+pub use crate::proposed::{NormalizedSettings, normalize_settings};
 pub use crate::rpc::{Sender, sender};
 
 /// The adapter's name in paths, genesis documents and names of maps.

@@ -86,7 +86,7 @@ pub(crate) struct LiveInstance {
     #[serde(default = "default_true")]
     predeploys: bool,
     #[serde(default)]
-    alloc: Alloc,
+    pub(crate) alloc: Alloc,
     /// The hash of the last block of the import with this name: see [`crate::continuation`].
     continues: Option<Word>,
 }

@@ -15,6 +15,7 @@ use super::signed_query::{self, Auth, number};
 use super::viewer::Viewer;
 use crate::hex;
 use crate::instance::Instance;
+use crate::json_keys::AnyCase;
 use crate::refusal::{TIP_ABOVE_FEE, TxRefused};
 use crate::signed::Envelope;
 
@@ -31,7 +32,7 @@ pub(crate) struct CallObject {
     value: Option<Quantity>,
     data: Option<hex::Data>,
     input: Option<hex::Data>,
-    access_list: Option<Vec<AccessListEntry>>,
+    access_list: Option<Vec<AnyCase<AccessListEntry>>>,
     authorization_list: Option<Vec<AuthorizationObject>>,
     chain_id: Option<Quantity64>,
     blob_versioned_hashes: Option<Vec<Word>>,
@@ -94,7 +95,8 @@ impl CallObject {
         let (fee, tip) = self.fees(instance)?;
         let (fee, tip) = if instance.is_live() { (0, None) } else { (fee, tip) };
         let gas_limit = self.gas.map_or(gas_max, |Quantity64(gas)| gas.min(gas_max));
-        let access_list = self.access_list.map(|entries| AccessList(entries.into_iter().map(Into::into).collect()));
+        let access_list =
+            self.access_list.map(|entries| AccessList(entries.into_iter().map(|entry| entry.0.into()).collect()));
         let (to, data) = (self.to.map(|AddressParam(to)| to), input(self.data, self.input)?);
         let authorizations = self.authorization_list.unwrap_or_default();
         let blob_hashes: Vec<_> = self.blob_versioned_hashes.into_iter().flatten().map(|Word(hash)| hash).collect();

@@ -1,7 +1,5 @@
 //! The methods that read.
 
-use std::collections::BTreeMap;
-
 use alloy_primitives::{Address, B256, U256, keccak256};
 use revm::context::result::ExecutionResult;
 use synod_types::Seqno;
@@ -19,6 +17,7 @@ use crate::access::{audit, siwe};
 use crate::block::{Block, Position};
 use crate::block_extras::{BlockExtras, Uncle};
 use crate::hex;
+use crate::json_keys::Distinct;
 
 /// What `web3_clientVersion` says.
 const CLIENT_VERSION: &str = concat!("synod/v", env!("CARGO_PKG_VERSION"), "/rust");
@@ -148,7 +147,7 @@ fn get_storage(reader: &Reader<'_>, params: &Params<'_>, json: &mut Json) -> Res
 }
 
 fn get_storage_values(reader: &Reader<'_>, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
-    let slots: BTreeMap<hex::Key<Address>, Vec<Quantity>> = params.required(0)?;
+    let Distinct(slots) = params.required::<Distinct<hex::Key<Address>, Vec<Quantity>>>(0)?;
     match slots.values().map(Vec::len).sum() {
         0 => return Err(RpcError::invalid_params("empty request")),
         1..=SLOTS_MAX => {}

@@ -15,6 +15,7 @@ use crate::code_cache::analysed;
 use crate::error::StateError;
 use crate::hex;
 use crate::import::WithdrawalObject;
+use crate::json_keys::{Distinct, distinct};
 use crate::precompiles::Precompiles;
 
 /// The overrides of a call. In JSON, these are the options of `debug_traceCall` in addition to those of the tracer.
@@ -29,7 +30,7 @@ pub(crate) struct Overrides {
 /// Overridden accounts.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(transparent)]
-pub(crate) struct StateOverrides(BTreeMap<hex::Key<Address>, AccountOverride>);
+pub(crate) struct StateOverrides(#[serde(deserialize_with = "distinct")] BTreeMap<hex::Key<Address>, AccountOverride>);
 
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
@@ -38,9 +39,9 @@ struct AccountOverride {
     nonce: Option<Quantity64>,
     code: Option<hex::Data>,
     /// Replaces the whole storage.
-    state: Option<BTreeMap<hex::Key<U256>, Word>>,
+    state: Option<Distinct<hex::Key<U256>, Word>>,
     /// Replaces some slots.
-    state_diff: Option<BTreeMap<hex::Key<U256>, Word>>,
+    state_diff: Option<Distinct<hex::Key<U256>, Word>>,
     /// The new address of the precompiled contract at this address.
     move_precompile_to_address: Option<AddressParam>,
 }
@@ -149,7 +150,9 @@ impl StateOverrides {
                 let changed = scratch.change(address)?;
                 (changed.slots, changed.keeps_storage) = (BTreeMap::new(), false);
             }
-            for (hex::Key(slot), Word(word)) in account.state.or(account.state_diff).unwrap_or_default() {
+            for (hex::Key(slot), Word(word)) in
+                account.state.or(account.state_diff).into_iter().flat_map(|slots| slots.0)
+            {
                 scratch.change(address)?.slots.insert(slot, word.into());
             }
         }

@@ -9,6 +9,7 @@ use serde_json::value::RawValue;
 
 use super::error::RpcError;
 use crate::hex;
+use crate::json_keys::AnyCase;
 
 /// The parameters of one request, by position.
 #[derive(Debug)]
@@ -38,7 +39,7 @@ impl<'a> Params<'a> {
     pub(crate) fn optional<T: Deserialize<'a>>(&self, place: usize) -> Result<Option<T>, RpcError> {
         let Some(json) = self.0.get(place).filter(|json| json.get() != "null") else { return Ok(None) };
         let refused = |error| RpcError::invalid_params(format!("invalid argument {place}: {error}"));
-        serde_json::from_str(json.get()).map(Some).map_err(refused)
+        serde_json::from_str::<AnyCase<T>>(json.get()).map(|read| Some(read.0)).map_err(refused)
     }
 }
 

@@ -34,6 +34,7 @@ use crate::block_extras::{BlockExtras, WITHDRAWALS_MAX};
 use crate::call::SignedTransaction;
 use crate::evm::{self, Purpose, RunError};
 use crate::fork::blob_params;
+use crate::json_keys::AnyCase;
 use crate::meter;
 use crate::protocol::{self, SystemCall};
 use crate::receipt::Receipt;
@@ -91,8 +92,8 @@ impl<T, const MAX: usize> Default for Bounded<T, MAX> {
 impl<'de, T: Deserialize<'de>, const MAX: usize> Deserialize<'de> for Bounded<T, MAX> {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let items = Vec::<&RawValue>::deserialize(deserializer)?.into_iter().take(MAX + 1);
-        let items = items.map(|item| serde_json::from_str(item.get()).map_err(serde::de::Error::custom));
-        items.collect::<Result<_, _>>().map(Self)
+        let items = items.map(|item| serde_json::from_str::<AnyCase<T>>(item.get()).map(|read| read.0));
+        items.collect::<Result<_, _>>().map(Self).map_err(serde::de::Error::custom)
     }
 }
 
@@ -201,8 +202,8 @@ impl Simulator<'_> {
             return Err(RpcError::client_limit(format!("too many calls in a block (max {SIMULATED_CALLS_MAX})")));
         }
         for object in objects {
-            let object =
-                serde_json::from_str(object.get()).map_err(|error| RpcError::invalid_params(error.to_string()))?;
+            let AnyCase(object) = serde_json::from_str::<AnyCase<CallObject>>(object.get())
+                .map_err(|error| RpcError::invalid_params(error.to_string()))?;
             let first_log = calls.last().map_or(0, |call| call.receipt.first_log + call.logs.len() as u64);
             let call = self.call(&mut header, object, first_log)?;
             size += call

@@ -9,6 +9,7 @@ mod continuation;
 mod historic;
 mod hostile_imports;
 mod privacy;
+mod proposed;
 mod reads;
 mod refusals;
 mod replay;

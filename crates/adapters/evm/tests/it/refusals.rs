@@ -260,7 +260,7 @@ fn unknown_methods_have_the_error_that_ethers_expects() {
 #[test]
 fn unknown_parameters_are_refused() {
     let mut network = token::network(&[]);
-    let zero = Address::ZERO;
+    let (zero, word) = (Address::ZERO, Address::ZERO.into_word());
     let rows = [
         ("eth_getBalance", json!([])),
         ("eth_getBalance", json!(["0x01"])),
@@ -276,6 +276,10 @@ fn unknown_parameters_are_refused() {
         ("eth_call", json!(["0x"])),
         ("eth_call", json!([{"to": "0x"}])),
         ("eth_call", json!([{}, "latest", {zero.to_string(): {"unknown": 1}}])),
+        ("eth_call", json!([{"data": "0x", "Data": "0x00"}])),
+        ("eth_call", json!([{}, "latest", {zero.to_string(): {}, "00".repeat(20): {}}])),
+        ("eth_call", json!([{}, "latest", {zero.to_string(): {"state": {"0x1": word, "0x01": word}}}])),
+        ("eth_getStorageValues", json!([{zero.to_string(): ["0x1"], "00".repeat(20): ["0x2"]}])),
         ("eth_feeHistory", json!(["x", "latest"])),
         ("eth_feeHistory", json!(["0x1", "latest", [50, 20]])),
         ("eth_feeHistory", json!(["0x1", "latest", [101]])),
@@ -283,6 +287,17 @@ fn unknown_parameters_are_refused() {
     for (method, params) in rows {
         assert_eq!(network.error(method, params.clone()).0, -32602, "{method} {params}");
     }
+}
+
+#[test]
+fn fields_of_parameters_have_any_letter_case() {
+    let mut network = token::network(&[]);
+    // PUSH1 1, PUSH0, RETURN.
+    let call = json!({"Data": "0x60015ff3"});
+    assert_eq!(network.result("eth_call", json!([call])), "0x00");
+    let simulated = network.result("eth_simulateV1", json!([{"blockstatecalls": [{"Calls": [call]}]}]));
+    assert_eq!(simulated[0]["calls"][0]["returnData"], "0x00");
+    assert!(network.error("eth_getLogs", json!([{"toblock": "0x9"}])).1.contains("beyond current head"));
 }
 
 #[test]

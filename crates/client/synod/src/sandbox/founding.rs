@@ -133,6 +133,10 @@ pub fn read_expected(path: &Path) -> Result<Constitution, Refused> {
     let document = parse_founding(&text, path, &|_| Blob::default()).map_err(Refused::sorted)?;
     let mut expected = document.constitution().clone();
     expected.nodes.clear();
+    for adapter in &mut expected.adapters {
+        // Settings that found no new network may have founded an older one. They are compared as they are.
+        let _ = adapters::normalize(adapter, &[]);
+    }
     Ok(expected)
 }
 
@@ -156,7 +160,7 @@ fn read(path: &Path) -> Result<String, Refused> {
 /// The genesis data of this constitution, if it can found a network.
 fn checked(document: &mut Document) -> Result<Genesis, Vec<Problem>> {
     document.add_protocol();
-    let genesis = Genesis { constitution: document.constitution().clone(), time: now() };
+    let mut genesis = Genesis { constitution: document.constitution().clone(), time: now() };
     let mut problems = document.genesis_writes(genesis.time).err().unwrap_or_default();
     if genesis.constitution.protocol_number() > protocol::LATEST {
         problems.push(document.problem(format!("this program knows protocols only up to {}", protocol::LATEST)));
@@ -166,7 +170,7 @@ fn checked(document: &mut Document) -> Result<Genesis, Vec<Problem>> {
             "there is no [[adapter]]: the network could not serve applications, and members cannot add adapters later";
         problems.push(document.adapter_problem("", reason.into()));
     }
-    match genesis.check_adapters(&adapters::kits()) {
+    match prepare_adapters(&mut genesis) {
         Err(GenesisRefused::Settings(refused)) => {
             problems.push(document.adapter_problem(refused.adapter, refused.reason));
         }
@@ -179,6 +183,13 @@ fn checked(document: &mut Document) -> Result<Genesis, Vec<Problem>> {
         Ok(()) => {}
     }
     if problems.is_empty() { Ok(genesis) } else { Err(problems) }
+}
+
+/// Treats the adapters' settings like those of a proposal.
+fn prepare_adapters(genesis: &mut Genesis) -> Result<(), GenesisRefused> {
+    genesis.constitution.adapters.iter_mut().try_for_each(|adapter| adapters::normalize(adapter, &[]))?;
+    genesis.check_adapters(&adapters::kits())?;
+    Ok(adapters::review(&genesis.constitution)?)
 }
 
 impl Refused {

@@ -56,9 +56,13 @@ fn with_policy(settings: &Value) -> Value {
 impl Network {
     /// A network whose genesis has these settings.
     pub fn new(settings: &Value) -> Self {
+        Self::from_text(with_policy(settings).to_string().as_bytes())
+    }
+
+    /// A network whose genesis has exactly this text as its settings.
+    pub fn from_text(settings: &[u8]) -> Self {
         let kits = [synod_evm::kit()];
-        let settings = with_policy(settings).to_string();
-        let genesis = Worker::genesis(&kits, &[(EVM, settings.as_bytes())]).unwrap();
+        let genesis = Worker::genesis(&kits, &[(EVM, settings)]).unwrap();
         let mut worker = Worker::new(&kits);
         worker.handle(ToWorker::Apply(Apply::one(Seqno(1), &genesis)));
         worker.handle(ToWorker::Commit { upto: Seqno(1) });

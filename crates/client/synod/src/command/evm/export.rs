@@ -12,27 +12,14 @@ use alloy_genesis::{ChainConfig, Genesis};
 use alloy_primitives::B256;
 use serde_json::{Value, json};
 
-use crate::failure::{Failure, Hint, unreadable};
+use crate::failure::{Failure, unreadable};
 
 /// A block with signed transactions.
 pub type Block = alloy_consensus::Block<EthereumTxEnvelope<TxEip4844>>;
 
 /// Reads a genesis file.
 pub fn genesis(path: &Path) -> Result<Genesis, Failure> {
-    let genesis = serde_json::from_slice::<Genesis>(&std::fs::read(path).map_err(unreadable(path))?);
-    let genesis = genesis.map_err(|error| format!("{} is not valid: {error}", path.display()));
-    let genesis = genesis.hint("use the file with which geth init has created the chain")?;
-    let config = &genesis.config;
-    if config.clique.is_some()
-        || ["qbft", "ibft2", "istanbul"].iter().any(|name| config.extra_fields.contains_key(*name))
-    {
-        let hint = "copy the chain's state into `alloc` of a new instance instead";
-        return Err(Failure::new(
-            "blocks of Clique, IBFT and QBFT cannot be imported: they have other hashes and rewards",
-            hint,
-        ));
-    }
-    Ok(genesis)
+    super::genesis::parse(&std::fs::read(path).map_err(unreadable(path))?, path)
 }
 
 /// The blocks in a file, without block 0.

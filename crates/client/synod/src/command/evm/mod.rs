@@ -1,6 +1,7 @@
 //! `synod evm import`.
 
 mod export;
+mod genesis;
 
 use alloy_consensus::Transaction;
 use alloy_eips::eip2718::Encodable2718 as _;

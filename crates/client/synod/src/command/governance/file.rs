@@ -12,6 +12,7 @@ use synod_governance::limits::{ADAPTER_SETTINGS_BYTES_MAX, PROPOSAL_BYTES_MAX};
 use synod_governance::{Action, ActionKind, Constitution, StandingRule};
 use toml::{Spanned, Table, Value};
 
+use crate::adapters;
 use crate::failure::{Failure, Hint};
 
 /// A proposal file.
@@ -70,7 +71,11 @@ fn action(mut table: Table, base: &Path, constitution: &Constitution) -> Result<
     let kind: ActionKind = kind.try_into().map_err(|error: toml::de::Error| error.message().to_owned())?;
     let mut fields = Value::Table(table);
     resolve(&mut fields, constitution)?;
-    Action::from_fields(kind, fields).map_err(|error| with_field(&error))
+    let mut action = Action::from_fields(kind, fields).map_err(|error| with_field(&error))?;
+    if let Action::SetAdapter(adapter) = &mut action {
+        adapters::normalize(adapter, &constitution.adapters).map_err(|refused| refused.to_string())?;
+    }
+    Ok(action)
 }
 
 /// The message of an error in a parsed value, with the path of the field.
@@ -223,6 +228,19 @@ mod tests {
         let id: ActorId = certificate().actor_id();
         assert!(read.actions[0].summary().contains(&id.to_hex()));
         assert!(read.actions[1].summary().contains(&id.to_hex()));
+    }
+
+    #[test]
+    fn allocations_are_proposed_as_geth_reads_them() {
+        let read = |storage: &str| {
+            let alloc = format!(r#"{{"{:040}": {{"storage": {storage}}}}}"#, 1);
+            let settings = format!(r#"{{"instances": [{{"name": "main", "chain_id": 7, "alloc": {alloc}}}]}}"#);
+            parse(&format!("[[action]]\naction = 'set_adapter'\nname = 'evm'\nsettings = '{settings}'\n"))
+        };
+        let proposal = read(r#"{"10": "0100"}"#).unwrap();
+        let [Action::SetAdapter(set)] = &proposal.actions[..] else { panic!("{proposal:?}") };
+        assert!(String::from_utf8_lossy(&set.settings).contains(r#""storage":{"0x10":"0x100"}"#));
+        assert!(read(r#"{"0x1": "01", "01": "02"}"#).unwrap_err().contains("01 is listed twice"));
     }
 
     #[test]

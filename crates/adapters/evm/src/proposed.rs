@@ -1,0 +1,139 @@
+//! Proposed settings: they must mean to nodes what they mean to their author.
+//!
+//! Validators and auditors apply decided settings again, so their reading is fixed: see [`crate::alloc`]. Authors expect the
+//! reading of [`crate::geth`]. Clients rewrite an `alloc` where the two differ, and nodes refuse to propose one. So members
+//! vote only on text with one meaning, which nodes of every release apply alike.
+
+use std::collections::BTreeMap;
+
+use alloy_primitives::Address;
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+use serde_json::value::RawValue;
+use synod_worker::ActorNames;
+
+use crate::alloc::Alloc;
+use crate::geth::{Accounts, after_prefix};
+use crate::json_keys::{AnyCase, Distinct};
+use crate::privacy::party::PartyKey;
+use crate::settings::Settings;
+
+/// Settings that are ready to be proposed.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct NormalizedSettings {
+    /// The JSON text.
+    pub settings: Vec<u8>,
+    /// What the author should know, one sentence each.
+    pub warnings: Vec<String>,
+}
+
+/// Rewrites each new `alloc` that nodes would read differently from geth. All other text stays as it is, even if it is
+/// invalid: nodes report that. `in_force` is empty for a new network.
+///
+/// ```
+/// let settings = br#"{"instances": [{"name": "main", "chain_id": 7,
+///     "alloc": {"00000000000000000000000000000000000000aa": {"storage": {"01": "0100"}}}}]}"#;
+/// let normalized = synod_evm::normalize_settings(b"", settings)?;
+/// assert!(String::from_utf8_lossy(&normalized.settings).contains(r#"{"0x1":"0x100"}"#));
+/// # Ok::<(), String>(())
+/// ```
+///
+/// # Errors
+/// The reason, if a new `alloc` is invalid.
+pub fn normalize_settings(in_force: &[u8], proposed: &[u8]) -> Result<NormalizedSettings, String> {
+    let (mut settings, mut warnings, mut copied) = (Vec::new(), Vec::new(), 0);
+    for NewAlloc { instance, text, rewritten } in new_allocs(in_force, proposed)? {
+        warnings.extend(wrong_checksums(text).map(|address| {
+            format!("instance {instance}: {address} has a wrong checksum (EIP-55), so check it for a typing error")
+        }));
+        let Some(rewritten) = rewritten else { continue };
+        warnings.push(format!("instance {instance}: alloc is submitted in canonical form, with 0x before all values"));
+        // `text` is a part of `proposed`.
+        let start = text.as_ptr().addr() - proposed.as_ptr().addr();
+        settings.extend_from_slice(&proposed[copied..start]);
+        settings.extend_from_slice(rewritten.as_bytes());
+        copied = start + text.len();
+    }
+    settings.extend_from_slice(&proposed[copied..]);
+    Ok(NormalizedSettings { settings, warnings })
+}
+
+/// Refuses valid settings that may not mean what their author meant. The error contains the reason.
+pub(crate) fn review(in_force: &[u8], proposed: &[u8]) -> Result<(), String> {
+    #[derive(Deserialize)]
+    struct Lists<'a> {
+        #[serde(default)]
+        auditors: Vec<String>,
+        #[serde(rename = "parties")]
+        _parties: Option<Distinct<PartyKey, IgnoredAny>>,
+        /// serde also reads a struct from an array, in which [`new_allocs`] finds nothing.
+        #[serde(borrow, rename = "instances")]
+        _instances: Vec<AnyCase<Instance<'a>>>,
+    }
+
+    let AnyCase(lists) = serde_json::from_slice::<AnyCase<Lists<'_>>>(proposed).map_err(|error| error.to_string())?;
+    ActorNames::check_distinct(&lists.auditors).map_err(|reason| format!("auditors: {reason}"))?;
+    match new_allocs(in_force, proposed)?.into_iter().find(|alloc| alloc.rewritten.is_some()) {
+        Some(NewAlloc { instance, .. }) => Err(format!(
+            "instance {instance}: nodes would read alloc differently from geth; write 0x before all words of storage \
+             and fields in lower case, or let synod proposal submit do that"
+        )),
+        None => Ok(()),
+    }
+}
+
+#[derive(Deserialize)]
+struct Document<'a> {
+    #[serde(borrow)]
+    instances: Vec<AnyCase<Instance<'a>>>,
+}
+
+#[derive(Deserialize)]
+struct Instance<'a> {
+    name: String,
+    #[serde(borrow)]
+    alloc: Option<&'a RawValue>,
+}
+
+/// An `alloc` that is not in force.
+struct NewAlloc<'a> {
+    instance: String,
+    text: &'a str,
+    /// What geth reads in `text`, as JSON, unless nodes read the same.
+    rewritten: Option<String>,
+}
+
+/// The allocations of `proposed` in the order of the text. Those in force are left out: they cannot change, so every
+/// proposal repeats them, whatever they have meant.
+fn new_allocs<'a>(in_force: &[u8], proposed: &'a [u8]) -> Result<Vec<NewAlloc<'a>>, String> {
+    let known = Settings::parse(in_force).map(|settings| settings.instances).unwrap_or_default();
+    let instances = serde_json::from_slice::<Document<'a>>(proposed).map(|it| it.instances).unwrap_or_default();
+    let mut allocs = Vec::new();
+    for AnyCase(Instance { name, alloc }) in instances {
+        let Some(text) = alloc.map(RawValue::get) else { continue };
+        let applied = serde_json::from_str::<Alloc>(text).ok();
+        if known.iter().any(|live| live.name == name && applied.as_ref() == Some(&live.alloc)) {
+            continue;
+        }
+        let meant = serde_json::from_str::<Accounts>(text).map(Alloc::from);
+        let meant = meant.map_err(|error| format!("instance {name}: {error} of its alloc"))?;
+        let rewritten = (applied.as_ref() != Some(&meant)).then(|| meant.to_json());
+        allocs.push(NewAlloc { instance: name, text, rewritten });
+    }
+    Ok(allocs)
+}
+
+/// The first addresses in `alloc` whose mixed letter case is not their checksum. geth and Besu accept them, so files have them.
+fn wrong_checksums(alloc: &str) -> impl Iterator<Item = String> {
+    let is_wrong = |key: &String| {
+        let digits = after_prefix(key).unwrap_or(key);
+        let is_mixed = digits != digits.to_ascii_lowercase() && digits != digits.to_ascii_uppercase();
+        is_mixed && Address::parse_checksummed(format!("0x{digits}"), None).is_err()
+    };
+    let accounts: BTreeMap<String, IgnoredAny> = serde_json::from_str(alloc).unwrap_or_default();
+    accounts.into_keys().filter(is_wrong).take(CHECKSUM_WARNINGS_MAX)
+}
+
+/// The most warnings about checksums for one instance: more would push other warnings off the screen.
+const CHECKSUM_WARNINGS_MAX: usize = 10;
