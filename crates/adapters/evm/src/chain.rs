@@ -12,14 +12,15 @@ use crate::block::{Position, block_env};
 use crate::call::SignedTransaction;
 use crate::code_cache::CodeCache;
 use crate::error::StateError;
-use crate::evm::{self, Purpose};
+use crate::evm::{self, PERMUTATIONS_MAX, Purpose};
 use crate::historic::{IMPORTED_BLOCK_GAS_FULL, IMPORTED_GAS_MAX};
-use crate::instance::Instance;
+use crate::instance::{Instance, Limits};
 use crate::log_index;
 use crate::maps::Maps;
 use crate::precompiles::Precompiles;
 use crate::receipt::Receipt;
 use crate::refusal::{Facts, TxRefused};
+use crate::settings;
 use crate::settle::settle;
 use crate::signed::{self, Fees};
 use crate::store::{self, Store};
@@ -122,18 +123,20 @@ impl Chain {
         self.check_policy(&envelope, block)?;
 
         let fees = if self.instance.is_live() { Fees::Free } else { Fees::Signed };
-        let env = signed::tx_env(&envelope, *sender, fees);
+        let mut env = signed::tx_env(&envelope, *sender, fees);
+        let gas_cap = gas_cap(&*tx, &self.instance, env.gas_limit);
+        env.gas_limit = gas_cap.unwrap_or(env.gas_limit);
         let (cfg, precompiles) = (block.cfg.clone(), Precompiles::new(block.cfg.spec));
         let run = if private_to.is_some() { evm::run_confidential } else { evm::run };
-        let outcome = run(self.store(tx, codes), cfg, block.env.clone(), precompiles, env).map_err(|error| {
-            match TxRefused::from_run(error, &self.instance, *sender, &facts) {
+        let outcome = run(self.store(tx, codes), cfg, block.env.clone(), precompiles, env, PERMUTATIONS_MAX).map_err(
+            |error| match TxRefused::from_run(error, &self.instance, *sender, &facts) {
                 TxRefused::NonceTooLow { .. } if self.holds(tx, block, hash) => TxRefused::AlreadyKnown,
                 refused => refused,
-            }
-        })?;
+            },
+        )?;
         settle(tx, &self.maps, &outcome.state);
         let parties = private_to.map(|submitter| Parties::of(submitter, *sender, &envelope));
-        self.record(tx, block, transaction, &receipt(block, hash, parties, outcome.result))
+        self.record(tx, block, transaction, &Receipt { gas_cap, ..receipt(block, hash, parties, outcome.result) })
     }
 
     /// Whether the transaction with this hash is in `block`.
@@ -204,6 +207,16 @@ impl Chain {
         };
         Ok(AcceptedTransaction { hash, claimed: hash, success, is_private: parties.is_some(), progress })
     }
+}
+
+/// The gas that a transaction gets in place of what it has `asked` for; `None` if it runs, or is refused, as it is signed.
+///
+/// Tools that do not estimate ask for the gas limit of the latest header, or a part of it. Gas is free, so that only means
+/// "as much as possible".
+pub(crate) fn gas_cap(view: &impl Lookup, instance: &Instance, asked: u64) -> Option<u64> {
+    let Limits { gas_limit, block_gas_limit, .. } = instance.limits;
+    let is_excess = instance.is_live() && gas_limit < asked && asked <= block_gas_limit;
+    (is_excess && settings::caps_gas(view)).then_some(gas_limit)
 }
 
 /// The receipt of the next transaction of `block`.

@@ -75,18 +75,19 @@ const BLOBS_MAX: u64 = 9;
 /// The most gas of one transaction before EIP-150 set prices for reading accounts: more than any block had until then.
 const EARLY_GAS_MAX: u64 = 5_000_000;
 
-/// Runs one transaction or call. Returns its result and every touched account.
+/// Runs one transaction or call, which may hash up to `permutations_max`. Returns its result and every touched account.
 pub(crate) fn run(
     database: impl Database<Error = StateError>,
     cfg: CfgEnv,
     block: BlockEnv,
     precompiles: Precompiles,
     tx: TxEnv,
+    permutations_max: u64,
 ) -> Result<ResultAndState, RunError> {
-    with_evm(database, cfg, block, (precompiles, ()), |evm| evm.transact(tx))
+    with_evm(database, cfg, block, (precompiles, ()), permutations_max, |evm| evm.transact(tx))
 }
 
-/// Like [`run`], with an inspector.
+/// Like [`run`], with an inspector, and the hashing of a transaction.
 pub(crate) fn inspect<D: Database<Error = StateError>>(
     database: D,
     cfg: CfgEnv,
@@ -94,7 +95,7 @@ pub(crate) fn inspect<D: Database<Error = StateError>>(
     extensions: (Precompiles, impl Inspector<MainnetContext<D>>),
     tx: TxEnv,
 ) -> Result<ResultAndState, RunError> {
-    with_evm(database, cfg, block, extensions, |evm| {
+    with_evm(database, cfg, block, extensions, PERMUTATIONS_MAX, |evm| {
         let result = evm.inspect_one_tx(tx)?;
         Ok(ResultAndState::new(result, evm.finalize()))
     })
@@ -107,11 +108,12 @@ pub(crate) fn run_confidential(
     block: BlockEnv,
     precompiles: Precompiles,
     mut tx: TxEnv,
+    permutations_max: u64,
 ) -> Result<ResultAndState, RunError> {
     // The gas would show which of the listed slots a contract reads, and so confirm a guess of a secret key in a mapping.
     tx.access_list.0.clear();
     guarded::take();
-    with_evm(database, cfg, block, (precompiles, ()), |evm| {
+    with_evm(database, cfg, block, (precompiles, ()), permutations_max, |evm| {
         let logs = [
             guarded::log::<0, _>,
             guarded::log::<1, _>,
@@ -138,7 +140,8 @@ pub(crate) fn run_system_call(
     SystemCall { contract, input }: SystemCall,
 ) -> Result<(EvmState, Bytes), RunError> {
     let precompiles = Precompiles::new(cfg.spec);
-    let outcome = with_evm(database, cfg, block, (precompiles, ()), |evm| evm.system_call(contract, input))?;
+    let outcome =
+        with_evm(database, cfg, block, (precompiles, ()), PERMUTATIONS_MAX, |evm| evm.system_call(contract, input))?;
     // A failed system call leaves the state unchanged. Whether such a block is valid is not checked here.
     Ok(match outcome.result {
         ExecutionResult::Success { output, .. } => (outcome.state, output.into_data()),
@@ -209,7 +212,7 @@ fn prevrandao<H: Host + ?Sized>(context: InstructionContext<'_, H, EthInterprete
 const BASE_GAS: u16 = 2;
 
 /// KECCAK256, which takes ten times as long as other instructions for the same gas: it counts by its time, and a run that
-/// exceeds [`PERMUTATIONS_MAX`] is out of gas.
+/// exceeds its permutations is out of gas.
 fn keccak256<H: Host + ?Sized>(context: InstructionContext<'_, H, EthInterpreter>) -> Result<(), InstructionResult> {
     let size: u64 = context.interpreter.stack.peek(1)?.saturating_to();
     let permutations = 1 + size / KECCAK_BLOCK_BYTES;
@@ -220,16 +223,16 @@ fn keccak256<H: Host + ?Sized>(context: InstructionContext<'_, H, EthInterpreter
     Ok(())
 }
 
-/// The most permutations of KECCAK256 in one transaction or call: 60 ms of work. That is 150,000 hashes of some words, or one of
+/// The most permutations of KECCAK256 in one transaction: 60 ms of work. That is 150,000 hashes of some words, or one of
 /// 20 MB; mainnet's transactions need thousands.
-const PERMUTATIONS_MAX: u64 = 150_000;
+pub(crate) const PERMUTATIONS_MAX: u64 = 150_000;
 /// The part of its price that does not depend on the size (yellow paper, appendix G).
 const KECCAK256_GAS: u16 = 30;
 /// How many bytes one permutation takes in.
-const KECCAK_BLOCK_BYTES: u64 = 136;
+pub(crate) const KECCAK_BLOCK_BYTES: u64 = 136;
 /// What a permutation takes, as gas: 0.4 µs.
-const KECCAK_BLOCK_WORK: u64 = 400;
-/// The most gas that one run reports for hashing, in addition to the gas it uses.
+pub(crate) const KECCAK_BLOCK_WORK: u64 = 400;
+/// The most gas that one transaction reports for hashing, in addition to the gas it uses.
 pub(crate) const HASHING_GAS_MAX: u64 = PERMUTATIONS_MAX * KECCAK_BLOCK_WORK;
 
 /// CREATE and CREATE2 before Shanghai, when gas did not pay for reading the code that makes a contract (EIP-3860).
@@ -253,6 +256,7 @@ fn with_evm<D: Database<Error = StateError>, I>(
     cfg: CfgEnv,
     block: BlockEnv,
     (precompiles, inspector): (Precompiles, I),
+    permutations_max: u64,
     run: impl FnOnce(&mut MeteredEvm<D, I>) -> Result<ResultAndState, RunError>,
 ) -> Result<ResultAndState, RunError> {
     let spec = cfg.spec;
@@ -267,7 +271,7 @@ fn with_evm<D: Database<Error = StateError>, I>(
     };
     let mut evm =
         Evm { ctx: context, inspector, instruction: instructions(spec), precompiles, frame_stack: FRAMES.take() };
-    PERMUTATIONS_LEFT.set(PERMUTATIONS_MAX);
+    PERMUTATIONS_LEFT.set(permutations_max);
     ZERO_SENDER_SEEN.set(false);
     RANDOMNESS_SEEN.set(false);
     let outcome = run(&mut evm);

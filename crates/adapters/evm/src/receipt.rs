@@ -13,7 +13,7 @@ use crate::varint::{self, Fields};
 
 /// The result of a transaction.
 ///
-/// Stored as: one byte with flags; the transaction's hash; its parties, seqno and randomness, if it has them;
+/// Stored as: one byte with flags; the transaction's hash; its parties, seqno, randomness and gas cap, if it has them;
 /// gas used, gas used in the block so far, number of earlier logs in the block,
 /// number of logs (each a varint); then each log: address, topics and data. Topics have no leading zero bytes, because
 /// three of four topics are addresses or small numbers in practice.
@@ -30,6 +30,8 @@ pub(crate) struct Receipt {
     pub(crate) seqno: Option<Seqno>,
     /// What PREVRANDAO has returned, if a contract has asked.
     pub(crate) randomness: Option<B256>,
+    /// The gas that the transaction has run with, if it has asked for more. A trace needs it, because limits change.
+    pub(crate) gas_cap: Option<u64>,
     /// The contracts whose logs need the consent of a rule: see [`crate::access::guarded`].
     pub(crate) guarded: BTreeSet<Address>,
     pub(crate) gas_used: u64,
@@ -48,6 +50,7 @@ const SUCCESS: u8 = 1;
 const HAS_PARTIES: u8 = 2;
 const HAS_SEQNO: u8 = 4;
 const HAS_RANDOMNESS: u8 = 8;
+const HAS_GAS_CAP: u8 = 16;
 
 /// Marks a guarded log, in the byte with the number of its topics.
 const GUARDED: u8 = 0x80;
@@ -67,7 +70,8 @@ impl Receipt {
             u8::from(self.success) * SUCCESS
                 + u8::from(self.parties.is_some()) * HAS_PARTIES
                 + u8::from(self.seqno.is_some()) * HAS_SEQNO
-                + u8::from(self.randomness.is_some()) * HAS_RANDOMNESS,
+                + u8::from(self.randomness.is_some()) * HAS_RANDOMNESS
+                + u8::from(self.gas_cap.is_some()) * HAS_GAS_CAP,
         );
         out.extend_from_slice(self.hash.as_slice());
         if let Some(parties) = &self.parties {
@@ -77,6 +81,9 @@ impl Receipt {
             varint::put(&mut out, seqno.0);
         }
         out.extend(self.randomness.iter().flatten());
+        if let Some(gas) = self.gas_cap {
+            varint::put(&mut out, gas);
+        }
         for number in [self.gas_used, self.cumulative_gas_used, self.first_log, self.logs.len() as u64] {
             varint::put(&mut out, number);
         }
@@ -101,6 +108,7 @@ impl Receipt {
         let parties = (flags & HAS_PARTIES != 0).then(|| Parties::decode(&mut fields)).transpose()?;
         let seqno = (flags & HAS_SEQNO != 0).then(|| fields.number().map(Seqno)).transpose()?;
         let randomness = (flags & HAS_RANDOMNESS != 0).then(|| fields.array().map(B256::new)).transpose()?;
+        let gas_cap = (flags & HAS_GAS_CAP != 0).then(|| fields.number()).transpose()?;
         let (gas_used, cumulative_gas_used, first_log) = (fields.number()?, fields.number()?, fields.number()?);
         let count = fields.size()?;
         let mut guarded = BTreeSet::new();
@@ -111,6 +119,7 @@ impl Receipt {
             parties,
             seqno,
             randomness,
+            gas_cap,
             guarded,
             gas_used,
             cumulative_gas_used,
@@ -209,6 +218,14 @@ mod tests {
         let receipt = Receipt { seqno: Some(Seqno(300)), randomness: Some(B256::repeat_byte(7)), ..transfer() };
         let record = receipt.encode();
         assert_eq!((record[0], &record[33..67]), (13, &[&[0xac, 2][..], &[7; 32]].concat()[..]));
+        assert_eq!(Receipt::decode(&record), Ok(receipt));
+    }
+
+    #[test]
+    fn a_gas_cap_is_stored() {
+        let receipt = Receipt { gas_cap: Some(300), ..transfer() };
+        let record = receipt.encode();
+        assert_eq!((record[0], record[33], record[34]), (17, 0xac, 2));
         assert_eq!(Receipt::decode(&record), Ok(receipt));
     }
 

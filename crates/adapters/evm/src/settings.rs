@@ -48,6 +48,10 @@ pub(crate) struct Settings {
     /// The actor of each party key: see [`crate::privacy`].
     #[serde(default)]
     parties: BTreeMap<PartyKey, Actor>,
+    /// Whether a transaction may ask for any gas up to the limit in headers: see [`crate::chain::gas_cap`]. Validators without
+    /// this setting would accuse a leader that accepts such a transaction, so members must decide it.
+    #[serde(default)]
+    cap_gas: bool,
 }
 
 #[derive(Debug, Deserialize)]
@@ -132,15 +136,25 @@ pub(crate) fn allow_import(view: &impl Lookup) -> bool {
 /// Key in the map of settings, there if imports are allowed.
 const IMPORT: &[u8] = b"import";
 
+/// Whether the settings in force have `cap_gas`.
+pub(crate) fn caps_gas(view: &impl Lookup) -> bool {
+    view.has(&SETTINGS, CAP_GAS)
+}
+
+/// Key in the map of settings, there if gas is capped.
+const CAP_GAS: &[u8] = b"cap gas";
+
 impl Settings {
-    /// Writes whether imports are allowed, who the auditors are, and who has which party key.
+    /// Writes whether imports are allowed and gas is capped, who the auditors are, and who has which party key.
     pub(crate) fn write_permissions(&self, tx: &mut Tx<'_>) {
         audit::auditors().set(tx, &self.auditors.iter().map(|Actor(id)| *id).collect::<Vec<_>>());
         party::assign(tx, &self.parties.iter().map(|(key, Actor(id))| (*key, *id)).collect());
-        match (self.import, allow_import(tx)) {
-            (true, false) => tx.put(&SETTINGS, IMPORT, [1]),
-            (false, true) => tx.remove(&SETTINGS, IMPORT),
-            _ => {}
+        for (key, is_set) in [(IMPORT, self.import), (CAP_GAS, self.cap_gas)] {
+            match (is_set, tx.has(&SETTINGS, key)) {
+                (true, false) => tx.put(&SETTINGS, key, [1]),
+                (false, true) => tx.remove(&SETTINGS, key),
+                _ => {}
+            }
         }
     }
 

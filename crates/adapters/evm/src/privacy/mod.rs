@@ -28,10 +28,10 @@ use self::group::{GroupId, Groups};
 use self::transaction::{PrivateTransaction, Recipients};
 use crate::block::Position;
 use crate::call::SignedTransaction;
-use crate::chain::{AcceptedTransaction, Chain, LOG_INDEXES_PER_TRANSACTION, OpenBlock, RECEIPT_BYTES_MAX};
+use crate::chain::{AcceptedTransaction, Chain, LOG_INDEXES_PER_TRANSACTION, OpenBlock, RECEIPT_BYTES_MAX, gas_cap};
 use crate::code_cache::CodeCache;
 use crate::error::StateError;
-use crate::evm;
+use crate::evm::{self, PERMUTATIONS_MAX};
 use crate::meter;
 use crate::precompiles::Precompiles;
 use crate::receipt::Receipt;
@@ -123,10 +123,12 @@ impl Chain {
         let maps = self.maps.of_group(Some(groups.prefix(group)));
         // With the shared cache, the time and the gas would show whether another group has run the same code.
         let store = Store { view: &*tx, maps: &maps, codes: &CodeCache::default(), before: None };
-        let env = signed::tx_env(envelope, stored.sender, Fees::Free);
+        let mut env = signed::tx_env(envelope, stored.sender, Fees::Free);
+        env.gas_limit = gas_cap(&*tx, &self.instance, env.gas_limit).unwrap_or(env.gas_limit);
         let (cfg, facts) = (block.cfg.clone(), Facts::of(envelope));
-        let outcome = evm::run(store, cfg.clone(), block.env.clone(), Precompiles::new(cfg.spec), env)
-            .map_err(|error| TxRefused::from_run(error, &self.instance, stored.sender, &facts))?;
+        let outcome =
+            evm::run(store, cfg.clone(), block.env.clone(), Precompiles::new(cfg.spec), env, PERMUTATIONS_MAX)
+                .map_err(|error| TxRefused::from_run(error, &self.instance, stored.sender, &facts))?;
         settle(tx, &maps, &outcome.state);
         let created = outcome.state.iter().filter(|(_, account)| account.is_created()).map(|(address, _)| *address);
 

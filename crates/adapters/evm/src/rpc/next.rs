@@ -6,6 +6,7 @@ use alloy_consensus::TxType;
 use alloy_eips::eip2718::Encodable2718 as _;
 use alloy_eips::eip7702::constants::PER_EMPTY_ACCOUNT_COST;
 use alloy_primitives::keccak256;
+use revm::context::TxEnv;
 use synod_types::Seqno;
 
 use super::call_object::CallObject;
@@ -17,6 +18,7 @@ use super::render::{self, Transactions};
 use super::simulate::{check_gas, estimate_gas};
 use crate::block::{Ancestor, Block};
 use crate::block_extras::BlockExtras;
+use crate::chain::gas_cap;
 use crate::error::StateError;
 use crate::live::next_header;
 
@@ -40,12 +42,15 @@ pub(super) fn fill_transaction(reader: &Reader<'_>, object: CallObject, json: &m
     };
     let gas = match object.gas {
         Some(Quantity64(gas)) if gas <= instance.limits.gas_limit => gas,
+        Some(Quantity64(gas)) if gas_cap(reader.store.view, instance, gas).is_some() => gas,
         Some(_) => {
             return Err(RpcError::server(format!("intrinsic gas too high: at most {}", instance.limits.gas_limit)));
         }
         None => estimate_gas(reader, object.clone(), BlockId::Latest, Default::default())?,
     };
-    let tx = object.clone().tx_env(instance, sender, gas)?;
+    // The gas that the transaction gets bounds the work on its authorizations.
+    let tx = object.clone().tx_env(instance, sender, gas.min(instance.limits.gas_limit))?;
+    let tx = TxEnv { gas_limit: gas, ..tx };
     reader.spend_gas(tx.authorization_list.len() as u64 * PER_EMPTY_ACCOUNT_COST);
     let header = &latest(reader)?.header;
     let envelope = object.unsigned(instance, &tx, nonce, instance.fork_at(header.number + 1, header.timestamp))?;

@@ -15,7 +15,7 @@ use crate::access::Parties;
 use crate::access::guarded::{self, CAN_READ_EVENT, CAN_READ_TX};
 use crate::block::block_env;
 use crate::error::StateError;
-use crate::evm::{self, Purpose, RunError};
+use crate::evm::{self, PERMUTATIONS_MAX, Purpose, RunError};
 use crate::live::next_header;
 use crate::meter;
 use crate::precompiles::Precompiles;
@@ -112,7 +112,8 @@ fn call(
     let scratch = Scratch::new(*store, viewer);
     let cfg = evm::rules(instance, &header, Purpose::Question);
     meter::take();
-    let outcome = evm::run(scratch.database(), cfg, block_env(&header, fork), Precompiles::new(fork), tx);
+    let (block, precompiles) = (block_env(&header, fork), Precompiles::new(fork));
+    let outcome = evm::run(scratch.database(), cfg, block, precompiles, tx, PERMUTATIONS_MAX);
     reader.spend_gas((meter::take().saturating_sub(INTRINSIC_GAS) + meter::CALL_GAS).next_multiple_of(RULE_GAS_STEP));
     outcome.map_err(|error| match error {
         RunError::Database(error) => error.into(),

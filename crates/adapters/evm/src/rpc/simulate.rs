@@ -23,7 +23,7 @@ use super::reader::Reader;
 use super::scratch::Scratch;
 use crate::block::{Ancestor, block_env};
 use crate::error::StateError;
-use crate::evm::{self, Purpose, RunError};
+use crate::evm::{self, KECCAK_BLOCK_WORK, PERMUTATIONS_MAX, Purpose, RunError};
 use crate::instance::Instance;
 use crate::live::next_header;
 use crate::meter;
@@ -35,6 +35,9 @@ use crate::refusal::{Facts, describe};
 const VIEW_GAS_MAX: u64 = 50_000_000;
 /// The maximum real gas of all calls and estimates in one batch: six of the largest.
 pub(crate) const BATCH_GAS_MAX: u64 = 6 * VIEW_GAS_MAX;
+/// The most permutations of KECCAK256 in `eth_call`: the work of a whole batch. A loop that spends 67 gas or more on each
+/// hash can use all its gas.
+const VIEW_PERMUTATIONS_MAX: u64 = BATCH_GAS_MAX / KECCAK_BLOCK_WORK;
 /// A plain transfer takes exactly this.
 const TRANSFER_GAS: u64 = 21_000;
 /// The allowed overestimate in thousandths, as in geth. It also covers small differences from the later transaction.
@@ -48,7 +51,7 @@ pub(crate) fn call(
     overrides: Overrides,
 ) -> Result<Bytes, RpcError> {
     let simulation = Simulation::new(reader, object, block, overrides, call_gas_max(reader.instance))?;
-    output(simulation.ask(simulation.tx.gas_limit)?)
+    output(simulation.run(simulation.tx.gas_limit, VIEW_PERMUTATIONS_MAX)?)
 }
 
 /// The most gas of a call.
@@ -238,11 +241,17 @@ impl<'a> Simulation<'a> {
         Ok(outcome)
     }
 
+    /// The result that a transaction with this gas would have.
     fn ask(&self, gas_limit: u64) -> Result<ExecutionResult, RpcError> {
+        self.run(gas_limit, PERMUTATIONS_MAX)
+    }
+
+    fn run(&self, gas_limit: u64, permutations_max: u64) -> Result<ExecutionResult, RpcError> {
         check_gas(self.reader)?;
         let tx = TxEnv { gas_limit, ..self.tx.clone() };
         let run = if self.reader.instance.is_confidential() { evm::run_confidential } else { evm::run };
-        let outcome = run(self.scratch.database(), self.cfg.clone(), self.block.clone(), self.precompiles.clone(), tx);
+        let (cfg, block, precompiles) = (self.cfg.clone(), self.block.clone(), self.precompiles.clone());
+        let outcome = run(self.scratch.database(), cfg, block, precompiles, tx, permutations_max);
         self.reader.spend_gas(meter::take().max(TRANSFER_GAS));
         if let Some(from) = self.unproven
             && (evm::has_seen_zero_sender() || !self.tx.value.is_zero())

@@ -116,6 +116,7 @@ fn trace_transaction(
     simulation.block.prevrandao = receipt.randomness.or(simulation.block.prevrandao);
     let is_live = instance.is_live_at(block.header.number);
     simulation.tx = signed::tx_env(&envelope, stored.sender, if is_live { Fees::Free } else { Fees::Signed });
+    simulation.tx.gas_limit = receipt.gas_cap.unwrap_or(simulation.tx.gas_limit);
     if is_live {
         simulation.scratch.note_parent(&block.header, simulation.cfg.spec)?;
     }

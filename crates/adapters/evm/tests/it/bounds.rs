@@ -184,13 +184,21 @@ fn precompile_gas_is_capped_at_a_mainnet_transaction() {
 #[test]
 fn hashing_beyond_its_bound_is_out_of_gas() {
     let mut network = token::network(&[Wallet::new(1)]);
-    // PUSH3 1000000, PUSH1 0, KECCAK256, POP: 30 million gas pay for 160 of these, and 20 are within the bound.
-    let mut call = |times: usize| {
-        let code = format!("0x{}", "620f424060002050".repeat(times));
-        let question = json!([{"data": code, "gas": "0x1c9c380"}, "latest"]);
-        let body = json!({"jsonrpc": "2.0", "id": 1, "method": "eth_call", "params": question});
-        network.post(&body.to_string()).to_string()
+    // PUSH3 1000000, PUSH1 0, KECCAK256, POP: 30 million gas pay for 160 of these, and each takes 7,353 permutations.
+    let mut ask = |method: &str, times: usize| {
+        let answer = network.rpc(method, json!([{"data": format!("0x{}", "620f424060002050".repeat(times))}]));
+        answer["error"]["message"].as_str().map(str::to_owned)
     };
-    assert!(call(20).contains(r#""result":"0x""#), "{}", call(20));
-    assert!(call(21).contains("out of gas"), "{}", call(21));
+    assert_eq!(ask("eth_estimateGas", 20), None);
+    assert!(ask("eth_estimateGas", 21).unwrap().contains("gas required exceeds allowance"));
+    assert_eq!(ask("eth_call", 101), None);
+    assert!(ask("eth_call", 102).unwrap().contains("out of gas"));
+}
+
+#[test]
+fn a_view_can_spend_its_gas_on_short_hashes() {
+    let mut network = token::network(&[]);
+    // Hashes two words 650,000 times, for 75 gas each.
+    let call = json!({"data": "0x6209eb105b60405f2050600190038060045700"});
+    assert_eq!(network.result("eth_call", json!([call])), "0x");
 }

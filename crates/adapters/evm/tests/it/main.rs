@@ -6,6 +6,7 @@ mod bounds;
 mod common;
 mod confidential;
 mod continuation;
+mod gas_cap;
 mod historic;
 mod hostile_imports;
 mod privacy;

@@ -45,6 +45,7 @@ struct Private {
     nonce: u64,
     kind: TxKind,
     input: Bytes,
+    gas: u64,
     value: u64,
     chain_id: u64,
     restriction: &'static str,
@@ -74,7 +75,17 @@ fn settings(policy: &str) -> Value {
 
 impl Private {
     fn new(from: u8, to: &To, nonce: u64, kind: TxKind, input: Bytes) -> Self {
-        Self { from, to: to.clone(), nonce, kind, input, value: 0, chain_id: CHAIN_ID, restriction: "restricted" }
+        Self {
+            from,
+            to: to.clone(),
+            nonce,
+            kind,
+            input,
+            gas: GAS,
+            value: 0,
+            chain_id: CHAIN_ID,
+            restriction: "restricted",
+        }
     }
 
     fn encode(&self, (v, r, s): (u64, U256, U256)) -> Vec<u8> {
@@ -82,9 +93,9 @@ impl Private {
             To::Parties(parties) => Box::new(parties.iter().map(|party| [*party; 32]).collect::<Vec<_>>()),
             To::Group(id) => Box::new(Bytes::from(BASE64_STANDARD.decode(id.as_str().unwrap()).unwrap())),
         };
-        let Self { nonce, kind, value, input, restriction, .. } = self;
+        let Self { nonce, gas, kind, value, input, restriction, .. } = self;
         let fields: [&dyn Encodable; 12] =
-            [nonce, &0u8, &GAS, kind, value, input, &v, &r, &s, &[self.from; 32], &*to, restriction];
+            [nonce, &0u8, gas, kind, value, input, &v, &r, &s, &[self.from; 32], &*to, restriction];
         let mut out = Vec::new();
         alloy_rlp::encode_list::<_, dyn Encodable>(&fields, &mut out);
         out

@@ -131,3 +131,14 @@ fn large_outputs_are_not_stored() {
     let receipt = network.send_private(1, &group, TxKind::Create, "620100016000fd".parse().unwrap());
     assert_eq!((&receipt["status"], &receipt["output"]), (&json!("0x0"), &Value::Null));
 }
+
+#[test]
+fn a_private_transaction_may_ask_for_the_gas_of_a_header() {
+    let mut capped = settings("confidential");
+    capped["cap_gas"] = true.into();
+    let mut network = Network::new(&capped);
+    let deploy = Private::new(1, &To::Parties(vec![2]), 0, TxKind::Create, CELL.parse().unwrap());
+    let raw = Private { gas: (1 << 53) - 1, ..deploy }.signed();
+    let marker = network.as_party(1).result("eea_sendRawTransaction", json!([raw]));
+    assert_eq!(network.result("priv_getTransactionReceipt", json!([marker]))["status"], "0x1");
+}
