@@ -78,7 +78,7 @@ impl Chain {
             let receipt = receipt?;
             hashes.extend_from_slice(receipt.hash.as_slice());
             index.add(place, &receipt);
-            // All actors read the header, so it covers only public transactions.
+            // All actors read this header and its hash, so it covers only public transactions.
             if receipt.parties.is_some() {
                 continue;
             }

@@ -11,7 +11,7 @@ use super::overrides::Overrides;
 use super::params::{AddressParam, BlockId, Params, Quantity, Quantity64, Word};
 use super::reader::Reader;
 use super::render::{self, Transactions};
-use super::visible::{TransactionId, Visible, VisibleReceipt, VisibleTransaction};
+use super::visible::{TransactionId, Visible, VisibleBlock, VisibleReceipt, VisibleTransaction, has_partial_header};
 use super::{config, fees, logs, next, privacy, quorum, raw, simulate, simulate_blocks, trace, trie};
 use crate::access::{audit, siwe};
 use crate::block::{Block, Position};
@@ -67,10 +67,7 @@ pub(crate) fn answer(reader: &Reader<'_>, method: &str, params: &Params<'_>, jso
         }
         "eth_getBlockByNumber" => get_block(reader, params.required(0)?, params, json)?,
         "eth_getBlockByHash" => get_block(reader, by_hash(params)?, params, json)?,
-        "eth_getHeaderByNumber" | "eth_getHeaderByHash" => {
-            let block = reader.block(params.required(0)?)?;
-            json.or_null(block, |json, block| json.object(|json| render::header(json, &block)));
-        }
+        "eth_getHeaderByNumber" | "eth_getHeaderByHash" => get_header(reader, params.required(0)?, json)?,
         "eth_getBlockTransactionCountByNumber" => count_transactions(reader, params.required(0)?, json)?,
         "eth_getBlockTransactionCountByHash" => count_transactions(reader, by_hash(params)?, json)?,
         "eth_getUncleCountByBlockNumber" => count_uncles(reader, params.required(0)?, json)?,
@@ -199,10 +196,27 @@ fn get_block(reader: &Reader<'_>, id: BlockId, params: &Params<'_>, json: &mut J
         return Ok(());
     };
     let visible = reader.visible()?;
-    if full {
+    if has_partial_header(reader.instance, &block) {
+        let VisibleBlock { block, transactions } = visible.block(&block)?;
+        let hashes: Vec<_> = transactions.iter().map(|(index, _, hash)| (*index, *hash)).collect();
+        let listed = if full { Transactions::Full(&transactions) } else { Transactions::Hashes(&hashes) };
+        render::block(json, reader.instance, &block, &listed)?;
+    } else if full {
         render::block(json, reader.instance, &block, &Transactions::Full(&visible.transactions(&block)?))?;
     } else {
         render::block(json, reader.instance, &block, &Transactions::Hashes(&visible.hashes(&block)?))?;
+    }
+    Ok(())
+}
+
+fn get_header(reader: &Reader<'_>, id: BlockId, json: &mut Json) -> Result<(), RpcError> {
+    match reader.block(id)? {
+        Some(block) if has_partial_header(reader.instance, &block) => {
+            let shown = reader.visible()?.block(&block)?.block;
+            json.object(|json| render::header(json, &shown));
+        }
+        Some(block) => json.object(|json| render::header(json, &block)),
+        None => json.null(),
     }
     Ok(())
 }

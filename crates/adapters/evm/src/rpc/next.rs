@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use alloy_consensus::TxType;
+use alloy_consensus::{EMPTY_ROOT_HASH, TxType};
 use alloy_eips::eip2718::Encodable2718 as _;
 use alloy_eips::eip7702::constants::PER_EMPTY_ACCOUNT_COST;
 use alloy_primitives::keccak256;
@@ -25,7 +25,8 @@ use crate::live::next_header;
 /// The block in which calls run. It is empty, because readers see no transaction before its commit.
 pub(super) fn pending_block(reader: &Reader<'_>, json: &mut Json) -> Result<(), RpcError> {
     let latest = latest(reader)?;
-    let header = next_header(reader.instance, &Ancestor::from(&*latest), reader.now, latest.header.mix_hash);
+    let mut header = next_header(reader.instance, &Ancestor::from(&*latest), reader.now, latest.header.mix_hash);
+    header.withdrawals_root = Some(EMPTY_ROOT_HASH);
     let extras = BlockExtras { uncles: Vec::new(), withdrawals: Some(Vec::new()) };
     Ok(render::block(json, reader.instance, &Block::empty(header, Seqno::default(), extras), &Transactions::Pending)?)
 }

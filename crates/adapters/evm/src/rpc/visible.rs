@@ -5,13 +5,16 @@
 //! | transaction | its submitter, its sender, its recipient, and whom the recipient's `canReadTx` allows |
 //! | log | the submitter and the sender of its transaction, and whom the emitter's `canReadEvent` allows |
 //! | receipt | readers of the transaction; readers of one of its logs get status and position only |
+//! | header | all actors; its roots and its bloom cover the records that each of them reads |
 //!
 //! A hidden record is `None` here, or missing from a list, like one that does not exist.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use alloy_primitives::{Address, B256, Log};
+use alloy_consensus::Header;
+use alloy_consensus::proofs::ordered_trie_root_encoded;
+use alloy_primitives::{Address, B256, Bloom, Log};
 use synod_types::{ActorId, Seqno};
 use synod_worker::{Readers, may_read};
 
@@ -22,6 +25,8 @@ use super::viewer::Viewer;
 use crate::access::Parties;
 use crate::block::{Block, Position};
 use crate::call::SignedTransaction;
+use crate::evm::{KECCAK_BLOCK_BYTES, KECCAK_BLOCK_WORK};
+use crate::instance::Instance;
 use crate::receipt::Receipt;
 
 /// The records of an instance that a viewer may read.
@@ -52,6 +57,21 @@ pub(super) struct VisibleReceipt {
     pub(super) log_indexes: Vec<u64>,
     /// `None` if the viewer may read only logs.
     pub(super) stored: Option<SignedTransaction>,
+}
+
+/// A block whose header agrees with what the viewer gets for it. Its hash is that of the stored header.
+pub(super) struct VisibleBlock {
+    pub(super) block: Block,
+    /// Like [`Visible::transactions`].
+    pub(super) transactions: Vec<(u32, SignedTransaction, B256)>,
+}
+
+/// Whether the stored header of `block` may leave out transactions, so that readers need [`Visible::block`]. A block that was
+/// closed under the confidential policy shows no gas. On a confidential instance, the result reveals no hidden transaction.
+pub(super) fn has_partial_header(instance: &Instance, block: &Block) -> bool {
+    instance.is_live_at(block.header.number)
+        && block.header.gas_used == 0
+        && (instance.is_confidential() || block.transactions > 0)
 }
 
 /// The parts of a reader set that depend on the viewer's account.
@@ -114,6 +134,14 @@ impl Visible<'_> {
         self.hashes(block)?.into_iter().map(load).collect()
     }
 
+    /// A live block with the roots of [`Self::transactions`] and [`Self::receipts`], and the bloom of all visible logs.
+    ///
+    /// go-ethereum refuses a block unless its transactions and their root are both empty, or neither. Indexers skip blocks by
+    /// their bloom.
+    pub(super) fn block(&self, block: &Block) -> Result<VisibleBlock, RpcError> {
+        self.padded(|| self.recompute(block))
+    }
+
     /// Passes the receipts of [`Self::transactions`] to `visit`, one at a time, because each may take megabytes.
     pub(super) fn receipts(
         &self,
@@ -136,7 +164,15 @@ impl Visible<'_> {
         contracts: &[Address],
         allowance: &mut Allowance,
     ) -> Result<(Receipt, Vec<u64>), RpcError> {
-        let mut receipt = self.reader.receipt(at)?;
+        self.without_hidden_logs(self.reader.receipt(at)?, contracts, allowance)
+    }
+
+    fn without_hidden_logs(
+        &self,
+        mut receipt: Receipt,
+        contracts: &[Address],
+        allowance: &mut Allowance,
+    ) -> Result<(Receipt, Vec<u64>), RpcError> {
         let parties = self.hidden_parties(&receipt).copied();
         let (mut indexes, mut emitter, mut next_index) = (Vec::new(), None, 0);
         for (place, log) in (receipt.first_log..).zip(std::mem::take(&mut receipt.logs)) {
@@ -192,15 +228,46 @@ impl Visible<'_> {
         let (mut listed, mut allowance) = (Vec::new(), Allowance::default());
         for index in 0..block.transactions {
             let receipt = self.reader.receipt(Position { block: block.header.number, index })?;
-            let is_visible = match self.hidden_parties(&receipt) {
-                Some(parties) if self.viewer.account != Some(parties.recipient) => {
-                    allowance.spend(self.reader, parties.submitter, || self.may_read_transaction(&receipt))?
-                }
-                _ => true,
-            };
-            listed.extend(is_visible.then_some((index, receipt.hash)));
+            listed.extend(self.is_listed(&receipt, &mut allowance)?.then_some((index, receipt.hash)));
         }
         Ok(listed)
+    }
+
+    fn is_listed(&self, receipt: &Receipt, allowance: &mut Allowance) -> Result<bool, RpcError> {
+        match self.hidden_parties(receipt) {
+            Some(parties) if self.viewer.account != Some(parties.recipient) => {
+                allowance.spend(self.reader, parties.submitter, || self.may_read_transaction(receipt))
+            }
+            _ => Ok(true),
+        }
+    }
+
+    fn recompute(&self, block: &Block) -> Result<VisibleBlock, RpcError> {
+        // A list of transactions and a search for logs each have their own allowance, and the header must agree with both.
+        let (mut for_list, mut for_logs) = (Allowance::default(), Allowance::default());
+        let (mut transactions, mut receipts, mut logs_bloom, mut permutations) =
+            (Vec::new(), Vec::new(), Bloom::ZERO, 0);
+        for index in 0..block.transactions {
+            let at = Position { block: block.header.number, index };
+            let (receipt, _) = self.without_hidden_logs(self.reader.receipt(at)?, &[], &mut for_logs)?;
+            let bloom = receipt.bloom();
+            logs_bloom |= bloom;
+            permutations += receipt.logs.iter().map(|log| 1 + log.topics().len() as u64).sum::<u64>();
+            if self.is_listed(&receipt, &mut for_list)? {
+                let (hash, stored) = (receipt.hash, self.reader.transaction(at)?);
+                let encoded = self.without_hidden_gas(receipt).encode_2718(&stored.raw, None, &bloom);
+                permutations += ((stored.raw.len() + encoded.len()) as u64).div_ceil(KECCAK_BLOCK_BYTES);
+                receipts.push(encoded);
+                transactions.push((index, stored, hash));
+            }
+        }
+        // Last, so that the logs of others cannot make a block unreadable.
+        self.reader.spend_gas(permutations * KECCAK_BLOCK_WORK);
+        let raw: Vec<&[u8]> = transactions.iter().map(|(_, stored, _)| &stored.raw[..]).collect();
+        let (transactions_root, receipts_root) =
+            (ordered_trie_root_encoded(&raw), ordered_trie_root_encoded(&receipts));
+        let header = Header { transactions_root, receipts_root, logs_bloom, ..block.header.clone() };
+        Ok(VisibleBlock { block: Block { header, ..block.clone() }, transactions })
     }
 
     fn receipt_at(
@@ -212,11 +279,7 @@ impl Visible<'_> {
         let at = Position { block: block.header.number, index };
         let (receipt, log_indexes) = self.logs(at, &[], allowance)?;
         let stored = self.may_read_transaction(&receipt)?.then(|| self.reader.transaction(at)).transpose()?;
-        // The gas would reveal the size of hidden logs, and which way the contracts took.
-        let receipt = match self.hidden_parties(&receipt) {
-            Some(_) => Receipt { gas_used: 0, cumulative_gas_used: 0, ..receipt },
-            None => receipt,
-        };
+        let receipt = self.without_hidden_gas(receipt);
         Ok((stored.is_some() || !receipt.logs.is_empty()).then_some(VisibleReceipt {
             block,
             index,
@@ -224,6 +287,14 @@ impl Visible<'_> {
             log_indexes,
             stored,
         }))
+    }
+
+    /// The gas would reveal the size of hidden logs, and which way the contracts took.
+    fn without_hidden_gas(&self, receipt: Receipt) -> Receipt {
+        match self.hidden_parties(&receipt) {
+            Some(_) => Receipt { gas_used: 0, cumulative_gas_used: 0, ..receipt },
+            None => receipt,
+        }
     }
 
     /// The parties of a transaction, unless the viewer may read all of it without asking a contract.

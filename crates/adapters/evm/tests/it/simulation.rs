@@ -57,6 +57,9 @@ fn the_pending_block_is_the_next_one_without_a_hash() {
     let [latest, pending] = ["latest", "pending"].map(|tag| network.result("eth_getBlockByNumber", json!([tag, true])));
     assert_eq!((&pending["hash"], &pending["parentHash"]), (&Value::Null, &latest["hash"]));
     assert_eq!((&pending["number"], &pending["transactions"]), (&json!("0x1"), &json!([])));
+    for root in ["transactionsRoot", "receiptsRoot", "withdrawalsRoot", "sha3Uncles"] {
+        assert_eq!(pending[root], latest[root], "{root}: both blocks are empty");
+    }
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! The confidential policy: several organisations, and a contract with rules.
 
 mod calls;
+mod headers;
 mod logins;
 mod policy;
 mod properties;

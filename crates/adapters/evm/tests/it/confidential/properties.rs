@@ -232,6 +232,9 @@ proptest! {
 /// The gas of a reader's own transaction depends on the storage that it overwrites: DISCLOSURE.md lists that.
 fn without_own_gas(body: &str) -> Value {
     let mut answer: Value = serde_json::from_str(body).unwrap();
+    if let Some(root) = answer["result"].get_mut("receiptsRoot") {
+        *root = Value::Null;
+    }
     let receipts = match &mut answer["result"] {
         Value::Array(list) => &mut list[..],
         one => std::slice::from_mut(one),
