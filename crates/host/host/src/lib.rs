@@ -49,4 +49,4 @@ pub use config::NodeConfig;
 pub use error::{HostError, explained};
 pub use host::{Host, HostPort, terminated};
 pub use ledger::device::LEDGER_START;
-pub use ledger::{LedgerError, RecordReader, Records, begin_ledger, copy_ledger, move_ledger, write_ledger};
+pub use ledger::{LedgerError, RecordReader, Records, begin_ledger, copy_ledger, is_vacant, move_ledger, write_ledger};

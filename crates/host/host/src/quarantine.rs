@@ -53,6 +53,11 @@ pub fn quarantine(directory: &Path, reason: &str) -> io::Result<()> {
     file.sync_all()
 }
 
+/// Ends the quarantine of a directory.
+pub fn lift(directory: &Path) -> io::Result<()> {
+    fs::remove_file(directory.join(NAME))
+}
+
 const NAME: &str = "refused";
 
 /// The maximum text shown from the file: an operator may have added notes.

@@ -42,8 +42,10 @@ fn rename(draft: &Path, to: &Path) -> Result<(), HostError> {
 /// Writes a ledger with these records and this vote record to the directory `draft`, and renames that to `to`. It continues the one in
 /// `from`, which then cannot be continued again.
 ///
+/// If `to` exists, it may be a mount point, which nothing can replace. The draft is then written inside it instead.
+///
 /// # Errors
-/// If a node uses `from`, it was continued before, or one of them is not writable.
+/// If a node uses `from`, it was continued before, `to` is not [vacant](is_vacant), or one of them is not writable.
 pub fn write_ledger(
     from: &Path,
     (draft, to): (&Path, &Path),
@@ -54,6 +56,11 @@ pub fn write_ledger(
     // Another process may do the same now.
     let _lock = Ledger::open(from, network, Fsync::Always)?;
     quarantine::check(from)?;
+    if !is_vacant(to) {
+        return Err(LedgerError::NotEmpty { path: to.into() }.into());
+    }
+    let inner_draft = to.exists().then(|| to.join(INNER_DRAFT));
+    let draft = inner_draft.as_deref().unwrap_or(draft);
     match fs::remove_dir_all(draft) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(doing("remove", draft)(error).into()),
         // An earlier attempt may have been interrupted.
@@ -68,7 +75,33 @@ pub fn write_ledger(
     ledger.sync()?;
     let continued = format!("the network was recovered, and a new node continues this ledger in {}", to.display());
     quarantine::quarantine(from, &continued).map_err(doing("quarantine", from))?;
-    rename(draft, to)
+    if inner_draft.is_some() { move_files(draft, to) } else { rename(draft, to) }
+}
+
+/// Whether [`write_ledger`] may write to `directory`: it is missing or empty. The `lost+found` of a new volume does not count, and
+/// neither does the draft of an interrupted attempt.
+pub fn is_vacant(directory: &Path) -> bool {
+    let is_ignored = |entry: fs::DirEntry| entry.file_name() == "lost+found" || entry.file_name() == INNER_DRAFT;
+    match fs::read_dir(directory) {
+        Ok(mut entries) => entries.all(|entry| entry.is_ok_and(is_ignored)),
+        Err(error) => error.kind() == io::ErrorKind::NotFound,
+    }
+}
+
+/// Moves the files of `draft` to `to`. That is not atomic, so `to` is quarantined meanwhile.
+fn move_files(draft: &Path, to: &Path) -> Result<(), HostError> {
+    let incomplete = format!("this ledger is incomplete: move all files from {} here", draft.display());
+    quarantine::quarantine(to, &incomplete).map_err(doing("quarantine", to))?;
+    sync::directory(to, Fsync::Always)?;
+    let entries: io::Result<Vec<_>> = fs::read_dir(draft).and_then(|entries| entries.collect());
+    for entry in entries.map_err(doing("list", draft))? {
+        let path = entry.path();
+        fs::rename(&path, to.join(entry.file_name())).map_err(doing("move", &path))?;
+    }
+    fs::remove_dir(draft).map_err(doing("remove", draft))?;
+    sync::directory(to, Fsync::Always)?;
+    quarantine::lift(to).map_err(doing("lift the quarantine of", to))?;
+    Ok(sync::directory(to, Fsync::Always)?)
 }
 
 /// Copies the ledger of a stopped node from a directory to an empty device, or back.
@@ -94,3 +127,6 @@ pub fn copy_ledger(from: &Path, to: &Path, network: Digest) -> Result<(), HostEr
     target.sync()?;
     Ok(())
 }
+
+/// The name of a draft inside the directory for which it is written.
+const INNER_DRAFT: &str = "ledger.draft";

@@ -56,14 +56,14 @@ impl SealedFiles for PayloadDirectory {
     }
 
     fn append(&self, id: u64, bytes: &[u8]) -> io::Result<()> {
-        // Payloads stop before snapshots do, and those before the ledger.
-        let space = file_system_space(&self.ledger)?;
-        if !has_room(crate::ledger::Space { free: space.free / 2, ..space }, self.reserve_mib) {
-            return Err(ErrorKind::StorageFull.into());
-        }
         if !self.directory.try_exists()? {
             fs::create_dir(&self.directory)?;
             sync::directory(&self.ledger, self.fsync).map_err(io::Error::other)?;
+        }
+        // Payloads stop before snapshots do, and those before the ledger. They may have a volume of their own.
+        let space = file_system_space(&self.directory)?;
+        if !has_room(crate::ledger::Space { free: space.free / 2, ..space }, self.reserve_mib) {
+            return Err(ErrorKind::StorageFull.into());
         }
         OpenOptions::new().create(true).append(true).open(self.incomplete(id))?.write_all(bytes)
     }

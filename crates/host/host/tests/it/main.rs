@@ -4,4 +4,5 @@
 mod connection_limits;
 mod connections;
 mod disk;
+mod volumes;
 mod world;
