@@ -31,7 +31,7 @@ pub struct NodeConfig {
     /// The id of the network. The host rejects files of other networks.
     #[serde(deserialize_with = "network")]
     pub network: Digest,
-    /// The address of the client listener, as `host:port`.
+    /// The address of the client listener, as `host:port`. The host listens at all IP addresses of a name.
     pub client_address: String,
     /// The address of the peer listener.
     pub peer_address: String,
@@ -99,7 +99,7 @@ const fn snapshots_kept_default() -> usize {
 }
 
 /// Some hours of a busy network: what auditors and lagging nodes usually need.
-const fn unarchived_mib_default() -> u64 {
+pub(crate) const fn unarchived_mib_default() -> u64 {
     16 << 10
 }
 
@@ -219,13 +219,34 @@ mod peers {
     }
 
     pub fn deserialize<'de, D: Deserializer<'de>>(input: D) -> Result<BTreeMap<NodeId, String>, D::Error> {
-        let slot = |(key, address): (String, String)| match key.parse() {
-            Ok(0) | Err(_) => Err(D::Error::custom(format!(
-                "`{key}` is not a node's slot: slots are numbers from 1, and other settings go above [peers]"
-            ))),
-            Ok(id) => Ok((NodeId(id), address)),
-        };
-        BTreeMap::<String, String>::deserialize(input)?.into_iter().map(slot).collect()
+        let mut peers = BTreeMap::new();
+        for (Key { slot, text }, address) in BTreeMap::<Key, String>::deserialize(input)? {
+            if peers.insert(slot, address).is_some() {
+                return Err(D::Error::custom(format!(
+                    "slot {slot} is listed twice: as `{text}`, and in another spelling"
+                )));
+            }
+        }
+        Ok(peers)
+    }
+
+    /// A slot with its spelling. It is checked before its value, which may be that of a misplaced setting.
+    #[derive(PartialEq, Eq, PartialOrd, Ord)]
+    struct Key {
+        slot: NodeId,
+        text: String,
+    }
+
+    impl<'de> Deserialize<'de> for Key {
+        fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Self, D::Error> {
+            let text = String::deserialize(input)?;
+            match text.parse() {
+                Ok(0) | Err(_) => Err(D::Error::custom(format!(
+                    "`{text}` is not a node's slot: slots are numbers from 1, and other settings go above [peers]"
+                ))),
+                Ok(slot) => Ok(Self { slot: NodeId(slot), text }),
+            }
+        }
     }
 }
 
@@ -273,6 +294,27 @@ directory = 'ledger'
         assert!(refused("connections_max = 0\n").contains("connections_max must be at least 1"));
         assert!(refused("connections_per_second_max = 0\n").contains("per_second_max must be at least 1"));
         assert!(refused("connections_per_address_max = 0\n").contains("per_address_max must be at least 1"));
+    }
+
+    #[test]
+    fn no_number_or_slot_is_misread() {
+        let parse = |more: &str| NodeConfig::parse(&format!("{SMALLEST}{more}"));
+        assert_eq!(parse("[peers]\n010 = 'x:1'").unwrap().peers.into_keys().collect::<Vec<_>>(), [NodeId(10)]);
+        for (more, expected) in [
+            ("[peers]\n1 = 'x:1'\n01 = 'y:1'", "slot 1 is listed twice"),
+            ("[peers]\n'+2' = 'x:1'\n2 = 'x:1'", "slot 2 is listed twice"),
+            ("[peers]\n1.0 = 'x:1'", "expected a string"),
+            ("[peers]\nconnections_max = 5", "other settings go above [peers]"),
+            ("connections_max = 4.096", "line 5"),
+            ("connections_max = 4,096", "line 5"),
+            ("connections_max = 0100", "line 5"),
+            ("connections_per_second_max = 4294967297", "line 5"),
+            ("disk_reserve_mib = -1", "line 5"),
+            ("disk_reserve_mib = '1 GiB'", "line 5"),
+        ] {
+            let refused = parse(more).unwrap_err();
+            assert!(refused.contains(expected), "{more}: {refused}");
+        }
     }
 
     #[test]

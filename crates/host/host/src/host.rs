@@ -20,14 +20,14 @@ use crate::disk_space::SpaceMonitor;
 use crate::ledger::device::is_device;
 use crate::ledger::{Ledger, RecordReader, Records};
 use crate::ledger_reads::LedgerReads;
-use crate::network::{self, Network, Sink};
+use crate::network::{Network, Sink};
 use crate::outbox::Outboxes;
 use crate::peer_addresses::PeerAddresses;
 use crate::record::Recorder;
 use crate::sealed::Kind;
 use crate::sealed::directory::SealedDirectory;
 use crate::sealed::payloads::PayloadDirectory;
-use crate::{HostError, NodeConfig, quarantine};
+use crate::{HostError, NodeConfig, address, config_warnings, quarantine};
 
 /// A host that has locked its directory and bound its ports. The enclave is not yet running.
 #[derive(Debug)]
@@ -37,8 +37,9 @@ pub struct Host {
     ledger: Ledger,
     snapshots: Arc<dyn SealedFiles>,
     history: Arc<dyn SealedFiles>,
-    clients: TcpListener,
-    peers: TcpListener,
+    /// At least one socket each.
+    clients: Vec<TcpListener>,
+    peers: Vec<TcpListener>,
     recorder: Option<Arc<Recorder>>,
     port: HostPort,
     from_enclave: UnboundedReceiver<ToHost>,
@@ -79,6 +80,7 @@ impl Host {
     /// If another process has locked the directory, a file in it is damaged, a port is in use, or the directory is
     /// quarantined.
     pub fn open(config: NodeConfig) -> Result<Self, HostError> {
+        config_warnings::log(&config);
         quarantine::check(&config.directory)?;
         if config.archive.is_some() && is_device(&config.directory) {
             let path = config.file.clone().unwrap_or_default();
@@ -88,8 +90,8 @@ impl Host {
         let ledger = ledger.inspect_err(|error| quarantine::quarantine_if_final(&config.directory, error))?;
         let sealed_files = |kind| ledger.sealed_files(kind, config.disk_reserve_mib);
         let (snapshots, history) = (sealed_files(Kind::Snapshot)?, sealed_files(Kind::History)?);
-        let clients = network::listen(&config.client_address)?;
-        let peers = network::listen(&config.peer_address)?;
+        let clients = address::listen(&config.client_address)?;
+        let peers = address::listen(&config.peer_address)?;
         let recorder = config.record_boundary.as_deref().map(Recorder::create).transpose()?.map(Arc::new);
         let (network, from_enclave) = unbounded_channel();
         let (disk, jobs) = mpsc::channel();
@@ -119,7 +121,7 @@ impl Host {
     /// # Errors
     /// If the operating system returns an error.
     pub fn peer_listener(&self) -> std::io::Result<TcpListener> {
-        self.peers.try_clone()
+        self.peers[0].try_clone()
     }
 
     /// The records on disk, oldest first. They are read as the iterator advances.
@@ -211,20 +213,20 @@ impl Host {
         self.port.clone()
     }
 
-    /// The address of the client listener. It has the actual port if `node.toml` has port 0.
+    /// The first address of the client listener. It has the actual port if `node.toml` has port 0.
     ///
     /// # Errors
     /// If the operating system returns an error.
     pub fn client_address(&self) -> std::io::Result<SocketAddr> {
-        self.clients.local_addr()
+        self.clients[0].local_addr()
     }
 
-    /// The address of the peer listener.
+    /// The first address of the peer listener.
     ///
     /// # Errors
     /// If the operating system returns an error.
     pub fn peer_address(&self) -> std::io::Result<SocketAddr> {
-        self.peers.local_addr()
+        self.peers[0].local_addr()
     }
 
     /// Runs until the enclave has stopped, and returns the reason. When `stop` completes, the host asks the enclave
@@ -275,9 +277,11 @@ impl Host {
         let runtime = Builder::new_current_thread().enable_all().build().map_err(failed("the runtime"))?;
         let end = runtime.block_on(async {
             let network = Network::new(&config, addresses, port.outboxes.clone(), Arc::clone(&sink));
-            for (socket, listener) in [(clients, Listener::Client), (peers, Listener::Peer)] {
-                let socket = tokio::net::TcpListener::from_std(socket).map_err(failed("a listener"))?;
-                tokio::spawn(Arc::clone(&network).accept(socket, listener));
+            for (sockets, listener) in [(clients, Listener::Client), (peers, Listener::Peer)] {
+                for socket in sockets {
+                    let socket = tokio::net::TcpListener::from_std(socket).map_err(failed("a listener"))?;
+                    tokio::spawn(Arc::clone(&network).accept(socket, listener));
+                }
             }
             tokio::spawn(Arc::clone(&network).sweep());
             tokio::spawn(Arc::clone(&network).look_up_peers());

@@ -19,9 +19,11 @@
 //! # Ok::<(), synod_host::HostError>(())
 //! ```
 
+mod address;
 mod archive;
 mod archive_reads;
 mod config;
+mod config_warnings;
 mod connection;
 mod connection_limits;
 mod disk;
@@ -45,6 +47,7 @@ mod sealed;
 mod sync;
 mod vote;
 
+pub use address::dial;
 pub use config::NodeConfig;
 pub use error::{HostError, explained};
 pub use host::{Host, HostPort, terminated};

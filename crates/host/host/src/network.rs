@@ -1,14 +1,14 @@
 //! Listeners, dialling, and the table of open connections.
 
 use std::collections::{BTreeMap, HashMap};
-use std::net::{SocketAddr, TcpListener as StdListener};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use synod_types::boundary::{ConnectionId, Listener, ToEnclave, ToHost};
 use synod_types::{GOVERNANCE_NAME, NodeId};
-use tokio::net::{TcpListener, TcpStream, lookup_host};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Notify;
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 use tokio::time::{sleep, timeout};
@@ -21,7 +21,7 @@ use crate::lock::Lock;
 use crate::outbox::{Outbox, Outboxes};
 use crate::peer_addresses::{ChangedFile, PeerAddresses};
 use crate::rate_limit::RateLimit;
-use crate::{HostError, NodeConfig};
+use crate::{NodeConfig, address};
 
 /// Sends messages to the enclave.
 pub type Sink = Arc<dyn Fn(ToEnclave) + Send + Sync>;
@@ -169,8 +169,8 @@ impl Network {
             let names = peers.into_iter().filter(|(_, address)| address.parse::<SocketAddr>().is_err());
             let mut pause = LOOK_UP_EVERY;
             for (node, name) in names {
-                match lookup_host(name).await {
-                    Ok(found) => self.table.lock().limits.set_addresses(node, found.map(|address| address.ip())),
+                match address::resolve(&name).await {
+                    Ok(found) => self.table.lock().limits.set_addresses(node, found.iter().map(SocketAddr::ip)),
                     // Keep the last result and retry soon.
                     Err(_) => pause = LOOK_UP_AGAIN_AFTER,
                 }
@@ -213,10 +213,13 @@ impl Network {
             let seen = tokio::task::spawn_blocking(move || look.read()).await;
             self.learn(seen.expect("reading a file does not panic"));
         }
-        let address = self.addresses.lock().address(node)?;
-        let stream = timeout(CONNECT_TIME_MAX, TcpStream::connect(&address)).await.ok().and_then(Result::ok);
-        self.addresses.lock().reached(node, stream.is_some());
-        stream
+        let peer = self.addresses.lock().address(node)?;
+        let dialled = address::dial(&peer).await;
+        match &dialled {
+            Ok(_) => self.addresses.lock().reached(node),
+            Err(error) => self.addresses.lock().missed(node, error),
+        }
+        dialled.ok()
     }
 
     /// Applies changed peer addresses from `node.toml`.
@@ -328,14 +331,6 @@ async fn is_for_governance(stream: &TcpStream) -> bool {
     false
 }
 
-/// Binds a port now, so that a wrong address fails at start.
-pub fn listen(address: &str) -> Result<StdListener, HostError> {
-    let refused = |source| HostError::AddressNotAvailable { address: address.into(), source };
-    let listener = StdListener::bind(address).map_err(refused)?;
-    listener.set_nonblocking(true).map_err(refused)?;
-    Ok(listener)
-}
-
 /// The interval between checks for idle connections.
 const TICK: Duration = Duration::from_secs(1);
 
@@ -361,9 +356,6 @@ const LOOK_UP_EVERY: Duration = Duration::from_secs(60);
 
 /// The delay before a failed lookup is retried: DNS may start later than the node.
 const LOOK_UP_AGAIN_AFTER: Duration = Duration::from_secs(5);
-
-/// The timeout for dialling a peer. Beyond that, an election is likely anyway.
-const CONNECT_TIME_MAX: Duration = Duration::from_secs(3);
 
 /// The delay after a failed accept.
 const ACCEPT_AGAIN_AFTER: Duration = Duration::from_millis(100);

@@ -13,7 +13,7 @@ use std::time::SystemTime;
 
 use synod_types::NodeId;
 
-use crate::{HostError, NodeConfig};
+use crate::{HostError, NodeConfig, config_warnings};
 
 /// The addresses of the other nodes.
 #[derive(Debug, Default)]
@@ -62,12 +62,16 @@ impl PeerAddresses {
         address
     }
 
-    /// Records whether `node` was reachable.
-    pub fn reached(&mut self, node: NodeId, was_reached: bool) {
-        if was_reached {
-            self.unreached.remove(&node);
-        } else {
-            self.unreached.insert(node);
+    /// Records that `node` was reachable.
+    pub fn reached(&mut self, node: NodeId) {
+        self.unreached.remove(&node);
+    }
+
+    /// Records that `node` was unreachable. Logs the first of consecutive failures.
+    pub fn missed(&mut self, node: NodeId, error: &io::Error) {
+        if self.unreached.insert(node) {
+            let address = self.peers.get(&node).map(String::as_str);
+            tracing::info!(%node, address, %error, "cannot reach this node");
         }
     }
 
@@ -75,7 +79,7 @@ impl PeerAddresses {
     pub fn take(&mut self, seen: ChangedFile) -> bool {
         self.read = Some(seen.stamp);
         match seen.config {
-            Ok(config) => self.replace(config.peers),
+            Ok(config) => self.replace(config),
             Err(error) => {
                 complain(&error);
                 false
@@ -83,10 +87,12 @@ impl PeerAddresses {
         }
     }
 
-    fn replace(&mut self, peers: BTreeMap<NodeId, String>) -> bool {
-        if peers == self.peers {
+    fn replace(&mut self, config: NodeConfig) -> bool {
+        if config.peers == self.peers {
             return false;
         }
+        config_warnings::log(&config);
+        let peers = config.peers;
         tracing::info!(nodes = peers.len(), "node.toml has changed: peer addresses updated");
         self.unreached.retain(|node| peers.get(node) == self.peers.get(node));
         self.peers = peers;
@@ -177,13 +183,13 @@ directory = 'ledger'
     #[test]
     fn unreachable_nodes_trigger_a_reload() {
         let (_directory, file, mut addresses) = addresses();
-        addresses.reached(NodeId(1), false);
+        addresses.missed(NodeId(1), &io::ErrorKind::TimedOut.into());
         assert!(addresses.needs_refresh(NodeId(1)).is_some());
         write(&file, "1 = 'elsewhere:7000'\n");
         assert!(refresh(&mut addresses, 1) && addresses.needs_refresh(NodeId(1)).is_none());
-        addresses.reached(NodeId(1), false);
+        addresses.missed(NodeId(1), &io::ErrorKind::TimedOut.into());
         assert!(addresses.needs_refresh(NodeId(1)).unwrap().read().is_none(), "the file has not changed");
-        addresses.reached(NodeId(1), true);
+        addresses.reached(NodeId(1));
         assert!(addresses.needs_refresh(NodeId(1)).is_none());
     }
 
