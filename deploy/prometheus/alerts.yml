@@ -50,6 +50,14 @@ groups:
           summary: "The node {{ $labels.instance }} is more than a minute behind."
           description: "This is normal while a node joins. Otherwise, check its disk and its connections."
 
+      - alert: SynodConnectionsFull
+        expr: increase(synod_sessions_evicted_total[5m]) + increase(synod_sessions_refused_total[5m]) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The node {{ $labels.instance }} closes connections of the actors that have the most."
+          description: "Raise connections_max or connections_per_address_max in its node.toml, or find the client that leaks connections."
+
       - alert: SynodPaused
         expr: max by (job) (synod_paused) == 1
         for: 1m

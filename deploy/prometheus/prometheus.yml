@@ -15,7 +15,7 @@ scrape_configs:
       cert_file: monitor.crt
       key_file: monitor.key
       ca_file: service.crt
-      # Every node's certificate has this name. Its connections have limits of their own, which load does not use up.
+      # Every node's certificate has this name.
       server_name: governance.synod.internal
     static_configs:
       # The client addresses of all nodes.

@@ -99,6 +99,20 @@ tests:
           - { labels: '{alertname="SynodActorCertificateExpires"}', value: 1 }
           - { labels: '{alertname="SynodMonitorCertificateExpires"}', value: 1 }
 
+  - name: connections run out
+    interval: 1m
+    input_series:
+      - { series: 'synod_role{job="synod", instance="a", role="leader"}', values: '1x20' }
+      - { series: 'synod_sessions_evicted_total{job="synod", instance="a"}', values: '0x20' }
+      - { series: 'synod_sessions_refused_total{job="synod", instance="a"}', values: '0+10x20' }
+      - { series: 'synod_sessions_evicted_total{job="synod", instance="b"}', values: '7x20' }
+      - { series: 'synod_sessions_refused_total{job="synod", instance="b"}', values: '0x20' }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="SynodConnectionsFull"}', value: 1 }
+
   - name: a file with history is damaged
     interval: 1m
     input_series:

@@ -4,10 +4,13 @@
 //! numbers needed to transport and store them. DISCLOSURE.md lists what the host learns. Both directions have flow
 //! control: a connection never has more than [`CONNECTION_WINDOW_BYTES`] of unacknowledged data.
 
+mod shares;
+
 use std::{fmt, io};
 
 use bytes::Bytes;
 
+pub use self::shares::Shares;
 use crate::{LogIndex, NodeId, Seqno, Untrusted, View, encode_variants};
 
 /// The flow-control window of one connection, per direction: some hundred small requests. A thousand clients that
@@ -25,6 +28,19 @@ pub enum Listener {
     Client,
     /// For the other nodes of the network.
     Peer,
+}
+
+/// Where a connection comes from: one IPv4 address, or one IPv6 /64 network. The enclave only compares origins.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Origin(pub u128);
+
+/// The operator's limits on authenticated client connections. The enclave shares them among actors.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SessionLimits {
+    /// In all.
+    pub total_max: usize,
+    /// From one [`Origin`].
+    pub per_origin_max: usize,
 }
 
 /// Matches a response of the host to the enclave's request.
@@ -87,6 +103,13 @@ pub enum ToEnclave {
     FreeSpace(FreeSpace),
     /// Shut down gracefully: finish pending requests, then close connections.
     Shutdown,
+    /// The origin of an accepted connection. It arrives before the first bytes.
+    Located {
+        /// The connection.
+        connection: ConnectionId,
+        /// Its origin.
+        origin: Origin,
+    },
 }
 
 /// The free space of a node's machine.
@@ -153,6 +176,11 @@ pub enum ToHost {
         reason: String,
         /// Whether it may be restarted from the same disk.
         restart: Restart,
+    },
+    /// An accepted connection belongs to an actor or a node. The host must not close it to make room for others.
+    Authenticated {
+        /// The connection.
+        connection: ConnectionId,
     },
 }
 

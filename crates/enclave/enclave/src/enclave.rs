@@ -13,7 +13,7 @@ use synod_node::{
     Action, Config, Event, GenesisRefused, Node, RestoredHistory, Start, StartError, Times, adapters_named,
 };
 use synod_tee::{Platform, UnsealError};
-use synod_types::boundary::{LogRecord, Restart, SealedFiles, ToEnclave, ToHost};
+use synod_types::boundary::{LogRecord, Restart, SealedFiles, SessionLimits, ToEnclave, ToHost};
 use synod_types::{Decode, Digest, LogIndex, NodeId, Seqno, TxId, Untrusted, redacted_debug};
 use synod_worker::{AdapterKit, Reexecutor, Worker};
 use tokio::runtime::Builder;
@@ -72,6 +72,8 @@ pub struct Setup {
     pub payloads: Option<Arc<dyn SealedFiles>>,
     /// The vote record on disk.
     pub vote: Option<Untrusted<Bytes>>,
+    /// The limits on authenticated client connections.
+    pub sessions: SessionLimits,
     /// Election timeouts; `None` for defaults that suit a local network.
     pub times: Option<Times>,
     /// How long a removed node keeps its channels; `None` for the default.
@@ -174,6 +176,7 @@ impl Enclave {
         let clock = Clock::start();
         let (stored_snapshots, payload_files) = (setup.ledger.snapshots.clone(), setup.payloads.clone());
         let kept = setup.snapshots.as_ref().map_or(0, |settings| settings.kept);
+        let session_limits = setup.sessions;
         let mut copied = None;
         let resumed = match (resume(setup.clone(), &manager, clock, &mut copied), copied) {
             (Err(error), Some(index)) => {
@@ -204,6 +207,7 @@ impl Enclave {
             dialler: Dialler::new(credentials, Arc::clone(&nodes), service.calendar.clone())?,
             nodes: Arc::clone(&nodes),
             keys: Arc::clone(&keys),
+            session_limits,
             own,
             clock,
         });

@@ -12,7 +12,7 @@ use rustls::pki_types::CertificateDer;
 use synod_crypto::chain::is_monitor;
 use synod_governance::Monitor;
 use synod_node::{ClientRequest, QueryAnswer, Refusal, Response};
-use synod_types::boundary::{ConnectionId, Listener, ToEnclave};
+use synod_types::boundary::{ConnectionId, Listener, Origin, SessionLimits, ToEnclave, ToHost};
 use synod_types::limits;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc::UnboundedReceiver;
@@ -22,9 +22,11 @@ use tokio_rustls::TlsAcceptor;
 
 use crate::client::calls::Submitted;
 use crate::client::encapsulated::{self, Encapsulation};
+use crate::client::http::error::Failure;
 use crate::client::identity::Identity;
 use crate::client::purpose::Purpose;
 use crate::client::service::Service;
+use crate::client::session_table::{Holder, Kind, SessionTable};
 use crate::client::{self, Handshake, Protocol, monitor};
 use crate::clock::Clock;
 use crate::lock::Lock;
@@ -87,6 +89,8 @@ pub struct Context {
     pub keys: Arc<KeyProvider>,
     /// The keys for requests that arrive through a proxy.
     pub encapsulation: Encapsulation,
+    /// The limits on authenticated client connections.
+    pub session_limits: SessionLimits,
     /// This node.
     pub own: Peer,
     /// This node's clock.
@@ -95,6 +99,7 @@ pub struct Context {
 
 struct Entry {
     feed: Feed,
+    origin: Origin,
     /// Completes when a dialled connection is established.
     connected: Option<oneshot::Sender<()>>,
 }
@@ -105,6 +110,8 @@ pub struct Sessions {
     pub context: Context,
     /// All open connections, and those being established.
     connections: Lock<HashMap<ConnectionId, Entry>>,
+    /// The client connections among them that belong to actors.
+    table: Lock<SessionTable>,
     /// The number of the last connection that the enclave dialled.
     pub last_dialled: AtomicU64,
     /// Limits the channels to unlisted peers.
@@ -119,9 +126,11 @@ impl Sessions {
     /// Starts dialling peers.
     pub fn start(context: Context) -> Arc<Self> {
         let unlisted = Semaphore::new(UNLISTED_MAX);
+        let table = Lock::new(SessionTable::new(context.session_limits));
         let shared = Arc::new(Self {
             context,
             connections: Lock::default(),
+            table,
             last_dialled: AtomicU64::new(0),
             unlisted,
             open_channels: AtomicUsize::new(0),
@@ -159,6 +168,7 @@ impl Sessions {
                     let Context { service, nodes, peers, .. } = &self.context;
                     service.waits.expire(Instant::now());
                     service.metrics.peers.set(peers.connected().into_iter().filter(|peer| nodes.is_listed(*peer)).count() as u64);
+                    service.metrics.sessions.set(self.table.lock().count() as u64);
                     self.context.encapsulation.keys.expire(Instant::now());
                 }
             }
@@ -204,6 +214,11 @@ impl Sessions {
     pub fn from_host(self: &Arc<Self>, message: ToEnclave) {
         match message {
             ToEnclave::Accepted { connection, listener } => self.accepted(connection, listener),
+            ToEnclave::Located { connection, origin } => {
+                if let Some(entry) = self.connections.lock().get_mut(&connection) {
+                    entry.origin = origin;
+                }
+            }
             ToEnclave::Connected { connection } => {
                 let mut entries = self.connections.lock();
                 if let Some(connected) = entries.get_mut(&connection).and_then(|entry| entry.connected.take()) {
@@ -248,8 +263,8 @@ impl Sessions {
         let task = async move {
             let _guard = guard;
             let result = match listener {
-                Listener::Client => shared.serve_client(stream).await,
-                Listener::Peer => shared.serve_peer(stream).await,
+                Listener::Client => shared.serve_client(connection, stream).await,
+                Listener::Peer => shared.serve_peer(connection, stream).await,
             };
             if let Err(error) = result {
                 tracing::debug!(%error, ?listener, "connection ended");
@@ -264,11 +279,11 @@ impl Sessions {
     /// Registers a connection until the guard is dropped.
     pub fn open(self: &Arc<Self>, id: ConnectionId, connected: Option<oneshot::Sender<()>>) -> (Stream, Guard) {
         let (stream, feed) = stream(id, Arc::clone(&self.context.host));
-        self.connections.lock().insert(id, Entry { feed, connected });
+        self.connections.lock().insert(id, Entry { feed, origin: Origin::default(), connected });
         (stream, Guard { shared: Arc::clone(self), id })
     }
 
-    async fn serve_client(&self, stream: Stream) -> io::Result<()> {
+    async fn serve_client(&self, id: ConnectionId, stream: Stream) -> io::Result<()> {
         let (service, closed) = (Arc::clone(&self.context.service), stream.closed());
         let accepting = TlsAcceptor::from(Arc::clone(&self.context.client_tls)).accept(stream);
         let accepted = self.context.handshakes.run(async move {
@@ -297,12 +312,17 @@ impl Sessions {
         let serve = async {
             let service = &self.context.service;
             match kind {
-                ClientKind::Actor(handshake) => client::serve(tls, Arc::clone(service), handshake).await,
+                ClientKind::Actor(handshake) => {
+                    client::serve(tls, Arc::clone(service), self.admitted(id, handshake)).await
+                }
                 // Other connections need not reserve the memory of these.
                 ClientKind::Monitor(monitor, protocol) => {
-                    Box::pin(monitor::serve(tls, service, monitor, protocol)).await
+                    match self.admit(id, Holder { actor: monitor.actor, kind: Kind::Monitoring }) {
+                        Ok(()) => Box::pin(monitor::serve(tls, service, monitor, protocol)).await,
+                        Err(failure) => Box::pin(client::reject(tls, service, failure, protocol)).await,
+                    }
                 }
-                ClientKind::Proxy => Box::pin(encapsulated::serve(tls, &self.context)).await,
+                ClientKind::Proxy => Box::pin(encapsulated::serve(tls, self, id)).await,
             }
         };
         tokio::select! {
@@ -313,10 +333,34 @@ impl Sessions {
         }
     }
 
-    async fn serve_peer(&self, stream: Stream) -> io::Result<()> {
+    /// Counts a connection towards the share of its actor. The handshake has an error if the actor's share is used up.
+    pub fn admitted(&self, id: ConnectionId, handshake: Handshake) -> Handshake {
+        let Handshake { identity, purpose, protocol } = handshake;
+        let identity = identity.and_then(|identity| {
+            let holder = Holder { actor: identity.client().actor(), kind: purpose.into() };
+            self.admit(id, holder).map(|()| identity)
+        });
+        Handshake { identity, purpose, protocol }
+    }
+
+    fn admit(&self, id: ConnectionId, holder: Holder) -> Result<(), Failure> {
+        let metrics = &self.context.service.metrics;
+        // A connection that has closed displaces no other.
+        let Some(origin) = self.connections.lock().get(&id).map(|entry| entry.origin) else { return Ok(()) };
+        let evicted = self.table.lock().admit(id, origin, holder).inspect_err(|_| metrics.sessions_refused.count())?;
+        if let Some(evicted) = evicted {
+            metrics.sessions_evicted.count();
+            self.feed(evicted, Feed::closed);
+        }
+        (self.context.host)(ToHost::Authenticated { connection: id });
+        Ok(())
+    }
+
+    async fn serve_peer(&self, id: ConnectionId, stream: Stream) -> io::Result<()> {
         let accepting = TlsAcceptor::from(Arc::clone(&self.context.peer_tls)).accept(stream);
         let tls = self.context.handshakes.run(accepting).await?;
         let peer = self.peer(tls.get_ref().1.peer_certificates())?;
+        (self.context.host)(ToHost::Authenticated { connection: id });
         let exporter = exporter(tls.get_ref().1)?;
         if tls.get_ref().1.alpn_protocol() == Some(PAYLOADS_PROTOCOL) {
             let payloads =
@@ -392,6 +436,7 @@ pub struct Guard {
 impl Drop for Guard {
     fn drop(&mut self) {
         self.shared.connections.lock().remove(&self.id);
+        self.shared.table.lock().remove(self.id);
     }
 }
 

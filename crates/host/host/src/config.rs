@@ -61,11 +61,11 @@ pub struct NodeConfig {
     /// How much of the ledger is not archived, in MiB.
     #[serde(default = "unarchived_mib_default")]
     pub unarchived_mib: u64,
-    /// The maximum number of open client connections. Further ones are closed on arrival.
+    /// The maximum number of authenticated client connections, which actors share. Some more may wait for their authentication.
     #[serde(default = "connections_max_default")]
     pub connections_max: usize,
-    /// The maximum number of client connections from one address, or from one IPv6 /64 network. Increase it behind a
-    /// load balancer or gateway that hides the clients' addresses.
+    /// The same for one address, or for one IPv6 /64 network. Increase it behind a load balancer or gateway that hides
+    /// the clients' addresses.
     #[serde(default = "connections_per_address_max_default")]
     pub connections_per_address_max: usize,
     /// The rate of new connections per port that start a TLS handshake, per second, after a burst of as many. Further

@@ -7,22 +7,25 @@ use std::thread;
 use std::time::Duration;
 
 use bytes::Bytes;
-use synod_types::boundary::{Append, Listener, LogRecord, Restart, SealedFiles, ToEnclave, ToHost};
+use synod_types::boundary::{Append, Listener, LogRecord, Restart, SealedFiles, SessionLimits, ToEnclave, ToHost};
 use synod_types::{LogIndex, Untrusted};
 use tokio::runtime::Builder;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, sleep_until};
 
+use crate::acceptor::Acceptor;
 use crate::archive::Archiver;
+use crate::capacity::Capacity;
+use crate::connection_limits::ConnectionLimits;
 use crate::disk::{self, Job};
 use crate::disk_space::SpaceMonitor;
 use crate::ledger::device::is_device;
 use crate::ledger::{Ledger, RecordReader, Records};
 use crate::ledger_reads::LedgerReads;
+use crate::lock::Lock;
 use crate::network::{Network, Sink};
 use crate::outbox::Outboxes;
-use crate::peer_addresses::PeerAddresses;
 use crate::record::Recorder;
 use crate::sealed::Kind;
 use crate::sealed::directory::SealedDirectory;
@@ -33,7 +36,8 @@ use crate::{HostError, NodeConfig, address, config_warnings, quarantine};
 #[derive(Debug)]
 pub struct Host {
     config: NodeConfig,
-    addresses: PeerAddresses,
+    sessions: SessionLimits,
+    limits: Arc<Lock<ConnectionLimits>>,
     ledger: Ledger,
     snapshots: Arc<dyn SealedFiles>,
     history: Arc<dyn SealedFiles>,
@@ -74,13 +78,15 @@ impl HostPort {
 }
 
 impl Host {
-    /// Locks and checks the ledger directory, truncates a torn tail, and binds the ports.
+    /// Locks and checks the ledger directory, truncates a torn tail, and binds the ports. Raises the process's soft
+    /// limit on open files.
     ///
     /// # Errors
     /// If another process has locked the directory, a file in it is damaged, a port is in use, or the directory is
     /// quarantined.
     pub fn open(config: NodeConfig) -> Result<Self, HostError> {
         config_warnings::log(&config);
+        let capacity = Capacity::claim(&config);
         quarantine::check(&config.directory)?;
         if config.archive.is_some() && is_device(&config.directory) {
             let path = config.file.clone().unwrap_or_default();
@@ -96,8 +102,23 @@ impl Host {
         let (network, from_enclave) = unbounded_channel();
         let (disk, jobs) = mpsc::channel();
         let port = HostPort { network, outboxes: Outboxes::default(), disk, recorder: recorder.clone() };
-        let addresses = PeerAddresses::new(&config);
-        Ok(Self { config, addresses, ledger, snapshots, history, clients, peers, recorder, port, from_enclave, jobs })
+        let mut limits = ConnectionLimits::new(capacity);
+        limits.list(&config.peers);
+        let (sessions, limits) = (capacity.sessions, Arc::new(Lock::new(limits)));
+        Ok(Self {
+            config,
+            sessions,
+            limits,
+            ledger,
+            snapshots,
+            history,
+            clients,
+            peers,
+            recorder,
+            port,
+            from_enclave,
+            jobs,
+        })
     }
 
     /// Quarantines the directory because the enclave rejected it. Later starts fail until an operator lifts the
@@ -122,6 +143,24 @@ impl Host {
     /// If the operating system returns an error.
     pub fn peer_listener(&self) -> std::io::Result<TcpListener> {
         self.peers[0].try_clone()
+    }
+
+    /// Accepts the connections of a listener within its limits, for the time before the enclave runs. Must be called within a
+    /// runtime.
+    ///
+    /// # Errors
+    /// If the operating system returns an error.
+    pub fn acceptor(&self, listener: Listener) -> std::io::Result<Acceptor> {
+        let sockets = match listener {
+            Listener::Client => &self.clients,
+            Listener::Peer => &self.peers,
+        };
+        Acceptor::new(sockets, listener, &self.limits, self.config.connections_per_second_max)
+    }
+
+    /// The limits on authenticated client connections, which the enclave must enforce.
+    pub const fn session_limits(&self) -> SessionLimits {
+        self.sessions
     }
 
     /// The records on disk, oldest first. They are read as the iterator advances.
@@ -250,9 +289,8 @@ impl Host {
         stop: impl Future<Output = ()>,
     ) -> Result<String, HostError> {
         let failed = |what| move |source| HostError::SetupFailed { what, source };
-        let Self {
-            config, addresses, ledger, snapshots, clients, peers, recorder, port, mut from_enclave, jobs, ..
-        } = self;
+        let Self { config, limits, ledger, snapshots, clients, peers, recorder, port, mut from_enclave, jobs, .. } =
+            self;
         let sink = recording(to_enclave, recorder.clone());
 
         let (archiving, stop_archiving) = mpsc::channel();
@@ -276,12 +314,10 @@ impl Host {
 
         let runtime = Builder::new_current_thread().enable_all().build().map_err(failed("the runtime"))?;
         let end = runtime.block_on(async {
-            let network = Network::new(&config, addresses, port.outboxes.clone(), Arc::clone(&sink));
+            let network = Network::new(&config, Arc::clone(&limits), port.outboxes.clone(), Arc::clone(&sink));
             for (sockets, listener) in [(clients, Listener::Client), (peers, Listener::Peer)] {
-                for socket in sockets {
-                    let socket = tokio::net::TcpListener::from_std(socket).map_err(failed("a listener"))?;
-                    tokio::spawn(Arc::clone(&network).accept(socket, listener));
-                }
+                let acceptor = Acceptor::new(&sockets, listener, &limits, config.connections_per_second_max);
+                tokio::spawn(Arc::clone(&network).accept(acceptor.map_err(failed("a listener"))?, listener));
             }
             tokio::spawn(Arc::clone(&network).sweep());
             tokio::spawn(Arc::clone(&network).look_up_peers());

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use socket2::SockRef;
 use tokio::net::TcpStream;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use crate::connection::Stage;
 
@@ -18,13 +18,20 @@ pub fn limit(stream: &TcpStream) {
     let _ = SockRef::from(stream).set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
 }
 
-/// Returns when the caller may drop the stream and its permit. `stage` is the last one of the connection, and `written` all that it has sent.
-pub async fn release(stream: &TcpStream, stage: Stage, written: usize) {
+/// Returns when the caller may drop the stream and its permit, at the latest when it is `evicted`. `stage` is the last one of the
+/// connection, and `written` all that it has sent.
+pub async fn release(stream: &TcpStream, stage: Stage, written: usize, evicted: impl Future<Output = ()>) {
     let holds_bytes = match stage {
-        // It has held its permit for the whole idle timeout, or the client has reset it.
+        // It was idle for the whole timeout, or was evicted before it had a session, or the client has reset it.
         Stage::Quiet => false,
         Stage::Waiting => true,
-        Stage::Lingering => written > WRITTEN_BYTES_SMALL && timeout(DRAIN_TIME_MAX, ended(stream)).await.is_err(),
+        Stage::Lingering if written <= WRITTEN_BYTES_SMALL => false,
+        Stage::Lingering => tokio::select! {
+            biased;
+            () = ended(stream) => false,
+            () = evicted => true,
+            () = sleep(DRAIN_TIME_MAX) => true,
+        },
     };
     if holds_bytes {
         // Dropping the stream then resets the connection, which frees them.

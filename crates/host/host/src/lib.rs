@@ -19,9 +19,11 @@
 //! # Ok::<(), synod_host::HostError>(())
 //! ```
 
+mod acceptor;
 mod address;
 mod archive;
 mod archive_reads;
+mod capacity;
 mod config;
 mod config_warnings;
 mod connection;
@@ -29,7 +31,6 @@ mod connection_limits;
 mod disk;
 mod disk_space;
 mod error;
-mod hello;
 mod host;
 mod kernel_queue;
 mod ledger;
@@ -47,8 +48,10 @@ mod sealed;
 mod sync;
 mod vote;
 
+pub use acceptor::Acceptor;
 pub use address::dial;
 pub use config::NodeConfig;
+pub use connection_limits::Permit;
 pub use error::{HostError, explained};
 pub use host::{Host, HostPort, terminated};
 pub use ledger::device::LEDGER_START;

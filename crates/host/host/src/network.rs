@@ -1,27 +1,26 @@
-//! Listeners, dialling, and the table of open connections.
+//! The table of open connections, accepted and dialled.
 
-use std::collections::{BTreeMap, HashMap};
-use std::net::SocketAddr;
+use std::collections::HashMap;
+use std::net::{IpAddr, SocketAddr};
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use synod_types::boundary::{ConnectionId, Listener, ToEnclave, ToHost};
-use synod_types::{GOVERNANCE_NAME, NodeId};
-use tokio::net::{TcpListener, TcpStream};
+use synod_types::NodeId;
+use synod_types::boundary::{ConnectionId, Listener, Origin, ToEnclave, ToHost};
+use tokio::net::TcpStream;
 use tokio::sync::Notify;
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
+use crate::acceptor::Acceptor;
 use crate::connection::{Activity, Command, Pump, Stage};
-use crate::connection_limits::{ConnectionLimits, Permit};
-use crate::hello::{HELLO_BYTES_MAX, asks_for};
-use crate::kernel_queue;
+use crate::connection_limits::{ConnectionLimits, Permit, Phase};
 use crate::lock::Lock;
 use crate::outbox::{Outbox, Outboxes};
 use crate::peer_addresses::{ChangedFile, PeerAddresses};
-use crate::rate_limit::RateLimit;
-use crate::{NodeConfig, address};
+use crate::{NodeConfig, address, kernel_queue};
 
 /// Sends messages to the enclave.
 pub type Sink = Arc<dyn Fn(ToEnclave) + Send + Sync>;
@@ -34,93 +33,55 @@ pub struct Network {
     /// Notified when the addresses have changed.
     moved: Notify,
     idle_ticks_max: u64,
-    connections_per_second_max: u32,
-    next_id: AtomicU64,
     tick: Arc<AtomicU64>,
-    table: Lock<Table>,
-}
-
-struct Table {
-    entries: HashMap<ConnectionId, Entry>,
-    limits: ConnectionLimits,
+    entries: Lock<HashMap<ConnectionId, Entry>>,
+    limits: Arc<Lock<ConnectionLimits>>,
 }
 
 struct Entry {
+    /// Dropping it closes the connection at once.
     commands: UnboundedSender<Command>,
     activity: Arc<Activity>,
-    /// Listener and permit of an accepted connection; `None` for a dialled one.
-    arrived: Option<(Listener, Permit)>,
+    /// `None` for a dialled connection.
+    listener: Option<Listener>,
 }
 
 impl Network {
     /// Starts without connections.
-    pub fn new(config: &NodeConfig, addresses: PeerAddresses, outboxes: Outboxes, sink: Sink) -> Arc<Self> {
-        let mut limits = ConnectionLimits::new(config.connections_max, config.connections_per_address_max);
-        list(addresses.peers(), &mut limits);
+    pub fn new(config: &NodeConfig, limits: Arc<Lock<ConnectionLimits>>, outboxes: Outboxes, sink: Sink) -> Arc<Self> {
         Arc::new(Self {
             sink,
             outboxes,
-            addresses: Lock::new(addresses),
+            addresses: Lock::new(PeerAddresses::new(config)),
             moved: Notify::new(),
             idle_ticks_max: config.idle_seconds_max / TICK.as_secs(),
-            connections_per_second_max: config.connections_per_second_max,
-            next_id: AtomicU64::new(2),
             tick: Arc::default(),
-            table: Lock::new(Table { entries: HashMap::new(), limits }),
+            entries: Lock::default(),
+            limits,
         })
     }
 
-    /// Accepts connections and passes them to the enclave at a limited rate. Never returns.
-    pub async fn accept(self: Arc<Self>, socket: TcpListener, listener: Listener) {
-        let mut arrived = RateLimit::new(self.connections_per_second_max, Instant::now());
+    /// Passes the connections of a listener to the enclave. Never returns.
+    pub async fn accept(self: Arc<Self>, mut acceptor: Acceptor, listener: Listener) {
         loop {
-            while let Some((permit, stream)) = arrived.pop(Instant::now()) {
-                self.admit(stream, permit, listener);
-            }
-            let next = arrived.wait(Instant::now());
-            tokio::select! {
-                accepted = socket.accept() => match accepted {
-                    Ok((stream, remote)) => {
-                        // Without a permit, the stream is dropped, which closes the connection.
-                        let permit = self.table.lock().limits.acquire(listener, remote);
-                        if let Some(permit) = permit {
-                            arrived.push(permit, stream);
-                        }
-                    }
-                    Err(error) => {
-                        // Usually the process is out of file descriptors. Connections that close will free some.
-                        tracing::warn!(%error, ?listener, "cannot accept a connection");
-                        sleep(ACCEPT_AGAIN_AFTER).await;
-                    }
-                },
-                () = sleep(next.unwrap_or_default()), if next.is_some() => {}
-            }
-        }
-    }
-
-    fn admit(self: &Arc<Self>, stream: TcpStream, permit: Permit, listener: Listener) {
-        if permit.is_for_governance() {
-            tokio::spawn(Arc::clone(self).accepted_for_governance(stream, permit));
-        } else {
+            let (stream, permit) = acceptor.accept().await;
             self.begin(stream, permit, listener);
         }
     }
 
-    /// Admits a connection with a reserved permit if its ClientHello names the governance server. Closes others.
-    async fn accepted_for_governance(self: Arc<Self>, stream: TcpStream, permit: Permit) {
-        if timeout(HELLO_TIME_MAX, is_for_governance(&stream)).await.unwrap_or(false) {
-            self.begin(stream, permit, Listener::Client);
-        } else {
-            self.table.lock().limits.reject(permit);
-        }
-    }
-
-    fn begin(self: &Arc<Self>, stream: TcpStream, permit: Permit, listener: Listener) {
-        let connection = ConnectionId(self.next_id.fetch_add(2, Ordering::Relaxed));
-        let (commands, activity) = self.enter(connection, Some((listener, permit)));
+    fn begin(self: &Arc<Self>, stream: TcpStream, mut permit: Permit, listener: Listener) {
+        let (network, connection) = (Arc::clone(self), permit.connection);
+        let (commands, activity) = self.enter(connection, Some(listener));
         let pump = self.pump(connection, stream, commands, activity, listener);
         (self.sink)(ToEnclave::Accepted { connection, listener });
-        tokio::spawn(pump);
+        (self.sink)(ToEnclave::Located { connection, origin: origin(permit.origin) });
+        tokio::spawn(async move {
+            let mut pump = pin!(pump);
+            if permit.unless_evicted(&mut pump).await.is_none() {
+                network.leave(connection);
+                pump.await;
+            }
+        });
     }
 
     /// Handles a message from the enclave about a connection.
@@ -128,7 +89,11 @@ impl Network {
         match message {
             ToHost::Connect { connection, node } => self.connect(connection, node),
             ToHost::Consumed { connection, size } => self.command(connection, Command::Consumed(size)),
-            ToHost::Close { connection } => self.command(connection, Command::Close),
+            ToHost::Authenticated { connection } => self.limits.lock().enter(connection, Phase::Authenticated),
+            ToHost::Close { connection } => {
+                self.limits.lock().enter(connection, Phase::Closing);
+                self.command(connection, Command::Close);
+            }
             ToHost::Write { .. } | ToHost::Append(_) | ToHost::ReadLedger { .. } | ToHost::Stopped { .. } => {
                 unreachable!("the port and its caller handle these")
             }
@@ -141,14 +106,13 @@ impl Network {
         loop {
             sleep(TICK).await;
             let tick = self.tick.fetch_add(1, Ordering::Relaxed) + 1;
-            let mut table = self.table.lock();
-            for entry in table.entries.values() {
+            for entry in self.entries.lock().values() {
                 if entry.is_overdue(self.idle_ticks_max) {
                     let _ = entry.commands.send(Command::Kill);
                 }
             }
             if tick >= silent_until
-                && let Some(refused) = table.limits.take_rejected()
+                && let Some(refused) = self.limits.lock().take_rejected()
             {
                 silent_until = tick + REFUSED_TOLD_EVERY_TICKS;
                 let (clients, peers, last) = (refused.clients, refused.peers, refused.last);
@@ -156,7 +120,7 @@ impl Network {
                     clients,
                     peers,
                     last = last.map(tracing::field::display),
-                    "connection limit reached: new connections were closed"
+                    "connection limit reached: unauthenticated connections were closed"
                 );
             }
         }
@@ -170,7 +134,7 @@ impl Network {
             let mut pause = LOOK_UP_EVERY;
             for (node, name) in names {
                 match address::resolve(&name).await {
-                    Ok(found) => self.table.lock().limits.set_addresses(node, found.iter().map(SocketAddr::ip)),
+                    Ok(found) => self.limits.lock().set_addresses(node, found.iter().map(SocketAddr::ip)),
                     // Keep the last result and retry soon.
                     Err(_) => pause = LOOK_UP_AGAIN_AFTER,
                 }
@@ -184,7 +148,7 @@ impl Network {
 
     /// Whether any connection still has to send bytes or to close.
     pub fn is_sending(&self) -> bool {
-        self.table.lock().entries.values().any(|entry| entry.activity.stage() == Stage::Waiting)
+        self.entries.lock().values().any(|entry| entry.activity.stage() == Stage::Waiting)
     }
 
     fn connect(self: &Arc<Self>, connection: ConnectionId, node: NodeId) {
@@ -226,9 +190,7 @@ impl Network {
     fn learn(&self, seen: Option<ChangedFile>) {
         let mut addresses = self.addresses.lock();
         if seen.is_some_and(|seen| addresses.take(seen)) {
-            let mut table = self.table.lock();
-            table.limits.retain_nodes(|node| addresses.peers().contains_key(&node));
-            list(addresses.peers(), &mut table.limits);
+            self.limits.lock().list(addresses.peers());
             self.moved.notify_one();
         }
     }
@@ -252,20 +214,21 @@ impl Network {
         let outbox = Arc::new(Outbox::new(id, writer, Arc::clone(&sink), Arc::clone(&activity)));
         self.outboxes.insert(&outbox);
         async move {
-            let Pump { stream, outbox, activity, .. } =
+            let Pump { stream, outbox, mut commands, activity, .. } =
                 Pump { id, stream, outbox, commands, sink, activity }.run().await;
             let written = outbox.written();
             // This closes the sending direction.
             drop(outbox);
             if kind == Listener::Client {
-                kernel_queue::release(stream.as_ref(), activity.stage(), written).await;
+                let evicted = async { while commands.recv().await.is_some() {} };
+                kernel_queue::release(stream.as_ref(), activity.stage(), written, evicted).await;
             }
             network.leave(id);
         }
     }
 
     fn command(&self, connection: ConnectionId, command: Command) {
-        if let Some(entry) = self.table.lock().entries.get(&connection) {
+        if let Some(entry) = self.entries.lock().get(&connection) {
             if matches!(command, Command::Close) && entry.activity.stage() == Stage::Quiet {
                 // A stopping host waits for the task to execute this.
                 entry.activity.set_stage(Stage::Waiting);
@@ -278,37 +241,25 @@ impl Network {
     fn enter(
         &self,
         connection: ConnectionId,
-        arrived: Option<(Listener, Permit)>,
+        listener: Option<Listener>,
     ) -> (UnboundedReceiver<Command>, Arc<Activity>) {
         let (commands, receiver) = mpsc::unbounded_channel();
         let activity = Arc::new(Activity::new(Arc::clone(&self.tick)));
-        self.table.lock().entries.insert(connection, Entry { commands, activity: Arc::clone(&activity), arrived });
+        self.entries.lock().insert(connection, Entry { commands, activity: Arc::clone(&activity), listener });
         (receiver, activity)
     }
 
     fn leave(&self, connection: ConnectionId) {
         self.outboxes.remove(connection);
-        let mut table = self.table.lock();
-        if let Some((_, permit)) = table.entries.remove(&connection).and_then(|entry| entry.arrived) {
-            table.limits.release(permit);
-        }
-    }
-}
-
-/// Passes IP addresses in `node.toml` to the connection limits. Host names are resolved later.
-fn list(peers: &BTreeMap<NodeId, String>, limits: &mut ConnectionLimits) {
-    for (node, address) in peers {
-        if let Ok(address) = address.parse::<SocketAddr>() {
-            limits.set_addresses(*node, [address.ip()]);
-        }
+        self.entries.lock().remove(&connection);
     }
 }
 
 impl Entry {
     /// Whether the connection was idle for longer than allowed.
     fn is_overdue(&self, idle_ticks_max: u64) -> bool {
-        let allowed = match (self.activity.stage(), &self.arrived) {
-            (Stage::Quiet, Some((Listener::Client, _))) => idle_ticks_max,
+        let allowed = match (self.activity.stage(), self.listener) {
+            (Stage::Quiet, Some(Listener::Client)) => idle_ticks_max,
             // Peers exchange heartbeats, and the enclave closes silent channels itself.
             (Stage::Quiet, _) => return false,
             (Stage::Waiting, _) => STALL_TICKS_MAX,
@@ -318,17 +269,11 @@ impl Entry {
     }
 }
 
-/// Whether the ClientHello names the governance server. The bytes stay in the socket.
-async fn is_for_governance(stream: &TcpStream) -> bool {
-    let mut hello = vec![0; HELLO_BYTES_MAX];
-    while let Ok(size @ 1..) = stream.peek(&mut hello).await {
-        if let Some(asks) = asks_for(&hello[..size], GOVERNANCE_NAME) {
-            return asks;
-        }
-        // Peeked bytes stay readable, so only waiting for more is possible.
-        sleep(PEEK_AGAIN_AFTER).await;
-    }
-    false
+fn origin(address: IpAddr) -> Origin {
+    Origin(match address {
+        IpAddr::V4(address) => address.to_ipv6_mapped().to_bits(),
+        IpAddr::V6(address) => address.to_bits(),
+    })
 }
 
 /// The interval between checks for idle connections.
@@ -338,15 +283,9 @@ const TICK: Duration = Duration::from_secs(1);
 /// other side has closed its sending direction: longer than any request takes.
 const STALL_TICKS_MAX: u64 = 30;
 
-/// Seconds that the other side may take to close a connection after everything is sent. Unauthenticated connections
-/// hold a permit in this time.
+/// Seconds that the other side may take to close a connection after everything is sent. The connection holds a permit in
+/// this time, unless it has to make room.
 const LINGER_TICKS_MAX: u64 = 5;
-
-/// The timeout for a ClientHello on a reserved permit: TLS clients send first.
-const HELLO_TIME_MAX: Duration = Duration::from_secs(2);
-
-/// The delay before peeking again at an incomplete ClientHello.
-const PEEK_AGAIN_AFTER: Duration = Duration::from_millis(20);
 
 /// The minimum interval between log lines about rejected connections.
 const REFUSED_TOLD_EVERY_TICKS: u64 = 60;
@@ -356,6 +295,3 @@ const LOOK_UP_EVERY: Duration = Duration::from_secs(60);
 
 /// The delay before a failed lookup is retried: DNS may start later than the node.
 const LOOK_UP_AGAIN_AFTER: Duration = Duration::from_secs(5);
-
-/// The delay after a failed accept.
-const ACCEPT_AGAIN_AFTER: Duration = Duration::from_millis(100);

@@ -5,63 +5,64 @@
 //! connections wait here and addresses take turns. A flood from one address delays other addresses by a few
 //! milliseconds. Many users behind one address are slowed down, not rejected.
 //!
-//! The queue needs no limit of its own: each waiting connection holds a permit of [`crate::connection_limits`].
+//! The queues are those of tokio's mutexes, which are fair. They need no limit of their own: each waiting connection holds a
+//! permit of [`crate::connection_limits`].
 
-use std::collections::{HashMap, VecDeque};
-use std::time::{Duration, Instant};
+use std::collections::HashMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
 
-use crate::connection_limits::Permit;
+use tokio::sync::Mutex;
+use tokio::time::{Instant, sleep};
 
-/// Waiting connections, and a token bucket that holds the tokens of one second.
+use crate::lock::Lock;
+
+/// A token bucket that holds the tokens of one second.
 #[derive(Debug)]
-pub struct RateLimit<T> {
+pub struct RateLimit {
     /// The time in which the bucket gains one token.
     interval: Duration,
-    /// When the bucket will be full.
-    full_at: Instant,
-    /// Waiting connections by permit. No queue is empty.
-    waiting: HashMap<Permit, VecDeque<T>>,
-    /// The keys of `waiting`, in the order of their turns.
-    turns: VecDeque<Permit>,
+    /// When the bucket will be full. The first connection of each address waits for this mutex.
+    full_at: Mutex<Instant>,
+    /// The queue of each address with waiting connections.
+    queues: Lock<HashMap<IpAddr, Arc<Mutex<()>>>>,
 }
 
-impl<T> RateLimit<T> {
+impl RateLimit {
     /// Starts with a full bucket that gains `per_second` tokens a second, at least one.
-    pub fn new(per_second: u32, now: Instant) -> Self {
-        let interval = BUCKET / per_second.max(1);
-        Self { interval, full_at: now, waiting: HashMap::new(), turns: VecDeque::new() }
+    pub fn new(per_second: u32) -> Self {
+        Self { interval: BUCKET / per_second.max(1), full_at: Mutex::new(Instant::now()), queues: Lock::default() }
     }
 
-    /// Adds a connection.
-    pub fn push(&mut self, permit: Permit, connection: T) {
-        let queue = self.waiting.entry(permit).or_default();
-        if queue.is_empty() {
-            self.turns.push_back(permit);
+    /// Waits for the turn of a connection from `origin`, and takes a token. A cancelled wait takes none.
+    pub async fn wait(&self, origin: IpAddr) {
+        let queue = Arc::clone(self.queues.lock().entry(origin).or_default());
+        let waiting = Waiting { limit: self, origin, queue };
+        let _first = waiting.queue.lock().await;
+        let mut full_at = self.full_at.lock().await;
+        let pause = (*full_at + self.interval).saturating_duration_since(Instant::now() + BUCKET);
+        // Even an empty sleep may last a millisecond.
+        if !pause.is_zero() {
+            sleep(pause).await;
         }
-        queue.push_back(connection);
+        *full_at = Instant::now().max(*full_at) + self.interval;
     }
+}
 
-    /// Takes the next connection, if one is waiting and a token is available.
-    pub fn pop(&mut self, now: Instant) -> Option<(Permit, T)> {
-        if self.wait(now)? > Duration::ZERO {
-            return None;
-        }
-        let permit = self.turns.pop_front()?;
-        let queue = self.waiting.get_mut(&permit).expect("an address with a turn has connections");
-        let connection = queue.pop_front()?;
-        if queue.is_empty() {
-            self.waiting.remove(&permit);
-        } else {
-            self.turns.push_back(permit);
-        }
-        self.full_at = self.full_at.max(now) + self.interval;
-        Some((permit, connection))
-    }
+/// Removes the queue of an address with its last connection.
+struct Waiting<'a> {
+    limit: &'a RateLimit,
+    origin: IpAddr,
+    queue: Arc<Mutex<()>>,
+}
 
-    /// How long the next connection must wait; `None` if none is waiting.
-    pub fn wait(&self, now: Instant) -> Option<Duration> {
-        let wait = (self.full_at + self.interval).saturating_duration_since(now + BUCKET);
-        (!self.turns.is_empty()).then_some(wait)
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        // The other reference is that of the map.
+        if Arc::strong_count(&self.queue) == 2 {
+            self.limit.queues.lock().remove(&self.origin);
+        }
     }
 }
 
@@ -70,42 +71,47 @@ const BUCKET: Duration = Duration::from_secs(1);
 
 #[cfg(test)]
 mod tests {
-    use synod_types::boundary::Listener;
+    use tokio::task::JoinSet;
+    use tokio::time::timeout;
 
     use super::*;
-    use crate::connection_limits::ConnectionLimits;
 
-    fn permit(address: [u8; 4]) -> Permit {
-        ConnectionLimits::new(1, 1).acquire(Listener::Client, (address, 1).into()).unwrap()
+    /// Lets a connection from each of these hosts arrive, in order. Returns each host with its wait in milliseconds.
+    async fn pass(limit: &Arc<RateLimit>, hosts: &[u8]) -> Vec<(u8, u128)> {
+        let (start, mut waits) = (Instant::now(), JoinSet::new());
+        for &host in hosts {
+            let limit = Arc::clone(limit);
+            waits.spawn(async move {
+                limit.wait([10, 0, 0, host].into()).await;
+                (host, start.elapsed().as_millis())
+            });
+        }
+        waits.join_all().await
     }
 
-    /// All connections that may proceed at `now`.
-    fn take(limit: &mut RateLimit<u32>, now: Instant) -> Vec<u32> {
-        std::iter::from_fn(|| limit.pop(now)).map(|(_, connection)| connection).collect()
+    #[tokio::test(start_paused = true)]
+    async fn bursts_pass_at_once_and_the_rest_at_the_rate() {
+        let limit = Arc::new(RateLimit::new(2));
+        for _ in 0..2 {
+            assert_eq!(pass(&limit, &[1; 4]).await, [(1, 0), (1, 0), (1, 500), (1, 1_000)]);
+            // The bucket gets no fuller than full.
+            sleep(60 * BUCKET).await;
+        }
+        assert!(limit.queues.lock().is_empty());
     }
 
-    #[test]
-    fn bursts_pass_at_once_and_the_rest_at_the_rate() {
-        let start = Instant::now();
-        let mut limit = RateLimit::new(4, start);
-        (0..10).for_each(|connection| limit.push(permit([10, 0, 0, 1]), connection));
-        assert_eq!(take(&mut limit, start), [0, 1, 2, 3]);
-        assert_eq!(limit.wait(start), Some(Duration::from_millis(250)));
-        assert_eq!(take(&mut limit, start + Duration::from_millis(249)), []);
-        assert_eq!(take(&mut limit, start + Duration::from_millis(500)), [4, 5]);
-        assert_eq!(take(&mut limit, start + Duration::from_secs(60)), [6, 7, 8, 9], "no more than a full bucket");
-        assert_eq!(limit.wait(start), None);
-        assert!(limit.waiting.is_empty());
+    #[tokio::test(start_paused = true)]
+    async fn addresses_take_turns() {
+        let passed = pass(&Arc::new(RateLimit::new(1)), &[1, 1, 1, 1, 2]).await;
+        assert_eq!(passed, [(1, 0), (1, 1_000), (2, 2_000), (1, 3_000), (1, 4_000)]);
     }
 
-    #[test]
-    fn addresses_take_turns() {
-        let start = Instant::now();
-        let mut limit = RateLimit::new(1, start);
-        (0..100).for_each(|connection| limit.push(permit([10, 0, 0, 1]), connection));
-        assert_eq!(take(&mut limit, start), [0]);
-        limit.push(permit([10, 0, 0, 2]), 1_000);
-        let later = (1..=4).flat_map(|second| take(&mut limit, start + second * BUCKET));
-        assert_eq!(later.collect::<Vec<_>>(), [1, 1_000, 2, 3]);
+    #[tokio::test(start_paused = true)]
+    async fn connections_that_leave_take_no_token() {
+        let limit = Arc::new(RateLimit::new(1));
+        pass(&limit, &[1]).await;
+        timeout(BUCKET / 2, limit.wait([10, 0, 0, 1].into())).await.unwrap_err();
+        assert!(limit.queues.lock().is_empty());
+        assert_eq!(pass(&limit, &[2]).await, [(2, 500)]);
     }
 }

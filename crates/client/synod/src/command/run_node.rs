@@ -76,6 +76,7 @@ pub fn run(args: &NodeRunArgs) -> Result<(), Failure> {
         }),
         payloads: host.payloads(),
         vote,
+        sessions: host.session_limits(),
         times: None,
         removed_grace: None,
     };

@@ -197,6 +197,8 @@ macro_rules! metrics {
 metrics! {
     Counter connections "synod_connections_total" "Client connections that completed the handshake.";
     Counter handshakes_failed "synod_handshakes_failed_total" "Connections that ended before the handshake was complete.";
+    Counter sessions_evicted "synod_sessions_evicted_total" "Sessions that were closed to make room for those of a smaller share.";
+    Counter sessions_refused "synod_sessions_refused_total" "Sessions that were refused at a limit, because their actor had its share.";
     Counter reads "synod_reads_total" "Reads answered from a committed snapshot.";
     Counter writes "synod_writes_total" "Requests handed to the node to be ordered.";
     Counter failures "synod_failures_total" "Requests answered with an error of the node, not of an adapter.";
@@ -211,6 +213,7 @@ metrics! {
     Gauge committed "synod_committed_seqno" "The last transaction that this node knows to be committed.";
     Gauge follower_lag "synod_follower_lag_entries" "On the leader, the log entries that the slowest node has not acknowledged, else 0.";
     Gauge peers "synod_peers_connected" "Other nodes in the node list to which this node is connected.";
+    Gauge sessions "synod_sessions" "Open client connections of actors and their monitors.";
     Gauge epoch "synod_epoch" "The epoch of the last block.";
     Gauge paused "synod_paused" "1 while the network waits for a vote after a stop of all nodes, else 0.";
     Gauge actor_expiry "synod_actor_expiry_timestamp_seconds" "When the first registered certificate of an actor expires.";

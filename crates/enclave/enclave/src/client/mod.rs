@@ -21,6 +21,7 @@ pub mod quota;
 pub mod request;
 pub mod router;
 pub mod service;
+pub mod session_table;
 pub mod usage;
 pub mod views;
 pub mod waits;
@@ -96,7 +97,10 @@ where
 }
 
 /// Sends a client the reason for its rejection.
-async fn reject<S>(io: S, service: &Service, failure: Failure, protocol: Protocol) -> io::Result<()>
+///
+/// # Errors
+/// If the connection breaks, or the request takes too long.
+pub async fn reject<S>(io: S, service: &Service, failure: Failure, protocol: Protocol) -> io::Result<()>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {

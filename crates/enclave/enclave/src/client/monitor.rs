@@ -1,7 +1,7 @@
 //! Serves monitors, such as Prometheus, which may read the metrics and nothing else.
 //!
-//! A monitor has no session: it gets one response, and the connection closes. So it uses no quota of the actor that issued its
-//! certificate, and a revocation applies to its next request.
+//! A monitor gets one response, and the connection closes. So it uses no quota of the actor that issued its certificate, except for
+//! this connection, and a revocation applies to its next request.
 
 use std::io;
 

@@ -11,6 +11,7 @@ mod membership;
 mod panics;
 mod removal;
 mod serving;
+mod shares;
 mod world;
 
 use bytes::Bytes;

@@ -17,7 +17,7 @@ use synod_governance::Role;
 use synod_ledger::SealedBlock;
 use synod_node::{Genesis, KeyRecords};
 use synod_tee::{Build, Platform};
-use synod_types::boundary::{EntryKind, LogRecord};
+use synod_types::boundary::{EntryKind, LogRecord, SessionLimits};
 use synod_types::{Decode, Epoch, GOVERNANCE_NAME, LogIndex, NodeId, Time, Untrusted};
 use tokio::io::{DuplexStream, duplex};
 use tokio_rustls::TlsConnector;
@@ -119,6 +119,7 @@ impl Network {
             snapshots: None,
             payloads: None,
             vote: None,
+            sessions: SessionLimits { total_max: 4_096, per_origin_max: 4_096 },
             times: None,
             removed_grace: self.removed_grace,
         }
@@ -137,6 +138,7 @@ impl Network {
             log: Mutex::new((setup.ledger.records)(LogIndex(1)).flatten().map(open).collect()),
             vote: Mutex::new(setup.vote.clone().map(open)),
             seen: Mutex::default(),
+            authenticated: Mutex::default(),
             stopped: Mutex::default(),
             hosts: Arc::clone(&self.hosts),
             last_accepted: Mutex::default(),

@@ -1,13 +1,13 @@
 //! Data transfer and closing of connections.
 
 use std::io::{Read, Write};
-use std::net::{Shutdown, TcpListener, TcpStream};
+use std::net::{Shutdown, TcpListener};
 use std::time::Duration;
 
 use synod_types::NodeId;
 use synod_types::boundary::{CONNECTION_WINDOW_BYTES, ConnectionId, Listener, Restart, ToEnclave, ToHost};
 
-use crate::world::{is_ended, start, start_from_file, write_settings};
+use crate::world::{start, start_from_file, write_settings};
 
 #[test]
 fn bytes_flow_both_ways_and_closing_sends_the_rest() {
@@ -50,24 +50,6 @@ fn the_kernel_holds_little_for_a_client_that_does_not_read() {
         written += size;
     }
     assert!(written < 1 << 20, "the socket has accepted {written} bytes");
-}
-
-#[test]
-fn closed_connections_keep_their_permit_while_bytes_wait() {
-    let world = start("connections_per_address_max = 1");
-    let (mut client, connection) = world.connect_with_small_buffer();
-    client.shutdown(Shutdown::Write).unwrap();
-    assert!(matches!(world.next(), ToEnclave::Ended { .. }));
-    // More than the client's socket receives, and less than both sockets hold.
-    let size = 40 << 10;
-    world.write(connection, vec![7; size]);
-    world.port.send(ToHost::Close { connection });
-    std::thread::sleep(Duration::from_millis(300));
-    let mut second = TcpStream::connect(world.clients).unwrap();
-    second.set_read_timeout(Some(Duration::from_secs(5))).unwrap();
-    assert!(is_ended(&mut second), "the address has no permit left");
-    assert_eq!(client.read_to_end(&mut Vec::new()).unwrap(), size);
-    world.connect_until_accepted(world.clients, 1);
 }
 
 #[test]
@@ -143,10 +125,11 @@ fn dial_results_are_reported_to_the_enclave() {
     let connection = ConnectionId(1);
     near.port.send(ToHost::Connect { connection, node: NodeId(2) });
     assert!(matches!(near.next(), ToEnclave::Connected { connection: ConnectionId(1) }));
+    near.write(connection, "to you");
     let ToEnclave::Accepted { connection: accepted, listener: Listener::Peer } = far.next() else {
         panic!("not accepted")
     };
-    near.write(connection, "to you");
+    assert!(matches!(far.next(), ToEnclave::Located { .. }));
     assert_eq!(far.received(accepted, 6), b"to you");
     far.write(accepted, "and back");
     assert_eq!(near.received(connection, 8), b"and back");

@@ -1,16 +1,16 @@
 //! A running host.
 
-use std::io::{ErrorKind, Read};
+use std::io::{ErrorKind, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::sync::mpsc::{Receiver, channel};
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use socket2::{Domain, Socket, Type};
 use synod_host::{Host, HostError, HostPort, NodeConfig};
-use synod_types::boundary::{ConnectionId, EntryKind, Listener, LogRecord, Restart, ToEnclave, ToHost};
-use synod_types::{LogIndex, Seqno, View};
+use synod_types::boundary::{ConnectionId, EntryKind, LogRecord, Restart, ToEnclave, ToHost};
+use synod_types::{LogIndex, NodeId, Seqno, View};
 use tempfile::TempDir;
 use tokio::net::TcpSocket;
 use tokio::sync::oneshot;
@@ -94,29 +94,32 @@ impl World {
         self.accepted(socket.into())
     }
 
-    pub fn connect_from(&self, address: [u8; 4]) -> (TcpStream, ConnectionId) {
-        self.accepted(connect_from(address, self.clients))
-    }
-
-    fn accepted(&self, stream: TcpStream) -> (TcpStream, ConnectionId) {
-        match self.next() {
-            ToEnclave::Accepted { connection, listener: Listener::Client } => (stream, connection),
+    /// Sends a first byte, and consumes it as the enclave.
+    pub fn accepted(&self, mut stream: TcpStream) -> (TcpStream, ConnectionId) {
+        stream.write_all(b"!").unwrap();
+        let connection = match self.next() {
+            ToEnclave::Accepted { connection, .. } => connection,
             other => panic!("{other:?}"),
-        }
+        };
+        assert!(matches!(self.next(), ToEnclave::Located { .. }));
+        assert_eq!(self.received(connection, 1), b"!");
+        self.port.send(ToHost::Consumed { connection, size: 1 });
+        (stream, connection)
     }
 
-    /// Connects repeatedly until `count` more connections were accepted, and returns them all, or panics.
-    pub fn connect_until_accepted(&self, to: SocketAddr, count: usize) -> Vec<TcpStream> {
-        let end = Instant::now() + Duration::from_secs(60);
-        let (mut streams, mut accepted) = (Vec::new(), 0);
-        while accepted < count {
-            assert!(Instant::now() < end, "{accepted} of {} were accepted, not {count}", streams.len());
-            streams.push(TcpStream::connect(to).unwrap());
-            while let Ok(message) = self.messages.recv_timeout(Duration::from_millis(50)) {
-                accepted += usize::from(matches!(message, ToEnclave::Accepted { .. }));
-            }
-        }
-        streams
+    /// Like [`Self::accepted`], and authenticates the connection.
+    pub fn authenticated(&self, stream: TcpStream) -> (TcpStream, ConnectionId) {
+        let (stream, connection) = self.accepted(stream);
+        self.port.send(ToHost::Authenticated { connection });
+        self.settle();
+        (stream, connection)
+    }
+
+    /// Waits until the host has handled all earlier messages: it answers a dial of an unknown node after them.
+    pub fn settle(&self) {
+        let dialled = ConnectionId(1);
+        self.port.send(ToHost::Connect { connection: dialled, node: NodeId(99) });
+        while !matches!(self.next(), ToEnclave::Closed { connection } if connection == dialled) {}
     }
 
     pub fn write(&self, connection: ConnectionId, bytes: impl Into<Bytes>) {
@@ -157,6 +160,14 @@ pub fn connect_from(address: [u8; 4], to: SocketAddr) -> TcpStream {
     let stream = stream.unwrap();
     stream.set_nonblocking(false).unwrap();
     stream
+}
+
+/// Whether the connection is open, without waiting.
+pub fn is_open(mut stream: &TcpStream) -> bool {
+    stream.set_nonblocking(true).unwrap();
+    let read = stream.read(&mut [0; 16]);
+    stream.set_nonblocking(false).unwrap();
+    read.is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
 }
 
 /// Whether the other side has closed or reset the connection.

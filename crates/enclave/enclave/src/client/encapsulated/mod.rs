@@ -2,7 +2,7 @@
 //!
 //! Each message is a short session of its actor, over a pipe. So it has the same authentication, quotas and backpressure as a TLS
 //! connection. The proxy's connection stays open only after an authenticated message: each attempt without an actor costs a TLS
-//! handshake, which the host limits.
+//! handshake, which the host limits. Between messages, the connection counts towards the share of the latest one's actor.
 
 mod keys;
 
@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 use bytes::{Bytes, BytesMut};
 use synod_crypto::NodeKey;
 use synod_encapsulation::{CHUNK_BYTES_MAX, Chunks, Exchange, KEY_PATH, PATH, PublicKey, Refused, frame_size};
+use synod_types::boundary::ConnectionId;
 use synod_types::{ActorId, Encode};
 use synod_worker::{ContentType, Method, Reply};
 use tokio::io::{
@@ -30,7 +31,7 @@ use crate::client::identity::Identity;
 use crate::client::purpose::Purpose;
 use crate::client::service::Service;
 use crate::client::{self, Handshake, Protocol, SESSIONLESS_TIME_MAX};
-use crate::sessions::Context;
+use crate::sessions::{Context, Sessions};
 use crate::tls::credentials::Credentials;
 
 /// What a node needs for encapsulated requests.
@@ -57,7 +58,8 @@ pub fn certificate_required() -> Failure {
 ///
 /// # Errors
 /// If the connection breaks, or is idle for too long.
-pub async fn serve<S: AsyncRead + AsyncWrite>(io: S, context: &Context) -> io::Result<()> {
+pub async fn serve<S: AsyncRead + AsyncWrite>(io: S, sessions: &Sessions, id: ConnectionId) -> io::Result<()> {
+    let context = &sessions.context;
     let (reader, mut writer) = split(io);
     let (mut reader, mut last_actor) = (BufReader::new(reader), None);
     loop {
@@ -72,6 +74,7 @@ pub async fn serve<S: AsyncRead + AsyncWrite>(io: S, context: &Context) -> io::R
                     return writer.shutdown().await;
                 }
             };
+        let handshake = sessions.admitted(id, handshake);
         last_actor = handshake.identity.as_ref().ok().map(|identity| identity.client().actor());
         let keep_alive = facts.keep_alive && last_actor.is_some();
         let (outside, inside) = duplex(PIPE_BYTES);

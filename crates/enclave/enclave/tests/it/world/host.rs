@@ -26,6 +26,8 @@ pub struct MemoryHost {
     pub(super) log: Mutex<Vec<LogRecord>>,
     pub(super) vote: Mutex<Option<Bytes>>,
     pub seen: Mutex<Vec<u8>>,
+    /// The connections that the enclave has reported as authenticated.
+    pub authenticated: Mutex<Vec<ConnectionId>>,
     pub stopped: Mutex<Option<String>>,
     pub(super) hosts: Arc<Mutex<HashMap<NodeId, Arc<MemoryHost>>>>,
     pub(super) last_accepted: Mutex<u64>,
@@ -139,6 +141,7 @@ impl MemoryHost {
                     host.send(ToEnclave::Closed { connection: far });
                 }
             }
+            ToHost::Authenticated { connection } => self.authenticated.lock().unwrap().push(connection),
             ToHost::Connect { connection, node } => self.dial(connection, node),
             ToHost::Append(append) => {
                 let mut log = self.log.lock().unwrap();
