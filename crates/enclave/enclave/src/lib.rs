@@ -41,6 +41,7 @@ mod tls;
 mod upkeep;
 mod worker;
 
+pub use client::probes::StartingNode;
 pub use enclave::{Enclave, EnclaveError, EnclavePort, SLOT_KEY, Setup, redact_panics};
 pub use peer::copy::CopyTarget;
 pub use peer::locked::{LockedError, LockedNode, MissingShares};

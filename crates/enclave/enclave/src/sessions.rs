@@ -27,7 +27,7 @@ use crate::client::identity::Identity;
 use crate::client::purpose::Purpose;
 use crate::client::service::Service;
 use crate::client::session_table::{Holder, Kind, SessionTable};
-use crate::client::{self, Handshake, Protocol, monitor};
+use crate::client::{self, Handshake, Protocol, monitor, probes};
 use crate::clock::Clock;
 use crate::lock::Lock;
 use crate::peer::attestation::exporter;
@@ -138,6 +138,7 @@ impl Sessions {
         });
         shared.context.client_runtime.spawn(crate::client::growth::sample(Arc::clone(&shared.context.service)));
         shared.context.client_runtime.spawn(upkeep::run(Arc::clone(&shared.context.service)));
+        shared.context.client_runtime.spawn(probes::check_readiness(Arc::clone(&shared.context.service)));
         let channels = &shared.context.channels;
         channels.spawn(dial_all(Arc::clone(&shared)));
         channels.spawn(probe_isolated_peers(Arc::clone(&shared)));
@@ -289,8 +290,7 @@ impl Sessions {
         let accepted = self.context.handshakes.run(async move {
             let tls = accepting.await?;
             let connection = tls.get_ref().1;
-            let is_h2 = connection.alpn_protocol() == Some(b"h2");
-            let protocol = if is_h2 { Protocol::Http2 } else { Protocol::Http1 };
+            let protocol = Protocol::of(connection.alpn_protocol());
             let purpose = Purpose::of(connection.server_name());
             let presented: Vec<_> =
                 connection.peer_certificates().into_iter().flatten().map(|der| der.to_vec()).collect();
@@ -301,7 +301,7 @@ impl Sessions {
                     Err(failure) => actor(Err(failure)),
                 },
                 Some(_) => actor(Identity::authenticate(&service, presented, exporter(connection)?)),
-                None if is_h2 => actor(Err(encapsulated::certificate_required())),
+                None if protocol == Protocol::Http2 => actor(Err(encapsulated::certificate_required())),
                 None => ClientKind::Proxy,
             };
             Ok((tls, kind))

@@ -7,11 +7,15 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
+use std::time::Duration;
 
-use synod_enclave::{Enclave, EnclaveError, Setup, SnapshotSettings};
-use synod_host::{Host, HostError, LedgerError, NodeConfig, explained, terminated};
-use synod_types::boundary::{Restart, ToHost};
-use tokio::sync::oneshot;
+use synod_enclave::{Enclave, EnclaveError, Setup, SnapshotSettings, StartingNode};
+use synod_host::{Acceptor, Host, HostError, LedgerError, NodeConfig, explained, terminated};
+use synod_tee::Platform;
+use synod_types::boundary::{Listener, Restart, ToHost};
+use tokio::runtime::Builder;
+use tokio::sync::{oneshot, watch};
+use tokio::time::sleep;
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::SubscriberExt;
@@ -23,6 +27,7 @@ use crate::command::init::create_keys_at_start;
 use crate::command::renew::replace_unreadable_key;
 use crate::failure::{Failure, Hint, cannot_read, unwritable};
 use crate::platform::NEXT_SLOT_KEY_FILE;
+use crate::provision::SlotKey;
 use crate::sandbox::NODE_CONFIG;
 use crate::{image, platform, provision};
 
@@ -46,10 +51,10 @@ pub fn run(args: &NodeRunArgs) -> Result<(), Failure> {
         replace_unreadable_key(dir)?;
         image::store(dir, &load()?, disk)?;
     }
-    let asked = Arc::new(AtomicBool::new(false));
     let mut host = Host::open(load()?).map_err(|error| host_failure(&error))?;
     let platform = Arc::new(platform::of_node(dir)?);
-    let Some(keys) = provision::unlock(dir, &mut host, &platform, stop(args.supervised, Arc::clone(&asked)))? else {
+    let Supervision { starting, is_asked_to_stop } = Supervision::start(args, &host, &platform)?;
+    let Some(keys) = provision::unlock(dir, &mut host, &platform, until_true(is_asked_to_stop.clone()))? else {
         return Ok(());
     };
     // The addresses of other nodes may have been added.
@@ -101,15 +106,16 @@ pub fn run(args: &NodeRunArgs) -> Result<(), Failure> {
         Err(error) if dir.join(NEXT_SLOT_KEY_FILE.0).exists() => return Err(Failure::new(error, NEXT_KEY)),
         Err(error) => return Err(Failure::new(error, COMPARE)),
     };
+    drop(starting);
     let _pid = PidFile::write(dir)?;
     tracing::info!(node = %enclave.id(), pid = std::process::id(), %clients, %peers, "the node is running");
 
     let port = enclave.port();
     let reason = host
-        .run(move |message| port.send(message), stop(args.supervised, Arc::clone(&asked)))
+        .run(move |message| port.send(message), until_true(is_asked_to_stop.clone()))
         .map_err(|error| host_failure(&error))?;
     tracing::info!(%reason, "stopped");
-    if asked.load(Ordering::Relaxed) {
+    if *is_asked_to_stop.borrow() {
         return Ok(());
     }
     // In a VM, the enclave is the whole machine.
@@ -149,8 +155,61 @@ pub fn reseal(args: &NodeResealArgs) -> Result<(), Failure> {
     Ok(())
 }
 
+/// The thread that listens to the node's supervisor, also while the main thread is busy with the ledger.
+struct Supervision {
+    /// The thread answers probes until this is dropped.
+    starting: oneshot::Sender<()>,
+    is_asked_to_stop: watch::Receiver<bool>,
+}
+
+impl Supervision {
+    fn start(args: &NodeRunArgs, host: &Host, platform: &Platform) -> Result<Self, Failure> {
+        let hint = "raise the process's limits on open files and threads";
+        // The last key is the current one. If its certificate does not fit, a later step reports that.
+        let slot = SlotKey::read_all(&args.dir, platform)?.pop();
+        let node = slot.and_then(|slot| StartingNode::new(&slot.certificate, &slot.key).ok());
+        let runtime = Builder::new_current_thread().enable_all().build().hint(hint)?;
+        let (starting, started) = oneshot::channel();
+        if let Some(node) = node {
+            let _context = runtime.enter();
+            let acceptor = host.acceptor(Listener::Client).hint(hint)?;
+            runtime.spawn(async move {
+                tokio::select! {
+                    biased;
+                    _ = started => {}
+                    () = answer_probes(acceptor, node) => {}
+                }
+            });
+        }
+        let ((ask, is_asked_to_stop), supervised) = (watch::channel(false), args.supervised);
+        let listen = move || {
+            runtime.block_on(stop(supervised));
+            ask.send_replace(true);
+        };
+        thread::Builder::new().name("supervision".into()).spawn(listen).hint(hint)?;
+        Ok(Self { starting, is_asked_to_stop })
+    }
+}
+
+/// Serves the client port of a starting node. Never returns.
+async fn answer_probes(mut acceptor: Acceptor, node: StartingNode) {
+    sleep(QUICK_START_TIME_MAX).await;
+    loop {
+        let ((stream, mut permit), node) = (acceptor.accept().await, node.clone());
+        tokio::spawn(async move {
+            // A client's error concerns only that client.
+            let _ = permit.unless_evicted(node.serve(stream)).await;
+        });
+    }
+}
+
+async fn until_true(mut value: watch::Receiver<bool>) {
+    // The sender sets it before it ends.
+    let _ = value.wait_for(|value| *value).await;
+}
+
 /// Waits for a signal to stop, or for the supervisor to close standard input.
-async fn stop(supervised: bool, asked: Arc<AtomicBool>) {
+async fn stop(supervised: bool) {
     let (let_go, gone) = oneshot::channel::<()>();
     if supervised {
         thread::spawn(move || {
@@ -165,7 +224,6 @@ async fn stop(supervised: bool, asked: Arc<AtomicBool>) {
     } else {
         terminated().await;
     }
-    asked.store(true, Ordering::Relaxed);
 }
 
 fn read(dir: &Path, name: &str) -> Result<Vec<u8>, Failure> {
@@ -253,6 +311,10 @@ impl Drop for PidFile {
 }
 
 const PID: &str = "pid";
+
+/// How long clients of a starting node wait in the kernel's queue. Most starts take less, and then serve them. Afterwards, probes get
+/// their answer, and other clients are closed.
+const QUICK_START_TIME_MAX: Duration = Duration::from_secs(2);
 
 /// What the operator of this node can do if members replaced its key.
 pub fn key_replaced_hint(dir: &Path) -> &'static str {

@@ -14,6 +14,7 @@ pub mod http;
 pub mod identity;
 pub mod metrics;
 pub mod monitor;
+pub mod probes;
 pub mod proofs;
 pub mod purpose;
 pub mod queries;
@@ -61,6 +62,13 @@ pub enum Protocol {
     Http2,
 }
 
+impl Protocol {
+    /// The protocol with this ALPN identifier. HTTP/1.1 needs none.
+    pub fn of(negotiated: Option<&[u8]>) -> Self {
+        if negotiated == Some(b"h2") { Self::Http2 } else { Self::Http1 }
+    }
+}
+
 /// Serves a client until the connection closes, its authentication ends, or the node is removed.
 ///
 /// # Errors
@@ -96,7 +104,7 @@ where
     }
 }
 
-/// Sends a client the reason for its rejection.
+/// Sends a client the reason for its rejection, unless it is a probe.
 ///
 /// # Errors
 /// If the connection breaks, or the request takes too long.
@@ -104,10 +112,13 @@ pub async fn reject<S>(io: S, service: &Service, failure: Failure, protocol: Pro
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    service.metrics.failures.count();
     // If this node's governance tables are outdated, that is the reason to report, not a missing actor.
     let failure = service.serving.refusal().unwrap_or(failure);
-    respond_once(io, protocol, |_, _| failure.reply()).await
+    let reply = |_: bool, _: &str| {
+        service.metrics.failures.count();
+        Some(failure.reply())
+    };
+    respond_once(io, protocol, probes::is_ready(service), reply).await
 }
 
 /// How long a client without a session may stay connected: a slow line's request head, and the response.

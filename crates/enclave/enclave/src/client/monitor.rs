@@ -1,4 +1,4 @@
-//! Serves monitors, such as Prometheus, which may read the metrics and nothing else.
+//! Serves monitors, such as Prometheus, which may read the metrics, and what any probe may.
 //!
 //! A monitor gets one response, and the connection closes. So it uses no quota of the actor that issued its certificate, except for
 //! this connection, and a revocation applies to its next request.
@@ -15,7 +15,7 @@ use crate::client::http::once::respond_once;
 use crate::client::identity::identified;
 use crate::client::router::{Route, route};
 use crate::client::service::Service;
-use crate::client::{Protocol, metrics};
+use crate::client::{Protocol, metrics, probes};
 
 /// Authenticates the monitor that presented this chain, leaf first.
 ///
@@ -37,11 +37,12 @@ where
     let reader = ActorFacts { id: monitor.actor, kind: kind(monitor.role) };
     let reply = |is_get: bool, target: &str| {
         if is_get && matches!(route(Method::Get, target, |_| None), Ok(Route::Metrics)) {
-            return metrics::reply(service, &reader, monitor.valid_until);
+            return Some(metrics::reply(service, &reader, monitor.valid_until));
         }
         service.metrics.failures.count();
         let hint = "use the certificate of a member or participant";
-        Failure::new(403, "MetricsOnly", "the certificate of a monitor allows only GET /node/metrics", hint).reply()
+        let message = "the certificate of a monitor allows only GET /node/metrics, /liveness and /readiness";
+        Some(Failure::new(403, "MetricsOnly", message, hint).reply())
     };
-    respond_once(io, protocol, reply).await
+    respond_once(io, protocol, probes::is_ready(service), reply).await
 }

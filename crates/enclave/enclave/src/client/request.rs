@@ -30,7 +30,7 @@ use crate::client::http::response::Response;
 use crate::client::quota::Permit;
 use crate::client::router::{Route, route};
 use crate::client::service::Service;
-use crate::client::{metrics, queries, usage};
+use crate::client::{metrics, probes, queries, usage};
 use crate::pool::Length;
 
 /// A request as the session received it.
@@ -100,7 +100,7 @@ fn process(connection: &Arc<Connection>, incoming: IncomingRequest<'_>) -> Resul
     // reauthentication.
     let validity = connection.client.validity();
     // The holder of an expired certificate needs governance access to renew it.
-    if !matches!(route, Route::Governance(_) | Route::Status) {
+    if !matches!(route, Route::Governance(_) | Route::Status | Route::Probe(_)) {
         connection.client.check_scope()?;
     }
 
@@ -151,6 +151,10 @@ fn process(connection: &Arc<Connection>, incoming: IncomingRequest<'_>) -> Resul
         Route::Metrics => now(metrics::reply(service, &actor, validity.valid_until)),
         Route::Usage => now(usage::reply(service, &actor)),
         Route::Proofs => now(service.proofs.reply()),
+        Route::Probe(probe) => later(async move {
+            let reply = probe.reply(probes::is_ready(&exchange.connection.service)).await;
+            Ok(Response { reply, txid: None })
+        }),
     }
 }
 

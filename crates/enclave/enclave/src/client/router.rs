@@ -5,6 +5,7 @@ use synod_worker::Method;
 
 use crate::client::governance::route::{GovRoute, route as gov_route};
 use crate::client::http::error::Failure;
+use crate::client::probes::Probe;
 
 /// The route of a request.
 // Only tests may print it: requests are private.
@@ -44,6 +45,8 @@ pub enum Route<'a> {
     Attestation(Digest),
     /// `/node/payloads/<id>`
     Payload(u64, PayloadRoute),
+    /// `/liveness` and `/readiness`
+    Probe(Probe),
 }
 
 /// A request for the content of a payload.
@@ -84,6 +87,9 @@ pub fn route<'a>(
     }
     if let Some(path) = path.strip_prefix("/node/payloads/") {
         return payload_route(method, path);
+    }
+    if let Some(probe) = Probe::at(path) {
+        return Ok(Route::Probe(probe));
     }
     let route = match path.strip_prefix("/node/").ok_or_else(no_such_path)? {
         "status" => Route::Status,
@@ -180,6 +186,9 @@ mod tests {
         check(Get, "/node/", Err(404));
         check(Get, "/app/evm/x", Err(404));
         check(Get, "/", Err(404));
+        check(Get, "/liveness", Ok(Route::Probe(Probe::Liveness)));
+        check(Get, "/readiness?minPeers=1", Ok(Route::Probe(Probe::Readiness)));
+        check(Get, "/readiness/", Err(404));
         check(Get, "/application/log", Err(404));
     }
 }

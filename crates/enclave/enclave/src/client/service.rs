@@ -20,6 +20,7 @@ use crate::client::governance_tables::{GovernanceSnapshot, GovernanceTables};
 use crate::client::growth::Growth;
 use crate::client::http::error::Failure;
 use crate::client::metrics::Metrics;
+use crate::client::probes::Readiness;
 use crate::client::proofs::Proofs;
 use crate::client::purpose::Purpose;
 use crate::client::quota::{Permit, Quota};
@@ -62,6 +63,8 @@ pub struct Service {
     pub views: Views,
     /// Whether this node serves clients.
     pub serving: Serving,
+    /// Whether it is ready, for probes.
+    pub readiness: Readiness,
     /// The node's metrics.
     pub metrics: Metrics,
     /// How some of them have changed.
@@ -138,6 +141,7 @@ impl Service {
             waits: Waits::default(),
             views: Views::new(VIEWS_MAX),
             serving: Serving::default(),
+            readiness: Readiness::default(),
             metrics: Metrics::default(),
             growth: Growth::default(),
             proofs: Proofs::default(),

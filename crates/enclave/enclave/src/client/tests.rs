@@ -74,6 +74,26 @@ async fn unauthenticated_http_2_clients_get_one_error() {
     assert!(world.submitted().is_empty());
 }
 
+/// The node knows no leader.
+#[tokio::test]
+async fn probes_need_no_actor_and_get_only_a_status() {
+    let (world, unknown) = (World::new(), single("unknown"));
+    for (method, path, status) in [("GET", "/liveness", 200), ("HEAD", "/readiness?x=1", 503)] {
+        let (mut far, _task) = connect(&world, &[&unknown], Protocol::Http1);
+        far.write_all(format!("{method} {path} HTTP/1.0\r\n\r\n").as_bytes()).await.unwrap();
+        let mut answer = String::new();
+        far.read_to_string(&mut answer).await.unwrap();
+        assert!(answer.starts_with(&format!("HTTP/1.1 {status} ")), "{answer}");
+        assert!(answer.ends_with("\r\ncontent-length: 0\r\nconnection: close\r\n\r\n"), "{answer}");
+
+        let (mut client, _task) = connect_h2(&world, &[&unknown]).await;
+        let request = Request::builder().method(method).uri(format!("https://a{path}")).body(()).unwrap();
+        let (response, _stream) = client.send_request(request, true).unwrap();
+        assert_eq!(response.await.unwrap().status().as_u16(), status);
+    }
+    assert_eq!(world.service.metrics.failures.get(), 0);
+}
+
 #[tokio::test(start_paused = true)]
 async fn silent_unauthenticated_clients_are_closed() {
     let (world, unknown) = (World::new(), single("unknown"));

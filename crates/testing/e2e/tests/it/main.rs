@@ -26,6 +26,7 @@ mod monitoring;
 mod pause;
 mod payloads;
 mod privacy_groups;
+mod probes;
 mod protocols;
 mod provisioning;
 mod proxy;

@@ -18,6 +18,8 @@ fn monitors_read_metrics_and_nothing_else() {
         Client::connect(&sandbox.nodes[0].address, &identity).unwrap().send(method, target, &[], b"").unwrap()
     };
     assert!(send("GET", "/node/metrics").text().contains("\nsynod_nodes 3\n"));
+    assert_eq!(send("GET", "/liveness").status, 200);
+    wait("a ready node", || send("GET", "/readiness").status == 200);
     let others = ["/node/status", "/node/usage", "/node/receipt/1.1", "/gov/constitution", "/app/log/1"];
     for (method, target) in
         others.map(|target| ("GET", target)).into_iter().chain([("PUT", "/app/log/1"), ("POST", "/node/metrics")])

@@ -1,4 +1,4 @@
-//! Serves connections without a client certificate: those of proxies, which carry [encapsulated requests](synod_encapsulation).
+//! Serves connections without a client certificate: those of probes, and of proxies, which carry [encapsulated requests](synod_encapsulation).
 //!
 //! Each message is a short session of its actor, over a pipe. So it has the same authentication, quotas and backpressure as a TLS
 //! connection. The proxy's connection stays open only after an authenticated message: each attempt without an actor costs a TLS
@@ -28,6 +28,7 @@ use crate::client::http::error::Failure;
 use crate::client::http::head::{Facts, parse_any_size};
 use crate::client::http::response::Response;
 use crate::client::identity::Identity;
+use crate::client::probes::{self, Probe};
 use crate::client::purpose::Purpose;
 use crate::client::service::Service;
 use crate::client::{self, Handshake, Protocol, SESSIONLESS_TIME_MAX};
@@ -139,6 +140,9 @@ async fn receive(
         Ok(head) => head,
         Err(failure) => return refuse(failure),
     };
+    if let Some(probe) = Probe::at(&target) {
+        return Ok(Received::Other(probe.reply(probes::is_ready(&context.service)).await));
+    }
     match (facts.method, target.as_str()) {
         (Some(Method::Post), PATH) => {}
         (Some(Method::Get), KEY_PATH) => {

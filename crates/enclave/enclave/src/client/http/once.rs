@@ -1,4 +1,4 @@
-//! Responds to one request of a client that gets no session: a monitor, or a client whose certificates authenticate no actor.
+//! Responds to one request of a client that gets no session: a monitor, a probe, or a client that is rejected.
 //!
 //! Such a client costs a handshake, one request head and a small buffer. Its request body is not read, so that it takes no
 //! memory from actors.
@@ -14,49 +14,66 @@ use tokio::time::timeout;
 use super::h2::answer_at_once;
 use super::head::{HEAD_BYTES_MAX, parse};
 use super::response::Response;
+use crate::client::probes::Probe;
 use crate::client::{Protocol, SESSIONLESS_TIME_MAX};
 use crate::scratch::read_scratch;
 
-/// Responds to the first request head and closes the connection. `reply` gets whether the method is GET, and the target.
+/// Responds to the first request head and closes the connection. Probes get their answer from `is_ready`. For other
+/// requests, `reply` gets whether the method is GET, and the target.
 ///
 /// # Errors
 /// If the connection breaks, or the client breaks the protocol or takes too long.
-pub async fn respond_once<S>(io: S, protocol: Protocol, reply: impl FnOnce(bool, &str) -> Reply) -> io::Result<()>
+pub async fn respond_once<S>(
+    io: S,
+    protocol: Protocol,
+    is_ready: impl Future<Output = bool>,
+    reply: impl FnOnce(bool, &str) -> Option<Reply>,
+) -> io::Result<()>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     let exchange = async {
         match protocol {
-            Protocol::Http1 => http1(io, reply).await,
-            Protocol::Http2 => http2(io, reply).await,
+            Protocol::Http1 => http1(io, is_ready, reply).await,
+            Protocol::Http2 => http2(io, is_ready, reply).await,
         }
     };
     timeout(SESSIONLESS_TIME_MAX, exchange).await?
 }
 
-async fn http1<S>(mut io: S, reply: impl FnOnce(bool, &str) -> Reply) -> io::Result<()>
+async fn http1<S>(
+    mut io: S,
+    is_ready: impl Future<Output = bool>,
+    reply: impl FnOnce(bool, &str) -> Option<Reply>,
+) -> io::Result<()>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     let mut input = BytesMut::new();
     let reply = loop {
         match parse(&input) {
-            Ok(Some(head)) => break reply(head.facts.method == Some(Method::Get), head.target),
+            Ok(Some(head)) => break answer(head.facts.method == Some(Method::Get), head.target, is_ready, reply).await,
             Ok(None) => {}
-            Err(failure) => break failure.reply(),
+            Err(failure) => break Some(failure.reply()),
         }
         let read = std::future::poll_fn(|cx| read_scratch(&mut io, cx, &mut input));
         if read.await? == 0 {
             return io.shutdown().await;
         }
     };
-    let mut output = BytesMut::new();
-    Response { reply, txid: None }.write(true, &mut output);
-    io.write_all(&output).await?;
+    if let Some(reply) = reply {
+        let mut output = BytesMut::new();
+        Response { reply, txid: None }.write(true, &mut output);
+        io.write_all(&output).await?;
+    }
     io.shutdown().await
 }
 
-async fn http2<S>(io: S, reply: impl FnOnce(bool, &str) -> Reply) -> io::Result<()>
+async fn http2<S>(
+    io: S,
+    is_ready: impl Future<Output = bool>,
+    reply: impl FnOnce(bool, &str) -> Option<Reply>,
+) -> io::Result<()>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
@@ -66,7 +83,8 @@ where
     let mut connection = builder.handshake::<_, Bytes>(io).await.map_err(io::Error::other)?;
     if let Some(first) = connection.accept().await {
         let (request, mut respond) = first.map_err(io::Error::other)?;
-        let reply = reply(request.method() == http::Method::GET, request.uri().path());
+        let (is_get, target) = (request.method() == http::Method::GET, request.uri().path());
+        let Some(reply) = answer(is_get, target, is_ready, reply).await else { return Ok(()) };
         answer_at_once(Response { reply, txid: None }, &mut respond).map_err(io::Error::other)?;
         connection.graceful_shutdown();
     }
@@ -75,4 +93,16 @@ where
         drop(other.map_err(io::Error::other)?);
     }
     Ok(())
+}
+
+async fn answer(
+    is_get: bool,
+    target: &str,
+    is_ready: impl Future<Output = bool>,
+    reply: impl FnOnce(bool, &str) -> Option<Reply>,
+) -> Option<Reply> {
+    match Probe::at(target) {
+        Some(probe) => Some(probe.reply(is_ready).await),
+        None => reply(is_get, target),
+    }
 }
