@@ -137,14 +137,6 @@ impl Host {
         Ok(self.ledger.begin(genesis)?)
     }
 
-    /// The peer listener, for the time before the enclave runs.
-    ///
-    /// # Errors
-    /// If the operating system returns an error.
-    pub fn peer_listener(&self) -> std::io::Result<TcpListener> {
-        self.peers[0].try_clone()
-    }
-
     /// Accepts the connections of a listener within its limits, for the time before the enclave runs. Must be called within a
     /// runtime.
     ///

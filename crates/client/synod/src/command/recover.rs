@@ -22,7 +22,7 @@ use synod_files::{LARGE_FILE_BYTES_MAX, SMALL_FILE_BYTES_MAX};
 use synod_governance::bounded::Blob;
 use synod_governance::statement::prepare as prepare_statement;
 use synod_governance::{Action, Constitution, RecoveryBody, Statement, Tables};
-use synod_host::{HostError, NodeConfig, write_ledger};
+use synod_host::{HostError, NodeConfig, is_vacant, write_ledger};
 use synod_kv::State;
 use synod_ledger::{GovernancePublic, SealedBlock};
 use synod_node::RecoveryRecord;
@@ -352,7 +352,7 @@ fn continue_copy(plan: &Plan, approvals: &Approvals, copy: &Path, dir: &Path, js
         return Err(Failure::new("the members approved another node", NEW_NODE));
     }
     let ledger = dir.join(LEDGER);
-    if !crate::overwrite::is_vacant(&ledger) {
+    if !is_vacant(&ledger) {
         return Err(already_exists(&ledger, NEW_NODE));
     }
     let (platform, stored) = (Arc::new(platform::of_node(dir)?), node_dir::stored(copy)?);

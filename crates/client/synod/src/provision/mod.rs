@@ -19,8 +19,8 @@ use synod_crypto::x509::{Validity, service_certificate};
 use synod_enclave::{Answer, Provision, ProvisionError, Stored, StoredLedger, StoredSnapshots};
 use synod_host::{Host, NodeConfig};
 use synod_tee::Platform;
+use synod_types::boundary::Listener;
 use synod_types::{LogIndex, NodeId};
-use tokio::net::TcpListener;
 use tokio::runtime::Builder;
 
 use self::requests::{KeyRequests, ask_once};
@@ -44,12 +44,11 @@ pub fn unlock(
 ) -> Result<Option<LedgerKeys>, Failure> {
     let slots = SlotKey::read_all(dir, platform)?;
     let runtime = Builder::new_current_thread().enable_all().build().hint("let the process open files and sockets")?;
-    let listener = host.peer_listener().hint("let the process open files and sockets")?;
     let requests = KeyRequests::new(dir, &slots, host, platform)?;
     let found = runtime.block_on(async {
-        let listener = TcpListener::from_std(listener).hint("let the process open files and sockets")?;
+        let acceptor = host.acceptor(Listener::Peer).hint("let the process open files and sockets")?;
         tokio::select! {
-            found = requests.run(host, &listener) => found.map(Some),
+            found = requests.run(host, acceptor) => found.map(Some),
             () = stop => Ok(None),
         }
     })?;

@@ -7,15 +7,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use synod_enclave::{Answer, CopyTarget, LockedNode, MissingShares, Provision, ProvisionError, StoredSnapshots};
-use synod_host::{Host, NodeConfig};
+use synod_host::{Acceptor, Host, NodeConfig, Permit, dial};
 use synod_tee::Platform;
 use synod_types::NodeId;
 use synod_types::boundary::Append;
-use synod_types::limits::NODES_MAX;
-use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Semaphore;
+use tokio::net::TcpStream;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::{Instant, sleep_until};
 
 use super::approvals::AwaitedApprovals;
 use super::slot_key::SlotKey;
@@ -74,9 +72,8 @@ impl<'a> KeyRequests<'a> {
     ///
     /// # Errors
     /// If members removed the node, the settings list no other node, or the ledger's directory is not writable.
-    pub async fn run(mut self, host: &mut Host, listener: &TcpListener) -> Result<(usize, Provision), Failure> {
+    pub async fn run(mut self, host: &mut Host, mut acceptor: Acceptor) -> Result<(usize, Provision), Failure> {
         let (mut answers, mut answered) = unbounded_channel();
-        let connections = Arc::new(Semaphore::new(CONNECTIONS_MAX));
         let (mut next, mut delay) = (Instant::now(), RETRY_DELAY_MIN);
         let mut approvals = AwaitedApprovals::default();
         loop {
@@ -112,11 +109,7 @@ impl<'a> KeyRequests<'a> {
                     }
                     Some(Answer::Shares(..)) | None => {}
                 },
-                accepted = listener.accept() => match accepted {
-                    Ok((io, _)) => self.serve(io, &connections),
-                    // The process may have too many open files.
-                    Err(_) => sleep(RETRY_DELAY_MIN).await,
-                }
+                (io, permit) = acceptor.accept() => self.serve(io, permit),
             }
         }
     }
@@ -162,7 +155,7 @@ impl<'a> KeyRequests<'a> {
         };
         let target = CopyTarget { snapshots, history, append: &mut append };
         let copying = async {
-            let io = connect(address).await?;
+            let io = dial(address).await?;
             self.nodes[slot].copy(io, provision, target).await
         };
         let copied = copying.await;
@@ -258,15 +251,13 @@ impl<'a> KeyRequests<'a> {
         self.nodes.iter().find(|node| node.is_listed()).unwrap_or(&self.nodes[0])
     }
 
-    /// Answers a node that waits too, unless there are too many connections.
-    fn serve(&self, io: TcpStream, connections: &Arc<Semaphore>) {
-        let Ok(permit) = Arc::clone(connections).try_acquire_owned() else { return };
+    /// Answers a node that waits too.
+    fn serve(&self, io: TcpStream, mut permit: Permit) {
         let node = Arc::clone(self.listed());
         tokio::spawn(async move {
-            if let Err(error) = node.serve(io).await {
+            if let Some(Err(error)) = permit.unless_evicted(node.serve(io)).await {
                 tracing::debug!(%error, "a node got no shares");
             }
-            drop(permit);
         });
     }
 }
@@ -318,12 +309,7 @@ async fn ask(peer: NodeId, address: String, nodes: Vec<Arc<LockedNode>>, answers
 
 /// Asks the node at this address.
 pub async fn ask_once(address: &str, node: &LockedNode) -> Result<Option<Answer>, ProvisionError> {
-    node.ask(connect(address).await?).await
-}
-
-async fn connect(address: &str) -> io::Result<TcpStream> {
-    let io = timeout(CONNECT_TIME_MAX, TcpStream::connect(address)).await;
-    io.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?
+    node.ask(dial(address).await?).await
 }
 
 /// The first delay between two requests to a peer. It is short, because all nodes of a network may start together.
@@ -334,15 +320,11 @@ const RETRY_DELAY_MAX: Duration = Duration::from_secs(1);
 /// How many rounds of requests are usual when all nodes start together: 2.5 seconds.
 const ROUNDS_BEFORE_REPORT: u32 = 6;
 
-/// The most connections at once from others that wait too.
-const CONNECTIONS_MAX: usize = 2 * NODES_MAX;
-
-/// How long to wait for a connection, so that an address without an answer does not hold up the others.
-const CONNECT_TIME_MAX: Duration = Duration::from_secs(5);
-
 #[cfg(test)]
 mod tests {
+    use synod_types::boundary::Listener;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::TcpListener;
 
     use super::*;
     use crate::platform;
@@ -352,9 +334,9 @@ mod tests {
         let platform = Arc::new(platform::of_node(dir).unwrap());
         let slots = SlotKey::read_all(dir, &platform).unwrap();
         let mut host = Host::open(load(dir).unwrap()).unwrap();
-        let listener = TcpListener::from_std(host.peer_listener().unwrap()).unwrap();
+        let acceptor = host.acceptor(Listener::Peer).unwrap();
         let requests = KeyRequests::new(dir, &slots, &host, &platform).unwrap();
-        requests.run(&mut host, &listener).await.map(|(_, provision)| provision)
+        requests.run(&mut host, acceptor).await.map(|(_, provision)| provision)
     }
 
     /// Answers each request with the TLS alert `certificate_revoked`, as if members had removed the node.
