@@ -3,6 +3,7 @@
 use synod_governance::Constitution;
 use synod_governance::bounded::TextBlob;
 use synod_governance::entries::AdapterEntry;
+use synod_governance::protocol::FIRST;
 use synod_worker::{AdapterKit, SetupError};
 
 /// All adapters. A network's genesis block lists the ones that it uses.
@@ -28,6 +29,20 @@ pub fn normalize(adapter: &mut AdapterEntry, in_force: &[AdapterEntry]) -> Resul
         eprintln!("warning: {}", warning.escape_debug());
     }
     Ok(())
+}
+
+/// Refuses settings that nodes of the first protocol would refuse, while their upgraded peers apply them.
+///
+/// # Errors
+/// If `adapter` has such a setting, and the network this `protocol`.
+pub fn check_protocol(adapter: &AdapterEntry, protocol: u32) -> Result<(), String> {
+    let settings: serde_json::Value = serde_json::from_slice(&adapter.settings).unwrap_or_default();
+    match adapter.name.as_str() == synod_evm::NAME && protocol == FIRST && settings.get("cap_gas").is_some() {
+        true => {
+            Err("cap_gas needs protocol 2: upgrade all nodes, and raise it first with the action set_protocol".into())
+        }
+        false => Ok(()),
+    }
 }
 
 /// Lets the adapters review the settings of a new network, as nodes do for those of a proposal.

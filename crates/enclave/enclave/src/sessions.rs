@@ -378,7 +378,8 @@ impl Sessions {
         if peer.node <= own && status != PeerStatus::Removed && !self.context.nodes.has_left(own) {
             return Err(io::Error::other("this node dials the peer, not the reverse"));
         }
-        self.carry(peer, status, self.attest(peer, exporter, tls).await?).await
+        let protocol = crate::tls::common_protocol(tls.get_ref().1);
+        self.carry(peer, status, protocol, self.attest(peer, exporter, tls).await?).await
     }
 
     /// Authenticates the peer with these certificates, against the node list in force.
@@ -387,7 +388,7 @@ impl Sessions {
     }
 
     /// Exchanges messages with `peer` until the channel closes or the peer is no longer a node.
-    pub async fn carry<S>(&self, peer: Peer, status: PeerStatus, tls: S) -> io::Result<()>
+    pub async fn carry<S>(&self, peer: Peer, status: PeerStatus, protocol: u32, tls: S) -> io::Result<()>
     where
         S: tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin,
     {
@@ -400,10 +401,10 @@ impl Sessions {
         };
         let node = peer.node;
         let claim = if self.context.nodes.slot_has_other_key(peer) { Claim::Weaker } else { Claim::Full };
-        tracing::info!(peer = %node, ?status, "connected");
+        tracing::info!(peer = %node, ?status, protocol, "connected");
         self.open_channels.fetch_add(1, Ordering::Relaxed);
         let result = tokio::select! {
-            result = self.context.peers.carry(peer, claim, tls, &self.context.service.manager) => result,
+            result = self.context.peers.carry(peer, claim, protocol, tls, &self.context.service.manager) => result,
             () = self.context.nodes.removal_grace_elapsed(peer) => Err(io::Error::other("the peer was removed from the node list")),
         };
         self.open_channels.fetch_sub(1, Ordering::Relaxed);

@@ -176,7 +176,11 @@ impl NodeConfig {
     /// # Errors
     /// If the text is not valid. The message names line and reason.
     pub fn parse(text: &str) -> Result<Self, String> {
-        let config: Self = toml::from_str(text).map_err(|error| error.to_string().trim_end().to_owned())?;
+        let config: Self = toml::from_str(text).map_err(|error| {
+            let before = error.span().map_or(0, |span| span.start);
+            let line = text.bytes().take(before).filter(|byte| *byte == b'\n').count() + 1;
+            synod_types::text::explain(error.to_string().trim_end(), text, line)
+        })?;
         for (name, count) in [
             ("snapshots_kept", config.snapshots_kept),
             ("connections_max", config.connections_max),

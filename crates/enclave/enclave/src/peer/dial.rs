@@ -61,7 +61,8 @@ impl Sessions {
         let peer = self.peer(tls.get_ref().1.peer_certificates())?;
         let status = self.context.nodes.begin(peer, self.context.clock.now());
         let exporter = exporter(tls.get_ref().1)?;
-        self.carry(peer, status, self.attest(peer, exporter, tls).await?).await
+        let protocol = crate::tls::common_protocol(tls.get_ref().1);
+        self.carry(peer, status, protocol, self.attest(peer, exporter, tls).await?).await
     }
 }
 

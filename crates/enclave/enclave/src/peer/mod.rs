@@ -113,11 +113,18 @@ impl Peers {
     ///
     /// # Errors
     /// The reason for the end.
-    pub async fn carry<S>(&self, peer: Peer, claim: Claim, io: S, manager: &ManagerPort) -> io::Result<()>
+    pub async fn carry<S>(
+        &self,
+        peer: Peer,
+        claim: Claim,
+        protocol: u32,
+        io: S,
+        manager: &ManagerPort,
+    ) -> io::Result<()>
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        let open = self.begin(peer, claim, manager).map_err(io::Error::other)?;
+        let open = self.begin(peer, claim, protocol, manager).map_err(io::Error::other)?;
         let Open { link, connection, .. } = &open;
         let mut latest = link.latest.subscribe();
         let (reader, writer) = tokio::io::split(io);
@@ -135,6 +142,7 @@ impl Peers {
         &'a self,
         Peer { node: peer, key }: Peer,
         claim: Claim,
+        protocol: u32,
         manager: &'a ManagerPort,
     ) -> Result<Open<'a>, &'static str> {
         let mut links = self.links.lock();
@@ -150,6 +158,7 @@ impl Peers {
         // Under the map's lock, so that other tasks see the new connection.
         let connection = link.begin(|| {
             manager.event(NodeEvent::PeerAuthenticated { peer, key: Digest(key.0) });
+            manager.event(NodeEvent::PeerProtocol { peer, protocol });
             manager.event(NodeEvent::PeerConnected(peer));
         });
         drop(links);

@@ -29,7 +29,7 @@ impl World {
     fn connect(&self, pipe: usize) -> (DuplexStream, tokio::task::JoinHandle<io::Result<()>>) {
         let (far, near) = duplex(pipe);
         let (peers, manager) = (Arc::clone(&self.peers), self.manager.clone());
-        (far, tokio::spawn(async move { peers.carry(PEER, Claim::Full, near, &manager).await }))
+        (far, tokio::spawn(async move { peers.carry(PEER, Claim::Full, 1, near, &manager).await }))
     }
 
     fn send(&self, message: Vec<u8>) {
@@ -40,7 +40,7 @@ impl World {
     fn received(&self) -> Vec<(Vec<u8>, Option<OwnedSemaphorePermit>)> {
         let message = |message| match message {
             ToManager::Peer { from: TWO, bytes, permit } => Some((bytes.check(Ok::<_, ()>).unwrap().to_vec(), permit)),
-            ToManager::Event(NodeEvent::PeerAuthenticated { .. }) => None,
+            ToManager::Event(NodeEvent::PeerAuthenticated { .. } | NodeEvent::PeerProtocol { .. }) => None,
             ToManager::Event(NodeEvent::PeerConnected(TWO) | NodeEvent::PeerClosed(TWO)) => None,
             other => panic!("{other:?}"),
         };
@@ -111,7 +111,9 @@ fn reported(world: &World) -> Vec<String> {
         ToManager::Event(NodeEvent::PeerClosed(TWO)) => "closed".into(),
         other => panic!("{other:?}"),
     };
-    world.inbox.try_iter().map(word).collect()
+    let is_protocol =
+        |message: &ToManager| matches!(message, ToManager::Event(NodeEvent::PeerProtocol { peer: TWO, protocol: 1 }));
+    world.inbox.try_iter().filter(|message| !is_protocol(message)).map(word).collect()
 }
 
 #[tokio::test]
@@ -144,7 +146,7 @@ async fn messages_of_a_replaced_connection_are_discarded() {
     // The task of the old connection is woken by its messages, and runs only after the new one has begun.
     old.write_all(&frame(b"old")).await.unwrap();
     let (mut far, near) = duplex(1 << 20);
-    let mut new = Box::pin(world.peers.carry(PEER, Claim::Full, near, &world.manager));
+    let mut new = Box::pin(world.peers.carry(PEER, Claim::Full, 1, near, &world.manager));
     assert!(matches!(
         std::future::poll_fn(|cx| std::task::Poll::Ready(new.as_mut().poll(cx))).await,
         std::task::Poll::Pending
@@ -253,7 +255,7 @@ async fn reconnecting_does_not_reset_the_quota() {
 async fn the_number_of_peers_is_limited() {
     let (sender, inbox) = channel();
     let (peers, manager) = (Peers::default(), ManagerPort::new(sender));
-    let begin = |node| peers.begin(Peer { node: NodeId(node), ..PEER }, Claim::Full, &manager);
+    let begin = |node| peers.begin(Peer { node: NodeId(node), ..PEER }, Claim::Full, 1, &manager);
     let mut open: Vec<_> = (1..=PEERS_MAX as u64).map(|node| begin(node).unwrap()).collect();
     let another = PEERS_MAX as u64 + 1;
     assert!(begin(another).is_err());
@@ -270,7 +272,7 @@ async fn channels_with_unlisted_keys_do_not_replace_others() {
         let (far, near) = duplex(1 << 20);
         let (peers, manager) = (Arc::clone(&world.peers), world.manager.clone());
         let peer = Peer { node: TWO, key: ActorId([key; 32]) };
-        (far, tokio::spawn(async move { peers.carry(peer, claim, near, &manager).await }))
+        (far, tokio::spawn(async move { peers.carry(peer, claim, 1, near, &manager).await }))
     };
     let (_first, first) = carry(7, Claim::Weaker);
     settle().await;

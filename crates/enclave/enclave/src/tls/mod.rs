@@ -25,6 +25,7 @@ use rustls::{
 use synod_crypto::Certificate;
 use synod_crypto::chain::ChainRefused;
 use synod_crypto::slot::SlotRefused;
+use synod_governance::protocol::{FIRST, LATEST};
 use synod_types::{ActorId, NodeId};
 
 use crate::clock::Calendar;
@@ -62,7 +63,7 @@ pub fn peer_tls(
     server(
         credentials,
         Arc::new(NodeKey { provider: provider(), nodes, calendar, only: None }),
-        &[PEER_PROTOCOL, KEYS_PROTOCOL, PAYLOADS_PROTOCOL],
+        &[&PEER_PROTOCOLS[..], &[KEYS_PROTOCOL, PAYLOADS_PROTOCOL]].concat(),
     )
 }
 
@@ -76,7 +77,7 @@ pub fn applicant_tls(
     key: &synod_crypto::NodeKey,
 ) -> Result<Arc<ClientConfig>, TlsSetupError> {
     let credentials = Credentials::from_pem(certificate.to_pem().as_bytes(), key.expose_pem().as_bytes())?;
-    client(credentials, Arc::new(AnyKey { provider: provider() }), KEYS_PROTOCOL)
+    client(credentials, Arc::new(AnyKey { provider: provider() }), &[KEYS_PROTOCOL])
 }
 
 /// Creates TLS configurations for dialling peers.
@@ -93,31 +94,31 @@ impl Dialler {
     /// If the provider does not support TLS 1.3.
     pub fn new(credentials: Credentials, nodes: Arc<NodeKeys>, calendar: Calendar) -> Result<Self, TlsSetupError> {
         let dialler = Self { nodes, calendar, credentials };
-        dialler.config(NodeId(0), PEER_PROTOCOL)?;
+        dialler.config(NodeId(0), &PEER_PROTOCOLS)?;
         Ok(dialler)
     }
 
     /// The TLS configuration for dialling `node`. It rejects every other node.
     pub fn to(&self, node: NodeId) -> Arc<ClientConfig> {
-        self.with_protocol(node, PEER_PROTOCOL)
+        self.config(node, &PEER_PROTOCOLS).expect("`new` has built the same configuration")
     }
 
     /// Like [`Self::to`], for another ALPN protocol.
     pub fn with_protocol(&self, node: NodeId, protocol: &[u8]) -> Arc<ClientConfig> {
-        self.config(node, protocol).expect("`new` has built the same configuration")
+        self.config(node, &[protocol]).expect("`new` has built the same configuration")
     }
 
-    fn config(&self, node: NodeId, protocol: &[u8]) -> Result<Arc<ClientConfig>, TlsSetupError> {
+    fn config(&self, node: NodeId, protocols: &[&[u8]]) -> Result<Arc<ClientConfig>, TlsSetupError> {
         let (nodes, calendar) = (Arc::clone(&self.nodes), self.calendar.clone());
         let verifier = NodeKey { provider: provider(), nodes, calendar, only: Some(node) };
-        client(self.credentials.clone(), Arc::new(verifier), protocol)
+        client(self.credentials.clone(), Arc::new(verifier), protocols)
     }
 }
 
 fn client(
     credentials: Credentials,
     verifier: Arc<dyn ServerCertVerifier>,
-    protocol: &[u8],
+    protocols: &[&[u8]],
 ) -> Result<Arc<ClientConfig>, TlsSetupError> {
     let mut config = ClientConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&version::TLS13])?
@@ -125,7 +126,7 @@ fn client(
         .with_custom_certificate_verifier(verifier)
         .with_client_cert_resolver(Arc::new(credentials));
     config.resumption = Resumption::disabled();
-    config.alpn_protocols = vec![protocol.to_vec()];
+    config.alpn_protocols = protocols.iter().map(|protocol| protocol.to_vec()).collect();
     Ok(Arc::new(config))
 }
 
@@ -302,11 +303,17 @@ pub fn dial_name() -> ServerName<'static> {
     ServerName::try_from("synod-node").expect("a valid DNS name")
 }
 
-/// The ALPN protocol of peer connections: clients and peers cannot use each other's listener.
+/// The ALPN names of peer connections, one for each [protocol](synod_governance::protocol) from the latest down to the first.
 ///
-/// Nodes refuse peers that do not offer it. A change of messages between nodes needs a new number, which a release offers beside the
-/// previous one: see "Compatibility" in FORMAT.md.
-const PEER_PROTOCOL: &[u8] = b"synod-peer/5";
+/// A handshake thus chooses the highest protocol that both nodes know. Nodes refuse peers that offer none of these names, so
+/// clients and peers cannot use each other's listener.
+const PEER_PROTOCOLS: [&[u8]; LATEST as usize] = [b"synod-peer/5+2", b"synod-peer/5"];
+
+/// The highest protocol that both ends of this connection know.
+pub fn common_protocol(connection: &rustls::CommonState) -> u32 {
+    let mut known = (FIRST..=LATEST).rev().zip(PEER_PROTOCOLS);
+    known.find(|(_, name)| connection.alpn_protocol() == Some(name)).map_or(FIRST, |(number, _)| number)
+}
 
 /// The ALPN protocol with which new nodes request the network's keys.
 pub const KEYS_PROTOCOL: &[u8] = b"synod-keys/5";

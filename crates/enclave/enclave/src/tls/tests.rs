@@ -123,7 +123,7 @@ async fn both_listeners_require_the_certificates_key() {
     assert_eq!(refused(thief(&victim), client_tls(&credentials).unwrap()).await, bad_signature);
     let nodes = listing(&service, &[(NodeId(1), id)]);
     let mut as_node = Arc::unwrap_or_clone(thief(&certificate));
-    as_node.alpn_protocols = vec![PEER_PROTOCOL.to_vec()];
+    as_node.alpn_protocols = vec![PEER_PROTOCOLS[0].to_vec()];
     assert_eq!(refused(Arc::new(as_node), peer_tls(&credentials, nodes, calendar()).unwrap()).await, bad_signature);
 }
 
@@ -227,7 +227,7 @@ async fn actors_cannot_connect_as_nodes() {
     assert_eq!(refused(Arc::new(client.clone()), peer_tls(&one, nodes, calendar()).unwrap()).await, not_it);
 
     let mut as_peer = client;
-    as_peer.alpn_protocols = vec![PEER_PROTOCOL.to_vec()];
+    as_peer.alpn_protocols = vec![PEER_PROTOCOLS[0].to_vec()];
     let no_protocol = refused(Arc::new(as_peer), client_tls(&one).unwrap()).await;
     assert_eq!(no_protocol, Error::NoApplicationProtocol);
 }

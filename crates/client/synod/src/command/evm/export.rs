@@ -19,8 +19,11 @@ pub type Block = alloy_consensus::Block<EthereumTxEnvelope<TxEip4844>>;
 
 /// Reads a genesis file.
 pub fn genesis(path: &Path) -> Result<Genesis, Failure> {
-    super::genesis::parse(&std::fs::read(path).map_err(unreadable(path))?, path)
+    super::genesis::parse(synod_files::text(path, GENESIS_BYTES_MAX)?.as_bytes(), path)
 }
+
+/// The largest genesis file, in bytes: some million accounts, from the state dump of a chain.
+const GENESIS_BYTES_MAX: usize = 1 << 30;
 
 /// The blocks in a file, without block 0.
 pub fn blocks(path: &Path) -> Result<impl Iterator<Item = Result<Block, Failure>>, Failure> {

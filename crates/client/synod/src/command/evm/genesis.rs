@@ -17,7 +17,9 @@ pub fn parse(text: &[u8], path: &Path) -> Result<Genesis, Failure> {
     let hint =
         "use the file with which geth init has created the chain; it has config.chainId, gasLimit and difficulty";
     let invalid = |reason: &str| format!("{} is not valid: {reason}", path.display());
-    let file = serde_json::from_slice::<AnyCase<File>>(text).map_err(|error| invalid(&error.to_string()));
+    let file = serde_json::from_slice::<AnyCase<File>>(text).map_err(|error| {
+        invalid(&synod_types::text::explain(&error.to_string(), &String::from_utf8_lossy(text), error.line()))
+    });
     let AnyCase(file) = file.hint(hint)?;
     let Config { clique, ibft, ibft2, istanbul, qbft, .. } = &file.config.0;
     if [clique, ibft, ibft2, istanbul, qbft].iter().any(|section| section.is_some()) {
