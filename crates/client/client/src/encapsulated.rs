@@ -36,7 +36,8 @@ pub(crate) async fn connect(
     service: &CertificateDer<'_>,
     identity: Identity,
 ) -> Result<Link, LinkError> {
-    let (proxy, asked_at) = (Proxy { http: https::client(), url: url.trim_end_matches('/').into() }, Instant::now());
+    let failed = |reason| LinkError::Proxy { url: url.into(), reason };
+    let (proxy, asked_at) = (Proxy::at(url).map_err(failed)?, Instant::now());
     let fetch = async {
         let body = https::collect(proxy.send(hyper::Method::GET, KEY_PATH, Vec::new()).await?, MESSAGE_BYTES).await?;
         let config = KeyConfig::verify(&body).map_err(|error| error.to_string())?;
@@ -44,8 +45,7 @@ pub(crate) async fn connect(
             .map_err(|error| format!("the key is not that of a node: {error}"))?;
         Ok(config)
     };
-    let KeyConfig { certificates, key, .. } =
-        fetch.await.map_err(|reason| LinkError::Proxy { url: url.into(), reason })?;
+    let KeyConfig { certificates, key, .. } = fetch.await.map_err(failed)?;
     let (stream, pipe) = duplex(MESSAGE_BYTES);
     let sender = Sender { proxy, pipe, identity, purpose, key, key_used_until: asked_at + KEY_AGE_MAX };
     let channel = Channel { certificate: certificates[0].to_vec(), exporter: key.channel_binding() };
@@ -61,12 +61,17 @@ struct Proxy {
 }
 
 impl Proxy {
+    fn at(url: &str) -> Result<Self, String> {
+        let http = https::Client::of(&url.parse::<hyper::Uri>().map_err(|error| error.to_string())?)?;
+        Ok(Self { http, url: url.trim_end_matches('/').into() })
+    }
+
     /// The proxy may have made up a refusal, so that is an error of the link, and the outcome is unknown.
     async fn send(&self, method: hyper::Method, path: &str, body: Vec<u8>) -> Result<Incoming, String> {
         let request = hyper::Request::builder().method(method).uri(format!("{}{path}", self.url));
         let request = request.header("content-type", "application/octet-stream").header("cache-control", "no-store");
         let request = request.body(Full::from(body)).map_err(|error| error.to_string())?;
-        let (head, body) = self.http.request(request).await.map_err(|error| https::with_causes(&error))?.into_parts();
+        let (head, body) = self.http.send(request).await?.into_parts();
         match head.status.as_u16() {
             200 => Ok(body),
             status => Err(Response { status, txid: None, body: https::collect(body, MESSAGE_BYTES).await? }.summary()),

@@ -1,28 +1,74 @@
 //! HTTP(S) to servers that are not nodes, such as proxies. They need a certificate from one of the system's authorities, or from
 //! one in the file that the variable `SSL_CERT_FILE` names.
+//!
+//! HTTPS goes through the proxy in the variable `HTTPS_PROXY`, except to the hosts in `NO_PROXY`. Connections to nodes with mutual
+//! TLS never do: a proxy that inspects TLS would break them, and such networks can [encapsulate](synod_encapsulation) requests.
+
+pub(crate) mod proxy;
 
 use std::error::Error;
 use std::sync::{Arc, LazyLock};
+use std::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full, Limited};
-use hyper::Uri;
 use hyper::body::Incoming;
+use hyper::header::{ACCEPT, HeaderMap, HeaderValue, USER_AGENT};
+use hyper::{Request, Response, Uri};
 use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
+use hyper_util::client::legacy;
 use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::client::legacy::connect::proxy::Tunnel;
+use hyper_util::client::proxy::matcher::Intercept;
 use hyper_util::rt::TokioExecutor;
 use rustls::crypto::aws_lc_rs;
 use rustls::{ClientConfig, RootCertStore};
 
-/// A client with its own connections.
-pub(crate) type Client = hyper_util::client::legacy::Client<HttpsConnector<HttpConnector>, Full<Bytes>>;
+/// A client of one server, with its own connections.
+pub(crate) enum Client {
+    Direct(Box<Over<HttpConnector>>),
+    /// With the proxy's URL, which has no credentials.
+    Proxied(Box<Over<Tunnel<HttpsConnector<HttpConnector>>>>, Uri),
+}
 
-pub(crate) fn client() -> Client {
-    let mut tcp = HttpConnector::new();
-    tcp.enforce_http(false);
-    tcp.set_nodelay(true);
-    let connector = HttpsConnectorBuilder::new().with_tls_config(TLS.clone()).https_or_http().enable_http1();
-    hyper_util::client::legacy::Client::builder(TokioExecutor::new()).build(connector.wrap_connector(tcp))
+type Over<C> = legacy::Client<HttpsConnector<C>, Full<Bytes>>;
+
+impl Client {
+    /// A client of the server of `url`.
+    pub(crate) fn of(url: &Uri) -> Result<Self, String> {
+        Ok(Self::through(proxy::for_url(url, |name| std::env::var(name).ok())?))
+    }
+
+    fn through(proxy: Option<Intercept>) -> Self {
+        let mut tcp = HttpConnector::new();
+        tcp.enforce_http(false);
+        tcp.set_nodelay(true);
+        tcp.set_connect_timeout(Some(HTTPS_CONNECT_TIMEOUT));
+        let builder = legacy::Builder::new(TokioExecutor::new());
+        let Some(proxy) = proxy else { return Self::Direct(Box::new(builder.build(with_tls(tcp)))) };
+        let headers = HeaderMap::from_iter([(USER_AGENT, HeaderValue::from_static(PRODUCT))]);
+        let mut tunnel = Tunnel::new(proxy.uri().clone(), with_tls(tcp)).with_headers(headers);
+        if let Some(credentials) = proxy.basic_auth() {
+            tunnel = tunnel.with_auth(credentials.clone());
+        }
+        Self::Proxied(Box::new(builder.build(with_tls(tunnel))), proxy.uri().clone())
+    }
+
+    /// Sends a request. An error is a sentence with all causes.
+    pub(crate) async fn send(&self, mut request: Request<Full<Bytes>>) -> Result<Response<Incoming>, String> {
+        request.headers_mut().insert(USER_AGENT, HeaderValue::from_static(PRODUCT));
+        match self {
+            Self::Direct(client) => client.request(request).await.map_err(|error| with_causes(&error)),
+            Self::Proxied(client, proxy) => {
+                let response = client.request(request).await;
+                response.map_err(|error| format!("through the proxy {proxy}: {}", with_causes(&error)))
+            }
+        }
+    }
+}
+
+fn with_tls<C>(connector: C) -> HttpsConnector<C> {
+    HttpsConnectorBuilder::new().with_tls_config(TLS.clone()).https_or_http().enable_http1().wrap_connector(connector)
 }
 
 /// Fetches a small document. Follows no redirect.
@@ -30,7 +76,10 @@ pub(crate) fn client() -> Client {
 /// # Errors
 /// A sentence with all causes, if the server does not respond with status 200 and at most a MiB.
 pub async fn get(url: Uri) -> Result<Bytes, String> {
-    let response = client().get(url).await.map_err(|error| with_causes(&error))?;
+    let client = Client::of(&url)?;
+    let request = Request::get(url).header(ACCEPT, "application/json, */*").body(Full::default());
+    let request = request.map_err(|error| error.to_string())?;
+    let response = client.send(request).await?;
     if response.status() != 200 {
         return Err(format!("the response has the status {}", response.status()));
     }
@@ -63,3 +112,52 @@ static TLS: LazyLock<ClientConfig> = LazyLock::new(|| {
 
 /// The largest document, in bytes: keys and their metadata take a few thousand.
 const DOCUMENT_BYTES_MAX: usize = 1 << 20;
+
+/// How long a connection to a proxy or an identity provider may take. The addresses of its name share this time, so that a silent
+/// one does not hide the others.
+const HTTPS_CONNECT_TIMEOUT: Duration = Duration::from_secs(8);
+
+/// Web application firewalls block requests without a `User-Agent`.
+const PRODUCT: &str = concat!("synod/", env!("CARGO_PKG_VERSION"));
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    /// Gives `response` to one request, and returns the head of that request in lower case.
+    async fn serve(listener: TcpListener, response: &str) -> String {
+        let (mut stream, mut head) = (listener.accept().await.unwrap().0, Vec::new());
+        while !head.ends_with(b"\r\n\r\n") {
+            head.push(stream.read_u8().await.unwrap());
+        }
+        stream.write_all(response.as_bytes()).await.unwrap();
+        String::from_utf8(head).unwrap().to_lowercase()
+    }
+
+    #[tokio::test]
+    async fn requests_name_the_product_and_the_format() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}/keys", listener.local_addr().unwrap()).parse().unwrap();
+        let (head, body) = tokio::join!(serve(listener, "HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\n{}"), get(url));
+        assert_eq!(body.unwrap(), "{}");
+        assert!(head.contains("user-agent: synod/") && head.contains("accept: application/json"), "{head}");
+    }
+
+    #[tokio::test]
+    async fn only_the_proxy_gets_its_credentials() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let (address, url) = (listener.local_addr().unwrap(), Uri::from_static("https://login.example/keys"));
+        let variable = |name: &str| (name == "HTTPS_PROXY").then(|| format!("http://ann:secret@{address}"));
+        let client = Client::through(proxy::for_url(&url, variable).unwrap());
+        let request = Request::get(url).body(Full::default()).unwrap();
+        let (head, response) = tokio::join!(serve(listener, "HTTP/1.1 407 No\r\n\r\n"), client.send(request));
+        assert!(head.starts_with("connect login.example:443 "), "{head}");
+        assert!(head.contains("proxy-authorization: basic "), "{head}");
+        let error = response.unwrap_err();
+        assert!(error.starts_with(&format!("through the proxy http://{address}/: ")), "{error}");
+        assert!(error.contains("proxy authorization required") && !error.contains("secret"), "{error}");
+    }
+}

@@ -19,7 +19,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-use crate::{Request, Response, response};
+use crate::{Request, Response, https, response};
 
 /// The reason why a link failed. The outcome of its requests in flight is unknown.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -100,7 +100,12 @@ impl LinkError {
 const BAD_GATEWAY: &str = "status 502";
 
 /// The libraries for HTTP and TLS report these only as text.
-const PROXY_HINTS: [(&str, &str); 6] = [
+const PROXY_HINTS: [(&str, &str); 8] = [
+    (https::proxy::NOT_USABLE, "write it as http://HOST:PORT, or list this host in NO_PROXY"),
+    (
+        "proxy authorization required",
+        "set HTTPS_PROXY to http://USER:PASSWORD@HOST:PORT, or list this host in NO_PROXY",
+    ),
     (
         "UnknownIssuer",
         "set SSL_CERT_FILE to a readable file with the proxy's authority; for the URL of a node, remove \"encapsulate\"",
