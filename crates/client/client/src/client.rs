@@ -247,10 +247,12 @@ impl Client {
 
     pub(crate) async fn connect_unchecked(&self, node: &NodeEntry, purpose: Purpose) -> Result<Link, LinkError> {
         let Credentials { identity, tls } = self.credentials();
-        if !node.is_encapsulated {
-            return Link::connect_for(purpose, node.address, &tls).await;
+        if node.is_encapsulated {
+            return encapsulated::connect(&node.url, purpose, &self.inner.service, identity).await;
         }
-        encapsulated::connect(&node.url, purpose, &self.inner.service, identity).await
+        let addresses = self.known().0.find(node).map(|known| Arc::clone(&known.addresses)).unwrap_or_default();
+        let (address, stream) = addresses.dial(node).await?;
+        Link::handshake(purpose, address, stream, &tls).await
     }
 
     fn credentials(&self) -> Credentials {

@@ -26,6 +26,7 @@ pub mod attestation;
 mod client;
 mod clock;
 mod connection;
+mod dial;
 mod encapsulated;
 mod error;
 mod follow;

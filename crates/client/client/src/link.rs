@@ -183,7 +183,17 @@ impl Link {
         tls: &Arc<rustls::ClientConfig>,
     ) -> Result<Self, LinkError> {
         let failed = |source: io::Error| LinkError::NotConnected { address, source: Arc::new(source) };
-        let stream = TcpStream::connect(address).await.map_err(failed)?;
+        Self::handshake(purpose, address, TcpStream::connect(address).await.map_err(failed)?, tls).await
+    }
+
+    /// Like [`Self::connect_for`], over a connection to `address`.
+    pub(crate) async fn handshake(
+        purpose: Purpose,
+        address: SocketAddr,
+        stream: TcpStream,
+        tls: &Arc<rustls::ClientConfig>,
+    ) -> Result<Self, LinkError> {
+        let failed = |source: io::Error| LinkError::NotConnected { address, source: Arc::new(source) };
         stream.set_nodelay(true).map_err(failed)?;
         let stream =
             TlsConnector::from(Arc::clone(tls)).connect(purpose.server_name(address), stream).await.map_err(failed)?;

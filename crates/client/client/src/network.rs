@@ -44,7 +44,8 @@ pub struct NodeEntry {
     pub id: NodeId,
     /// The node's URL as written in the network file.
     pub url: String,
-    /// The node's address. With port 0 if its host name has none, or if it is behind a proxy.
+    /// The address that clients try first, before the others of the URL's host name. With port 0 if that name has none, or if the
+    /// node is behind a proxy.
     pub address: SocketAddr,
     /// Whether requests are [encapsulated](synod_encapsulation), and sent to the URL.
     pub is_encapsulated: bool,
@@ -57,6 +58,12 @@ impl NodeEntry {
     pub fn pid(&self) -> Option<u32> {
         let pid = std::fs::read_to_string(self.dir.as_ref()?.join("pid")).ok()?.trim().parse().ok()?;
         Path::new("/proc").join(format!("{pid}")).exists().then_some(pid)
+    }
+
+    /// `NAME:PORT`, if the URL has a host name instead of an address.
+    pub(crate) fn name_and_port(&self) -> Option<&str> {
+        let place = self.url.strip_prefix("https://")?.trim_end_matches('/');
+        place.parse::<SocketAddr>().is_err().then_some(place)
     }
 }
 
@@ -115,8 +122,8 @@ fn resolve(nodes: Vec<NodeLine>, encapsulate: bool, path: &Path, base: &Path) ->
     }
 }
 
-/// Stands for the address of a node whose host name has none. All connections to it fail.
-const NO_ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0);
+/// Stands for the address of a node whose host name has none.
+pub(crate) const NO_ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0);
 
 fn not_valid(path: &Path, reason: String) -> ClientError {
     ClientError::FileNotValid { what: "network file", path: path.to_path_buf(), reason }

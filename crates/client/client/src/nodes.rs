@@ -6,6 +6,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::client::lock;
+use crate::dial::Addresses;
+use crate::network::NO_ADDRESS;
 use crate::{Client, Connection, LinkError, NodeEntry};
 
 /// The nodes of a client, at least one.
@@ -17,6 +19,7 @@ pub(crate) struct Nodes(Vec<Node>);
 pub(crate) struct Node {
     /// The node's address.
     pub entry: NodeEntry,
+    pub addresses: Arc<Addresses>,
     health: Arc<Mutex<Health>>,
 }
 
@@ -35,12 +38,22 @@ struct Health {
 impl Nodes {
     /// Creates the list, and keeps the state of nodes in `before`.
     pub fn new(entries: Vec<NodeEntry>, before: Option<&Self>) -> Self {
-        let node = |entry: NodeEntry| {
-            let same = before.and_then(|before| before.0.iter().find(|node| node.entry == entry));
-            let health = same.map_or_else(Arc::default, |node| Arc::clone(&node.health));
-            Node { entry, health }
+        let node = |entry: NodeEntry| match before.and_then(|before| before.find(&entry)) {
+            Some(same) if entry.address == NO_ADDRESS => {
+                Node { entry: NodeEntry { address: same.entry.address, ..entry }, ..same.clone() }
+            }
+            Some(same) => Node { entry, ..same.clone() },
+            None => Node { entry, addresses: Arc::default(), health: Arc::default() },
         };
         Self(entries.into_iter().map(node).collect())
+    }
+
+    /// The node of this entry. The address of a host name may differ: lookups rotate their results, and may fail.
+    pub fn find(&self, entry: &NodeEntry) -> Option<&Node> {
+        self.0.iter().find(|Node { entry: known, .. }| {
+            (known.id, &known.url, known.is_encapsulated) == (entry.id, &entry.url, entry.is_encapsulated)
+                && (known.address == entry.address || entry.name_and_port().is_some())
+        })
     }
 
     /// All nodes, in the order of the network file.
@@ -145,6 +158,21 @@ mod tests {
             dir: None,
         };
         Nodes::new((1..=count).map(entry).collect(), None)
+    }
+
+    #[test]
+    fn a_name_lookup_does_not_end_connections() {
+        let named = NodeEntry { url: "https://node.example:7".into(), ..nodes(1).at(0).entry.clone() };
+        let (first, second) = (named.address, ([192, 0, 2, 2], 7).into());
+        let before = Nodes::new(vec![named.clone()], None);
+        for (entry, expected) in [
+            (NodeEntry { address: second, ..named.clone() }, (true, second)),
+            (NodeEntry { address: NO_ADDRESS, ..named.clone() }, (true, first)),
+            (NodeEntry { url: "https://other.example:7".into(), ..named }, (false, first)),
+        ] {
+            let after = Nodes::new(vec![entry], Some(&before));
+            assert_eq!((Arc::ptr_eq(&after.at(0).health, &before.at(0).health), after.at(0).entry.address), expected);
+        }
     }
 
     #[tokio::test(start_paused = true)]

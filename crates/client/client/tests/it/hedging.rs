@@ -48,6 +48,17 @@ async fn requests_move_away_from_hanging_nodes() {
 }
 
 #[tokio::test]
+async fn a_name_is_looked_up_when_its_address_fails() {
+    let world = World::new();
+    let live = Server::start(&world, echo).await;
+    let mut network = world.network(&[&live]);
+    network.nodes[0].url = format!("https://localhost:{}", live.address.port());
+    network.nodes[0].address.set_port(0);
+    let answer = Client::new(network).unwrap().send(Request::put("/app/log/1", "found")).await.unwrap();
+    assert_eq!(answer.body, "found");
+}
+
+#[tokio::test]
 async fn refusing_nodes_are_not_avoided() {
     let world = World::new();
     let refusal = br#"{"error":{"code":"CertificateExpired","message":"it has expired","hint":"renew it"}}"#;
