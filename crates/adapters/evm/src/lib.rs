@@ -70,6 +70,7 @@ pub use crate::claims::{Origin, claims};
 pub use crate::instance::is_name as is_instance_name;
 pub use crate::privacy::quorum::payload_key;
 pub use crate::proposed::{NormalizedSettings, normalize_settings};
+pub use crate::rpc::pending::PendingTransaction;
 pub use crate::rpc::{Sender, sender};
 
 /// The adapter's name in paths, genesis documents and names of maps.

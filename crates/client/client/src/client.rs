@@ -58,6 +58,8 @@ impl Default for ClientOptions {
 #[derive(Clone, Debug)]
 pub struct Client {
     inner: Arc<Inner>,
+    /// See [`Self::on_lane`].
+    pub(crate) lane: Option<usize>,
 }
 
 #[derive(Debug)]
@@ -123,7 +125,14 @@ impl Client {
             mark: Mutex::default(),
             ids: Mutex::default(),
         };
-        Self { inner: Arc::new(inner) }
+        Self { inner: Arc::new(inner), lane: None }
+    }
+
+    /// This client, with one connection to each node that only requests on the same `lane` use. Responses on a connection arrive
+    /// in order, so a slow request delays no other lane. All lanes share the nodes, the identity and the high-water mark.
+    #[must_use]
+    pub fn on_lane(&self, lane: usize) -> Self {
+        Self { inner: Arc::clone(&self.inner), lane: Some(lane) }
     }
 
     /// A client for the governance of the same network, with its own connections. It sees the writes of this one.

@@ -1,5 +1,7 @@
 //! The nodes of a client: connections, response times, and silent nodes.
 
+use std::collections::BTreeMap;
+use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -8,7 +10,7 @@ use tokio::time::Instant;
 use crate::client::lock;
 use crate::dial::Addresses;
 use crate::network::NO_ADDRESS;
-use crate::{Client, Connection, LinkError, NodeEntry};
+use crate::{Client, Connection, Link, LinkError, NodeEntry};
 
 /// The nodes of a client, at least one.
 #[derive(Debug)]
@@ -23,10 +25,13 @@ pub(crate) struct Node {
     health: Arc<Mutex<Health>>,
 }
 
+type Connecting<'a> = Pin<Box<dyn Future<Output = Result<Link, LinkError>> + Send + 'a>>;
+
 /// The connections and response times of a node.
 #[derive(Debug, Default)]
 struct Health {
-    connections: Vec<Connection>,
+    /// By [lane](Client::on_lane).
+    connections: BTreeMap<Option<usize>, Vec<Connection>>,
     /// The time of the last response.
     heard_at: Option<Instant>,
     /// The slowest recent response time.
@@ -102,9 +107,14 @@ impl Node {
         }
     }
 
-    /// Closes the connections, because requests behind a missing response are stuck too.
+    /// Closes all connections.
     pub fn disconnect(&self) {
         lock(&self.health).connections.clear();
+    }
+
+    /// Closes the connections of a lane, because requests behind a missing response are stuck too.
+    pub fn disconnect_lane(&self, lane: Option<usize>) {
+        lock(&self.health).connections.remove(&lane);
     }
 
     /// The least busy connection, or a new one if all are busy and more are allowed.
@@ -113,17 +123,22 @@ impl Node {
     /// If a new connection fails.
     pub async fn connection(&self, client: &Client) -> Result<Connection, LinkError> {
         let options = client.options();
+        let count_max = if client.lane.is_some() { 1 } else { options.connections };
         {
-            let connections = &mut lock(&self.health).connections;
+            let mut health = lock(&self.health);
+            let connections = health.connections.entry(client.lane).or_default();
             connections.retain(Connection::is_open);
             let best = connections.iter().min_by_key(|connection| connection.load());
-            if let Some(best) = best.filter(|best| best.load() == 0 || connections.len() >= options.connections) {
+            if let Some(best) = best.filter(|best| best.load() == 0 || connections.len() >= count_max) {
                 return Ok(best.clone());
             }
         }
-        let fresh = Connection::drive(client.connect(&self.entry, options.purpose).await?);
-        let connections = &mut lock(&self.health).connections;
-        if connections.len() < options.connections {
+        // Few requests connect, so the state of a handshake stays out of the others' futures.
+        let connecting: Connecting<'_> = Box::pin(client.connect(&self.entry, options.purpose));
+        let fresh = Connection::drive(connecting.await?);
+        let mut health = lock(&self.health);
+        let connections = health.connections.entry(client.lane).or_default();
+        if connections.len() < count_max {
             connections.push(fresh.clone());
         }
         Ok(fresh)

@@ -8,13 +8,12 @@ use crate::GatewayState;
 use crate::filters::{self, RpcError, Upstream};
 use crate::forward::{ForwardedResponse, LIMIT_EXCEEDED, with_error, with_request_id};
 use crate::item::{Body, Item, mentions, split};
-use crate::retry::forward_with_retry;
 
-/// The response to `body` on `endpoint`. `user` is the subject of a login.
-pub(crate) async fn answer(state: &GatewayState, user: Option<&str>, endpoint: &str, body: Bytes) -> ForwardedResponse {
+/// The response to `body`.
+pub(crate) async fn answer(state: &GatewayState, upstream: Upstream<'_>, body: Bytes) -> ForwardedResponse {
     match of_filters(&body) {
-        None => forward_with_retry(&state.client, &state.pool, user, endpoint, body).await,
-        Some(parts) => ForwardedResponse { body: answer_parts(state, user, endpoint, parts).await, txid: None },
+        None => state.pool.answer(upstream, body).await,
+        Some(parts) => ForwardedResponse { body: answer_parts(state, upstream, parts).await, txid: None },
     }
 }
 
@@ -30,23 +29,17 @@ fn of_filters(body: &[u8]) -> Option<Body<'_>> {
 }
 
 /// The nodes' requests are processed first, so that filters see the transactions of the same batch.
-async fn answer_parts(
-    state: &GatewayState,
-    user: Option<&str>,
-    endpoint: &str,
-    Body { items, is_batch }: Body<'_>,
-) -> Bytes {
-    let upstream = Upstream { client: &state.client, endpoint };
-    let mut of_nodes = ask_nodes(state, user, endpoint, &items).await.into_iter();
+async fn answer_parts(state: &GatewayState, upstream: Upstream<'_>, Body { items, is_batch }: Body<'_>) -> Bytes {
+    let mut of_nodes = ask_nodes(state, upstream, &items).await.into_iter();
     let mut answers = Answers::default();
     for json in &items {
         let item = Item::read(json);
         match &item {
             Item::Call { id, method, params } if item.is_one_of(&filters::METHODS) => {
                 let result = if answers.size() > ANSWER_BYTES_MAX {
-                    Err(RpcError::new(LIMIT_EXCEEDED, "response too large, split the batch"))
+                    Err(too_large())
                 } else {
-                    filters::answer(&state.filters, upstream, user, method, *params).await
+                    filters::answer(&state.filters, upstream, method, *params).await
                 };
                 if let Some(id) = id {
                     answers.push(&member(id.get(), result));
@@ -60,13 +53,13 @@ async fn answer_parts(
 }
 
 /// The nodes' responses to their requests in a batch, in order and without notifications.
-async fn ask_nodes(state: &GatewayState, user: Option<&str>, endpoint: &str, items: &[&RawValue]) -> Vec<String> {
+async fn ask_nodes(state: &GatewayState, upstream: Upstream<'_>, items: &[&RawValue]) -> Vec<String> {
     let theirs: Vec<_> = items.iter().filter(|item| !Item::read(item).is_one_of(&filters::METHODS)).collect();
     if theirs.is_empty() {
         return Vec::new();
     }
     let body = serde_json::to_string(&theirs).expect("raw JSON serialises");
-    let answer = forward_with_retry(&state.client, &state.pool, user, endpoint, body.into()).await.body;
+    let answer = state.pool.answer(upstream, body.into()).await.body;
     match serde_json::from_slice::<Vec<&RawValue>>(&answer) {
         Ok(answers) => answers.into_iter().map(|answer| answer.get().to_owned()).collect(),
         // One error for the whole batch.
@@ -80,6 +73,11 @@ pub(crate) fn member(id: &str, result: Result<String, RpcError>) -> String {
         Ok(result) => format!(r#"{{"jsonrpc":"2.0","id":{id},"result":{result}}}"#),
         Err(error) => with_error(id, &error.into_json()),
     }
+}
+
+/// The error for requests whose response exceeds [`ANSWER_BYTES_MAX`] already.
+pub(crate) fn too_large() -> RpcError {
+    RpcError::new(LIMIT_EXCEEDED, "response too large, split the batch")
 }
 
 /// Concatenated responses.
@@ -107,5 +105,5 @@ impl Answers {
     }
 }
 
-/// The maximum size of a response before filters are skipped: the same limit as for batches on nodes.
-const ANSWER_BYTES_MAX: usize = 25_000_000;
+/// The maximum size of a response before filters and held transactions are skipped: the same limit as for batches on nodes.
+pub(crate) const ANSWER_BYTES_MAX: usize = 25_000_000;

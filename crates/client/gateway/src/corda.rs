@@ -4,13 +4,14 @@
 
 use hyper::{Method, StatusCode};
 use serde_json::json;
-use synod_client::{Client, ClientError};
+use synod_client::ClientError;
 
 use crate::front::{Request, is_transient};
 use crate::server::{Answer, build, json, text, with_txid};
+use crate::turns::Turns;
 use crate::users::Refused;
 
-pub(crate) async fn answer(request: Request<'_>, client: &Client) -> Result<Answer, Refused> {
+pub(crate) async fn answer(request: Request<'_>, turns: &Turns) -> Result<Answer, Refused> {
     let (path, method, content_type) = match (&request.head.method, request.path) {
         (&Method::POST, "/api/5.2/uniqueness-checker" | "/api/5.3/uniqueness-checker") => {
             ("/app/corda/uniqueness-checker", "corda_check", "application/octet-stream")
@@ -22,9 +23,9 @@ pub(crate) async fn answer(request: Request<'_>, client: &Client) -> Result<Answ
     // Another gateway may have got the decision a moment ago.
     let forwarded = synod_client::Request {
         linearizable: request.path == "/decision",
-        ..synod_client::Request::post(path, request.body)
+        ..synod_client::Request::post(path, request.body.clone())
     };
-    Ok(match client.send(forwarded).await {
+    Ok(match turns.send(request.subject(), forwarded).await {
         Ok(response) if response.is_success() => {
             with_txid(build(StatusCode::OK, content_type, response.body), response.txid)
         }

@@ -3,10 +3,11 @@
 use bytes::Bytes;
 use serde_json::json;
 use serde_json::value::RawValue;
-use synod_client::{Client, ClientError, Request, Response};
+use synod_client::{ClientError, Request, Response};
 use synod_types::TxId;
 
-use crate::item::Item;
+use crate::item::{Item, SENDING, mentions};
+use crate::turns::Turns;
 
 /// The nodes' response.
 pub(crate) struct ForwardedResponse {
@@ -16,17 +17,18 @@ pub(crate) struct ForwardedResponse {
     pub txid: Option<TxId>,
 }
 
-/// Forwards `body` to an `endpoint`. The client adds a request id, so that retries at other nodes
+/// Forwards `body` to an `endpoint`, in a turn of `user`. The client adds a request id, so that retries at other nodes
 /// execute the request only once. If a tool sends the same body again, it is a new request, and the nodes report the
 /// duplicate.
-pub(crate) async fn forward(client: &Client, endpoint: &str, body: Bytes) -> ForwardedResponse {
+pub(crate) async fn forward(turns: &Turns, user: Option<&str>, endpoint: &str, body: Bytes) -> ForwardedResponse {
     let request = Request::post(format!("/app/evm/{endpoint}"), body.clone());
-    match client.send(request).await {
+    match turns.send(user, request).await {
         Ok(response) if response.is_success() => ForwardedResponse { body: response.body, txid: response.txid },
         Ok(response) => ForwardedResponse { body: refusal(&body, &response), txid: None },
         Err(error) => {
             let code = if matches!(error, ClientError::Refused { .. }) { UNAUTHORIZED } else { SERVER_ERROR };
-            ForwardedResponse { body: error_answer(&body, code, &no_answer(&error)), txid: None }
+            let doubt = if code == SERVER_ERROR && mentions(&body, &SENDING) { OUTCOME_UNKNOWN } else { "" };
+            ForwardedResponse { body: error_answer(&body, code, &(no_answer(&error) + doubt)), txid: None }
         }
     }
 }
@@ -79,6 +81,9 @@ pub(crate) fn with_request_id(answer: &[u8], item: &RawValue) -> Option<String> 
 pub(crate) fn with_error(id: &str, error: &str) -> String {
     format!(r#"{{"jsonrpc":"2.0","id":{id},"error":{error}}}"#)
 }
+
+/// A node that stays silent may have got the request.
+const OUTCOME_UNKNOWN: &str = "; the transaction may still be executed: ask for its receipt";
 
 /// The JSON-RPC code for server errors.
 pub(crate) const SERVER_ERROR: i32 = -32_000;

@@ -34,7 +34,7 @@ pub(crate) async fn answer(protocol: Protocol, request: Request<'_>, state: &Gat
         },
         Protocol::Tessera => tessera::answer(&request, &state.payloads),
         Protocol::Sawtooth => sawtooth::rest::answer(&request, &request.base_url(state), &state.sawtooth).await,
-        Protocol::Corda => corda::answer(request, &state.client).await,
+        Protocol::Corda => corda::answer(request, &state.turns).await,
         Protocol::SawtoothComponent => unreachable!("its port does not speak HTTP"),
     }
 }

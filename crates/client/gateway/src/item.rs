@@ -58,12 +58,19 @@ pub(crate) struct Body<'a> {
     pub is_batch: bool,
 }
 
-/// Whether `body` contains one of these names: a fast check before parsing. Names with escapes are not found, and those
-/// requests go to the nodes.
+/// Whether a string in `body` begins with one of these names: a fast check before parsing. Names with escapes are not found, and
+/// those requests go to the nodes.
 pub(crate) fn mentions(body: &[u8], names: &[&str]) -> bool {
-    let finds = |at: usize| names.iter().any(|name| body[at..].starts_with(name.as_bytes()));
-    body.iter().enumerate().any(|(at, byte)| *byte == b'e' && finds(at))
+    body.split(|byte| *byte == b'"').any(|text| names.iter().any(|name| text.starts_with(name.as_bytes())))
 }
+
+pub(crate) const SEND: &str = "eth_sendRawTransaction";
+
+/// Returns the receipt (EIP-7966).
+pub(crate) const SEND_SYNC: &str = "eth_sendRawTransactionSync";
+
+/// All methods that send transactions, also private ones.
+pub(crate) const SENDING: [&str; 4] = [SEND, SEND_SYNC, "eea_sendRawTransaction", crate::tessera::SEND];
 
 /// The JSON form of a request.
 #[derive(Deserialize)]

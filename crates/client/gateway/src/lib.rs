@@ -7,7 +7,7 @@
 //! - **Tools read their own writes**, whichever node responds: requests carry the last transaction id that the gateway
 //!   has seen.
 //! - **Retries are safe**: requests carry an id, so that the network executes them once.
-//! - **Transactions may arrive out of order**: early ones wait in a pool.
+//! - **Transactions may arrive out of order**: early ones wait in a pool, where dearer ones can replace them.
 //! - **Filters** (`eth_newFilter`) and **subscriptions** over WebSocket, which the stateless nodes do not support.
 //!
 //! It can also serve the [web console](Gateway::with_console), and other [protocols](Protocol) on further ports.
@@ -45,14 +45,16 @@ mod quota;
 mod reload;
 mod retry;
 mod sawtooth;
-mod sender;
 mod server;
 mod subscriptions;
 mod tessera;
 #[cfg(test)]
 #[path = "../../client/tests/it/common/mod.rs"]
 mod test_server;
+#[cfg(test)]
+mod test_transactions;
 mod tls;
+mod turns;
 mod users;
 mod websocket;
 
@@ -289,6 +291,8 @@ async fn follow_the_constitution(client: &Client) {
 /// The shared state of a gateway's connections.
 struct GatewayState {
     client: Client,
+    /// The same client, for the requests of users.
+    turns: turns::Turns,
     access: Access,
     users: Option<Users>,
     console: Option<GuardedConsole>,
@@ -312,6 +316,7 @@ impl GatewayState {
     fn new(client: Client, access: Access) -> Self {
         Self {
             sawtooth: Arc::new(sawtooth::Sawtooth::new(client.clone())),
+            turns: turns::Turns::new(client.clone()),
             client,
             access,
             users: None,

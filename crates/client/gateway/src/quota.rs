@@ -27,7 +27,7 @@ pub(crate) struct Permit {
 }
 
 /// A user of a gateway gets one of this many parts of its requests, filters, subscriptions and queued transactions.
-const USER_SHARES: usize = 16;
+pub(crate) const USER_SHARES: usize = 16;
 
 impl Quota {
     pub(crate) fn new(max: usize) -> Self {

@@ -15,9 +15,10 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use synod_types::TxId;
 use synod_types::limits::REQUEST_BODY_BYTES_MAX;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{Notify, Semaphore, oneshot};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot};
 
 use crate::console::GuardedConsole;
+use crate::filters::Upstream;
 use crate::forward::{ForwardedResponse, LIMIT_EXCEEDED, SERVER_ERROR, UNAUTHORIZED, error_answer};
 use crate::idle::IdleConnections;
 use crate::quota::Permit;
@@ -34,10 +35,7 @@ pub(crate) async fn serve(listener: TcpListener, protocol: Protocol, state: Arc<
     loop {
         match listener.accept().await {
             Ok((stream, _)) => {
-                if permits.available_permits() == 0 {
-                    idle.close_one();
-                }
-                let permit = Arc::clone(&permits).acquire_owned().await.expect("the semaphore is never closed");
+                let permit = make_room(&permits, &idle).await;
                 let (state, idle) = (Arc::clone(&state), Arc::clone(&idle));
                 tokio::spawn(async move {
                     converse(stream, protocol, &state, &idle).await;
@@ -50,11 +48,23 @@ pub(crate) async fn serve(listener: TcpListener, protocol: Protocol, state: Arc<
     }
 }
 
+/// The permit for a new connection. If all are busy, one of them is closed as soon as it is idle.
+async fn make_room(permits: &Arc<Semaphore>, idle: &IdleConnections) -> OwnedSemaphorePermit {
+    loop {
+        if permits.available_permits() == 0 {
+            idle.close_one();
+        }
+        if let Ok(permit) = tokio::time::timeout(ACCEPT_PAUSE, Arc::clone(permits).acquire_owned()).await {
+            return permit.expect("the semaphore is never closed");
+        }
+    }
+}
+
 async fn converse(stream: TcpStream, protocol: Protocol, state: &Arc<GatewayState>, idle: &IdleConnections) {
     // Responses are written as a whole, so delaying packets has no benefit.
     let _ = stream.set_nodelay(true);
     let close = Arc::new(Notify::new());
-    let (waiting, upgrade) = (Mutex::new(Some(idle.enter(&close))), Mutex::new(None));
+    let (waiting, upgrade) = (Mutex::new(Some(idle.enter(None, &close))), Mutex::new(None));
     let service = service_fn(|request| async {
         *lock(&waiting) = None;
         if let Some(console) = state.console.as_ref().filter(|_| protocol == Protocol::Ethereum)
@@ -62,18 +72,21 @@ async fn converse(stream: TcpStream, protocol: Protocol, state: &Arc<GatewayStat
         {
             let response = console.respond(&state.access, request).await;
             // Also during a stream of events: a tool may take its place, and the page connects again.
-            *lock(&waiting) = Some(idle.enter(&close));
+            *lock(&waiting) = Some(idle.enter(None, &close));
             return Ok(response.map_or_else(|answer| answer.map(whole), |response| response.map(Either::Right)));
         }
         let (answer, held) = answer(request, protocol, state).await;
-        let permit = match held {
-            Held::Permit(permit) => permit,
+        let (user, permit) = match held {
+            Held::Request { user, permit } => (user, permit),
             Held::Upgrade(websocket) => {
                 *lock(&upgrade) = Some(websocket);
                 return Ok(answer.map(whole));
             }
         };
-        *lock(&waiting) = Some(idle.enter(&close));
+        *lock(&waiting) = Some(idle.enter(user, &close));
+        if answer.status() == StatusCode::TOO_MANY_REQUESTS {
+            tokio::time::sleep(REFUSAL_PAUSE).await;
+        }
         Ok::<_, Infallible>(answer.map(|body| whole(Unwritten::track(body, permit, &close))))
     });
     let connection = async {
@@ -103,8 +116,11 @@ fn whole(body: Bytes) -> Either<Full<Bytes>, synod_console::Body> {
 
 /// What a request leaves to its connection.
 enum Held {
-    /// It counts for its user until the response is written.
-    Permit(Option<Permit>),
+    /// The permit counts for the user with this subject until the response is written.
+    Request {
+        user: Option<String>,
+        permit: Option<Permit>,
+    },
     Upgrade(Box<Upgrade>),
 }
 
@@ -138,7 +154,7 @@ impl AsRef<[u8]> for Unwritten {
 async fn answer(mut request: Request<Incoming>, protocol: Protocol, state: &GatewayState) -> (Answer, Held) {
     let upgrading = hyper::upgrade::on(&mut request);
     let (head, body) = request.into_parts();
-    let mut held = Held::Permit(None);
+    let mut held = Held::Request { user: None, permit: None };
     let (allowed, path) = match state.access.check(&head.headers, head.uri.path()) {
         Ok(checked) => checked,
         Err(denied) => return (text(StatusCode::FORBIDDEN, denied), held),
@@ -158,7 +174,7 @@ async fn answer(mut request: Request<Incoming>, protocol: Protocol, state: &Gate
         (Protocol::Tessera, &Method::GET) if path.ends_with("/upcheck") => text(StatusCode::OK, "I'm up!"),
         _ => match authenticate(state, &head.headers, path) {
             Ok((user, permit, path)) => {
-                held = Held::Permit(permit);
+                held = Held::Request { user: user.as_ref().map(|user| user.subject.clone()), permit };
                 match read(body).await {
                     Ok(body) => front::answer(protocol, front::Request { head: &head, path, user, body }, state)
                         .await
@@ -166,7 +182,12 @@ async fn answer(mut request: Request<Incoming>, protocol: Protocol, state: &Gate
                     Err(answer) => answer,
                 }
             }
-            Err(refused) => refusal(refused),
+            Err(refused) => {
+                if let Refused::TooManyRequests(user) = &refused {
+                    held = Held::Request { user: Some(user.clone()), permit: None };
+                }
+                refusal(refused)
+            }
         },
     };
     (with_cors(answer, allowed), held)
@@ -198,10 +219,18 @@ pub(crate) async fn json_rpc(
     body: Bytes,
     state: &GatewayState,
 ) -> Result<Answer, Refused> {
-    user.map_or(Ok(()), |user| user.check(endpoint, &body))?;
+    let upstream = Upstream { turns: &state.turns, user: user.map(|user| &*user.subject), endpoint };
+    match user {
+        Some(user) if body.len() > INLINE_CHECK_BYTES_MAX => {
+            let (user, endpoint, body) = (user.clone(), endpoint.to_owned(), body.clone());
+            state.turns.compute(upstream.user, move || user.check(&endpoint, &body)).await?;
+        }
+        Some(user) => user.check(endpoint, &body)?,
+        None => {}
+    }
     let Some(body) = state.payloads.attach(body) else { return Ok(too_large()) };
     state.requests.fetch_add(1, Ordering::Relaxed);
-    let ForwardedResponse { body, txid } = batch::answer(state, user.map(|user| &*user.subject), endpoint, body).await;
+    let ForwardedResponse { body, txid } = batch::answer(state, upstream, body).await;
     Ok(with_txid(json(StatusCode::OK, body), txid))
 }
 
@@ -213,7 +242,7 @@ fn too_large() -> Answer {
 /// RFC 6750, section 3.1.
 pub(crate) fn refusal(refused: Refused) -> Answer {
     let (status, challenge) = match refused {
-        Refused::TooManyRequests => return json(StatusCode::TOO_MANY_REQUESTS, refused_answer(b"", &refused)),
+        Refused::TooManyRequests(_) => return json(StatusCode::TOO_MANY_REQUESTS, refused_answer(b"", &refused)),
         Refused::Token(_) => (StatusCode::UNAUTHORIZED, r#"Bearer error="invalid_token""#),
         Refused::Forbidden(_) => (StatusCode::FORBIDDEN, r#"Bearer error="insufficient_scope""#),
     };
@@ -224,7 +253,7 @@ pub(crate) fn refusal(refused: Refused) -> Answer {
 
 /// The JSON-RPC error for a refused `body`.
 pub(crate) fn refused_answer(body: &[u8], refused: &Refused) -> Bytes {
-    let code = if *refused == Refused::TooManyRequests { LIMIT_EXCEEDED } else { UNAUTHORIZED };
+    let code = if matches!(refused, Refused::TooManyRequests(_)) { LIMIT_EXCEEDED } else { UNAUTHORIZED };
     error_answer(body, code, &refused.to_string())
 }
 
@@ -273,7 +302,7 @@ const CORS: [(HeaderName, &str); 5] = [
     (HeaderName::from_static("access-control-allow-private-network"), "true"),
 ];
 
-/// The maximum number of connections. If there are more, the one that has waited longest for a request is closed.
+/// The maximum number of connections. If there are more, an idle one is closed: first those of users beyond their share.
 pub const CONNECTIONS_MAX: usize = 1_024;
 
 /// A socket takes a response of this size at once.
@@ -281,6 +310,12 @@ const SOCKET_BUFFER_BYTES: usize = 16 << 10;
 
 /// How long the body of a request to a gateway may take, and that of a response. So a request cannot outlive its access token by much.
 pub(crate) const BODY_TIME_MAX: Duration = Duration::from_secs(30);
+
+/// The largest body whose rules are checked on the thread that serves all users, in bytes: some ten signatures.
+const INLINE_CHECK_BYTES_MAX: usize = 2 << 10;
+
+/// The delay of a response with status 429. Each request costs the check of a token, so a flood must not come back at once.
+const REFUSAL_PAUSE: Duration = Duration::from_millis(250);
 
 /// The pause after a failed accept.
 pub(crate) const ACCEPT_PAUSE: Duration = Duration::from_millis(50);

@@ -8,7 +8,6 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use serde_json::value::RawValue;
-use synod_client::Client;
 use tokio::sync::broadcast;
 use tokio::sync::broadcast::error::RecvError;
 
@@ -18,6 +17,7 @@ use crate::filters::{
 use crate::forward::LIMIT_EXCEEDED;
 use crate::lock;
 use crate::quota::{Permit, Quota};
+use crate::turns::Turns;
 
 /// The time between two polls of the nodes for subscriptions, and so the longest delay of a notification.
 const POLL_EVERY: Duration = Duration::from_millis(100);
@@ -86,12 +86,7 @@ impl Subscriptions {
     }
 
     /// Begins a subscription after the latest block.
-    pub(crate) async fn subscribe(
-        &self,
-        upstream: Upstream<'_>,
-        user: Option<&str>,
-        params: &str,
-    ) -> Result<Subscription, RpcError> {
+    pub(crate) async fn subscribe(&self, upstream: Upstream<'_>, params: &str) -> Result<Subscription, RpcError> {
         let kind = match parameter::<String>(params, 0)?.as_str() {
             "newHeads" => Kind::Heads(Vec::new()),
             "logs" => {
@@ -101,31 +96,31 @@ impl Subscriptions {
             "newPendingTransactions" | "syncing" => Kind::Pending,
             _ => return Err(RpcError::new(INVALID_PARAMS, "unknown subscription: use newHeads or logs")),
         };
-        let permit = self.quota.take(user, 1 + params.len() / CRITERIA_BYTES);
+        let permit = self.quota.take(upstream.user, 1 + params.len() / CRITERIA_BYTES);
         let _permit = permit.ok_or_else(|| RpcError::new(LIMIT_EXCEEDED, "too many subscriptions: end unused ones"))?;
         if matches!(kind, Kind::Pending) {
             return Ok(Subscription { kind, feed: None, reported: 0, head: 0, _permit });
         }
-        let instance = upstream.endpoint.split('/').next().unwrap_or_default();
+        let instance = upstream.instance();
         // Joining first leaves no gap between the head and the feed. A new feed needs the head, though.
         let joined = lock(&self.feeds).get(instance).map(broadcast::Sender::subscribe);
         let head = upstream.head().await?;
-        let feed = joined.unwrap_or_else(|| self.join(upstream.client, instance, head));
+        let feed = joined.unwrap_or_else(|| self.join(upstream.turns, instance, head));
         Ok(Subscription { kind, feed: Some(feed), reported: head, head, _permit })
     }
 
-    fn join(&self, client: &Client, instance: &str, head: u64) -> broadcast::Receiver<Arc<Blocks>> {
+    fn join(&self, turns: &Turns, instance: &str, head: u64) -> broadcast::Receiver<Arc<Blocks>> {
         let start = || {
             let feed = broadcast::Sender::new(POLLS_BEHIND_MAX);
-            tokio::spawn(self.clone().poll(client.clone(), instance.to_owned(), head, feed.clone()));
+            tokio::spawn(self.clone().poll(turns.clone(), instance.to_owned(), head, feed.clone()));
             feed
         };
         lock(&self.feeds).entry(instance.to_owned()).or_insert_with(start).subscribe()
     }
 
     /// Feeds the blocks after `last` until no subscription is left, or a block is missing.
-    async fn poll(self, client: Client, instance: String, mut last: u64, feed: broadcast::Sender<Arc<Blocks>>) {
-        let upstream = Upstream { client: &client, endpoint: &instance };
+    async fn poll(self, turns: Turns, instance: String, mut last: u64, feed: broadcast::Sender<Arc<Blocks>>) {
+        let upstream = Upstream { turns: &turns, user: None, endpoint: &instance };
         let mut failed = 0;
         loop {
             tokio::time::sleep(POLL_EVERY).await;

@@ -231,8 +231,7 @@ impl Connection {
         let (answer, started) = match serde_json::from_slice(&body).map(Item::read) {
             Ok(Item::Call { id: Some(id), method, params }) if method == SUBSCRIBE => {
                 user.as_ref().map_or(Ok(()), |user| user.check(endpoint, &body))?;
-                let (user, params) = (user.as_ref().map(|user| &*user.subject), params.map_or("[]", RawValue::get));
-                match state.subscriptions.subscribe(self.upstream(), user, params).await {
+                match state.subscriptions.subscribe(self.upstream(), params.map_or("[]", RawValue::get)).await {
                     Ok(subscription) => {
                         let started = self.register(subscription);
                         (member(id.get(), Ok(format!("\"{}\"", started.name))).into(), Some(started))
@@ -308,7 +307,7 @@ impl Connection {
     }
 
     fn upstream(&self) -> Upstream<'_> {
-        Upstream { client: &self.state.client, endpoint: &self.caller.endpoint }
+        Upstream { turns: &self.state.turns, user: self.caller.user.as_deref(), endpoint: &self.caller.endpoint }
     }
 }
 

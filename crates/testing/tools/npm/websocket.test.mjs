@@ -71,6 +71,22 @@ test("MetaMask adds the network and sends a transaction", async () => {
   await assert.rejects(ask("eth_estimateGas", { ...call, to: call.from }, "latest", delegated), ({ data }) => data.length > 10);
 });
 
+test("a wallet cancels a payment that waits behind a gap", async () => {
+  const ask = (method, ...params) => provider.send(method, params);
+  const [{ chainId }, nonce, payee] = [await provider.getNetwork(), await owner.getNonce(), Wallet.createRandom().address];
+  const sign = (fields) => owner.signTransaction({ chainId, type: 0, to: owner.address, gasLimit: 21000, gasPrice: 0, ...fields });
+  const [payment, cancellation] = [await sign({ nonce: nonce + 1, to: payee, value: 5 }), await sign({ nonce: nonce + 1, gasPrice: 1 })];
+  const waiting = await viem.getTransaction({ hash: await ask("eth_sendRawTransaction", payment) });
+  assert.deepEqual([waiting.blockNumber, waiting.value, await owner.getNonce("pending")], [null, 5n, nonce]);
+  await assert.rejects(provider.broadcastTransaction(await sign({ nonce: nonce + 1 })), { code: "REPLACEMENT_UNDERPRICED" });
+  await assert.rejects(ask("eth_sendRawTransaction", await sign({ nonce: nonce + 1, gasPrice: 9, chainId: chainId + 1n })), /chain id/);
+  await ask("eth_sendRawTransaction", cancellation);
+  assert.equal((await provider.getTransaction(keccak256(cancellation))).blockNumber, null);
+  await ask("eth_sendRawTransaction", await sign({ nonce }));
+  assert.equal((await provider.getTransactionReceipt(keccak256(cancellation))).status, 1);
+  assert.deepEqual([await provider.getBalance(payee), await provider.getTransaction(keccak256(payment))], [0n, null]);
+});
+
 test("viem simulates and prepares transactions", async () => {
   const request = { ...call, account: call.from };
   assert.equal((await viem.simulateBlocks({ blocks: [{ calls: [request] }] }))[0].calls[0].status, "success");

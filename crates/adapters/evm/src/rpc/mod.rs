@@ -16,6 +16,7 @@ mod methods;
 mod next;
 mod overrides;
 mod params;
+pub(crate) mod pending;
 mod plan;
 mod privacy;
 mod quorum;

@@ -127,7 +127,7 @@ impl Client {
         let answer =
             timeout_at(give_up_at.min(self.answer_until()), async { node.connection(self).await?.send(request).await });
         let Ok(answer) = answer.await else {
-            node.disconnect();
+            node.disconnect_lane(self.lane);
             return Err(LinkError::TimedOut);
         };
         answer.inspect(|_| node.answered(asked_at))

@@ -59,6 +59,21 @@ async fn a_name_is_looked_up_when_its_address_fails() {
 }
 
 #[tokio::test]
+async fn a_slow_request_delays_no_other_lane() {
+    let world = World::new();
+    let node = Server::start(&world, |seen| if seen.body == b"slow" { Reaction::Ignore } else { echo(seen) }).await;
+    let client = Client::new(world.network(&[&node])).unwrap();
+    let slow = client.on_lane(0);
+    let slow = tokio::spawn(async move { slow.send(Request::put("/app/log/1", "slow")).await });
+    while node.seen().is_empty() {
+        tokio::task::yield_now().await;
+    }
+    assert_eq!(client.on_lane(1).send(Request::put("/app/log/2", "quick")).await.unwrap().body, "quick");
+    assert!(!slow.is_finished());
+    assert_eq!(client.mark(), "2.7".parse().ok());
+}
+
+#[tokio::test]
 async fn refusing_nodes_are_not_avoided() {
     let world = World::new();
     let refusal = br#"{"error":{"code":"CertificateExpired","message":"it has expired","hint":"renew it"}}"#;

@@ -22,8 +22,7 @@ use tokio::sync::Mutex as AsyncMutex;
 
 pub(crate) use table::{Criteria, Filters};
 use table::{Filter, Kind, Members};
-use upstream::quantity;
-pub(crate) use upstream::{RpcError, Upstream};
+pub(crate) use upstream::{RpcError, Upstream, quantity};
 
 use crate::forward::{LIMIT_EXCEEDED, SERVER_ERROR};
 
@@ -44,7 +43,6 @@ pub(crate) const METHODS: [&str; 6] = [
 pub(crate) async fn answer(
     filters: &Filters,
     upstream: Upstream<'_>,
-    user: Option<&str>,
     method: &str,
     params: Option<&RawValue>,
 ) -> Result<String, RpcError> {
@@ -52,10 +50,10 @@ pub(crate) async fn answer(
     match method {
         "eth_newFilter" => {
             let criteria = checked_criteria(upstream, parameter(params, 0)?).await?;
-            install(filters, upstream, user, Kind::Logs(criteria), params.len()).await
+            install(filters, upstream, Kind::Logs(criteria), params.len()).await
         }
-        "eth_newBlockFilter" => install(filters, upstream, user, Kind::Blocks, 0).await,
-        "eth_newPendingTransactionFilter" => install(filters, upstream, user, Kind::Pending, 0).await,
+        "eth_newBlockFilter" => install(filters, upstream, Kind::Blocks, 0).await,
+        "eth_newPendingTransactionFilter" => install(filters, upstream, Kind::Pending, 0).await,
         "eth_uninstallFilter" => {
             let name: String = parameter(params, 0)?;
             Ok(filters.uninstall(Instant::now(), upstream.endpoint, &name).to_string())
@@ -80,16 +78,10 @@ pub(crate) async fn answer(
     }
 }
 
-async fn install(
-    filters: &Filters,
-    upstream: Upstream<'_>,
-    user: Option<&str>,
-    kind: Kind,
-    size: usize,
-) -> Result<String, RpcError> {
+async fn install(filters: &Filters, upstream: Upstream<'_>, kind: Kind, size: usize) -> Result<String, RpcError> {
     let told = AsyncMutex::new(upstream.head().await?);
     let filter = Filter { endpoint: upstream.endpoint.to_owned(), kind, told };
-    match filters.install(Instant::now(), user, filter, size) {
+    match filters.install(Instant::now(), upstream.user, filter, size) {
         Ok(name) => Ok(format!("\"{name}\"")),
         Err(table::TableFull) => Err(RpcError::new(LIMIT_EXCEEDED, "too many filters: uninstall unused ones")),
     }

@@ -1,19 +1,23 @@
 //! Queries from the gateway to the nodes, and their errors.
 
 use alloy_eips::BlockNumberOrTag;
+use alloy_primitives::Address;
+use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::json;
 use serde_json::value::{RawValue, to_raw_value};
-use synod_client::Client;
 
 use super::table::Members;
-use crate::forward::{LIMIT_EXCEEDED, SERVER_ERROR, UNAUTHORIZED, forward};
+use crate::forward::{ForwardedResponse, LIMIT_EXCEEDED, SERVER_ERROR, UNAUTHORIZED, forward};
+use crate::turns::Turns;
 
-/// One endpoint on the nodes.
+/// One endpoint on the nodes, as one user reaches it.
 #[derive(Clone, Copy)]
 pub(crate) struct Upstream<'a> {
     /// The nodes.
-    pub client: &'a Client,
+    pub turns: &'a Turns,
+    /// The subject of the user's login.
+    pub user: Option<&'a str>,
     /// The endpoint.
     pub endpoint: &'a str,
 }
@@ -52,7 +56,23 @@ impl RpcError {
     }
 }
 
-impl Upstream<'_> {
+impl<'a> Upstream<'a> {
+    /// The endpoint without its credential.
+    pub(crate) fn instance(self) -> &'a str {
+        self.endpoint.split('/').next().unwrap_or_default()
+    }
+
+    /// The response to a JSON-RPC body.
+    pub(crate) async fn forward(self, body: Bytes) -> ForwardedResponse {
+        forward(self.turns, self.user, self.endpoint, body).await
+    }
+
+    /// The nonce of an account's next transaction.
+    pub(crate) async fn nonce(self, account: Address) -> Result<u64, RpcError> {
+        let answer = self.call("eth_getTransactionCount", &format!(r#"["{account:#x}","latest"]"#)).await?;
+        serde_json::from_str(answer.get()).ok().and_then(quantity).ok_or_else(not_understood)
+    }
+
     /// The number of the last block.
     pub(crate) async fn head(self) -> Result<u64, RpcError> {
         let answer = self.call("eth_blockNumber", "[]").await?;
@@ -89,19 +109,20 @@ impl Upstream<'_> {
         Ok([first].into_iter().chain(results.map_while(Result::ok)).collect())
     }
 
-    async fn call(self, method: &str, params: &str) -> Result<Box<RawValue>, RpcError> {
+    /// The result of one method. `null` is an error.
+    pub(crate) async fn call(self, method: &str, params: &str) -> Result<Box<RawValue>, RpcError> {
         let answer = self.post(request(0, method, params)).await?;
         serde_json::from_str::<Answer>(&answer).map_err(|_| not_understood())?.into_result()
     }
 
     async fn post(self, body: String) -> Result<String, RpcError> {
-        let answer = forward(self.client, self.endpoint, body.into()).await.body;
+        let answer = self.forward(body.into()).await.body;
         String::from_utf8(answer.into()).map_err(|_| not_understood())
     }
 }
 
 /// Parses a number in Ethereum's hexadecimal form.
-pub(super) fn quantity(text: &str) -> Option<u64> {
+pub(crate) fn quantity(text: &str) -> Option<u64> {
     let digits = text.strip_prefix("0x")?;
     // `from_str_radix` would accept a sign.
     digits.bytes().all(|digit| digit.is_ascii_hexdigit()).then(|| u64::from_str_radix(digits, 16).ok())?

@@ -54,9 +54,9 @@ pub(crate) enum Refused {
     /// The rules do not allow the request: status 403.
     #[error("{0}")]
     Forbidden(String),
-    /// The user has too many requests in flight: status 429.
+    /// The user with this subject has too many requests in flight: status 429.
     #[error("this user has too many requests in flight; send batches instead")]
-    TooManyRequests,
+    TooManyRequests(String),
 }
 
 impl Users {
@@ -96,7 +96,8 @@ impl Users {
         path: &'p str,
     ) -> Result<(User, Permit, &'p str), Refused> {
         let (user, path) = self.user(headers, path)?;
-        let in_flight = self.requests.take(Some(&user.subject), 1).ok_or(Refused::TooManyRequests)?;
+        let in_flight =
+            self.requests.take(Some(&user.subject), 1).ok_or_else(|| Refused::TooManyRequests(user.subject.clone()))?;
         Ok((user, in_flight, path))
     }
 

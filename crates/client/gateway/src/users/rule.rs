@@ -51,6 +51,7 @@ impl TryFrom<String> for Accounts {
 }
 
 /// A user with a valid token.
+#[derive(Clone)]
 pub(crate) struct User {
     /// The claim `sub`. Tokens without it count as one user.
     pub(crate) subject: String,
@@ -136,7 +137,7 @@ mod tests {
 
     use super::super::Settings;
     use super::*;
-    use crate::sender::tests::{SENDER, SIGNED};
+    use crate::test_transactions::{SENDER, signed};
 
     const RULES: &str = r#"
         issuer = ""
@@ -153,7 +154,7 @@ mod tests {
     }
 
     fn call(method: &str) -> String {
-        format!(r#"{{"id":1,"method":"{method}","params":["{}"]}}"#, SIGNED[0])
+        format!(r#"{{"id":1,"method":"{method}","params":["{}"]}}"#, signed(0, 0, 0))
     }
 
     #[test]
