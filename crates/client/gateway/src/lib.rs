@@ -10,7 +10,8 @@
 //! - **Transactions may arrive out of order**: early ones wait in a pool, where dearer ones can replace them.
 //! - **Filters** (`eth_newFilter`) and **subscriptions** over WebSocket, which the stateless nodes do not support.
 //!
-//! It can also serve the [web console](Gateway::with_console), and other [protocols](Protocol) on further ports.
+//! It can also serve the [web console](Gateway::with_console), and other [protocols](Protocol) on further ports. Each HTTP
+//! port answers `/liveness` and `/readiness` without a token.
 //!
 //! The gateway runs outside the enclaves. Its operator can read all requests and responses, so run it next to its
 //! clients. Every program that can use it acts as its participant; [`Access`] limits which ones can, and
@@ -41,6 +42,7 @@ mod front;
 mod idle;
 mod item;
 mod pool;
+mod probes;
 mod quota;
 mod reload;
 mod retry;
@@ -293,6 +295,7 @@ struct GatewayState {
     client: Client,
     /// The same client, for the requests of users.
     turns: turns::Turns,
+    probes: probes::Probes,
     access: Access,
     users: Option<Users>,
     console: Option<GuardedConsole>,
@@ -317,6 +320,7 @@ impl GatewayState {
         Self {
             sawtooth: Arc::new(sawtooth::Sawtooth::new(client.clone())),
             turns: turns::Turns::new(client.clone()),
+            probes: probes::Probes::new(&client),
             client,
             access,
             users: None,

@@ -21,6 +21,7 @@ use crate::console::GuardedConsole;
 use crate::filters::Upstream;
 use crate::forward::{ForwardedResponse, LIMIT_EXCEEDED, SERVER_ERROR, UNAUTHORIZED, error_answer};
 use crate::idle::IdleConnections;
+use crate::probes::Probe;
 use crate::quota::Permit;
 use crate::users::{Refused, User};
 use crate::websocket::{self, Upgrade};
@@ -66,6 +67,11 @@ async fn converse(stream: TcpStream, protocol: Protocol, state: &Arc<GatewayStat
     let close = Arc::new(Notify::new());
     let (waiting, upgrade) = (Mutex::new(Some(idle.enter(None, &close))), Mutex::new(None));
     let service = service_fn(|request| async {
+        let probe = Probe::of(&request, &state.access);
+        if let Some(probe) = probe {
+            // The connection stays idle meanwhile: anyone can send probes.
+            return Ok(state.probes.answer(probe).await.map(whole));
+        }
         *lock(&waiting) = None;
         if let Some(console) = state.console.as_ref().filter(|_| protocol == Protocol::Ethereum)
             && GuardedConsole::serves(&request)

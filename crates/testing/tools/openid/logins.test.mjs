@@ -129,6 +129,11 @@ test("only valid tokens of a listed group are accepted", async () => {
   assert.match((await post(`${url}/${await logIn("trader")}`, ca, {}, body("eth_chainId"))).result, /^0x/);
 });
 
+test("probes need no login", async () => {
+  const [response] = await once(request(`${url}/readiness`, { ca, agent: false }).end(), "response");
+  assert.deepEqual([response.statusCode, await json(response)], [200, { status: "UP" }]);
+});
+
 test("claims decide the methods and the accounts", async () => {
   assert.match(await call(await logIn("reader")), /^200 0x/);
   assert.match(await call(await logIn("reader"), "eth_blockNumber"), /^403 this user may not call eth_blockNumber/);

@@ -32,6 +32,11 @@ fn a_gateway_serves_its_token_and_hosts_only() {
         assert!(answer.starts_with(&format!("HTTP/1.1 {expected} ")), "{path} at {host}: {answer}");
         assert_eq!(answer.contains(r#""result":"0x"#), expected == "200", "{path} at {host}: {answer}");
     }
+    for (request, end) in [("GET /liveness", "\"UP\"}"), ("GET /readiness", "\"UP\"}"), ("HEAD /readiness", "\r\n\r\n")]
+    {
+        let answer = exchange(address, &format!("{request} HTTP/1.1\r\nhost: balancer.example"), "");
+        assert!(answer.starts_with("HTTP/1.1 200 ") && answer.ends_with(end), "{request}: {answer}");
+    }
 }
 
 #[test]
@@ -92,9 +97,12 @@ fn a_gateway_uses_a_key_in_an_hsm_and_then_the_next_one() {
 /// The answer to a request as any Ethereum tool makes it.
 fn ask(address: &str, path: &str, host: &str) -> String {
     let body = json!({"jsonrpc": "2.0", "id": 1, "method": "eth_chainId", "params": []}).to_string();
-    let head = format!("POST {path} HTTP/1.1\r\nhost: {host}\r\ncontent-type: application/json\r\nconnection: close");
+    exchange(address, &format!("POST {path} HTTP/1.1\r\nhost: {host}\r\ncontent-type: application/json"), &body)
+}
+
+fn exchange(address: &str, head: &str, body: &str) -> String {
     let mut socket = TcpStream::connect(address).unwrap();
-    write!(socket, "{head}\r\ncontent-length: {}\r\n\r\n{body}", body.len()).unwrap();
+    write!(socket, "{head}\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{body}", body.len()).unwrap();
     let mut answer = String::new();
     socket.read_to_string(&mut answer).unwrap();
     answer
