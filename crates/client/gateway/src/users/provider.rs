@@ -5,10 +5,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
+use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine as _};
 use hyper::Uri;
 use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::jwk::{Jwk, PublicKeyUse};
-use jsonwebtoken::{AlgorithmFamily, DecodingKey, Validation};
+use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, Validation};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -21,10 +22,17 @@ use crate::GatewayError;
 pub(super) struct Provider {
     issuer: String,
     keys: RwLock<Arc<[Key]>>,
-    /// When the keys were last requested, and the result.
-    fetched: Mutex<(Instant, Result<(), String>)>,
+    fetched: Mutex<Fetched>,
     /// Whether a token has named an unknown key since then. Clients only set this, and cannot delay or cancel a request for keys.
     is_key_missing: AtomicBool,
+}
+
+/// The last request for keys.
+struct Fetched {
+    at: Instant,
+    result: Result<(), String>,
+    /// How long after it an unknown key causes no other one. Anyone can name unknown keys, so the pause doubles while that goes on.
+    pause: Duration,
 }
 
 struct Key {
@@ -39,7 +47,7 @@ impl Provider {
         Ok(Self {
             issuer: issuer.into(),
             keys: RwLock::new(keys),
-            fetched: Mutex::new((Instant::now(), Ok(()))),
+            fetched: Mutex::new(Fetched { at: Instant::now(), result: Ok(()), pause: Duration::ZERO }),
             is_key_missing: false.into(),
         })
     }
@@ -47,20 +55,25 @@ impl Provider {
     /// Fetches the keys if they are old, or one is missing. After a failure, the old keys stay.
     pub(super) async fn refresh(&self) -> Result<(), GatewayError> {
         let mut fetched = self.fetched.lock().await;
-        if fetched.0.elapsed() >= KEYS_AGE_MAX || self.is_key_missing.swap(false, Ordering::Relaxed) {
+        let age = fetched.at.elapsed();
+        if age >= KEYS_AGE_MAX || (age >= fetched.pause && self.is_key_missing.load(Ordering::Relaxed)) {
+            let pause = match self.is_key_missing.swap(false, Ordering::Relaxed) {
+                true => (2 * fetched.pause).clamp(KEYS_PAUSE_MIN, KEYS_AGE_MAX),
+                false => Duration::ZERO,
+            };
             let keys = fetch_keys(&self.issuer).await;
-            *fetched =
-                (Instant::now(), keys.map(|keys| *self.keys.write().unwrap_or_else(PoisonError::into_inner) = keys));
+            let result = keys.map(|keys| *self.keys.write().unwrap_or_else(PoisonError::into_inner) = keys);
+            *fetched = Fetched { at: Instant::now(), result, pause };
         }
-        fetched.1.clone().map_err(GatewayError::Provider)
+        fetched.result.clone().map_err(GatewayError::Provider)
     }
 
     /// The claims of `token`, if the provider has signed it for `audience` and it is valid now. Errors never contain the token.
     pub(super) fn verify(&self, token: &str, audience: &str) -> Result<Value, String> {
-        let id = jsonwebtoken::decode_header(token).map_err(|_| "the access token is not a JWT")?.kid;
+        let id = jsonwebtoken::decode_header(token).map_err(|_| unreadable(token))?.kid;
         let Some(key) = self.key(id.as_deref()) else {
             self.is_key_missing.store(true, Ordering::Relaxed);
-            return Err("the key of the access token is unknown; if it is new, try again in some seconds".into());
+            return Err("the key of the access token is unknown; if it is new, try again within a minute".into());
         };
         // The key decides the kind of algorithm, not the token (RFC 8725, section 3.1).
         let mut validation = Validation::new_for_family(key.family());
@@ -75,7 +88,7 @@ impl Provider {
             Err(ErrorKind::ExpiredSignature) => "has expired",
             Err(ErrorKind::ImmatureSignature) => "is not valid yet",
             Err(ErrorKind::InvalidAudience) => &format!("is for another audience than {audience:?}"),
-            Err(ErrorKind::InvalidIssuer) => "is from another issuer",
+            Err(ErrorKind::InvalidIssuer) => &format!("is from another issuer than {:?}", self.issuer),
             Err(ErrorKind::MissingRequiredClaim(_)) => "lacks one of the claims exp, iss and aud",
             Err(_) => "is malformed, or its signature is invalid",
         };
@@ -86,6 +99,18 @@ impl Provider {
     fn key(&self, id: Option<&str>) -> Option<DecodingKey> {
         let keys = self.keys.read().unwrap_or_else(PoisonError::into_inner);
         keys.iter().find(|key| key.id.as_deref() == id || id.is_none() && keys.len() == 1).map(|key| key.key.clone())
+    }
+}
+
+/// Why the header of `token` cannot be read.
+fn unreadable(token: &str) -> String {
+    let header = token.split_once('.').and_then(|(header, _)| BASE64_URL_SAFE_NO_PAD.decode(header).ok());
+    let header: Value = header.and_then(|header| serde_json::from_slice(&header).ok()).unwrap_or_default();
+    match header["alg"].as_str().filter(|name| name.parse::<Algorithm>().is_err()) {
+        Some(name) => {
+            format!("the access token has the algorithm {name:.16}; let the provider sign with one of {ALGORITHMS}")
+        }
+        None => "the access token is not a JWT".into(),
     }
 }
 
@@ -130,6 +155,11 @@ fn is_protected(url: &Uri) -> bool {
     url.scheme_str() == Some("https") || host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
 }
 
+const ALGORITHMS: &str = "RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384 and EdDSA";
+
+/// The pause after the first request for an unknown key. After three more, only the regular requests remain.
+const KEYS_PAUSE_MIN: Duration = Duration::from_secs(10);
+
 /// How long a key works after the provider has withdrawn it.
 const KEYS_AGE_MAX: Duration = Duration::from_secs(60);
 
@@ -154,16 +184,42 @@ mod tests {
         }
     }
 
-    #[tokio::test]
-    async fn old_keys_are_fetched_again() {
-        let provider = |age| Provider {
+    /// A provider without keys, at which each request fails.
+    fn provider(age: Duration, pause: Duration) -> Provider {
+        Provider {
             issuer: "unusable".into(),
             keys: RwLock::new([].into()),
-            fetched: Mutex::new((Instant::now() - age, Ok(()))),
+            fetched: Mutex::new(Fetched { at: Instant::now() - age, result: Ok(()), pause }),
             is_key_missing: false.into(),
-        };
-        assert!(provider(Duration::ZERO).refresh().await.is_ok(), "it has not tried");
-        assert!(provider(KEYS_AGE_MAX).refresh().await.is_err(), "it has tried");
+        }
+    }
+
+    #[tokio::test]
+    async fn unknown_keys_cause_fewer_and_fewer_requests() {
+        // The seconds since the last request and of its pause; then the next pause, if there is a request.
+        for (age, pause, is_key_missing, expected) in [
+            (0, 0, false, None),
+            (0, 0, true, Some(10)),
+            (2, 40, true, None),
+            (10, 10, true, Some(20)),
+            (40, 40, true, Some(60)),
+            (60, 60, true, Some(60)),
+            (60, 60, false, Some(0)),
+        ] {
+            let provider = provider(Duration::from_secs(age), Duration::from_secs(pause));
+            provider.is_key_missing.store(is_key_missing, Ordering::Relaxed);
+            let has_asked = provider.refresh().await.is_err();
+            let next = provider.fetched.lock().await.pause.as_secs();
+            assert_eq!(has_asked.then_some(next), expected, "{age} s after a pause of {pause} s");
+        }
+    }
+
+    #[test]
+    fn an_unknown_algorithm_is_named() {
+        let refusal = |token: &str| provider(Duration::ZERO, Duration::ZERO).verify(token, "gateway").unwrap_err();
+        let named = refusal(&format!("{}.e30.AA", BASE64_URL_SAFE_NO_PAD.encode(r#"{"alg":"ES512"}"#)));
+        assert!(named.contains("the algorithm ES512") && named.ends_with(ALGORITHMS), "{named}");
+        assert_eq!(refusal("opaque"), "the access token is not a JWT");
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! Rules map the claims of a token to methods and accounts. A request needs one rule that allows all of it.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use alloy_primitives::Address;
@@ -57,21 +58,25 @@ pub(crate) struct User {
     pub(crate) subject: String,
     /// The rules that apply, with the accounts from its claims.
     rules: Vec<Rule>,
+    /// The end of each refusal: empty, or why further rules cannot apply.
+    hint: String,
 }
 
 impl User {
     pub(super) fn new(rules: &[Rule], claims: &Value) -> Result<Self, Refused> {
-        let applies = |rule: &&Rule| rule.claims.iter().all(|(name, value)| values(claims, name).contains(&&**value));
+        let applies =
+            |rule: &&Rule| rule.claims.iter().all(|(name, value)| values(claims, name).iter().any(|own| own == value));
         let with_accounts = |rule: &Rule| {
             let listed = rule.accounts_claim.iter().flat_map(|name| values(claims, name));
             let own = listed.filter_map(|text| text.parse().ok().map(Accounts::One));
             Rule { accounts: rule.accounts.iter().copied().chain(own).collect(), ..rule.clone() }
         };
+        let hint = overage_hint(rules, claims).unwrap_or_default();
         let rules: Vec<_> = rules.iter().filter(applies).map(with_accounts).collect();
         if rules.is_empty() {
-            return Err(Refused::Forbidden("no rule of the gateway applies to this user".into()));
+            return Err(Refused::Forbidden(format!("no rule of the gateway applies to this user{hint}")));
         }
-        Ok(Self { subject: claims["sub"].as_str().unwrap_or_default().into(), rules })
+        Ok(Self { subject: claims["sub"].as_str().unwrap_or_default().into(), rules, hint })
     }
 
     /// Checks that the user may call `method`, for some account.
@@ -99,7 +104,7 @@ impl User {
         }
         match synod_evm::sender(method, params.map(RawValue::get)) {
             Sender::Account(sender) if !allows(Accounts::One(sender)) => {
-                Err(Refused::Forbidden(format!("this user may not send transactions of {sender}")))
+                Err(Refused::Forbidden(format!("this user may not send transactions of {sender}{}", self.hint)))
             }
             Sender::Invalid => Err(Refused::Forbidden("the transaction or its signature is not valid".into())),
             Sender::Account(_) | Sender::NoTransaction => Ok(()),
@@ -114,21 +119,43 @@ impl User {
         let rules: Vec<_> = self.rules.iter().filter(allows).collect();
         let role = if is_audit { " as an auditor" } else { "" };
         if rules.is_empty() {
-            Err(Refused::Forbidden(format!("this user may not call {method:.64}{role}")))
+            Err(Refused::Forbidden(format!("this user may not call {method:.64}{role}{}", self.hint)))
         } else {
             Ok(rules)
         }
     }
 }
 
-/// The texts in a claim. `scope` lists them with spaces (RFC 8693, section 4.2).
-fn values<'c>(claims: &'c Value, name: &str) -> Vec<&'c str> {
+/// The values of a claim, as texts.
+fn values<'c>(claims: &'c Value, name: &str) -> Vec<Cow<'c, str>> {
+    let text = |value: &'c Value| match value {
+        Value::String(text) => Some(Cow::Borrowed(text.as_str())),
+        Value::Bool(_) | Value::Number(_) => Some(Cow::Owned(value.to_string())),
+        Value::Null | Value::Array(_) | Value::Object(_) => None,
+    };
     match if name.starts_with('/') { claims.pointer(name) } else { claims.get(name) } {
-        Some(Value::String(words)) if name == "scope" => words.split(' ').collect(),
-        Some(Value::String(text)) => vec![text],
-        Some(Value::Array(all)) => all.iter().filter_map(Value::as_str).collect(),
-        _ => Vec::new(),
+        Some(Value::String(words)) if lists_scopes(name) => words.split(' ').map(Cow::Borrowed).collect(),
+        Some(Value::Array(all)) => all.iter().filter_map(text).collect(),
+        other => other.and_then(text).into_iter().collect(),
     }
+}
+
+/// Whether a claim separates its values with spaces: `scope` (RFC 8693, section 4.2), or `scp` of Entra ID.
+fn lists_scopes(name: &str) -> bool {
+    matches!(name.trim_start_matches('/'), "scope" | "scp")
+}
+
+/// Names a claim that a rule needs, if the token only refers to it (OpenID Connect Core 1.0, section 5.6.2).
+fn overage_hint(rules: &[Rule], claims: &Value) -> Option<String> {
+    let needed = rules.iter().flat_map(|rule| rule.claims.keys().chain(&rule.accounts_claim));
+    let is_omitted = |name: &&str| {
+        claims["_claim_names"].get(*name).is_some() || (*name == "groups" && claims.get("hasgroups").is_some())
+    };
+    let name = needed.map(|name| name.trim_start_matches('/')).find(is_omitted)?;
+    Some(format!(
+        "; the token omits the claim {name:?}, as Entra ID does for users with more than 200 groups: let the rules use \"roles\", \
+         or let the provider list only the groups that are assigned to this application"
+    ))
 }
 
 #[cfg(test)]
@@ -167,6 +194,35 @@ mod tests {
             (json!({"groups": {"traders": "traders"}, "scope": "send"}), false),
         ] {
             assert_eq!(allows(&claims, "main", &call("eth_call")), expected, "{claims}");
+        }
+    }
+
+    #[test]
+    fn claims_are_read_in_the_forms_of_providers() {
+        for (name, claims, expected) in [
+            ("scp", json!({"scp": "Ledger.Read Ledger.Write"}), vec!["Ledger.Read", "Ledger.Write"]),
+            ("/scp", json!({"scp": "a b"}), vec!["a", "b"]),
+            ("scp", json!({"scp": ["a", "b"]}), vec!["a", "b"]),
+            ("roles", json!({"roles": "a b"}), vec!["a b"]),
+            ("email_verified", json!({"email_verified": true}), vec!["true"]),
+            ("groups", json!({"groups": [7, null]}), vec!["7"]),
+        ] {
+            assert_eq!(values(&claims, name), expected, "{claims}");
+        }
+    }
+
+    #[test]
+    fn omitted_groups_are_named_as_the_cause() {
+        let settings: Settings = toml::from_str(RULES).unwrap();
+        for (claims, is_named) in [
+            (json!({"_claim_names": {"groups": "src1"}}), true),
+            (json!({"hasgroups": true}), true),
+            (json!({"hasgroups": true, "realm": {"roles": "auditors"}}), true),
+            (json!({"_claim_names": {"address": "src1"}}), false),
+        ] {
+            let refused =
+                User::new(&settings.rules, &claims).and_then(|user| user.check_method("eth_call")).unwrap_err();
+            assert_eq!(refused.to_string().contains(r#"omits the claim "groups""#), is_named, "{refused}");
         }
     }
 

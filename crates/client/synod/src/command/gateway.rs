@@ -154,7 +154,9 @@ impl From<GatewayError> for Failure {
             GatewayError::Tls(_) => "use --tls PATH with a matching PATH.crt and PATH.key in PEM".to_owned(),
             GatewayError::UsersNotValid { .. } => "synod gateway --help shows the form of the file".to_owned(),
             GatewayError::Provider(_) => {
-                "check `issuer` in the file of users; for a private authority, set SSL_CERT_FILE".to_owned()
+                "check `issuer` in the file of users; behind a proxy, check HTTPS_PROXY and NO_PROXY; for a private authority, or in \
+                 a container without authorities, set SSL_CERT_FILE"
+                    .to_owned()
             }
             GatewayError::PortInUse(address) => {
                 let next = address.port().saturating_add(1);
