@@ -64,19 +64,54 @@ impl Access {
     fn is_host_allowed(&self, headers: &HeaderMap) -> bool {
         let Some(host) = headers.get(header::HOST) else { return true };
         let Ok(host) = host.to_str() else { return false };
-        let name = host.rsplit_once(':').map_or(host, |(name, port)| if port.ends_with(']') { host } else { name });
-        let name = name.trim_start_matches('[').trim_end_matches(']');
+        let name = split_port(host).0.trim_end_matches('.');
         let mut allowed = self.hosts.iter().map(String::as_str).chain(["localhost"]);
-        allowed.any(|allowed| name.eq_ignore_ascii_case(allowed)) || name.parse::<IpAddr>().is_ok()
+        allowed.any(|allowed| name.eq_ignore_ascii_case(allowed)) || is_address(name)
+    }
+
+    /// Reads an entry of [`Self::hosts`].
+    ///
+    /// # Errors
+    /// If no request could match it.
+    pub fn parse_host(text: &str) -> Result<String, &'static str> {
+        let name = text.trim().trim_end_matches('.');
+        let form = "expected one host name such as gateway.bank.example, without scheme, port or wildcard";
+        is_host(name).then(|| name.to_owned()).ok_or(form)
     }
 }
 
 impl Origins {
+    /// Reads `*`, or one origin. It gets the form in which browsers send it (RFC 6454, section 6.2).
+    ///
+    /// # Errors
+    /// If no page could match it.
+    pub fn parse(text: &str) -> Result<Self, &'static str> {
+        let form = "expected * or one origin such as https://wallet.example:8443, without path or wildcard";
+        let text = text.trim().to_ascii_lowercase();
+        let (scheme, place) = match text.as_str() {
+            "*" => return Ok(Self::Any),
+            // The origin of a local file.
+            "null" => return Ok(Self::One("null".into())),
+            origin => origin.split_once("://").ok_or(form)?,
+        };
+        let (host, port) = split_port(place.trim_end_matches('/'));
+        let is_scheme = |byte: u8| byte.is_ascii_alphanumeric() || b"+-.".contains(&byte);
+        if scheme.is_empty() || !scheme.bytes().all(is_scheme) || !is_host(host.trim_end_matches('.')) {
+            return Err(form);
+        }
+        Ok(Self::One(match (scheme, port.map(str::parse::<u16>).transpose().map_err(|_| form)?) {
+            (_, None) | ("http", Some(80)) | ("https", Some(443)) => format!("{scheme}://{host}"),
+            (_, Some(port)) => format!("{scheme}://{host}:{port}"),
+        }))
+    }
+
     fn allowed(&self, headers: &HeaderMap) -> Result<Option<HeaderValue>, Denied> {
         let Some(origin) = headers.get(header::ORIGIN) else { return Ok(None) };
         match self {
             Self::Any => Ok(Some(HeaderValue::from_static("*"))),
-            Self::One(allowed) if allowed.as_bytes() == origin.as_bytes() => Ok(Some(origin.clone())),
+            Self::One(allowed) if allowed.as_bytes().eq_ignore_ascii_case(origin.as_bytes()) => {
+                Ok(Some(origin.clone()))
+            }
             Self::One(_) | Self::None => {
                 Err("the gateway does not accept web pages of this origin\nhint: synod gateway --allow-origin ORIGIN\n")
             }
@@ -119,6 +154,23 @@ impl std::fmt::Debug for Token {
     }
 }
 
+/// The parts of `HOST[:PORT]`. An IPv6 address keeps its brackets.
+fn split_port(place: &str) -> (&str, Option<&str>) {
+    match place.rsplit_once(':') {
+        Some((host, port)) if !port.ends_with(']') => (host, Some(port)),
+        _ => (place, None),
+    }
+}
+
+fn is_host(host: &str) -> bool {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_');
+    is_address(host) || host.split('.').all(|label| !label.is_empty() && label.bytes().all(is_allowed))
+}
+
+fn is_address(host: &str) -> bool {
+    host.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>().is_ok()
+}
+
 /// The first segment of `path`, and the path after it.
 pub(crate) fn split_first_segment(path: &str) -> Option<(&str, &str)> {
     let rest = path.strip_prefix('/')?;
@@ -128,7 +180,7 @@ pub(crate) fn split_first_segment(path: &str) -> Option<(&str, &str)> {
 /// The token in the header `Authorization` (RFC 6750).
 pub(crate) fn bearer(headers: &HeaderMap) -> Option<&str> {
     let (scheme, token) = headers.get(header::AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
-    scheme.eq_ignore_ascii_case("bearer").then_some(token)
+    scheme.eq_ignore_ascii_case("bearer").then_some(token.trim_start())
 }
 
 #[cfg(test)]
@@ -149,6 +201,7 @@ mod tests {
             ("[::1]:8545", true),
             ("[::1]", true),
             ("host.docker.internal:8545", true),
+            ("host.docker.internal.:8545", true),
             ("evil.example:8545", false),
             ("localhost.evil.example", false),
             ("", false),
@@ -170,6 +223,33 @@ mod tests {
         let wallet = "https://wallet.example";
         check(wallet, Origins::One(wallet.into()), Some(wallet));
         assert_eq!(Access::default().check(&HeaderMap::new(), "/"), Ok((None, "/")));
+    }
+
+    #[test]
+    fn origins_get_the_form_that_browsers_send() {
+        assert_eq!(Origins::parse("*"), Ok(Origins::Any));
+        for (text, expected) in [
+            ("https://wallet.example/", Some("https://wallet.example")),
+            ("HTTPS://Wallet.Example:443", Some("https://wallet.example")),
+            ("http://localhost:443", Some("http://localhost:443")),
+            ("http://[::1]:3000", Some("http://[::1]:3000")),
+            ("chrome-extension://abcdefgh", Some("chrome-extension://abcdefgh")),
+            ("wallet.example", None),
+            ("https://wallet.example/app", None),
+            ("https://*.example", None),
+            ("https://a.example,https://b.example", None),
+            ("https://wallet.example:99999", None),
+        ] {
+            assert_eq!(Origins::parse(text).ok(), expected.map(|origin| Origins::One(origin.into())), "{text}");
+        }
+    }
+
+    #[test]
+    fn hosts_that_can_never_match_are_refused() {
+        assert_eq!(Access::parse_host("gateway.example.").as_deref(), Ok("gateway.example"));
+        for text in ["", "*", "*.example", "gateway:8545", "https://gateway", "a,b"] {
+            assert!(Access::parse_host(text).is_err(), "{text:?}");
+        }
     }
 
     #[test]

@@ -21,8 +21,8 @@ use hyper::header::HeaderMap;
 use serde::Deserialize;
 
 use self::provider::Provider;
-use self::rule::Rule;
 pub(crate) use self::rule::User;
+use self::rule::{Rule, check_text};
 use crate::GatewayError;
 use crate::access::{bearer, split_first_segment};
 use crate::quota::{Permit, Quota};
@@ -118,8 +118,18 @@ impl Users {
 impl Settings {
     fn read(path: &Path) -> Result<Self, GatewayError> {
         let text = std::fs::read_to_string(path).map_err(|error| error.to_string());
-        let settings = text.and_then(|text| toml::from_str(&text).map_err(|error| error.to_string()));
+        let settings = text.and_then(|text| Self::parse(&text));
         settings.map_err(|reason| GatewayError::UsersNotValid { path: path.into(), reason: reason.trim_end().into() })
+    }
+
+    fn parse(text: &str) -> Result<Self, String> {
+        let settings: Self = toml::from_str(text).map_err(|error| error.to_string())?;
+        check_text(&settings.issuer).map_err(|reason| format!("issuer: {reason}"))?;
+        check_text(&settings.audience).map_err(|reason| format!("audience: {reason}"))?;
+        for (index, rule) in settings.rules.iter().enumerate() {
+            rule.check().map_err(|reason| format!("rule {}: {reason}", index + 1))?;
+        }
+        Ok(settings)
     }
 }
 
@@ -135,6 +145,33 @@ mod tests {
     use hyper::header::AUTHORIZATION;
 
     use super::*;
+
+    #[test]
+    fn settings_that_can_never_match_are_refused() {
+        let valid = r#"issuer = "https://login.example"
+            audience = "gateway"
+            [[rule]]
+            claims = { scp = "read" }
+            methods = ["eth_*", "*"]
+            accounts = ["0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266", "0x70997970c51812dc3a010c7d01b50e0d17dc79c8"]
+            accounts_claim = "wallets""#;
+        assert_eq!(Settings::parse(valid).err(), None);
+        for (old, new, expected) in [
+            ("gateway", "", "audience: "),
+            (".example", ".example ", "issuer: "),
+            ("eth_*", "eth_*Filter", "rule 1: \"eth_*Filter\" is no method"),
+            ("eth_*", "eth_call, eth_chainId", "is no method"),
+            ("read", "read write", "is not one scope"),
+            ("scp", "\"scp \"", "ends with a space"),
+            ("wallets", "", "is empty"),
+            ("92266", "92267", "checksum"),
+            ("92266", "9226", "expected an address"),
+            ("[[rule]]", "[[rules]]", "unknown field"),
+        ] {
+            let reason = Settings::parse(&valid.replace(old, new)).err().unwrap();
+            assert!(reason.contains(expected), "{new:?}: {reason}");
+        }
+    }
 
     #[test]
     fn tokens_are_in_the_path_or_in_a_header() {

@@ -44,11 +44,43 @@ impl TryFrom<String> for Accounts {
 
     fn try_from(text: String) -> Result<Self, Self::Error> {
         if text == "*" {
-            Ok(Self::All)
-        } else {
-            text.parse().map(Self::One).map_err(|_| "expected an address, or \"*\"")
+            return Ok(Self::All);
         }
+        let address: Address = text.parse().map_err(|_| "expected an address, or \"*\"")?;
+        let digits = &text[text.len() - 40..];
+        let has_checksum = digits != digits.to_ascii_lowercase() && digits != digits.to_ascii_uppercase();
+        if has_checksum && !address.to_string().ends_with(digits) {
+            return Err("the letter case of this address is not its checksum (EIP-55): look for a typing error");
+        }
+        Ok(Self::One(address))
     }
+}
+
+impl Rule {
+    /// Checks that no part of the rule is such that it can never match.
+    pub(super) fn check(&self) -> Result<(), String> {
+        let is_name = |name: &str| name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
+        let is_method = |method: &str| !method.is_empty() && is_name(method.strip_suffix('*').unwrap_or(method));
+        if let Some(method) = self.methods.iter().find(|method| !is_method(method)) {
+            return Err(format!(
+                "{method:?} is no method: write each name in quotes of its own, with * only at its end"
+            ));
+        }
+        if let Some((name, value)) = self.claims.iter().find(|(name, value)| lists_scopes(name) && value.contains(' '))
+        {
+            return Err(format!("{name} = {value:?} is not one scope: write a rule for each"));
+        }
+        let mut texts = self.claims.keys().chain(self.claims.values()).chain(&self.accounts_claim);
+        texts.try_for_each(|text| check_text(text))
+    }
+}
+
+/// Checks a text that tokens must contain exactly.
+pub(super) fn check_text(text: &str) -> Result<(), String> {
+    if text.is_empty() || text.trim() != text {
+        return Err(format!("{text:?} is empty, or begins or ends with a space"));
+    }
+    Ok(())
 }
 
 /// A user with a valid token.

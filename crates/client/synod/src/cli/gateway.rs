@@ -4,6 +4,7 @@ use std::net::{AddrParseError, IpAddr, SocketAddr};
 use std::path::PathBuf;
 
 use clap::Args;
+use synod_gateway::{Access, Origins};
 
 use super::{NetworkArgs, TrustArgs};
 
@@ -34,11 +35,11 @@ pub struct GatewayArgs {
     pub listen: IpAddr,
     /// Allow web pages of this origin, such as https://wallet.example; * allows all. Default: none, because any page
     /// open in a browser could otherwise read this participant's data.
-    #[arg(long, value_name = "ORIGIN")]
-    pub allow_origin: Option<String>,
+    #[arg(long, value_name = "ORIGIN", value_parser = Origins::parse)]
+    pub allow_origin: Option<Origins>,
     /// Allow requests to this host name, such as host.docker.internal for containers; may be repeated. Default:
     /// localhost and IP addresses.
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", value_parser = Access::parse_host)]
     pub allow_host: Vec<String>,
     /// Require the token in this file in the URL, as in http://127.0.0.1:8545/TOKEN. Creates the file if it does not
     /// exist. Without a token, every user and program on this machine can act with this identity.
@@ -47,7 +48,8 @@ pub struct GatewayArgs {
     /// Serve only users with an access token from an OpenID provider. The file maps their claims to methods and accounts:
     ///
     /// issuer = URL, audience = NAME, and for each [[rule]]: claims = {NAME = VALUE}, methods = ["eth_*"], and optionally
-    /// accounts = [ADDRESS or "*"], accounts_claim = NAME, audit = true. Changes apply without a restart.
+    /// accounts = [ADDRESS or "*"], accounts_claim = NAME, audit = true. Changes apply without a restart. The gateway
+    /// reaches the provider through the proxy in HTTPS_PROXY, unless NO_PROXY lists it.
     #[arg(long, value_name = "FILE")]
     pub users: Option<PathBuf>,
     /// Serve HTTPS with the certificates PATH.crt and the key PATH.key. Changes apply without a restart.

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use serde_json::json;
 use synod_console::{Abis, Options};
-use synod_gateway::{Access, Gateway, GatewayError, Origins, Port, Protocol, ServerCertificate, Token, Users};
+use synod_gateway::{Access, Gateway, GatewayError, Port, Protocol, ServerCertificate, Token, Users};
 
 use crate::cli::{AbiArgs, GatewayArgs};
 use crate::failure::{Failure, Hint, unreadable};
@@ -17,11 +17,7 @@ use crate::{output, sandbox, signals};
 /// # Errors
 /// If the port is in use or the network file is unusable.
 pub async fn gateway(args: GatewayArgs, json: bool) -> Result<(), Failure> {
-    let origins = match args.allow_origin {
-        None => Origins::None,
-        Some(origin) if origin == "*" => Origins::Any,
-        Some(origin) => Origins::One(origin),
-    };
+    let origins = args.allow_origin.unwrap_or_default();
     let rpc_token = args.token_file.as_deref().map(load_token).transpose()?;
     if rpc_token.is_none() && args.users.is_none() && !args.listen.is_loopback() {
         let message =
@@ -141,6 +137,7 @@ fn load_token(file: &Path) -> Result<Token, Failure> {
                 let message = format!("cannot write {}", file.display());
                 Failure::new(message, "choose a writable file for the token")
             })?;
+            eprintln!("created {} with a new token", file.display());
             Ok(token)
         }
         Err(error) => Err(unreadable(file)(error)),
