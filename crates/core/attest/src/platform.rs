@@ -10,6 +10,7 @@ use synod_types::encode_variants;
 #[serde(rename_all = "snake_case")]
 pub enum Platform {
     /// An ordinary process, for development. Its operator's key signs the report.
+    #[serde(alias = "virtual")]
     Software = 0,
     /// A virtual machine under AMD SEV-SNP.
     SevSnp = 1,

@@ -41,6 +41,9 @@ pub struct NodeConfig {
     /// acknowledged transactions and cannot rejoin.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unsafe_no_fsync: bool,
+    /// Accepted for files of earlier versions. The node syncs its disk with any value.
+    #[serde(default, skip_serializing)]
+    pub durability: Option<String>,
     /// The disk reserve in MiB. When less is free on too many nodes, the network accepts only governance
     /// transactions. By default 1 GiB, or a quarter of a disk that is smaller than 4 GiB.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -132,6 +135,7 @@ impl NodeConfig {
             peer_address: peer_address.to_owned(),
             directory: directory.into(),
             unsafe_no_fsync: false,
+            durability: None,
             disk_reserve_mib: None,
             memory_reserve_mib: None,
             snapshot_interval_mib: snapshot_interval_mib_default(),
@@ -274,6 +278,12 @@ directory = 'ledger'
         assert_eq!((config.connections_max, config.connections_per_address_max), (4_096, 1_024));
         assert_eq!(config.connections_per_second_max, 500);
         assert_eq!(config.record_boundary, None);
+    }
+
+    #[test]
+    fn durability_is_accepted_and_the_node_still_syncs() {
+        let config = NodeConfig::parse(&format!("{SMALLEST}durability = 'memory'\n")).unwrap();
+        assert_eq!(config.fsync(), Fsync::Always);
     }
 
     #[test]

@@ -140,6 +140,10 @@ struct ParsedTee {
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct ParsedSettings {
+    #[serde(rename = "quorums")]
+    _quorums: Option<super::fixed::Quorums>,
+    #[serde(rename = "durability")]
+    _durability: Option<super::fixed::Durability>,
     blocks: Option<Rules>,
     epochs: Option<Epochs>,
     lease_seconds: Option<u64>,
