@@ -11,6 +11,7 @@ mod adapter;
 mod block;
 mod failure;
 mod message;
+mod migrated;
 mod names;
 mod reader;
 mod readers;
@@ -29,6 +30,7 @@ pub use block::{
     BLOCK_BYTES_FULL, BLOCK_GAS_FULL, CALL_BYTES_MAX, CALL_GAS, CALL_GAS_MAX, REQUEST_BYTES_MAX, REQUEST_GAS_FULL,
 };
 pub use message::{Apply, Call, Execute, Executed, Outcome, ToWorker};
+pub use migrated::mark_migrated;
 pub use names::ActorNames;
 pub use reader::{Committed, Reader};
 pub use readers::{Group, Readers, may_read};

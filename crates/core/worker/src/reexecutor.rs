@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use synod_kv::{DiskMaps, HistoryError, Key, MapName, ReadBudget, Value};
-use synod_types::Seqno;
+use synod_types::{Seqno, TxId};
 
-use crate::{AdapterKit, Apply, BlockEnv, Call, Configure, Outcome, ToWorker, Worker, WorkerSnapshot};
+use crate::{AdapterKit, Apply, BlockEnv, Call, Configure, Outcome, ToWorker, Worker, WorkerSnapshot, migrated};
 
 /// A worker with its own copy of a state. Executions do not change that state: only [`Reexecutor::apply`] does.
 pub struct Reexecutor {
@@ -21,7 +21,7 @@ pub struct Reexecutor {
 /// Why an execution says nothing about the recorded result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Inconclusive {
-    /// See [`crate::Adapter::is_repeatable`].
+    /// See [`crate::Adapter::is_repeatable`] and [`crate::mark_migrated`].
     #[error("an adapter cannot repeat one of the calls")]
     NotRepeatable,
     /// The host could otherwise change the result, and make this node accuse an honest one.
@@ -62,6 +62,9 @@ impl Reexecutor {
     /// # Panics
     /// If the block does not follow the state.
     pub fn execute(&mut self, env: BlockEnv, calls: &[Call]) -> Result<Vec<Outcome>, Inconclusive> {
+        if self.is_migrated(TxId::new(env.view, env.first_seqno)) {
+            return Err(Inconclusive::NotRepeatable);
+        }
         match self.worker.are_repeatable(calls) {
             None => Ok(Vec::new()),
             Some(false) => Err(Inconclusive::NotRepeatable),
@@ -80,6 +83,11 @@ impl Reexecutor {
         self.without_effect(|worker| {
             worker.handle(ToWorker::Configure(configure)).map_or_else(Vec::new, |done| done.outcomes)
         })
+    }
+
+    /// Whether the founder has carried this transaction over from another ledger: see [`crate::mark_migrated`].
+    pub fn is_migrated(&self, txid: TxId) -> bool {
+        migrated::is_migrated(self.worker.layers().tip(), txid)
     }
 
     fn without_effect(&mut self, run: impl FnOnce(&mut Worker) -> Vec<Outcome>) -> Result<Vec<Outcome>, Inconclusive> {

@@ -37,7 +37,7 @@ pub struct ReplayKeys<'k> {
 pub enum Replayed {
     /// All its transactions give the recorded results.
     Same,
-    /// An adapter cannot repeat one of its calls.
+    /// An adapter cannot repeat one of its calls, or it was migrated from another ledger.
     NotRepeatable,
     /// Its signer has lied, or ran another version.
     Invalid {
@@ -83,7 +83,8 @@ impl Replay {
         reexecutor
             .apply(&Apply::one(genesis.header.first_seqno, &WriteSet::from_bytes(&setup).map_err(AuditRefused::from)?));
         let txid = TxId::new(genesis.header.view, genesis.header.first_seqno);
-        let replayed = Replayed::of((expected.to_bytes() != setup).then_some(Difference { txid, part: "write set" }));
+        let difference = (expected.to_bytes() != setup).then_some(Difference { txid, part: "write set" });
+        let replayed = if reexecutor.is_migrated(txid) { Replayed::NotRepeatable } else { Replayed::of(difference) };
         Ok((Self { tables, adapters: kits.iter().map(|kit| kit.name.to_owned()).collect(), reexecutor }, replayed))
     }
 

@@ -129,8 +129,23 @@ impl Genesis {
         session_keys: &SessionKeys,
         salt: [u8; SALT_SIZE],
     ) -> Result<LogRecord, GenesisRefused> {
+        self.seal_with(kits, service_key, session_keys, salt, |setup| setup)
+    }
+
+    /// Like [`Self::seal`], but `change` replaces the adapters' writes: see [`synod_worker::mark_migrated`].
+    ///
+    /// # Errors
+    /// As [`Self::seal`].
+    pub fn seal_with(
+        &self,
+        kits: &[AdapterKit],
+        service_key: &ServiceKey,
+        session_keys: &SessionKeys,
+        salt: [u8; SALT_SIZE],
+        change: impl FnOnce(WriteSet) -> WriteSet,
+    ) -> Result<LogRecord, GenesisRefused> {
         let governance = self.writes()?;
-        let setup = self.setup(kits)?;
+        let setup = Bytes::from(change(self.setup(kits)?).to_bytes());
         let content = Content { setup: Some(setup), ..Content::default() };
         let admin = AdminRecord { write_set: Bytes::from(governance.to_bytes()), detail: Bytes::new() };
         let key = |(id, node): (&NodeId, &NodeEntry)| {
@@ -165,12 +180,12 @@ impl Genesis {
     }
 
     /// The entries that the adapters write in the genesis transaction.
-    fn setup(&self, kits: &[AdapterKit]) -> Result<Bytes, GenesisRefused> {
+    fn setup(&self, kits: &[AdapterKit]) -> Result<WriteSet, GenesisRefused> {
         let adapters = &self.constitution.adapters;
         let chosen = adapters_named(kits, adapters.iter().map(|adapter| adapter.name.as_str()))?;
         let settings: Vec<_> =
             (0..).map(AdapterId).zip(adapters).map(|(id, adapter)| (id, &adapter.settings[..])).collect();
-        Ok(Bytes::from(Worker::genesis(&chosen, &settings)?.to_bytes()))
+        Ok(Worker::genesis(&chosen, &settings)?)
     }
 }
 
