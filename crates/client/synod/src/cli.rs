@@ -12,6 +12,7 @@ mod init;
 mod join;
 mod ledger;
 mod log;
+mod migrate;
 pub mod misuse;
 mod node;
 mod payload;
@@ -37,6 +38,7 @@ pub use init::{NetworkNewArgs, NodeInitArgs};
 pub use join::{NewNodeArgs, NodeJoinArgs};
 pub use ledger::*;
 pub use log::*;
+pub use migrate::MigrateArgs;
 pub use node::*;
 pub use payload::*;
 pub use receipt::*;
@@ -120,6 +122,12 @@ pub enum Command {
     /// Continue a ledger with a new node, after most nodes were lost for good.
     #[command(subcommand)]
     Recover(RecoverCommand),
+    /// Continue a stopped network of block format 1 as a new one, with its actors, rules and data.
+    ///
+    /// Verifies the ledgers in OLD, which stays unchanged, and warns of everything that the new network lacks. With
+    /// --json: {"network", "old_network", "ledger": the one that was read, "last": its last transaction, "transactions",
+    /// "nodes", "old_service": the certificate for old receipts, "warnings"}.
+    Migrate(MigrateArgs),
     /// Fetch the receipt of a transaction, or verify a receipt offline.
     #[command(subcommand)]
     Receipt(ReceiptCommand),

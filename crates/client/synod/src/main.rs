@@ -24,6 +24,7 @@ mod authority;
 mod cli;
 mod command;
 mod failure;
+mod formats;
 mod hsm;
 mod image;
 mod node_dir;
@@ -66,6 +67,7 @@ fn main() -> ExitCode {
 }
 
 fn run(command: Command, json: bool) -> Result<ExitCode, Failure> {
+    formats::check(&command, json)?;
     match command {
         // These commands choose their exit status.
         Command::Sandbox(args) => return wait_for(sandbox::sandbox(args, json)),
@@ -94,6 +96,7 @@ fn run(command: Command, json: bool) -> Result<ExitCode, Failure> {
         Command::Audit(command) => command::decrypt::audit(&command, json)?,
         Command::Share(command) => command::share::share(&command, json)?,
         Command::Recover(command) => command::recover::recover(&command, json)?,
+        Command::Migrate(args) => command::migrate::migrate(&args, json)?,
         Command::Image(command) => wait_for(image::image(command, json))?,
         Command::Gateway(args) => wait_for(command::gateway::gateway(args, json))?,
         Command::Log(command) => wait_for(command::log::log(command, json))?,

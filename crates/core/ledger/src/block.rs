@@ -47,7 +47,7 @@ impl SealedBlock {
     }
 
     /// Whether the service signed the root.
-    pub(crate) fn service_signed(&self, service: &VerifyingKey) -> bool {
+    pub fn service_signed(&self, service: &VerifyingKey) -> bool {
         cose::verify1(service, &protected_header(service), &self.header.root.0, &self.service_signature).is_ok()
     }
 

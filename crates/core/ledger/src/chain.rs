@@ -23,7 +23,7 @@ pub fn configuration_entry_digest(index: LogIndex, view: View, change: Configura
 }
 
 /// The digest of a block as a log entry. Signatures are not included.
-pub(crate) fn block_entry_digest(index: LogIndex, view: View, header: Digest) -> Digest {
+pub fn block_entry_digest(index: LogIndex, view: View, header: Digest) -> Digest {
     entry_digest(EntryKind::Block, index, view, header)
 }
 

@@ -159,7 +159,10 @@ fn check_shape(block: &SealedBlock) -> Result<(), BlockRefused> {
 }
 
 /// Checks the header's digests of leaves and parts.
-pub(crate) fn check_parts(block: &SealedBlock) -> Result<(), BlockRefused> {
+///
+/// # Errors
+/// The first digest that differs.
+pub fn check_parts(block: &SealedBlock) -> Result<(), BlockRefused> {
     let header = &block.header;
     if block.leaves.len() != header.count as usize || next_root(header.parent_root, &block.leaves) != header.root {
         return Err(BlockRefused::LeavesChanged);

@@ -39,15 +39,15 @@ mod tip;
 mod verify;
 
 pub use block::SealedBlock;
-pub use chain::{CHAIN_START, chain_next, configuration_entry_digest, engine_entry_digest};
-pub use check::{BlockRefused, check, check_alone};
+pub use chain::{CHAIN_START, block_entry_digest, chain_next, configuration_entry_digest, engine_entry_digest};
+pub use check::{BlockRefused, check, check_alone, check_parts};
 pub use claims::{NO_CLAIMS, adapter_claims, governance_claims};
 pub use content::{ActorRecord, AdminRecord, CallRecord, Checkpoint, Content, RequestRecord};
 pub use deferred::DeferredChecks;
 pub use epoch::EpochPublic;
 pub use genesis::{GenesisPublic, NodeKeys, check_genesis};
 pub use governance::GovernancePublic;
-pub use header::{BlockHeader, BlockKind};
+pub use header::{BLOCK_FORMAT, BlockHeader, BlockKind};
 pub use history::{HistoryRefused, SERVICE_KEYS_TOLD_MAX, ServiceHistory, ServiceTerm};
 pub use leaf::{Leaf, evidence};
 pub use open::{OpenRefused, Opened, open, open_admin, open_application};

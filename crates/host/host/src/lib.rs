@@ -55,4 +55,6 @@ pub use connection_limits::Permit;
 pub use error::{HostError, explained};
 pub use host::{Host, HostPort, terminated};
 pub use ledger::device::LEDGER_START;
-pub use ledger::{LedgerError, RecordReader, Records, begin_ledger, copy_ledger, is_vacant, move_ledger, write_ledger};
+pub use ledger::{
+    LedgerError, RecordReader, Records, begin_ledger, copy_ledger, extend_ledger, is_vacant, move_ledger, write_ledger,
+};

@@ -89,6 +89,20 @@ const MAY_NAME: &[(&str, &[&str])] = &[
         &["synod-types", "synod-crypto", "synod-evm", "synod-sawtooth", "synod-files", "synod-client", "synod-console"],
     ),
     (
+        "synod-migrate",
+        &[
+            "synod-types",
+            "synod-crypto",
+            "synod-kv",
+            "synod-ledger",
+            "synod-worker",
+            "synod-governance",
+            "synod-node",
+            "synod-log",
+            "synod-evm",
+        ],
+    ),
+    (
         "synod",
         &[
             "synod-types",
@@ -114,6 +128,7 @@ const MAY_NAME: &[(&str, &[&str])] = &[
             "synod-describe",
             "synod-console",
             "synod-gateway",
+            "synod-migrate",
             "synod-bench",
         ],
     ),

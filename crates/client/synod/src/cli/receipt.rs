@@ -19,6 +19,7 @@ pub enum ReceiptCommand {
     /// digest or null, "root",
     /// "service_digest", "key_until": transaction or null, "proves": null, {"key", "message"}, {"instance",
     /// "transaction", "succeeded", "imported"}, {"batch"} or {"notary", "group", "transaction", "result"}}.
+    /// For receipts of block format 1, "instance" and "imported" are null.
     ///
     /// A file from synod node service --out also lists earlier keys, which are accepted for the transactions of their
     /// term only. A single certificate does not contain the term of its key.

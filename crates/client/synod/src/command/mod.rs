@@ -14,6 +14,7 @@ pub mod key_holders;
 pub mod ledger;
 pub mod ledger_copy;
 pub mod log;
+pub mod migrate;
 pub mod network;
 pub mod node;
 pub mod payload;

@@ -1,6 +1,5 @@
 //! `synod receipt get|verify`.
 
-use std::fs;
 use std::path::Path;
 
 use alloy_primitives::{B256, hex};
@@ -11,7 +10,7 @@ use synod_ledger::{ReceiptRefused, VerifiedReceipt, adapter_claims};
 use synod_types::{ActorId, Digest};
 
 use crate::cli::{ReceiptCommand, ReceiptGetArgs, ReceiptVerifyArgs};
-use crate::failure::{Failure, Hint, unreadable, unwritable};
+use crate::failure::{Failure, Hint};
 use crate::output;
 
 /// Fetches or verifies a receipt.
@@ -32,12 +31,9 @@ async fn get(args: ReceiptGetArgs, json: bool) -> Result<(), Failure> {
         Some(path) => {
             let keys = if path.is_file() { client.service().await.ok() } else { None };
             let service = keys.and_then(|found| Service::from_pem(found.certificates.to_pem()).ok());
-            let is_older = |old: &[u8]| {
-                service
-                    .and_then(|service| service.verify(old).ok())
-                    .is_some_and(|old| old.receipt.txid.seqno <= args.txid.seqno)
-            };
-            crate::overwrite::replace_older(path, &receipt, "an earlier receipt of this network", is_older)?;
+            // Nodes give out such a receipt again.
+            let is_older = |old: &[u8]| service.is_some_and(|service| service.verify(old).is_ok());
+            crate::overwrite::replace_older(path, &receipt, "a receipt of this network", is_older)?;
             eprintln!("wrote the receipt of {} to {}", args.txid, path.display());
             Ok(())
         }
@@ -93,10 +89,10 @@ struct Statement {
 fn proven(args: &ReceiptVerifyArgs, receipt: &VerifiedReceipt) -> Result<Option<Statement>, Failure> {
     let (statements, content, hint) = match (args.key, &args.message, args.transaction) {
         (Some(key), Some(message), _) => (
-            vec![match args.author {
-                Some(author) => private_message_written(receipt, ActorId(author.0), key, message),
+            match args.author {
+                Some(author) => vec![private_message_written(receipt, ActorId(author.0), key, message)],
                 None => message_written(receipt, key, message),
-            }],
+            },
             format!("that this message was written at key {key}"),
             "check that key and message exactly match those of this transaction; a private message needs --author",
         ),
@@ -125,12 +121,15 @@ fn proven(args: &ReceiptVerifyArgs, receipt: &VerifiedReceipt) -> Result<Option<
     })
 }
 
-fn message_written(receipt: &VerifiedReceipt, key: u64, message: &str) -> Statement {
-    Statement {
-        claims: adapter_claims(synod_log::NAME, synod_log::claims(key, message.as_bytes())),
+/// The statement with the claims of each block format.
+fn message_written(receipt: &VerifiedReceipt, key: u64, message: &str) -> Vec<Statement> {
+    let statement = |claims| Statement {
+        claims,
         words: format!("this message was written at key {key} in transaction {}", receipt.txid),
         facts: json!({"key": key, "message": message}),
-    }
+    };
+    let claims = adapter_claims(synod_log::NAME, synod_log::claims(key, message.as_bytes()));
+    synod_migrate::message_claims(key, message.as_bytes()).into_iter().chain([claims]).map(statement).collect()
 }
 
 fn private_message_written(receipt: &VerifiedReceipt, author: ActorId, key: u64, message: &str) -> Statement {
@@ -162,7 +161,15 @@ fn transaction_executed(instance: &str, hash: B256) -> Vec<Statement> {
             }),
         }
     };
-    ways.map(statement).into()
+    let of_format_1 = |succeeded: bool| Statement {
+        claims: synod_migrate::transaction_claims(hash.0, succeeded),
+        words: format!(
+            "the transaction {hash} {}; receipts of block format 1 do not say on which instance, or whether it was imported",
+            if succeeded { "succeeded" } else { "failed" }
+        ),
+        facts: json!({"instance": null, "transaction": hash, "succeeded": succeeded, "imported": null}),
+    };
+    ways.map(statement).into_iter().chain([true, false].map(of_format_1)).collect()
 }
 
 fn batch_committed(batch: &str) -> Option<Statement> {
@@ -188,7 +195,7 @@ fn refused(error: ReceiptError) -> Failure {
     let hint = match error {
         ReceiptError::Receipt(ReceiptRefused::OtherService) => {
             "if members replaced the service's key, set --service to the output of synod node service --out, which lists earlier keys \
-            too. Otherwise, the receipt is from another network: do not rely on it"
+            too; for a receipt from before synod migrate, set it to old-service.crt. Otherwise, the receipt is from another network: do not rely on it"
         }
         ReceiptError::Receipt(ReceiptRefused::KeyNotInForce { .. }) => {
             "the service did not use the signing key at that time: do not rely on the receipt, and inform the members"
@@ -268,6 +275,18 @@ mod tests {
         let elsewhere = claims("other", Origin::Live, true);
         assert!(judge(elsewhere, &option).unwrap_err().contains("--instance"));
         assert!(judge(elsewhere, &format!("{option} --instance other")).unwrap().is_some());
+    }
+
+    #[test]
+    fn receipts_of_block_format_1_prove_their_content() {
+        let message = synod_crypto::sha256(&[&70u64.to_be_bytes(), b"hello"]);
+        assert!(judge(message, "--key 70 --message hello").unwrap().is_some());
+        assert!(judge(message, "--key 70 --message hallo").is_err());
+        let hash = B256::repeat_byte(7);
+        let failed = synod_crypto::sha256(&[b"synod evm transaction v1", hash.as_slice(), &[0]]);
+        let words = judge(failed, &format!("--transaction {hash}")).unwrap().unwrap();
+        assert!(words.starts_with(&format!("the transaction {hash} failed;")), "{words}");
+        assert!(judge(failed, &format!("--transaction {}", B256::ZERO)).is_err());
     }
 
     #[test]

@@ -12,6 +12,7 @@ use synod_governance::document::to_toml;
 use synod_governance::entries::AdminPart;
 use synod_governance::{NodeRole, Role};
 use synod_node::Genesis;
+use synod_types::boundary::LogRecord;
 use synod_types::chunk::file_name;
 use synod_types::{Epoch, NodeId};
 
@@ -91,6 +92,20 @@ fn sawtooth_settings(genesis: &Genesis) -> String {
 /// # Errors
 /// If a file is not writable.
 pub fn found(dir: &NetworkDir, founding: &Founding, hint: &str) -> Result<(), Failure> {
+    found_with(dir, founding, |genesis, service, session_keys| {
+        genesis.seal(&adapters::kits(), service, session_keys, random_bytes()).hint(hint)
+    })
+}
+
+/// Like [`found`], with the genesis block that `seal` returns.
+///
+/// # Errors
+/// If `seal` fails, or a file is not writable.
+pub fn found_with(
+    dir: &NetworkDir,
+    founding: &Founding,
+    seal: impl FnOnce(&Genesis, &ServiceKey, &SessionKeys) -> Result<LogRecord, Failure>,
+) -> Result<(), Failure> {
     let service = ServiceKey::generate();
     let service_certificate = service_certificate(&service, Validity::endless(now()));
     let session_keys = SessionKeys::generate(Epoch(1));
@@ -100,7 +115,7 @@ pub fn found(dir: &NetworkDir, founding: &Founding, hint: &str) -> Result<(), Fa
     for claims in genesis.constitution.nodes.values_mut().filter_map(|node| node.claims.as_mut()) {
         claims.platform_key = Some(platform.key_digest());
     }
-    let record = genesis.seal(&adapters::kits(), &service, &session_keys, random_bytes()).hint(hint)?;
+    let record = seal(&genesis, &service, &session_keys)?;
 
     write(&dir.path().join(SERVICE_CERTIFICATE), service_certificate.to_pem().as_bytes(), Access::Public)?;
     let names = ["localhost".to_owned(), "127.0.0.1".to_owned()];

@@ -31,9 +31,11 @@ use crate::failure::{Failure, Hint};
 use crate::{output, platform, signals};
 
 use controls::Controls;
+pub use create::found_with;
 pub use founding::{Founding, Refused, read_expected};
+use layout::NodeDir;
+pub use layout::{ACCOUNTS, NetworkDir};
 pub use layout::{Access, GENESIS, LEDGER, NODE_CONFIG, SERVICE_CERTIFICATE, write, write_new};
-use layout::{NetworkDir, NodeDir};
 use supervise::{Killer, Supervisor};
 
 /// Runs a network until it is stopped, or until the command of `--exec` ends.

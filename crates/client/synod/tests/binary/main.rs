@@ -5,6 +5,7 @@
 mod cli;
 mod hardening;
 mod identity;
+mod migrate;
 mod sandbox;
 
 fn text(bytes: &[u8]) -> String {

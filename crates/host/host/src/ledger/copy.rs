@@ -19,6 +19,25 @@ pub fn begin_ledger(at: &Path, network: Digest, genesis: &LogRecord) -> Result<(
     Ok(Ledger::open(at, network, Fsync::Always)?.begin(genesis)?)
 }
 
+/// Appends `records` to the ledger of a node that has not run yet, and then writes its vote record.
+///
+/// # Errors
+/// If a node uses the ledger, a record is unreadable or does not continue it, or it is not writable.
+pub fn extend_ledger(
+    at: &Path,
+    network: Digest,
+    records: impl IntoIterator<Item = io::Result<LogRecord>>,
+    vote: Bytes,
+) -> Result<(), HostError> {
+    let mut ledger = Ledger::open(at, network, Fsync::Always)?;
+    for record in records {
+        ledger.append(&record.map_err(doing("read a record for", at))?)?;
+    }
+    ledger.flush()?;
+    ledger.sync()?;
+    Ok(ledger.write(&[Append { vote: Some(vote), ..Append::default() }])?)
+}
+
 /// Moves the ledger of a stopped node from a directory to the empty device `draft`, and renames that to `to`: an incomplete
 /// ledger must not look complete after an interruption. The node no longer starts at the old place, where its ledger becomes
 /// outdated.

@@ -39,7 +39,7 @@ use crate::sealed::directory::SealedDirectory;
 use crate::sync::Fsync;
 use crate::{sync, vote};
 use chunk_file::{ChunkFile, Place};
-pub use copy::{begin_ledger, copy_ledger, is_vacant, move_ledger, write_ledger};
+pub use copy::{begin_ledger, copy_ledger, extend_ledger, is_vacant, move_ledger, write_ledger};
 use device::Device;
 pub use error::LedgerError;
 pub(crate) use error::doing;

@@ -1,0 +1,149 @@
+//! `synod migrate`, and other commands on ledgers of other formats.
+
+#[allow(dead_code, reason = "the tests of its own crate use all of it")]
+#[path = "../../../migrate/tests/it/format1.rs"]
+mod format1;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output};
+use std::{env, fs};
+
+use serde_json::Value;
+use synod_types::AdapterId;
+
+use crate::text;
+use format1::{Writer, writes};
+
+const SYNOD: &str = env!("CARGO_BIN_EXE_synod");
+
+/// Runs synod in `dir`.
+fn synod(dir: &Path, arguments: &[&str]) -> Output {
+    Command::new(SYNOD).args(arguments).current_dir(dir).env_remove("SYNOD_NODES").output().unwrap()
+}
+
+/// Runs a command that must fail, and returns its standard error.
+fn failure(dir: &Path, arguments: &[&str]) -> String {
+    let output = synod(dir, arguments);
+    let stderr = text(&output.stderr);
+    assert_eq!((output.status.code(), text(&output.stdout)), (Some(1), String::new()), "{arguments:?}: {stderr}");
+    stderr
+}
+
+/// Everything below `dir`, with the content of files.
+fn tree(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    let mut all = BTreeMap::new();
+    for path in fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()) {
+        if path.is_dir() {
+            all.extend(tree(&path));
+        }
+        all.insert(path.clone(), fs::read(&path).unwrap_or_default());
+    }
+    all
+}
+
+#[test]
+fn a_migrated_network_continues() {
+    let (old, work) = (Writer::sample().save(), tempfile::tempdir().unwrap());
+    let before = tree(old.path());
+    let output = synod(work.path(), &["--json", "migrate", old.path().to_str().unwrap(), "deep/new"]);
+    assert!(output.status.success(), "{}", text(&output.stderr));
+    let summary: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert!(summary["last"] == "3.5" && summary["transactions"] == 5 && summary["nodes"] == 3, "{summary}");
+    assert!(tree(old.path()) == before);
+    let new = work.path().join("deep/new");
+    assert_eq!(fs::read(new.join("old-service.crt")).unwrap(), before[&old.path().join("service.crt")]);
+    assert!(fs::read_to_string(new.join("node-2/node.toml")).unwrap().contains("idle_seconds_max = 77"));
+
+    let script = "set -ex
+        test \"$(synod log get --key 2)\" = second
+        synod constitution show | grep -E '604_?800'
+        synod receipt get 1.3 --out receipt
+        synod receipt verify receipt --key 2 --message second
+        synod log put --key 9 --message later";
+    let output = synod(work.path(), &["sandbox", "--dir", "deep/new", "--durability", "memory", "--exec", script]);
+    assert!(output.status.success(), "{}", text(&output.stderr));
+    let output = synod(&new, &["--json", "ledger", "replay", "node-1"]);
+    assert!(output.status.success(), "{}", text(&output.stderr));
+    assert_eq!(serde_json::from_slice::<Value>(&output.stdout).unwrap()["not_repeatable"], 5);
+}
+
+#[test]
+fn an_empty_directory_is_filled_once() {
+    let (old, new) = (Writer::sample().save(), tempfile::tempdir().unwrap());
+    let migrate = ["migrate", old.path().to_str().unwrap(), "."];
+    assert!(synod(new.path(), &migrate).status.success());
+    assert!(synod(new.path(), &["ledger", "verify", "node-3"]).status.success());
+    let filled = tree(new.path());
+    assert!(!filled.keys().any(|path| path.to_str().unwrap().contains(".synod-migrate")));
+    assert!(failure(new.path(), &migrate).contains("is not empty"));
+    assert!(tree(new.path()) == filled);
+
+    let work = tempfile::tempdir().unwrap();
+    assert!(failure(work.path(), &["migrate", new.path().to_str().unwrap(), "new"]).contains("needs no migration"));
+}
+
+#[test]
+fn a_failed_migration_leaves_nothing() {
+    let mut writer = Writer::sample();
+    writer.execute(AdapterId(0), &[writes(&[("auction.bids", b"key", b"value")])]);
+    let (old, work) = (writer.save(), tempfile::tempdir().unwrap());
+    let (before, path) = (tree(old.path()), old.path().to_str().unwrap());
+    assert!(failure(work.path(), &["migrate", path, "deep/new"]).contains("auction.bids"));
+    assert!(failure(old.path(), &["migrate", ".", "new"]).contains("within the old network"));
+    assert!(failure(work.path(), &["migrate", &format!("{path}/node-1"), "new"]).contains("network.json"));
+    assert!(tree(work.path()).is_empty() && tree(old.path()) == before);
+}
+
+#[test]
+fn commands_name_another_format_and_the_step_to_take() {
+    let mut newer = Writer::sample();
+    for record in newer.records.iter_mut().filter(|record| !record.payload.is_empty()) {
+        record.payload = [&[9u8, 0][..], &record.payload[2..]].concat().into();
+    }
+    for (writer, format, step) in [
+        (Writer::sample(), "block format 1, of an older", "hint: synod migrate . NEW"),
+        (newer, "block format 9, of a newer", "hint: upgrade synod"),
+    ] {
+        let dir = writer.save();
+        let before = tree(dir.path());
+        for line in [
+            "sandbox --dir .",
+            "node run --dir node-1",
+            "node reseal --dir node-1",
+            "node renew --dir node-1",
+            "node auditor-key --dir node-1 --out key",
+            "ledger verify node-1",
+            "ledger verify node-1/ledger",
+            "ledger show node-1",
+            "ledger audit node-1 --key node-1/session.key",
+            "ledger replay node-1",
+            "audit decrypt node-1 --key members/member-1.key",
+            "backup copy --node node-1",
+            "backup copy --nodes network.json",
+            "recover plan --ledger node-1 --node n.toml --out plan.json",
+        ] {
+            let said = failure(dir.path(), &line.split(' ').collect::<Vec<_>>());
+            assert!(said.contains(format) && said.contains(step), "{line}: {said}");
+        }
+        let verified = synod(dir.path(), &["--json", "ledger", "verify", "node-1"]);
+        let verified: Value = serde_json::from_slice(&verified.stdout).unwrap();
+        assert!(verified["ok"] == false && verified["reason"].as_str().unwrap().contains(format), "{verified}");
+        assert!(tree(dir.path()) == before);
+    }
+}
+
+/// The outside data has a network that the program of block format 1 has written, and a script that checks its answers.
+#[test]
+fn a_released_network_gives_its_answers() {
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../../shared/released/check.sh");
+    if !script.exists() {
+        synod_tools::skip("../shared/released is missing beside the checkout");
+        return;
+    }
+    let own = Path::new(SYNOD).parent().unwrap().to_owned();
+    let path = env::join_paths([own].into_iter().chain(env::split_paths(&env::var_os("PATH").unwrap()))).unwrap();
+    let output = Command::new("bash").arg(script).arg("30008c7").env("PATH", path).env_remove("SYNOD_NODES").output();
+    let output = output.unwrap();
+    assert!(output.status.success(), "{}{}", text(&output.stdout), text(&output.stderr));
+}
