@@ -1,0 +1,112 @@
+"""Compiles and tests the examples of the release against today's crates.
+
+rustc gets the libraries that cargo has built for the workspace's tests. A project of its own would select other
+features, and cargo would compile these libraries again.
+"""
+
+import json
+import re
+import subprocess
+import sys
+import tempfile
+import tomllib
+from collections.abc import Iterator
+from pathlib import Path
+
+ADAPTER = "examples/auction"
+
+# The examples of the first three cover their macros, whose arguments no list has.
+DOCUMENTED = (
+    "crates/base/types",
+    "crates/core/kv",
+    "crates/core/worker",
+    "crates/client/client",
+    "crates/client/gateway",
+)
+
+EDITION = "2024"
+
+
+def test(root: Path, release: str, cargo_options: list[str]) -> None:
+    """Tests the example adapter as it was at `release` and as it is, and the doc examples of `release`."""
+    if subprocess.run(["git", "cat-file", "-e", release], cwd=root, stderr=subprocess.DEVNULL, check=False).returncode:
+        sys.exit(f"error: this clone lacks the released commit {release}\nhint: git fetch --unshallow")
+    libraries, search = _libraries(root, cargo_options)
+    with tempfile.TemporaryDirectory() as name:
+        old = Path(name)
+        archive = subprocess.check_output(["git", "archive", release, ADAPTER, *DOCUMENTED], cwd=root)
+        subprocess.run(["tar", "--extract", "--directory", old], input=archive, check=True)
+        print(f"{ADAPTER} of {release}", flush=True)
+        _test_project(old / ADAPTER, old, libraries, search)
+        if _code(old / ADAPTER) == _code(root / ADAPTER):
+            print(f"today's {ADAPTER} has the same code")
+        else:
+            print(f"today's {ADAPTER}", flush=True)
+            _test_project(root / ADAPTER, old, libraries, search)
+
+        print(f"the doc examples of {release}", flush=True)
+        page = old / "examples.md"
+        files = sorted(file for folder in DOCUMENTED for file in (old / folder / "src").rglob("*.rs"))
+        examples = ((file.relative_to(old), example) for file in files for example in doc_examples(file.read_text()))
+        page.write_text("".join(f"# {file}\n\n{example}\n\n" for file, example in examples))
+        names = {name for folder in DOCUMENTED for name in _dependencies(old / folder, with_itself=True)}
+        used = names & set(re.findall(r"(\w+)::", page.read_text()))
+        subprocess.run(["rustdoc", "--test", page, *_options(used, libraries, search)], check=True)
+
+
+def doc_examples(source: str) -> Iterator[str]:
+    """The blocks of Rust in the doc comments of `source`, with their fences."""
+    documentation = "\n".join(re.findall(r"^ *//[/!] ?(.*)", source, re.MULTILINE))
+    for block in re.finditer(r"^```(\S*)\n.*?^```$", documentation, re.MULTILINE | re.DOTALL):
+        if block[1] in ("", "rust", "no_run", "should_panic"):
+            yield block[0]
+
+
+def _libraries(root: Path, cargo_options: list[str]) -> tuple[dict[str, str], list[str]]:
+    """The file of each library by its name, and the options with which rustc finds what these need."""
+    cargo = ["cargo", "test", "--locked", "--workspace", "--no-run", "--message-format=json-render-diagnostics"]
+    messages = map(json.loads, subprocess.check_output([*cargo, *cargo_options], cwd=root).splitlines())
+    files: dict[str, tuple[bool, str]] = {}
+    search: set[str] = set()
+    for message in messages:
+        search.update(f"-L{path}" for path in message.get("linked_paths", []))
+        for file in message.get("filenames", []):
+            if file.endswith(".rlib"):
+                # A build script can have its own copy of a library, without optimisation.
+                found = (message["profile"]["opt_level"] != "0", file)
+                files[message["target"]["name"]] = max(found, files.get(message["target"]["name"], found))
+                search.add(f"-Ldependency={Path(file).parent}")
+    return {name: file for name, (_, file) in files.items()}, sorted(search)
+
+
+def _test_project(project: Path, output: Path, libraries: dict[str, str], search: list[str]) -> None:
+    """Does what `cargo test` does for a project with a library and a folder `tests`."""
+    name = tomllib.loads((project / "Cargo.toml").read_text())["package"]["name"].replace("-", "_")
+    source, library, tests = project / "src/lib.rs", output / f"lib{name}.rlib", output / "tests"
+    options = _options(_dependencies(project, with_itself=False), libraries, search)
+    # A deprecation must not fail an old program.
+    rustc = ["rustc", "--cap-lints=allow", *options]
+    subprocess.run([*rustc, source, "--crate-type=lib", f"--crate-name={name}", "-o", library], check=True)
+    own = f"--extern={name}={library}"
+    for file in [source, *sorted(project.glob("tests/*.rs"))]:
+        if file != source or any("#[test]" in text for text in _code(project / "src").values()):
+            subprocess.run([*rustc, own, "--test", file, "-o", tests], check=True)
+            subprocess.run([tests], cwd=project, check=True)
+    subprocess.run(["rustdoc", "--test", source, f"--crate-name={name}", own, *options], check=True)
+
+
+def _dependencies(project: Path, *, with_itself: bool) -> set[str]:
+    manifest = tomllib.loads((project / "Cargo.toml").read_text())
+    names = [*manifest.get("dependencies", {}), *manifest.get("dev-dependencies", {})]
+    return {name.replace("-", "_") for name in names + ([manifest["package"]["name"]] if with_itself else [])}
+
+
+def _options(names: set[str], libraries: dict[str, str], search: list[str]) -> list[str]:
+    if missing := names - libraries.keys():
+        sys.exit(f"error: an example uses {', '.join(sorted(missing))}, which the workspace does not build")
+    return [f"--edition={EDITION}", *search, *(f"--extern={name}={libraries[name]}" for name in sorted(names))]
+
+
+def _code(folder: Path) -> dict[Path, str]:
+    files = (file for file in folder.rglob("*.rs") if file.relative_to(folder).parts[0] != "target")
+    return {file.relative_to(folder): file.read_text() for file in files}
