@@ -5,6 +5,7 @@
 
 mod dependencies;
 mod documents;
+mod internal;
 mod libraries;
 mod limits;
 mod repository;

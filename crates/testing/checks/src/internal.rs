@@ -1,0 +1,31 @@
+//! Checks that each crate is either public or says that it is internal.
+
+use crate::repository;
+
+/// The crates that users program against. `.ci/promises` compares their items with those of the last release.
+const PUBLIC: &[&str] = &[
+    "crates/base/types/Cargo.toml",
+    "crates/client/client/Cargo.toml",
+    "crates/client/gateway/Cargo.toml",
+    "crates/core/kv/Cargo.toml",
+    "crates/core/worker/Cargo.toml",
+];
+
+/// The line in the manifest of every other crate.
+const INTERNAL: &str =
+    r#"description = "Internal to Synod: Rust items that no public crate exposes may change in any release.""#;
+
+#[test]
+fn crates_that_are_not_public_say_so() {
+    let manifests = repository::files_below("crates", "Cargo.toml");
+    let internal = manifests.iter().filter(|path| !PUBLIC.contains(&repository::relative(path).as_str()));
+    let silent: Vec<_> = internal.filter(|path| !repository::read(path).contains(INTERNAL)).collect();
+    assert!(silent.is_empty(), "{silent:#?}\nhint: add this line to [package]:\n{INTERNAL}");
+}
+
+#[test]
+fn public_crates_do_not_call_themselves_internal() {
+    for &path in PUBLIC {
+        assert!(!repository::read(path).contains(INTERNAL), "{path} belongs to a public crate");
+    }
+}
