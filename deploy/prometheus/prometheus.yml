@@ -1,4 +1,4 @@
-# Scrapes the nodes of one network. Paths are relative to this file. See docs/src/guides/monitoring.md.
+# Scrapes the nodes of one network. Paths are relative to this file. See docs/src/operate/monitoring.md.
 global:
   scrape_interval: 15s
   scrape_timeout: 10s

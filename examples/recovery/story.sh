@@ -4,7 +4,7 @@
 #   bash examples/recovery/story.sh
 #
 # Needs `synod` in PATH. Starts a network of its own in a temporary directory, destroys it, and ends with status 0 once the
-# recovered network works. docs/src/guides/recovery.md explains each step.
+# recovered network works. docs/src/operate/recovery.md explains each step.
 set -euo pipefail
 
 work=$(mktemp -d)

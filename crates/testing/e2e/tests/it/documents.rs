@@ -15,23 +15,23 @@ fn readme_and_tutorial_commands_work() {
 
 #[test]
 fn members_guide_commands_work() {
-    run_examples_of(&["docs/src/guides/governance.md"]);
+    run_examples_of(&["docs/src/govern/vote.md"]);
 }
 
 #[test]
 fn monitoring_guide_commands_work() {
-    run_examples_of(&["docs/src/guides/monitoring.md"]);
+    run_examples_of(&["docs/src/operate/monitoring.md"]);
 }
 
 #[test]
 fn releases_guide_commands_work() {
-    run_examples_of(&["docs/src/guides/releases.md"]);
+    run_examples_of(&["docs/src/internals/releases.md"]);
 }
 
 #[test]
 fn corda_guide_commands_work() {
     let [port, _] = free_ports();
-    let script = shell_blocks_of("docs/src/guides/corda.md").concat().replace("7004", &port.to_string());
+    let script = shell_blocks_of("docs/src/develop/corda.md").concat().replace("7004", &port.to_string());
     let printed = Sandbox::start().shell(&format!("{TRAP}\n{script}")).succeeded().stdout;
     assert!(printed.lines().any(|line| line == "200") && printed.contains("Success"), "{printed}");
 }
@@ -39,7 +39,7 @@ fn corda_guide_commands_work() {
 /// The other commands of the guide need a processor: see `protocols.rs`.
 #[test]
 fn sawtooth_guide_names_an_executor() {
-    let vote = shell_blocks_of("docs/src/guides/sawtooth.md").pop().expect("the guide has commands");
+    let vote = shell_blocks_of("docs/src/develop/sawtooth.md").pop().expect("the guide has commands");
     let script = vote + "synod constitution show --adapter sawtooth";
     let printed = Sandbox::start().shell(&script).succeeded().stdout;
     assert!(printed.contains("ca4960"), "{printed}");

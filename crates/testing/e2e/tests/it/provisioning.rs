@@ -402,7 +402,7 @@ fn a_living_network_is_upgraded_node_by_node() {
 fn signed_releases_replace_the_approval_of_each_build() {
     let (world, founders, _, _nodes) = founded();
     accept_upgrades(&world);
-    shell(&first_example_of("docs/src/guides/releases.md"), world.0.path(), &[]).succeeded();
+    shell(&first_example_of("docs/src/internals/releases.md"), world.0.path(), &[]).succeeded();
     let next = next_build(&world.path("synod-2"));
     let sign = |key: &str, svn: &str, out: &str| {
         let code = world.synod(&["measure", "synod-2"]).stdout;
