@@ -1,10 +1,12 @@
 #!/usr/bin/env python3
 """Measures Synod beside PostgreSQL and anvil, and draws its curves: race.py SYNOD DIRECTORY_FOR_PICTURES
 
+Prints the results as JSON, from which table.py writes the manual's tables.
 Takes five minutes. Needs Debian's postgresql-15, and what ./test.sh installs.
 """
 
 import json
+import os
 import pathlib
 import socket
 import statistics
@@ -34,8 +36,8 @@ def beside_postgres():
         measure = lambda: [median_of(3, sandbox, WORKLOADS[name])["per_s"] for name in ("one", "log")]
         before, lines, after = measure(), output(HERE / "postgres.sh", "3").splitlines(), measure()
     theirs = [float(line.split()[-2]) for line in lines if line.startswith("ANY 1")]
-    for what, ours, theirs in zip(["one in flight", "at the peak"], map(statistics.mean, zip(before, after)), [theirs[0], max(theirs)]):
-        print(f"writes/s {what}: Synod {ours:.0f}, PostgreSQL {theirs:.0f}, ratio {ours / theirs:.2f}")
+    one, peak = map(statistics.mean, zip(before, after))
+    return {"postgres_one": round(one / theirs[0], 2), "postgres_peak": round(peak / max(theirs), 2)}
 
 
 def beside_anvil():
@@ -54,11 +56,22 @@ def beside_anvil():
                 ours, theirs = json.loads(output("node", HERE / "transfers.mjs", sandbox.rpc_url, f"http://127.0.0.1:{port}"))
             finally:
                 anvil.kill()
-    print(f"ERC-20 transfers/s through JSON-RPC in batches of 100: Synod {ours}, anvil {theirs}, ratio {ours / theirs:.2f}")
+    return {"anvil": round(ours / theirs, 2)}
+
+
+def machine():
+    cpuinfo = pathlib.Path("/proc/cpuinfo").read_text()
+    return {
+        "processor": next(line for line in cpuinfo.splitlines() if line.startswith("model name")).split(": ", 1)[1],
+        "cores": len(os.sched_getaffinity(0)),
+        "sha_instructions": "sha_ni" in cpuinfo,
+        "p256_signatures_per_s": round(float(output("openssl", "speed", "-seconds", "2", "ecdsap256").split()[-2]), -2),
+    }
 
 
 def draw(file, title, across, curves):
-    print(file, curves)
+    print(file, curves, file=sys.stderr)
+    report["pictures"][file] = title
     chart.draw(pathlib.Path(pictures, file), title, across, curves)
 
 
@@ -82,15 +95,16 @@ def nodes_curve():
 if len(sys.argv) != 3:
     sys.exit(__doc__)
 synod, pictures = sys.argv[1:]
-print("P-256 signatures/s:", output("openssl", "speed", "-seconds", "2", "ecdsap256").split()[-2])
+# Cargo names the directory of a program after its profile.
+report = {"machine": machine(), "build": pathlib.Path(synod).resolve().parent.name, "workloads": {}, "pictures": {}}
 with Sandbox(synod) as sandbox:
-    print(f"idle: {sandbox.idle_percent(20):.2f} % of a core", flush=True)
-table = {}
+    report["idle_percent"] = round(sandbox.idle_percent(20), 2)
+table = report["workloads"]
 for name in (name for name in WORKLOADS if name != "mainnet" or MAINNET):
     with Sandbox(synod, "--policy", "confidential" if name == "call" else "transparent") as sandbox:
         table[name] = median_of(5, sandbox, WORKLOADS[name])
-    print(name, table[name], flush=True)
-beside_postgres()
-beside_anvil()
+    print(name, table[name], file=sys.stderr)
+report["ratios"] = beside_postgres() | beside_anvil()
 latency_curve(table["log"]["per_s"])
 nodes_curve()
+print(json.dumps(report, indent=2))

@@ -1,12 +1,15 @@
 """What the scripts for speed share: a sandbox that stays, and the workloads."""
 
 import json
+import os
 import pathlib
 import subprocess
 import tempfile
 import time
 
-MAINNET = sorted(map(str, pathlib.Path(__file__).resolve().parents[2].glob("shared/mainnet/*.json.gz")))
+# The blocks are where the tests look for them.
+BLOCKS = os.environ.get("SYNOD_MAINNET", pathlib.Path(__file__).resolve().parents[2] / "shared/mainnet")
+MAINNET = sorted(map(str, pathlib.Path(BLOCKS).glob("*.json.gz")))
 
 # Each takes a second or two. The machine's speed drifts, so many short rounds in turn compare better than a few long ones.
 WORKLOADS = {
