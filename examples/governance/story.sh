@@ -6,7 +6,7 @@
 # needs `synod` in PATH, openssl and POSIX tools, starts a network of its own (synod sandbox), and ends with status 0.
 # Against a sandbox of yours that was not governed before, set SYNOD_NODES and SYNOD_DIR, as synod sandbox --exec does; its
 # nodes may be removed. Each decision is printed with its transaction id, and all of them once more at the end.
-# docs/src/govern/vote.md tells the same with explanations.
+# The pages in docs/src/govern explain the steps.
 set -euo pipefail
 
 if [ -z "${SYNOD_NODES:-}" ]; then

@@ -246,7 +246,7 @@ impl Manager {
                 tracing::error!(hint, "the network does not accept the evidence for this node's lease");
             }
             Report::EntryRefused { leader, index, fault } => {
-                let hint = "see Troubleshooting in the operators' guide";
+                let hint = "see Troubleshooting in the manual";
                 tracing::warn!(%leader, %index, reason = %fault, hint, "this node refuses an entry of a leader");
             }
         }

@@ -72,7 +72,7 @@ pub fn compared(service: &Service, keys: &KeyProvider, index: LogIndex, committe
         return service.metrics.state_confirmed.set(index.0);
     }
     service.metrics.state_differs.set(1);
-    let hint = "see Troubleshooting in the operators' guide";
+    let hint = "see Troubleshooting in the manual";
     tracing::error!(%index, hint, "the state of this node differs from that of the leader");
 }
 

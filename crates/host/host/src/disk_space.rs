@@ -78,7 +78,7 @@ impl SpaceMonitor {
 fn report(what: &str, is_low: bool, free_mib: u64, reserve_mib: u64) {
     if is_low {
         let hint =
-            "add some, or change the reserve in node.toml; see `Disk space` and `Memory` in the operators' guide";
+            "add some, or change the reserve in node.toml; see `Disk space` and `Memory` under Capacity in the manual";
         tracing::warn!(free_mib, reserve_mib, hint, "{what} is low: less than the reserve is free");
     } else {
         tracing::info!(free_mib, reserve_mib, "{what} is sufficient again");

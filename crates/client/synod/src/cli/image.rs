@@ -28,7 +28,7 @@ pub enum ImageCommand {
     Proposal(ImageProposalArgs),
     /// Copy the ledger from the disk of a stopped virtual machine to a directory.
     ///
-    /// `synod ledger` can verify and show it there. Never start a node from a copy: see the operators' guide.
+    /// `synod ledger` can verify and show it there. Never start a node from a copy: see Backup in the manual.
     Export(ImageExportArgs),
 }
 

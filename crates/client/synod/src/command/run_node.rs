@@ -274,7 +274,7 @@ fn host_hint(error: &HostError) -> &'static str {
              `refused`; otherwise, also if you have only a backup, add a new node and remove this one"
         }
         HostError::Quarantined { .. } => {
-            "fix the cause that the file describes, then remove that file; see the operators' guide"
+            "fix the cause that the file describes, then remove that file; see Troubleshooting in the manual"
         }
         HostError::Ledger(LedgerError::SyncFailed { .. }) => {
             "replace or check the disk, reboot the machine, then remove the file `refused` in the ledger's directory"
@@ -286,7 +286,7 @@ fn host_hint(error: &HostError) -> &'static str {
             "make the archive readable: without a usable snapshot, the node applies the whole ledger"
         }
         HostError::Ledger(LedgerError::FileDamaged { .. } | LedgerError::FileCutShort { .. }) => {
-            "replace the file with that of another stopped node; see Troubleshooting in the operators' guide"
+            "replace the file with that of another stopped node; see Troubleshooting in the manual"
         }
         HostError::Ledger(_) => "check whether another process runs this node; synod ledger verify checks its files",
     }

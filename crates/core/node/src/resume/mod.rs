@@ -11,8 +11,8 @@
 //! sender knows, and the answer with the latest committed entry counts.
 //!
 //! The node asks all peers, not only a quorum, because the leader sees an acknowledgement at once and the other nodes a
-//! little later. If all nodes start together, none remembers anything, and they hold an election. SECURITY.md describes
-//! what a quorum of rolled-back disks could do.
+//! little later. If all nodes start together, none remembers anything, and they hold an election. The threat model in
+//! the manual describes what a quorum of rolled-back disks could do.
 //!
 //! A crash must not look like a rollback: [`Promise`] explains what is compared.
 

@@ -278,7 +278,7 @@ fn damage_is_reported_and_nothing_is_truncated() {
     }
 }
 
-/// The repair from the operators' guide.
+/// The repair from Troubleshooting in the manual.
 #[test]
 fn a_missing_last_byte_counts_as_damage() {
     let mut world = World::new();

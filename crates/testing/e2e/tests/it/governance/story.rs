@@ -1,4 +1,4 @@
-//! The example of the governance guide.
+//! The example `examples/governance/story.sh`.
 
 use std::fs;
 use std::path::Path;
