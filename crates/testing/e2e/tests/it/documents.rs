@@ -1,5 +1,6 @@
 //! The commands in the documents work and print the documented output.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
@@ -14,13 +15,24 @@ fn readme_and_tutorial_commands_work() {
 }
 
 #[test]
-fn members_guide_commands_work() {
-    run_examples_of(&["docs/src/govern/vote.md"]);
+fn voting_guide_commands_work() {
+    run_each_example_alone(&["docs/src/govern/vote.md"]);
 }
 
 #[test]
-fn monitoring_guide_commands_work() {
-    run_examples_of(&["docs/src/operate/monitoring.md"]);
+fn members_guides_commands_work() {
+    run_each_example_alone(&["docs/src/govern/members.md", "docs/src/govern/policies.md"]);
+    run_each_example_alone(&["docs/src/govern/code.md", "docs/src/govern/accountability.md"]);
+}
+
+#[test]
+fn operators_guides_commands_work() {
+    run_each_example_alone(&["docs/src/operate/monitoring.md", "docs/src/operate/nodes.md"]);
+}
+
+#[test]
+fn developers_guides_commands_work() {
+    run_each_example_alone(&["docs/src/develop/http.md", "docs/src/develop/payloads.md"]);
 }
 
 #[test]
@@ -52,27 +64,39 @@ fn shell_blocks_of(document: &str) -> Vec<String> {
 
 /// The first commands that a document marks.
 pub fn first_example_of(document: &str) -> String {
-    examples(&read(document)).swap_remove(0).script
+    examples_of(document).swap_remove(0).script
 }
 
-/// Every documented output line must be printed, in this order, possibly among others.
+/// Runs all examples in one network, in their order.
 fn run_examples_of(documents: &[&str]) {
     let sandbox = Sandbox::start();
     for document in documents {
-        let examples = examples(&read(document));
-        assert!(!examples.is_empty(), "{document} marks the commands that run in a sandbox");
-        for Example { script, shown } in examples {
-            eprintln!("{document}: {script}");
-            // What an example leaves running ends with it.
-            let line = format!("exec 2>&1\n{TRAP}\n{}", with_free_ports(&script));
-            let finished = sandbox.shell(&line);
-            assert_eq!(finished.status, 0, "{document}: {script}\n{}", finished.stdout);
-            let mut printed = finished.stdout.lines().map(shape);
-            for line in &shown {
-                let is_printed = printed.any(|found| found == shape(line));
-                assert!(is_printed, "{document} shows {line:?}\nof {script}\nwhich printed\n{}", finished.stdout);
-            }
+        for example in examples_of(document) {
+            run_example(&sandbox, document, &example);
         }
+    }
+}
+
+/// Gives each example a new network, because readers look up single sections.
+fn run_each_example_alone(documents: &[&str]) {
+    for document in documents {
+        for example in examples_of(document) {
+            run_example(&Sandbox::start(), document, &example);
+        }
+    }
+}
+
+/// Every documented output line must be printed, in this order, possibly among others.
+fn run_example(sandbox: &Sandbox, document: &str, Example { script, shown }: &Example) {
+    eprintln!("{document}: {script}");
+    // What an example leaves running ends with it.
+    let line = format!("exec 2>&1\n{TRAP}\n{}", with_free_ports(script));
+    let finished = sandbox.shell(&line);
+    assert_eq!(finished.status, 0, "{document}: {script}\n{}", finished.stdout);
+    let mut printed = finished.stdout.lines().map(shape);
+    for line in shown {
+        let is_printed = printed.any(|found| found == shape(line));
+        assert!(is_printed, "{document} shows {line:?}\nof {script}\nwhich printed\n{}", finished.stdout);
     }
 }
 
@@ -133,8 +157,9 @@ fn the_cli_reference_matches_the_help() {
     let document = read(path);
     let (before, rest) = document.split_once(BEGIN).expect("the opening marker is there");
     let (written, after) = rest.split_once(END).expect("the closing marker is there");
-    let mut helps = String::new();
-    collect_help(&mut Vec::new(), &mut helps);
+    let mut commands = Vec::new();
+    collect_help(&mut Vec::new(), &mut commands);
+    let helps = reference_of(&commands);
     if std::env::var_os("SYNOD_FIX").is_some() {
         fs::write(root().join(path), format!("{before}{BEGIN}{helps}{END}{after}")).expect("the page can be written");
     } else {
@@ -143,11 +168,9 @@ fn the_cli_reference_matches_the_help() {
 }
 
 /// Appends the help of `command` and of all below it.
-fn collect_help(command: &mut Vec<String>, out: &mut String) {
+fn collect_help(command: &mut Vec<String>, out: &mut Vec<Help>) {
     let help = run(command.iter().map(String::as_str).chain(["--help"])).succeeded().stdout;
-    let heading = format!("synod {}", command.join(" "));
-    let trimmed: Vec<_> = help.trim_end().lines().map(str::trim_end).collect();
-    out.push_str(&format!("## `{}`\n\n```text\n{}\n```\n\n", heading.trim(), trimmed.join("\n")));
+    out.push(Help::parse(format!("synod {}", command.join(" ")).trim(), &help));
     let commands = help.split("\nCommands:\n").nth(1).unwrap_or_default();
     for line in commands.lines().take_while(|line| !line.is_empty()) {
         let name =
@@ -160,6 +183,69 @@ fn collect_help(command: &mut Vec<String>, out: &mut String) {
     }
 }
 
+/// The options that every command has. The page's introduction describes them.
+const GLOBAL_OPTIONS: [&str; 3] = ["--json", "--help", "--version"];
+
+/// An option is common if at least this many commands describe it in the same words. Rarer ones are easier to read in
+/// place.
+const COMMON_OPTION_USES_MIN: usize = 5;
+
+/// The help of a command: the text before its options, each option that is not global, and the text after them.
+struct Help {
+    command: String,
+    head: String,
+    options: Vec<String>,
+    tail: String,
+}
+
+impl Help {
+    fn parse(command: &str, text: &str) -> Self {
+        let text = text.lines().map(str::trim_end).collect::<Vec<_>>().join("\n");
+        let (head, rest) = text.split_once("\nOptions:\n").expect("every command has options");
+        let (mut options, mut tail) = (Vec::<String>::new(), String::new());
+        for line in rest.split_inclusive('\n') {
+            if !tail.is_empty() || !line.starts_with([' ', '\n']) {
+                tail.push_str(line);
+            } else if line.starts_with("  -") || line.starts_with("      --") {
+                options.push(line.to_owned());
+            } else {
+                options.last_mut().expect("a description follows its option").push_str(line);
+            }
+        }
+        options.retain(|option| !GLOBAL_OPTIONS.contains(&option_name(option)));
+        Self { command: command.to_owned(), head: head.to_owned(), options, tail }
+    }
+}
+
+fn option_name(option: &str) -> &str {
+    option.split_whitespace().find(|word| word.starts_with("--")).expect("an option has a long name")
+}
+
+/// The common options, and then a section for each command.
+fn reference_of(commands: &[Help]) -> String {
+    let mut common = BTreeMap::<&str, usize>::new();
+    for option in commands.iter().flat_map(|help| &help.options) {
+        *common.entry(option.trim_end()).or_default() += 1;
+    }
+    common.retain(|_, uses| *uses >= COMMON_OPTION_USES_MIN);
+
+    let described = common.keys().copied().collect::<Vec<_>>().join("\n\n");
+    let mut page = format!("## Common options\n\n```text\n{described}\n```\n\n");
+    for Help { command, head, options, tail } in commands {
+        let (shared, own): (Vec<&str>, Vec<&str>) =
+            options.iter().map(String::as_str).partition(|option| common.contains_key(option.trim_end()));
+        let own = if own.is_empty() { String::new() } else { format!("Options:\n{}", own.concat()) };
+        let mut parts = vec![head.trim_end(), own.trim_end(), tail.trim_end()];
+        parts.retain(|part| !part.is_empty());
+        page.push_str(&format!("## `{command}`\n\n```text\n{}\n```\n\n", parts.join("\n\n")));
+        if !shared.is_empty() {
+            let names: Vec<_> = shared.into_iter().map(option_name).collect();
+            page.push_str(&format!("[Common options](#common-options): `{}`.\n\n", names.join("`, `")));
+        }
+    }
+    page
+}
+
 /// Commands that a document marks, and what it shows of their output.
 struct Example {
     script: String,
@@ -168,10 +254,14 @@ struct Example {
 
 /// Between two marks are commands: lines after `$ `, or indented by four. Other lines there are output, and so is what
 /// follows the marks indented.
-fn examples(text: &str) -> Vec<Example> {
+fn examples_of(document: &str) -> Vec<Example> {
+    let text = read(document);
     let marked = text.split("<!-- run in a sandbox: begin -->").skip(1);
     let marked = marked.filter_map(|rest| rest.split_once("<!-- run in a sandbox: end -->"));
-    marked.map(|(block, after)| Example { script: commands(block), shown: output(block, after) }).collect()
+    let example = |(block, after): (&str, &str)| Example { script: commands(block), shown: output(block, after) };
+    let examples: Vec<_> = marked.map(example).collect();
+    assert!(!examples.is_empty(), "{document} marks the commands that run in a sandbox");
+    examples
 }
 
 fn commands(block: &str) -> String {
