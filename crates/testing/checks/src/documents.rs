@@ -12,7 +12,7 @@ fn documents() -> Vec<PathBuf> {
     let mut found: Vec<_> = top.map(|entry| entry.expect("an entry is readable").path()).collect();
     found.retain(|path| path.extension().is_some_and(|ending| ending == "md"));
     found.extend(repository::files_below("docs", ".md"));
-    found.extend(repository::files_below("benches", ".md"));
+    found.extend(repository::files_below("crates", ".md"));
     found.extend(repository::files_below("contracts", ".md"));
     found.extend(repository::files_below("examples", ".md"));
     found.sort();
@@ -23,18 +23,51 @@ fn documents() -> Vec<PathBuf> {
 fn every_link_between_documents_resolves() {
     let mut broken = Vec::new();
     for document in documents() {
-        let text = fs::read_to_string(&document).expect("a document is readable");
-        for target in link_targets(&text) {
-            if target.contains("://") || target.starts_with('#') || target.starts_with("mailto:") {
-                continue;
-            }
-            let file = target.split('#').next().unwrap_or_default();
-            if !document.parent().unwrap_or(Path::new(".")).join(file).exists() {
-                broken.push(format!("{}: {target}", repository::relative(&document)));
+        let text = text_of(&document);
+        for target in link_targets(&text).filter(|target| !target.contains("://") && !target.starts_with("mailto:")) {
+            if let Err(reason) = check_link(&document, target) {
+                broken.push(format!("{}: {target}: {reason}", repository::relative(&document)));
             }
         }
     }
     assert!(broken.is_empty(), "links that lead nowhere:\n{}", broken.join("\n"));
+}
+
+#[test]
+fn links_need_a_file_and_a_heading_in_the_book() {
+    let page = repository::root().join("docs/src/reference/files.md");
+    for target in ["#nodetoml", "../concepts/disclosure.md#a-monitor", "../images/console-now.png"] {
+        assert_eq!(check_link(&page, target), Ok(()), "{target}");
+    }
+    for target in ["#node-toml", "http.md#nodetoml", "missing.md", "../../../README.md"] {
+        assert!(check_link(&page, target).is_err(), "{target}");
+    }
+}
+
+/// The book cannot link to other files of the repository, so it names them in backquotes.
+#[test]
+fn the_book_names_existing_files() {
+    let folders = ["benches/", "contracts/", "crates/", "deploy/", "examples/"];
+    let is_path = |code: &&str| !code.contains(char::is_whitespace) && folders.iter().any(|top| code.starts_with(top));
+    let mut missing = Vec::new();
+    for page in repository::files_below("docs/src", ".md") {
+        let text = repository::read(&page);
+        let paths = prose(&text).flat_map(|part| part.split('`').skip(1).step_by(2)).filter(is_path);
+        missing.extend(paths.filter(|path| !repository::root().join(path).exists()).map(str::to_owned));
+    }
+    assert!(missing.is_empty(), "the book names files that do not exist: {missing:#?}");
+}
+
+#[test]
+fn the_constitution_reference_lists_every_action() {
+    let page = repository::read("docs/src/reference/constitution.md");
+    let source = repository::read("crates/core/governance/src/actions/mod.rs");
+    let (_, registry) = source.split_once("\nregistry! {\n").expect("a macro lists the actions");
+    let rows = registry.lines().take_while(|line| *line != "}");
+    let mut actions: Vec<_> = rows.filter_map(|row| row.split('"').nth(1)).collect();
+    assert!(actions.len() > 30, "the search finds the actions: {actions:?}");
+    actions.retain(|action| !page.contains(&format!("`{action}`")));
+    assert!(actions.is_empty(), "constitution.md lacks {actions:?}");
 }
 
 #[test]
@@ -111,8 +144,62 @@ fn the_readme_starts_with_a_command() {
     assert!(first_block < 20, "the first code block opens at line {}", first_block + 1);
 }
 
-/// The targets of Markdown links, code blocks left out.
+/// Checks that a relative link leads to a file and to one of its headings, and that it does not leave the book.
+fn check_link(document: &Path, target: &str) -> Result<(), &'static str> {
+    let (file, anchor) = target.split_once('#').unwrap_or((target, ""));
+    let path = if file.is_empty() { document.to_path_buf() } else { beside(document, file) };
+    let Ok(path) = path.canonicalize() else { return Err("there is no such file") };
+    let book = repository::root().join("docs/src");
+    if document.starts_with(&book) && !path.starts_with(&book) {
+        return Err("the link leaves the book");
+    }
+    if !anchor.is_empty() && !anchors(&text_of(&path)).contains(anchor) {
+        return Err("there is no such heading");
+    }
+    Ok(())
+}
+
+/// The text of a document, with mdbook's lines `{{#include FILE}}` and `{{#include FILE:PART}}` expanded.
+fn text_of(document: &Path) -> String {
+    let mut text = String::new();
+    for line in repository::read(document).lines() {
+        match line.strip_prefix("{{#include ").and_then(|rest| rest.strip_suffix("}}")) {
+            Some(argument) => text.push_str(&included(document, argument)),
+            None => text.push_str(line),
+        }
+        text.push('\n');
+    }
+    text
+}
+
+fn included(document: &Path, argument: &str) -> String {
+    let Some((file, part)) = argument.split_once(':') else { return repository::read(beside(document, argument)) };
+    let text = repository::read(beside(document, file));
+    let (_, rest) = text.split_once(&format!("ANCHOR: {part}")).expect("the included part begins");
+    let (within, _) = rest.split_once(&format!("ANCHOR_END: {part}")).expect("the included part ends");
+    within.to_owned()
+}
+
+fn beside(document: &Path, file: &str) -> PathBuf {
+    document.parent().expect("a document is in a folder").join(file)
+}
+
+/// The anchors of all headings, as mdbook and GitHub derive them.
+fn anchors(text: &str) -> BTreeSet<String> {
+    let headings = prose(text).flat_map(str::lines).filter(|line| line.starts_with('#'));
+    let anchor = |heading: &str| {
+        let words = heading.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");
+        words.replace(|c: char| !c.is_alphanumeric() && c != '-' && c != '_', "")
+    };
+    headings.map(anchor).collect()
+}
+
+/// The targets of Markdown links.
 fn link_targets(text: &str) -> impl Iterator<Item = &str> {
-    let prose = text.split("```").step_by(2);
-    prose.flat_map(|part| part.split("](").skip(1)).filter_map(|rest| rest.split(')').next())
+    prose(text).flat_map(|part| part.split("](").skip(1)).filter_map(|rest| rest.split(')').next())
+}
+
+/// The parts of a text outside its code fences.
+fn prose(text: &str) -> impl Iterator<Item = &str> {
+    text.split("```").step_by(2)
 }
