@@ -9,8 +9,8 @@ verify:
 # Brings the format and the generated parts of the documents up to date.
 fix:
     cargo fmt --all
-    SYNOD_FIX=1 cargo test -p synod-checks -p synod-e2e -- documents:: limits::
+    SYNOD_FIX=1 cargo test -p synod-checks -p synod-e2e -- documents:: libraries:: limits::
 
-# The book, if mdbook is installed.
+# Builds the manual in target/book, and checks its links.
 book:
-    mdbook build docs
+    bash .ci/book
