@@ -35,9 +35,8 @@ pub fn decode(bytes: &[u8]) -> Result<String, TextRefused> {
         [0xff, 0xfe, ..] | [1..=0x7f, 0, ..] => u16::from_le_bytes,
         [0xfe, 0xff, ..] | [0, 1..=0x7f, ..] => u16::from_be_bytes,
         _ => {
-            let line = |at: usize| bytes[..at].iter().filter(|byte| **byte == b'\n').count() + 1;
-            let text =
-                str::from_utf8(bytes).map_err(|error| TextRefused::NotUtf8 { line: line(error.valid_up_to()) })?;
+            let text = str::from_utf8(bytes)
+                .map_err(|error| TextRefused::NotUtf8 { line: line_of(bytes, error.valid_up_to()) })?;
             return Ok(normalised(text.chars(), text.len()));
         }
     };
@@ -64,6 +63,11 @@ fn normalised(characters: impl Iterator<Item = char>, capacity: usize) -> String
         }
     }
     text
+}
+
+/// The line of the byte at `offset`, counted from 1.
+pub fn line_of(text: impl AsRef<[u8]>, offset: usize) -> usize {
+    text.as_ref().iter().take(offset).filter(|byte| **byte == b'\n').count() + 1
 }
 
 /// Adds to a parser's `message` the likely cause that a reader would overlook in this `line` of `text`, counted from 1.

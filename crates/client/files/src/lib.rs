@@ -1,4 +1,4 @@
-//! Reads the files of users: documents, certificates, keys and revocation lists. This crate is internal.
+//! Reads the files of users: documents, certificates, keys and revocation lists.
 //!
 //! A file gives the same result however an editor, a shell or a PKI has saved it. Its content decides the format, not its name. If
 //! it can mean two things, the error says so. Sizes are checked before anything is parsed.

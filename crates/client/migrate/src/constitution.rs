@@ -40,6 +40,7 @@ pub(crate) fn successor(tables: &State, now: Time, warnings: Vec<String>) -> Res
     let network: NetworkEntry = old.value(NETWORK)?.ok_or_else(|| MigrateError::unknown_entry(NETWORK))?;
     let mut genesis = Genesis::new(network.name.as_str(), now)?;
     genesis.constitution.network.admin = network.admin;
+    genesis.constitution.protocol = Some(synod_governance::protocol::LATEST);
     let mut new = Successor { genesis, keys: BTreeMap::new(), revocation_lists: Vec::new(), warnings };
     new.add_actors(old)?;
     new.add_nodes(old)?;

@@ -181,8 +181,7 @@ impl NodeConfig {
     /// If the text is not valid. The message names line and reason.
     pub fn parse(text: &str) -> Result<Self, String> {
         let config: Self = toml::from_str(text).map_err(|error| {
-            let before = error.span().map_or(0, |span| span.start);
-            let line = text.bytes().take(before).filter(|byte| *byte == b'\n').count() + 1;
+            let line = synod_types::text::line_of(text, error.span().map_or(0, |span| span.start));
             synod_types::text::explain(error.to_string().trim_end(), text, line)
         })?;
         for (name, count) in [

@@ -170,7 +170,16 @@ pub(crate) async fn checked_criteria(upstream: Upstream<'_>, filter: Members) ->
     }
 }
 
-fn criteria(mut filter: Members) -> Result<Criteria, RpcError> {
+fn criteria(members: Members) -> Result<Criteria, RpcError> {
+    // As in geth and on nodes, names have any letter case. A filter that lost its `Address` would match all logs.
+    let mut filter = Members::new();
+    for (name, value) in members {
+        let known = ["address", "topics", "from", "auth", "blockHash", "fromBlock", "toBlock"];
+        let Some(known) = known.into_iter().find(|known| known.eq_ignore_ascii_case(&name)) else { continue };
+        if filter.insert(known.into(), value).is_some() {
+            return Err(RpcError::new(INVALID_PARAMS, &format!("invalid argument 0: {known} is listed twice")));
+        }
+    }
     if filter.get("blockHash").is_some_and(|hash| hash.get() != "null") {
         let message = "filters report new blocks, but blockHash refers to an old one: use eth_getLogs";
         return Err(RpcError::new(INVALID_PARAMS, message));

@@ -19,6 +19,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 use hyper::header::HeaderMap;
 use serde::Deserialize;
+use synod_files::FileError;
 
 use self::provider::Provider;
 pub(crate) use self::rule::User;
@@ -74,6 +75,11 @@ impl Users {
         })
     }
 
+    /// The parts of the file that can never match a token or a request, one sentence each. They allow nothing.
+    pub fn doubts(&self) -> Vec<String> {
+        self.current().0.doubts()
+    }
+
     /// Reads the file again.
     pub(crate) async fn reload(&self) -> Result<(), GatewayError> {
         let (settings, (old, mut provider)) = (Settings::read(&self.path)?, self.current());
@@ -117,19 +123,27 @@ impl Users {
 
 impl Settings {
     fn read(path: &Path) -> Result<Self, GatewayError> {
-        let text = std::fs::read_to_string(path).map_err(|error| error.to_string());
+        let text = synod_files::text(path, synod_files::SMALL_FILE_BYTES_MAX).map_err(|error| match error {
+            FileError::Unreadable { error, .. } => error.to_string(),
+            FileError::Invalid { reason, .. } => reason,
+        });
         let settings = text.and_then(|text| Self::parse(&text));
-        settings.map_err(|reason| GatewayError::UsersNotValid { path: path.into(), reason: reason.trim_end().into() })
+        settings.map_err(|reason| GatewayError::UsersNotValid { path: path.into(), reason })
     }
 
     fn parse(text: &str) -> Result<Self, String> {
-        let settings: Self = toml::from_str(text).map_err(|error| error.to_string())?;
-        check_text(&settings.issuer).map_err(|reason| format!("issuer: {reason}"))?;
-        check_text(&settings.audience).map_err(|reason| format!("audience: {reason}"))?;
-        for (index, rule) in settings.rules.iter().enumerate() {
-            rule.check().map_err(|reason| format!("rule {}: {reason}", index + 1))?;
-        }
-        Ok(settings)
+        toml::from_str(text).map_err(|error| {
+            let line = synod_types::text::line_of(text, error.span().map_or(0, |span| span.start));
+            synod_types::text::explain(error.to_string().trim_end(), text, line)
+        })
+    }
+
+    fn doubts(&self) -> Vec<String> {
+        let own = [("issuer", &self.issuer), ("audience", &self.audience)];
+        let own = own.into_iter().filter_map(|(name, text)| Some(format!("{name}: {}", check_text(text).err()?)));
+        let rules =
+            (1..).zip(&self.rules).filter_map(|(number, rule)| Some(format!("rule {number}: {}", rule.check().err()?)));
+        own.chain(rules).collect()
     }
 }
 
@@ -147,7 +161,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn settings_that_can_never_match_are_refused() {
+    fn settings_that_can_never_match_are_named() {
         let valid = r#"issuer = "https://login.example"
             audience = "gateway"
             [[rule]]
@@ -155,7 +169,7 @@ mod tests {
             methods = ["eth_*", "*"]
             accounts = ["0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266", "0x70997970c51812dc3a010c7d01b50e0d17dc79c8"]
             accounts_claim = "wallets""#;
-        assert_eq!(Settings::parse(valid).err(), None);
+        assert_eq!(Settings::parse(valid).unwrap().doubts(), [""; 0]);
         for (old, new, expected) in [
             ("gateway", "", "audience: "),
             (".example", ".example ", "issuer: "),
@@ -168,7 +182,8 @@ mod tests {
             ("92266", "9226", "expected an address"),
             ("[[rule]]", "[[rules]]", "unknown field"),
         ] {
-            let reason = Settings::parse(&valid.replace(old, new)).err().unwrap();
+            let reason =
+                Settings::parse(&valid.replace(old, new)).map_or_else(|reason| reason, |it| it.doubts().concat());
             assert!(reason.contains(expected), "{new:?}: {reason}");
         }
     }

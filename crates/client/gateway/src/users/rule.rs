@@ -37,6 +37,8 @@ enum Accounts {
     /// `*`.
     All,
     One(Address),
+    /// One whose letter case is not its checksum (EIP-55).
+    Doubtful(Address),
 }
 
 impl TryFrom<String> for Accounts {
@@ -49,10 +51,8 @@ impl TryFrom<String> for Accounts {
         let address: Address = text.parse().map_err(|_| "expected an address, or \"*\"")?;
         let digits = &text[text.len() - 40..];
         let has_checksum = digits != digits.to_ascii_lowercase() && digits != digits.to_ascii_uppercase();
-        if has_checksum && !address.to_string().ends_with(digits) {
-            return Err("the letter case of this address is not its checksum (EIP-55): look for a typing error");
-        }
-        Ok(Self::One(address))
+        let is_doubtful = has_checksum && !address.to_string().ends_with(digits);
+        Ok(if is_doubtful { Self::Doubtful(address) } else { Self::One(address) })
     }
 }
 
@@ -69,6 +69,9 @@ impl Rule {
         if let Some((name, value)) = self.claims.iter().find(|(name, value)| lists_scopes(name) && value.contains(' '))
         {
             return Err(format!("{name} = {value:?} is not one scope: write a rule for each"));
+        }
+        if let Some(Accounts::Doubtful(address)) = self.accounts.iter().find(|it| matches!(it, Accounts::Doubtful(_))) {
+            return Err(format!("{address} is written with a wrong checksum (EIP-55): look for a typing error"));
         }
         let mut texts = self.claims.keys().chain(self.claims.values()).chain(&self.accounts_claim);
         texts.try_for_each(|text| check_text(text))

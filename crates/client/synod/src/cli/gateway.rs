@@ -4,7 +4,6 @@ use std::net::{AddrParseError, IpAddr, SocketAddr};
 use std::path::PathBuf;
 
 use clap::Args;
-use synod_gateway::{Access, Origins};
 
 use super::{NetworkArgs, TrustArgs};
 
@@ -35,11 +34,11 @@ pub struct GatewayArgs {
     pub listen: IpAddr,
     /// Allow web pages of this origin, such as https://wallet.example; * allows all. Default: none, because any page
     /// open in a browser could otherwise read this participant's data.
-    #[arg(long, value_name = "ORIGIN", value_parser = Origins::parse)]
-    pub allow_origin: Option<Origins>,
+    #[arg(long, value_name = "ORIGIN")]
+    pub allow_origin: Option<String>,
     /// Allow requests to this host name, such as host.docker.internal for containers; may be repeated. Default:
     /// localhost and IP addresses.
-    #[arg(long, value_name = "NAME", value_parser = Access::parse_host)]
+    #[arg(long, value_name = "NAME")]
     pub allow_host: Vec<String>,
     /// Require the token in this file in the URL, as in http://127.0.0.1:8545/TOKEN. Creates the file if it does not
     /// exist. Without a token, every user and program on this machine can act with this identity.

@@ -1,15 +1,15 @@
 //! `synod gateway`.
 
-use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;
 
 use serde_json::json;
 use synod_console::{Abis, Options};
-use synod_gateway::{Access, Gateway, GatewayError, Port, Protocol, ServerCertificate, Token, Users};
+use synod_files::{FileError, LARGE_FILE_BYTES_MAX, SMALL_FILE_BYTES_MAX};
+use synod_gateway::{Access, Gateway, GatewayError, Origins, Port, Protocol, ServerCertificate, Token, Users};
 
 use crate::cli::{AbiArgs, GatewayArgs};
-use crate::failure::{Failure, Hint, unreadable};
+use crate::failure::{Failure, Hint};
 use crate::{output, sandbox, signals};
 
 /// Serves until the process is stopped.
@@ -17,7 +17,11 @@ use crate::{output, sandbox, signals};
 /// # Errors
 /// If the port is in use or the network file is unusable.
 pub async fn gateway(args: GatewayArgs, json: bool) -> Result<(), Failure> {
-    let origins = args.allow_origin.unwrap_or_default();
+    let origin = |text: String| {
+        Origins::parse(&text).unwrap_or_else(|why| Origins::One(never_matches("--allow-origin", text, why)))
+    };
+    let host = |text: String| Access::parse_host(&text).unwrap_or_else(|why| never_matches("--allow-host", text, why));
+    let origins = args.allow_origin.map(origin).unwrap_or_default();
     let rpc_token = args.token_file.as_deref().map(load_token).transpose()?;
     if rpc_token.is_none() && args.users.is_none() && !args.listen.is_loopback() {
         let message =
@@ -27,7 +31,7 @@ pub async fn gateway(args: GatewayArgs, json: bool) -> Result<(), Failure> {
             "add --token-file FILE for a secret token in the URL, or --users FILE for logins",
         ));
     }
-    let access = Access { origins, hosts: args.allow_host, token: rpc_token.clone() };
+    let access = Access { origins, hosts: args.allow_host.into_iter().map(host).collect(), token: rpc_token.clone() };
     if !args.console && !args.abis.files.is_empty() {
         return Err(Failure::new("only the console uses --abi", "add --console"));
     }
@@ -40,6 +44,7 @@ pub async fn gateway(args: GatewayArgs, json: bool) -> Result<(), Failure> {
         Some(path) => Some(Users::load(path).await?),
         None => None,
     };
+    users.iter().flat_map(Users::doubts).for_each(|doubt| eprintln!("warning: --users: {doubt}"));
     let network = args.network.load()?;
     let mut gateway = Gateway::bind((args.listen, args.rpc_port).into(), network.clone(), access).await?;
     let on_listen = |port: Option<u16>| port.map(|port| (args.listen, port).into());
@@ -105,6 +110,12 @@ fn print_urls(gateway: &Gateway, json: bool) -> Result<(), Failure> {
     Ok(())
 }
 
+/// Warns of the value of an option, and returns it. It allows nothing, so the gateway can start.
+fn never_matches(option: &str, value: String, why: &str) -> String {
+    eprintln!("warning: {option} {value:?} can never match: {why}");
+    value
+}
+
 /// Reads the files of `--abi`.
 ///
 /// # Errors
@@ -114,7 +125,7 @@ pub fn load_abis(args: &AbiArgs) -> Result<Abis, Failure> {
     for file in &args.files {
         let refused =
             |why| Failure::new(format!("cannot use {}: {why}", file.display()), "solc --abi writes such a file");
-        abis.add(&fs::read(file).map_err(unreadable(file))?).map_err(refused)?;
+        abis.add(synod_files::text(file, LARGE_FILE_BYTES_MAX)?.as_bytes()).map_err(refused)?;
     }
     Ok(abis)
 }
@@ -124,13 +135,13 @@ pub fn load_abis(args: &AbiArgs) -> Result<Abis, Failure> {
 /// # Errors
 /// If the file is not readable or writable, or contains no token.
 fn load_token(file: &Path) -> Result<Token, Failure> {
-    match fs::read_to_string(file) {
+    match synod_files::text(file, SMALL_FILE_BYTES_MAX) {
         Ok(text) => Token::parse(text.trim()).ok_or_else(|| {
             let message =
                 format!("{} contains no token: {} or more letters and digits", file.display(), Token::SIZE_MIN);
             Failure::new(message, "use a file that does not exist; the gateway then creates a token")
         }),
-        Err(error) if error.kind() == ErrorKind::NotFound => {
+        Err(FileError::Unreadable { error, .. }) if error.kind() == ErrorKind::NotFound => {
             let token = Token::generate();
             let line = format!("{}\n", token.expose_secret());
             sandbox::write(file, line.as_bytes(), sandbox::Access::Secret).map_err(|_| {
@@ -140,7 +151,7 @@ fn load_token(file: &Path) -> Result<Token, Failure> {
             eprintln!("created {} with a new token", file.display());
             Ok(token)
         }
-        Err(error) => Err(unreadable(file)(error)),
+        Err(error) => Err(error.into()),
     }
 }
 
@@ -175,7 +186,7 @@ mod tests {
         let file = dir.path().join("token");
         let made = load_token(&file).unwrap();
         assert_eq!(load_token(&file).unwrap(), made);
-        fs::write(&file, "short").unwrap();
+        std::fs::write(&file, "short").unwrap();
         assert!(load_token(&file).is_err());
     }
 

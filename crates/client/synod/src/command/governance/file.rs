@@ -10,6 +10,7 @@ use serde::de::DeserializeOwned;
 use synod_files::FileError;
 use synod_governance::limits::{ADAPTER_SETTINGS_BYTES_MAX, PROPOSAL_BYTES_MAX};
 use synod_governance::{Action, ActionKind, Constitution, StandingRule};
+use synod_types::text::{explain, line_of};
 use toml::{Spanned, Table, Value};
 
 use crate::adapters;
@@ -158,17 +159,13 @@ impl<'a> Source<'a> {
 
     fn parse<T: DeserializeOwned>(&self) -> Result<T, Failure> {
         toml::from_str(&self.text).map_err(|error| {
-            let line = error.span().map_or(1, |span| self.line_of(span.start));
-            self.refuse(error.span(), &synod_types::text::explain(error.message().trim_end(), &self.text, line))
+            let line = error.span().map_or(1, |span| line_of(&self.text, span.start));
+            self.refuse(error.span(), &explain(error.message().trim_end(), &self.text, line))
         })
     }
 
-    fn line_of(&self, offset: usize) -> usize {
-        self.text.bytes().take(offset).filter(|byte| *byte == b'\n').count() + 1
-    }
-
     fn refuse(&self, span: Option<std::ops::Range<usize>>, reason: &str) -> Failure {
-        let line = span.map(|span| format!(", line {}", self.line_of(span.start))).unwrap_or_default();
+        let line = span.map(|span| format!(", line {}", line_of(&self.text, span.start))).unwrap_or_default();
         Failure::new(format!("{}{line}: {}", self.path.display(), reason.trim_end()), self.hint)
     }
 }
