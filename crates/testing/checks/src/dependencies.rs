@@ -150,7 +150,7 @@ const MAY_NAME: &[(&str, &[&str])] = &[
     ),
     ("synod-bench", &["synod-types", "synod-crypto", "synod-client"]),
     ("synod-e2e", &["synod-types", "synod-tools"]),
-    ("synod-pki", &["synod-types", "synod-crypto", "synod-attest"]),
+    ("synod-pki", &["synod-types", "synod-crypto", "synod-attest", "synod-tools"]),
     ("synod-scripts", &[]),
     ("synod-tools", &[]),
     ("synod-checks", &[]),

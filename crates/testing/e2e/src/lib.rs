@@ -10,6 +10,7 @@
 mod binary;
 mod client;
 mod load;
+mod machine;
 mod members;
 mod node;
 mod sandbox;

@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, Command, Stdio};
-use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard, mpsc};
+use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
@@ -13,6 +13,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::client::{Client, Identity, Tls};
+use crate::machine::Turn;
 use crate::{Finished, shell, synod};
 
 /// A running `synod sandbox`. It stops when this is dropped, or when the test's process ends, because its command reads
@@ -32,14 +33,7 @@ pub struct Sandbox {
     pub identity: Identity,
     messages: PathBuf,
     folder: Option<TempDir>,
-    _turn: MachineLock,
-}
-
-/// A lock on the machine, for tests that generate load or measure time.
-#[expect(dead_code, reason = "held, not read")]
-enum MachineLock {
-    Shared(RwLockReadGuard<'static, ()>),
-    Alone(RwLockWriteGuard<'static, ()>),
+    _turn: Turn,
 }
 
 /// A node of the sandbox, as the network file names it.
@@ -88,8 +82,7 @@ impl Sandbox {
     /// # Panics
     /// If the sandbox is not ready within [`READY_TIME_MAX`].
     pub fn alone() -> Self {
-        let turn = MACHINE.write().unwrap_or_else(PoisonError::into_inner);
-        Self::begin(Options::default(), MachineLock::Alone(turn), false)
+        Self::begin(Options::default(), Turn::alone(), false)
     }
 
     /// Starts a sandbox with more arguments than those every test needs.
@@ -105,8 +98,7 @@ impl Sandbox {
     /// # Panics
     /// If the sandbox is not ready within [`READY_TIME_MAX`].
     pub fn with(options: Options) -> Self {
-        // A test that failed leaves the lock poisoned, and its network stopped.
-        Self::begin(options, MachineLock::Shared(MACHINE.read().unwrap_or_else(PoisonError::into_inner)), false)
+        Self::begin(options, Turn::shared(), false)
     }
 
     /// Starts nodes that [`Self::lie`] can corrupt. No other sandbox runs meanwhile.
@@ -115,8 +107,7 @@ impl Sandbox {
     /// If it does not become ready.
     pub fn with_liars(voters: usize, validators: usize) -> Self {
         let arguments = vec![format!("--nodes={voters}").into(), format!("--validators={validators}").into()];
-        let turn = MACHINE.write().unwrap_or_else(PoisonError::into_inner);
-        Self::begin(Options { arguments, dir: None }, MachineLock::Alone(turn), true)
+        Self::begin(Options { arguments, dir: None }, Turn::alone(), true)
     }
 
     /// Makes a node begin to lie, for example with `equivocate`.
@@ -129,7 +120,7 @@ impl Sandbox {
         crate::wait_until("the node begins to lie", || (!file.exists()).then_some(()));
     }
 
-    fn begin(options: Options, turn: MachineLock, may_lie: bool) -> Self {
+    fn begin(options: Options, turn: Turn, may_lie: bool) -> Self {
         let folder = options.dir.is_none().then(|| tempfile::tempdir().expect("a temporary folder can be made"));
         let dir = options.dir.unwrap_or_else(|| folder.as_ref().expect("made above").path().join("net"));
         let messages = dir.with_extension("stderr");
@@ -290,12 +281,9 @@ fn read_network(file: &Path) -> (Vec<Node>, Identity) {
 
 /// Waits until no other test runs a sandbox, and keeps the machine for the caller. Do not start a sandbox before the
 /// result is dropped.
-pub fn reserve_machine() -> impl Drop {
-    MACHINE.write().unwrap_or_else(PoisonError::into_inner)
+pub fn reserve_machine() -> impl Sized {
+    Turn::alone()
 }
-
-/// See [`MachineLock`].
-static MACHINE: RwLock<()> = RwLock::new(());
 
 /// Tells the environment, then waits until standard input ends.
 const HOLD: &str = r#"printf 'synod-e2e-ready\t%s\t%s\n' "$SYNOD_RPC_URL" "$SYNOD_NODES"; exec cat >/dev/null"#;

@@ -13,7 +13,7 @@ pub fn read(name: &str) -> Option<Vec<u8>> {
     let file = directory.join(name);
     let found = fs::read(&file).ok();
     if found.is_none() {
-        eprintln!("skipped: no {}; SYNOD_ATTESTATION names another directory", file.display());
+        synod_tools::skip(&format!("no {}; SYNOD_ATTESTATION names another directory", file.display()));
     }
     found
 }
@@ -38,7 +38,7 @@ pub fn read_sample(name: &str) -> Option<Vec<u8>> {
     let file = Path::new(manifest).with_file_name("sample").join(name);
     let found = fs::read(&file).ok();
     if found.is_none() {
-        eprintln!("skipped: the sources of dcap-qvl do not contain {}", file.display());
+        synod_tools::skip(&format!("the sources of dcap-qvl do not contain {}", file.display()));
     }
     found
 }

@@ -3,7 +3,7 @@
 // Needs a sandbox whose participants 1 and 2 execute the families script, intkey and xo, and the folder of `synod_tools::sawtooth` as
 // the working directory. SAWTOOTH_OPENAPI names Sawtooth's description of its REST API.
 import assert from "node:assert/strict";
-import { execFile, spawnSync } from "node:child_process";
+import { execFile } from "node:child_process";
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { test } from "node:test";
 import { setTimeout } from "node:timers/promises";
@@ -169,8 +169,8 @@ test("an unlisted actor neither reads nor writes", async () => {
 test("the Python SDK submits batches and follows events", () => promisify(execFile)("venv/bin/python", ["client.py", bank.url, bank.component]));
 
 // They need libzmq, OpenSSL and protoc, and their lock files no longer build: cargo install sawtooth-intkey sawtooth-xo.
-const hasRust = ["intkey-tp-rust", "xo-tp-rust"].every((program) => !spawnSync(program, ["--version"]).error);
-test("Sawtooth's own processors run", { skip: !hasRust && "intkey-tp-rust and xo-tp-rust are not in PATH" }, async () => {
+// So this test runs only on request, like those that Rust ignores.
+test("Sawtooth's own processors run", { skip: !process.env.SYNOD_SAWTOOTH_PROCESSORS && "set SYNOD_SAWTOOTH_PROCESSORS" }, async () => {
   for (const program of ["intkey-tp-rust", "xo-tp-rust"]) start(program, ["-C", bank.component]);
   const call = (familyName, namespace) => (payload) =>
     batch(transaction(Buffer.from(payload, "latin1"), { familyName, familyVersion: "1.0", inputs: [namespace], outputs: [namespace] }));

@@ -6,6 +6,7 @@
 
 use std::env;
 use std::fs::{self, File};
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
@@ -22,6 +23,21 @@ pub fn command(program: &str) -> Command {
         panic!("this test needs {program}, which is not in PATH\nhint: sudo apt-get install {package}");
     }
     Command::new(program)
+}
+
+/// Notes that the calling test skips a check, such as for lack of outside data. `test.sh` lists these notes at its end.
+///
+/// # Panics
+/// In CI, where every check must run.
+pub fn skip(reason: &str) {
+    let test = std::thread::current().name().unwrap_or("a test").to_owned();
+    assert!(env::var_os("CI").is_none_or(|ci| ci.is_empty()), "{test} would be skipped: {reason}");
+    eprintln!("skipped: {reason}");
+    if let Some(list) = env::var_os("SYNOD_SKIPPED") {
+        let list = File::options().create(true).append(true).open(list);
+        let line = format!("{test}: {reason}\n");
+        list.and_then(|mut list| list.write_all(line.as_bytes())).expect("the list of skipped tests can be written");
+    }
 }
 
 /// Sends a signal, as in `-9`, to processes: all at once, as far as that is possible.

@@ -75,7 +75,7 @@ impl Users {
         })
     }
 
-    /// The parts of the file that can never match a token or a request, one sentence each. They allow nothing.
+    /// The parts of the file that can never match, or look mistyped, one sentence each.
     pub fn doubts(&self) -> Vec<String> {
         self.current().0.doubts()
     }

@@ -138,7 +138,7 @@ impl User {
             return Ok(());
         }
         match synod_evm::sender(method, params.map(RawValue::get)) {
-            Sender::Account(sender) if !allows(Accounts::One(sender)) => {
+            Sender::Account(sender) if !allows(Accounts::One(sender)) && !allows(Accounts::Doubtful(sender)) => {
                 Err(Refused::Forbidden(format!("this user may not send transactions of {sender}{}", self.hint)))
             }
             Sender::Invalid => Err(Refused::Forbidden("the transaction or its signature is not valid".into())),

@@ -16,10 +16,10 @@ fn directory() -> Option<PathBuf> {
     let beside = || Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../../shared/evm");
     let directory = std::env::var_os("SYNOD_EVM_CASES").map_or_else(beside, PathBuf::from);
     if !directory.is_dir() {
-        eprintln!(
-            "skipped: no cases of execution-apis at {}; SYNOD_EVM_CASES names another place",
+        synod_tools::skip(&format!(
+            "no cases of execution-apis at {}; SYNOD_EVM_CASES names another place",
             directory.display()
-        );
+        ));
     }
     directory.is_dir().then_some(directory)
 }

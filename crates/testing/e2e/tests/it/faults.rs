@@ -29,7 +29,7 @@ fn killing_all_nodes_loses_and_duplicates_nothing() {
 #[test]
 fn twenty_power_losses_lose_and_duplicate_nothing() {
     let Some(volume) = Volume::mount(1) else {
-        return eprintln!("skipped: power losses need root, mkfs.ext4 and a loop device");
+        return synod_tools::skip("power losses need root, mkfs.ext4 and a loop device");
     };
     let sandbox = Sandbox::start();
     let (before, identity) = (settled(&sandbox), sandbox.identity.clone());

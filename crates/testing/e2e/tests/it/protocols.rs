@@ -70,6 +70,9 @@ fn run_corda(sandbox: &Sandbox) {
 }
 
 fn run_sawtooth(sandbox: &Sandbox) {
+    if !shared("sawtooth/openapi.yaml").exists() {
+        synod_tools::skip(&format!("no description of Sawtooth's REST API in {}", shared("sawtooth").display()));
+    }
     let (tools, openapi) = (quoted(&synod_tools::sawtooth()), quoted(&shared("sawtooth/openapi.yaml")));
     let tests = format!("cd {tools} && SAWTOOTH_OPENAPI={openapi} timeout 600 node --test-reporter spec sdk.test.mjs");
     eprintln!("{}", sandbox.shell(&tests).succeeded().stdout);
@@ -85,7 +88,7 @@ fn unmodified_programs_of_three_protocols_share_a_ledger() {
         if has_schemas {
             run_corda(&sandbox);
         } else {
-            eprintln!("skipped: no Avro schemas of Corda at {}", shared("corda").display());
+            synod_tools::skip(&format!("no Avro schemas of Corda at {}", shared("corda").display()));
         }
         sandbox.synod(&["bench", "erc20", "--transactions", "100"]).succeeded();
     });

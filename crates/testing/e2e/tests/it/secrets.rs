@@ -167,7 +167,9 @@ impl Haystack {
     /// All memory that a process can write. `None`, with a note, if this user may not read it: nodes let only root do so.
     pub fn memory_of(pid: u32) -> Option<Self> {
         let opened = fs::File::open(format!("/proc/{pid}/mem"));
-        let memory = opened.inspect_err(|error| eprintln!("skipped: the memory of a process: {error}")).ok()?;
+        let memory = opened
+            .inspect_err(|error| synod_tools::skip(&format!("only root reads the memory of a node: {error}")))
+            .ok()?;
         let (mut bytes, mut page) = (Vec::new(), [0; 4096]);
         for line in fs::read_to_string(format!("/proc/{pid}/maps")).unwrap().lines().filter(|line| line.contains(" rw"))
         {

@@ -27,7 +27,10 @@ pub fn directory() -> Option<PathBuf> {
     if directory.is_dir() {
         return Some(directory);
     }
-    eprintln!("skipped: no blocks of Ethereum mainnet at {}; SYNOD_MAINNET names another place", directory.display());
+    synod_tools::skip(&format!(
+        "no blocks of Ethereum mainnet at {}; SYNOD_MAINNET names another place",
+        directory.display()
+    ));
     None
 }
 
