@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs all tests: ./test.sh [OPTIONS OF cargo test, or part of a test's name]. For one crate: cargo test -p CRATE.
-# First installs the Debian packages that they need. The tests themselves install pinned npm and Python packages below
-# target/tools.
+# First installs the Debian packages that they need, and pinned npm and Python packages below target/tools. Without options,
+# it uses cargo-nextest if that is installed, which is faster. It ends with a list of what was skipped.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
 
@@ -28,4 +28,35 @@ if [ ${#missing[@]} -gt 0 ]; then
     fi
 fi
 
-cargo test --locked --workspace "$@"
+target=${CARGO_TARGET_DIR:-target}
+mkdir -p "$target"
+target=$(cd "$target" && pwd)
+export SYNOD_SKIPPED=$target/skipped.txt
+: >"$SYNOD_SKIPPED"
+trap 'kill $(jobs -p) 2>/dev/null || true; [ ! -s "$SYNOD_SKIPPED" ] || { printf "\nSkipped:\n"; sort -u "$SYNOD_SKIPPED"; }' EXIT
+
+if [ $# -gt 0 ] || ! command -v cargo-nextest >/dev/null; then
+    cargo test --locked --workspace "$@"
+    exit
+fi
+
+cargo build --locked --quiet --package synod-tools --example install
+"$target/debug/examples/install" &
+tools=$!
+cargo metadata --locked --format-version 1 >"$target/metadata.json"
+cargo nextest list --locked --workspace --list-type binaries-only --message-format json >"$target/binaries.draft"
+# From here on, nextest needs cargo no more, so .ci/run can use it.
+mv "$target/binaries.draft" "$target/binaries.json"
+wait $tools
+
+# The tests of the profile `computing` depend on no clock. They take the processor time that the others leave while they wait.
+export SYNOD_BIN=${SYNOD_BIN:-$target/debug/synod}
+nextest=(cargo nextest run --binaries-metadata "$target/binaries.json" --cargo-metadata "$target/metadata.json")
+nice -n 19 "${nextest[@]}" --profile computing >"$target/computing.log" 2>&1 &
+computing=$!
+status=0
+"${nextest[@]}" --profile waiting || status=$?
+wait $computing || status=$?
+cat "$target/computing.log"
+cargo test --locked --workspace --doc || status=$?
+exit $status

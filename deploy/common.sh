@@ -25,9 +25,14 @@ elif [ -n "$SYNOD_PGO${SYNOD_RUSTFLAGS:-}" ]; then
     echo "error: only the profile archive is optimised with a profile"$'\n'"hint: unset SYNOD_CARGO_PROFILE" >&2
     exit 1
 fi
-cargo build --locked --profile "$profile"
 triple=${CARGO_BUILD_TARGET:-}
-synod=$target/$triple/$profile/synod
+if [ "$profile" = test ]; then
+    # To try these scripts without another build. The program of the tests can be told to lie, so never publish it.
+    synod=$target/debug/synod
+else
+    cargo build --locked --profile "$profile"
+    synod=$target/$triple/$profile/synod
+fi
 version=$(sed -n 's/^version = "\(.*\)"$/\1/p' Cargo.toml)
 name=synod-$version-$(cut -d- -f1 <<<"${triple:-$(uname -m)}")-linux
 dist=$target/dist
