@@ -7,7 +7,7 @@ use serde_json::value::RawValue;
 use synod_types::TxId;
 
 use crate::filters::Upstream;
-use crate::forward::ForwardedResponse;
+use crate::forward::{ForwardedResponse, with_request_id};
 
 /// One response for each request, in the same order.
 pub(crate) struct Answers {
@@ -19,9 +19,8 @@ pub(crate) struct Answers {
 impl Answers {
     /// Sends `requests` as a batch. `None` if it fails as a whole.
     pub(crate) async fn ask(upstream: Upstream<'_>, requests: &[&RawValue]) -> Option<Self> {
-        let mut answers = Self::ask_once(upstream, requests).await?;
-        answers.complete(upstream, requests).await;
-        Some(answers)
+        let mut answers = Self::parse(&Self::send(upstream, requests).await, true, requests.len())?;
+        answers.complete(upstream, requests).await.then_some(answers)
     }
 
     /// Parses the response to `count` requests. `None` if responses cannot be assigned to requests.
@@ -34,17 +33,27 @@ impl Answers {
         (all.len() == count).then_some(Self { all, txid: response.txid })
     }
 
-    /// Retries those of `requests` that did not fit into a block, as long as others succeed.
-    pub(crate) async fn complete(&mut self, upstream: Upstream<'_>, requests: &[&RawValue]) {
+    /// Retries those of `requests` that did not fit into a block, as long as others succeed. Returns false if a retry has failed as a
+    /// whole. Its requests then have that error, because a node may still execute them.
+    pub(crate) async fn complete(&mut self, upstream: Upstream<'_>, requests: &[&RawValue]) -> bool {
         let mut before = usize::MAX;
         loop {
             let found: Vec<usize> = (0..requests.len()).filter(|place| is_error(&self.all[*place], NO_ROOM)).collect();
             if found.is_empty() || found.len() >= before {
-                return;
+                return true;
             }
             before = found.len();
             let again: Vec<_> = found.iter().map(|place| requests[*place]).collect();
-            let Some(answers) = Self::ask_once(upstream, &again).await else { return };
+            let response = Self::send(upstream, &again).await;
+            let Some(answers) = Self::parse(&response, true, again.len()) else {
+                for place in found {
+                    let error = with_request_id(&response.body, requests[place]);
+                    if let Some(error) = error.and_then(|error| RawValue::from_string(error).ok()) {
+                        self.all[place] = error;
+                    }
+                }
+                return false;
+            };
             for (place, answer) in found.into_iter().zip(answers.all) {
                 self.all[place] = answer;
             }
@@ -52,9 +61,8 @@ impl Answers {
         }
     }
 
-    async fn ask_once(upstream: Upstream<'_>, requests: &[&RawValue]) -> Option<Self> {
-        let body = serde_json::to_string(requests).expect("raw JSON serialises");
-        Self::parse(&upstream.forward(body.into()).await, true, requests.len())
+    async fn send(upstream: Upstream<'_>, requests: &[&RawValue]) -> ForwardedResponse {
+        upstream.forward(serde_json::to_string(requests).expect("raw JSON serialises").into()).await
     }
 }
 
@@ -106,6 +114,23 @@ mod tests {
         ] {
             assert_eq!(is_error(&to_raw_value(&answer).unwrap(), NO_ROOM), expected, "{answer}");
         }
+    }
+
+    #[tokio::test]
+    async fn a_failed_retry_does_not_claim_that_nothing_was_written() {
+        let world = World::new();
+        let node = Server::start(&world, |seen| match serde_json::from_slice(&seen.body) {
+            Ok(Value::Array(_)) => Reaction::Answer(500, "", b"broken".to_vec()),
+            _ => {
+                let full = json!({"jsonrpc": "2.0", "id": 7, "error": {"code": -32_005, "message": NO_ROOM}});
+                Reaction::Answer(200, "", full.to_string().into_bytes())
+            }
+        })
+        .await;
+        let mut stream = TcpStream::connect(start(world.network(&[&node])).await).await.unwrap();
+        let send = json!({"jsonrpc": "2.0", "id": 7, "method": "eth_sendRawTransaction", "params": ["0x"]});
+        let answer = ask(&mut stream, "POST", "", send.to_string().as_bytes()).await.json();
+        assert_eq!((&answer["id"], &answer["error"]["code"]), (&json!(7), &json!(-32_000)), "{answer}");
     }
 
     #[tokio::test]

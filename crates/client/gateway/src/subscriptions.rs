@@ -1,7 +1,7 @@
 //! `eth_subscribe`: `newHeads` and `logs`, each exactly once and in order.
 //!
-//! One task for each instance polls the nodes for new headers, and all subscriptions share them. A subscription to logs then
-//! queries the nodes with its own login, so the rules for reading apply as for `eth_getLogs`.
+//! One task for each instance polls the nodes for new headers, and all subscriptions share them. A subscription to logs, and
+//! one with a credential, then queries the nodes itself, so the rules for reading apply as for `eth_getLogs`.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
@@ -62,6 +62,8 @@ pub(crate) struct Subscription {
 enum Kind {
     /// With the headers that were not reported yet.
     Heads(Vec<Box<RawValue>>),
+    /// Of a reader with a credential, who may see other roots and blooms than the feed.
+    OwnHeads,
     Logs(Criteria),
     /// Never notifies, because transactions are committed before anything can be read of them.
     Pending,
@@ -88,6 +90,7 @@ impl Subscriptions {
     /// Begins a subscription after the latest block.
     pub(crate) async fn subscribe(&self, upstream: Upstream<'_>, params: &str) -> Result<Subscription, RpcError> {
         let kind = match parameter::<String>(params, 0)?.as_str() {
+            "newHeads" if upstream.endpoint != upstream.instance() => Kind::OwnHeads,
             "newHeads" => Kind::Heads(Vec::new()),
             "logs" => {
                 let filter = parameter::<Option<_>>(params, 1)?.unwrap_or_default();
@@ -146,8 +149,8 @@ impl Subscriptions {
 
 impl Subscription {
     /// Whether its results come from queries of its own.
-    pub(crate) const fn is_for_logs(&self) -> bool {
-        matches!(self.kind, Kind::Logs(_))
+    pub(crate) const fn has_own_queries(&self) -> bool {
+        matches!(self.kind, Kind::OwnHeads | Kind::Logs(_))
     }
 
     /// Waits for new blocks.
@@ -163,7 +166,7 @@ impl Subscription {
                 self.reported = self.reported.max(blocks.last);
                 *headers = blocks.headers[blocks.headers.len() - count as usize..].to_vec();
             }
-            (Kind::Logs(_), Some(feed)) => {
+            (Kind::OwnHeads | Kind::Logs(_), Some(feed)) => {
                 while self.reported >= self.head || !feed.is_empty() {
                     match feed.recv().await {
                         Ok(blocks) => self.head = blocks.last,
@@ -178,19 +181,28 @@ impl Subscription {
 
     /// The results of the notifications for these blocks.
     pub(crate) async fn results(&mut self, upstream: Upstream<'_>) -> Result<Vec<Box<RawValue>>, Ended> {
-        match &mut self.kind {
-            Kind::Pending => Ok(Vec::new()),
-            Kind::Heads(headers) => Ok(std::mem::take(headers)),
+        let queried = match &mut self.kind {
+            Kind::Pending => return Ok(Vec::new()),
+            Kind::Heads(headers) => return Ok(std::mem::take(headers)),
+            Kind::OwnHeads => {
+                let last = self.head.min(self.reported.saturating_add(BLOCKS_AT_ONCE));
+                let headers = upstream.headers(self.reported + 1, last).await;
+                headers.inspect(|headers| self.reported += headers.len() as u64)
+            }
             Kind::Logs(criteria) => match new_logs(upstream, criteria, &mut self.reported, self.head).await {
-                Ok(logs) => serde_json::from_str(&logs).map_err(|_| Ended::Missing),
-                Err(error) if error.is_temporary() => {
-                    tokio::time::sleep(POLL_EVERY).await;
-                    Ok(Vec::new())
-                }
-                Err(error) if error.is_limit() => Err(Ended::TooLarge),
-                Err(error) if error.is_unauthorized() => Err(Ended::Refused),
-                Err(_) => Err(Ended::Missing),
+                Ok(logs) => return serde_json::from_str(&logs).map_err(|_| Ended::Missing),
+                Err(error) => Err(error),
             },
+        };
+        match queried {
+            Ok(results) => Ok(results),
+            Err(error) if error.is_temporary() => {
+                tokio::time::sleep(POLL_EVERY).await;
+                Ok(Vec::new())
+            }
+            Err(error) if error.is_limit() => Err(Ended::TooLarge),
+            Err(error) if error.is_unauthorized() => Err(Ended::Refused),
+            Err(_) => Err(Ended::Missing),
         }
     }
 }

@@ -262,8 +262,11 @@ impl Connection {
             loop {
                 subscription.wait().await?;
                 let _turn = self.turn.lock().await;
-                let permit =
-                    if subscription.is_for_logs() { Some(self.wait_for(&self.state.log_results).await) } else { None };
+                let permit = if subscription.has_own_queries() {
+                    Some(self.wait_for(&self.state.log_results).await)
+                } else {
+                    None
+                };
                 let results = subscription.results(self.upstream()).await?;
                 self.check_access()?;
                 self.deliver(results.into_iter().map(|result| notification(&name, &result)).collect(), permit).await?;

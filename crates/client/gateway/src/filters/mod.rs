@@ -1,7 +1,7 @@
 //! Filters: `eth_newFilter` and related methods, for tools that poll.
 //!
 //! Nodes do not support filters. The gateway stores the criteria of each filter and the last reported block. To find
-//! changes, it queries the nodes with `eth_getLogs` and `eth_getHeaderByNumber`. Filters live in this process only:
+//! changes, it queries the nodes with `eth_getLogs` and `debug_getRawHeader`. Filters live in this process only:
 //! after a restart, the gateway responds `filter not found`, and tools install their filters again.
 //!
 //! Messages, codes and the lifetime of five minutes match go-ethereum. As there, changes start with the block after the

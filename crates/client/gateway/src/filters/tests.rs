@@ -86,7 +86,7 @@ fn member(request: &Value, head: u64, logs_max: u64) -> Result<Value, (i64, &'st
     let number = |value: &Value| super::quantity(value.as_str().unwrap()).unwrap_or(head);
     match request["method"].as_str().unwrap() {
         "eth_blockNumber" => Ok(json!(format!("{head:#x}"))),
-        "eth_getHeaderByNumber" => Ok(json!({"hash": format!("hash {}", number(&request["params"][0]))})),
+        "debug_getRawHeader" => Ok(json!(format!("{:#018x}", number(&request["params"][0])))),
         "eth_getLogs" => {
             let filter = &request["params"][0];
             if filter["address"] == "bad" {
@@ -164,11 +164,11 @@ async fn block_filters_return_the_hash_of_each_new_block() {
     let changes = async |scene: &mut Scene| scene.result("eth_getFilterChanges", json!([filter])).await;
     assert_eq!(changes(&mut scene).await, json!([]));
     scene.grow(2);
-    assert_eq!(changes(&mut scene).await, json!(["hash 8", "hash 9"]));
+    assert_eq!(changes(&mut scene).await, json!([block_hash(8), block_hash(9)]));
     scene.grow(10_500);
     assert_eq!(changes(&mut scene).await.as_array().unwrap().len(), 10_000);
     let rest = changes(&mut scene).await;
-    assert_eq!((rest.as_array().unwrap().len(), &rest[0]), (500, &json!("hash 10010")));
+    assert_eq!((rest.as_array().unwrap().len(), &rest[0]), (500, &block_hash(10_010)));
     assert_eq!(scene.error("eth_getFilterLogs", json!([filter])).await, (-32_000, "filter not found".into()));
 }
 
@@ -274,5 +274,10 @@ async fn refusing_nodes_cause_errors_but_no_loss() {
     }
     refuses.store(false, Ordering::Relaxed);
     assert_eq!(scene.changes(&logs).await, [2]);
-    assert_eq!(scene.result("eth_getFilterChanges", json!([blocks])).await, json!(["hash 2"]));
+    assert_eq!(scene.result("eth_getFilterChanges", json!([blocks])).await, json!([block_hash(2)]));
+}
+
+/// The fake node's raw header is the block's number.
+fn block_hash(number: u64) -> Value {
+    json!(alloy_primitives::keccak256(number.to_be_bytes()))
 }

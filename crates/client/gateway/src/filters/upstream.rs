@@ -1,7 +1,7 @@
 //! Queries from the gateway to the nodes, and their errors.
 
 use alloy_eips::BlockNumberOrTag;
-use alloy_primitives::Address;
+use alloy_primitives::{Address, keccak256};
 use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::json;
@@ -91,17 +91,21 @@ impl<'a> Upstream<'a> {
 
     /// The hashes of the blocks `from..=to`; fewer if they do not fit into one response.
     pub(crate) async fn block_hashes(self, from: u64, to: u64) -> Result<Vec<String>, RpcError> {
-        #[derive(Deserialize)]
-        struct Header {
-            hash: String,
-        }
-        let hash = |header: &RawValue| serde_json::from_str(header.get()).map(|Header { hash }| hash);
-        self.headers(from, to).await?.iter().map(|header| hash(header).map_err(|_| not_understood())).collect()
+        // A raw header is one lookup for the nodes. Under the confidential policy, any other is computed for its reader.
+        let hash = |raw: &RawValue| {
+            let header: alloy_primitives::Bytes = serde_json::from_str(raw.get()).map_err(|_| not_understood())?;
+            Ok(keccak256(header).to_string())
+        };
+        self.for_blocks("debug_getRawHeader", from, to).await?.iter().map(|raw| hash(raw)).collect()
     }
 
     /// The headers of the blocks `from..=to`; at least one.
     pub(crate) async fn headers(self, from: u64, to: u64) -> Result<Vec<Box<RawValue>>, RpcError> {
-        let request = |number| request(number, "eth_getHeaderByNumber", &format!(r#"["{number:#x}"]"#));
+        self.for_blocks("eth_getHeaderByNumber", from, to).await
+    }
+
+    async fn for_blocks(self, method: &str, from: u64, to: u64) -> Result<Vec<Box<RawValue>>, RpcError> {
+        let request = |number| request(number, method, &format!(r#"["{number:#x}"]"#));
         let answers = self.post(format!("[{}]", (from..=to).map(request).collect::<Vec<_>>().join(","))).await?;
         let answers: Vec<Answer> = serde_json::from_str(&answers).map_err(|_| whole_error(&answers))?;
         let mut results = answers.into_iter().map(Answer::into_result);

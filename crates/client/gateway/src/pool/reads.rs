@@ -72,16 +72,18 @@ pub(super) struct Reader<'a> {
     listed: Option<Vec<Listed>>,
     /// The size of the transactions in all results.
     written: usize,
+    /// The number of transactions in all listings.
+    entries: usize,
 }
 
 impl<'a> Reader<'a> {
     pub(super) const fn new(queues: &'a Mutex<Queues>, upstream: Upstream<'a>) -> Self {
-        Self { queues, upstream, listed: None, written: 0 }
+        Self { queues, upstream, listed: None, written: 0, entries: 0 }
     }
 
     /// What replaces the result `of_nodes`, if anything.
     pub(super) fn complete(&mut self, read: &Read, of_nodes: &RawValue) -> Option<Result<String, RpcError>> {
-        let Self { queues, upstream, listed, written } = self;
+        let Self { queues, upstream, listed, written, entries } = self;
         let list = || lock(queues).list(upstream.instance(), upstream.user);
         match read {
             Read::Transaction { render, found, .. } => {
@@ -99,11 +101,19 @@ impl<'a> Reader<'a> {
                 Some(Ok(format!(r#"{{"pending":"{pending:#x}","queued":"{:#x}"}}"#, listed.len() - pending)))
             }
             Read::Content { sender, render } => {
-                Some(content(listed.get_or_insert_with(list), *sender, *render, written))
+                let listed = listed.get_or_insert_with(list);
+                if *entries > (LISTINGS_MAX - 1) * listed.len() {
+                    return Some(Err(too_large()));
+                }
+                *entries += listed.iter().filter(|listed| sender.is_none_or(|only| only == listed.sender)).count();
+                Some(content(listed, *sender, *render, written))
             }
         }
     }
 }
+
+/// How often one body may list the pool. Listings are written on the thread that serves all users.
+const LISTINGS_MAX: usize = 2;
 
 /// The transactions by state, sender and nonce; or by state and nonce, for `only` one sender.
 fn content(listed: &[Listed], only: Option<Address>, render: Render, written: &mut usize) -> Result<String, RpcError> {

@@ -31,8 +31,6 @@ pub(super) struct Provider {
 struct Fetched {
     at: Instant,
     result: Result<(), String>,
-    /// How long after it an unknown key causes no other one. Anyone can name unknown keys, so the pause doubles while that goes on.
-    pause: Duration,
 }
 
 struct Key {
@@ -47,7 +45,7 @@ impl Provider {
         Ok(Self {
             issuer: issuer.into(),
             keys: RwLock::new(keys),
-            fetched: Mutex::new(Fetched { at: Instant::now(), result: Ok(()), pause: Duration::ZERO }),
+            fetched: Mutex::new(Fetched { at: Instant::now(), result: Ok(()) }),
             is_key_missing: false.into(),
         })
     }
@@ -56,14 +54,11 @@ impl Provider {
     pub(super) async fn refresh(&self) -> Result<(), GatewayError> {
         let mut fetched = self.fetched.lock().await;
         let age = fetched.at.elapsed();
-        if age >= KEYS_AGE_MAX || (age >= fetched.pause && self.is_key_missing.load(Ordering::Relaxed)) {
-            let pause = match self.is_key_missing.swap(false, Ordering::Relaxed) {
-                true => (2 * fetched.pause).clamp(KEYS_PAUSE_MIN, KEYS_AGE_MAX),
-                false => Duration::ZERO,
-            };
+        if age >= KEYS_AGE_MAX || (age >= KEYS_AGE_MIN && self.is_key_missing.load(Ordering::Relaxed)) {
+            self.is_key_missing.store(false, Ordering::Relaxed);
             let keys = fetch_keys(&self.issuer).await;
             let result = keys.map(|keys| *self.keys.write().unwrap_or_else(PoisonError::into_inner) = keys);
-            *fetched = Fetched { at: Instant::now(), result, pause };
+            *fetched = Fetched { at: Instant::now(), result };
         }
         fetched.result.clone().map_err(GatewayError::Provider)
     }
@@ -157,8 +152,8 @@ fn is_protected(url: &Uri) -> bool {
 
 const ALGORITHMS: &str = "RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384 and EdDSA";
 
-/// The pause after the first request for an unknown key. After three more, only the regular requests remain.
-const KEYS_PAUSE_MIN: Duration = Duration::from_secs(10);
+/// The least time between two requests for keys. Anyone can cause them, with tokens that name unknown keys.
+const KEYS_AGE_MIN: Duration = Duration::from_secs(2);
 
 /// How long a key works after the provider has withdrawn it.
 const KEYS_AGE_MAX: Duration = Duration::from_secs(60);
@@ -185,38 +180,28 @@ mod tests {
     }
 
     /// A provider without keys, at which each request fails.
-    fn provider(age: Duration, pause: Duration) -> Provider {
+    fn provider(age: Duration) -> Provider {
         Provider {
             issuer: "unusable".into(),
             keys: RwLock::new([].into()),
-            fetched: Mutex::new(Fetched { at: Instant::now() - age, result: Ok(()), pause }),
+            fetched: Mutex::new(Fetched { at: Instant::now() - age, result: Ok(()) }),
             is_key_missing: false.into(),
         }
     }
 
     #[tokio::test]
-    async fn unknown_keys_cause_fewer_and_fewer_requests() {
-        // The seconds since the last request and of its pause; then the next pause, if there is a request.
-        for (age, pause, is_key_missing, expected) in [
-            (0, 0, false, None),
-            (0, 0, true, Some(10)),
-            (2, 40, true, None),
-            (10, 10, true, Some(20)),
-            (40, 40, true, Some(60)),
-            (60, 60, true, Some(60)),
-            (60, 60, false, Some(0)),
-        ] {
-            let provider = provider(Duration::from_secs(age), Duration::from_secs(pause));
+    async fn keys_are_fetched_when_they_are_old_or_one_is_missing() {
+        for (age, is_key_missing, expected) in [(0, true, false), (2, true, true), (2, false, false), (60, false, true)]
+        {
+            let provider = provider(Duration::from_secs(age));
             provider.is_key_missing.store(is_key_missing, Ordering::Relaxed);
-            let has_asked = provider.refresh().await.is_err();
-            let next = provider.fetched.lock().await.pause.as_secs();
-            assert_eq!(has_asked.then_some(next), expected, "{age} s after a pause of {pause} s");
+            assert_eq!(provider.refresh().await.is_err(), expected, "after {age} s");
         }
     }
 
     #[test]
     fn an_unknown_algorithm_is_named() {
-        let refusal = |token: &str| provider(Duration::ZERO, Duration::ZERO).verify(token, "gateway").unwrap_err();
+        let refusal = |token: &str| provider(Duration::ZERO).verify(token, "gateway").unwrap_err();
         let named = refusal(&format!("{}.e30.AA", BASE64_URL_SAFE_NO_PAD.encode(r#"{"alg":"ES512"}"#)));
         assert!(named.contains("the algorithm ES512") && named.ends_with(ALGORITHMS), "{named}");
         assert_eq!(refusal("opaque"), "the access token is not a JWT");

@@ -68,7 +68,9 @@ impl Rule {
         }
         if let Some((name, value)) = self.claims.iter().find(|(name, value)| lists_scopes(name) && value.contains(' '))
         {
-            return Err(format!("{name} = {value:?} is not one scope: write a rule for each"));
+            return Err(format!(
+                "{name} = {value:?} is not one scope, so tokens need exactly this list: write a rule for each"
+            ));
         }
         if let Some(Accounts::Doubtful(address)) = self.accounts.iter().find(|it| matches!(it, Accounts::Doubtful(_))) {
             return Err(format!("{address} is written with a wrong checksum (EIP-55): look for a typing error"));
@@ -169,7 +171,9 @@ fn values<'c>(claims: &'c Value, name: &str) -> Vec<Cow<'c, str>> {
         Value::Null | Value::Array(_) | Value::Object(_) => None,
     };
     match if name.starts_with('/') { claims.pointer(name) } else { claims.get(name) } {
-        Some(Value::String(words)) if lists_scopes(name) => words.split(' ').map(Cow::Borrowed).collect(),
+        Some(Value::String(words)) if lists_scopes(name) && words.contains(' ') => {
+            words.split(' ').chain([words.as_str()]).map(Cow::Borrowed).collect()
+        }
         Some(Value::Array(all)) => all.iter().filter_map(text).collect(),
         other => other.and_then(text).into_iter().collect(),
     }
@@ -235,8 +239,12 @@ mod tests {
     #[test]
     fn claims_are_read_in_the_forms_of_providers() {
         for (name, claims, expected) in [
-            ("scp", json!({"scp": "Ledger.Read Ledger.Write"}), vec!["Ledger.Read", "Ledger.Write"]),
-            ("/scp", json!({"scp": "a b"}), vec!["a", "b"]),
+            (
+                "scp",
+                json!({"scp": "Ledger.Read Ledger.Write"}),
+                vec!["Ledger.Read", "Ledger.Write", "Ledger.Read Ledger.Write"],
+            ),
+            ("/scp", json!({"scp": "a b"}), vec!["a", "b", "a b"]),
             ("scp", json!({"scp": ["a", "b"]}), vec!["a", "b"]),
             ("roles", json!({"roles": "a b"}), vec!["a b"]),
             ("email_verified", json!({"email_verified": true}), vec!["true"]),
