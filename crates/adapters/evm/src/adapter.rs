@@ -55,6 +55,10 @@ impl Adapter for EvmAdapter {
         proposed::review(old, new).map_err(|reason| SetupError { adapter: crate::NAME, reason })
     }
 
+    fn protocol_needed(&self, settings: &[u8]) -> u32 {
+        if proposed::names_gas_cap(settings) == Some(true) { proposed::GAS_CAP_PROTOCOL } else { 1 }
+    }
+
     fn open(&mut self, _tx: &mut Tx<'_>, _block: &BlockEnv) {
         self.live.clear();
         self.empty.clear();

@@ -47,6 +47,11 @@ pub fn normalize_settings(in_force: &[u8], proposed: &[u8]) -> Result<Normalized
         warnings.extend(wrong_checksums(text).map(|address| {
             format!("instance {instance}: {address} has a wrong checksum (EIP-55), so check it for a typing error")
         }));
+        if has_ambiguous_nonce(text) {
+            warnings.push(format!(
+                "instance {instance}: a nonce without 0x is decimal, as in geth; Besu reads it as hexadecimal"
+            ));
+        }
         let Some(rewritten) = rewritten else { continue };
         warnings.push(format!("instance {instance}: alloc is submitted in canonical form, with 0x before all values"));
         // `text` is a part of `proposed`.
@@ -58,6 +63,27 @@ pub fn normalize_settings(in_force: &[u8], proposed: &[u8]) -> Result<Normalized
     settings.extend_from_slice(&proposed[copied..]);
     Ok(NormalizedSettings { settings, warnings })
 }
+
+impl NormalizedSettings {
+    /// Adds the settings that a network with this protocol number should have, unless the author has decided them.
+    pub fn add_defaults(&mut self, protocol: u32) {
+        let end = self.settings.iter().rposition(|byte| *byte == b'}');
+        if let Some(end) = end.filter(|_| protocol >= GAS_CAP_PROTOCOL && names_gas_cap(&self.settings) == Some(false))
+        {
+            let end = self.settings[..end].trim_ascii_end().len();
+            self.settings.splice(end..end, *br#", "cap_gas": true"#);
+        }
+    }
+}
+
+/// Whether settings have the key `cap_gas`. `None` unless they are an object with instances.
+pub(crate) fn names_gas_cap(settings: &[u8]) -> Option<bool> {
+    let keys: BTreeMap<String, IgnoredAny> = serde_json::from_slice(settings).ok()?;
+    keys.contains_key("instances").then(|| keys.contains_key("cap_gas"))
+}
+
+/// The first protocol whose nodes all know `cap_gas`.
+pub(crate) const GAS_CAP_PROTOCOL: u32 = 2;
 
 /// Refuses valid settings that may not mean what their author meant. The error contains the reason.
 pub(crate) fn review(in_force: &[u8], proposed: &[u8]) -> Result<(), String> {
@@ -133,6 +159,17 @@ fn wrong_checksums(alloc: &str) -> impl Iterator<Item = String> {
     };
     let accounts: BTreeMap<String, IgnoredAny> = serde_json::from_str(alloc).unwrap_or_default();
     accounts.into_keys().filter(is_wrong).take(CHECKSUM_WARNINGS_MAX)
+}
+
+/// Whether `alloc` has a nonce in quotes that differs between decimal and hexadecimal.
+fn has_ambiguous_nonce(alloc: &str) -> bool {
+    #[derive(Deserialize)]
+    struct Account {
+        nonce: Option<serde_json::Value>,
+    }
+    let accounts: BTreeMap<String, AnyCase<Account>> = serde_json::from_str(alloc).unwrap_or_default();
+    let mut nonces = accounts.values().filter_map(|AnyCase(account)| account.nonce.as_ref()?.as_str());
+    nonces.any(|nonce| nonce.parse::<u64>().is_ok_and(|nonce| nonce > 9))
 }
 
 /// The most warnings about checksums for one instance: more would push other warnings off the screen.

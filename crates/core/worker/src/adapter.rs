@@ -60,6 +60,11 @@ pub trait Adapter: Send {
         Ok(())
     }
 
+    /// The lowest protocol number of a network in which all nodes know these settings. Below it, nodes do not propose them.
+    fn protocol_needed(&self, _settings: &[u8]) -> u32 {
+        1
+    }
+
     /// Starts a block, before the first call of this adapter. The writes become part of the first transaction, and are
     /// dropped if no call writes.
     fn open(&mut self, _tx: &mut Tx<'_>, _block: &BlockEnv) {}

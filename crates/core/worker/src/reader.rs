@@ -94,4 +94,10 @@ impl Reader {
         try_settings(&mut slot, &latest.state, settings)?;
         review(&slot, &latest.state, settings)
     }
+
+    /// The [protocol number](crate::Adapter::protocol_needed) that these settings of the adapter `name` need.
+    pub fn protocol_needed(&self, name: &str, settings: &[u8]) -> u32 {
+        let kit = self.shared.adapters.iter().find(|kit| kit.name == name);
+        kit.map_or(1, |kit| (kit.adapter)().protocol_needed(settings))
+    }
 }

@@ -116,3 +116,29 @@ fn imports_read_accounts_as_geth_does() {
     network.ok(Method::Post, "past/blocks/close", b"");
     assert_eq!(slot(&mut network, "past", "0x10"), "256");
 }
+
+#[test]
+fn gas_is_capped_from_the_second_protocol_on_unless_the_author_decides() {
+    let with_defaults = |text: &str, protocol| {
+        let mut normalized = synod_evm::normalize_settings(b"", text.as_bytes()).unwrap();
+        normalized.add_defaults(protocol);
+        String::from_utf8(normalized.settings).unwrap()
+    };
+    let (silent, capped) = ("{\"instances\": []\n}\n", "{\"instances\": [], \"cap_gas\": true\n}\n");
+    assert_eq!([with_defaults(silent, 1), with_defaults(silent, 2)], [silent, capped]);
+    for text in [capped, r#"{"cap_gas": false, "instances": []}"#, "{}", "[", ""] {
+        assert_eq!(with_defaults(text, 2), text);
+    }
+    let adapter = (synod_evm::kit().adapter)();
+    assert_eq!([silent, capped].map(|text| adapter.protocol_needed(text.as_bytes())), [1, 2]);
+}
+
+#[test]
+fn a_nonce_that_besu_reads_differently_gets_a_warning() {
+    for (nonce, count) in [(r#""10""#, 1), (r#""9""#, 0), (r#""0x10""#, 0), ("10", 0)] {
+        let alloc = format!(r#"{{"0x{:040}": {{"nonce": {nonce}}}}}"#, 1);
+        let text = format!(r#"{{"instances": [{{"name": "main", "chain_id": 7, "alloc": {alloc}}}]}}"#);
+        let warnings = synod_evm::normalize_settings(b"", text.as_bytes()).unwrap().warnings;
+        assert_eq!(warnings.iter().filter(|warning| warning.contains("Besu")).count(), count, "{nonce}");
+    }
+}

@@ -7,7 +7,6 @@
 //! ```
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -36,7 +35,7 @@ use super::ledger_copy::LedgerCopy;
 use super::network::read_node;
 use super::share::ShareKey;
 use crate::cli::{RecoverApproveArgs, RecoverCommand, RecoverFinishArgs, RecoverPlanArgs, RecoverPrepareArgs};
-use crate::failure::{Failure, Hint, SAME_VERSION, already_exists, unreadable};
+use crate::failure::{Failure, Hint, SAME_VERSION, already_exists};
 use crate::provision::SlotKey;
 use crate::provision::approvals::{APPROVALS, Approvals, MORE_SHARES};
 use crate::sandbox::{Access, LEDGER, NODE_CONFIG, read_expected, write, write_new};
@@ -230,7 +229,7 @@ fn approve(args: &RecoverApproveArgs) -> Result<(), Failure> {
         ));
     }
     let known = match &args.constitution {
-        Some(file) => read_expected(file).map_err(|refused| refused.into_failure(file))?,
+        Some(file) => read_expected(file, &[]).map_err(|refused| refused.into_failure(file))?,
         None => Constitution::named(plan.body.node.name.clone()),
     };
     plan.show(&known);

@@ -8,6 +8,7 @@ use synod_client::Identity;
 use synod_crypto::{Certificate, NodeKey, chain};
 use synod_governance::bounded::{Blob, Name};
 use synod_governance::document::{Document, FoundingFiles, Problem};
+use synod_governance::entries::AdapterEntry;
 use synod_governance::entries::{Address, CertificateDer};
 use synod_governance::{AddNode, Constitution, NodeEntry, NodeRole, PublicKeyDer, Role, protocol};
 use synod_node::{Genesis, GenesisRefused};
@@ -121,11 +122,11 @@ impl Founding {
 }
 
 /// Reads the constitution at `path`, to compare it with the one in force. The file may be a founding document. The constitution
-/// then has no nodes, because their keys are created with the network.
+/// then has no nodes, because their keys are created with the network. Its adapters get the defaults that those `in_force` have.
 ///
 /// # Errors
 /// If the file is unreadable, or contains no constitution.
-pub fn read_expected(path: &Path) -> Result<Constitution, Refused> {
+pub fn read_expected(path: &Path, in_force: &[AdapterEntry]) -> Result<Constitution, Refused> {
     let text = read(path)?;
     if let Ok(document) = Document::parse(&text) {
         return Ok(document.constitution().clone());
@@ -135,7 +136,9 @@ pub fn read_expected(path: &Path) -> Result<Constitution, Refused> {
     expected.nodes.clear();
     for adapter in &mut expected.adapters {
         // Settings that found no new network may have founded an older one. They are compared as they are.
-        let _ = adapters::normalize(adapter, &[]);
+        let protocol =
+            in_force.iter().find(|own| own.name == adapter.name).map_or(protocol::FIRST, adapters::protocol_needed);
+        let _ = adapters::normalize(adapter, &[], protocol);
     }
     Ok(expected)
 }
@@ -187,7 +190,8 @@ fn checked(document: &mut Document) -> Result<Genesis, Vec<Problem>> {
 
 /// Treats the adapters' settings like those of a proposal.
 fn prepare_adapters(genesis: &mut Genesis) -> Result<(), GenesisRefused> {
-    genesis.constitution.adapters.iter_mut().try_for_each(|adapter| adapters::normalize(adapter, &[]))?;
+    let protocol = genesis.constitution.protocol_number();
+    genesis.constitution.adapters.iter_mut().try_for_each(|adapter| adapters::normalize(adapter, &[], protocol))?;
     genesis.check_adapters(&adapters::kits())?;
     Ok(adapters::review(&genesis.constitution)?)
 }

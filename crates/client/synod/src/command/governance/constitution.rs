@@ -58,7 +58,8 @@ async fn compare(args: &ConstitutionDiffArgs, json: bool) -> Result<(), Failure>
         ));
     }
     let mut in_force = parse(&view.toml)?;
-    let mut expected = read_expected(&args.file).map_err(|refused| refused.into_failure(&args.file))?;
+    let mut expected =
+        read_expected(&args.file, &in_force.adapters).map_err(|refused| refused.into_failure(&args.file))?;
     let mut nodes = Vec::new();
     if expected.nodes.is_empty() {
         // The program that founds a network chooses its protocol, unless the document does.

@@ -74,8 +74,8 @@ fn action(mut table: Table, base: &Path, constitution: &Constitution) -> Result<
     resolve(&mut fields, constitution)?;
     let mut action = Action::from_fields(kind, fields).map_err(|error| with_field(&error))?;
     if let Action::SetAdapter(adapter) = &mut action {
-        adapters::check_protocol(adapter, constitution.protocol_number())?;
-        adapters::normalize(adapter, &constitution.adapters).map_err(|refused| refused.to_string())?;
+        adapters::normalize(adapter, &constitution.adapters, constitution.protocol_number())
+            .map_err(|refused| refused.to_string())?;
     }
     Ok(action)
 }

@@ -32,7 +32,7 @@ pub fn try_out(
     snapshot: &GovernanceSnapshot,
     actions: &[Action],
 ) -> Read<Result<Vec<Change>, Vec<ActionReason>>> {
-    let refused = refused(service, actions);
+    let refused = refused(service, Tables(&snapshot.state).protocol()?, actions);
     let tried = dry_run(&snapshot.state, &next_env(service, snapshot), actions)?;
     if refused.is_empty() {
         return Ok(tried);
@@ -72,10 +72,15 @@ fn refusal(service: &Service, request: &[u8]) -> Option<Reply> {
 }
 
 /// The adapters' reasons against the settings in these actions.
-fn refused(service: &Service, actions: &[Action]) -> Vec<ActionReason> {
+fn refused(service: &Service, protocol: u32, actions: &[Action]) -> Vec<ActionReason> {
     let settings = actions.iter().enumerate().filter_map(|(place, action)| Some((place, settings_of(action)?)));
     let reason = |(place, set): (usize, &SetAdapter)| {
-        let why = service.reader.try_settings(set.name.as_str(), &set.settings).err()?.reason;
+        let why = match service.reader.protocol_needed(set.name.as_str(), &set.settings) {
+            needed if needed > protocol => {
+                format!("they need protocol {needed}: upgrade all nodes, and raise it first with set_protocol")
+            }
+            _ => service.reader.try_settings(set.name.as_str(), &set.settings).err()?.reason,
+        };
         Some(ActionReason { action: Some(place), reason: Reason::AdapterRefuses { name: set.name.clone(), why } })
     };
     settings.filter_map(reason).collect()
