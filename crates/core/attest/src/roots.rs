@@ -33,11 +33,25 @@ pub struct VendorRoots {
 pub struct Operator {
     /// Its registered certificate, DER.
     pub certificate: Vec<u8>,
-    /// Its revocation list and those of its sub-CAs, one after another in DER, as accepted by [`synod_crypto::crl::RevocationList`].
+    /// Its revocation list in DER, as accepted by [`synod_crypto::crl::RevocationList`].
     pub crl: Option<Vec<u8>>,
+    /// The lists of its sub-CAs, by the digests of their keys.
+    pub sub_ca_crls: std::collections::BTreeMap<Digest, Vec<u8>>,
 }
 
 impl Operator {
+    /// An operator that has revoked nothing.
+    pub const fn new(certificate: Vec<u8>) -> Self {
+        Self { certificate, crl: None, sub_ca_crls: std::collections::BTreeMap::new() }
+    }
+
+    /// The lists that count for `chain`, one after another. A sub-CA is found by its key, so it cannot revoke in another's name.
+    pub(crate) fn lists_for(&self, chain: &[Vec<u8>]) -> Option<Vec<u8>> {
+        let issuers = chain.iter().skip(1).filter_map(|der| synod_crypto::Certificate::from_der(der.clone()).ok());
+        let of_issuers = issuers.filter_map(|issuer| self.sub_ca_crls.get(&issuer.spki_digest()));
+        self.crl.iter().chain(of_issuers).cloned().reduce(|all, list| [all, list].concat())
+    }
+
     /// Whether the signer of a software report has a certificate of this operator, signed with these algorithms.
     pub fn has_certified(&self, evidence: &Evidence, algorithms: Algorithms) -> bool {
         software::is_vouched_for(&evidence.report, self, algorithms)

@@ -94,7 +94,7 @@ fn platform_key(chain: &[Vec<u8>], now: Time, roots: &Roots) -> Result<(Vec<u8>,
     let operator =
         roots.operators.iter().find(|operator| chain::leads_to(&operator.certificate, chain, Algorithms::All));
     let operator = operator.ok_or(ChainRefused::OtherAuthority)?;
-    let leaf = chain::verify_code_signer(&operator.certificate, chain, now, operator.crl.as_deref())?;
+    let leaf = chain::verify_code_signer(&operator.certificate, chain, now, operator.lists_for(chain).as_deref())?;
     let operator = Certificate::from_der(operator.certificate.clone()).ok().map(|certificate| certificate.actor_id());
     Ok((leaf.spki, operator, leaf.valid_until))
 }

@@ -46,9 +46,9 @@ impl Tables<'_> {
     pub fn operators(&self, owner: ActorId) -> Read<Vec<Operator>> {
         let vouching = self.actors()?.into_iter().filter(|(id, actor)| *id == owner || actor.role == Role::Member);
         let operator = |(id, actor): (ActorId, crate::ActorEntry)| {
-            let lists = self.revoked(&id)?.into_iter().chain(self.sub_ca_crls(&id)?.into_values());
-            let crl = lists.map(|list| list.der.to_vec()).reduce(|all, list| [all, list].concat());
-            Ok(Operator { crl, ..operator(&actor.certificate) })
+            let crl = self.revoked(&id)?.map(|list| list.der.to_vec());
+            let sub_ca_crls = self.sub_ca_crls(&id)?.into_iter().map(|(key, list)| (key, list.der.to_vec())).collect();
+            Ok(Operator { crl, sub_ca_crls, ..operator(&actor.certificate) })
         };
         vouching.map(operator).collect()
     }
@@ -106,7 +106,7 @@ impl Constitution {
 }
 
 fn operator(certificate: &CertificateDer) -> Operator {
-    Operator { certificate: certificate.as_slice().to_vec(), crl: None }
+    Operator::new(certificate.as_slice().to_vec())
 }
 
 /// As long as members allow nothing by name, everything may run that they did not deny. So they can react to an

@@ -169,7 +169,7 @@ coded! {
         } => "submit the list with --identity of the organisation that signed it, and give it a higher number than the last",
         /// The lists of the actor's sub-CAs exceed their limits.
         #[error("an actor has at most {SUB_CA_CRLS_MAX} revocation lists of sub-CAs, with {SUB_CA_CRL_BYTES_MAX} bytes in all")]
-        TooManyCrls => "replace large lists by ones without expired certificates, or revoke the whole sub-CA in the actor's own list",
+        TooManyCrls => "replace large lists by ones without expired certificates; for another sub-CA, revoke it whole in the actor's own list",
         /// The request needs a higher protocol.
         #[error("{what} needs protocol {needed}")]
         ProtocolTooLow {

@@ -41,6 +41,12 @@ pub(crate) fn revoke_below(
     }
     let chain: Vec<_> = chain.iter().map(|der| der.to_vec()).collect();
     let issuer = sub_ca(&actor(work, id)?, &chain).map_err(|why| Refused::Crl { why: why.into() })?;
+    // Leaves belong to the nearest actor, and only its lists count for them.
+    for certificate in chain.iter().filter_map(|der| Certificate::from_der(der.clone()).ok()) {
+        if certificate.actor_id() != id && work.tables().actor(&certificate.actor_id())?.is_some() {
+            return Err(Refused::Crl { why: ChainRefused::OtherAuthority.into() });
+        }
+    }
     let mut others = work.tables().sub_ca_crls(&id)?;
     let known = others.remove(&issuer.spki_digest());
     let list = checked(work, crl, issuer.der(), known.as_ref(), Algorithms::All)?;

@@ -231,7 +231,7 @@ mod tests {
         let verify = |operators| {
             platform.evidence(&binding).unwrap().verify(Time(1), &binding.report_data(), &Roots::production(operators))
         };
-        let claims = verify(vec![Operator { certificate: operator, crl: None }]).unwrap();
+        let claims = verify(vec![Operator::new(operator)]).unwrap();
         assert_eq!(claims.measurements["binary"], [7; 48]);
         assert!(verify(Vec::new()).is_err(), "no operator vouches for it");
     }

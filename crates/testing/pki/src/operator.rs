@@ -28,5 +28,5 @@ pub fn sign(organisation: &Organisation, platform: &Holder, content_type: &str, 
 
 /// The roots that contain this organisation.
 pub fn roots(organisation: &Organisation, crl: Option<Vec<u8>>) -> Roots {
-    Roots::production(vec![Operator { certificate: organisation.actor.der(), crl }])
+    Roots::production(vec![Operator { crl, ..Operator::new(organisation.actor.der()) }])
 }

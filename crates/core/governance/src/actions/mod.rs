@@ -351,12 +351,16 @@ impl Action {
         Ok(reasons)
     }
 
-    /// The kind that the protocol in force must have: the one for which the action sets a rule, or else its own.
-    const fn kind_in_use(&self) -> Option<ActionKind> {
+    /// The kind that the protocol in force must have: the latest that the action's rule names, or else its own.
+    fn kind_in_use(&self) -> Option<ActionKind> {
         match self {
             Self::SetProtocol(_) => None,
             Self::SetPolicy(set) => set.kind,
-            Self::SetProposers(SetProposers { kind, .. }) | Self::SetAutoVote(SetAutoVote { kind, .. }) => Some(*kind),
+            Self::SetProposers(SetProposers { kind, .. }) => Some(*kind),
+            Self::SetAutoVote(SetAutoVote { kind, value }) => {
+                let required = value.iter().flat_map(|limits| limits.require.iter());
+                required.flat_map(crate::Predicate::kinds).chain([*kind]).max_by_key(|kind| kind.protocol())
+            }
             _ => Some(self.kind()),
         }
     }

@@ -28,6 +28,10 @@ pub(crate) fn set_rule(work: &mut Work<'_>, caller: &Caller, statement: &Stateme
         return Err(Refused::TooManyRules);
     }
     body.rule.check(&work.tables().auto_votes()?).map_err(|why| Refused::Rule { why })?;
+    let needed = body.rule.condition.protocol();
+    if needed > work.tables().protocol()? {
+        return Err(Refused::ProtocolTooLow { what: "a kind of action in this rule", needed });
+    }
     if statement.len() > SIGNED_BALLOT_BYTES_MAX {
         return Err(StatementRefused::Value { what: "a standing rule takes 128 KiB at most" }.into());
     }

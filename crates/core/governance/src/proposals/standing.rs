@@ -182,6 +182,15 @@ impl Condition {
         }
     }
 
+    /// The protocol that has all kinds of actions that it names.
+    pub(crate) fn protocol(&self) -> u32 {
+        match self {
+            Self::Is(predicate) => predicate.kinds().map(ActionKind::protocol).max(),
+            Self::AllOf(of) | Self::AnyOf(of) | Self::AtLeast { of, .. } => of.iter().map(Self::protocol).max(),
+        }
+        .unwrap_or(crate::protocol::FIRST)
+    }
+
     fn check_level(&self, depth: usize, parts: &mut usize) -> Result<(), RuleRefused> {
         *parts += 1;
         if depth > DEPTH_MAX || *parts > PARTS_MAX {
@@ -201,6 +210,12 @@ impl Condition {
 }
 
 impl Predicate {
+    /// The kinds of actions that it names.
+    pub(crate) fn kinds(&self) -> impl Iterator<Item = ActionKind> {
+        let kinds = if let Self::KindIs(kinds) = self { Some(kinds) } else { None };
+        kinds.into_iter().flat_map(|kinds| kinds.iter().copied())
+    }
+
     fn holds(&self, case: &Case<'_>, seqno: u64) -> bool {
         let Case { facts, subject, .. } = case;
         match self {

@@ -3,11 +3,14 @@
 use rcgen::{DistinguishedName, DnType, GeneralSubtree, IsCa, KeyUsagePurpose, NameConstraints};
 use synod_attest::VendorRoots;
 use synod_crypto::chain::ChainRefused;
+use synod_governance::bounded::Set;
 use synod_governance::bounded::{Blob, List};
 use synod_governance::document::to_toml;
+use synod_governance::entries::AutoVote;
 use synod_governance::entries::CertificateDer;
 use synod_governance::limits::SUB_CA_CRLS_MAX;
 use synod_governance::*;
+use synod_governance::{Predicate, SetAutoVote};
 use synod_pki::{Holder, ca, leaf, make};
 use synod_types::Digest;
 
@@ -56,6 +59,10 @@ fn the_first_protocol_shows_nothing_of_later_ones() {
     let (mut world, alpha) = network(1, &ca("bank", None));
     let policy = Action::SetPolicy(SetPolicy { kind: Some(ActionKind::SetProtocol), value: Some(Policy::default()) });
     assert_eq!(reason(world.propose(&alpha, vec![policy.clone()]).unwrap_err()).code(), "KindNeedsProtocol");
+    let later = Predicate::KindIs(Set::new([ActionKind::AddParticipant, ActionKind::SetProtocol]).unwrap());
+    let value = Some(AutoVote { require: synod_governance::bounded::List::new(vec![later]).unwrap() });
+    let limits = Action::SetAutoVote(SetAutoVote { kind: ActionKind::AddParticipant, value });
+    assert_eq!(reason(world.propose(&alpha, vec![limits]).unwrap_err()).code(), "KindNeedsProtocol");
     let document = |world: &World| to_toml(&Constitution::from_state(&world.state).unwrap().unwrap());
     assert!(!document(&world).contains("set_protocol") && !document(&world).contains("protocol ="));
     assert_eq!(world.decide(&[&alpha], vec![raise(2), policy]), Status::Accepted);
