@@ -15,7 +15,7 @@ use bytes::Bytes;
 use synod_ledger::SealedBlock;
 use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::chunk::{Damage, FileHeader, Scan, append_record, file_name};
-use synod_types::{Digest, LogIndex, Seqno, TxId, View};
+use synod_types::{Decode, Digest, LogIndex, Seqno, TxId, View};
 
 /// The complete records of one file.
 #[derive(Clone)]
@@ -35,6 +35,8 @@ pub enum Unusable {
     Damaged(Damage),
     /// It ends within its header.
     NoHeader,
+    /// The next file does not continue it.
+    Gap,
 }
 
 impl Chunk {
@@ -103,6 +105,9 @@ impl Copy {
         let (mut end, mut committed) = (Vec::<Chunk>::new(), Seqno(0));
         for path in files.iter().rev() {
             let chunk = Chunk::read(path).map_err(|why| (path.clone(), why))?;
+            if end.first().is_some_and(|next| next.header.first_index != chunk.next_index()) {
+                return Err((path.clone(), Unusable::Gap));
+            }
             committed = chunk.records.iter().filter_map(declared_committed).fold(committed, Seqno::max);
             let has_committed = chunk.records.iter().any(|record| record.count > 0 && record.first_seqno <= committed);
             end.insert(0, chunk);
@@ -149,13 +154,19 @@ impl Copy {
         let new = &source.records[first_new..];
         if let Some(own) = self.record(new[0].index) {
             // The rule of Raft's elections (dissertation, section 3.6.1): the log whose last entry has the later view is newer.
-            match self.records().next_back() {
+            let last_view = self.records().next_back().map(|last| last.view);
+            match last_view {
                 _ if own.first_seqno <= self.committed => return Err(Refused::OtherHistory(own.index)),
-                Some(last) if last.view >= source_view => return Err(Refused::NotNewer(own.index)),
+                Some(last) if last >= source_view => return Err(Refused::NotNewer(own.index)),
                 _ => self.truncate(own.index)?,
             }
         }
         Ok(self.append(source.header, new)?)
+    }
+
+    /// Writes a file before the copy's end, of a source that has continued the copy.
+    pub fn restore(&mut self, chunk: &Chunk) -> Result<(), Refused> {
+        Ok(self.write_chunk(chunk)?)
     }
 
     fn records(&self) -> impl DoubleEndedIterator<Item = &LogRecord> {
@@ -198,12 +209,17 @@ impl Copy {
 
     /// Writes the copy's last file.
     fn store(&mut self, chunk: Chunk) -> io::Result<()> {
+        self.write_chunk(&chunk)?;
+        self.end.push(chunk);
+        self.last = self.end.iter().rev().find_map(last_transaction).unwrap_or(self.last);
+        Ok(())
+    }
+
+    fn write_chunk(&mut self, chunk: &Chunk) -> io::Result<()> {
         let bytes = chunk.to_bytes();
         self.write(&self.dir.join(file_name(chunk.header.first_index)), &bytes)?;
         self.files_written += 1;
         self.bytes_written += bytes.len();
-        self.end.push(chunk);
-        self.last = self.end.iter().rev().find_map(last_transaction).unwrap_or(self.last);
         Ok(())
     }
 

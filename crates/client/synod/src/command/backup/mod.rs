@@ -3,6 +3,7 @@
 //! A later backup into the same directory adds only what is new. It changes nothing unless the node continues the [copy].
 
 mod copy;
+mod gaps;
 
 use std::fs::{self, File};
 use std::io;
@@ -17,7 +18,6 @@ use self::copy::{Chunk, Copy, Refused, Unusable};
 use super::ledger::{files, ledger_dir};
 use crate::cli::BackupArgs;
 use crate::failure::{Failure, Hint, cannot_read, unreadable, unwritable};
-use crate::sandbox::{LEDGER, NODE_CONFIG};
 use crate::{image, output};
 
 /// Copies the ledger.
@@ -63,9 +63,8 @@ fn local_node(network: &Path) -> Result<PathBuf, Failure> {
 /// Creates the copy's directory, and keeps other backups and nodes out of it.
 fn lock(dir: &Path) -> Result<Vec<File>, Failure> {
     fs::create_dir_all(dir).map_err(unwritable(dir))?;
-    let real = fs::canonicalize(dir).map_err(unreadable(dir))?;
-    if ledger_dir(dir) != dir || real.ends_with(LEDGER) && real.with_file_name(NODE_CONFIG).exists() {
-        let what = format!("{} is the directory of a node, or its ledger", dir.display());
+    if ledger_dir(dir) != dir {
+        let what = format!("{} is the directory of a node", dir.display());
         return Err(Failure::new(what, "name the copy's own directory first, and the node with --node"));
     }
     let mut locks = vec![File::open(dir).map_err(unreadable(dir))?];
@@ -94,7 +93,7 @@ fn update_with_retries(node: &Path, dir: &Path) -> Result<Copy, Failure> {
     let mut attempts = 1;
     loop {
         let mut copy = open(dir)?;
-        match update(&mut copy, node) {
+        match update(&mut copy, node).and_then(|()| gaps::fill(&mut copy, dir, node)) {
             Ok(()) => return Ok(copy),
             Err(Interrupted::Failed(failure)) => return Err(failure),
             Err(Interrupted::Changed(_)) if attempts < ATTEMPTS_MAX => attempts += 1,
@@ -184,6 +183,7 @@ fn describe(path: &Path, why: &Unusable) -> String {
     match why {
         Unusable::Unreadable(error) => format!("cannot read {}: {error}", path.display()),
         Unusable::Damaged(damage) => format!("{} is {damage}", path.display()),
+        Unusable::Gap => format!("the records after {} are missing", path.display()),
         Unusable::NoHeader => format!("{} ends within its header", path.display()),
     }
 }

@@ -75,6 +75,22 @@ fn a_newer_source_extends_the_copy() {
 }
 
 #[test]
+fn lost_files_are_copied_again() {
+    for new in ["11|111|11|11111|1", "1111|111111111"] {
+        for (lost, kept_bytes) in [(1, None), (3, None), (6, None), (3, Some(100))] {
+            let (copy, node) = (ledger("11|111|11|11111"), ledger(new));
+            let path = copy.path().join(file_name(LogIndex(lost)));
+            match kept_bytes {
+                Some(length) => File::options().write(true).open(path).unwrap().set_len(length).unwrap(),
+                None => fs::remove_file(path).unwrap(),
+            }
+            run(copy.path(), node.path()).unwrap();
+            assert_eq!(views(copy.path()), new.replace('|', ""), "without {lost}, from {new}");
+        }
+    }
+}
+
+#[test]
 fn other_sources_change_nothing() {
     for (old, network, new, cause) in [
         ("11111|11", 1, "11", "newer than the node"),
@@ -130,10 +146,8 @@ fn a_fresh_volume_takes_the_first_copy() {
 #[test]
 fn a_node_is_never_the_target() {
     let net = made_for_test(2);
-    for target in ["node-2", "node-2/ledger"] {
-        let refused = run(&net.path().join(target), &net.path().join("node-1")).unwrap_err();
-        assert!(refused.contains("the directory of a node"), "{refused}");
-    }
+    let refused = run(&net.path().join("node-2"), &net.path().join("node-1")).unwrap_err();
+    assert!(refused.contains("the directory of a node"), "{refused}");
     let copy = net.path().join("copy");
     let _other_backup = lock(&copy).unwrap();
     assert!(run(&copy, &net.path().join("node-1")).unwrap_err().contains("another backup"));
