@@ -26,7 +26,7 @@ pub struct Identity {
 enum Key {
     Memory(PrivateKeyDer<'static>),
     /// Opened when it is first needed: programs read their identity again and again, to notice a new one.
-    Device(Uri, OnceLock<DeviceKey>),
+    Device(Uri, Box<OnceLock<DeviceKey>>),
 }
 
 impl Identity {
@@ -45,14 +45,17 @@ impl Identity {
         let listed = synod_files::certificates(certificate).map_err(ClientError::of_file("certificate"))?;
         let key = match synod_files::private_key(key).map_err(ClientError::of_file("key"))? {
             PrivateKey::Memory(key) => Key::Memory(key),
-            PrivateKey::Hsm(uri) => Key::Device(Uri::parse(&uri)?, OnceLock::new()),
+            PrivateKey::Hsm(uri) => Key::Device(Uri::parse(&uri)?, Box::default()),
         };
-        let is_of_first = |key: &PrivateKeyDer<'_>| {
-            any_supported_type(key).is_ok_and(|key| key.public_key().is_some_and(|own| *own == *listed[0].spki_der()))
+        let place_of = |key: &PrivateKeyDer<'_>| {
+            let key = any_supported_type(key).ok()?;
+            let own = key.public_key()?;
+            listed.iter().position(|certificate| *own == *certificate.spki_der())
         };
-        let chain = match &key {
-            Key::Memory(key) if is_of_first(key) => listed,
-            _ => synod_files::leaf_first(listed),
+        let own = if let Key::Memory(key) = &key { place_of(key) } else { None };
+        let chain = match own {
+            Some(own) => synod_files::starting_at(listed, own),
+            None => synod_files::leaf_first(listed),
         };
         Ok(Self { certificates: chain.iter().map(Certificate::to_pki).collect(), key: Arc::new(key) })
     }
@@ -103,7 +106,11 @@ impl Identity {
     /// If the key is not usable, or does not match the certificate.
     pub fn certified_key(&self) -> Result<CertifiedKey, ClientError> {
         let certified = CertifiedKey::new(self.certificates.clone(), self.signing_key()?);
-        certified.keys_match().map_err(ClientError::CertificatesRefused)?;
+        // rustls reads the certificate as a leaf, and refuses the critical extensions of some CAs.
+        let first = self.certificates.first().and_then(|der| Certificate::from_der(der.to_vec()).ok());
+        if first.zip(certified.key.public_key()).is_none_or(|(first, own)| *own != *first.spki_der()) {
+            certified.keys_match().map_err(ClientError::CertificatesRefused)?;
+        }
         Ok(certified)
     }
 

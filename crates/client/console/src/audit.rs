@@ -49,4 +49,12 @@ impl AuditReport<'_> {
     pub fn html(&self) -> String {
         response::render(self)
     }
+
+    /// Whether `html` is an audit of the same network, on a ledger that is not longer.
+    pub fn supersedes(&self, html: &str) -> bool {
+        let last = html.split_once("<dt>Last signed transaction</dt><dd>").and_then(|(_, rest)| rest.split_once('<'));
+        let last = last.and_then(|(txid, _)| txid.parse::<TxId>().ok());
+        html.contains(&format!("<dt>Network</dt><dd><code>{}</code>", self.network))
+            && last.is_some_and(|last| last.seqno <= self.last_signed.seqno)
+    }
 }

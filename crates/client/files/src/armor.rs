@@ -20,7 +20,7 @@ pub struct Block {
 /// # Errors
 /// If a block is incomplete or damaged.
 pub fn blocks(text: &str) -> Result<Vec<Block>, String> {
-    if text.matches("-END ").count() > text.matches(BEGIN).count() {
+    if text.matches("--END ").count() > text.matches(BEGIN).count() {
         return Err("a PEM block has no first line of the form -----BEGIN ...-----".into());
     }
     let blocks: Vec<_> = text.split(BEGIN).skip(1).map(block).collect::<Result<_, _>>()?;

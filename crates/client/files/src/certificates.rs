@@ -50,7 +50,12 @@ pub fn leaf_first(certificates: Vec<Certificate>) -> Vec<Certificate> {
     let is_leaf = |at: &usize| !certificates.iter().any(|other| has_issued(&certificates[*at], other));
     let leaves: Vec<_> = (0..certificates.len()).filter(is_leaf).collect();
     let [leaf] = leaves[..] else { return certificates };
-    let (path_up, others) = split_path(certificates, leaf);
+    starting_at(certificates, leaf)
+}
+
+/// Orders a chain from the certificate at `start` up. Certificates that are not on the way follow.
+pub fn starting_at(certificates: Vec<Certificate>, start: usize) -> Vec<Certificate> {
+    let (path_up, others) = split_path(certificates, start);
     [path_up, others].concat()
 }
 

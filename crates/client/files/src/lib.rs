@@ -22,7 +22,7 @@ use std::path::{Path, PathBuf};
 use serde::de::DeserializeOwned;
 use zeroize::Zeroizing;
 
-pub use certificates::{certificate, certificates, chain, leaf_first, pem_text, revocation_list};
+pub use certificates::{certificate, certificates, chain, leaf_first, pem_text, revocation_list, starting_at};
 pub use keys::{PrivateKey, p256_key, private_key};
 pub use passphrase::{PASSPHRASE_VARIABLE, Prompt, ask_for_passphrases};
 

@@ -47,6 +47,7 @@ pub(crate) fn successor(tables: &State, now: Time, warnings: Vec<String>) -> Res
     new.add_adapters(old)?;
     new.add_voting(old)?;
     new.add_settings(old)?;
+    new.keep_actors();
     new.remove_refused();
     new.warn_of_statements(old);
     new.warn_of_node_rules(old);
@@ -145,6 +146,23 @@ impl Successor {
                 .push(format!("the lease was only recorded, and takes effect: nodes restart within {seconds} s"));
         }
         Ok(())
+    }
+
+    /// Falls back to the first protocol, if only that admits all actors.
+    fn keep_actors(&mut self) {
+        let (constitution, time) = (&mut self.genesis.constitution, self.genesis.time);
+        let refused = |constitution: &synod_governance::Constitution| {
+            let errors = constitution.genesis_writes(time).err().unwrap_or_default();
+            errors.into_iter().find(|error| matches!(error.location, Location::Actor(_)))
+        };
+        let Some(error) = refused(constitution) else { return };
+        let latest = constitution.protocol.take();
+        match refused(constitution) {
+            Some(_) => constitution.protocol = latest,
+            None => {
+                self.warnings.push(format!("the network begins with protocol 1, because of an actor: {}", error.reason))
+            }
+        }
     }
 
     /// Removes the permissions that this version refuses. Other errors remain, and fail the genesis block.

@@ -99,7 +99,7 @@ fn remove_files(dir: &Path) {
     }
 }
 
-const LOST_AND_FOUND: &str = "lost+found";
+pub const LOST_AND_FOUND: &str = "lost+found";
 
 /// The largest file that a command examines before it replaces it, in bytes: the report of a long audit.
 const REPLACED_BYTES_MAX: usize = 256 << 20;

@@ -11,11 +11,11 @@ use synod_crypto::x509::{Validity, platform_certificate};
 use synod_crypto::{ActorKey, AuditorKeys, Certificate, NodeKey, PlatformKey};
 use synod_enclave::SLOT_KEY;
 use synod_governance::entries::NodeClaims;
-use synod_tee::{Build, Platform, UnsealError, protected_by, read_endorsements};
+use synod_tee::{Build, Platform, UnsealError, protected_by};
 use zeroize::Zeroizing;
 
 use crate::cli::NodeAuditorKeyArgs;
-use crate::failure::{Failure, Hint, already_exists, cannot_read, unreadable};
+use crate::failure::{Failure, Hint, already_exists, unreadable};
 use crate::image;
 use crate::node_dir::now;
 use crate::overwrite::keep_old;
@@ -46,7 +46,8 @@ pub fn of_node(node: &Path) -> Result<Platform, Failure> {
         _ => {
             let key = read_key(&path)?;
             let hint = "create it with your organisation's key: synod node vouch --dir DIR --issuer PATH";
-            let certificates = read_endorsements(&endorsements).map_err(cannot_read(&endorsements, hint))?;
+            let certificates = synod_files::chain(&endorsements).hint(hint)?;
+            let certificates = certificates.iter().map(|certificate| certificate.der().to_vec()).collect();
             Ok(Platform::new(key, certificates, build()?))
         }
     }

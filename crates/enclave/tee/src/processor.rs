@@ -66,7 +66,8 @@ impl Processor {
 /// # Errors
 /// If the file is unreadable or malformed.
 pub fn read_endorsements(path: &Path) -> io::Result<Vec<Vec<u8>>> {
-    let text = fs::read_to_string(path)?;
+    let text =
+        synod_types::text::decode(&fs::read(path)?).map_err(|error| io::Error::new(ErrorKind::InvalidData, error))?;
     if text.trim_start().starts_with('{') {
         return Ok(vec![text.into_bytes()]);
     }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::fs;
 use std::path::Path;
 
 use serde_json::{Value, json};
@@ -15,12 +14,11 @@ use synod_governance::{Read, Request, Role, Status, Tables};
 use synod_ledger::{OpenRefused, SealedBlock};
 use synod_node::{Audit, AuditRefused, Audited};
 use synod_types::{ActorId, Epoch, Seqno, TxId, View};
-use zeroize::Zeroizing;
 
 use super::decrypt::{Granted, epochs};
 use super::ledger::walk_blocks;
 use crate::cli::AuditArgs;
-use crate::failure::{Failure, Hint, SAME_VERSION, cannot_read, unwritable};
+use crate::failure::{Failure, Hint, SAME_VERSION};
 use crate::output;
 
 /// Executes the governance transactions of a ledger again, and reports them.
@@ -226,8 +224,7 @@ impl Report {
             tables: audit.tables().digest(),
         };
         let html = report.html();
-        let title = html.lines().find(|line| line.contains("<title>")).unwrap_or(&html);
-        let is_older = |old: &[u8]| String::from_utf8_lossy(old).lines().any(|line| line == title);
+        let is_older = |old: &[u8]| report.supersedes(&String::from_utf8_lossy(old));
         crate::overwrite::replace_older(file, html.as_bytes(), "an earlier audit of this network", is_older)?;
         eprintln!("wrote the audit to {}", file.display());
         Ok(())

@@ -18,6 +18,7 @@ use zeroize::Zeroizing;
 use crate::cli::{Command, MigrateArgs};
 use crate::failure::{Failure, Hint, cannot_read, unreadable, unwritable};
 use crate::node_dir::{now, records};
+use crate::overwrite::LOST_AND_FOUND;
 use crate::sandbox::{
     ACCOUNTS, Access, Founding, LEDGER, NODE_CONFIG, NetworkDir, SERVICE_CERTIFICATE, found_with, write,
 };
@@ -83,7 +84,9 @@ fn check_new(old: &Path, new: &Path) -> Result<(), Failure> {
         let what = format!("{} is within the old network, which must stay unchanged", new.display());
         return Err(Failure::new(what, NEW_DIRECTORY));
     }
-    match fs::read_dir(new).map(|mut entries| entries.next().is_some()) {
+    match fs::read_dir(new)
+        .map(|mut entries| entries.any(|entry| !entry.is_ok_and(|entry| entry.file_name() == LOST_AND_FOUND)))
+    {
         Ok(true) => Err(Failure::new(format!("{} is not empty", new.display()), NEW_DIRECTORY)),
         Err(error) if error.kind() != ErrorKind::NotFound => Err(cannot_read(new, NEW_DIRECTORY)(error)),
         _ => Ok(()),

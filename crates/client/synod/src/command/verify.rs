@@ -1,7 +1,6 @@
 //! `synod verify` and `synod measure`: which code nodes run, and who vouches for it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
 use std::process::ExitCode;
 
 use alloy_primitives::hex;
@@ -18,10 +17,9 @@ use synod_tee::Build;
 use synod_types::{Decode, Digest, Encode, NodeId, Time};
 
 use crate::cli::{MeasureArgs, TrustArgs, VerifyBundleArgs, VerifyNodeArgs};
-use crate::failure::{Failure, Hint, unreadable};
+use crate::failure::{Failure, Hint};
 use crate::node_dir::now;
 use crate::output;
-use crate::sandbox::{Access, write};
 
 /// The result for one node. Programs rely on the field names.
 #[derive(Default, Serialize)]
@@ -62,6 +60,9 @@ struct Verified {
 /// The evidence about nodes, to verify it later or elsewhere. Programs rely on the field names.
 #[derive(Serialize, Deserialize)]
 struct Bundle {
+    /// The ID of the network. Files of release 0.1.0 lack it.
+    #[serde(default)]
+    network: Option<String>,
     /// The constitution that the nodes showed, TOML.
     constitution: String,
     nodes: Vec<BundledNode>,
@@ -97,13 +98,15 @@ pub async fn node(args: VerifyNodeArgs, json: bool) -> Result<ExitCode, Failure>
         let evidence = client.evidence(&node, network).await.map_err(|error| error.to_string());
         bundled.push(BundledNode::new(node.id.0, &node.url, evidence));
     }
-    let bundle = Bundle { constitution: reported, nodes: bundled };
+    let bundle = Bundle { network: Some(network.to_string()), constitution: reported, nodes: bundled };
     if let Some(file) = &args.save {
         let text = serde_json::to_string_pretty(&bundle).expect("a bundle has a JSON form");
         let network = |toml: &str| Document::parse(toml).ok().map(|document| document.constitution().network.clone());
         let is_older = |old: &[u8]| {
-            serde_json::from_slice::<Bundle>(old)
-                .is_ok_and(|old| network(&old.constitution) == network(&bundle.constitution))
+            serde_json::from_slice::<Bundle>(old).is_ok_and(|old| match old.network {
+                Some(_) => old.network == bundle.network,
+                None => network(&old.constitution) == network(&bundle.constitution),
+            })
         };
         crate::overwrite::replace_older(file, text.as_bytes(), "earlier evidence of this network", is_older)?;
     }
@@ -137,7 +140,7 @@ pub fn bundle(args: &VerifyBundleArgs, json: bool) -> Result<ExitCode, Failure> 
     })?;
     let hint = "use a file from `synod verify node --save`";
     let malformed = |failure: Failure| failure.with_exit(MALFORMED);
-    let Bundle { constitution, nodes } = serde_json::from_str(&text).hint(hint).map_err(malformed)?;
+    let Bundle { constitution, nodes, .. } = serde_json::from_str(&text).hint(hint).map_err(malformed)?;
     let constitution = match args.trust.constitution()? {
         Some(trusted) => trusted,
         None => {
