@@ -81,6 +81,8 @@ fn each_kind_of_action_changes_only_its_own_entries() {
     }
     // A pause is not part of the constitution: see `pause.rs`.
     executed.insert(ActionKind::ResumeNetwork);
+    // Raising the protocol also adds the rules of new kinds: see `protocol.rs`.
+    executed.insert(ActionKind::SetProtocol);
     let all: BTreeSet<_> = ActionKind::ALL.iter().copied().collect();
     assert_eq!(executed, all, "each kind has its row");
 }
