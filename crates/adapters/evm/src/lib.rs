@@ -8,10 +8,10 @@
 //! Tools send JSON-RPC to `POST /app/evm/<instance>`. The state at `latest` is committed; the pending nonce of a sender
 //! is the only visible uncommitted data.
 //!
-//! The path of a request: [`frontend`] plans it (decoding, signature recovery); [`adapter`] executes its calls, in
-//! [`live`] or [`historic`] blocks through [`chain`], [`evm`] and [`settle`]; [`closing`] ends a block; [`rpc`]
-//! responds from committed snapshots through [`store`], with what [`access`] allows the reader to see. Groups of
-//! organisations can also have contracts of their own: see [`privacy`].
+//! The path of a request: `frontend` plans it (decoding, signature recovery); `adapter` executes its calls, in
+//! `live` or `historic` blocks through `chain`, `evm` and `settle`; `closing` ends a block; `rpc`
+//! responds from committed snapshots through `store`, with what `access` allows the reader to see. Groups of
+//! organisations can also have contracts of their own: see `privacy`.
 //!
 //! Sources: the Ethereum execution specifications (ethereum/execution-specs, execution-apis) and the EIPs cited in the
 //! code. Deviations: live headers have no state root, blocks may share a second, and limits on gas and code are the

@@ -1,5 +1,8 @@
 //! The command line and its help. The commands' modules implement it.
 
+// These comments are the help on a terminal, where brackets and URLs are plain text.
+#![allow(rustdoc::broken_intra_doc_links, rustdoc::bare_urls)]
+
 mod accountability;
 mod audit;
 mod bench;

@@ -28,7 +28,7 @@ pub fn json_or_text(is_json: bool, value: &impl Serialize, as_text: impl FnOnce(
     if is_json { json(value) } else { text(&as_text()) }
 }
 
-/// Prints `text`: see [`bytes`].
+/// Prints `text`: see [`bytes()`].
 ///
 /// # Errors
 /// If standard output is not writable.
@@ -50,7 +50,7 @@ pub fn bytes(bytes: &[u8]) -> Result<(), Failure> {
     }
 }
 
-/// Prints a node's response as a line: see [`bytes`].
+/// Prints a node's response as a line: see [`bytes()`].
 ///
 /// # Errors
 /// If standard output is not writable.

@@ -46,7 +46,7 @@ pub enum HostError {
         /// The evidence.
         reason: String,
     },
-    /// The directory is quarantined after a fatal error of an earlier run: see [`crate::quarantine`].
+    /// The directory is quarantined after a fatal error of an earlier run: see `crate::quarantine`.
     #[error("{path} forbids a start: {text}")]
     Quarantined {
         /// The file `refused`, which marks the quarantine.

@@ -71,7 +71,7 @@ impl Sandbox {
     /// Starts three nodes in a temporary directory.
     ///
     /// # Panics
-    /// If the sandbox is not ready within [`READY_TIME_MAX`].
+    /// If the sandbox is not ready within `READY_TIME_MAX`.
     pub fn start() -> Self {
         Self::with(Options::default())
     }
@@ -80,7 +80,7 @@ impl Sandbox {
     /// of other tests would miss elections.
     ///
     /// # Panics
-    /// If the sandbox is not ready within [`READY_TIME_MAX`].
+    /// If the sandbox is not ready within `READY_TIME_MAX`.
     pub fn alone() -> Self {
         Self::begin(Options::default(), Turn::alone(), false)
     }
@@ -88,7 +88,7 @@ impl Sandbox {
     /// Starts a sandbox with more arguments than those every test needs.
     ///
     /// # Panics
-    /// If the sandbox is not ready within [`READY_TIME_MAX`].
+    /// If the sandbox is not ready within `READY_TIME_MAX`.
     pub fn with_arguments(arguments: &[&str]) -> Self {
         Self::with(Options { arguments: arguments.iter().map(Into::into).collect(), dir: None })
     }
@@ -96,7 +96,7 @@ impl Sandbox {
     /// Starts a sandbox.
     ///
     /// # Panics
-    /// If the sandbox is not ready within [`READY_TIME_MAX`].
+    /// If the sandbox is not ready within `READY_TIME_MAX`.
     pub fn with(options: Options) -> Self {
         Self::begin(options, Turn::shared(), false)
     }

@@ -86,7 +86,7 @@ pub fn leader(sandbox: &Sandbox) -> NodeStatus {
 /// Repeats a query until it succeeds.
 ///
 /// # Panics
-/// If there is no result within [`PATIENCE`].
+/// If there is no result within `PATIENCE`.
 pub fn wait_until<T>(what: &str, ask: impl FnMut() -> Option<T>) -> T {
     wait_within(PATIENCE, what, ask)
 }

@@ -49,7 +49,7 @@ record! {
         /// The kind of each action, in order.
         pub kinds: List<ActionKind, ACTIONS_MAX>,
         /// One line for each action, in order: what it did to a node, and its summary, shortened to its share of
-        /// [`OUTLINE_BYTES_MAX`].
+        /// `OUTLINE_BYTES_MAX`.
         pub lines: List<Note, ACTIONS_MAX>,
     }
 }

@@ -220,7 +220,7 @@ impl RecordReader {
     }
 }
 
-/// The iterator of [`Ledger::records`].
+/// The iterator of `Ledger::records`.
 #[derive(Debug)]
 pub struct Records {
     files: VecDeque<Arc<ChunkFile>>,
