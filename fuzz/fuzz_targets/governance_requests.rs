@@ -18,7 +18,13 @@ const NOW: Time = Time(1_800_000_000_000_000);
 fuzz_target!(|bytes: &[u8]| {
     if let Ok(request) = Request::from_bytes(bytes) {
         assert_eq!(request.to_bytes(), bytes, "a request has one encoding");
-        let env = Env { network: Digest::default(), seqno: Seqno(2), time: NOW, root: Digest::default(), vendors: VendorRoots::PRODUCTION };
+        let env = Env {
+            network: Digest::default(),
+            seqno: Seqno(2),
+            time: NOW,
+            root: Digest::default(),
+            vendors: VendorRoots::PRODUCTION,
+        };
         let caller = Caller {
             actor: ActorId::default(),
             role: Role::Member,
@@ -34,7 +40,7 @@ fuzz_target!(|bytes: &[u8]| {
     }
     let _ = chain::check_anchor(bytes, NOW);
     if let Ok(list) = RevocationList::from_der(bytes) {
-        let _ = (list.check(bytes, NOW), list.count());
+        let _ = (list.check(bytes, NOW, synod_crypto::Algorithms::All), list.count());
     }
     let _ = synod_crypto::statement::SignedStatement::read(bytes, 5);
     if let Ok(text) = std::str::from_utf8(bytes)
