@@ -37,8 +37,11 @@ impl<'de, T: TryFrom<U256>> Deserialize<'de> for Integer<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let json = <&RawValue>::deserialize(deserializer)?.get();
         let text = json.strip_prefix('"').and_then(|text| text.strip_suffix('"')).unwrap_or(json);
-        let (text, radix) = after_prefix(text).map_or((text, 10), |text| (text, 16));
         let refused = |why: &str| D::Error::custom(format_args!("the number {json:.90} {why}"));
+        if text.is_empty() {
+            return Err(refused("is empty: write 0, if that is meant"));
+        }
+        let (text, radix) = after_prefix(text).map_or((text, 10), |text| (text, 16));
         if !text.chars().all(|digit| digit.is_digit(radix)) {
             return Err(refused("must be whole, without exponent or separators, in decimal or in hexadecimal with 0x"));
         }
@@ -217,10 +220,11 @@ mod tests {
     #[test]
     fn amounts_are_decimal_without_a_prefix_and_never_rounded() {
         let large = "70000000000000000000001";
-        let rows = [(r#""0100""#, "100"), (r#""0X100""#, "256"), (large, large), (r#""""#, "0"), ("null", "0")];
+        let rows = [(r#""0100""#, "100"), (r#""0X100""#, "256"), (large, large), ("null", "0")];
         for (balance, expected) in rows {
             assert_eq!(read(&format!(r#"{{"balance": {balance}}}"#)).unwrap().balance.to_string(), expected);
         }
+        assert!(read(r#"{"balance": ""}"#).unwrap_err().contains("is empty"));
     }
 
     #[test]

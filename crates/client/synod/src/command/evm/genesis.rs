@@ -2,13 +2,15 @@
 //!
 //! Keys have any letter case. Unknown ones are skipped, even if they look misspelt: the chain has run without them.
 
+use std::collections::BTreeMap;
+use std::fmt;
 use std::path::Path;
 
 use alloy_genesis::{ChainConfig, Genesis, GenesisAccount};
-use alloy_primitives::{B256, U256};
-use serde::Deserialize;
-use serde::de::IgnoredAny;
-use synod_evm::geth::{Account, Accounts, AnyCase, Data, HexAddress, Integer, Word};
+use alloy_primitives::{Address, B256, U256};
+use serde::de::{IgnoredAny, MapAccess, Visitor};
+use serde::{Deserialize, Deserializer};
+use synod_evm::geth::{Account, AnyCase, Data, HexAddress, Integer, Word};
 
 use crate::failure::{Failure, Hint};
 
@@ -31,7 +33,41 @@ pub fn parse(text: &[u8], path: &Path) -> Result<Genesis, Failure> {
     if [file.number, file.gas_used].into_iter().flatten().any(|Integer(value)| value != 0) {
         return Err(Failure::new(invalid("number and gasUsed must be zero"), hint));
     }
+    if let Some(repeated @ [first, ..]) = file.alloc.as_ref().map(|alloc| &alloc.repeated[..]) {
+        let count = repeated.len();
+        eprintln!(
+            "warning: {first} is listed twice in alloc ({count} such entries in all); the later one counts, as in geth"
+        );
+    }
     Ok(file.into())
+}
+
+/// The member `alloc`. The chain has run with the later of two entries for an address, so that counts.
+#[derive(Default)]
+struct Alloc {
+    accounts: BTreeMap<Address, Account>,
+    repeated: Vec<Address>,
+}
+
+impl<'de> Deserialize<'de> for Alloc {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_map(Self::default())
+    }
+}
+
+impl<'de> Visitor<'de> for Alloc {
+    type Value = Self;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("accounts by address")
+    }
+
+    fn visit_map<M: MapAccess<'de>>(mut self, mut map: M) -> Result<Self, M::Error> {
+        while let Some((HexAddress(address), account)) = map.next_entry()? {
+            self.repeated.extend(self.accounts.insert(address, account).map(|_| address));
+        }
+        Ok(self)
+    }
 }
 
 #[derive(Deserialize)]
@@ -40,7 +76,7 @@ struct File {
     config: AnyCase<Config>,
     gas_limit: Integer<u64>,
     difficulty: Integer<U256>,
-    alloc: Option<Accounts>,
+    alloc: Option<Alloc>,
     nonce: Option<Integer<u64>>,
     timestamp: Option<Integer<u64>>,
     extra_data: Option<Data>,
@@ -88,7 +124,7 @@ const GAS_LIMIT_DEFAULT: u64 = 4_712_388;
 
 impl From<File> for Genesis {
     fn from(file: File) -> Self {
-        let Accounts(accounts) = file.alloc.unwrap_or_default();
+        let Alloc { accounts, .. } = file.alloc.unwrap_or_default();
         Self {
             config: file.config.0.into(),
             gas_limit: if file.gas_limit.0 == 0 { GAS_LIMIT_DEFAULT } else { file.gas_limit.0 },
@@ -142,8 +178,6 @@ fn account(Account { balance, nonce, code, storage, .. }: Account) -> GenesisAcc
 
 #[cfg(test)]
 mod tests {
-    use alloy_primitives::Address;
-
     use super::*;
 
     const HOLDER: &str = "00000000000000000000000000000000000000aa";
@@ -172,14 +206,20 @@ mod tests {
     }
 
     #[test]
+    fn the_later_entry_of_an_address_counts() {
+        let twice = format!(r#"{{"{HOLDER}": {{"balance": 1}}, "0x{}": {{"balance": 2}}}}"#, HOLDER.to_uppercase());
+        let Alloc { accounts, repeated } = serde_json::from_str(&twice).unwrap();
+        assert_eq!(repeated, [Address::with_last_byte(0xaa)]);
+        assert_eq!(accounts[&repeated[0]].balance, U256::from(2));
+    }
+
+    #[test]
     fn doubtful_files_are_refused() {
-        let twice = format!(r#", "alloc": {{"{HOLDER}": {{}}, "0x{}": {{}}}}"#, HOLDER.to_uppercase());
         let rows = [
             ("", "", "missing field `chainId`"),
             (r#""chain_id": 7"#, r#", "chainId": 7"#, "missing field `chainId`"),
             (r#""chainId": 7, "chainID": 8"#, "", "duplicate field `chainId`"),
             (r#""chainId": 7.0"#, "", "must be whole"),
-            (r#""chainId": 7"#, twice.as_str(), "AA is listed twice"),
             (r#""chainId": 7"#, r#", "baseFeePerGas": "0x10000000000000000""#, "is too large"),
             (r#""chainId": 7"#, r#", "number": "0x1""#, "must be zero"),
             (r#""chainId": 7, "QBFT": {}"#, "", "cannot be imported"),
