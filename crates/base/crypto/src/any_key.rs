@@ -98,6 +98,16 @@ impl Algorithms {
     }
 }
 
+/// Whether a certificate or revocation list is signed with RSASSA-PSS, but with parameters that no [`Algorithms`] have.
+pub fn has_unusual_pss(signed: &[u8]) -> bool {
+    /// 1.2.840.113549.1.1.10 (RFC 4055, section 3.1).
+    const PSS: &[u8] = &[0x06, 0x09, 0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x01, 0x01, 0x0a];
+    der::fields(signed).nth(1).is_some_and(|algorithm| {
+        let mut known = webpki::ALL_VERIFICATION_ALGS.iter();
+        algorithm.content.starts_with(PSS) && known.all(|known| *known.signature_alg_id() != *algorithm.content)
+    })
+}
+
 fn is_signed_for_webpki(spki_der: &[u8], algorithm: &[u8], message: &[u8], signature: &[u8]) -> bool {
     let spki = SubjectPublicKeyInfoDer::from(spki_der);
     let Ok(key) = RawPublicKeyEntity::try_from(&spki) else { return false };

@@ -27,7 +27,7 @@ pub mod statement;
 mod verify;
 pub mod x509;
 
-pub use any_key::{Algorithm, Algorithms};
+pub use any_key::{Algorithm, Algorithms, has_unusual_pss};
 pub use certificate::{Certificate, CertificateRefused};
 pub use digest::{Hasher, HmacKey, derive, sha256, sha512};
 pub use request_ids::RequestIds;

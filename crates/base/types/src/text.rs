@@ -90,7 +90,15 @@ pub fn explain(message: &str, text: &str, line: usize) -> String {
         Some(format!("{message}; the line contains {what} (U+{:04X}): {fix}", u32::from(character)))
     };
     let line = text.lines().nth(line.saturating_sub(1)).unwrap_or_default();
-    line.chars().find_map(lookalike).unwrap_or_else(|| message.to_owned())
+    let foreign = || {
+        let what = match line.trim_start() {
+            start if start.starts_with("```") => "a code fence of Markdown",
+            start if start.starts_with("//") || start.starts_with("/*") => "a comment that this format does not have",
+            _ => return None,
+        };
+        Some(format!("{message}; the line is {what}: remove it"))
+    };
+    foreign().or_else(|| line.chars().find_map(lookalike)).unwrap_or_else(|| message.to_owned())
 }
 
 #[cfg(test)]
@@ -112,6 +120,13 @@ mod tests {
             }
         }
         assert_eq!(decode(b"").as_deref(), Ok(""));
+    }
+
+    #[test]
+    fn lines_of_other_formats_are_named() {
+        assert!(explain("bad", "```toml\na = 1", 1).contains("code fence"));
+        assert!(explain("bad", "{\n  // why\n}", 2).contains("a comment"));
+        assert_eq!(explain("bad", "url = https://a.example", 1), "bad");
     }
 
     #[test]

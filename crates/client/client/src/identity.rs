@@ -50,7 +50,12 @@ impl Identity {
         let place_of = |key: &PrivateKeyDer<'_>| {
             let key = any_supported_type(key).ok()?;
             let own = key.public_key()?;
-            listed.iter().position(|certificate| *own == *certificate.spki_der())
+            // The key of an issuer beside a leaf's chain is a mistake, which must not give the issuer's rights.
+            let is_issuer = |one: &Certificate| {
+                listed.iter().any(|other| other.spki_der() != one.spki_der() && other.names_issuer(one))
+            };
+            let place = listed.iter().position(|certificate| *own == *certificate.spki_der())?;
+            (place == 0 || !is_issuer(&listed[place])).then_some(place)
         };
         let own = if let Key::Memory(key) = &key { place_of(key) } else { None };
         let chain = match own {

@@ -93,10 +93,15 @@ pub fn revocation_list(path: &Path) -> Result<(Vec<u8>, Vec<Certificate>), FileE
     let mut contents = Contents::read(path)?;
     match contents.lists.len() {
         0 => Err(invalid(path)(contents.lacks("revocation list"))),
+        1 if synod_crypto::has_unusual_pss(&contents.lists[0]) => Err(invalid(path)(format!("it is {UNUSUAL_PSS}"))),
         1 => Ok((contents.lists.swap_remove(0), contents.certificates)),
         count => Err(invalid(path)(format!("it contains {count} revocation lists; submit each in a file of its own"))),
     }
 }
+
+/// Describes a signature that nodes do not accept.
+const UNUSUAL_PSS: &str =
+    "signed with RSA-PSS and a salt that is not as long as the digest; OpenSSL needs -sigopt rsa_pss_saltlen:digest";
 
 /// The most certificates that a message names: a bundle of public CAs has more than a hundred.
 const NAMED_MAX: usize = 5;

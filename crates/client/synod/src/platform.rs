@@ -114,11 +114,16 @@ pub fn key_or_new(node: &Path) -> Result<PlatformKey, Failure> {
 /// If the file cannot be written.
 pub fn write_certificates(node: &Path, chain: &[Certificate]) -> Result<PathBuf, Failure> {
     let path = key_file(node)?.with_extension("crt");
-    // The file may have the endorsements of a processor, or the certificate of another key.
-    let is_of_key = synod_files::certificates(&path).is_ok_and(|old| old[0].spki_der() == chain[0].spki_der());
-    if path.exists() && !is_of_key {
+    // The file may have the endorsements of a processor, or the certificate of another key or issuer.
+    let keys = |chain: &[Certificate]| chain.iter().take(2).map(Certificate::spki_digest).collect::<Vec<_>>();
+    let is_renewed = synod_files::chain(&path).is_ok_and(|old| keys(&old) == keys(chain));
+    if path.exists() && !is_renewed {
         let old = keep_old(&path, Access::Public)?;
-        eprintln!("warning: {} was for another key; it is kept as {}", path.display(), old.display());
+        eprintln!(
+            "warning: {} was for another key or of another issuer; it is kept as {}",
+            path.display(),
+            old.display()
+        );
     }
     write(&path, chain.iter().map(Certificate::to_pem).collect::<String>().as_bytes(), Access::Public)?;
     Ok(path)

@@ -57,7 +57,7 @@ pub struct SandboxArgs {
     /// What organisations can read of each other's Ethereum data in a new network [default: transparent].
     #[arg(long, value_enum)]
     pub policy: Option<ReadPolicy>,
-    /// Create the network with this constitution: TOML, as `synod constitution show` prints it.
+    /// Create the network with this constitution: TOML, like `synod constitution show`.
     ///
     /// It lists the members and participants. It may list nodes, without their keys; otherwise, --nodes sets their
     /// number. `synod constitution check` reports errors in it.

@@ -34,7 +34,7 @@ pub fn ledger(command: &LedgerCommand, json: bool) -> Result<ExitCode, Failure> 
 fn verify(args: &LedgerArgs, json: bool) -> Result<(), Failure> {
     let mut verifier = Verifier::new();
     if let Some(path) = args.verified.as_ref().filter(|path| path.exists()) {
-        let hint = "remove the file, and verify the whole ledger";
+        let hint = "give --continue a file that it has written, or a new name to verify the whole ledger";
         verifier = Verifier::continuing(&fs::read(path).map_err(unreadable(path))?).hint(hint)?;
         eprintln!("everything before entry {} was verified earlier", verifier.next_index());
     }

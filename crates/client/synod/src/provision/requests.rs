@@ -191,6 +191,11 @@ impl<'a> KeyRequests<'a> {
         }
         if self.config.peers.is_empty() && self.rounds > 1 {
             let hint = "add the peer addresses of the other nodes under [peers]";
+            if !self.nodes.iter().any(|node| node.has_ledger()) {
+                let ledger = self.config.directory.display();
+                let what = format!("there is no ledger in {ledger}, and node.toml lists no other node");
+                return Err(Failure::new(what, format!("correct `directory`, or {hint}")));
+            }
             return Err(Failure::new("node.toml lists no other node", hint));
         }
         for (peer, address) in self.config.peers.iter().filter(|(peer, _)| self.pending.insert(**peer)) {

@@ -138,7 +138,7 @@ pub fn read_expected(path: &Path, in_force: &[AdapterEntry]) -> Result<Constitut
         // Settings that found no new network may have founded an older one. They are compared as they are.
         let protocol =
             in_force.iter().find(|own| own.name == adapter.name).map_or(protocol::FIRST, adapters::protocol_needed);
-        let _ = adapters::normalize(adapter, &[], protocol);
+        let _ = adapters::normalize(adapter, in_force, protocol);
     }
     Ok(expected)
 }

@@ -56,7 +56,11 @@ for ca in p256 p384 p521 ed rsa pss; do
     synod revoke $ca-lost.crl --identity $ca-clerk
     fails revoked put $ca-lost
     put $ca-clerk
-done"#,
+done
+list pss pss-lost -sigopt rsa_padding_mode:pss -sigopt rsa_pss_saltlen:max
+fails salt synod revoke pss-lost.crl --identity pss-clerk
+cp ed-clerk.crt mixed.crt; cp ed.key mixed.key
+fails match put mixed"#,
     );
 }
 

@@ -18,6 +18,7 @@ use self::copy::{Chunk, Copy, Refused, Unusable};
 use super::ledger::{files, ledger_dir};
 use crate::cli::BackupArgs;
 use crate::failure::{Failure, Hint, cannot_read, unreadable, unwritable};
+use crate::sandbox::NODE_CONFIG;
 use crate::{image, output};
 
 /// Copies the ledger.
@@ -63,8 +64,10 @@ fn local_node(network: &Path) -> Result<PathBuf, Failure> {
 /// Creates the copy's directory, and keeps other backups and nodes out of it.
 fn lock(dir: &Path) -> Result<Vec<File>, Failure> {
     fs::create_dir_all(dir).map_err(unwritable(dir))?;
-    if ledger_dir(dir) != dir {
-        let what = format!("{} is the directory of a node", dir.display());
+    // A recovery fills the ledger of a new node, which has not voted yet.
+    let has_run = dir.join("vote").exists() && dir.join("..").join(NODE_CONFIG).exists();
+    if ledger_dir(dir) != dir || has_run {
+        let what = format!("{} is the directory of a node, or its ledger", dir.display());
         return Err(Failure::new(what, "name the copy's own directory first, and the node with --node"));
     }
     let mut locks = vec![File::open(dir).map_err(unreadable(dir))?];

@@ -144,10 +144,14 @@ fn a_fresh_volume_takes_the_first_copy() {
 }
 
 #[test]
-fn a_node_is_never_the_target() {
+fn a_node_that_has_run_is_never_the_target() {
     let net = made_for_test(2);
-    let refused = run(&net.path().join("node-2"), &net.path().join("node-1")).unwrap_err();
-    assert!(refused.contains("the directory of a node"), "{refused}");
+    run(&net.path().join("node-2/ledger"), &net.path().join("node-1")).unwrap();
+    fs::write(net.path().join("node-2/ledger/vote"), "").unwrap();
+    for target in ["node-2", "node-2/ledger"] {
+        let refused = run(&net.path().join(target), &net.path().join("node-1")).unwrap_err();
+        assert!(refused.contains("the directory of a node"), "{refused}");
+    }
     let copy = net.path().join("copy");
     let _other_backup = lock(&copy).unwrap();
     assert!(run(&copy, &net.path().join("node-1")).unwrap_err().contains("another backup"));

@@ -46,7 +46,9 @@ async fn submit(args: ProposalSubmitArgs, json: bool) -> Result<(), Failure> {
         }
         (Some(file), ..) => {
             let signer = session.signer(None).await?;
-            session.sign(&body(&file, &args.terms, &signer)?, &signer)?
+            let body = body(&file, &args.terms, &signer)?;
+            check_protocol(&session, &body.actions).await?;
+            session.sign(&body, &signer)?
         }
         _ => unreachable!("the command line has either"),
     };
@@ -72,11 +74,24 @@ fn body(path: &Path, terms: &ProposalTerms, signer: &Signer) -> Result<ProposalB
     })
 }
 
+/// Refuses a protocol that a node lacks. The leader does so too, but one of an earlier release cannot name the cause.
+async fn check_protocol(session: &Session, actions: &[Action]) -> Result<(), Failure> {
+    let Some(number) = protocol::requested(actions) else { return Ok(()) };
+    match session.governance.client().protocol().await?.known_by_all {
+        known if number > known => {
+            let refused = Refused::ProtocolUnknown { number, known };
+            Err(Failure::new(format!("{refused} ({})", refused.code()), refused.hint()))
+        }
+        _ => Ok(()),
+    }
+}
+
 async fn dry_run(args: ProposalSubmitArgs, json: bool) -> Result<(), Failure> {
     let session = Session::open(&args.network)?;
     let path = args.file.as_deref().expect("the command line has a file if nothing is prepared");
     let signer = session.signer(None).await?;
     let body = body(path, &args.terms, &signer)?;
+    check_protocol(&session, &body.actions).await?;
     // The signature shows that the key works and that the proposal fits. It does not leave this process.
     let size = session.sign(&body, &signer)?.len();
     let answer = match session.governance.dry_run_proposal(&body, size).await {
@@ -84,13 +99,6 @@ async fn dry_run(args: ProposalSubmitArgs, json: bool) -> Result<(), Failure> {
         Err(error) => return Err(session.explain(error).await),
     };
     let actions = body.actions;
-    if let Some(number) = protocol::requested(&actions) {
-        let known = session.governance.client().protocol().await?.known_by_all;
-        if number > known {
-            let refused = Refused::ProtocolUnknown { number, known };
-            return Err(Failure::new(format!("{refused} ({})", refused.code()), refused.hint()));
-        }
-    }
     if json {
         return output::verbatim(&answer.body);
     }
