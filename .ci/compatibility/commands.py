@@ -24,7 +24,8 @@ def facts(program: Path, command: tuple[str, ...] = ()) -> set[str]:
 def of_help(command: str, text: str) -> Iterator[str]:
     """The lines for one command."""
     usage = text.partition("Usage: ")[2].partition("\n")[0]
-    required = re.findall(r"(?<= )<?--[\w-]+", usage) + (["command"] if "<COMMAND>" in usage else [])
+    # A choice such as <--issuer|--csr> counts as its first option, so a required option may get alternatives.
+    required = re.findall(r" <?(--[\w-]+)", usage) + (["command"] if "<COMMAND>" in usage else [])
     for position, entry in enumerate(_entries(_section(text, "Arguments")), start=1):
         name = f"argument-{position}"
         required += [name] if entry.startswith("<") else []
