@@ -59,4 +59,7 @@ status=0
 wait $computing || status=$?
 cat "$target/computing.log"
 cargo test --locked --workspace --doc || status=$?
+# .ci/run holds this lock while it builds beside the tests.
+flock "$target/busy.lock" true
+"${nextest[@]}" --profile alone || status=$?
 exit $status
