@@ -1,12 +1,15 @@
-//! Repository checks: dependencies between crates, forbidden names in the core, and the consistency of the documents.
+//! Repository checks: dependencies between crates and modules, forbidden names in the core, and the consistency of the documents.
 //!
 //! This crate is separate and has few dependencies, so that `cargo test -p synod-checks` is fast.
 #![cfg(test)]
 
+mod cycles;
 mod dependencies;
 mod documents;
+mod imports;
 mod internal;
 mod libraries;
 mod limits;
 mod repository;
 mod sources;
+mod tokens;

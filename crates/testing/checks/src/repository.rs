@@ -52,3 +52,8 @@ pub fn files_below(folder: &str, ending: &str) -> Vec<PathBuf> {
 pub fn relative(path: &Path) -> String {
     path.strip_prefix(root()).unwrap_or(path).display().to_string()
 }
+
+/// The folder of each crate, such as `crates/base/types`.
+pub fn crate_folders() -> Vec<String> {
+    files_below("crates", "Cargo.toml").iter().filter_map(|manifest| manifest.parent()).map(relative).collect()
+}

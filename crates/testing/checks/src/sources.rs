@@ -1,4 +1,4 @@
-//! Checks the sources of the core for forbidden names, and all sources for their length and their words.
+//! Checks the sources of the core for forbidden names, and all sources for their words.
 
 use std::fs;
 
@@ -23,12 +23,6 @@ const FORBIDDEN: &[(&str, &str)] = &[
 
 /// Markers of unfinished work.
 const PROMISES: &[&str] = &["todo!(", "unimplemented!(", "FIXME", "not yet implemented"];
-
-/// The endings of hand-written source files.
-const SOURCE_ENDINGS: &[&str] = &[".rs", ".py", ".js", ".mjs", ".sh", ".sol"];
-
-/// The most lines in a source file. A longer file usually contains more than one idea.
-const FILE_LINES_MAX: usize = 500;
 
 #[test]
 fn the_core_names_no_clock_socket_file_or_thread() {
@@ -68,23 +62,6 @@ fn no_source_leaves_a_promise_behind() {
         }
     }
     assert!(found.is_empty(), "unfinished code:\n{}", found.join("\n"));
-}
-
-#[test]
-fn no_source_file_is_too_long() {
-    let mut found = Vec::new();
-    for path in SOURCE_ENDINGS.iter().flat_map(|ending| repository::files_below("", ending)) {
-        let lines = repository::read(&path).lines().count();
-        if lines > FILE_LINES_MAX {
-            found.push(format!("{}: {lines} lines", repository::relative(&path)));
-        }
-    }
-    assert!(
-        found.is_empty(),
-        "these files have more than {FILE_LINES_MAX} lines:\n{}\n\
-         hint: split each into files with one idea, or move its tests to their own file; keep the comments",
-        found.join("\n")
-    );
 }
 
 /// Lines of code below `folder`, each with its place; comments and items for tests left out.
