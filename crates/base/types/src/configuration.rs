@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::{NodeId, encode_fields, encode_variants};
+use crate::{NodeId, Quorums, encode_fields, encode_variants};
 
 /// The nodes that take part in consensus.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -44,6 +44,11 @@ impl Configuration {
     /// Whether `node` is a voter or a learner.
     pub fn contains(&self, node: NodeId) -> bool {
         self.voters.contains(&node) || self.learners.contains(&node)
+    }
+
+    /// The quorums of the voters.
+    pub fn quorums(&self) -> Quorums {
+        Quorums::majorities_of(self.voters.len())
     }
 
     /// All nodes: voters, then learners.

@@ -10,6 +10,7 @@ pub mod codec;
 mod configuration;
 pub mod ids;
 pub mod limits;
+mod quorums;
 mod redact;
 pub mod text;
 mod untrusted;
@@ -19,5 +20,6 @@ pub use configuration::{CONFIGURATION_CHANGE_SIZE, Configuration, ConfigurationC
 pub use ids::{
     ActorId, AdapterId, Digest, Epoch, GOVERNANCE_NAME, LogIndex, NodeId, RequestId, Seqno, Time, TxId, View,
 };
+pub use quorums::Quorums;
 pub use redact::ByteCount;
 pub use untrusted::Untrusted;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use synod_types::NodeId;
 use synod_types::limits::{BLOCK_TRANSACTIONS_MAX, NODES_MAX};
+use synod_types::{NodeId, Quorums};
 
 use crate::actions::PolicyKey;
 use crate::actions::reason::Reason;
@@ -32,7 +32,8 @@ pub(crate) fn check_kept(before: &BTreeMap<NodeId, NodeEntry>, after: &BTreeMap<
     let stay = voters.iter().filter_map(|(slot, node)| Some((node, after.get(slot)?)));
     let is_kept = |(node, now): &(&&NodeEntry, &NodeEntry)| node.public_key == now.public_key && !now.is_suspended();
     let (count, kept, before) = (stay.clone().count(), stay.filter(is_kept).count(), voters.len());
-    let is_enough = (2 * kept > before || (before == 2 && kept == 1)) && 2 * kept > count;
+    let keeps_log = Quorums::majorities_of(before).meets_every_commit(kept) || (before == 2 && kept == 1);
+    let is_enough = keeps_log && Quorums::majorities_of(count).elects(kept);
     (!is_enough).then_some(Reason::TooFewNodesStay { kept, before })
 }
 

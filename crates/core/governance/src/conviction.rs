@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 use synod_crypto::VerifyingKey;
 use synod_misbehaviour::{Offence, Proof, ProofRefused};
-use synod_types::{ActorId, Decode, NodeId};
+use synod_types::{ActorId, Decode, NodeId, Quorums};
 
 use crate::actions::{Action, RemoveNode, request_rotation};
 use crate::context::Work;
@@ -49,7 +49,8 @@ impl Tables<'_> {
         let mut voters = self.nodes()?;
         voters.retain(|_, node| node.role.is_voter());
         let key_of = |node| VerifyingKey::from_spki_der(&voters.get(&node)?.public_key).ok();
-        Ok(proof.evidence.offence().is_contradiction() || proof.witnesses(key_of).len() > voters.len() / 2)
+        let quorums = Quorums::majorities_of(voters.len());
+        Ok(proof.evidence.offence().is_contradiction() || quorums.meets_every_commit(proof.witnesses(key_of).len()))
     }
 
     /// What a conviction with `proof` does to the culprit. Members decide if no quorum would remain.
@@ -84,7 +85,8 @@ impl Tables<'_> {
 
 fn has_quorum(nodes: &BTreeMap<NodeId, NodeEntry>) -> bool {
     let voters = nodes.values().filter(|node| node.role.is_voter());
-    voters.clone().filter(|node| !node.is_suspended()).count() > voters.count() / 2
+    let active = voters.clone().filter(|node| !node.is_suspended()).count();
+    Quorums::majorities_of(voters.count()).elects(active)
 }
 
 /// Records a proof that a node of `reporter` has submitted. Returns the proposal to remove the culprit, if there is one.

@@ -14,7 +14,7 @@ use std::time::Duration;
 use synod_crypto::HistoryKey;
 use synod_governance::{NodeEntry, Tables};
 use synod_threshold::{PrivateKey, PublicKey, SealedShare, Share};
-use synod_types::{ActorId, Decode, Digest, Encode, Epoch, NodeId, Seqno, Time};
+use synod_types::{ActorId, Decode, Digest, Encode, Epoch, NodeId, Quorums, Seqno, Time};
 
 use crate::event::{Action, OldKeys, Refusal};
 use crate::governance::recovery::RecoveryRecord;
@@ -256,7 +256,7 @@ fn majorities_have_shares(owners: &[ActorId], threshold: usize) -> bool {
     let mut counts: Vec<_> = owned.into_values().collect();
     counts.sort_unstable();
     // The largest group of nodes with too few shares.
-    counts.iter().rev().take(threshold - 1).sum::<usize>() <= owners.len() / 2
+    !Quorums::majorities_of(owners.len()).commits(counts.iter().rev().take(threshold - 1).sum())
 }
 
 #[cfg(test)]

@@ -178,7 +178,7 @@ impl Node {
             // The culprit may have counted itself for both branches.
             let lacking = voters.iter().filter(|voter| **voter != proof.node && forks.lacks(**voter, view, *from));
             consensus.view_at(*from) == Some(view)
-                && voters.len() - lacking.count() <= voters.len() / 2
+                && !consensus.configuration().quorums().commits(voters.len() - lacking.count())
                 && self.has_same_voters_from(*from)
         };
         let found = forks.peers.values().filter(|fork| fork.next().is_none()).map(|fork| fork.differs);

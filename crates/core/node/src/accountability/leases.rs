@@ -167,7 +167,8 @@ impl Node {
         let active = || holders.iter().map(|(node, ..)| *node).filter(|node| voters.contains(node));
         let ready: Vec<_> = active().filter(|node| !is_down(*node) && !is_behind(*node)).collect();
         // With two voters, or three of which one is suspended, none can ever be spared.
-        let can_spare_one = ready.len().saturating_sub(1) > voters.len() / 2 || ready.len() == active().count();
+        let can_spare_one = consensus.configuration().quorums().commits(ready.len().saturating_sub(1))
+            || ready.len() == active().count();
         let may_restart = |node| is_down(node) || !voters.contains(&node) || can_spare_one;
         let due = holders.iter().filter_map(|(node, _, lease)| Some((lease.as_ref()?.next_step_at(length), *node)));
         due.filter(|(at, node)| *at <= now && may_restart(*node)).min().map(|(_, node)| node)

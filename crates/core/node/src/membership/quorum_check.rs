@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use synod_crypto::VerifyingKey;
-use synod_types::{NodeId, Time};
+use synod_types::{NodeId, Quorums, Time};
 
 use crate::node::{Engine, Node};
 
@@ -44,6 +44,7 @@ impl Node {
             |node: &NodeId| *node == self.id || peer_liveness.get(node).is_some_and(|of| of.is_reachable);
         let remaining = voters.iter().filter(|node| listed.contains_key(node)).count();
         let reachable = voters.iter().filter(|node| is_unchanged(node) && is_reachable(node)).count();
-        if 2 * reachable > remaining { Ok(()) } else { Err(QuorumUnavailable { remaining, reachable }) }
+        let can_commit = Quorums::majorities_of(remaining).commits(reachable);
+        if can_commit { Ok(()) } else { Err(QuorumUnavailable { remaining, reachable }) }
     }
 }

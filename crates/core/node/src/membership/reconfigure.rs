@@ -15,7 +15,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use synod_types::{Configuration, ConfigurationChange, ConfigurationStep, LogIndex, NodeId};
+use synod_types::{Configuration, ConfigurationChange, ConfigurationStep, LogIndex, NodeId, Quorums};
 
 /// How many entries a learner may lag behind the last committed one when it is promoted: as many as any follower that
 /// the leader waits for.
@@ -104,8 +104,8 @@ impl ReconfigurationInput<'_> {
             false => !voters.contains(new_node),
         };
         remaining().any(|voter| self.listed.contains(voter))
-            && reachable > count / 2
-            && (count > self.listed.len() / 2 || !self.listed.iter().any(may_become_voter))
+            && Quorums::majorities_of(count).commits(reachable)
+            && (Quorums::majorities_of(self.listed.len()).commits(count) || !self.listed.iter().any(may_become_voter))
     }
 
     fn has_caught_up(&self, learner: NodeId) -> bool {

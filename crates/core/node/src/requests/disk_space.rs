@@ -85,8 +85,9 @@ impl Node {
         let peers = self.peer_liveness(now);
         let is_reachable = |node: &&NodeId| **node == self.id || peers.get(node).is_some_and(|peer| peer.is_reachable);
         let reachable: Vec<_> = voters.iter().filter(is_reachable).collect();
-        let is_quorum = |count: usize| 2 * count > voters.len();
-        is_quorum(reachable.len()) && !is_quorum(reachable.iter().filter(|node| !low.contains(node)).count())
+        let quorums = consensus.configuration().quorums();
+        quorums.commits(reachable.len())
+            && !quorums.commits(reachable.iter().filter(|node| !low.contains(node)).count())
     }
 }
 

@@ -24,7 +24,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use synod_consensus::{BrokenPromise, LogPrefix, Promise, Vote};
-use synod_types::{LogIndex, NodeId, Time, View};
+use synod_types::{LogIndex, NodeId, Quorums, Time, View};
 
 use crate::event::StopReason;
 use crate::replication::synced::LogEnd;
@@ -244,7 +244,8 @@ impl Resuming {
     /// Whether the confirmed peers are a majority of the voters, together with this node if it is a voter.
     fn is_quorum(&self) -> bool {
         let voters = &self.known_nodes.voters;
-        voters.iter().filter(|voter| **voter == self.node || self.confirmed.contains(voter)).count() > voters.len() / 2
+        let answered = voters.iter().filter(|voter| **voter == self.node || self.confirmed.contains(voter));
+        Quorums::majorities_of(voters.len()).meets_every_commit(answered.count())
     }
 
     /// Whether all peers have confirmed, or a quorum has and the others had enough time.
