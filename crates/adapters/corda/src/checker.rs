@@ -7,8 +7,9 @@
 use serde_json::json;
 use synod_crypto::sha256;
 use synod_kv::{AppendOnly, Lookup, Map, MapName, Tx};
+use synod_types::codec::field::Blob;
 use synod_types::limits::VALUE_BYTES_MAX;
-use synod_types::{Decode, DecodeError, Decoder, Digest, Encode, Encoder, Time, TxId};
+use synod_types::{Decode, Digest, Encode, Time, TxId, encode_fields};
 use synod_worker::{CallContext, Reply};
 
 use crate::refusal::Refusal;
@@ -154,17 +155,4 @@ impl Decision {
     }
 }
 
-impl Encode for Decision {
-    fn encode(&self, out: &mut Encoder) {
-        self.txid.encode(out);
-        self.outputs.encode(out);
-        out.bytes(&self.result);
-    }
-}
-
-impl Decode for Decision {
-    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        let (txid, outputs) = (TxId::decode(input.reading("decision"))?, u32::decode(input)?);
-        Ok(Self { txid, outputs, result: input.bytes(VALUE_BYTES_MAX)?.into() })
-    }
-}
+encode_fields! { Decision as "decision" { txid, outputs, result: Blob(VALUE_BYTES_MAX) } }

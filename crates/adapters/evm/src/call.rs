@@ -4,8 +4,9 @@ use alloy_consensus::Header;
 use alloy_primitives::{Address, B256};
 use bytes::Bytes;
 use synod_types::codec::DecodeReason;
+use synod_types::codec::field::{Array, Blob};
 use synod_types::limits::REQUEST_BODY_BYTES_MAX;
-use synod_types::{Decode, DecodeError, Decoder, Encode, Encoder};
+use synod_types::{Decode, DecodeError, Decoder, Encode, Encoder, encode_fields};
 
 use crate::access::audit::AUDIT_BODY_BYTES_MAX;
 use crate::access::login::{Login, Token};
@@ -134,7 +135,7 @@ impl Encode for Call {
 }
 
 /// Appends the number of a variant, and its field.
-pub(crate) fn put_tagged(out: &mut Encoder, tag: u8, field: &impl Encode) {
+fn put_tagged(out: &mut Encoder, tag: u8, field: &impl Encode) {
     tag.encode(out);
     field.encode(out);
 }
@@ -187,19 +188,7 @@ fn decode_open_block(input: &mut Decoder<'_>) -> Result<Action, DecodeError> {
 /// Ethereum's headers take about 700 bytes, of which `extraData` may take 32.
 const HEADER_SIZE_MAX: usize = 4 << 10;
 
-impl Encode for SignedTransaction {
-    fn encode(&self, out: &mut Encoder) {
-        out.raw(self.sender.as_slice());
-        out.bytes(&self.raw);
-    }
-}
-
-impl Decode for SignedTransaction {
-    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        let sender = Address::from(input.array()?);
-        Ok(Self { sender, raw: Bytes::copy_from_slice(input.bytes(REQUEST_BODY_BYTES_MAX)?) })
-    }
-}
+encode_fields! { SignedTransaction { sender: Array::<20>, raw: Blob(REQUEST_BODY_BYTES_MAX) } }
 
 #[cfg(test)]
 mod tests {

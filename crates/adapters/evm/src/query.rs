@@ -1,7 +1,7 @@
 //! Reads outside JSON-RPC.
 
-use synod_types::codec::DecodeReason;
-use synod_types::{Decode, DecodeError, Decoder, Encode, Encoder};
+use synod_types::codec::field::Text;
+use synod_types::encode_variants;
 
 use crate::instance::NAME_SIZE_MAX;
 
@@ -16,30 +16,10 @@ pub(crate) enum Query {
     Block(String, u64),
 }
 
-impl Encode for Query {
-    fn encode(&self, out: &mut Encoder) {
-        match self {
-            Self::Instances => 0u8.encode(out),
-            Self::Instance(name) => {
-                1u8.encode(out);
-                out.bytes(name.as_bytes());
-            }
-            Self::Block(name, number) => {
-                2u8.encode(out);
-                out.bytes(name.as_bytes());
-                number.encode(out);
-            }
-        }
-    }
-}
-
-impl Decode for Query {
-    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        match u8::decode(input.reading("query"))? {
-            0 => Ok(Self::Instances),
-            1 => Ok(Self::Instance(input.text(NAME_SIZE_MAX)?.into())),
-            2 => Ok(Self::Block(input.text(NAME_SIZE_MAX)?.into(), u64::decode(input)?)),
-            _ => Err(input.error(DecodeReason::ValueNotAllowed)),
-        }
+encode_variants! {
+    Query as "query" {
+        0 => Instances,
+        1 => Instance(name: Text(NAME_SIZE_MAX)),
+        2 => Block(name: Text(NAME_SIZE_MAX), number),
     }
 }

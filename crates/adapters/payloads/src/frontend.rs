@@ -6,7 +6,7 @@ use std::ops::Bound;
 use serde::Deserialize;
 use serde_json::json;
 use synod_kv::State;
-use synod_types::{ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder};
+use synod_types::{ActorId, Decode, Decoder, Digest, Encode, encode_variants};
 use synod_worker::{ActorFacts, Frontend, Method, Plan, Reply, Request, Then};
 
 use crate::{Content, HOLDERS_MAX, PAYLOAD_BYTES_MAX, READERS, Refusal, record, record_for};
@@ -84,24 +84,7 @@ fn content(body: &[u8]) -> Result<Content, Refusal> {
     })
 }
 
-impl Encode for Call {
-    fn encode(&self, out: &mut Encoder) {
-        matches!(self, Self::Delete(_)).encode(out);
-        match self {
-            Self::Create(content) => content.encode(out),
-            Self::Delete(id) => id.encode(out),
-        }
-    }
-}
-
-impl Decode for Call {
-    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        match bool::decode(input.reading("call"))? {
-            false => Content::decode(input).map(Self::Create),
-            true => u64::decode(input).map(Self::Delete),
-        }
-    }
-}
+encode_variants! { Call as "call" { 0 => Create(content), 1 => Delete(id) } }
 
 /// The most payloads in one response: a few milliseconds of work.
 const LISTED_MAX: usize = 100;

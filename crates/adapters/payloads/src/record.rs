@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 use synod_crypto::{SEAL_OVERHEAD, SealingKey, sha256};
-use synod_types::{ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, encode_fields};
+use synod_types::codec::field::List;
+use synod_types::{ActorId, Digest, encode_fields, encode_variants};
 use synod_worker::Reply;
 
 use crate::HOLDERS_MAX;
@@ -85,32 +86,6 @@ impl Record {
     }
 }
 
-impl Encode for Status {
-    fn encode(&self, out: &mut Encoder) {
-        let (Self::Stored(Digest(bytes)) | Self::Deleted(ActorId(bytes))) = self;
-        matches!(self, Self::Deleted(_)).encode(out);
-        out.raw(bytes);
-    }
-}
+encode_variants! { Status { 0 => Stored(digest), 1 => Deleted(actor) } }
 
-impl Decode for Status {
-    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        let (is_deleted, bytes) = (bool::decode(input)?, input.array()?);
-        Ok(if is_deleted { Self::Deleted(ActorId(bytes)) } else { Self::Stored(Digest(bytes)) })
-    }
-}
-
-impl Encode for Content {
-    fn encode(&self, out: &mut Encoder) {
-        self.digest.encode(out);
-        self.size.encode(out);
-        out.list(&self.holders.iter().copied().collect::<Vec<_>>());
-    }
-}
-
-impl Decode for Content {
-    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        let (digest, size) = (Digest::decode(input.reading("content of a payload"))?, u32::decode(input)?);
-        Ok(Self { digest, size, holders: input.list(HOLDERS_MAX)?.into_iter().collect() })
-    }
-}
+encode_fields! { Content as "content of a payload" { digest, size, holders: List(HOLDERS_MAX) } }

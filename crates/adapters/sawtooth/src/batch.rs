@@ -8,8 +8,9 @@ use data_encoding::HEXLOWER;
 use secp256k1::ecdsa::Signature;
 use secp256k1::{Message, PublicKey, Secp256k1, VerifyOnly};
 use synod_crypto::{sha256, sha512};
+use synod_types::encode_fields;
 
-use crate::codec::records;
+use crate::codec::{BYTES, LIST, TEXT};
 use crate::{Id, Prefix};
 
 /// The largest Sawtooth batch, in bytes of headers and payloads: half of an execution.
@@ -112,10 +113,10 @@ pub struct InvalidBatch {
     pub message: String,
 }
 
-records! {
-    Batch { header, id, transactions }
-    Transaction { header, id, payload }
-    InvalidBatch { transaction, message }
+encode_fields! {
+    Batch { header: BYTES, id, transactions: LIST }
+    Transaction { header: BYTES, id, payload: BYTES }
+    InvalidBatch { transaction, message: TEXT }
 }
 
 impl Batch {

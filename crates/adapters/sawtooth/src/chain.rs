@@ -6,9 +6,9 @@
 use bytes::Bytes;
 use synod_crypto::{sha256, sha512};
 use synod_kv::{AppendOnly, Lookup, Map, MapName, Tx, Value};
-use synod_types::{Decode, Digest, Encode, Encoder, Seqno, TxId, View, encode_variants};
+use synod_types::{Decode, Digest, Encode, Encoder, Seqno, TxId, View, encode_fields, encode_variants};
 
-use crate::codec::{Field, fields, records};
+use crate::codec::LIST;
 use crate::refusal::Refusal;
 use crate::{Address, Batch, Change, Id, Receipt};
 
@@ -66,10 +66,9 @@ pub enum Kind {
 }
 
 encode_variants! { Kind { Block, Batch, Transaction } }
-fields!(Kind);
-records! {
+encode_fields! {
     Head { number, id, state_hash, txid }
-    Block { head, previous, batch, receipts }
+    Block { head, previous, batch, receipts: LIST }
 }
 
 /// Writes block 0.
@@ -88,7 +87,7 @@ pub fn append(tx: &mut Tx<'_>, txid: TxId, batch: Batch, receipts: Vec<Receipt>)
         }
     }
     let (previous, mut encoded) = (head(tx)?, Encoder::default());
-    receipts.write(&mut encoded);
+    encoded.list(&receipts);
     let state_hash = sha256(&[&previous.state_hash.0, &encoded.finish()]);
     let id = Id(sha512(&[&previous.id.0[..], &batch.id.0, &state_hash.0].concat()));
     let head = Head { number: previous.number + 1, id, state_hash, txid };

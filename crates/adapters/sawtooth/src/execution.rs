@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 
 use synod_kv::{Lookup, Tx, Value};
-use synod_types::codec::DecodeReason;
-use synod_types::{ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, TxId};
+use synod_types::codec::field::{ListOf, Optional};
+use synod_types::{ActorId, Digest, Encode, TxId, encode_fields, encode_variants};
 use synod_worker::{CallContext, ContentType, Reply};
 
-use crate::codec::{ITEMS_MAX, records};
+use crate::codec::{BYTES, ITEMS_MAX, LIST, TEXT};
 use crate::refusal::Refusal;
 use crate::{Address, Batch, InvalidBatch, Kind, ParsedHeader, Prefix, chain, settings};
 
@@ -90,13 +90,13 @@ pub struct Attribute {
     pub value: String,
 }
 
-records! {
-    Execution { batch, reads, receipts }
+encode_fields! {
+    Execution { batch, reads: LIST, receipts: LIST }
     Read { address, digest }
-    Receipt { changes, events, data }
-    Change { address, value }
-    Event { event_type, attributes, data }
-    Attribute { key, value }
+    Receipt { changes: LIST, events: LIST, data: ListOf(ITEMS_MAX, BYTES) }
+    Change { address, value: Optional(BYTES) }
+    Event { event_type: TEXT, attributes: LIST, data: BYTES }
+    Attribute { key: TEXT, value: TEXT }
 }
 
 /// The answer to an [`Execution`].
@@ -220,26 +220,4 @@ impl Outcome {
     }
 }
 
-impl Encode for Outcome {
-    fn encode(&self, out: &mut Encoder) {
-        match self {
-            Self::Committed => 0u8.encode(out),
-            Self::Conflict => 1u8.encode(out),
-            Self::Invalid(invalid) => {
-                2u8.encode(out);
-                invalid.encode(out);
-            }
-        }
-    }
-}
-
-impl Decode for Outcome {
-    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        match u8::decode(input.reading("outcome"))? {
-            0 => Ok(Self::Committed),
-            1 => Ok(Self::Conflict),
-            2 => InvalidBatch::decode(input).map(Self::Invalid),
-            _ => Err(input.error(DecodeReason::ValueNotAllowed)),
-        }
-    }
-}
+encode_variants! { Outcome as "outcome" { 0 => Committed, 1 => Conflict, 2 => Invalid(batch) } }

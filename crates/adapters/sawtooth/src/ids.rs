@@ -3,9 +3,8 @@
 use std::fmt;
 
 use data_encoding::HEXLOWER;
-use synod_types::{DecodeError, Decoder, Encoder};
-
-use crate::codec::Field;
+use synod_types::codec::field::Blob;
+use synod_types::encode_fields;
 
 macro_rules! hexadecimal {
     ($($(#[$doc:meta])* $name:ident[$size:literal])*) => {$(
@@ -26,15 +25,7 @@ macro_rules! hexadecimal {
             }
         }
 
-        impl Field for $name {
-            fn write(&self, out: &mut Encoder) {
-                out.raw(&self.0);
-            }
-
-            fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-                input.array().map(Self)
-            }
-        }
+        encode_fields! { $name { 0 } }
     )*};
 }
 
@@ -66,12 +57,4 @@ impl Prefix {
     }
 }
 
-impl Field for Prefix {
-    fn write(&self, out: &mut Encoder) {
-        out.bytes(&self.0);
-    }
-
-    fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        input.bytes(size_of::<Address>()).map(|bytes| Self(bytes.into()))
-    }
-}
+encode_fields! { Prefix { 0: Blob(size_of::<Address>()) } }

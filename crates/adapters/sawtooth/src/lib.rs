@@ -38,7 +38,7 @@ pub use crate::batch::{
     BATCH_BYTES_MAX, BATCH_IDS_MAX, Batch, BatchHeader, InvalidBatch, ParsedHeader, Transaction, TransactionHeader,
 };
 pub use crate::chain::{Block, Head, Kind};
-pub use crate::codec::{Field, ITEMS_MAX};
+pub use crate::codec::ITEMS_MAX;
 pub use crate::execution::{Attribute, Change, EXECUTION_BYTES_MAX, Event, Execution, Outcome, Read, Receipt};
 pub use crate::ids::{Address, Id, Prefix};
 use crate::refusal::Refusal;

@@ -4,10 +4,11 @@ use std::ops::Bound::Included;
 
 use bytes::Bytes;
 use synod_kv::{Lookup, Order, State, Value};
-use synod_types::{ActorId, Decode, DecodeError, Decoder, Encode, Encoder, Seqno};
+use synod_types::codec::field::{FieldCodec, ListOf, Optional, Plain};
+use synod_types::{ActorId, Decode, DecodeError, Decoder, Encode, Encoder, Seqno, encode_fields};
 
 use crate::chain::{self, STATE};
-use crate::codec::{Field, records};
+use crate::codec::{BYTES, ITEMS_MAX, LIST, TEXT};
 use crate::refusal::Refusal;
 use crate::{Address, Block, Head, Id, Kind, Prefix, Read, settings};
 
@@ -23,7 +24,10 @@ pub trait Query: Encode + Decode {
     const PATH: &str;
 
     /// What follows the head in the answer.
-    type Found: Field;
+    type Found;
+
+    /// The codec of [`Self::Found`].
+    fn codec() -> impl FieldCodec<Self::Found>;
 }
 
 /// Decodes the answer to a query.
@@ -31,13 +35,13 @@ pub trait Query: Encode + Decode {
 /// # Errors
 /// If it is malformed.
 pub fn decode<Q: Query>(answer: &Bytes) -> Result<(Head, Q::Found), DecodeError> {
-    struct Answer<T>(Head, T);
-    impl<T: Field> Decode for Answer<T> {
+    struct Answer<Q: Query>(Head, Q::Found);
+    impl<Q: Query> Decode for Answer<Q> {
         fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-            Ok(Self(Head::decode(input.reading("answer"))?, T::read(input)?))
+            Ok(Self(Head::decode(input.reading("answer"))?, Q::codec().decode(input)?))
         }
     }
-    Answer::from_shared(answer).map(|Answer(head, found)| (head, found))
+    Answer::<Q>::from_shared(answer).map(|Answer(head, found)| (head, found))
 }
 
 /// The families that the actor may execute.
@@ -105,21 +109,25 @@ pub struct AreCurrent {
     pub reads: Vec<Read>,
 }
 
-records! {
+encode_fields! {
     Families {}
     ValueAt { address, block }
     Entries { prefix, start, is_reversed, limit, block }
-    Entry { address, data }
+    Entry { address, data: BYTES }
     Blocks { first, last, limit }
-    Find { kind, ids }
-    AreCurrent { reads }
+    Find { kind, ids: LIST }
+    AreCurrent { reads: LIST }
 }
 
 macro_rules! queries {
-    ($($path:literal: $query:ident -> $found:ty),*) => {
+    ($($path:literal: $query:ident -> $found:ty as $codec:expr),*) => {
         $(impl Query for $query {
             const PATH: &str = $path;
             type Found = $found;
+
+            fn codec() -> impl FieldCodec<$found> {
+                $codec
+            }
         })*
 
         /// The answer to the query in `body`.
@@ -130,7 +138,7 @@ macro_rules! queries {
             match path {
                 $($path => {
                     let query = $query::from_bytes(body).map_err(|_| Refusal::RequestNotValid)?;
-                    <$found>::write(&query.run(&Snapshot { state, head, actor })?, &mut out);
+                    $query::codec().encode(&query.run(&Snapshot { state, head, actor })?, &mut out);
                 })*
                 _ => return Err(Refusal::RequestNotValid),
             }
@@ -140,12 +148,12 @@ macro_rules! queries {
 }
 
 queries! {
-    "families": Families -> Vec<String>,
-    "value": ValueAt -> Option<Bytes>,
-    "entries": Entries -> Page<Entry>,
-    "blocks": Blocks -> Page<Block>,
-    "find": Find -> Vec<Option<u64>>,
-    "current": AreCurrent -> bool
+    "families": Families -> Vec<String> as ListOf(ITEMS_MAX, TEXT),
+    "value": ValueAt -> Option<Bytes> as Optional(BYTES),
+    "entries": Entries -> Page<Entry> as Plain,
+    "blocks": Blocks -> Page<Block> as Plain,
+    "find": Find -> Vec<Option<u64>> as LIST,
+    "current": AreCurrent -> bool as Plain
 }
 
 struct Snapshot<'a> {
@@ -242,13 +250,15 @@ impl<T> Page<T> {
     }
 }
 
-impl<T: Field> Field for Page<T> {
-    fn write(&self, out: &mut Encoder) {
-        self.items.write(out);
-        self.is_last.write(out);
+impl<T: Encode> Encode for Page<T> {
+    fn encode(&self, out: &mut Encoder) {
+        out.list(&self.items);
+        self.is_last.encode(out);
     }
+}
 
-    fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        Ok(Self { items: Vec::read(input)?, is_last: bool::read(input)? })
+impl<T: Decode> Decode for Page<T> {
+    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
+        Ok(Self { items: input.list(ITEMS_MAX)?, is_last: bool::decode(input)? })
     }
 }

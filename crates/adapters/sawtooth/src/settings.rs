@@ -6,11 +6,11 @@ use std::fmt;
 use serde::Deserialize;
 use serde::de::{Deserializer, Error as _, MapAccess, Visitor};
 use synod_kv::{Lookup, Map, Tx};
-use synod_types::ActorId;
+use synod_types::{ActorId, encode_fields};
 use synod_worker::ActorNames;
 
 use crate::Prefix;
-use crate::codec::records;
+use crate::codec::LIST;
 use crate::refusal::Refusal;
 
 /// The families of each executor.
@@ -47,7 +47,7 @@ struct Namespaces {
     prefixes: Vec<Prefix>,
 }
 
-records! { Namespaces { prefixes } }
+encode_fields! { Namespaces { prefixes: LIST } }
 
 /// Replaces the settings. The error is the reason for their refusal.
 pub fn store(tx: &mut Tx<'_>, settings: &[u8]) -> Result<(), String> {

@@ -4,7 +4,7 @@ use std::fmt;
 
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED, ParsedPublicKey};
 use synod_types::codec::DecodeReason;
-use synod_types::{ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder};
+use synod_types::{ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, encode_fields};
 
 use crate::digest::sha256;
 use crate::pem;
@@ -31,17 +31,7 @@ impl fmt::Debug for Signature {
     }
 }
 
-impl Encode for Signature {
-    fn encode(&self, out: &mut Encoder) {
-        out.raw(&self.0);
-    }
-}
-
-impl Decode for Signature {
-    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        input.array().map(Self)
-    }
-}
+encode_fields! { Signature { 0 } }
 
 /// A public key: a valid point on the curve.
 #[derive(Clone)]

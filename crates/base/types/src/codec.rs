@@ -6,6 +6,9 @@
 //! Every value has exactly one encoding, so digests of encodings are stable. Decoding never
 //! allocates more than the input size, and errors name the field and its offset.
 
+pub mod field;
+mod macros;
+
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -336,6 +339,36 @@ impl<T: Decode> Decode for Option<T> {
     }
 }
 
+/// `true` and the value, or `false` and the error.
+impl<T: Encode, E: Encode> Encode for Result<T, E> {
+    fn encode(&self, out: &mut Encoder) {
+        self.is_ok().encode(out);
+        match self {
+            Ok(value) => value.encode(out),
+            Err(error) => error.encode(out),
+        }
+    }
+}
+
+impl<T: Decode, E: Decode> Decode for Result<T, E> {
+    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
+        if bool::decode(input)? { T::decode(input).map(Ok) } else { E::decode(input).map(Err) }
+    }
+}
+
+impl<A: Encode, B: Encode> Encode for (A, B) {
+    fn encode(&self, out: &mut Encoder) {
+        self.0.encode(out);
+        self.1.encode(out);
+    }
+}
+
+impl<A: Decode, B: Decode> Decode for (A, B) {
+    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
+        Ok((A::decode(input)?, B::decode(input)?))
+    }
+}
+
 impl<const N: usize> Encode for [u8; N] {
     fn encode(&self, out: &mut Encoder) {
         out.raw(self);
@@ -364,68 +397,6 @@ impl Encode for Bytes {
     fn encode(&self, out: &mut Encoder) {
         out.bytes(self);
     }
-}
-
-/// Implements the codec for structs: the listed fields in their order. A text names the struct in errors.
-///
-/// ```
-/// use synod_types::{Encode, encode_fields};
-///
-/// struct Point { x: u8, y: u16 }
-/// encode_fields! { Point { y, x } }
-/// assert_eq!(Point { x: 1, y: 2 }.to_bytes(), [2, 0, 1]);
-/// ```
-#[macro_export]
-macro_rules! encode_fields {
-    ($( $name:ident $( as $what:literal )? { $( $field:ident ),* } )*) => {$(
-        impl $crate::Encode for $name {
-            fn encode(&self, out: &mut $crate::Encoder) {
-                $( $crate::Encode::encode(&self.$field, out); )*
-            }
-        }
-
-        impl $crate::Decode for $name {
-            fn decode(input: &mut $crate::Decoder<'_>) -> Result<Self, $crate::DecodeError> {
-                $( input.reading($what); )?
-                $( let $field = $crate::Decode::decode(input)?; )*
-                Ok(Self { $( $field ),* })
-            }
-        }
-    )*};
-}
-
-/// Implements the codec for enums without fields: the variant's number as one byte.
-///
-/// ```
-/// use synod_types::{Decode, Encode, encode_variants};
-///
-/// #[derive(Clone, Copy, Debug, PartialEq)]
-/// enum Answer { No = 0, Yes = 1 }
-/// encode_variants! { Answer { No, Yes } }
-/// assert_eq!(Answer::Yes.to_bytes(), [1]);
-/// assert_eq!(Answer::from_bytes(&[0]), Ok(Answer::No));
-/// ```
-#[macro_export]
-macro_rules! encode_variants {
-    ($( $name:ident { $( $variant:ident ),* } )*) => {$(
-        impl $crate::Encode for $name {
-            fn encode(&self, out: &mut $crate::Encoder) {
-                // The list must contain every variant.
-                match self {
-                    $( Self::$variant )|* => $crate::Encode::encode(&(*self as u8), out),
-                }
-            }
-        }
-
-        impl $crate::Decode for $name {
-            fn decode(input: &mut $crate::Decoder<'_>) -> Result<Self, $crate::DecodeError> {
-                let at = input.clone();
-                let number = <u8 as $crate::Decode>::decode(input)?;
-                let variant = [$( Self::$variant ),*].into_iter().find(|variant| *variant as u8 == number);
-                variant.ok_or_else(|| at.error($crate::codec::DecodeReason::ValueNotAllowed))
-            }
-        }
-    )*};
 }
 
 #[cfg(test)]

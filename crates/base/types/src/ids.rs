@@ -8,7 +8,6 @@ use data_encoding::{HEXLOWER, HEXLOWER_PERMISSIVE};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::codec::{Decode, DecodeError, Decoder, Encode, Encoder};
 use crate::encode_fields;
 
 macro_rules! number {
@@ -24,17 +23,7 @@ macro_rules! number {
             }
         }
 
-        impl Encode for $name {
-            fn encode(&self, out: &mut Encoder) {
-                self.0.encode(out);
-            }
-        }
-
-        impl Decode for $name {
-            fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-                <$inner>::decode(input).map(Self)
-            }
-        }
+        encode_fields! { $name { 0 } }
     };
 }
 
@@ -205,17 +194,7 @@ macro_rules! fixed_bytes {
             }
         }
 
-        impl Encode for $name {
-            fn encode(&self, out: &mut Encoder) {
-                out.raw(&self.0);
-            }
-        }
-
-        impl Decode for $name {
-            fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-                input.array().map(Self)
-            }
-        }
+        encode_fields! { $name { 0 } }
     };
 }
 
@@ -254,17 +233,7 @@ impl Time {
     }
 }
 
-impl Encode for Time {
-    fn encode(&self, out: &mut Encoder) {
-        self.0.encode(out);
-    }
-}
-
-impl Decode for Time {
-    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        u64::decode(input).map(Self)
-    }
-}
+encode_fields! { Time { 0 } }
 
 impl AdapterId {
     /// Represents governance, which is not an adapter. No network has this many adapters.

@@ -4,8 +4,8 @@ use std::fmt;
 
 /// An unvalidated value from outside the enclave: from a client, peer, host, disk or evidence.
 ///
-/// [`Untrusted::check`] is the only access to the value. Its argument is the function that validates it. `Debug`
-/// prints no content, because it may be private.
+/// [`Untrusted::check`] gives the value to the function that validates it. The only other access is
+/// [`Untrusted::danger_unchecked`]. `Debug` prints no content, because it may be private.
 ///
 /// ```
 /// use synod_types::Untrusted;
@@ -28,6 +28,18 @@ impl<T> Untrusted<T> {
     /// The error of `check`.
     pub fn check<U, E>(self, check: impl FnOnce(T) -> Result<U, E>) -> Result<U, E> {
         check(self.0)
+    }
+
+    /// Returns the value without validation. The reason tells an auditor why that is safe, and has no effect.
+    ///
+    /// ```
+    /// use synod_types::Untrusted;
+    ///
+    /// let record = Untrusted::new([23, 3, 3]).danger_unchecked("TLS authenticates each record");
+    /// assert_eq!(record, [23, 3, 3]);
+    /// ```
+    pub fn danger_unchecked(self, _reason: &'static str) -> T {
+        self.0
     }
 }
 

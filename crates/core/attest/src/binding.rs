@@ -1,8 +1,7 @@
 //! Binds a report to a key, a network and a request.
 
 use synod_crypto::sha512;
-use synod_types::codec::DecodeReason;
-use synod_types::{Decode, DecodeError, Decoder, Digest, Encode, Encoder};
+use synod_types::{Digest, Encode, encode_fields, encode_variants};
 
 /// The bytes in a report that the node chooses.
 pub type ReportData = [u8; 64];
@@ -66,33 +65,5 @@ impl Binding {
 
 const LABEL: &str = "synod attestation binding v1";
 
-impl Encode for Binding {
-    fn encode(&self, out: &mut Encoder) {
-        match self.purpose {
-            Purpose::Admission => 0u8.encode(out),
-            Purpose::Connection { exporter } => {
-                1u8.encode(out);
-                out.raw(&exporter);
-            }
-            Purpose::Lease => 2u8.encode(out),
-        }
-        self.network.encode(out);
-        self.key.encode(out);
-        out.raw(&self.nonce);
-    }
-}
-
-impl Decode for Binding {
-    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        let at = input.reading("purpose").clone();
-        let purpose = match u8::decode(input)? {
-            0 => Purpose::Admission,
-            1 => Purpose::Connection { exporter: input.array()? },
-            2 => Purpose::Lease,
-            _ => return Err(at.error(DecodeReason::ValueNotAllowed)),
-        };
-        let network = Digest::decode(input.reading("network"))?;
-        let key = Digest::decode(input.reading("key"))?;
-        Ok(Self { purpose, network, key, nonce: input.reading("nonce").array()? })
-    }
-}
+encode_fields! { Binding { purpose, network as "network", key as "key", nonce as "nonce" } }
+encode_variants! { Purpose as "purpose" { 0 => Admission, 1 => Connection { exporter }, 2 => Lease } }

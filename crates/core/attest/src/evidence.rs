@@ -1,7 +1,8 @@
 //! Evidence as a node presents it, and the verification that is common to all platforms.
 
 use synod_crypto::chain::ChainRefused;
-use synod_types::{Decode, DecodeError, Decoder, Encode, Encoder, Time};
+use synod_types::codec::field::{Blob, ListOf, Optional};
+use synod_types::{Time, encode_fields};
 
 use crate::binding::ReportData;
 use crate::claims::Claims;
@@ -195,30 +196,11 @@ pub enum EvidenceRefused {
     Release(#[from] ReleaseRefused),
 }
 
-impl Encode for Evidence {
-    fn encode(&self, out: &mut Encoder) {
-        self.platform.encode(out);
-        out.bytes(&self.report);
-        out.count(self.endorsements.len());
-        self.endorsements.iter().for_each(|item| out.bytes(item));
-        self.release.is_some().encode(out);
-        if let Some(release) = &self.release {
-            out.bytes(release);
-        }
-    }
-}
-
-impl Decode for Evidence {
-    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        let platform = Platform::decode(input)?;
-        let report = input.reading("report").bytes(REPORT_BYTES_MAX)?.to_vec();
-        let count = input.reading("endorsements").count(ENDORSEMENTS_MAX)?;
-        let endorsement = |_| input.bytes(ENDORSEMENT_BYTES_MAX).map(<[u8]>::to_vec);
-        let endorsements = (0..count).map(endorsement).collect::<Result<_, _>>()?;
-        let release = match bool::decode(input.reading("release"))? {
-            true => Some(input.bytes(RELEASE_BYTES_MAX)?.to_vec()),
-            false => None,
-        };
-        Ok(Self { platform, report, endorsements, release })
+encode_fields! {
+    Evidence {
+        platform,
+        report as "report": Blob(REPORT_BYTES_MAX),
+        endorsements as "endorsements": ListOf(ENDORSEMENTS_MAX, Blob(ENDORSEMENT_BYTES_MAX)),
+        release as "release": Optional(Blob(RELEASE_BYTES_MAX)),
     }
 }

@@ -7,6 +7,7 @@
 use bytes::Bytes;
 use synod_types::boundary::EntryKind;
 use synod_types::codec::DecodeReason;
+use synod_types::codec::field::List;
 use synod_types::limits::{BLOCK_BYTES_MAX, BLOCK_TRANSACTIONS_MAX};
 use synod_types::{
     ConfigurationChange, Decode, DecodeError, Decoder, Encode, Encoder, LogIndex, NodeId, Seqno, View, encode_fields,
@@ -117,58 +118,20 @@ impl PeerMessage {
     }
 }
 
-/// Implements the codec for messages. Declares the number and the fields of each kind, in their order on the wire. The
-/// maximum length of a list stands beside it.
-macro_rules! messages {
-    ($( $kind:literal => $variant:ident { $( $field:ident $( [$count_max:ident] )? ),* } )*) => {
-        impl Encode for PeerMessage {
-            fn encode(&self, out: &mut Encoder) {
-                match self {
-                    $( Self::$variant { $( $field ),* } => {
-                        out.raw(&[FORMAT, $kind]);
-                        $( messages!(@encode out, $field $(, $count_max)?); )*
-                    } )*
-                }
-            }
-        }
-
-        impl Decode for PeerMessage {
-            fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-                input.reading("message format").constant(FORMAT)?;
-                let at = input.reading("message kind").clone();
-                let kind = u8::decode(input)?;
-                input.reading("message");
-                let message = match kind {
-                    $( $kind => {
-                        $( let $field = messages!(@decode input, $field $(, $count_max)?); )*
-                        Self::$variant { $( $field ),* }
-                    } )*
-                    _ => return Err(at.error(DecodeReason::ValueNotAllowed)),
-                };
-                input.reading("message");
-                Ok(message)
-            }
-        }
-    };
-    (@encode $out:ident, $field:ident) => { $field.encode($out) };
-    (@encode $out:ident, $field:ident, $count_max:ident) => { $out.list($field) };
-    (@decode $input:ident, $field:ident) => { Decode::decode($input)? };
-    (@decode $input:ident, $field:ident, $count_max:ident) => {
-        $input.reading(stringify!($field)).list($count_max)?
-    };
-}
-
-messages! {
-    1 => Append { view, after, after_view, commit, entries[APPEND_ENTRIES_MAX] }
-    2 => AppendAccepted { view, index, commit }
-    3 => AppendRejected { view, after, hint, hint_view, commit }
-    4 => VoteRequest { view, last, last_view, commit, commit_view, kind }
-    5 => VoteResponse { view, commit, commit_view, kind, granted }
-    6 => Heartbeat { view, commit, read }
-    7 => HeartbeatResponse { view, commit, read }
-    8 => TimeoutNow { view }
-    9 => ReadIndexRequest { read }
-    10 => ReadIndexResponse { view, index, read }
+encode_variants! {
+    #[format(FORMAT, "message format")]
+    PeerMessage as "message kind" then "message" {
+        1 => Append { view, after, after_view, commit, entries as "entries": List(APPEND_ENTRIES_MAX) },
+        2 => AppendAccepted { view, index, commit },
+        3 => AppendRejected { view, after, hint, hint_view, commit },
+        4 => VoteRequest { view, last, last_view, commit, commit_view, kind },
+        5 => VoteResponse { view, commit, commit_view, kind, granted },
+        6 => Heartbeat { view, commit, read },
+        7 => HeartbeatResponse { view, commit, read },
+        8 => TimeoutNow { view },
+        9 => ReadIndexRequest { read },
+        10 => ReadIndexResponse { view, index, read },
+    }
 }
 
 encode_fields! { ReadContext { node, incarnation, number } }

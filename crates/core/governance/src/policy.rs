@@ -6,7 +6,7 @@
 
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
-use synod_types::{ActorId, Decode, DecodeError, Decoder, Encode, Encoder};
+use synod_types::{ActorId, encode_fields};
 
 use crate::format::bounded::{List, Set};
 use crate::format::macros::tagged;
@@ -71,17 +71,7 @@ impl<'de> Deserialize<'de> for Members {
     }
 }
 
-impl Encode for Members {
-    fn encode(&self, out: &mut Encoder) {
-        self.0.encode(out);
-    }
-}
-
-impl Decode for Members {
-    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        Set::decode(input).map(Self)
-    }
-}
+encode_fields! { Members { 0 } }
 
 tagged! {
     /// A policy's verdict on a tally.
@@ -254,6 +244,8 @@ impl std::fmt::Display for Policy {
 
 #[cfg(test)]
 mod tests {
+    use synod_types::{Decode, Encode};
+
     use super::*;
 
     fn id(n: u8) -> ActorId {

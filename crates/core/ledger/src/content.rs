@@ -9,6 +9,7 @@
 
 use bytes::Bytes;
 use synod_types::codec::DecodeReason;
+use synod_types::codec::field::{FieldCodec, List, Optional, SharedBlob};
 use synod_types::{
     ActorId, AdapterId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, LogIndex, RequestId, encode_fields,
     limits,
@@ -110,7 +111,7 @@ impl Decode for Content {
         };
         let seed = input.array()?;
         let requests = input.reading("requests of a block").list(limits::BLOCK_TRANSACTIONS_MAX)?;
-        let setup = optional_bytes(input)?;
+        let setup = Optional(BYTES).decode(input)?;
         let checkpoint = has_checkpoint.then(|| Checkpoint::decode(input.reading("checkpoint"))).transpose()?;
         Ok(Self { seed, requests, setup, checkpoint })
     }
@@ -134,59 +135,16 @@ encode_fields! {
     Checkpoint { index, format, digest, size }
 }
 
-impl Encode for RequestRecord {
-    fn encode(&self, out: &mut Encoder) {
-        self.adapter.encode(out);
-        self.actor.encode(out);
-        self.request_id.encode(out);
-        out.list(&self.calls);
+encode_fields! {
+    RequestRecord { adapter, actor, request_id, calls as "calls of a request": List(limits::REQUEST_CALLS_MAX) }
+    CallRecord {
+        input as "input of a call": BYTES,
+        write_set as "write set of a call": Optional(BYTES),
+        claims as "claims of a call",
+        reply as "reply of a call": BYTES,
     }
-}
-
-impl Decode for RequestRecord {
-    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        let adapter = AdapterId::decode(input)?;
-        let actor = ActorRecord::decode(input)?;
-        let request_id = RequestId::decode(input)?;
-        let calls = input.reading("calls of a request").list(limits::REQUEST_CALLS_MAX)?;
-        Ok(Self { adapter, actor, request_id, calls })
-    }
-}
-
-impl Encode for CallRecord {
-    fn encode(&self, out: &mut Encoder) {
-        self.input.encode(out);
-        self.write_set.encode(out);
-        self.claims.encode(out);
-        self.reply.encode(out);
-    }
-}
-
-impl Decode for CallRecord {
-    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        Ok(Self {
-            input: input.reading("input of a call").shared_bytes(limits::BLOCK_BYTES_MAX)?,
-            write_set: optional_bytes(input.reading("write set of a call"))?,
-            claims: Option::decode(input.reading("claims of a call"))?,
-            reply: input.reading("reply of a call").shared_bytes(limits::BLOCK_BYTES_MAX)?,
-        })
-    }
-}
-
-impl Encode for AdminRecord {
-    fn encode(&self, out: &mut Encoder) {
-        CONTENT_FORMAT.encode(out);
-        self.write_set.encode(out);
-        self.detail.encode(out);
-    }
-}
-
-impl Decode for AdminRecord {
-    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        input.reading("administrative part").constant(CONTENT_FORMAT)?;
-        let mut bytes = || input.shared_bytes(limits::BLOCK_BYTES_MAX);
-        Ok(Self { write_set: bytes()?, detail: bytes()? })
-    }
+    #[format(CONTENT_FORMAT)]
+    AdminRecord as "administrative part" { write_set: BYTES, detail: BYTES }
 }
 
 /// The leaves of a block's transactions. Governance transactions claim the block's public part, `public`.
@@ -211,9 +169,8 @@ pub fn leaves(kind: BlockKind, content: Option<&Content>, admin: Option<&AdminRe
     }
 }
 
-fn optional_bytes(input: &mut Decoder<'_>) -> Result<Option<Bytes>, DecodeError> {
-    if bool::decode(input)? { input.shared_bytes(limits::BLOCK_BYTES_MAX).map(Some) } else { Ok(None) }
-}
+/// The codec of byte strings, which share the memory of the decrypted part.
+const BYTES: SharedBlob = SharedBlob(limits::BLOCK_BYTES_MAX);
 
 #[cfg(test)]
 mod tests {

@@ -1,8 +1,9 @@
 //! The public part of the block that begins an epoch: what restores the session keys.
 
 use bytes::Bytes;
+use synod_types::codec::field::Blob;
 use synod_types::limits::BLOCK_BYTES_MAX;
-use synod_types::{Decode, DecodeError, Decoder, Digest, Encode, Encoder};
+use synod_types::{Digest, encode_fields};
 
 /// The session keys of a new epoch, for those who may have them.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,26 +18,19 @@ pub struct EpochPublic {
 
 const EPOCH_FORMAT: u8 = 1;
 
-impl Encode for EpochPublic {
-    fn encode(&self, out: &mut Encoder) {
-        EPOCH_FORMAT.encode(out);
-        self.check.encode(out);
-        out.bytes(&self.previous);
-        out.bytes(&self.recovery);
-    }
-}
-
-impl Decode for EpochPublic {
-    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        input.reading("epoch public part").constant(EPOCH_FORMAT)?;
-        let check = Digest::decode(input)?;
-        let mut part = |what| input.reading(what).bytes(BLOCK_BYTES_MAX).map(Bytes::copy_from_slice);
-        Ok(Self { check, previous: part("previous session keys")?, recovery: part("recovery record")? })
+encode_fields! {
+    #[format(EPOCH_FORMAT)]
+    EpochPublic as "epoch public part" {
+        check,
+        previous as "previous session keys": Blob(BLOCK_BYTES_MAX),
+        recovery as "recovery record": Blob(BLOCK_BYTES_MAX),
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use synod_types::{Decode, Encode};
+
     use super::*;
 
     #[test]

@@ -12,8 +12,9 @@ use bytes::Bytes;
 use synod_crypto::VerifyingKey;
 use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::chunk::{Damage, FILE_HEADER_SIZE, Placed, Scan, Tail, parse_file_name};
+use synod_types::codec::field::List;
 use synod_types::{
-    ConfigurationChange, Decode, DecodeError, Decoder, Digest, Encode, Encoder, LogIndex, Seqno, TxId, View,
+    ConfigurationChange, Decode, DecodeError, Digest, Encode, LogIndex, Seqno, TxId, View, encode_fields,
 };
 
 use crate::block::SealedBlock;
@@ -57,34 +58,10 @@ struct State {
 /// For a file that [`Verifier::committed`] returns.
 const STATE_FORMAT: u8 = 1;
 
-impl Encode for State {
-    fn encode(&self, out: &mut Encoder) {
-        STATE_FORMAT.encode(out);
-        self.genesis.encode(out);
-        self.tip.encode(out);
-        self.blocks.encode(out);
-        self.recoveries.encode(out);
-        self.engine_entries.encode(out);
-        self.engine_entries_after_last_block.encode(out);
-        out.count(self.views.len());
-        for (first, view) in &self.views {
-            first.encode(out);
-            view.encode(out);
-        }
-    }
-}
-
-impl Decode for State {
-    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        input.reading("verified ledger").constant(STATE_FORMAT)?;
-        let (genesis, tip) = (GenesisPublic::decode(input)?, Tip::decode(input)?);
-        let mut number = || u64::decode(input);
-        let (blocks, recoveries, engine_entries, engine_entries_after_last_block) =
-            (number()?, number()?, number()?, number()?);
-        let count = input.count(usize::MAX)?;
-        let views = (0..count).map(|_| Ok((Seqno::decode(input)?, View::decode(input)?)));
-        let views = views.collect::<Result<_, DecodeError>>()?;
-        Ok(Self { genesis, tip, blocks, recoveries, engine_entries, engine_entries_after_last_block, views })
+encode_fields! {
+    #[format(STATE_FORMAT)]
+    State as "verified ledger" {
+        genesis, tip, blocks, recoveries, engine_entries, engine_entries_after_last_block, views: List(usize::MAX),
     }
 }
 

@@ -5,7 +5,7 @@
 //! ```
 
 use synod_crypto::{ServiceKey, Signature, VerifyingKey, labels, pem, sha256};
-use synod_types::{Decode, DecodeError, Decoder, Digest, Encode, Encoder, NodeId};
+use synod_types::{Decode, Digest, Encode, NodeId, encode_fields};
 
 use crate::{ATTACHED_BLOCK_BYTES_MAX, Evidence, Finding, InvalidBlock, SignedHeader, Statement};
 
@@ -151,24 +151,7 @@ fn endorsed(network: Digest, node: NodeId, key: &VerifyingKey) -> Vec<u8> {
 const FORMAT: u8 = 1;
 const PEM_TAG: &str = "SYNOD PROOF OF MISBEHAVIOUR V1";
 
-impl Encode for Proof {
-    fn encode(&self, out: &mut Encoder) {
-        FORMAT.encode(out);
-        out.raw(&endorsed(self.network, self.node, &self.key));
-        self.endorsement.encode(out);
-        self.evidence.encode(out);
-    }
-}
-
-impl Decode for Proof {
-    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        input.reading("proof of misbehaviour").constant(FORMAT)?;
-        Ok(Self {
-            network: Decode::decode(input)?,
-            node: Decode::decode(input)?,
-            key: Decode::decode(input)?,
-            endorsement: Decode::decode(input)?,
-            evidence: Decode::decode(input)?,
-        })
-    }
+encode_fields! {
+    #[format(FORMAT)]
+    Proof as "proof of misbehaviour" { network, node, key, endorsement, evidence }
 }

@@ -5,10 +5,7 @@ use std::fmt;
 use p256::Scalar;
 use p256::elliptic_curve::PrimeField;
 use rand_chacha::rand_core::CryptoRng;
-use synod_types::{
-    ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, Epoch, encode_fields, encode_variants,
-    redacted_debug,
-};
+use synod_types::{ActorId, Digest, Encode, Epoch, encode_fields, encode_variants, redacted_debug};
 use zeroize::Zeroizing;
 
 use crate::hpke;
@@ -114,17 +111,7 @@ impl fmt::Debug for SealedShare {
     }
 }
 
-impl Encode for SealedShare {
-    fn encode(&self, out: &mut Encoder) {
-        out.raw(&self.0);
-    }
-}
-
-impl Decode for SealedShare {
-    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        input.reading("sealed share").array().map(Self)
-    }
-}
+encode_fields! { SealedShare as "sealed share" { 0 } }
 
 /// Why a share is not accepted.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

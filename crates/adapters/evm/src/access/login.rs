@@ -14,7 +14,8 @@ use std::fmt;
 use alloy_primitives::{Address, B256, hex};
 use synod_crypto::sha256;
 use synod_kv::{Lookup, MapName, Tx};
-use synod_types::{ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, Time, encode_fields};
+use synod_types::codec::field::Array;
+use synod_types::{ActorId, Decode, Digest, Encode, Time, encode_fields};
 use synod_worker::CallContext;
 
 /// A message whose signature and nonce were checked.
@@ -134,27 +135,7 @@ impl fmt::Debug for Token {
 
 encode_fields! { Token { key, secret } }
 
-impl Encode for Login {
-    fn encode(&self, out: &mut Encoder) {
-        out.raw(self.account.as_slice());
-        out.raw(self.digest.as_slice());
-        self.chain_id.encode(out);
-        self.not_before.encode(out);
-        self.expires.encode(out);
-    }
-}
-
-impl Decode for Login {
-    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        Ok(Self {
-            account: Address::new(input.array()?),
-            digest: B256::new(input.array()?),
-            chain_id: u64::decode(input)?,
-            not_before: u64::decode(input)?,
-            expires: u64::decode(input)?,
-        })
-    }
-}
+encode_fields! { Login { account: Array::<20>, digest: Array::<32>, chain_id, not_before, expires } }
 
 /// The logins of all instances, in the order of their expiry.
 const LOGINS: MapName = MapName::from_static("evm.logins");

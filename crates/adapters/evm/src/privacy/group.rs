@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use alloy_primitives::keccak256;
 use synod_crypto::sha256;
 use synod_kv::{AppendOnly, Lookup, MapName, Tx};
-use synod_types::{ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder};
+use synod_types::codec::field::{List, Text};
+use synod_types::{ActorId, Decode, Digest, Encode, encode_fields};
 
 use super::PrivacyRefused;
 use super::party::{self, PartyKey};
@@ -199,22 +200,11 @@ pub(super) fn check_members(view: &impl Lookup, members: &BTreeSet<PartyKey>) ->
     unknown.map_or(Ok(()), |unknown| Err(PrivacyRefused::UnknownParty(*unknown)))
 }
 
-impl Encode for Group {
-    fn encode(&self, out: &mut Encoder) {
-        out.list(&self.members.iter().copied().collect::<Vec<_>>());
-        out.bytes(self.name.as_bytes());
-        out.bytes(self.description.as_bytes());
-        self.creator.encode(out);
-    }
-}
-
-impl Decode for Group {
-    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        Ok(Self {
-            members: input.reading("privacy group").list(MEMBERS_MAX)?.into_iter().collect(),
-            name: input.text(TEXT_BYTES_MAX)?.into(),
-            description: input.text(TEXT_BYTES_MAX)?.into(),
-            creator: Option::decode(input)?,
-        })
+encode_fields! {
+    Group as "privacy group" {
+        members: List(MEMBERS_MAX),
+        name: Text(TEXT_BYTES_MAX),
+        description: Text(TEXT_BYTES_MAX),
+        creator,
     }
 }

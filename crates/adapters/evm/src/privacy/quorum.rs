@@ -16,7 +16,8 @@ use alloy_primitives::{Address, B256, Signature, keccak256};
 use bytes::Bytes;
 use synod_crypto::sha256;
 use synod_kv::{Lookup, Tx};
-use synod_types::{ActorId, Decode, DecodeError, Decoder, Encode, Encoder};
+use synod_types::codec::field::{Blob, List};
+use synod_types::{ActorId, encode_fields};
 
 use super::group::{GroupId, Groups, MEMBERS_MAX, check_members};
 use super::party::{self, PartyKey};
@@ -177,22 +178,6 @@ fn contract_key(party: PartyKey, address: Address) -> Vec<u8> {
     [&party.0, address.as_slice()].concat()
 }
 
-impl Encode for QuorumTransaction {
-    fn encode(&self, out: &mut Encoder) {
-        self.signed.encode(out);
-        out.bytes(&self.payload);
-        self.from.encode(out);
-        out.list(&self.parties.iter().copied().collect::<Vec<_>>());
-    }
-}
-
-impl Decode for QuorumTransaction {
-    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        Ok(Self {
-            signed: SignedTransaction::decode(input)?,
-            payload: Bytes::copy_from_slice(input.bytes(TRANSACTION_BYTES_MAX)?),
-            from: PartyKey::decode(input)?,
-            parties: input.list(MEMBERS_MAX)?.into_iter().collect(),
-        })
-    }
+encode_fields! {
+    QuorumTransaction { signed, payload: Blob(TRANSACTION_BYTES_MAX), from, parties: List(MEMBERS_MAX) }
 }

@@ -1,12 +1,10 @@
 //! A planned body, passed from the planning step to the response.
 
-use synod_types::codec::DecodeReason;
+use synod_types::codec::field::{List, Optional, Text};
 use synod_types::limits::{REQUEST_BODY_BYTES_MAX, REQUEST_CALLS_MAX};
-use synod_types::{Decode, DecodeError, Decoder, Digest, Encode, Encoder, Time};
+use synod_types::{Time, encode_fields, encode_variants};
 
 use crate::access::Credential;
-use crate::access::login::Token;
-use crate::call::put_tagged;
 use crate::instance::NAME_SIZE_MAX;
 
 /// A planned body.
@@ -93,80 +91,29 @@ fn is_at_head(params: Option<&str>) -> bool {
 /// Up to so many look-ups are made at once.
 const QUICK_ITEMS_MAX: usize = 16;
 
-impl Encode for Batch {
-    fn encode(&self, out: &mut Encoder) {
-        out.bytes(self.instance.as_bytes());
-        match &self.credential {
-            Credential::None => 0u8.encode(out),
-            Credential::Token(token) => put_tagged(out, 1, token),
-            Credential::Audit(digest) => put_tagged(out, 2, digest),
-        }
-        self.is_single.encode(out);
-        self.now.encode(out);
-        out.list(&self.items);
-    }
+encode_fields! {
+    Batch as "batch" { instance: Text(NAME_SIZE_MAX), credential, is_single, now, items: List(REQUEST_CALLS_MAX) }
+    Item { id: Optional(Text(REQUEST_BODY_BYTES_MAX)), work }
 }
 
-impl Decode for Batch {
-    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        let instance = input.reading("batch").text(NAME_SIZE_MAX)?.into();
-        let credential = match u8::decode(input)? {
-            0 => Credential::None,
-            1 => Credential::Token(Token::decode(input)?),
-            2 => Credential::Audit(Digest::decode(input)?),
-            _ => return Err(input.error(DecodeReason::ValueNotAllowed)),
-        };
-        let (is_single, now) = (bool::decode(input)?, Time::decode(input)?);
-        Ok(Self { instance, credential, is_single, now, items: input.list(REQUEST_CALLS_MAX)? })
+encode_variants! {
+    Credential {
+        0 => None,
+        1 => Token(token),
+        2 => Audit(digest),
     }
-}
-
-impl Encode for Item {
-    fn encode(&self, out: &mut Encoder) {
-        put_text(out, self.id.as_deref());
-        match &self.work {
-            Work::Call => 0u8.encode(out),
-            Work::Read { method, params } => {
-                1u8.encode(out);
-                out.bytes(method.as_bytes());
-                put_text(out, params.as_deref());
-            }
-            Work::Answer(member) => {
-                2u8.encode(out);
-                out.bytes(member.as_bytes());
-            }
-            Work::CallReceipt => 3u8.encode(out),
-        }
+    Work {
+        0 => Call,
+        1 => Read { method: Text(REQUEST_BODY_BYTES_MAX), params: Optional(Text(REQUEST_BODY_BYTES_MAX)) },
+        2 => Answer(member: Text(REQUEST_BODY_BYTES_MAX)),
+        3 => CallReceipt,
     }
-}
-
-impl Decode for Item {
-    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        let id = optional_text(input)?;
-        let work = match u8::decode(input)? {
-            0 => Work::Call,
-            1 => Work::Read { method: input.text(REQUEST_BODY_BYTES_MAX)?.into(), params: optional_text(input)? },
-            2 => Work::Answer(input.text(REQUEST_BODY_BYTES_MAX)?.into()),
-            3 => Work::CallReceipt,
-            _ => return Err(input.error(DecodeReason::ValueNotAllowed)),
-        };
-        Ok(Self { id, work })
-    }
-}
-
-fn put_text(out: &mut Encoder, text: Option<&str>) {
-    text.is_some().encode(out);
-    if let Some(text) = text {
-        out.bytes(text.as_bytes());
-    }
-}
-
-fn optional_text(input: &mut Decoder<'_>) -> Result<Option<String>, DecodeError> {
-    Ok(if bool::decode(input)? { Some(input.text(REQUEST_BODY_BYTES_MAX)?.into()) } else { None })
 }
 
 #[cfg(test)]
 mod tests {
+    use synod_types::{Decode, Digest, Encode};
+
     use super::*;
 
     #[test]

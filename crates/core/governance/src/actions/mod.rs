@@ -54,8 +54,7 @@ pub use settings::{
 };
 
 use synod_kv::{KeyBuffer, KeyCodec, Tx};
-use synod_types::codec::DecodeReason;
-use synod_types::{ActorId, Decode, DecodeError, Decoder, Encode, Encoder};
+use synod_types::{ActorId, encode_variants};
 
 use crate::actions::reason::Reason;
 use crate::context::Env;
@@ -198,23 +197,8 @@ macro_rules! registry {
             }
         }
 
-        /// The kind's tag, then the action's fields.
-        impl Encode for Action {
-            fn encode(&self, out: &mut Encoder) {
-                self.kind().encode(out);
-                match self {
-                    $( Self::$variant(action) => action.encode(out), )*
-                }
-            }
-        }
-
-        impl Decode for Action {
-            fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-                Ok(match ActionKind::decode(input)? {
-                    $( ActionKind::$variant => Self::$variant(<$type>::decode(input)?), )*
-                })
-            }
-        }
+        encode_variants! { ActionKind as "kind of an action" { $( $variant ),* } }
+        encode_variants! { Action as "kind of an action" { $( $tag => $variant(action) ),* } }
     };
 }
 
@@ -384,18 +368,5 @@ impl KeyCodec for ActionKind {
 
     fn read_key(bytes: &[u8]) -> Option<Self> {
         u8::read_key(bytes).and_then(Self::from_tag)
-    }
-}
-
-impl Encode for ActionKind {
-    fn encode(&self, out: &mut Encoder) {
-        self.tag().encode(out);
-    }
-}
-
-impl Decode for ActionKind {
-    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        let at = input.reading("kind of an action").clone();
-        Self::from_tag(u8::decode(input)?).ok_or_else(|| at.error(DecodeReason::ValueNotAllowed))
     }
 }

@@ -6,7 +6,8 @@ use bytes::Bytes;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use synod_crypto::{Certificate, CertificateRefused};
-use synod_types::{ActorId, Decode, DecodeError, Decoder, Encode, Encoder, Epoch, Time};
+use synod_types::codec::field;
+use synod_types::{ActorId, Epoch, Time, encode_fields};
 
 use crate::format::bounded::{Blob, Name, Set};
 use crate::format::macros::{record, tagged};
@@ -194,17 +195,7 @@ impl std::fmt::Debug for CertificateDer {
     }
 }
 
-impl Encode for CertificateDer {
-    fn encode(&self, out: &mut Encoder) {
-        out.bytes(&self.0);
-    }
-}
-
-impl Decode for CertificateDer {
-    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        input.bytes(CERTIFICATE_BYTES_MAX).map(|bytes| Self(Bytes::copy_from_slice(bytes)))
-    }
-}
+encode_fields! { CertificateDer { 0: field::Blob(CERTIFICATE_BYTES_MAX) } }
 
 impl Serialize for CertificateDer {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {

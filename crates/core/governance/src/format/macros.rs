@@ -1,4 +1,4 @@
-//! Macros that declare a data type together with its encoding and its serde form.
+//! Macros that declare a data type with its serde form. They leave its encoding to the macros of `synod_types`.
 //!
 //! - `record!`: a struct; its encoding is that of its fields, in order.
 //! - `tagged!`: an enum; its encoding is a tag byte, then the variant's fields. Tags are explicit, because they are part
@@ -20,20 +20,8 @@ macro_rules! record {
             $( $(#[$field_meta])* pub $field: $type, )*
         }
 
-        impl synod_types::Encode for $name {
-            fn encode(&self, out: &mut synod_types::Encoder) {
-                let _ = &out; // A record without fields writes nothing.
-                $( self.$field.encode(out); )*
-            }
-        }
-
-        impl synod_types::Decode for $name {
-            fn decode(input: &mut synod_types::Decoder<'_>) -> Result<Self, synod_types::DecodeError> {
-                let _ = &input;
-                $( let $field = <$type as synod_types::Decode>::decode(
-                    input.reading(concat!(stringify!($name), ".", stringify!($field))))?; )*
-                Ok(Self { $($field),* })
-            }
+        synod_types::encode_fields! {
+            $name { $( $field as (concat!(stringify!($name), ".", stringify!($field))) ),* }
         }
     };
 }
@@ -59,38 +47,17 @@ macro_rules! tagged {
                $( { $( $(#[$field_meta])* $field: $type, )* } )?, )*
         }
 
-        impl synod_types::Encode for $name {
-            fn encode(&self, out: &mut synod_types::Encoder) {
-                match self {
-                    $( Self::$variant $( ( tagged!(@first value, $inner) ) )? $( { $( $field ),* } )? => {
-                        out.raw(&[$tag]);
-                        $( <$inner as synod_types::Encode>::encode(value, out); )?
-                        $( $( synod_types::Encode::encode($field, out); )* )?
-                    } )*
-                }
-            }
-        }
-
-        impl synod_types::Decode for $name {
-            fn decode(input: &mut synod_types::Decoder<'_>) -> Result<Self, synod_types::DecodeError> {
-                let read = |input: &mut synod_types::Decoder<'_>| {
-                    let at = input.reading(tagged!(@what $name $(, $what)?)).clone();
-                    match <u8 as synod_types::Decode>::decode(input)? {
-                        $( $tag => Ok(Self::$variant
-                            $( (<$inner as synod_types::Decode>::decode(input)?) )?
-                            $( { $( $field: <$type as synod_types::Decode>::decode(input)?, )* } )?), )*
-                        _ => Err(at.error(synod_types::codec::DecodeReason::ValueNotAllowed)),
-                    }
-                };
-                tagged!(@read input, read $(, $depth_max)?)
+        synod_types::encode_variants! {
+            $( #[depth_max($depth_max)] )?
+            $name as (tagged!(@what $name $(, $what)?)) {
+                $( $tag => $variant $( (value: tagged!(@codec $inner)) )? $( { $( $field ),* } )? ),*
             }
         }
     };
-    (@first $first:ident, $second:ty) => { $first };
+    // The argument only ties the repetition to the variants that have a value.
+    (@codec $inner:ty) => { synod_types::codec::field::Plain };
     (@what $name:ident) => { concat!("kind of ", stringify!($name)) };
     (@what $name:ident, $what:literal) => { $what };
-    (@read $input:ident, $read:ident) => { $read($input) };
-    (@read $input:ident, $read:ident, $depth_max:ident) => { $input.nested($depth_max, $read) };
 }
 
 /// Declares an enum of reasons with texts, hints and codes.
