@@ -40,6 +40,7 @@ mod historic;
 mod import;
 mod instance;
 mod json_keys;
+pub mod jsonrpc;
 mod live;
 mod log_index;
 mod maps;

@@ -9,6 +9,7 @@ use revm::context::result::InvalidTransaction;
 use crate::error::StateError;
 use crate::evm::RunError;
 use crate::instance::Instance;
+use crate::jsonrpc::Mistimed;
 use crate::privacy::PrivacyRefused;
 use crate::signed::{Envelope, SignedRefused};
 
@@ -34,7 +35,7 @@ pub(crate) enum TxRefused {
     #[error("already known")]
     AlreadyKnown,
     /// The nonce was already used, possibly by the same transaction.
-    #[error("nonce too low: next nonce {next}, tx nonce {nonce}")]
+    #[error("{}: next nonce {next}, tx nonce {nonce}", Mistimed::NonceTooLow)]
     NonceTooLow {
         /// The sender's next nonce.
         next: u64,
@@ -102,7 +103,9 @@ impl Facts {
 pub(crate) fn describe(invalid: &InvalidTransaction, instance: &Instance, sender: Address, tx: &Facts) -> String {
     use InvalidTransaction as I;
     match invalid {
-        I::NonceTooHigh { tx, state } => format!("nonce too high: address {sender}, tx: {tx} state: {state}"),
+        I::NonceTooHigh { tx, state } => {
+            format!("{}: address {sender}, tx: {tx} state: {state}", Mistimed::NonceTooHigh)
+        }
         I::NonceOverflowInTransaction => format!("nonce has max value: address {sender}"),
         // The submitter of a signed transaction need not be the owner of the account.
         I::LackOfFundForMaxFee { fee, .. } if instance.is_confidential() => {

@@ -2,12 +2,11 @@
 
 use bytes::Bytes;
 use serde_json::value::RawValue;
-use synod_types::limits::REQUEST_CALLS_MAX;
+use synod_evm::jsonrpc::{Body, Request, mentions};
 
 use crate::GatewayState;
 use crate::filters::{self, RpcError, Upstream};
 use crate::forward::{ForwardedResponse, LIMIT_EXCEEDED, with_error, with_request_id};
-use crate::item::{Body, Item, mentions, split};
 
 /// The response to `body`.
 pub(crate) async fn answer(state: &GatewayState, upstream: Upstream<'_>, body: Bytes) -> ForwardedResponse {
@@ -23,9 +22,11 @@ fn of_filters(body: &[u8]) -> Option<Body<'_>> {
     if !mentions(body, &filters::METHODS) {
         return None;
     }
-    let parts = split(body)?;
-    let is_of_filters = parts.items.iter().any(|item| Item::read(item).is_one_of(&filters::METHODS));
-    (is_of_filters && parts.items.len() <= REQUEST_CALLS_MAX).then_some(parts)
+    Body::parse(body).ok().filter(|body| body.items.iter().any(|item| is_of_filters(item)))
+}
+
+fn is_of_filters(item: &RawValue) -> bool {
+    Request::parse(item).is_ok_and(|request| filters::METHODS.contains(&&*request.method))
 }
 
 /// The nodes' requests are processed first, so that filters see the transactions of the same batch.
@@ -33,20 +34,19 @@ async fn answer_parts(state: &GatewayState, upstream: Upstream<'_>, Body { items
     let mut of_nodes = ask_nodes(state, upstream, &items).await.into_iter();
     let mut answers = Answers::default();
     for json in &items {
-        let item = Item::read(json);
-        match &item {
-            Item::Call { id, method, params } if item.is_one_of(&filters::METHODS) => {
+        match Request::parse(json) {
+            Ok(Request { id, method, params }) if filters::METHODS.contains(&&*method) => {
                 let result = if answers.size() > ANSWER_BYTES_MAX {
                     Err(too_large())
                 } else {
-                    filters::answer(&state.filters, upstream, method, *params).await
+                    filters::answer(&state.filters, upstream, &method, params).await
                 };
                 if let Some(id) = id {
                     answers.push(&member(id.get(), result));
                 }
             }
-            _ if item.is_answered() => answers.push(&of_nodes.next().unwrap_or_default()),
-            _ => {}
+            Ok(Request { id: None, .. }) => {}
+            _ => answers.push(&of_nodes.next().unwrap_or_default()),
         }
     }
     answers.finish(is_batch)
@@ -54,7 +54,7 @@ async fn answer_parts(state: &GatewayState, upstream: Upstream<'_>, Body { items
 
 /// The nodes' responses to their requests in a batch, in order and without notifications.
 async fn ask_nodes(state: &GatewayState, upstream: Upstream<'_>, items: &[&RawValue]) -> Vec<String> {
-    let theirs: Vec<_> = items.iter().filter(|item| !Item::read(item).is_one_of(&filters::METHODS)).collect();
+    let theirs: Vec<_> = items.iter().filter(|item| !is_of_filters(item)).collect();
     if theirs.is_empty() {
         return Vec::new();
     }

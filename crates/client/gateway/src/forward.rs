@@ -4,9 +4,9 @@ use bytes::Bytes;
 use serde_json::json;
 use serde_json::value::RawValue;
 use synod_client::{ClientError, Request, Response};
+use synod_evm::jsonrpc::{self, SENDING, mentions};
 use synod_types::TxId;
 
-use crate::item::{Item, SENDING, mentions};
 use crate::turns::Turns;
 
 /// The nodes' response.
@@ -54,9 +54,9 @@ fn no_answer(error: &ClientError) -> String {
 
 /// An error response to `body`: with the id of a single call, or with a null id for batches and malformed bodies.
 pub(crate) fn error_answer(body: &[u8], code: i32, message: &str) -> Bytes {
-    let id = match serde_json::from_slice(body).map(Item::read) {
+    let id = match serde_json::from_slice(body).map(jsonrpc::Request::parse) {
         // A refusal counts towards no quota, so it must be small.
-        Ok(Item::Call { id: Some(id), .. }) if id.get().len() <= 256 => id.get(),
+        Ok(Ok(jsonrpc::Request { id: Some(id), .. })) if id.get().len() <= 256 => id.get(),
         _ => "null",
     };
     with_error(id, &json!({"code": code, "message": message}).to_string()).into()
@@ -70,10 +70,10 @@ pub(crate) fn with_request_id(answer: &[u8], item: &RawValue) -> Option<String> 
         error: &'a RawValue,
     }
     let error = serde_json::from_slice::<Answer<'_>>(answer).map_or("null", |answer| answer.error.get());
-    match Item::read(item) {
-        Item::Call { id: None, .. } => None,
-        Item::Call { id: Some(id), .. } => Some(with_error(id.get(), error)),
-        Item::Refused => Some(with_error("null", error)),
+    match jsonrpc::Request::parse(item) {
+        Ok(jsonrpc::Request { id: None, .. }) => None,
+        Ok(jsonrpc::Request { id: Some(id), .. }) => Some(with_error(id.get(), error)),
+        Err(_) => Some(with_error("null", error)),
     }
 }
 

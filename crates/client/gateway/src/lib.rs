@@ -40,7 +40,6 @@ mod filters;
 mod forward;
 mod front;
 mod idle;
-mod item;
 mod pool;
 mod probes;
 mod quota;

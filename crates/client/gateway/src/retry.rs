@@ -1,9 +1,8 @@
 //! The nodes' responses to a list of requests. Transactions that did not fit into a block are sent again at once.
 
-use std::borrow::Cow;
-
 use serde::Deserialize;
 use serde_json::value::RawValue;
+use synod_evm::jsonrpc::Mistimed;
 use synod_types::TxId;
 
 use crate::filters::Upstream;
@@ -38,7 +37,8 @@ impl Answers {
     pub(crate) async fn complete(&mut self, upstream: Upstream<'_>, requests: &[&RawValue]) -> bool {
         let mut before = usize::MAX;
         loop {
-            let found: Vec<usize> = (0..requests.len()).filter(|place| is_error(&self.all[*place], NO_ROOM)).collect();
+            let did_not_fit = |index: &usize| Mistimed::of_response(&self.all[*index]) == Some(Mistimed::BlockFull);
+            let found: Vec<usize> = (0..requests.len()).filter(did_not_fit).collect();
             if found.is_empty() || found.len() >= before {
                 return true;
             }
@@ -76,28 +76,8 @@ pub(crate) fn result(answer: &RawValue) -> Option<&RawValue> {
     serde_json::from_str::<Answer<'_>>(answer.get()).ok().map(|answer| answer.result)
 }
 
-/// Whether a response is an error whose message begins with `words`.
-pub(crate) fn is_error(answer: &RawValue, words: &str) -> bool {
-    #[derive(Deserialize)]
-    struct Answer<'a> {
-        #[serde(borrow)]
-        error: Error<'a>,
-    }
-    #[derive(Deserialize)]
-    struct Error<'a> {
-        #[serde(borrow)]
-        message: Cow<'a, str>,
-    }
-    answer.get().contains(words)
-        && serde_json::from_str::<Answer<'_>>(answer.get()).is_ok_and(|answer| answer.error.message.starts_with(words))
-}
-
-/// The nodes' error for calls that do not fit into a block. They have written nothing.
-pub(crate) const NO_ROOM: &str = "the block has no room left, send it again";
-
 #[cfg(test)]
 mod tests {
-    use serde_json::value::to_raw_value;
     use serde_json::{Value, json};
     use tokio::net::TcpStream;
 
@@ -105,16 +85,7 @@ mod tests {
     use crate::test_server::{Reaction, Server, World};
     use crate::tests::{ask, start};
 
-    #[test]
-    fn only_the_start_of_a_message_names_an_error() {
-        for (answer, expected) in [
-            (json!({"id": 1, "error": {"code": -32_005, "message": NO_ROOM}}), true),
-            (json!({"id": 1, "error": {"code": 3, "message": format!("execution reverted: {NO_ROOM}")}}), false),
-            (json!({"id": NO_ROOM, "result": "0x1"}), false),
-        ] {
-            assert_eq!(is_error(&to_raw_value(&answer).unwrap(), NO_ROOM), expected, "{answer}");
-        }
-    }
+    const NO_ROOM: &str = "the block has no room left, send it again";
 
     #[tokio::test]
     async fn a_failed_retry_does_not_claim_that_nothing_was_written() {

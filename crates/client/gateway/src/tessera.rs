@@ -15,22 +15,19 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Map, Value, json};
 use synod_crypto::random_bytes;
+use synod_evm::jsonrpc::{self, Body, SEND_QUORUM, mentions};
 use synod_types::limits::REQUEST_BODY_BYTES_MAX;
 
 use crate::front::Request;
-use crate::item::{Body, Item, mentions, split};
 use crate::lock;
 use crate::server::{self, Answer, text};
 use crate::users::Refused;
-
-/// The method that sends a transaction with the key of a payload.
-pub(crate) const SEND: &str = "eth_sendRawPrivateTransaction";
 
 pub(crate) fn answer(request: &Request<'_>, payloads: &Payloads) -> Result<Answer, Refused> {
     if (&request.head.method, request.path) != (&Method::POST, "/storeraw") {
         return Ok(text(StatusCode::NOT_FOUND, "this port serves POST /storeraw and GET /upcheck\n"));
     }
-    request.check(SEND)?;
+    request.check(SEND_QUORUM)?;
     Ok(match payloads.store(request.subject().unwrap_or_default(), &request.body) {
         Ok(key) => server::json(StatusCode::OK, key.to_string().into()),
         Err(reason) => text(StatusCode::BAD_REQUEST, reason),
@@ -81,7 +78,8 @@ impl Payloads {
 
     /// Adds the payloads to the private transactions in a JSON-RPC body. `None` if it would exceed what nodes accept.
     pub(crate) fn attach(&self, body: Bytes) -> Option<Bytes> {
-        let Some(Body { items, is_batch }) = mentions(&body, &[SEND]).then(|| split(&body)).flatten() else {
+        let Some(Body { items, is_batch }) = mentions(&body, &[SEND_QUORUM]).then(|| Body::parse(&body).ok()).flatten()
+        else {
             return Some(body);
         };
         let (mut requests, mut size) = (Vec::new(), 0);
@@ -98,9 +96,9 @@ impl Payloads {
     }
 
     fn with_payload(&self, request: &RawValue) -> Option<String> {
-        let item = Item::read(request);
-        let Item::Call { id, params: Some(params), .. } = item.is_one_of(&[SEND]).then_some(item)? else { return None };
-        let params = Some(params.get()).filter(|params| params.len() <= PARAMS_BYTES_MAX)?;
+        let jsonrpc::Request { id, params, .. } =
+            jsonrpc::Request::parse(request).ok().filter(|request| request.method == SEND_QUORUM)?;
+        let params = params.map(RawValue::get).filter(|params| params.len() <= PARAMS_BYTES_MAX)?;
         let (raw, mut options): (alloy_primitives::Bytes, Map<String, Value>) = serde_json::from_str(params).ok()?;
         let key: [u8; 64] = TxEnvelope::decode_2718_exact(&raw).ok()?.input()[..].try_into().ok()?;
         let Payload { from, data } = lock(&self.0).by_key.get(&key)?.clone();
@@ -109,7 +107,7 @@ impl Payloads {
         }
         options.insert("payload".into(), hex::encode_prefixed(data).into());
         let id = id.map(|id| format!(r#""id":{id},"#)).unwrap_or_default();
-        Some(format!(r#"{{"jsonrpc":"2.0",{id}"method":"{SEND}","params":{}}}"#, json!([raw, options])))
+        Some(format!(r#"{{"jsonrpc":"2.0",{id}"method":"{SEND_QUORUM}","params":{}}}"#, json!([raw, options])))
     }
 }
 
@@ -164,7 +162,7 @@ mod tests {
             false,
         ));
         let raw = hex::encode_prefixed(TxEnvelope::from(signed).encoded_2718());
-        json!({"jsonrpc": "2.0", "id": "a", "method": SEND, "params": [raw, {"privateFor": []}]})
+        json!({"jsonrpc": "2.0", "id": "a", "method": SEND_QUORUM, "params": [raw, {"privateFor": []}]})
     }
 
     fn attach(payloads: &Payloads, body: &Value) -> Option<Value> {

@@ -14,6 +14,7 @@ use hyper::header::{self, HeaderMap, HeaderValue};
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 use serde_json::value::RawValue;
+use synod_evm::jsonrpc::Request;
 use synod_types::limits::REQUEST_BODY_BYTES_MAX;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
@@ -27,7 +28,6 @@ use tokio_tungstenite::tungstenite::{Error, Message};
 use crate::batch::member;
 use crate::endpoint::endpoint;
 use crate::filters::{Upstream, parameter};
-use crate::item::Item;
 use crate::quota::{Permit, Quota};
 use crate::server::{self, Answer, BODY_TIME_MAX, CONNECTIONS_MAX, ETHEREUM_PATHS, refusal, refused_answer, text};
 use crate::subscriptions::{Ended, Subscription};
@@ -228,8 +228,8 @@ impl Connection {
     async fn answer(&self, body: Bytes) -> Result<(Bytes, Option<Started>, Option<Permit>), Refused> {
         let (state, Caller { headers, path, endpoint, .. }) = (&self.state, &self.caller);
         let (user, permit, _) = server::authenticate(state, headers, path)?;
-        let (answer, started) = match serde_json::from_slice(&body).map(Item::read) {
-            Ok(Item::Call { id: Some(id), method, params }) if method == SUBSCRIBE => {
+        let (answer, started) = match serde_json::from_slice(&body).map(Request::parse) {
+            Ok(Ok(Request { id: Some(id), method, params })) if method == SUBSCRIBE => {
                 user.as_ref().map_or(Ok(()), |user| user.check(endpoint, &body))?;
                 match state.subscriptions.subscribe(self.upstream(), params.map_or("[]", RawValue::get)).await {
                     Ok(subscription) => {
@@ -239,7 +239,7 @@ impl Connection {
                     Err(error) => (member(id.get(), Err(error)).into(), None),
                 }
             }
-            Ok(Item::Call { id: Some(id), method, params }) if method == UNSUBSCRIBE => {
+            Ok(Ok(Request { id: Some(id), method, params })) if method == UNSUBSCRIBE => {
                 let name = parameter::<String>(params.map_or("[]", RawValue::get), 0);
                 let existed = name.map(|name| lock(&self.subscriptions).remove(&name).is_some().to_string());
                 (member(id.get(), existed).into(), None)

@@ -6,6 +6,7 @@ use synod_kv::HistoryError;
 
 use super::json::Json;
 use crate::error::StateError;
+use crate::jsonrpc::{BodyError, RequestError};
 use crate::refusal::TxRefused;
 
 /// An error object of JSON-RPC 2.0, with Ethereum's codes (EIP-1474) and go-ethereum's messages.
@@ -46,16 +47,6 @@ impl RpcError {
     /// An error with a code that only one method has.
     pub(super) fn new(code: i64, message: impl Into<String>) -> Self {
         Self { code, message: message.into(), data: None }
-    }
-
-    /// The request is not JSON.
-    pub(crate) fn parse(reason: &serde_json::Error) -> Self {
-        Self::new(PARSE, format!("parse error: {reason}"))
-    }
-
-    /// The request is JSON, but not a JSON-RPC request.
-    pub(crate) fn invalid_request(reason: &str) -> Self {
-        Self::new(INVALID_REQUEST, reason)
     }
 
     /// No such method. ethers interprets this message as "not supported here".
@@ -156,6 +147,19 @@ impl RpcError {
             }
         });
         json.finish()
+    }
+}
+
+impl From<BodyError> for RpcError {
+    fn from(error: BodyError) -> Self {
+        let code = if matches!(error, BodyError::NotJson(_)) { PARSE } else { INVALID_REQUEST };
+        Self::new(code, error.to_string())
+    }
+}
+
+impl From<RequestError<'_>> for RpcError {
+    fn from(error: RequestError<'_>) -> Self {
+        Self::new(INVALID_REQUEST, error.to_string())
     }
 }
 

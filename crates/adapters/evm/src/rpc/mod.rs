@@ -51,6 +51,7 @@ use viewer::Viewer;
 use visible::Visible;
 
 use crate::instance::Instance;
+use crate::jsonrpc::Mistimed;
 use crate::store::Store;
 
 /// The most bytes of an answer: what geth gives for a batch.
@@ -168,7 +169,7 @@ fn call_member(reply: &Reply) -> String {
 
 fn refused_by_worker(status: u16) -> RpcError {
     match status {
-        503 => RpcError::limit("the block has no room left, send it again"),
+        503 => RpcError::limit(Mistimed::BlockFull.to_string()),
         413 => RpcError::limit("the transaction writes more than a block can hold"),
         507 => RpcError::limit("this actor has used up its state quota, which members can raise"),
         500 => RpcError::server("the node failed, and the request had no effect"),

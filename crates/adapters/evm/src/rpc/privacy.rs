@@ -19,19 +19,17 @@ use crate::block::Position;
 use crate::call::{Action, SignedTransaction};
 use crate::error::StateError;
 use crate::hex;
+use crate::jsonrpc::SEND_EEA;
 use crate::privacy::group::{Group, GroupId, Groups, MEMBERS_MAX, TEXT_BYTES_MAX};
 use crate::privacy::party::{self, PartyKey};
 use crate::privacy::transaction::{PrivateTransaction, RESTRICTED, Recipients};
 use crate::privacy::{MARKER_ADDRESS, Name, PrivacyRefused};
 use crate::refusal::TxRefused;
 
-/// The method that sends a transaction.
-pub(super) const SEND: &str = "eea_sendRawTransaction";
-
 /// The call that a method needs, if it changes something.
 pub(super) fn plan_call(method: &str, params: Option<&str>) -> Result<Option<Action>, RpcError> {
     let action = match method {
-        SEND => Params::parse(params)?.required(0).map(private_transaction).map_err(with_besu_prefix)??,
+        SEND_EEA => Params::parse(params)?.required(0).map(private_transaction).map_err(with_besu_prefix)??,
         "priv_createPrivacyGroup" => Params::parse(params)?.required(0).map(new_group).map_err(with_besu_prefix)??,
         "priv_deletePrivacyGroup" => Action::DeleteGroup(Params::parse(params)?.required(0).map_err(with_besu_prefix)?),
         _ => return Ok(None),

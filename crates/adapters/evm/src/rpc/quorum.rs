@@ -16,15 +16,13 @@ use super::visible::VisibleReceipt;
 use super::{logs, methods, privacy};
 use crate::call::{Action, SignedTransaction};
 use crate::hex;
+use crate::jsonrpc::SEND_QUORUM;
 use crate::privacy::Name;
 use crate::privacy::group::{GroupId, Groups};
 use crate::privacy::party::{self, PartyKey};
 use crate::privacy::quorum::QuorumTransaction;
 
-/// The method that sends a transaction.
-pub(super) const SEND: &str = "eth_sendRawPrivateTransaction";
-
-/// The second parameter of [`SEND`]. `privacyFlag` and `mandatoryFor` are ignored: all parties get every transaction.
+/// The second parameter of [`SEND_QUORUM`]. `privacyFlag` and `mandatoryFor` are ignored: all parties get every transaction.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Options {
@@ -34,7 +32,7 @@ struct Options {
     payload: Option<hex::Data>,
 }
 
-/// The call for [`SEND`].
+/// The call for [`SEND_QUORUM`].
 pub(super) fn plan_call(params: &Params<'_>) -> Result<Action, RpcError> {
     let (hex::Data(raw), Options { private_for, private_from, payload }) = (params.required(0)?, params.required(1)?);
     let (from, hex::Data(payload)) = private_from.zip(payload).ok_or_else(|| {

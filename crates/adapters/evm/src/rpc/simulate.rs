@@ -7,7 +7,7 @@
 use alloy_consensus::{Header, TxType};
 use alloy_eips::eip2930::AccessList;
 use alloy_primitives::{Address, Bytes, TxKind};
-use revm::context::result::{ExecutionResult, ResultAndState};
+use revm::context::result::{ExecutionResult, InvalidTransaction, ResultAndState};
 use revm::context::{BlockEnv, CfgEnv, TxEnv};
 use revm::database::WrapDatabaseRef;
 use revm::handler::MainnetContext;
@@ -247,6 +247,11 @@ impl<'a> Simulation<'a> {
     }
 
     fn run(&self, gas_limit: u64, permutations_max: u64) -> Result<ExecutionResult, RpcError> {
+        self.try_run(gas_limit, permutations_max)?.map_err(|error| self.refused(error))
+    }
+
+    /// Like [`Self::run`], with the EVM's own error.
+    fn try_run(&self, gas_limit: u64, permutations_max: u64) -> Result<Result<ExecutionResult, RunError>, RpcError> {
         check_gas(self.reader)?;
         let tx = TxEnv { gas_limit, ..self.tx.clone() };
         let run = if self.reader.instance.is_confidential() { evm::run_confidential } else { evm::run };
@@ -260,14 +265,17 @@ impl<'a> Simulation<'a> {
                 "the call depends on its sender, and {from} is not proven; log in with synod_login, sign the query, or omit `from`"
             )));
         }
-        outcome.map(|outcome| outcome.result).map_err(|error| self.refused(error))
+        Ok(outcome.map(|outcome| outcome.result))
     }
 
     fn succeeds(&self, gas_limit: u64) -> Result<bool, RpcError> {
-        match self.ask(gas_limit) {
+        match self.try_run(gas_limit, PERMUTATIONS_MAX)? {
             Ok(result) => Ok(result.is_success()),
-            Err(error) if error.message.starts_with("intrinsic gas too low") => Ok(false),
-            Err(error) => Err(error),
+            Err(RunError::Transaction(
+                InvalidTransaction::CallGasCostMoreThanGasLimit { .. }
+                | InvalidTransaction::GasFloorMoreThanGasLimit { .. },
+            )) => Ok(false),
+            Err(error) => Err(self.refused(error)),
         }
     }
 

@@ -15,18 +15,17 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde_json::value::RawValue;
 use synod_evm::PendingTransaction;
+use synod_evm::jsonrpc::{Body, Mistimed, Request, SEND, SEND_SYNC, SENDING, mentions};
 use synod_types::TxId;
-use synod_types::limits::REQUEST_CALLS_MAX;
 
+use super::Pool;
 use super::queues::{Candidate, Outcome, Outcomes, Refusal, Sender};
 use super::reads::{self, Read, Reader};
-use super::{POSTPONED, Pool, TOO_HIGH};
 use crate::batch::member;
 use crate::filters::{RpcError, Upstream};
 use crate::forward::{ForwardedResponse, SERVER_ERROR};
-use crate::item::{Body, Item, SEND, SEND_SYNC, SENDING, mentions, split};
 use crate::lock;
-use crate::retry::{Answers, is_error, result};
+use crate::retry::{Answers, result};
 
 /// A parsed body, with the responses so far.
 struct Exchange<'a> {
@@ -66,7 +65,7 @@ impl Pool {
             Some(exchange) => exchange.screen_and_forward(&body).await,
             None => upstream.forward(body.clone()).await,
         };
-        if screened.is_none() && self.is_empty() && !mentions(&response.body, &POSTPONED) {
+        if screened.is_none() && self.is_empty() && !Mistimed::may_be_early(&response.body) {
             return response;
         }
         let Some(mut exchange) = screened.or_else(|| Exchange::parse(self, upstream, &body)) else { return response };
@@ -83,8 +82,7 @@ impl Pool {
 impl<'a> Exchange<'a> {
     /// `None` for a body that the nodes refuse as a whole.
     fn parse(pool: &'a Pool, upstream: Upstream<'a>, body: &'a [u8]) -> Option<Self> {
-        let Body { items, is_batch } =
-            split(body).filter(|body| (1..=REQUEST_CALLS_MAX).contains(&body.items.len()))?;
+        let Body { items, is_batch } = Body::parse(body).ok()?;
         Some(Self { pool, upstream, calls: items.into_iter().map(Call::parse).collect(), is_batch, txid: None })
     }
 
@@ -114,7 +112,8 @@ impl<'a> Exchange<'a> {
         let mut answers = Answers::parse(response, self.is_batch, requests.len())?;
         answers.complete(self.upstream, &requests).await;
         for (call, answer) in asked.into_iter().zip(answers.all) {
-            call.is_early = call.transaction.is_some() && is_error(&answer, TOO_HIGH);
+            call.is_early =
+                call.transaction.is_some() && Mistimed::of_response(&answer) == Some(Mistimed::NonceTooHigh);
             call.answer = Some(answer);
         }
         self.txid = answers.txid;
@@ -212,9 +211,9 @@ impl<'a> Exchange<'a> {
 
 impl<'a> Call<'a> {
     fn parse(json: &'a RawValue) -> Self {
-        let (id, method, params) = match Item::read(json) {
-            Item::Call { id, method, params } => (id.map(RawValue::get), method, params.map_or("[]", RawValue::get)),
-            Item::Refused => (Some("null"), "".into(), "[]"),
+        let (id, method, params) = match Request::parse(json) {
+            Ok(Request { id, method, params }) => (id.map(RawValue::get), method, params.map_or("[]", RawValue::get)),
+            Err(_) => (Some("null"), "".into(), "[]"),
         };
         let is_sync = method == SEND_SYNC;
         let transaction = if is_sync || method == SEND { PendingTransaction::from_params(params) } else { None };
@@ -251,7 +250,8 @@ impl<'a> Call<'a> {
     /// Corrects the error of an early transaction that has used its nonce itself: if a node fails, a copy of the first request may
     /// arrive late.
     async fn find_executed(&mut self, upstream: Upstream<'_>) {
-        let is_overtaken = self.is_early && self.answer.as_deref().is_some_and(|answer| is_error(answer, TOO_LOW));
+        let is_overtaken =
+            self.is_early && self.answer.as_deref().and_then(Mistimed::of_response) == Some(Mistimed::NonceTooLow);
         let Some(transaction) = self.transaction.as_ref().filter(|_| is_overtaken) else { return };
         let hash = format!("\"{}\"", transaction.hash());
         let params = format!("[{hash}]");
@@ -298,9 +298,6 @@ const SYNC_HOLD_TIME_MAX: Duration = Duration::from_secs(8);
 
 /// The most senders of a body that are recovered on the thread that serves all users: half a millisecond of work.
 const INLINE_RECOVERIES_MAX: usize = 8;
-
-/// The error for a nonce that is used.
-const TOO_LOW: &str = "nonce too low";
 
 /// EIP-1474: transaction rejected.
 const REJECTED: i32 = -32_003;

@@ -19,13 +19,14 @@ mod under_way;
 use std::sync::{Arc, Mutex};
 
 use serde_json::value::RawValue;
+use synod_evm::jsonrpc::Mistimed;
 use tokio::time::{Instant, timeout};
 
 use self::queues::{Candidate, Outcome, Outcomes, Queues, Refusal, Sender};
 use self::under_way::UnderWay;
 use crate::filters::Upstream;
 use crate::lock;
-use crate::retry::{Answers, NO_ROOM, is_error, result};
+use crate::retry::{Answers, result};
 use crate::turns::Turns;
 
 /// The held transactions. Shared by cloning.
@@ -94,7 +95,7 @@ impl Pool {
         for (&(nonce, _), answer) in batch.iter().zip(all) {
             let is_executed = result(&answer).is_some();
             are_executed &= is_executed;
-            if POSTPONED.iter().any(|words| is_error(&answer, words)) {
+            if Mistimed::of_response(&answer).is_some_and(Mistimed::is_early) {
                 queues.put_back(sender, nonce);
             } else {
                 queues.settle(sender, nonce, Outcome::Answered(answer, txid));
@@ -106,12 +107,6 @@ impl Pool {
         are_executed
     }
 }
-
-/// The nodes' error for a nonce gap.
-const TOO_HIGH: &str = "nonce too high";
-
-/// Errors after which a transaction may still succeed.
-const POSTPONED: [&str; 2] = [TOO_HIGH, NO_ROOM];
 
 #[cfg(test)]
 mod tests;

@@ -6,10 +6,10 @@ use alloy_primitives::{hex, keccak256};
 use futures_util::future::join_all;
 use serde_json::{Value, json};
 use synod_evm::PendingTransaction;
+use synod_evm::jsonrpc::{SEND, SEND_SYNC};
 use tokio::net::TcpStream;
 
 use super::*;
-use crate::item::{SEND, SEND_SYNC};
 use crate::test_server::{Reaction, Seen, Server, World};
 use crate::test_transactions::{SENDER, signed};
 use crate::tests::{ask, start};

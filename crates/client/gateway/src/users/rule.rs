@@ -8,10 +8,10 @@ use serde::Deserialize;
 use serde_json::Value;
 use serde_json::value::RawValue;
 use synod_evm::Sender;
+use synod_evm::jsonrpc::{Body, Request};
 use synod_types::limits::REQUEST_CALLS_MAX;
 
 use super::Refused;
-use crate::item::{Item, split};
 
 /// What the users with certain claims may do.
 #[derive(Clone, Deserialize)]
@@ -125,11 +125,10 @@ impl User {
     pub(crate) fn check(&self, endpoint: &str, body: &[u8]) -> Result<(), Refused> {
         let malformed =
             || Refused::Forbidden(format!("the body is not JSON-RPC with at most {REQUEST_CALLS_MAX} requests"));
-        let body =
-            split(body).filter(|body| (1..=REQUEST_CALLS_MAX).contains(&body.items.len())).ok_or_else(malformed)?;
-        body.items.into_iter().try_for_each(|item| match Item::read(item) {
-            Item::Call { method, params, .. } => self.check_call(&method, params, endpoint.ends_with("/audit")),
-            Item::Refused => Err(malformed()),
+        let body = Body::parse(body).map_err(|_| malformed())?;
+        body.items.into_iter().try_for_each(|item| match Request::parse(item) {
+            Ok(Request { method, params, .. }) => self.check_call(&method, params, endpoint.ends_with("/audit")),
+            Err(_) => Err(malformed()),
         })
     }
 
