@@ -10,10 +10,11 @@ use hyper::StatusCode;
 use hyper::http::request::Parts;
 use synod_client::Response;
 
-use crate::endpoint::endpoint;
-use crate::server::{Answer, ETHEREUM_PATHS, json_rpc, text};
+use crate::ethereum::endpoint::endpoint;
+use crate::ethereum::{ETHEREUM_PATHS, json_rpc, tessera};
+use crate::server::{Answer, text};
 use crate::users::{Refused, User};
-use crate::{GatewayState, Protocol, corda, sawtooth, tessera};
+use crate::{GatewayState, Protocol, corda, sawtooth};
 
 /// An HTTP request that the gateway has admitted.
 pub(crate) struct Request<'a> {

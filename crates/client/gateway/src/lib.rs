@@ -31,33 +31,23 @@
 //! ```
 
 mod access;
-mod batch;
 mod console;
 mod corda;
-mod endpoint;
 mod error;
-mod filters;
-mod forward;
+mod ethereum;
 mod front;
 mod idle;
-mod pool;
 mod probes;
 mod quota;
 mod reload;
-mod retry;
 mod sawtooth;
 mod server;
-mod subscriptions;
-mod tessera;
 #[cfg(test)]
 #[path = "../../client/tests/it/common/mod.rs"]
 mod test_server;
-#[cfg(test)]
-mod test_transactions;
 mod tls;
 mod turns;
 mod users;
-mod websocket;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -74,8 +64,9 @@ use tokio_rustls::TlsAcceptor;
 pub use access::{Access, Origins, Token};
 use console::GuardedConsole;
 pub use error::GatewayError;
-use filters::Filters;
-use pool::Pool;
+use ethereum::filters::Filters;
+use ethereum::pool::Pool;
+use ethereum::{subscriptions, tessera, websocket};
 pub use tls::ServerCertificate;
 pub use users::Users;
 

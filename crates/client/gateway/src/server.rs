@@ -1,7 +1,6 @@
 //! The HTTP server: keep-alive, CORS, limits.
 
 use std::convert::Infallible;
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -18,14 +17,13 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot};
 
 use crate::console::GuardedConsole;
-use crate::filters::Upstream;
-use crate::forward::{ForwardedResponse, LIMIT_EXCEEDED, SERVER_ERROR, UNAUTHORIZED, error_answer};
+use crate::ethereum::forward::{LIMIT_EXCEEDED, SERVER_ERROR, UNAUTHORIZED, error_answer};
+use crate::ethereum::websocket::{self, Upgrade};
 use crate::idle::IdleConnections;
 use crate::probes::Probe;
 use crate::quota::Permit;
 use crate::users::{Refused, User};
-use crate::websocket::{self, Upgrade};
-use crate::{GatewayState, Protocol, batch, front, lock};
+use crate::{GatewayState, Protocol, front, lock};
 
 pub(crate) type Answer = Response<Bytes>;
 
@@ -218,29 +216,7 @@ async fn read(body: Incoming) -> Result<Bytes, Answer> {
     }
 }
 
-/// Answers a JSON-RPC body, if the user's rules allow it.
-pub(crate) async fn json_rpc(
-    user: Option<&User>,
-    endpoint: &str,
-    body: Bytes,
-    state: &GatewayState,
-) -> Result<Answer, Refused> {
-    let upstream = Upstream { turns: &state.turns, user: user.map(|user| &*user.subject), endpoint };
-    match user {
-        Some(user) if body.len() > INLINE_CHECK_BYTES_MAX => {
-            let (user, endpoint, body) = (user.clone(), endpoint.to_owned(), body.clone());
-            state.turns.compute(upstream.user, move || user.check(&endpoint, &body)).await?;
-        }
-        Some(user) => user.check(endpoint, &body)?,
-        None => {}
-    }
-    let Some(body) = state.payloads.attach(body) else { return Ok(too_large()) };
-    state.requests.fetch_add(1, Ordering::Relaxed);
-    let ForwardedResponse { body, txid } = batch::answer(state, upstream, body).await;
-    Ok(with_txid(json(StatusCode::OK, body), txid))
-}
-
-fn too_large() -> Answer {
+pub(crate) fn too_large() -> Answer {
     let message = format!("the request is larger than {REQUEST_BODY_BYTES_MAX} bytes");
     json(StatusCode::PAYLOAD_TOO_LARGE, error_answer(b"", LIMIT_EXCEEDED, &message))
 }
@@ -262,9 +238,6 @@ pub(crate) fn refused_answer(body: &[u8], refused: &Refused) -> Bytes {
     let code = if matches!(refused, Refused::TooManyRequests(_)) { LIMIT_EXCEEDED } else { UNAUTHORIZED };
     error_answer(body, code, &refused.to_string())
 }
-
-pub(crate) const ETHEREUM_PATHS: &str =
-    "the path must be /, /INSTANCE, /t/TOKEN, /INSTANCE/t/TOKEN or /INSTANCE/audit\n";
 
 pub(crate) fn text(status: StatusCode, text: &'static str) -> Answer {
     build(status, "text/plain; charset=utf-8", Bytes::from_static(text.as_bytes()))
@@ -316,9 +289,6 @@ const SOCKET_BUFFER_BYTES: usize = 16 << 10;
 
 /// How long the body of a request to a gateway may take, and that of a response. So a request cannot outlive its access token by much.
 pub(crate) const BODY_TIME_MAX: Duration = Duration::from_secs(30);
-
-/// The largest body whose rules are checked on the thread that serves all users, in bytes: some ten signatures.
-const INLINE_CHECK_BYTES_MAX: usize = 2 << 10;
 
 /// The delay of a response with status 429. Each request costs the check of a token, so a flood must not come back at once.
 const REFUSAL_PAUSE: Duration = Duration::from_millis(250);

@@ -202,7 +202,7 @@ mod tests {
 
     use super::super::Settings;
     use super::*;
-    use crate::test_transactions::{SENDER, signed};
+    use crate::ethereum::test_transactions::{SENDER, signed};
 
     const RULES: &str = r#"
         issuer = ""

@@ -11,10 +11,10 @@ use serde_json::value::RawValue;
 use tokio::sync::broadcast;
 use tokio::sync::broadcast::error::RecvError;
 
-use crate::filters::{
+use crate::ethereum::filters::{
     BLOCKS_AT_ONCE, Criteria, INVALID_PARAMS, RpcError, Upstream, checked_criteria, new_logs, parameter,
 };
-use crate::forward::LIMIT_EXCEEDED;
+use crate::ethereum::forward::LIMIT_EXCEEDED;
 use crate::lock;
 use crate::quota::{Permit, Quota};
 use crate::turns::Turns;

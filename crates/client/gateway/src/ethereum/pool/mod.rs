@@ -24,9 +24,9 @@ use tokio::time::{Instant, timeout};
 
 use self::queues::{Candidate, Outcome, Outcomes, Queues, Refusal, Sender};
 use self::under_way::UnderWay;
-use crate::filters::Upstream;
+use crate::ethereum::filters::Upstream;
+use crate::ethereum::retry::{Answers, result};
 use crate::lock;
-use crate::retry::{Answers, result};
 use crate::turns::Turns;
 
 /// The held transactions. Shared by cloning.

@@ -5,8 +5,8 @@ use serde_json::value::RawValue;
 use synod_evm::jsonrpc::{Body, Request, mentions};
 
 use crate::GatewayState;
-use crate::filters::{self, RpcError, Upstream};
-use crate::forward::{ForwardedResponse, LIMIT_EXCEEDED, with_error, with_request_id};
+use crate::ethereum::filters::{self, RpcError, Upstream};
+use crate::ethereum::forward::{ForwardedResponse, LIMIT_EXCEEDED, with_error, with_request_id};
 
 /// The response to `body`.
 pub(crate) async fn answer(state: &GatewayState, upstream: Upstream<'_>, body: Bytes) -> ForwardedResponse {

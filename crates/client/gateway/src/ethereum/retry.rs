@@ -5,8 +5,8 @@ use serde_json::value::RawValue;
 use synod_evm::jsonrpc::Mistimed;
 use synod_types::TxId;
 
-use crate::filters::Upstream;
-use crate::forward::{ForwardedResponse, with_request_id};
+use crate::ethereum::filters::Upstream;
+use crate::ethereum::forward::{ForwardedResponse, with_request_id};
 
 /// One response for each request, in the same order.
 pub(crate) struct Answers {
@@ -81,7 +81,6 @@ mod tests {
     use serde_json::{Value, json};
     use tokio::net::TcpStream;
 
-    use super::*;
     use crate::test_server::{Reaction, Server, World};
     use crate::tests::{ask, start};
 

@@ -1,4 +1,4 @@
-//! JSON-RPC over WebSocket (RFC 6455), at the same URLs as over HTTP, and with [subscriptions](crate::subscriptions).
+//! JSON-RPC over WebSocket (RFC 6455), at the same URLs as over HTTP, and with [subscriptions](crate::ethereum::subscriptions).
 //!
 //! Requests run concurrently. The user's access token is checked again for each request and each notification, so a connection
 //! gives no more access than its token.
@@ -25,12 +25,13 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Error, Message};
 
-use crate::batch::member;
-use crate::endpoint::endpoint;
-use crate::filters::{Upstream, parameter};
+use crate::ethereum::batch::member;
+use crate::ethereum::endpoint::endpoint;
+use crate::ethereum::filters::{Upstream, parameter};
+use crate::ethereum::subscriptions::{Ended, Subscription};
+use crate::ethereum::{ETHEREUM_PATHS, json_rpc};
 use crate::quota::{Permit, Quota};
-use crate::server::{self, Answer, BODY_TIME_MAX, CONNECTIONS_MAX, ETHEREUM_PATHS, refusal, refused_answer, text};
-use crate::subscriptions::{Ended, Subscription};
+use crate::server::{self, Answer, BODY_TIME_MAX, CONNECTIONS_MAX, refusal, refused_answer, text};
 use crate::users::Refused;
 use crate::{GatewayState, lock};
 
@@ -244,7 +245,7 @@ impl Connection {
                 let existed = name.map(|name| lock(&self.subscriptions).remove(&name).is_some().to_string());
                 (member(id.get(), existed).into(), None)
             }
-            _ => (server::json_rpc(user.as_ref(), endpoint, body.clone(), state).await?.into_body(), None),
+            _ => (json_rpc(user.as_ref(), endpoint, body.clone(), state).await?.into_body(), None),
         };
         Ok((answer, started, permit))
     }

@@ -11,8 +11,8 @@ use serde_json::value::RawValue;
 use synod_evm::PendingTransaction;
 
 use super::queues::{Listed, Queues, Sender};
-use crate::batch::{ANSWER_BYTES_MAX, too_large};
-use crate::filters::{RpcError, Upstream, parameter, quantity};
+use crate::ethereum::batch::{ANSWER_BYTES_MAX, too_large};
+use crate::ethereum::filters::{RpcError, Upstream, parameter, quantity};
 use crate::lock;
 
 /// How the names of the methods begin.

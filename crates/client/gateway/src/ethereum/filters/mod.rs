@@ -24,7 +24,7 @@ pub(crate) use table::{Criteria, Filters};
 use table::{Filter, Kind, Members};
 pub(crate) use upstream::{RpcError, Upstream, quantity};
 
-use crate::forward::{LIMIT_EXCEEDED, SERVER_ERROR};
+use crate::ethereum::forward::{LIMIT_EXCEEDED, SERVER_ERROR};
 
 /// The methods that the gateway implements.
 pub(crate) const METHODS: [&str; 6] = [

@@ -1,7 +1,7 @@
 //! The rules for held transactions.
 
 use super::*;
-use crate::test_transactions::{SENDER, signed};
+use crate::ethereum::test_transactions::{SENDER, signed};
 
 const LIFETIME: Duration = Duration::from_secs(60);
 

@@ -21,11 +21,11 @@ use synod_types::TxId;
 use super::Pool;
 use super::queues::{Candidate, Outcome, Outcomes, Refusal, Sender};
 use super::reads::{self, Read, Reader};
-use crate::batch::member;
-use crate::filters::{RpcError, Upstream};
-use crate::forward::{ForwardedResponse, SERVER_ERROR};
+use crate::ethereum::batch::member;
+use crate::ethereum::filters::{RpcError, Upstream};
+use crate::ethereum::forward::{ForwardedResponse, SERVER_ERROR};
+use crate::ethereum::retry::{Answers, result};
 use crate::lock;
-use crate::retry::{Answers, result};
 
 /// A parsed body, with the responses so far.
 struct Exchange<'a> {

@@ -10,8 +10,8 @@ use synod_evm::jsonrpc::{SEND, SEND_SYNC};
 use tokio::net::TcpStream;
 
 use super::*;
+use crate::ethereum::test_transactions::{SENDER, signed};
 use crate::test_server::{Reaction, Seen, Server, World};
-use crate::test_transactions::{SENDER, signed};
 use crate::tests::{ask, start};
 
 /// The node refuses a transaction with this fee cap before it looks at the nonce.
