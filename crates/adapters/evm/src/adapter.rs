@@ -12,7 +12,7 @@ use synod_worker::{Adapter, BlockEnv, CallContext, ContentType, Reply, SetupErro
 use crate::access::audit;
 use crate::access::login::Login;
 use crate::call::{Action, Call};
-use crate::chain::{AcceptedTransaction, Chain};
+use crate::chain::{AcceptedTransaction, Chain, Runtime};
 use crate::claims::{Origin, claims};
 use crate::code_cache::CodeCache;
 use crate::configure::configure;
@@ -21,7 +21,7 @@ use crate::historic::{check_importer, put_instance};
 use crate::instance::{Instance, Kind, Limits, is_name};
 use crate::live::{LiveBlock, Submission};
 use crate::maps::INSTANCES;
-use crate::meter;
+use crate::meter::{self, Meter};
 use crate::privacy::group::{GroupId, Groups};
 use crate::proposed;
 use crate::refusal::TxRefused;
@@ -34,6 +34,8 @@ use crate::trailing::Trailing;
 #[derive(Debug, Default)]
 pub(crate) struct EvmAdapter {
     codes: CodeCache,
+    /// The work of the current call.
+    meter: Meter,
     /// Instances by name, each with the record that it was parsed from. A changed record means a changed instance.
     chains: BTreeMap<String, (Bytes, Arc<Chain>)>,
     /// The blocks of live instances within the ledger block that is being executed.
@@ -69,14 +71,14 @@ impl Adapter for EvmAdapter {
     }
 
     fn execute(&mut self, tx: &mut Tx<'_>, context: &CallContext<'_>, input: &[u8]) -> Reply {
-        meter::take();
-        meter::spend(meter::CALL_GAS);
-        meter::spend_each(input.len(), meter::BYTE_GAS);
+        self.meter.take();
+        self.meter.spend(meter::CALL_GAS);
+        self.meter.spend_each(input.len(), meter::BYTE_GAS);
         let reply = match Call::from_bytes(input) {
             Ok(call) => self.call(tx, context, call).unwrap_or_else(|error| render::call_error(&error)),
             Err(_) => HttpError::bad_request("the call does not decode").reply(),
         };
-        reply.with_gas(meter::take())
+        reply.with_gas(self.meter.take())
     }
 
     fn close(&mut self, tx: &mut Tx<'_>, block: &BlockEnv) {
@@ -93,13 +95,13 @@ impl Adapter for EvmAdapter {
                 continue;
             }
             let chain = self.chain(tx, &name).ok().flatten().expect("an instance with an open block exists");
-            LiveBlock::open(&chain, tx, &self.codes, block, &name)
-                .and_then(|empty| empty.close(&chain, tx, &self.codes))
+            LiveBlock::open(&chain, tx, self.runtime(), block, &name)
+                .and_then(|empty| empty.close(&chain, tx, self.runtime()))
                 .expect("the head was read when this block was asked for");
         }
         for (name, chain, live) in open {
             let actor = live.actor;
-            let closed = live.close(&chain, tx, &self.codes);
+            let closed = live.close(&chain, tx, self.runtime());
             let noted = closed.and_then(|()| Trailing::begin(tx, &name, &chain.instance, actor));
             noted.expect("this block's own records decode");
         }
@@ -122,7 +124,9 @@ impl EvmAdapter {
             Action::CreateGroup(group) => {
                 let seqno = context.seqno.0.to_be_bytes();
                 let id = GroupId(synod_crypto::sha256(&[b"synod evm group", &context.block.seed, &seqno]).0);
-                self.groups(tx, &instance)?.create(tx, context.actor.id, id, group).map_err(TxRefused::from)?;
+                self.groups(tx, &instance)?
+                    .create(tx, context.actor.id, id, group, &self.meter)
+                    .map_err(TxRefused::from)?;
                 Ok(group_reply(id))
             }
             Action::DeleteGroup(id) => {
@@ -151,6 +155,10 @@ impl EvmAdapter {
                 Ok(self.administer(tx, context, &instance, action).unwrap_or_else(|error| error.reply()))
             }
         }
+    }
+
+    const fn runtime(&self) -> Runtime<'_> {
+        Runtime { codes: &self.codes, meter: &self.meter }
     }
 
     /// The instance with this name.
@@ -189,9 +197,9 @@ impl EvmAdapter {
         let open = self.live.remove(name).and_then(|mut live| live.resync(&chain, tx).then_some(live));
         let mut live = match open {
             Some(live) => live,
-            None => LiveBlock::open(&chain, tx, &self.codes, context.block, name)?,
+            None => LiveBlock::open(&chain, tx, self.runtime(), context.block, name)?,
         };
-        let taken = live.take(&chain, tx, &self.codes, context, name, submission);
+        let taken = live.take(&chain, tx, self.runtime(), context, name, submission);
         // If the block's first transaction was refused, the block was never opened, and the writes of opening are
         // dropped.
         if taken.is_ok() || live.resync(&chain, tx) {
@@ -215,7 +223,7 @@ impl EvmAdapter {
 
     fn pending_nonce(&mut self, tx: &Tx<'_>, name: &str, address: alloy_primitives::Address) -> Result<u64, RpcError> {
         let chain = self.chain(tx, name)?.ok_or_else(|| RpcError::instance_unknown(name))?;
-        let account = chain.store(tx, &self.codes).account(address)?;
+        let account = chain.store(tx, self.runtime()).account(address)?;
         Ok(account.map_or(0, |account| account.nonce))
     }
 
@@ -248,39 +256,39 @@ impl EvmAdapter {
             ));
         }
         if let Action::Create { chain_id, forks, alloc, ancestors } = action {
-            if !may_create(tx, context.actor.id) {
+            if !may_create(tx, context.actor.id, &self.meter) {
                 let message = "an actor may import at most as many EVM instances as remain free for others";
                 let hint = "use an existing instance; instances cannot be removed";
                 return Err(HttpError::new(409, "TooManyInstances", message, hint));
             }
             let kind = Kind::Historic { importer: context.actor.id, complete: false };
             let instance = Instance { chain_id, forks, limits: Limits::DEFAULT, kind, imported: None };
-            return create(tx, name, instance, &alloc, &ancestors);
+            return create(tx, name, instance, &alloc, &ancestors, &self.meter);
         }
         let chain = self.chain(tx, name)?.ok_or_else(|| HttpError::instance_unknown(name))?;
         check_importer(&chain.instance, context.actor.id)?;
         match action {
             Action::Import(transaction) => {
-                let taken = chain.import(tx, &self.codes, context.seqno, &transaction)?;
+                let taken = chain.import(tx, self.runtime(), context.seqno, &transaction)?;
                 Ok(accepted_reply(name, Origin::Imported, &taken))
             }
             Action::Allocate(alloc) => {
-                chain.allocate(tx, &alloc)?;
+                chain.allocate(tx, &alloc, &self.meter)?;
                 Ok(written(&json!({"instance": name, "accounts": alloc.len()})))
             }
             Action::OpenBlock { header, extras } => {
                 let number = header.number;
-                chain.open_block(tx, &self.codes, (*header, context.seqno), extras)?;
+                chain.open_block(tx, self.runtime(), (*header, context.seqno), extras)?;
                 Ok(written(&json!({"instance": name, "number": number})))
             }
             Action::CloseBlock => {
-                let block = chain.close_block(tx, &self.codes)?;
+                let block = chain.close_block(tx, self.runtime())?;
                 Ok(Reply::json(200, render::closed_block(&chain.instance, &block)).with_writes())
             }
             Action::Complete => {
                 let kind = Kind::Historic { importer: context.actor.id, complete: true };
                 put_instance(tx, name, &Instance { kind, ..chain.instance.clone() });
-                let flaw = chain.verify(tx, &self.codes)?;
+                let flaw = chain.verify(tx, self.runtime())?;
                 Ok(written(&json!({"instance": name, "complete": true, "verified": flaw.is_none(), "flaw": flaw})))
             }
             _ => Err(HttpError::bad_request("a call of another kind was expected")),
@@ -293,7 +301,7 @@ impl EvmAdapter {
 const INSTANCES_MAX: usize = 4_096;
 
 /// Whether `actor` may create another historic instance.
-fn may_create(view: &impl Lookup, actor: ActorId) -> bool {
+fn may_create(view: &impl Lookup, actor: ActorId, meter: &Meter) -> bool {
     let (mut count, mut own) = (0, 0);
     for (_, record) in view.range(&INSTANCES, ..) {
         let instance = Instance::from_bytes(record.as_slice());
@@ -302,7 +310,7 @@ fn may_create(view: &impl Lookup, actor: ActorId) -> bool {
             instance.is_ok_and(|known| matches!(known.kind, Kind::Historic { importer, .. } if importer == actor)),
         );
     }
-    meter::spend_each(count, meter::RECORD_GAS);
+    meter.spend_each(count, meter::RECORD_GAS);
     own < INSTANCES_MAX.saturating_sub(count)
 }
 
@@ -312,6 +320,7 @@ fn create(
     instance: Instance,
     alloc: &crate::alloc::Alloc,
     ancestors: &[(u64, alloy_primitives::B256)],
+    meter: &Meter,
 ) -> Result<Reply, HttpError> {
     if !is_name(name) {
         return Err(HttpError::bad_request("an instance's name is 1 to 32 characters of a-z, 0-9 and hyphen"));
@@ -322,7 +331,7 @@ fn create(
     }
     put_instance(tx, name, &instance);
     let chain = Chain::new(name, instance);
-    chain.allocate(tx, alloc)?;
+    chain.allocate(tx, alloc, meter)?;
     chain.note_ancestors(tx, ancestors);
     Ok(written(&json!({"instance": name, "accounts": alloc.len()})))
 }
@@ -370,7 +379,7 @@ mod tests {
                 imported: None,
             };
             (0..most).for_each(|place| put_instance(&mut tx, &format!("{number}-{place}"), &instance));
-            may_create(&tx, importer)
+            may_create(&tx, importer, &Meter::default())
         };
         assert!(import(1, INSTANCES_MAX / 2 - 1) && !import(1, INSTANCES_MAX / 2));
         assert!(import(2, INSTANCES_MAX / 4 - 1) && !import(2, INSTANCES_MAX / 4));

@@ -7,7 +7,7 @@ use revm::context::{BlockEnv, CfgEnv};
 use synod_kv::{Lookup, Tx};
 use synod_types::{ActorId, Seqno};
 
-use crate::access::{Parties, guarded};
+use crate::access::Parties;
 use crate::block::{Position, block_env};
 use crate::call::SignedTransaction;
 use crate::code_cache::CodeCache;
@@ -17,6 +17,8 @@ use crate::historic::{IMPORTED_BLOCK_GAS_FULL, IMPORTED_GAS_MAX};
 use crate::instance::{Instance, Limits};
 use crate::log_index;
 use crate::maps::Maps;
+use crate::marks::Marks;
+use crate::meter::Meter;
 use crate::precompiles::Precompiles;
 use crate::receipt::Receipt;
 use crate::refusal::{Facts, TxRefused};
@@ -31,6 +33,13 @@ use crate::varint::{self, Fields};
 pub(crate) struct Chain {
     pub(crate) instance: Instance,
     pub(crate) maps: Maps,
+}
+
+/// What a call uses beside the state.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Runtime<'a> {
+    pub(crate) codes: &'a CodeCache,
+    pub(crate) meter: &'a Meter,
 }
 
 /// A block that transactions are being added to.
@@ -100,8 +109,8 @@ impl Chain {
     }
 
     /// The maps, to be read through `view`.
-    pub(crate) fn store<'a, L: Lookup>(&'a self, view: &'a L, codes: &'a CodeCache) -> Store<'a, L> {
-        Store { view, maps: &self.maps, codes, before: None }
+    pub(crate) fn store<'a, L: Lookup>(&'a self, view: &'a L, Runtime { codes, meter }: Runtime<'a>) -> Store<'a, L> {
+        Store { view, maps: &self.maps, codes, meter, before: None }
     }
 
     /// Executes a signed transaction as the next one of `block`, and writes what changed, the
@@ -111,7 +120,7 @@ impl Chain {
     pub(crate) fn take(
         &self,
         tx: &mut Tx<'_>,
-        codes: &CodeCache,
+        runtime: Runtime<'_>,
         block: &OpenBlock,
         transaction: &SignedTransaction,
         private_to: Option<ActorId>,
@@ -123,20 +132,25 @@ impl Chain {
         self.check_policy(&envelope, block)?;
 
         let fees = if self.instance.is_live() { Fees::Free } else { Fees::Signed };
-        let mut env = signed::tx_env(&envelope, *sender, fees);
+        let mut env = signed::tx_env(&envelope, *sender, fees, runtime.meter);
         let gas_cap = gas_cap(&*tx, &self.instance, env.gas_limit);
         env.gas_limit = gas_cap.unwrap_or(env.gas_limit);
         let (cfg, precompiles) = (block.cfg.clone(), Precompiles::new(block.cfg.spec));
         let run = if private_to.is_some() { evm::run_confidential } else { evm::run };
-        let outcome = run(self.store(tx, codes), cfg, block.env.clone(), precompiles, env, PERMUTATIONS_MAX).map_err(
-            |error| match TxRefused::from_run(error, &self.instance, *sender, &facts) {
-                TxRefused::NonceTooLow { .. } if self.holds(tx, block, hash) => TxRefused::AlreadyKnown,
-                refused => refused,
-            },
-        )?;
-        settle(tx, &self.maps, &outcome.state);
+        let marks = Marks::new(runtime.meter, PERMUTATIONS_MAX);
+        let (outcome, marks) = run(self.store(tx, runtime), cfg, block.env.clone(), precompiles, env, marks);
+        let outcome = outcome.map_err(|error| match TxRefused::from_run(error, &self.instance, *sender, &facts) {
+            TxRefused::NonceTooLow { .. } if self.holds(tx, block, hash) => TxRefused::AlreadyKnown,
+            refused => refused,
+        })?;
+        settle(tx, &self.maps, &outcome.state, runtime.meter);
         let parties = private_to.map(|submitter| Parties::of(submitter, *sender, &envelope));
-        self.record(tx, block, transaction, &Receipt { gas_cap, ..receipt(block, hash, parties, outcome.result) })
+        self.record(
+            tx,
+            block,
+            transaction,
+            &Receipt { gas_cap, ..receipt(block, hash, parties, outcome.result, marks) },
+        )
     }
 
     /// Whether the transaction with this hash is in `block`.
@@ -220,7 +234,13 @@ pub(crate) fn gas_cap(view: &impl Lookup, instance: &Instance, asked: u64) -> Op
 }
 
 /// The receipt of the next transaction of `block`.
-fn receipt(block: &OpenBlock, hash: B256, parties: Option<Parties>, result: ExecutionResult) -> Receipt {
+fn receipt(
+    block: &OpenBlock,
+    hash: B256,
+    parties: Option<Parties>,
+    result: ExecutionResult,
+    marks: Marks<'_>,
+) -> Receipt {
     let receipt = Receipt::new(hash, result);
     // A receipt must not reveal the gas and the number of logs of hidden transactions before it.
     let (gas_before, first_log) = match parties {
@@ -230,8 +250,8 @@ fn receipt(block: &OpenBlock, hash: B256, parties: Option<Parties>, result: Exec
     Receipt {
         parties,
         seqno: Some(block.seqno),
-        randomness: block.env.prevrandao.filter(|_| evm::has_seen_randomness()),
-        guarded: parties.map(|_| guarded::take()).unwrap_or_default(),
+        randomness: block.env.prevrandao.filter(|_| marks.has_seen_randomness),
+        guarded: marks.guarded,
         cumulative_gas_used: gas_before + receipt.gas_used,
         first_log,
         ..receipt

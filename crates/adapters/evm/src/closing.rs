@@ -11,8 +11,7 @@ use synod_kv::{Lookup, Tx};
 
 use crate::block::{Ancestor, Block, BlockItem, Position};
 use crate::block_extras::BlockExtras;
-use crate::chain::{Chain, OpenBlock};
-use crate::code_cache::CodeCache;
+use crate::chain::{Chain, OpenBlock, Runtime};
 use crate::error::StateError;
 use crate::log_index::BlockIndex;
 use crate::meter;
@@ -24,13 +23,13 @@ impl Chain {
     pub(crate) fn close(
         &self,
         tx: &mut Tx<'_>,
-        codes: &CodeCache,
+        runtime: Runtime<'_>,
         OpenBlock { mut header, begins, progress, .. }: OpenBlock,
         extras: BlockExtras,
     ) -> Result<Block, StateError> {
         let number = header.number;
         let mut index = BlockIndex::default();
-        let contents = self.contents(tx, codes, (number, progress.transactions), &mut index)?;
+        let contents = self.contents(tx, runtime, (number, progress.transactions), &mut index)?;
         header.gas_used = progress.gas_used;
         header.logs_bloom = contents.bloom;
         header.transactions_root = contents.transactions_root;
@@ -67,11 +66,11 @@ impl Chain {
     fn contents(
         &self,
         tx: &Tx<'_>,
-        codes: &CodeCache,
+        runtime: Runtime<'_>,
         (number, count): (u64, u32),
         index: &mut BlockIndex,
     ) -> Result<Contents, StateError> {
-        let store = self.store(tx, codes);
+        let store = self.store(tx, runtime);
         let mut bloom = Bloom::ZERO;
         let (mut hashes, mut transactions, mut receipts) = (Vec::new(), Vec::new(), Vec::new());
         for (place, receipt) in (0..).zip(store.receipts(number, count)) {
@@ -90,9 +89,9 @@ impl Chain {
             transactions.push(transaction.raw);
         }
         let size = transactions.iter().map(|raw| BlockItem(raw).length()).sum::<usize>();
-        meter::spend_each(transactions.len(), meter::CALL_GAS);
+        runtime.meter.spend_each(transactions.len(), meter::CALL_GAS);
         let bytes = size + receipts.iter().map(Vec::len).sum::<usize>();
-        meter::spend_each(bytes, meter::BYTE_GAS);
+        runtime.meter.spend_each(bytes, meter::BYTE_GAS);
         Ok(Contents {
             bloom,
             hashes,

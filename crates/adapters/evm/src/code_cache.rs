@@ -7,7 +7,7 @@ use alloy_primitives::{B256, Bytes};
 use revm::state::Bytecode;
 
 use crate::error::StateError;
-use crate::meter;
+use crate::meter::Meter;
 
 /// Analysed bytecode by code hash. What a hash maps to never changes, so entries are never stale.
 #[derive(Debug, Default)]
@@ -27,13 +27,14 @@ impl CodeCache {
     pub(crate) fn get_or_load(
         &self,
         hash: B256,
+        meter: &Meter,
         load: impl FnOnce() -> Result<Bytes, StateError>,
     ) -> Result<Bytecode, StateError> {
         if let Some(code) = self.0.read().unwrap_or_else(PoisonError::into_inner).by_hash.get(&hash) {
             return Ok(code.clone());
         }
         let code = analysed(load()?);
-        meter::spend(code.len() as u64);
+        meter.spend(code.len() as u64);
         let mut entries = self.0.write().unwrap_or_else(PoisonError::into_inner);
         if entries.bytes + code.len() > BYTES_MAX {
             *entries = Entries::default();

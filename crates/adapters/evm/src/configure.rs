@@ -9,6 +9,7 @@ use crate::code_cache::CodeCache;
 use crate::historic::put_instance;
 use crate::instance::Instance;
 use crate::maps::Maps;
+use crate::meter::Meter;
 use crate::settings::{LiveInstance, Settings};
 use crate::store::{self, Store};
 
@@ -58,5 +59,5 @@ fn follow(tx: &mut Tx<'_>, before: &LiveInstance, after: &LiveInstance, policy: 
 }
 
 fn head(view: &impl Lookup, maps: &Maps) -> Option<u64> {
-    Store { view, maps, codes: &CodeCache::default(), before: None }.head().ok()?
+    Store { view, maps, codes: &CodeCache::default(), meter: &Meter::default(), before: None }.head().ok()?
 }

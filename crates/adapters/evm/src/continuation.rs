@@ -9,12 +9,12 @@ use revm::primitives::hardfork::SpecId;
 use synod_kv::{Lookup, Tx};
 
 use crate::block_extras::BlockExtras;
-use crate::chain::Chain;
+use crate::chain::{Chain, Runtime};
 use crate::code_cache::CodeCache;
 use crate::error::StateError;
 use crate::instance::{Instance, Kind};
 use crate::maps::Maps;
-use crate::meter;
+use crate::meter::Meter;
 use crate::state_trie::{self, LEAF_GAS, StateTrie};
 use crate::store::{self, OPEN, Store};
 
@@ -35,11 +35,11 @@ impl Chain {
     pub(crate) fn verify_block(
         &self,
         tx: &mut Tx<'_>,
-        codes: &CodeCache,
+        runtime: Runtime<'_>,
         header: &Header,
         extras: &BlockExtras,
     ) -> Result<(), StateError> {
-        let (store, number) = (self.store(&*tx, codes), header.number);
+        let (store, number) = (self.store(&*tx, runtime), header.number);
         let flaw = match store.head()?.map(|_| store.latest()).transpose()? {
             None if number != 0 => Some(format!("it begins with block {number}")),
             None => state_flaw(store, header.state_root.as_slice(), "first")?,
@@ -54,12 +54,12 @@ impl Chain {
     }
 
     /// Verifies a complete import. Returns the reason if no live instance can continue it.
-    pub(crate) fn verify(&self, tx: &mut Tx<'_>, codes: &CodeCache) -> Result<Option<String>, StateError> {
+    pub(crate) fn verify(&self, tx: &mut Tx<'_>, runtime: Runtime<'_>) -> Result<Option<String>, StateError> {
         let meta = &self.maps.meta;
         // The head itself may be on disk by now.
         let last = match tx.get(meta, STATE_ROOT) {
             Some(_) if tx.has(meta, FLAW) => None,
-            Some(root) if !tx.has(meta, OPEN) => state_flaw(self.store(&*tx, codes), root.as_slice(), "last")?,
+            Some(root) if !tx.has(meta, OPEN) => state_flaw(self.store(&*tx, runtime), root.as_slice(), "last")?,
             _ => Some("it does not end with a closed block".into()),
         };
         self.note(tx, last);
@@ -83,13 +83,13 @@ fn flaw(view: &impl Lookup, maps: &Maps) -> Option<String> {
 
 /// Compares the state with the `root` in the first or last block.
 fn state_flaw(
-    Store { view, maps, .. }: Store<'_, impl Lookup>,
+    Store { view, maps, meter, .. }: Store<'_, impl Lookup>,
     root: &[u8],
     which: &str,
 ) -> Result<Option<String>, StateError> {
     let count = |map| view.range(map, ..).take(VERIFIED_ENTRIES_MAX + 1).count();
     let entries = count(&maps.accounts) + count(&maps.storage);
-    meter::spend_each(entries, 2 * LEAF_GAS);
+    meter.spend_each(entries, 2 * LEAF_GAS);
     if entries > VERIFIED_ENTRIES_MAX {
         return Ok(Some(format!("its {which} state has more than {VERIFIED_ENTRIES_MAX} accounts and slots")));
     }
@@ -113,7 +113,8 @@ pub(crate) fn continued(
     if !view.has(&maps.meta, VERIFIED) {
         return Err(flaw(view, &maps).unwrap_or_else(|| "it is not verified".into()));
     }
-    let last = Store { view, maps: &maps, codes: &CodeCache::default(), before: None }.latest();
+    let last =
+        Store { view, maps: &maps, codes: &CodeCache::default(), meter: &Meter::default(), before: None }.latest();
     let last = last.map_err(|error| error.to_string())?;
     if (last.hash, import.chain_id) != (head, live.chain_id) {
         return Err(format!("the import ends with block {} of chain {}", last.hash, import.chain_id));

@@ -3,19 +3,19 @@
 //! Gas limits the run time. Before Tangerine Whistle, reads cost almost no gas, so transactions of that time get at
 //! most the gas of blocks of that time; see also [`crate::precompiles`].
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 
 use alloy_consensus::Header;
-use alloy_primitives::{Address, Bytes, U256};
+use alloy_primitives::{Bytes, U256};
 use revm::bytecode::opcode::{CALLER, CREATE, CREATE2, DIFFICULTY, KECCAK256, LOG0, ORIGIN};
 use revm::context::JournalTr as _;
 use revm::context::result::{EVMError, ExecutionResult, ResultAndState};
 use revm::context::{BlockEnv, CfgEnv, Context, Evm, FrameStack, LocalContext, TxEnv};
 use revm::handler::instructions::EthInstructions;
-use revm::handler::{EthFrame, ExecuteEvm, MainnetContext, SystemCallEvm};
+use revm::handler::{EthFrame, ExecuteEvm, SystemCallEvm};
 use revm::interpreter::instructions::{block_info, contract, system, tx_info};
 use revm::interpreter::interpreter::EthInterpreter;
-use revm::interpreter::{Host, Instruction, InstructionContext, InstructionResult};
+use revm::interpreter::{Instruction, InstructionResult};
 use revm::primitives::hardfork::SpecId;
 use revm::state::EvmState;
 use revm::{Database, InspectEvm, Inspector, Journal};
@@ -24,7 +24,8 @@ use crate::access::guarded;
 use crate::error::StateError;
 use crate::fork::blob_fraction;
 use crate::instance::Instance;
-use crate::meter;
+use crate::marks::{MarkedContext, Marks, Step};
+use crate::meter::Meter;
 use crate::precompiles::Precompiles;
 use crate::protocol::SystemCall;
 
@@ -75,45 +76,47 @@ const BLOBS_MAX: u64 = 9;
 /// The most gas of one transaction before EIP-150 set prices for reading accounts: more than any block had until then.
 const EARLY_GAS_MAX: u64 = 5_000_000;
 
-/// Runs one transaction or call, which may hash up to `permutations_max`. Returns its result and every touched account.
+/// Runs one transaction or call. Returns its result with every touched account, and the marks, even after an error.
 pub(crate) fn run(
     database: impl Database<Error = StateError>,
     cfg: CfgEnv,
     block: BlockEnv,
     precompiles: Precompiles,
     tx: TxEnv,
-    permutations_max: u64,
-) -> Result<ResultAndState, RunError> {
-    with_evm(database, cfg, block, (precompiles, ()), permutations_max, |evm| evm.transact(tx))
+    marks: Marks<'_>,
+) -> (Result<ResultAndState, RunError>, Marks<'_>) {
+    with_evm(database, cfg, block, (precompiles, ()), marks, |evm| evm.transact(tx))
 }
 
 /// Like [`run`], with an inspector, and the hashing of a transaction.
-pub(crate) fn inspect<D: Database<Error = StateError>>(
+pub(crate) fn inspect<'m, D: Database<Error = StateError>>(
     database: D,
     cfg: CfgEnv,
     block: BlockEnv,
-    extensions: (Precompiles, impl Inspector<MainnetContext<D>>),
+    extensions: (Precompiles, impl Inspector<MarkedContext<'m, D>>),
     tx: TxEnv,
+    meter: &'m Meter,
 ) -> Result<ResultAndState, RunError> {
-    with_evm(database, cfg, block, extensions, PERMUTATIONS_MAX, |evm| {
+    let marks = Marks::new(meter, PERMUTATIONS_MAX);
+    let (outcome, _) = with_evm(database, cfg, block, extensions, marks, |evm| {
         let result = evm.inspect_one_tx(tx)?;
         Ok(ResultAndState::new(result, evm.finalize()))
-    })
+    });
+    outcome
 }
 
-/// Like [`run`], on a confidential instance. Afterwards, [`guarded::take`] returns the contracts with guarded logs.
+/// Like [`run`], on a confidential instance. Also fills [`Marks::guarded`].
 pub(crate) fn run_confidential(
     database: impl Database<Error = StateError>,
     cfg: CfgEnv,
     block: BlockEnv,
     precompiles: Precompiles,
     mut tx: TxEnv,
-    permutations_max: u64,
-) -> Result<ResultAndState, RunError> {
+    marks: Marks<'_>,
+) -> (Result<ResultAndState, RunError>, Marks<'_>) {
     // The gas would show which of the listed slots a contract reads, and so confirm a guess of a secret key in a mapping.
     tx.access_list.0.clear();
-    guarded::take();
-    with_evm(database, cfg, block, (precompiles, ()), permutations_max, |evm| {
+    with_evm(database, cfg, block, (precompiles, ()), marks, |evm| {
         let logs = [
             guarded::log::<0, _>,
             guarded::log::<1, _>,
@@ -138,10 +141,12 @@ pub(crate) fn run_system_call(
     cfg: CfgEnv,
     block: BlockEnv,
     SystemCall { contract, input }: SystemCall,
+    meter: &Meter,
 ) -> Result<(EvmState, Bytes), RunError> {
     let precompiles = Precompiles::new(cfg.spec);
-    let outcome =
-        with_evm(database, cfg, block, (precompiles, ()), PERMUTATIONS_MAX, |evm| evm.system_call(contract, input))?;
+    let marks = Marks::new(meter, PERMUTATIONS_MAX);
+    let (outcome, _) = with_evm(database, cfg, block, (precompiles, ()), marks, |evm| evm.system_call(contract, input));
+    let outcome = outcome?;
     // A failed system call leaves the state unchanged. Whether such a block is valid is not checked here.
     Ok(match outcome.result {
         ExecutionResult::Success { output, .. } => (outcome.state, output.into_data()),
@@ -153,18 +158,12 @@ thread_local! {
     /// Call frames hold stacks of 32 KiB each, which this thread's next run uses again. Nothing of a
     /// run is left in them: revm clears a frame when it enters it.
     static FRAMES: RefCell<FrameStack<EthFrame>> = RefCell::new(FrameStack::new_prealloc(8));
-    /// The permutations of KECCAK256 that the current run may still use.
-    static PERMUTATIONS_LEFT: Cell<u64> = const { Cell::new(0) };
-    /// See [`has_seen_zero_sender`].
-    static ZERO_SENDER_SEEN: Cell<bool> = const { Cell::new(false) };
-    /// See [`has_seen_randomness`].
-    static RANDOMNESS_SEEN: Cell<bool> = const { Cell::new(false) };
 }
 
-type Instructions<D> = EthInstructions<EthInterpreter, MainnetContext<D>>;
-type MeteredEvm<D, I> = Evm<MainnetContext<D>, I, Instructions<D>, Precompiles, EthFrame<EthInterpreter>>;
+type Instructions<'m, D> = EthInstructions<EthInterpreter, MarkedContext<'m, D>>;
+type MeteredEvm<'m, D, I> = Evm<MarkedContext<'m, D>, I, Instructions<'m, D>, Precompiles, EthFrame<EthInterpreter>>;
 
-fn instructions<D: Database<Error = StateError>>(fork: SpecId) -> Instructions<D> {
+fn instructions<'m, D: Database<Error = StateError>>(fork: SpecId) -> Instructions<'m, D> {
     let mut instructions = Instructions::<D>::new_mainnet_with_spec(fork);
     instructions.insert_instruction(KECCAK256, Instruction::new(keccak256), KECCAK256_GAS);
     instructions.insert_instruction(CALLER, Instruction::new(caller), BASE_GAS);
@@ -177,34 +176,18 @@ fn instructions<D: Database<Error = StateError>>(fork: SpecId) -> Instructions<D
     instructions
 }
 
-/// Whether a contract in this thread's last run has asked for its sender, and got the zero address.
-pub(crate) fn has_seen_zero_sender() -> bool {
-    ZERO_SENDER_SEEN.get()
-}
-
-fn caller<H: Host + ?Sized>(context: InstructionContext<'_, H, EthInterpreter>) -> Result<(), InstructionResult> {
-    note_sender(context.interpreter.input.caller_address);
+fn caller<D: Database>(context: Step<'_, '_, D>) -> Result<(), InstructionResult> {
+    context.host.chain.has_seen_zero_sender |= context.interpreter.input.caller_address.is_zero();
     system::caller(context)
 }
 
-fn origin<H: Host + ?Sized>(context: InstructionContext<'_, H, EthInterpreter>) -> Result<(), InstructionResult> {
-    note_sender(context.host.caller());
+fn origin<D: Database>(context: Step<'_, '_, D>) -> Result<(), InstructionResult> {
+    context.host.chain.has_seen_zero_sender |= context.host.tx.caller.is_zero();
     tx_info::origin(context)
 }
 
-fn note_sender(sender: Address) {
-    if sender.is_zero() {
-        ZERO_SENDER_SEEN.set(true);
-    }
-}
-
-/// Whether a contract in this thread's last run has executed PREVRANDAO.
-pub(crate) fn has_seen_randomness() -> bool {
-    RANDOMNESS_SEEN.get()
-}
-
-fn prevrandao<H: Host + ?Sized>(context: InstructionContext<'_, H, EthInterpreter>) -> Result<(), InstructionResult> {
-    RANDOMNESS_SEEN.set(true);
+fn prevrandao<D: Database>(context: Step<'_, '_, D>) -> Result<(), InstructionResult> {
+    context.host.chain.has_seen_randomness = true;
     block_info::difficulty(context)
 }
 
@@ -213,13 +196,14 @@ const BASE_GAS: u16 = 2;
 
 /// KECCAK256, which takes ten times as long as other instructions for the same gas: it counts by its time, and a run that
 /// exceeds its permutations is out of gas.
-fn keccak256<H: Host + ?Sized>(context: InstructionContext<'_, H, EthInterpreter>) -> Result<(), InstructionResult> {
+fn keccak256<D: Database>(context: Step<'_, '_, D>) -> Result<(), InstructionResult> {
     let size: u64 = context.interpreter.stack.peek(1)?.saturating_to();
     let permutations = 1 + size / KECCAK_BLOCK_BYTES;
-    let left = PERMUTATIONS_LEFT.get().checked_sub(permutations).ok_or(InstructionResult::OutOfGas)?;
-    PERMUTATIONS_LEFT.set(left);
+    let Marks { meter, permutations_left, .. } = context.host.chain;
+    context.host.chain.permutations_left =
+        permutations_left.checked_sub(permutations).ok_or(InstructionResult::OutOfGas)?;
     system::keccak256(context)?;
-    meter::spend(permutations * KECCAK_BLOCK_WORK);
+    meter.spend(permutations * KECCAK_BLOCK_WORK);
     Ok(())
 }
 
@@ -236,14 +220,12 @@ pub(crate) const KECCAK_BLOCK_WORK: u64 = 400;
 pub(crate) const HASHING_GAS_MAX: u64 = PERMUTATIONS_MAX * KECCAK_BLOCK_WORK;
 
 /// CREATE and CREATE2 before Shanghai, when gas did not pay for reading the code that makes a contract (EIP-3860).
-fn create<const IS_CREATE2: bool, H: Host + ?Sized>(
-    context: InstructionContext<'_, H, EthInterpreter>,
-) -> Result<(), InstructionResult> {
+fn create<const IS_CREATE2: bool, D: Database>(context: Step<'_, '_, D>) -> Result<(), InstructionResult> {
     let size = context.interpreter.stack.peek(2)?;
     if size > U256::from(CREATION_CODE_MAX) {
         return Err(InstructionResult::CreateInitCodeSizeLimit);
     }
-    meter::spend(size.saturating_to());
+    context.host.chain.meter.spend(size.saturating_to());
     contract::create::<IS_CREATE2, _, _>(context)
 }
 
@@ -251,33 +233,32 @@ fn create<const IS_CREATE2: bool, H: Host + ?Sized>(
 const CREATION_CODE_MAX: u64 = 128 << 10;
 
 /// Calls `run` with a new EVM, and counts the gas of its outcome as work.
-fn with_evm<D: Database<Error = StateError>, I>(
+fn with_evm<'m, D: Database<Error = StateError>, I>(
     database: D,
     cfg: CfgEnv,
     block: BlockEnv,
     (precompiles, inspector): (Precompiles, I),
-    permutations_max: u64,
-    run: impl FnOnce(&mut MeteredEvm<D, I>) -> Result<ResultAndState, RunError>,
-) -> Result<ResultAndState, RunError> {
+    marks: Marks<'m>,
+    run: impl FnOnce(&mut MeteredEvm<'m, D, I>) -> Result<ResultAndState, RunError>,
+) -> (Result<ResultAndState, RunError>, Marks<'m>) {
     let spec = cfg.spec;
     let context = Context {
         block,
         tx: TxEnv::default(),
         cfg,
         journaled_state: Journal::new(database),
-        chain: (),
+        chain: marks,
         local: LocalContext::default(),
         error: Ok(()),
     };
     let mut evm =
         Evm { ctx: context, inspector, instruction: instructions(spec), precompiles, frame_stack: FRAMES.take() };
-    PERMUTATIONS_LEFT.set(permutations_max);
-    ZERO_SENDER_SEEN.set(false);
-    RANDOMNESS_SEEN.set(false);
     let outcome = run(&mut evm);
     evm.frame_stack.clear();
     FRAMES.set(evm.frame_stack);
-    let outcome = outcome?;
-    meter::spend(outcome.result.gas().total_gas_spent());
-    Ok(outcome)
+    let marks = evm.ctx.chain;
+    if let Ok(outcome) = &outcome {
+        marks.meter.spend(outcome.result.gas().total_gas_spent());
+    }
+    (outcome, marks)
 }

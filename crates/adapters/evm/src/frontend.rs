@@ -10,12 +10,13 @@ use crate::access::Credential;
 use crate::access::audit::AUDIT_BODY_BYTES_MAX;
 use crate::access::login::Token;
 use crate::call::{Action, Call};
-use crate::chain::Chain;
+use crate::chain::{Chain, Runtime};
 use crate::code_cache::CodeCache;
 use crate::error::HttpError;
 use crate::import;
 use crate::instance::{Kind, is_name};
 use crate::maps::INSTANCES;
+use crate::meter::Meter;
 use crate::query::Query;
 use crate::rpc::{self, batch::Batch, render};
 use crate::store;
@@ -149,8 +150,9 @@ impl EvmFrontend {
         let Ok(batch) = Batch::from_bytes(token) else {
             return HttpError::bad_request("the token does not decode").reply();
         };
+        let runtime = Runtime { codes: &self.codes, meter: &Meter::default() };
         match find(state, &batch.instance) {
-            Ok(chain) => rpc::finish(&chain.instance, chain.store(state, &self.codes), *actor, &batch, replies),
+            Ok(chain) => rpc::finish(&chain.instance, chain.store(state, runtime), *actor, &batch, replies),
             Err(error) => error.reply(),
         }
     }
@@ -165,7 +167,8 @@ impl EvmFrontend {
             Query::Instance(name) => Ok(Reply::json(200, self.describe(state, name)?.to_string())),
             Query::Block(name, number) => {
                 let chain = find(state, name)?;
-                let block = chain.store(state, &self.codes).block(*number)?.ok_or_else(|| {
+                let runtime = Runtime { codes: &self.codes, meter: &Meter::default() };
+                let block = chain.store(state, runtime).block(*number)?.ok_or_else(|| {
                     HttpError::new(404, "BlockUnknown", format!("there is no closed block {number}"), "close it first")
                 })?;
                 Ok(Reply::json(200, render::closed_block(&chain.instance, &block)))
@@ -175,7 +178,8 @@ impl EvmFrontend {
 
     fn describe(&self, state: &State, name: &str) -> Result<Value, HttpError> {
         let chain = find(state, name)?;
-        let (instance, store) = (&chain.instance, chain.store(state, &self.codes));
+        let runtime = Runtime { codes: &self.codes, meter: &Meter::default() };
+        let (instance, store) = (&chain.instance, chain.store(state, runtime));
         let (kind, complete) = match instance.kind {
             Kind::Live { .. } => ("live", None),
             Kind::Historic { complete, .. } => ("historic", Some(complete)),

@@ -15,14 +15,13 @@ use crate::alloc::Alloc;
 use crate::block::{Ancestor, Block, without_results};
 use crate::block_extras::{BlockExtras, GENERATIONS_MAX, UNCLES_MAX, Uncle, WITHDRAWALS_MAX};
 use crate::call::SignedTransaction;
-use crate::chain::{AcceptedTransaction, Chain, OpenBlock, Progress};
-use crate::code_cache::CodeCache;
+use crate::chain::{AcceptedTransaction, Chain, OpenBlock, Progress, Runtime};
 use crate::continuation::STATE_ROOT;
 use crate::error::{HttpError, StateError};
 use crate::evm;
 use crate::instance::{Instance, Kind};
 use crate::maps::INSTANCES;
-use crate::meter;
+use crate::meter::{self, Meter};
 use crate::protocol::{self, SystemCall};
 use crate::refusal::TxRefused;
 use crate::settle::{add_balance, settle};
@@ -96,7 +95,7 @@ const EXTRA_DATA_SIZE_MAX: usize = 1 << 10;
 
 impl Chain {
     /// Adds to the state before the first block.
-    pub(crate) fn allocate(&self, tx: &mut Tx<'_>, alloc: &Alloc) -> Result<(), HttpError> {
+    pub(crate) fn allocate(&self, tx: &mut Tx<'_>, alloc: &Alloc, meter: &Meter) -> Result<(), HttpError> {
         if tx.has(&self.maps.meta, HEAD) || tx.has(&self.maps.meta, OPEN) {
             return Err(HttpError::new(
                 409,
@@ -114,7 +113,7 @@ impl Chain {
         if alloc.code_size() > ALLOC_CODE_MAX {
             return Err(HttpError::bad_request(format!("a contract has at most {ALLOC_CODE_MAX} bytes of code")));
         }
-        meter::spend_each(records, meter::WRITE_GAS);
+        meter.spend_each(records, meter::WRITE_GAS);
         alloc.write(tx, &self.maps);
         Ok(())
     }
@@ -123,7 +122,7 @@ impl Chain {
     pub(crate) fn open_block(
         &self,
         tx: &mut Tx<'_>,
-        codes: &CodeCache,
+        runtime: Runtime<'_>,
         (header, begins): (Header, Seqno),
         extras: BlockExtras,
     ) -> Result<(), HttpError> {
@@ -131,13 +130,13 @@ impl Chain {
         if tx.has(&self.maps.meta, OPEN) {
             return Err(HttpError::new(409, "BlockIsOpen", "a block is open already", "close it first"));
         }
-        if self.store(&*tx, codes).head()?.is_some_and(|head| header.number <= head) {
+        if self.store(&*tx, runtime).head()?.is_some_and(|head| header.number <= head) {
             return Err(HttpError::new(409, "BlockNumberTaken", "blocks are imported in order", "open a later block"));
         }
-        self.verify_block(tx, codes, &header, &extras)?;
+        self.verify_block(tx, runtime, &header, &extras)?;
         let block = OpenBlock::new(&self.instance, without_results(header), begins);
         for call in protocol::opening_calls(&block.header, block.cfg.spec) {
-            self.system_call(tx, codes, &block, call)?;
+            self.system_call(tx, runtime, &block, call)?;
         }
         tx.put(&self.maps.meta, OPEN, Block::empty(block.header, begins, extras).encode());
         tx.put(&self.maps.meta, PROGRESS, Progress::default().encode());
@@ -148,30 +147,30 @@ impl Chain {
     pub(crate) fn import(
         &self,
         tx: &mut Tx<'_>,
-        codes: &CodeCache,
+        runtime: Runtime<'_>,
         seqno: Seqno,
         transaction: &SignedTransaction,
     ) -> Result<AcceptedTransaction, HttpError> {
         let (mut block, _) = self.open(tx)?;
         block.seqno = seqno;
-        let taken = self.take(tx, codes, &block, transaction, None).map_err(refused)?;
+        let taken = self.take(tx, runtime, &block, transaction, None).map_err(refused)?;
         tx.put(&self.maps.meta, PROGRESS, taken.progress.encode());
         Ok(taken)
     }
 
     /// Pays rewards and withdrawals, and closes the open block.
-    pub(crate) fn close_block(&self, tx: &mut Tx<'_>, codes: &CodeCache) -> Result<Block, HttpError> {
+    pub(crate) fn close_block(&self, tx: &mut Tx<'_>, runtime: Runtime<'_>) -> Result<Block, HttpError> {
         let (block, extras) = self.open(tx)?;
         for (account, wei) in protocol::payouts(&block.header, &extras, block.cfg.spec) {
             add_balance(tx, &self.maps, account, wei)?;
         }
         for (_, call) in protocol::closing_calls(block.cfg.spec) {
-            self.system_call(tx, codes, &block, call)?;
+            self.system_call(tx, runtime, &block, call)?;
         }
         tx.put(&self.maps.meta, STATE_ROOT, block.header.state_root.as_slice());
         tx.remove(&self.maps.meta, OPEN);
         tx.remove(&self.maps.meta, PROGRESS);
-        Ok(self.close(tx, codes, block, extras)?)
+        Ok(self.close(tx, runtime, block, extras)?)
     }
 
     /// The open block, as far as it has come.
@@ -188,7 +187,7 @@ impl Chain {
     fn system_call(
         &self,
         tx: &mut Tx<'_>,
-        codes: &CodeCache,
+        runtime: Runtime<'_>,
         block: &OpenBlock,
         call: SystemCall,
     ) -> Result<(), HttpError> {
@@ -196,10 +195,10 @@ impl Chain {
         if block.header.number == 0 {
             return Ok(());
         }
-        let store = self.store(&*tx, codes);
-        let (state, _) = evm::run_system_call(store, block.cfg.clone(), block.env.clone(), call)
+        let store = self.store(&*tx, runtime);
+        let (state, _) = evm::run_system_call(store, block.cfg.clone(), block.env.clone(), call, runtime.meter)
             .map_err(|error| refused(TxRefused::Broken(error.to_string())))?;
-        settle(tx, &self.maps, &state);
+        settle(tx, &self.maps, &state, runtime.meter);
         Ok(())
     }
 

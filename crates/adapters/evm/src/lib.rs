@@ -44,6 +44,7 @@ pub mod jsonrpc;
 mod live;
 mod log_index;
 mod maps;
+mod marks;
 mod meter;
 mod precompiles;
 mod predeploys;

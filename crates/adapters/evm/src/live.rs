@@ -11,8 +11,7 @@ use synod_worker::{BlockEnv, CallContext};
 use crate::block::{Ancestor, Position};
 use crate::block_extras::BlockExtras;
 use crate::call::SignedTransaction;
-use crate::chain::{AcceptedTransaction, Chain, OpenBlock, Progress};
-use crate::code_cache::CodeCache;
+use crate::chain::{AcceptedTransaction, Chain, OpenBlock, Progress, Runtime};
 use crate::error::StateError;
 use crate::instance::Instance;
 use crate::privacy::group::Groups;
@@ -46,11 +45,11 @@ impl LiveBlock {
     pub(crate) fn open(
         chain: &Chain,
         tx: &mut Tx<'_>,
-        codes: &CodeCache,
+        runtime: Runtime<'_>,
         env: &BlockEnv,
         name: &str,
     ) -> Result<Self, StateError> {
-        let parent = chain.store(&*tx, codes).latest()?;
+        let parent = chain.store(&*tx, runtime).latest()?;
         let randao = synod_crypto::sha256(&[b"synod evm prevrandao", name.as_bytes(), &env.seed]);
         let header = next_header(&chain.instance, &parent, env.time, B256::new(randao.0));
         note_parent(tx, chain, &header);
@@ -66,7 +65,7 @@ impl LiveBlock {
         &mut self,
         chain: &Chain,
         tx: &mut Tx<'_>,
-        codes: &CodeCache,
+        runtime: Runtime<'_>,
         context: &CallContext<'_>,
         name: &str,
         submission: Submission<'_>,
@@ -84,13 +83,13 @@ impl LiveBlock {
         let salt = || B256::new(synod_crypto::sha256(&[b"synod evm marker", seed, &seqno]).0);
         let taken = match submission {
             Submission::Private(_) => {
-                chain.take_private(tx, &Groups::of(name), &self.block, (actor, transaction), salt())?
+                chain.take_private(tx, &Groups::of(name), &self.block, (actor, transaction), salt(), runtime.meter)?
             }
             Submission::Quorum(quorum) => {
-                chain.take_quorum(tx, &Groups::of(name), &self.block, (actor, quorum), salt())?
+                chain.take_quorum(tx, &Groups::of(name), &self.block, (actor, quorum), salt(), runtime.meter)?
             }
             Submission::Public(_) => {
-                chain.take(tx, codes, &self.block, transaction, chain.instance.is_confidential().then_some(actor))?
+                chain.take(tx, runtime, &self.block, transaction, chain.instance.is_confidential().then_some(actor))?
             }
         };
         self.before = (self.block.progress, self.actor);
@@ -111,7 +110,7 @@ impl LiveBlock {
     }
 
     /// Closes the block.
-    pub(crate) fn close(mut self, chain: &Chain, tx: &mut Tx<'_>, codes: &CodeCache) -> Result<(), StateError> {
+    pub(crate) fn close(mut self, chain: &Chain, tx: &mut Tx<'_>, runtime: Runtime<'_>) -> Result<(), StateError> {
         // All actors read the header.
         if chain.instance.is_confidential() {
             self.block.progress.gas_used = 0;
@@ -121,7 +120,7 @@ impl LiveBlock {
         header.gas_limit = header.gas_limit.max(self.block.progress.gas_used);
         let shanghai = chain.instance.fork_at(header.number, header.timestamp) >= SpecId::SHANGHAI;
         let extras = BlockExtras { withdrawals: shanghai.then(Vec::new), ..BlockExtras::default() };
-        chain.close(tx, codes, self.block, extras).map(|_| ())
+        chain.close(tx, runtime, self.block, extras).map(|_| ())
     }
 }
 

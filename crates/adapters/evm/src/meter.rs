@@ -4,23 +4,25 @@
 
 use std::cell::Cell;
 
-thread_local! {
-    static SPENT: Cell<u64> = const { Cell::new(0) };
-}
+/// The work of one ordered call, or of the reads in one request.
+#[derive(Debug, Default)]
+pub(crate) struct Meter(Cell<u64>);
 
-/// Counts work of the current call.
-pub(crate) fn spend(gas: u64) {
-    SPENT.set(SPENT.get().saturating_add(gas));
-}
+impl Meter {
+    /// Counts work.
+    pub(crate) fn spend(&self, gas: u64) {
+        self.0.set(self.0.get().saturating_add(gas));
+    }
 
-/// Counts `count` pieces of work that cost `each`.
-pub(crate) fn spend_each(count: usize, each: u64) {
-    spend((count as u64).saturating_mul(each));
-}
+    /// Counts `count` pieces of work that cost `each`.
+    pub(crate) fn spend_each(&self, count: usize, each: u64) {
+        self.spend((count as u64).saturating_mul(each));
+    }
 
-/// Returns and resets the counted work.
-pub(crate) fn take() -> u64 {
-    SPENT.take()
+    /// Returns and resets the counted work.
+    pub(crate) fn take(&self) -> u64 {
+        self.0.take()
+    }
 }
 
 /// The overhead of any call: decoding, finding the instance, and its share in closing the block.

@@ -1,7 +1,7 @@
 //! Ethereum's precompiled contracts, with their real cost.
 //!
 //! Their gas prices reflect old machines and libraries: some take twenty times longer than ordinary code for the same
-//! gas. The prices cannot change, because blocks must have their original results. The [`meter`] counts the real work
+//! gas. The prices cannot change, because blocks must have their original results. The [`crate::meter`] counts the real work
 //! instead, and a transaction may spend at most the current mainnet limit on precompiles.
 
 use std::collections::BTreeMap;
@@ -14,7 +14,7 @@ use revm::precompile::{PrecompileOutput, PrecompileStatus, modexp, u64_to_addres
 use revm::primitives::AddressSet;
 use revm::primitives::hardfork::SpecId;
 
-use crate::meter;
+use crate::marks::Marks;
 
 /// The precompiled contracts of one fork, for one run.
 #[derive(Clone, Debug)]
@@ -81,7 +81,7 @@ impl Precompiles {
     }
 }
 
-impl<C: ContextTr> PrecompileProvider<C> for Precompiles {
+impl<'m, C: ContextTr<Chain = Marks<'m>>> PrecompileProvider<C> for Precompiles {
     type Output = InterpreterResult;
 
     fn set_spec(&mut self, fork: <C::Cfg as Cfg>::Spec) -> bool {
@@ -105,7 +105,7 @@ impl<C: ContextTr> PrecompileProvider<C> for Precompiles {
             _ => gas_limit.min(FAILED_BYTE_GAS.saturating_mul(input.len() as u64)),
         };
         self.gas_left = self.gas_left.saturating_sub(work);
-        meter::spend(work.saturating_mul(SLOWNESS - 1));
+        context.chain().meter.spend(work.saturating_mul(SLOWNESS - 1));
         Ok(Some(precompile_output_to_interpreter_result(output, inputs.gas_limit)))
     }
 

@@ -8,14 +8,14 @@ use synod_worker::CALL_BYTES_MAX;
 use crate::account::{self, Account};
 use crate::error::StateError;
 use crate::maps::Maps;
-use crate::meter;
+use crate::meter::{self, Meter};
 use crate::store::between;
 
 /// Writes the changes in `state`.
-pub(crate) fn settle(tx: &mut Tx<'_>, maps: &Maps, state: &EvmState) {
+pub(crate) fn settle(tx: &mut Tx<'_>, maps: &Maps, state: &EvmState, meter: &Meter) {
     for (address, touched) in state.iter().filter(|(_, touched)| touched.is_touched()) {
         if is_removed(touched) {
-            destroy(tx, maps, *address);
+            destroy(tx, maps, *address, meter);
         } else {
             settle_account(tx, maps, *address, touched);
         }
@@ -83,7 +83,7 @@ pub(crate) fn add_balance(tx: &mut Tx<'_>, maps: &Maps, address: Address, amount
 
 /// Removes an account with its storage, for which no gas is paid. Stops after more slots than one call may write,
 /// because the worker refuses such a call anyway.
-fn destroy(tx: &mut Tx<'_>, maps: &Maps, address: Address) {
+fn destroy(tx: &mut Tx<'_>, maps: &Maps, address: Address, meter: &Meter) {
     let key = maps.key(address.as_slice());
     if !tx.has(&maps.accounts, &key) {
         return;
@@ -92,7 +92,7 @@ fn destroy(tx: &mut Tx<'_>, maps: &Maps, address: Address) {
     let (from, to) = (account::slot_key(address, U256::ZERO), account::slot_key(address, U256::MAX));
     let slots = tx.range(&maps.storage, between(&maps.key(&from), &maps.key(&to)));
     let keys: Vec<Vec<u8>> = slots.take(SLOTS_MAX).map(|(key, _)| key.to_vec()).collect();
-    meter::spend_each(keys.len(), meter::WRITE_GAS);
+    meter.spend_each(keys.len(), meter::WRITE_GAS);
     for key in keys {
         tx.remove(&maps.storage, key.as_slice());
     }

@@ -15,7 +15,7 @@ use revm::context_interface::either::Either;
 use secp256k1::ecdsa::{RecoverableSignature, RecoveryId};
 use secp256k1::{Message, Secp256k1, VerifyOnly};
 
-use crate::meter;
+use crate::meter::{self, Meter};
 
 /// A signed transaction of type 0, 1, 2, 3 or 4.
 pub(crate) type Envelope = EthereumTxEnvelope<TxEip4844>;
@@ -103,14 +103,14 @@ pub(crate) fn check_authorizations(count: usize, gas: u64) -> Result<(), SignedR
 const AUTHORIZATION_GAS: u64 = 25_000;
 
 /// Recovers the authority of an authorization. Invalid signatures are marked, and the EVM skips them.
-pub(crate) fn recovered(authorization: SignedAuthorization) -> RecoveredAuthorization {
+pub(crate) fn recovered(authorization: SignedAuthorization, meter: &Meter) -> RecoveredAuthorization {
+    meter.spend(meter::RECOVERY_GAS);
     let authority = authority(&authorization).map_or(RecoveredAuthority::Invalid, RecoveredAuthority::Valid);
     RecoveredAuthorization::new_unchecked(authorization.strip_signature(), authority)
 }
 
 /// The account that gave an authorization (EIP-7702, "Behavior", step 3).
 fn authority(authorization: &SignedAuthorization) -> Option<Address> {
-    meter::spend(meter::RECOVERY_GAS);
     recover_canonical(authorization.signature_hash(), &authorization.signature().ok()?).ok()
 }
 
@@ -145,7 +145,7 @@ pub(crate) enum Fees {
 }
 
 /// The EVM's form of a transaction. Recovers the authorities: see [`check_authorizations`].
-pub(crate) fn tx_env(envelope: &Envelope, sender: Address, fees: Fees) -> TxEnv {
+pub(crate) fn tx_env(envelope: &Envelope, sender: Address, fees: Fees, meter: &Meter) -> TxEnv {
     let authorizations = envelope.authorization_list().unwrap_or_default();
     let mut env = TxEnv {
         tx_type: envelope.tx_type() as u8,
@@ -161,7 +161,10 @@ pub(crate) fn tx_env(envelope: &Envelope, sender: Address, fees: Fees) -> TxEnv 
         gas_priority_fee: envelope.max_priority_fee_per_gas(),
         blob_hashes: envelope.blob_versioned_hashes().unwrap_or_default().to_vec(),
         max_fee_per_blob_gas: envelope.max_fee_per_blob_gas().unwrap_or_default(),
-        authorization_list: authorizations.iter().cloned().map(recovered).map(Either::Right).collect(),
+        authorization_list: authorizations
+            .iter()
+            .map(|signed| Either::Right(recovered(signed.clone(), meter)))
+            .collect(),
     };
     if fees == Fees::Free {
         env.gas_price = 0;

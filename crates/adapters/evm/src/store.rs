@@ -15,6 +15,7 @@ use crate::code_cache::CodeCache;
 use crate::error::StateError;
 use crate::instance::Instance;
 use crate::maps::{INSTANCES, Maps};
+use crate::meter::Meter;
 use crate::receipt::Receipt;
 
 /// Key in the meta map: the number of the latest closed block, big-endian.
@@ -29,6 +30,7 @@ pub(crate) struct Store<'a, L> {
     pub(crate) view: &'a L,
     pub(crate) maps: &'a Maps,
     pub(crate) codes: &'a CodeCache,
+    pub(crate) meter: &'a Meter,
     /// If set, accounts and storage are those before this transaction of the ledger.
     pub(crate) before: Option<Seqno>,
 }
@@ -99,7 +101,7 @@ impl<'a, L: Lookup> Store<'a, L> {
         if hash == KECCAK256_EMPTY {
             return Ok(Bytecode::default());
         }
-        self.codes.get_or_load(hash, || {
+        self.codes.get_or_load(hash, self.meter, || {
             let code =
                 self.view.get(&self.maps.code, &self.maps.key(hash.as_slice())).ok_or(StateError::Damaged("code"))?;
             Ok(code.to_bytes().into())

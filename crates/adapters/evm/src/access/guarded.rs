@@ -3,17 +3,15 @@
 //! Such a log always needs the consent of a rule. Otherwise, it would become public while a proxy is paused, or when the
 //! proxy gets other code.
 
-use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
-use alloy_primitives::{Address, B256, Selector, keccak256};
+use alloy_primitives::{Selector, keccak256};
+use revm::Database;
+use revm::interpreter::InstructionResult;
 use revm::interpreter::instructions::host;
-use revm::interpreter::interpreter::EthInterpreter;
-use revm::interpreter::{Host, InstructionContext, InstructionResult};
 use revm::state::Bytecode;
 
-use crate::meter;
+use crate::marks::{Marks, Step};
 
 /// The functions of `contracts/ISynodAccess.sol`.
 pub(crate) static CAN_READ_EVENT: LazyLock<Selector> =
@@ -26,39 +24,20 @@ pub(crate) fn contains_rule(code: &Bytecode) -> bool {
     memchr::memmem::find(code.original_byte_slice(), CAN_READ_EVENT.as_slice()).is_some()
 }
 
-/// Returns and resets the contracts for which such code has emitted a log on this thread.
-pub(crate) fn take() -> BTreeSet<Address> {
-    EMITTERS.take().guarded
-}
-
 /// The instruction LOG with `TOPICS` topics, which also notes its emitter.
-pub(crate) fn log<const TOPICS: usize, H: Host + ?Sized>(
-    context: InstructionContext<'_, H, EthInterpreter>,
-) -> Result<(), InstructionResult> {
+pub(crate) fn log<const TOPICS: usize, D: Database>(context: Step<'_, '_, D>) -> Result<(), InstructionResult> {
     let (contract, code) = (context.interpreter.input.target_address, &mut context.interpreter.bytecode);
-    EMITTERS.with_borrow_mut(|Emitters { searched, guarded }| {
-        let has_rule = searched.entry(code.get_or_calculate_hash()).or_insert_with(|| {
-            meter::spend(code.len() as u64 / SEARCHED_BYTES_PER_GAS);
-            contains_rule(code)
-        });
-        guarded.extend(has_rule.then_some(contract));
+    let Marks { meter, searched, guarded, .. } = &mut context.host.chain;
+    let has_rule = searched.entry(code.get_or_calculate_hash()).or_insert_with(|| {
+        meter.spend(code.len() as u64 / SEARCHED_BYTES_PER_GAS);
+        contains_rule(code)
     });
-    host::log::<TOPICS, H>(context)
+    guarded.extend(has_rule.then_some(contract));
+    host::log::<TOPICS, _>(context)
 }
 
 /// The search takes about a nanosecond for this many bytes.
 const SEARCHED_BYTES_PER_GAS: u64 = 8;
-
-#[derive(Default)]
-struct Emitters {
-    /// The results of [`contains_rule`] by code hash.
-    searched: BTreeMap<B256, bool>,
-    guarded: BTreeSet<Address>,
-}
-
-thread_local! {
-    static EMITTERS: RefCell<Emitters> = RefCell::default();
-}
 
 fn selector(signature: &str) -> Selector {
     Selector::from_slice(&keccak256(signature)[..4])

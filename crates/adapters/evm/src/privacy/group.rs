@@ -11,7 +11,7 @@ use synod_types::{ActorId, Decode, Digest, Encode, encode_fields};
 use super::PrivacyRefused;
 use super::party::{self, PartyKey};
 use crate::error::StateError;
-use crate::meter;
+use crate::meter::{self, Meter};
 use crate::refusal::TxRefused;
 use crate::store::between;
 
@@ -115,11 +115,12 @@ impl Groups {
         tx: &mut Tx<'_>,
         from: PartyKey,
         others: &[PartyKey],
+        meter: &Meter,
     ) -> Result<(GroupId, Group), PrivacyRefused> {
         let group = Group { members: others.iter().copied().chain([from]).collect(), ..Group::default() };
         let id = GroupId::of_parties(&group.members);
         if !self.has_member(tx, &[from], id) {
-            self.insert(tx, id, &group)?;
+            self.insert(tx, id, &group, meter)?;
         }
         Ok((id, group))
     }
@@ -131,6 +132,7 @@ impl Groups {
         actor: ActorId,
         id: GroupId,
         mut group: Group,
+        meter: &Meter,
     ) -> Result<(), PrivacyRefused> {
         let keys = party::keys_of(tx, actor);
         let creator = keys.iter().find(|key| group.members.contains(key)).or(keys.first());
@@ -139,11 +141,11 @@ impl Groups {
         group.creator = Some(creator);
         let [from, to] = [0, u8::MAX].map(|byte| group.index_key(GroupId([byte; 32])));
         let count = tx.range(&self.by_members, between(&from, &to)).count();
-        meter::spend_each(count, meter::RECORD_GAS);
+        meter.spend_each(count, meter::RECORD_GAS);
         if count >= SAME_MEMBERS_MAX {
             return Err(PrivacyRefused::TooManyGroups);
         }
-        self.insert(tx, id, &group)
+        self.insert(tx, id, &group, meter)
     }
 
     /// Closes a group for further transactions.
@@ -179,9 +181,9 @@ impl Groups {
         group.transpose().map_err(|_| StateError::Damaged("group"))
     }
 
-    fn insert(&self, tx: &mut Tx<'_>, id: GroupId, group: &Group) -> Result<(), PrivacyRefused> {
+    fn insert(&self, tx: &mut Tx<'_>, id: GroupId, group: &Group, meter: &Meter) -> Result<(), PrivacyRefused> {
         check_members(tx, &group.members)?;
-        meter::spend_each(group.members.len(), meter::WRITE_GAS);
+        meter.spend_each(group.members.len(), meter::WRITE_GAS);
         for member in &group.members {
             tx.put(&self.memberships, [member.0, id.0].concat().as_slice(), Vec::new());
         }

@@ -9,7 +9,7 @@ use alloy_primitives::{Address, B256, Signature, U256, keccak256};
 
 use crate::call::SignedTransaction;
 use crate::chain::{AcceptedTransaction, Chain, OpenBlock};
-use crate::meter;
+use crate::meter::{self, Meter};
 use crate::receipt::Receipt;
 use crate::refusal::TxRefused;
 use crate::signed::{self, Envelope, Malleable};
@@ -24,12 +24,13 @@ impl Chain {
         tx: &mut synod_kv::Tx<'_>,
         block: &OpenBlock,
         salt: B256,
+        meter: &Meter,
     ) -> Result<AcceptedTransaction, TxRefused> {
         let (chain_id, to) = (Some(self.instance.chain_id), MARKER_ADDRESS.into());
         let marker = TxLegacy { chain_id, to, input: salt.into(), ..TxLegacy::default() };
         // Tools recover the sender. With a constant signature, each marker has another one, whose key is unknown.
         let envelope = Envelope::from(marker.into_signed(Signature::new(U256::ONE, U256::ONE, false)));
-        meter::spend(meter::RECOVERY_GAS);
+        meter.spend(meter::RECOVERY_GAS);
         let sender = signed::recover(&envelope, Malleable::Refused)?;
         let marker = SignedTransaction { sender, raw: envelope.encoded_2718().into() };
         // On a confidential instance, the block's gas and logs include those of hidden transactions.

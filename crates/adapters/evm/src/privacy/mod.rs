@@ -32,7 +32,8 @@ use crate::chain::{AcceptedTransaction, Chain, LOG_INDEXES_PER_TRANSACTION, Open
 use crate::code_cache::CodeCache;
 use crate::error::StateError;
 use crate::evm::{self, PERMUTATIONS_MAX};
-use crate::meter;
+use crate::marks::Marks;
+use crate::meter::{self, Meter};
 use crate::precompiles::Precompiles;
 use crate::receipt::Receipt;
 use crate::refusal::{Facts, TxRefused};
@@ -91,6 +92,7 @@ impl Chain {
         block: &OpenBlock,
         (actor, signed): (ActorId, &SignedTransaction),
         salt: B256,
+        meter: &Meter,
     ) -> Result<AcceptedTransaction, TxRefused> {
         let transaction = PrivateTransaction::decode(&signed.raw)?;
         if !party::keys_of(tx, actor).contains(&transaction.from) {
@@ -98,7 +100,7 @@ impl Chain {
         }
         let (id, group) = match &transaction.recipients {
             Recipients::Group(id) => (*id, groups.active(tx, &[transaction.from], *id)?),
-            Recipients::Parties(parties) => groups.get_or_create(tx, transaction.from, parties)?,
+            Recipients::Parties(parties) => groups.get_or_create(tx, transaction.from, parties, meter)?,
         };
         let execution = Execution {
             group: id,
@@ -107,7 +109,7 @@ impl Chain {
             stored: signed,
             hash: None,
         };
-        Ok(self.execute_private(tx, groups, block, &execution, salt)?.0)
+        Ok(self.execute_private(tx, groups, block, &execution, salt, meter)?.0)
     }
 
     /// Runs a transaction, stores its result for the members, and adds the marker. Also returns the contracts that it has created.
@@ -118,22 +120,23 @@ impl Chain {
         block: &OpenBlock,
         &Execution { group, members, envelope, stored, hash }: &Execution<'_>,
         salt: B256,
+        meter: &Meter,
     ) -> Result<(AcceptedTransaction, Vec<Address>), TxRefused> {
         self.check_policy(envelope, block)?;
         let maps = self.maps.of_group(Some(groups.prefix(group)));
         // With the shared cache, the time and the gas would show whether another group has run the same code.
-        let store = Store { view: &*tx, maps: &maps, codes: &CodeCache::default(), before: None };
-        let mut env = signed::tx_env(envelope, stored.sender, Fees::Free);
+        let store = Store { view: &*tx, maps: &maps, codes: &CodeCache::default(), meter, before: None };
+        let mut env = signed::tx_env(envelope, stored.sender, Fees::Free, meter);
         env.gas_limit = gas_cap(&*tx, &self.instance, env.gas_limit).unwrap_or(env.gas_limit);
         let (cfg, facts) = (block.cfg.clone(), Facts::of(envelope));
-        let outcome =
-            evm::run(store, cfg.clone(), block.env.clone(), Precompiles::new(cfg.spec), env, PERMUTATIONS_MAX)
-                .map_err(|error| TxRefused::from_run(error, &self.instance, stored.sender, &facts))?;
-        settle(tx, &maps, &outcome.state);
+        let marks = Marks::new(meter, PERMUTATIONS_MAX);
+        let (outcome, _) = evm::run(store, cfg.clone(), block.env.clone(), Precompiles::new(cfg.spec), env, marks);
+        let outcome = outcome.map_err(|error| TxRefused::from_run(error, &self.instance, stored.sender, &facts))?;
+        settle(tx, &maps, &outcome.state, meter);
         let created = outcome.state.iter().filter(|(_, account)| account.is_created()).map(|(address, _)| *address);
 
         let at = Position { block: block.header.number, index: block.progress.transactions };
-        let marker = self.add_marker(tx, block, salt)?;
+        let marker = self.add_marker(tx, block, salt, meter)?;
         let name = hash.map_or(Name::Marker(marker.hash), Name::Hash);
         let (claimed, hash) = (hash.unwrap_or_else(|| keccak256(&stored.raw)), hash.unwrap_or(marker.hash));
         let (success, output) = (outcome.result.is_success(), outcome.result.output().cloned().unwrap_or_default());
@@ -146,10 +149,10 @@ impl Chain {
         maps.transactions.put(tx, &*maps.key(&key), store::transaction_encode(stored));
         maps.receipts.put(tx, &*maps.key(&key), receipt);
         if matches!(name, Name::Marker(_)) && output.len() <= OUTPUT_BYTES_MAX {
-            meter::spend_each(output.len(), meter::BYTE_GAS);
+            meter.spend_each(output.len(), meter::BYTE_GAS);
             groups.outputs.put(tx, key, output.as_ref());
         }
-        meter::spend_each(members.len(), meter::WRITE_GAS);
+        meter.spend_each(members.len(), meter::WRITE_GAS);
         for member in members {
             groups.positions.put(tx, name.key(*member), [&group.0[..], &key].concat());
         }

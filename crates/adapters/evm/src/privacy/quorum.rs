@@ -24,9 +24,9 @@ use super::party::{self, PartyKey};
 use super::{Execution, PrivacyRefused};
 use crate::account::Account;
 use crate::call::SignedTransaction;
-use crate::chain::{AcceptedTransaction, Chain, OpenBlock};
+use crate::chain::{AcceptedTransaction, Chain, OpenBlock, Runtime};
 use crate::code_cache::CodeCache;
-use crate::meter;
+use crate::meter::{self, Meter};
 use crate::refusal::TxRefused;
 use crate::settle::put_account;
 use crate::signed::{self, Envelope, SignedRefused, TRANSACTION_BYTES_MAX};
@@ -105,6 +105,7 @@ impl Chain {
         block: &OpenBlock,
         (actor, transaction): (ActorId, &QuorumTransaction),
         salt: B256,
+        meter: &Meter,
     ) -> Result<AcceptedTransaction, TxRefused> {
         let QuorumTransaction { signed: SignedTransaction { sender, raw }, payload, from, parties } = transaction;
         if !party::keys_of(tx, actor).contains(from) {
@@ -119,7 +120,8 @@ impl Chain {
         }
 
         // The EVM checks the nonce in the group's state, and derives addresses from it.
-        let account = self.store(tx, &CodeCache::default()).account(*sender)?.unwrap_or_default();
+        let runtime = Runtime { codes: &CodeCache::default(), meter };
+        let account = self.store(tx, runtime).account(*sender)?.unwrap_or_default();
         let maps = self.maps.of_group(Some(groups.prefix(group)));
         put_account(tx, &maps, *sender, &Account { nonce: account.nonce, ..Account::default() });
 
@@ -135,21 +137,21 @@ impl Chain {
             stored: &SignedTransaction { sender: *sender, raw: on_chain(1).encoded_2718().into() },
             hash: Some(keccak256(raw)),
         };
-        let (accepted, created) = self.execute_private(tx, groups, block, &execution, salt)?;
+        let (accepted, created) = self.execute_private(tx, groups, block, &execution, salt, meter)?;
         put_account(tx, &self.maps, *sender, &Account { nonce: account.nonce.saturating_add(1), ..account });
-        meter::spend_each(created.len() * parties.len(), meter::WRITE_GAS);
+        meter.spend_each(created.len() * parties.len(), meter::WRITE_GAS);
         for (address, party) in created.iter().flat_map(|address| parties.iter().map(move |party| (address, party))) {
             tx.put(&groups.contracts, contract_key(*party, *address).as_slice(), group.0.as_slice());
         }
-        groups.note_parties(tx, group, parties);
+        groups.note_parties(tx, group, parties, meter);
         Ok(accepted)
     }
 }
 
 impl Groups {
-    fn note_parties(&self, tx: &mut Tx<'_>, group: GroupId, parties: &BTreeSet<PartyKey>) {
+    fn note_parties(&self, tx: &mut Tx<'_>, group: GroupId, parties: &BTreeSet<PartyKey>, meter: &Meter) {
         if !tx.has(&self.parties, &group.0) {
-            meter::spend_each(parties.len(), meter::WRITE_GAS);
+            meter.spend_each(parties.len(), meter::WRITE_GAS);
             tx.put(&self.parties, group.0.as_slice(), parties.iter().flat_map(|party| party.0).collect::<Vec<_>>());
             parties.iter().for_each(|party| tx.put(&self.parties, [party.0, group.0].concat().as_slice(), Vec::new()));
         }

@@ -6,6 +6,7 @@ use serde::Deserialize;
 
 use super::error::RpcError;
 use super::params::{AddressParam, Quantity, Quantity64};
+use crate::meter::Meter;
 use crate::signed;
 
 /// An authorization as tools put it into a call object.
@@ -26,9 +27,10 @@ pub(crate) struct AuthorizationObject {
 pub(crate) fn recovered(
     objects: Vec<AuthorizationObject>,
     gas_limit: u64,
+    meter: &Meter,
 ) -> Result<Vec<Either<SignedAuthorization, RecoveredAuthorization>>, RpcError> {
     signed::check_authorizations(objects.len(), gas_limit).map_err(|unpaid| RpcError::server(unpaid.to_string()))?;
-    let recovered = |object: AuthorizationObject| Either::Right(signed::recovered(object.signed()));
+    let recovered = |object: AuthorizationObject| Either::Right(signed::recovered(object.signed(), meter));
     Ok(objects.into_iter().map(recovered).collect())
 }
 

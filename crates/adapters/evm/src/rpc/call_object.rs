@@ -16,6 +16,7 @@ use super::viewer::Viewer;
 use crate::hex;
 use crate::instance::Instance;
 use crate::json_keys::AnyCase;
+use crate::meter::Meter;
 use crate::refusal::{TIP_ABOVE_FEE, TxRefused};
 use crate::signed::Envelope;
 
@@ -85,7 +86,13 @@ impl CallObject {
     }
 
     /// The call for the EVM, with at most `gas_max`. Fees count only on historic instances.
-    pub(super) fn tx_env(self, instance: &Instance, sender: Address, gas_max: u64) -> Result<TxEnv, RpcError> {
+    pub(super) fn tx_env(
+        self,
+        instance: &Instance,
+        sender: Address,
+        gas_max: u64,
+        meter: &Meter,
+    ) -> Result<TxEnv, RpcError> {
         let chain_id = instance.chain_id;
         if let Some(Quantity64(asked)) = self.chain_id
             && asked != chain_id
@@ -126,7 +133,7 @@ impl CallObject {
             blob_hashes,
             max_fee_per_blob_gas: self.max_fee_per_blob_gas.unwrap_or_default().0,
             // Last, because an error after this work would leave it unpaid.
-            authorization_list: authorizations::recovered(authorizations, gas_limit)?,
+            authorization_list: authorizations::recovered(authorizations, gas_limit, meter)?,
         })
     }
 

@@ -50,7 +50,7 @@ pub(super) fn fill_transaction(reader: &Reader<'_>, object: CallObject, json: &m
         None => estimate_gas(reader, object.clone(), BlockId::Latest, Default::default())?,
     };
     // The gas that the transaction gets bounds the work on its authorizations.
-    let tx = object.clone().tx_env(instance, sender, gas.min(instance.limits.gas_limit))?;
+    let tx = object.clone().tx_env(instance, sender, gas.min(instance.limits.gas_limit), reader.store.meter)?;
     let tx = TxEnv { gas_limit: gas, ..tx };
     reader.spend_gas(tx.authorization_list.len() as u64 * PER_EMPTY_ACCOUNT_COST);
     let header = &latest(reader)?.header;

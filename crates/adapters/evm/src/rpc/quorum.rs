@@ -16,13 +16,12 @@ use super::visible::VisibleReceipt;
 use super::{logs, methods, privacy};
 use crate::call::{Action, SignedTransaction};
 use crate::hex;
-use crate::jsonrpc::SEND_QUORUM;
 use crate::privacy::Name;
 use crate::privacy::group::{GroupId, Groups};
 use crate::privacy::party::{self, PartyKey};
 use crate::privacy::quorum::QuorumTransaction;
 
-/// The second parameter of [`SEND_QUORUM`]. `privacyFlag` and `mandatoryFor` are ignored: all parties get every transaction.
+/// The second parameter of `eth_sendRawPrivateTransaction`. `privacyFlag` and `mandatoryFor` are ignored: all parties get every transaction.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Options {
@@ -32,7 +31,7 @@ struct Options {
     payload: Option<hex::Data>,
 }
 
-/// The call for [`SEND_QUORUM`].
+/// The call for `eth_sendRawPrivateTransaction`.
 pub(super) fn plan_call(params: &Params<'_>) -> Result<Action, RpcError> {
     let (hex::Data(raw), Options { private_for, private_from, payload }) = (params.required(0)?, params.required(1)?);
     let (from, hex::Data(payload)) = private_from.zip(payload).ok_or_else(|| {

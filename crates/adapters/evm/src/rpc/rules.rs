@@ -17,6 +17,7 @@ use crate::block::block_env;
 use crate::error::StateError;
 use crate::evm::{self, PERMUTATIONS_MAX, Purpose, RunError};
 use crate::live::next_header;
+use crate::marks::Marks;
 use crate::meter;
 use crate::precompiles::Precompiles;
 
@@ -111,10 +112,11 @@ fn call(
     };
     let scratch = Scratch::new(*store, viewer);
     let cfg = evm::rules(instance, &header, Purpose::Question);
-    meter::take();
+    let meter = store.meter;
+    meter.take();
     let (block, precompiles) = (block_env(&header, fork), Precompiles::new(fork));
-    let outcome = evm::run(scratch.database(), cfg, block, precompiles, tx, PERMUTATIONS_MAX);
-    reader.spend_gas((meter::take().saturating_sub(INTRINSIC_GAS) + meter::CALL_GAS).next_multiple_of(RULE_GAS_STEP));
+    let (outcome, _) = evm::run(scratch.database(), cfg, block, precompiles, tx, Marks::new(meter, PERMUTATIONS_MAX));
+    reader.spend_gas((meter.take().saturating_sub(INTRINSIC_GAS) + meter::CALL_GAS).next_multiple_of(RULE_GAS_STEP));
     outcome.map_err(|error| match error {
         RunError::Database(error) => error.into(),
         _ => RpcError::server("the node cannot evaluate the rules of contracts"),

@@ -10,7 +10,6 @@ use alloy_primitives::{Address, Bytes, TxKind};
 use revm::context::result::{ExecutionResult, InvalidTransaction, ResultAndState};
 use revm::context::{BlockEnv, CfgEnv, TxEnv};
 use revm::database::WrapDatabaseRef;
-use revm::handler::MainnetContext;
 use revm::primitives::hardfork::SpecId;
 use revm::{DatabaseRef as _, Inspector};
 use revm_inspectors::access_list::AccessListInspector;
@@ -26,7 +25,7 @@ use crate::error::StateError;
 use crate::evm::{self, KECCAK_BLOCK_WORK, PERMUTATIONS_MAX, Purpose, RunError};
 use crate::instance::Instance;
 use crate::live::next_header;
-use crate::meter;
+use crate::marks::{MarkedContext, Marks};
 use crate::precompiles::Precompiles;
 use crate::refusal::{Facts, describe};
 
@@ -164,7 +163,7 @@ pub(super) struct Simulation<'a> {
 }
 
 /// What an inspector sees.
-pub(super) type ScratchContext<'s> = MainnetContext<WrapDatabaseRef<&'s Scratch<'s>>>;
+pub(super) type ScratchContext<'s> = MarkedContext<'s, WrapDatabaseRef<&'s Scratch<'s>>>;
 
 impl<'a> Simulation<'a> {
     pub(super) fn new(
@@ -174,7 +173,7 @@ impl<'a> Simulation<'a> {
         overrides: Overrides,
         gas_max: u64,
     ) -> Result<Self, RpcError> {
-        meter::take();
+        reader.store.meter.take();
         check_gas(reader)?;
         let instance = reader.instance;
         let store = reader.state(id)?;
@@ -192,7 +191,7 @@ impl<'a> Simulation<'a> {
         let fork = instance.fork_at(header.number, header.timestamp);
         let mut block = block_env(&header, fork);
         let gas_max = evm::question_gas_max(gas_max, fork);
-        let tx = object.tx_env(instance, sender, gas_max)?;
+        let tx = object.tx_env(instance, sender, gas_max, reader.store.meter)?;
         let mut cfg = evm::rules(instance, &header, Purpose::Question);
         // Without a fee, the call need not meet the base fee, and sees none, as in geth.
         if tx.gas_price == 0 {
@@ -214,7 +213,7 @@ impl<'a> Simulation<'a> {
 
     /// A simulation in the block with this header. The caller sets the transaction.
     pub(super) fn in_block(reader: &'a Reader<'a>, scratch: Scratch<'a>, header: &Header) -> Self {
-        meter::take();
+        reader.store.meter.take();
         let fork = reader.instance.fork_at(header.number, header.timestamp);
         let (block, cfg) = (block_env(header, fork), evm::rules(reader.instance, header, Purpose::Question));
         Self { reader, scratch, block, cfg, precompiles: Precompiles::new(fork), tx: TxEnv::default(), unproven: None }
@@ -234,10 +233,11 @@ impl<'a> Simulation<'a> {
         inspector: impl Inspector<ScratchContext<'s>>,
     ) -> Result<Result<ResultAndState, RunError>, RpcError> {
         check_gas(self.reader)?;
+        let meter = self.reader.store.meter;
         let (cfg, block, extensions) = (self.cfg.clone(), self.block.clone(), (self.precompiles.clone(), inspector));
-        let outcome = evm::inspect(self.scratch.database(), cfg, block, extensions, self.tx.clone());
+        let outcome = evm::inspect(self.scratch.database(), cfg, block, extensions, self.tx.clone(), meter);
         // A run that ends with an error does not report its gas.
-        self.reader.spend_gas(meter::take() + if outcome.is_ok() { 0 } else { self.tx.gas_limit });
+        self.reader.spend_gas(meter.take() + if outcome.is_ok() { 0 } else { self.tx.gas_limit });
         Ok(outcome)
     }
 
@@ -253,13 +253,15 @@ impl<'a> Simulation<'a> {
     /// Like [`Self::run`], with the EVM's own error.
     fn try_run(&self, gas_limit: u64, permutations_max: u64) -> Result<Result<ExecutionResult, RunError>, RpcError> {
         check_gas(self.reader)?;
+        let meter = self.reader.store.meter;
         let tx = TxEnv { gas_limit, ..self.tx.clone() };
         let run = if self.reader.instance.is_confidential() { evm::run_confidential } else { evm::run };
         let (cfg, block, precompiles) = (self.cfg.clone(), self.block.clone(), self.precompiles.clone());
-        let outcome = run(self.scratch.database(), cfg, block, precompiles, tx, permutations_max);
-        self.reader.spend_gas(meter::take().max(TRANSFER_GAS));
+        let marks = Marks::new(meter, permutations_max);
+        let (outcome, marks) = run(self.scratch.database(), cfg, block, precompiles, tx, marks);
+        self.reader.spend_gas(meter.take().max(TRANSFER_GAS));
         if let Some(from) = self.unproven
-            && (evm::has_seen_zero_sender() || !self.tx.value.is_zero())
+            && (marks.has_seen_zero_sender || !self.tx.value.is_zero())
         {
             return Err(RpcError::unauthorized(format!(
                 "the call depends on its sender, and {from} is not proven; log in with synod_login, sign the query, or omit `from`"

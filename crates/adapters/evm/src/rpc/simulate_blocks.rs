@@ -261,7 +261,7 @@ impl Simulator<'_> {
             check_nonce(nonce, next)?;
         }
         let gas_max = evm::question_gas_max(asked.min(self.gas_left), fork);
-        self.current.tx = object.clone().tx_env(reader.instance, sender, gas_max)?;
+        self.current.tx = object.clone().tx_env(reader.instance, sender, gas_max, reader.store.meter)?;
         let envelope = object.unsigned(reader.instance, &self.current.tx, nonce, fork)?;
         let (ResultAndState { result, state }, logs) = self.run()?;
         self.current.scratch.commit(state);
@@ -341,8 +341,8 @@ impl Simulator<'_> {
     fn system_call(&mut self, call: SystemCall) -> Result<Bytes, RpcError> {
         let Simulation { reader, scratch, cfg, block, .. } = &self.current;
         check_gas(reader)?;
-        let outcome = evm::run_system_call(scratch.database(), cfg.clone(), block.clone(), call);
-        reader.spend_gas(meter::take() + meter::CALL_GAS);
+        let outcome = evm::run_system_call(scratch.database(), cfg.clone(), block.clone(), call, reader.store.meter);
+        reader.spend_gas(reader.store.meter.take() + meter::CALL_GAS);
         let (state, output) = outcome.map_err(|error| self.current.refused(error))?;
         self.current.scratch.commit(state);
         Ok(output)

@@ -115,7 +115,8 @@ fn trace_transaction(
     let mut simulation = Simulation::in_block(reader, Scratch::new(store, reader.viewer()?), &block.header);
     simulation.block.prevrandao = receipt.randomness.or(simulation.block.prevrandao);
     let is_live = instance.is_live_at(block.header.number);
-    simulation.tx = signed::tx_env(&envelope, stored.sender, if is_live { Fees::Free } else { Fees::Signed });
+    simulation.tx =
+        signed::tx_env(&envelope, stored.sender, if is_live { Fees::Free } else { Fees::Signed }, reader.store.meter);
     simulation.tx.gas_limit = receipt.gas_cap.unwrap_or(simulation.tx.gas_limit);
     if is_live {
         simulation.scratch.note_parent(&block.header, simulation.cfg.spec)?;

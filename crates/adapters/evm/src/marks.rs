@@ -1,0 +1,47 @@
+//! What Synod's instructions count and note during one run of the EVM. revm keeps it in the field `chain` of its context.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use alloy_primitives::{Address, B256};
+use revm::Journal;
+use revm::context::{BlockEnv, CfgEnv, Context, TxEnv};
+use revm::interpreter::InstructionContext;
+use revm::interpreter::interpreter::EthInterpreter;
+
+use crate::meter::Meter;
+
+/// The marks of one run. They include calls that have reverted.
+#[derive(Debug)]
+pub(crate) struct Marks<'m> {
+    pub(crate) meter: &'m Meter,
+    /// The permutations of KECCAK256 that the run may still use.
+    pub(crate) permutations_left: u64,
+    /// Whether a contract has asked for its sender, and got the zero address.
+    pub(crate) has_seen_zero_sender: bool,
+    /// Whether a contract has executed PREVRANDAO.
+    pub(crate) has_seen_randomness: bool,
+    /// The contracts that have emitted a [guarded](crate::access::guarded) log. Only confidential runs note them.
+    pub(crate) guarded: BTreeSet<Address>,
+    /// Whether the code with this hash guards its logs, so that a run searches each code once.
+    pub(crate) searched: BTreeMap<B256, bool>,
+}
+
+impl<'m> Marks<'m> {
+    /// The marks at the start of a run that may hash up to `permutations_max`.
+    pub(crate) const fn new(meter: &'m Meter, permutations_max: u64) -> Self {
+        Self {
+            meter,
+            permutations_left: permutations_max,
+            has_seen_zero_sender: false,
+            has_seen_randomness: false,
+            guarded: BTreeSet::new(),
+            searched: BTreeMap::new(),
+        }
+    }
+}
+
+/// Mainnet's context with marks.
+pub(crate) type MarkedContext<'m, D> = Context<BlockEnv, TxEnv, CfgEnv, D, Journal<D>, Marks<'m>>;
+
+/// The argument of an instruction.
+pub(crate) type Step<'a, 'm, D> = InstructionContext<'a, MarkedContext<'m, D>, EthInterpreter>;
