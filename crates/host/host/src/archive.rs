@@ -68,7 +68,7 @@ impl Archiver {
         if let Some((_, archived, _)) = files.iter().rfind(|(.., metadata)| metadata.is_symlink()) {
             fs::metadata(archived).map_err(|_| io::Error::other("earlier files are missing there; is it mounted?"))?;
         }
-        let snapshots = self.snapshots.list()?.check(Ok::<_, io::Error>)?;
+        let snapshots = self.snapshots.list()?.danger_unchecked("the host has listed its own files");
         let needed_from = LogIndex(snapshots.into_iter().min().unwrap_or_default());
         let mut after: u64 = files.iter().map(|(.., metadata)| metadata.len()).sum();
         for pair in files.windows(2) {

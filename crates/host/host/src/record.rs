@@ -65,10 +65,8 @@ impl Recorder {
     }
 }
 
-/// The host created this value itself. Only the enclave must not trust it.
 fn open<T>(value: Untrusted<T>) -> T {
-    let Ok(value) = value.check(Ok::<T, std::convert::Infallible>);
-    value
+    value.danger_unchecked("the host created this value; only the enclave must not trust it")
 }
 
 #[cfg(test)]

@@ -138,8 +138,7 @@ pub fn copy_ledger(from: &Path, to: &Path, network: Digest) -> Result<(), HostEr
         target.write(&[Append { vote: Some(vote), ..Append::default() }])?;
     }
     for record in source.records() {
-        // It was checked when it entered the source, and the enclave checks it again.
-        let Ok(record) = record?.check(Ok::<_, std::convert::Infallible>);
+        let record = record?.danger_unchecked("checked when it entered the source, and the enclave checks it again");
         target.append(&record)?;
     }
     target.flush()?;

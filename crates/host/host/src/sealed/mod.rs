@@ -106,7 +106,7 @@ pub fn remove_oldest_snapshot(snapshots: &dyn SealedFiles) -> bool {
 
 /// Ascending.
 fn numbers(files: &dyn SealedFiles) -> Vec<u64> {
-    let listed = files.list().and_then(|listed| listed.check(Ok::<_, std::io::Error>));
+    let listed = files.list().map(|listed| listed.danger_unchecked("the host has listed its own files"));
     let mut numbers = listed.unwrap_or_default();
     numbers.sort_unstable();
     numbers
