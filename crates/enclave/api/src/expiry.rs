@@ -10,21 +10,22 @@ use synod_governance::Tables;
 use synod_governance::renewal::{Expiring, expiring};
 use tokio::time::{Instant, sleep};
 
-use crate::client::service::Service;
+use crate::service::Service;
 
 /// Updates [`Service::expiring`] with at most [`SHOWN_MAX`] certificates, and warns the operator once a day.
 pub async fn watch(service: Arc<Service>) {
-    let mut tables = service.tables.subscribe();
+    let mut tables = service.committed.tables.subscribe();
     let mut warned: Option<(Arc<[Expiring]>, Instant)> = None;
     loop {
         tables.borrow_and_update();
         let soon = look(&service);
-        *service.expiring.lock() = Arc::clone(&soon);
+        *service.telemetry.expiring.lock() = Arc::clone(&soon);
         let is_repeated = |(previous, at): &(Arc<[Expiring]>, Instant)| *previous == soon && at.elapsed() < WARN_EVERY;
         if !warned.as_ref().is_some_and(is_repeated) {
             if !soon.is_empty() {
                 let hint = "list them with `synod node status` and renew them with `synod identity renew`";
                 tracing::warn!(
+                    target: LOG_TARGET,
                     hint,
                     "actors' certificates expire soon or have expired; actors with expired certificates are not served"
                 );
@@ -44,12 +45,12 @@ pub async fn watch(service: Arc<Service>) {
 }
 
 fn look(service: &Service) -> Arc<[Expiring]> {
-    let snapshot = service.tables.latest();
+    let snapshot = service.committed.tables.latest();
     let actors = Tables::new(&snapshot.state).actors().expect("the node has read these tables");
     let expiry = actors.values().filter_map(|actor| Some(actor.certificate.read().ok()?.valid_until())).min();
-    service.metrics.actor_expiry.set(expiry.unwrap_or_default().seconds());
+    service.telemetry.metrics.actor_expiry.set(expiry.unwrap_or_default().seconds());
     let actors = actors.values().map(|actor| (actor.role, actor.name.as_str(), &actor.certificate));
-    expiring(actors, service.calendar.now()).into_iter().take(SHOWN_MAX).collect()
+    expiring(actors, service.committed.calendar.now()).into_iter().take(SHOWN_MAX).collect()
 }
 
 /// The interval between checks without governance transactions.
@@ -64,6 +65,9 @@ const WARN_EVERY: Duration = Duration::from_secs(86_400);
 /// Certificates listed in the status: enough for a page, and small for clients that poll.
 const SHOWN_MAX: usize = 100;
 
+/// The name by which operators filter these messages.
+const LOG_TARGET: &str = "synod_enclave::client::expiry";
+
 #[cfg(test)]
 mod tests {
     use synod_governance::{Pins, Role};
@@ -75,7 +79,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn certificates_are_listed_until_they_are_renewed() {
         let world = World::new();
-        let now = world.service.calendar.now();
+        let now = world.service.committed.calendar.now();
         let holder =
             |name, days: u64| make(name, None, |params| until(params, now.after(Duration::from_secs(days * 86_400))));
         let (far, near) = (holder("far", 400), holder("near", 40));
@@ -84,7 +88,8 @@ mod tests {
         world.govern(&both);
         let watching = tokio::spawn(watch(Arc::clone(&world.service)));
         settle().await;
-        let names = || world.service.expiring.lock().iter().map(|expiring| expiring.name.clone()).collect::<Vec<_>>();
+        let names =
+            || world.service.telemetry.expiring.lock().iter().map(|expiring| expiring.name.clone()).collect::<Vec<_>>();
         assert_eq!(names(), [near.certificate.actor_id().to_string()]);
 
         world.govern(&both.with(Role::Participant, &holder("near", 400).certificate, Pins::default()));

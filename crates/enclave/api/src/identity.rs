@@ -25,15 +25,14 @@ use synod_crypto::Certificate;
 use synod_crypto::chain::{ACTORS, ChainRefused};
 use synod_governance::{AuthDependencies, Caller, IdentityRefused, Read, Scope, Tables, identify};
 use synod_node::{Refusal, SessionValidity};
+use synod_transport::{Calendar, Lock};
 use synod_types::{ActorId, Time};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
-use crate::client::governance_tables::GovernanceSnapshot;
-use crate::client::http::error::Failure;
-use crate::client::service::Service;
-use crate::clock::Calendar;
-use crate::lock::Lock;
+use crate::committed::governance_tables::GovernanceSnapshot;
+use crate::http::error::Failure;
+use crate::service::Service;
 
 /// The authentication of one session, with the tables to watch for changes.
 pub struct Identity {
@@ -64,9 +63,9 @@ impl Identity {
     /// # Errors
     /// If the chain authenticates no actor.
     pub fn authenticate(service: &Service, presented: Vec<Vec<u8>>, exporter: [u8; 32]) -> Result<Self, Failure> {
-        let mut tables = service.tables.subscribe();
+        let mut tables = service.committed.tables.subscribe();
         let snapshot = Arc::clone(&tables.borrow_and_update());
-        let caller = look_up(&snapshot, &service.calendar, &presented)?;
+        let caller = look_up(&snapshot, &service.committed.calendar, &presented)?;
         // Certificates up to the actor's own are well-formed. Later ones have no effect.
         let id =
             |der: &Vec<u8>| Certificate::from_der(der.clone()).map_or_else(|_| ActorId::default(), |it| it.actor_id());
@@ -88,7 +87,7 @@ impl Identity {
     /// Completes when the authentication ends, with the reason.
     pub async fn ended(mut self, service: &Service) -> &'static str {
         loop {
-            let expired = expired(&service.calendar, self.client.validity().valid_until);
+            let expired = expired(&service.committed.calendar, self.client.validity().valid_until);
             tokio::select! {
                 biased;
                 changed = self.tables.changed() => {
@@ -135,11 +134,11 @@ impl AuthenticatedClient {
     /// If the client no longer authenticates as its actor.
     pub fn reauthenticate(&self, service: &Service) -> Result<SessionValidity, Failure> {
         let mut authentication = self.authentication.lock();
-        let snapshot = service.tables.latest();
+        let snapshot = service.committed.tables.latest();
         let grounds = AuthDependencies::of(&snapshot.state, &self.ids);
         // Skip the chain validation if nothing that it depends on has changed.
-        if grounds != authentication.grounds || authentication.validity.valid_until < service.calendar.now() {
-            let caller = look_up(&snapshot, &service.calendar, &self.presented)?;
+        if grounds != authentication.grounds || authentication.validity.valid_until < service.committed.calendar.now() {
+            let caller = look_up(&snapshot, &service.committed.calendar, &self.presented)?;
             if caller.actor != self.actor {
                 return Err(Refusal::NotAuthorized.into());
             }

@@ -153,7 +153,7 @@ fn reauthentication_uses_the_current_tables() {
     let identity = Identity::authenticate(&world.service, house.chain(&clerk, &house.treasury), [0; 32]).unwrap();
     let client = identity.client();
     assert_eq!(client.validity().seqno.0, 1);
-    assert!(client.validity().valid_until > world.service.calendar.now());
+    assert!(client.validity().valid_until > world.service.committed.calendar.now());
 
     let other = first.with(Role::Participant, &make("other", None, |_| ()).certificate, Pins::default());
     world.govern(&other);
@@ -170,7 +170,7 @@ fn reauthentication_uses_the_current_tables() {
 async fn sessions_end_when_their_leaf_expires() {
     let (world, house) = (World::new(), Organisation::new("house"));
     world.govern(&tables(&house));
-    let end = world.service.calendar.now().after(Duration::from_secs(3 * 86_400));
+    let end = world.service.committed.calendar.now().after(Duration::from_secs(3 * 86_400));
     let clerk = leaf_but("clerk", &house.treasury, "gov", |params| until(params, end));
     let identity = Identity::authenticate(&world.service, house.chain(&clerk, &house.treasury), [0; 32]).unwrap();
     let begun = Instant::now();
@@ -183,12 +183,12 @@ async fn sessions_end_when_their_leaf_expires() {
 #[tokio::test(start_paused = true)]
 async fn certificates_expire_by_ledger_time_if_the_clock_is_behind() {
     let noted: [fn(&World, Time); 2] = [
-        |world, time| world.service.committed(TxId::new(View(2), Seqno(1)), time),
+        |world, time| world.service.committed.record_block(TxId::new(View(2), Seqno(1)), time),
         |world, time| world.govern_at(&tables(&Organisation::new("house")), time),
     ];
     for note in noted {
         let (world, house) = (World::new(), Organisation::new("house"));
-        let soon = world.service.calendar.now().after(Duration::from_secs(3_600));
+        let soon = world.service.committed.calendar.now().after(Duration::from_secs(3_600));
         let clerk = leaf_but("clerk", &house.treasury, "gov", |params| until(params, soon));
         let chain = house.chain(&clerk, &house.treasury);
         world.govern(&tables(&house));
@@ -214,7 +214,7 @@ fn single(end: Time) -> Holder {
 #[tokio::test(start_paused = true)]
 async fn expired_actors_can_only_use_governance() {
     let world = World::new();
-    let now = world.service.calendar.now();
+    let now = world.service.committed.calendar.now();
     let soon = now.after(Duration::from_secs(3_600));
     let (old, new) = (single(soon), single(soon.after(Duration::from_secs(86_400))));
     let first = Tables::default().with(Role::Member, &old.certificate, Pins::default());
@@ -223,7 +223,7 @@ async fn expired_actors_can_only_use_governance() {
     let client = Arc::clone(identity.client());
     assert_eq!(client.check_scope(), Ok(()), "before the registered certificate expires");
 
-    world.service.calendar.note(soon.after(Duration::from_secs(2)));
+    world.service.committed.calendar.note(soon.after(Duration::from_secs(2)));
     assert_eq!(prove(&world, vec![old.der()]), Err((403, "CertificateExpired")));
     let validity = client.reauthenticate(&world.service).unwrap();
     assert_eq!(client.check_scope().unwrap_err().code, "CertificateExpired");

@@ -6,7 +6,7 @@
 
 use synod_types::GOVERNANCE_NAME;
 
-use crate::client::http::error::Failure;
+use crate::http::error::Failure;
 
 /// The purpose of a session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

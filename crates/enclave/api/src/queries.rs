@@ -6,9 +6,9 @@ use synod_node::{Query, QueryAnswer, Refusal, Status, TxStatus};
 use synod_types::TxId;
 use synod_worker::{ContentType, Reply, SettingsRefused};
 
-use crate::client::http::error::Failure;
-use crate::client::http::response::Response;
-use crate::client::service::Service;
+use crate::http::error::Failure;
+use crate::http::response::Response;
+use crate::service::Service;
 
 /// Whether the answer says that a transaction is not committed; this may change.
 pub const fn is_denial(answer: &Result<QueryAnswer, Refusal>) -> bool {
@@ -61,7 +61,7 @@ fn status_reply(service: &Service, status: &Status) -> Reply {
         "epoch": status.epoch.0,
         "disk_low": status.disk_low,
         "memory_low": status.memory_low,
-        "growth": service.growth.json(),
+        "growth": service.telemetry.growth.json(),
         "protocol": {
             "in_force": status.protocol.in_force,
             "known": synod_governance::protocol::LATEST,
@@ -73,14 +73,14 @@ fn status_reply(service: &Service, status: &Status) -> Reply {
         shown["pause"] = serde_json::json!(pause);
     }
     let refused = |(adapter, refused): (&str, SettingsRefused)| {
-        let decided = service.governance.txid_of(refused.decided_at).map(|txid| txid.to_string());
+        let decided = service.committed.governance.txid_of(refused.decided_at).map(|txid| txid.to_string());
         serde_json::json!({ "adapter": adapter, "decided": decided, "reason": refused.reason })
     };
-    let refused: Vec<_> = service.reader.refused_settings().map(refused).collect();
+    let refused: Vec<_> = service.committed.reader.refused_settings().map(refused).collect();
     if !refused.is_empty() {
         shown["settings_refused"] = refused.into();
     }
-    let expiring = Arc::clone(&service.expiring.lock());
+    let expiring = Arc::clone(&service.telemetry.expiring.lock());
     let expiring = expiring.iter().map(|certificate| {
         let (holder, name, expires) = (certificate.role.name(), &certificate.name, certificate.until.seconds());
         serde_json::json!({ "holder": holder, "name": name, "expires": expires })

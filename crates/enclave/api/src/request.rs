@@ -16,22 +16,21 @@ use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use synod_node::{Query, Refusal, SessionValidity};
+use synod_transport::{Length, Permit};
 use synod_types::{AdapterId, RequestId, Seqno, TxId};
 use synod_worker::{ActorFacts, Method, Plan, Reply, Request};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use crate::client::calls::Kept;
-use crate::client::connection::Connection;
-use crate::client::governance::route::GovRoute;
-use crate::client::governance::watch::Watch;
-use crate::client::http::error::Failure;
-use crate::client::http::head::ReadOptions;
-use crate::client::http::response::Response;
-use crate::client::quota::Permit;
-use crate::client::router::{Route, route};
-use crate::client::service::Service;
-use crate::client::{metrics, probes, queries, usage};
-use crate::pool::Length;
+use crate::connection::Connection;
+use crate::governance::watch::Watch;
+use crate::http::error::Failure;
+use crate::http::head::ReadOptions;
+use crate::http::response::Response;
+use crate::node_link::calls::Kept;
+use crate::router::governance::GovRoute;
+use crate::router::{Route, route};
+use crate::service::Service;
+use crate::{metrics, queries, readiness, usage};
 
 /// A request as the session received it.
 pub struct IncomingRequest<'a> {
@@ -90,10 +89,10 @@ fn process(connection: &Arc<Connection>, incoming: IncomingRequest<'_>) -> Resul
     let service = &connection.service;
 
     // The TLS handshake has authenticated the client. The members may have removed its actor since.
-    let actor = service.actors.find(connection.client.actor()).ok_or(Refusal::NotAuthorized)?;
+    let actor = service.committed.actors.find(connection.client.actor()).ok_or(Refusal::NotAuthorized)?;
     connection.purpose.check(target)?;
-    let route = route(method, target, |name| service.reader.find(name))?;
-    if let Some(failure) = service.serving.refusal().filter(|_| !route.is_about_the_node()) {
+    let route = route(method, target, |name| service.committed.reader.find(name))?;
+    if let Some(failure) = service.admission.serving.refusal().filter(|_| !route.is_about_the_node()) {
         return Err(failure.into());
     }
     // Read before the scope. If the scope narrows in between, the older validity makes the leader ask for
@@ -120,8 +119,8 @@ fn process(connection: &Arc<Connection>, incoming: IncomingRequest<'_>) -> Resul
     let now = |reply| Ok(Responding::Now(Outcome::Response(Response { reply, txid: None })));
     match route {
         Route::App { adapter, path, query } => {
-            service.serving.application_refusal().map_or(Ok(()), Err)?;
-            let request = Request { method, path, query, body, now: service.calendar.now() };
+            service.admission.serving.application_refusal().map_or(Ok(()), Err)?;
+            let request = Request { method, path, query, body, now: service.committed.calendar.now() };
             exchange.call_adapter(service, adapter, &request)
         }
         Route::Governance(GovRoute::Events(after)) => {
@@ -139,7 +138,7 @@ fn process(connection: &Arc<Connection>, incoming: IncomingRequest<'_>) -> Resul
         Route::Service => later(async move { exchange.read_certificates().await }),
         Route::Attestation(nonce) => later(async move { exchange.attest(nonce).await }),
         Route::Payload(id, route) => {
-            service.serving.application_refusal().map_or(Ok(()), Err)?;
+            service.admission.serving.application_refusal().map_or(Ok(()), Err)?;
             let body = Bytes::copy_from_slice(body);
             later(async move { exchange.payload(id, route, body).await })
         }
@@ -150,16 +149,16 @@ fn process(connection: &Arc<Connection>, incoming: IncomingRequest<'_>) -> Resul
         Route::Commit => Ok(Responding::Now(Outcome::Response(last_commit(service)))),
         Route::Metrics => now(metrics::reply(service, &actor, validity.valid_until)),
         Route::Usage => now(usage::reply(service, &actor)),
-        Route::Proofs => now(service.proofs.reply()),
+        Route::Proofs => now(service.telemetry.proofs.reply()),
         Route::Probe(probe) => later(async move {
-            let reply = probe.reply(probes::is_ready(&exchange.connection.service)).await;
+            let reply = probe.reply(readiness::is_ready(&exchange.connection.service)).await;
             Ok(Response { reply, txid: None })
         }),
     }
 }
 
 fn last_commit(service: &Service) -> Response {
-    let txid = service.snapshot().1;
+    let txid = service.committed.snapshot().1;
     Response { reply: queries::committed(&txid), txid: Some(txid) }
 }
 
@@ -202,7 +201,7 @@ impl Exchange {
         match plan(service, adapter, &self.actor, request) {
             Plan::Answer(reply) => Ok(Responding::Now(Outcome::Response(Response { reply, txid: None }))),
             Plan::Read(query) => {
-                service.metrics.reads.count();
+                service.telemetry.metrics.reads.count();
                 let is_waiting = self.linearizable || self.at_least.is_some() || !self.may_read();
                 match if is_waiting { None } else { self.read_now(adapter, &query)? } {
                     Some(response) => Ok(Responding::Now(Outcome::Response(response))),
@@ -221,7 +220,7 @@ impl Exchange {
         match plan {
             Plan::Answer(reply) => Ok(Response { reply, txid: None }),
             Plan::Read(query) => {
-                self.connection.service.metrics.reads.count();
+                self.connection.service.telemetry.metrics.reads.count();
                 self.read(adapter, query).await
             }
             Plan::Execute { calls, then } => {
@@ -261,12 +260,12 @@ pub fn poll(request: &mut Later, service: &Service, cx: &mut Context<'_>) -> Pol
 
 /// An error response.
 pub fn error(service: &Service, failure: &Failure, txid: Option<TxId>) -> Response {
-    service.metrics.failures.count();
+    service.telemetry.metrics.failures.count();
     Response { reply: failure.reply(), txid }
 }
 
 fn plan(service: &Service, adapter: AdapterId, actor: &ActorFacts, request: &Request<'_>) -> Plan {
-    match service.reader.frontend(adapter) {
+    match service.committed.reader.frontend(adapter) {
         Some(frontend) => frontend.plan(actor, request),
         None => Plan::Answer(no_such_adapter()),
     }
@@ -298,7 +297,7 @@ fn unread(committed: Option<TxId>) -> Failed {
 fn not_yet_applied(service: &Service) -> Failed {
     let message = "this node has not yet applied the requested transaction";
     let failure = Failure::new(503, "NotYetApplied", message, "retry, or send the request to another node");
-    Failed { failure, txid: Some(service.snapshot().1) }
+    Failed { failure, txid: Some(service.committed.snapshot().1) }
 }
 
 impl Failed {

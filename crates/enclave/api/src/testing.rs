@@ -12,21 +12,20 @@ use synod_governance::{ActorEntry, Pins, Role};
 use synod_kv::{Map, State, Tx, Value};
 use synod_node::{Answer, ClientRequest, Event as NodeEvent, Query, QueryAnswer, Refusal};
 use synod_tee::{Build, Platform};
+use synod_transport::{Attester, Calendar, Clock, ManagerPort, ToManager};
 use synod_types::{ActorId, AdapterId, Digest, Seqno, Time, TxId, View};
 use synod_worker::{
     ActorFacts, ActorKind, Adapter, AdapterKit, Apply, BlockEnv, Call, CallContext, Configure, ContentType,
     DecidedSettings, Due, Execute, Frontend, Method, Plan, Reply, Request, SetupError, Then, ToWorker, Worker,
 };
 
-use crate::client::attestation::Attester;
-use crate::client::calls::Submitted;
-use crate::client::governance::GovernanceApi;
-use crate::client::governance::log::LOG_BYTES_MAX;
-use crate::client::governance_tables::GovernanceSnapshot;
-use crate::client::service::Service;
-use crate::clock::{Calendar, Clock};
-use crate::manager_port::{ManagerPort, ToManager};
-use crate::pool::Pools;
+use crate::committed::CommittedState;
+use crate::committed::event_log::LOG_BYTES_MAX;
+use crate::committed::governance::GovernanceApi;
+use crate::committed::governance_tables::GovernanceSnapshot;
+use crate::node_link::calls::Submitted;
+use crate::pools::Pools;
+use crate::service::Service;
 
 /// The actor that may do everything.
 pub const ACTOR: ActorId = ActorId([1; 32]);
@@ -163,10 +162,10 @@ impl World {
         let actor = ActorFacts { id: ACTOR, kind: ActorKind::Participant };
         let (pools, governance) = (Pools::start().unwrap(), GovernanceApi::new(NETWORK, log_bytes_max));
         let port = ManagerPort::new(sender);
-        let service =
-            Arc::new(Service::new(worker.reader(), Calendar::new(Clock::start()), port, pools, governance, attester()));
-        service.actors.replace([actor]);
-        service.serving.set(synod_node::Availability::Available);
+        let committed = CommittedState::new(worker.reader(), Calendar::new(Clock::start()), governance);
+        let service = Arc::new(Service::new(committed, port, pools, attester()));
+        service.committed.actors.replace([actor]);
+        service.admission.serving.set(synod_node::Availability::Available);
         let world = Self { service, gate, worker: Mutex::new(worker), inbox: Mutex::new(inbox) };
         let genesis = synod_kv::WriteSet::default();
         world.handle(ToWorker::Apply(Apply::one(Seqno(1), &genesis)));
@@ -198,9 +197,9 @@ impl World {
 
     /// Commits up to `seqno`, and notifies the waiting requests.
     pub fn publish(&self, seqno: Seqno) {
-        self.service.views.committed(TxId::new(View(2), seqno));
+        self.service.committed.views.committed(TxId::new(View(2), seqno));
         self.handle(ToWorker::Commit { upto: seqno });
-        self.service.waits.publish(seqno);
+        self.service.committed.waits.publish(seqno);
     }
 
     /// The requests submitted since the last call, one list per message.
@@ -223,7 +222,7 @@ impl World {
 
     /// Answers a query.
     pub fn answer(&self, token: u64, result: Result<QueryAnswer, Refusal>) {
-        self.service.answer(token, result);
+        self.service.node.answer(token, result);
     }
 
     /// Configures the adapter with settings accepted at seqno `at`, and commits that.
@@ -244,18 +243,18 @@ impl World {
 
     /// Responds to a submitted request.
     pub fn respond(&self, token: u64, result: Result<Answer, Refusal>) {
-        self.service.submissions.finish([(token, Submitted::Answered(result))]);
+        self.service.node.submissions.finish([(token, Submitted::Answered(result))]);
     }
 
     /// Lets the time for all waits pass.
     pub fn expire_waits(&self) {
-        self.service.waits.expire(std::time::Instant::now() + crate::client::waits::WAIT_TIME_MAX);
+        self.service.committed.waits.expire(std::time::Instant::now() + crate::committed::waits::WAIT_TIME_MAX);
     }
 
     /// Asks for reauthentication of a request.
     pub fn doubt(&self, request: &ClientRequest) {
         let again = Submitted::Reauthenticate(Box::new(request.clone()));
-        self.service.submissions.finish([(request.token, again)]);
+        self.service.node.submissions.finish([(request.token, again)]);
     }
 
     /// Executes a request in its own block.

@@ -12,12 +12,12 @@ use synod_types::AdapterId;
 use synod_worker::Due;
 use tokio::time::sleep;
 
-use crate::client::service::Service;
+use crate::service::Service;
 
 /// Submits due calls while this node is the leader, until the task is dropped.
 pub async fn run(service: Arc<Service>) {
     let mut ids = RequestIds::new();
-    let mut leads = service.watch_leadership();
+    let mut leads = service.node.watch_leadership();
     loop {
         sleep(INTERVAL).await;
         // Followers sleep here, without a timer.
@@ -27,12 +27,12 @@ pub async fn run(service: Arc<Service>) {
 }
 
 fn submit_due_calls(service: &Service, ids: &mut RequestIds) {
-    let now = service.calendar.now();
+    let now = service.committed.calendar.now();
     // If an adapter panics, it is asked again in the next round.
-    let due = catch_unwind(AssertUnwindSafe(|| service.reader.due(now))).unwrap_or_default();
+    let due = catch_unwind(AssertUnwindSafe(|| service.committed.reader.due(now))).unwrap_or_default();
     let requests: Vec<_> = due.into_iter().map(|due| request(due, ids)).collect();
     if !requests.is_empty() {
-        service.manager.event(Event::Requests(requests));
+        service.node.manager.event(Event::Requests(requests));
     }
 }
 
@@ -69,11 +69,11 @@ mod tests {
         };
         world.commit(&request((AdapterId(0), Due { actor: ACTOR, call: "due=later".into() }), &mut RequestIds::new()));
         assert_eq!(turns().await, [], "a follower leaves it to the leader");
-        world.service.set_leads(true);
+        world.service.node.set_leads(true);
         let ordered = turns().await;
         assert_eq!((ordered.len(), ordered[0].actor, &ordered[0].calls[0][..]), (2, ACTOR, &b"later=done"[..]));
         assert_ne!(ordered[1].request_id, ordered[0].request_id, "each turn is a request of its own");
-        world.service.set_leads(false);
+        world.service.node.set_leads(false);
         assert_eq!(turns().await, []);
     }
 }

@@ -12,16 +12,16 @@ use synod_types::ActorId;
 use synod_types::limits::is_near_state_quota;
 use synod_worker::{ActorFacts, ActorKind, Reply, state_used, state_used_by};
 
-use crate::client::metrics::gauge;
-use crate::client::service::Service;
+use crate::service::Service;
+use crate::telemetry::metrics::gauge;
 
 /// Actors in one response, those with the largest use. The response is made on the sessions thread.
 const ACTORS_LISTED_MAX: usize = 100;
 
 /// The response to `GET /node/usage`.
 pub fn reply(service: &Service, reader: &ActorFacts) -> Reply {
-    let used = used(&service.reader.latest().state, reader);
-    let snapshot = service.tables.latest();
+    let used = used(&service.committed.reader.latest().state, reader);
+    let snapshot = service.committed.tables.latest();
     let tables = Tables::new(&snapshot.state);
     let shown = |(id, used): (ActorId, u64)| -> Value {
         let name = tables.actor(&id).ok().flatten().map(|actor| actor.name.as_str().to_owned());
@@ -45,7 +45,7 @@ fn used(state: &State, reader: &ActorFacts) -> Vec<(ActorId, u64)> {
 /// Metrics in the Prometheus text format: the use of `reader`, and how many of the actors that it may see are near
 /// their quota. Without labels, which would name actors.
 pub fn metrics(service: &Service, reader: &ActorFacts) -> String {
-    let (state, quota) = (&service.reader.latest().state, quota(service));
+    let (state, quota) = (&service.committed.reader.latest().state, quota(service));
     let near = near_quota(used(state, reader).into_iter().map(|(_, used)| used), quota);
     [
         gauge(
@@ -73,6 +73,12 @@ pub struct QuotaWatch {
 /// The interval between checks, each of which reads the use of all actors.
 const WATCH_INTERVAL: Duration = Duration::from_secs(60);
 
+impl Default for QuotaWatch {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
 impl QuotaWatch {
     /// Starts with the first check after [`WATCH_INTERVAL`].
     pub fn new() -> Self {
@@ -85,9 +91,10 @@ impl QuotaWatch {
             return;
         }
         self.looked_at = Instant::now();
-        let near = near_quota(state_used(&service.reader.latest().state).into_values(), quota(service));
+        let near = near_quota(state_used(&service.committed.reader.latest().state).into_values(), quota(service));
         if near > self.near {
             tracing::warn!(
+                target: LOG_TARGET,
                 actors = near,
                 "actors use more than 80 % of their state quota; hint: members can list them with `synod node status` and raise the quota with the action set_state_quota"
             );
@@ -98,9 +105,12 @@ impl QuotaWatch {
 
 /// The quota in force.
 fn quota(service: &Service) -> u64 {
-    let snapshot = service.tables.latest();
+    let snapshot = service.committed.tables.latest();
     Tables::new(&snapshot.state).settings().map_or(0, |settings| settings.state_quota_bytes)
 }
+
+/// The name by which operators filter these messages.
+const LOG_TARGET: &str = "synod_enclave::client::usage";
 
 #[cfg(test)]
 mod tests {

@@ -5,9 +5,8 @@ use std::time::Duration;
 use std::{env, fs, thread};
 
 use synod_node::{Event, Lie};
+use synod_transport::ManagerPort;
 use synod_types::NodeId;
-
-use crate::manager_port::ManagerPort;
 
 /// Waits for a file with the name of a lie: the number of the slot, in the directory that `SYNOD_TEST_ADVERSARY` names.
 pub fn watch(id: NodeId, manager: ManagerPort) {

@@ -1,52 +1,39 @@
 //! Starts the enclave: replays the ledger, connects the threads, and routes the host's messages.
 
-use std::sync::Arc;
 use std::sync::mpsc::channel;
+use std::sync::{Arc, Weak};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use synod_api::{
+    ClientListener, CommittedState, GovernanceApi, GovernanceSnapshot, LOG_BYTES_MAX, ListenerSetup, Pools, Service,
+};
 use synod_crypto::{Certificate, LedgerKeys, NodeKey};
 use synod_ledger::{GenesisPublic, SealedBlock, ServiceIdentity, Tip, check_genesis};
 use synod_lsm::Store;
-use synod_node::{
-    Action, Config, Event, GenesisRefused, Node, RestoredHistory, Start, StartError, Times, adapters_named,
+use synod_node::{Action, Config, Event, GenesisRefused, Node, Start, StartError, Times, adapters_named};
+use synod_peers::{
+    CopySource, EpochKeys, KeyProvider, NodeKeys, Peer, PeerAddresses, PeerNetwork, PeerSetup, Rotation, RotationSetup,
+    SlotUnknown, StoredLedger, check_listed, own_slot,
 };
 use synod_tee::{Platform, UnsealError};
+use synod_transport::{
+    Attester, Calendar, Clock, Connections, Credentials, HostSink, ManagerPort, TaskThread, TlsSetupError,
+};
 use synod_types::boundary::{LogRecord, Restart, SealedFiles, SessionLimits, ToEnclave, ToHost};
-use synod_types::{Decode, Digest, LogIndex, NodeId, Seqno, TxId, Untrusted, redacted_debug};
+use synod_types::{Decode, Digest, LogIndex, NodeId, TxId, Untrusted, redacted_debug};
 use synod_worker::{AdapterKit, Reexecutor, Worker};
 use tokio::runtime::Builder;
 use tokio::sync::mpsc::unbounded_channel;
 use zeroize::Zeroizing;
 
-use crate::client::attestation::Attester;
-use crate::client::encapsulated::Encapsulation;
-use crate::client::expiry;
-use crate::client::governance::GovernanceApi;
-use crate::client::governance::log::{Contents, LOG_BYTES_MAX};
-use crate::client::governance_tables::GovernanceSnapshot;
-use crate::client::service::Service;
-use crate::clock::{Calendar, Clock};
 use crate::history::{self, Flusher, MEMTABLE_BYTES};
-use crate::manager::{Errand, Manager};
-use crate::manager_port::ManagerPort;
-use crate::payloads::{Payloads, repair};
-use crate::peer::Peers;
-use crate::peer::copy::CopySource;
-use crate::peer::epoch_keys::EpochKeys;
-use crate::peer::nodes::{NodeKeys, Peer};
-use crate::peer::provisioning::{KeyProvider, PeerAddresses};
-use crate::pool::Pools;
-use crate::sessions::{Context, Sessions, ToSessions};
-use crate::slot::{self, SlotUnknown};
+use crate::manager::{Job, Manager};
+use crate::payloads::Payloads;
+use crate::publisher::Publisher;
+use crate::sessions::{Sessions, ToSessions};
 use crate::snapshots::{self, SnapshotSettings};
-use crate::stored::StoredLedger;
-use crate::stream::HostSink;
-use crate::tasks::TaskThread;
-use crate::tls::credentials::Credentials;
-use crate::tls::rotation::Rotation;
-use crate::tls::{self, Dialler, TlsSetupError};
 use crate::worker::{self, Successors};
 
 /// The inputs of an enclave.
@@ -146,7 +133,7 @@ pub struct Enclave {
 #[derive(Clone)]
 pub struct EnclavePort {
     manager: ManagerPort,
-    connections: Arc<Sessions>,
+    sessions: Arc<Sessions>,
 }
 
 redacted_debug! { EnclavePort {} }
@@ -159,7 +146,7 @@ impl EnclavePort {
             ToEnclave::LedgerRead { ticket, records } => self.manager.event(Event::LedgerRead { ticket, records }),
             ToEnclave::FreeSpace(space) => self.manager.event(Event::FreeSpace(space)),
             ToEnclave::Shutdown => self.manager.event(Event::Shutdown),
-            about_connection => self.connections.from_host(about_connection),
+            about_connection => self.sessions.from_host(about_connection),
         }
     }
 }
@@ -186,39 +173,56 @@ impl Enclave {
             }
             (resumed, _) => resumed,
         };
-        let Resumed { node, nodes, own, worker, reexecutor, service, credentials, rotation, keys, history } = resumed?;
+        let Resumed { own, node, worker, reexecutor, credentials, publisher, history } = resumed?;
+        let service = Arc::clone(&publisher.service);
 
-        let peers = Arc::<Peers>::default();
         let runtime = Builder::new_current_thread().enable_time().build().map_err(EnclaveError::Thread)?;
         let start = |name| TaskThread::start(name).map_err(EnclaveError::Thread);
-        let handshakes = start("handshakes")?;
-        handshakes.spawn(expiry::watch(Arc::clone(&service)));
-        let connections = Sessions::start(Context {
+        let handshakes = Arc::new(start("handshakes")?);
+        let channels = start("channels")?;
+        let transfers = Arc::new(start("transfers")?);
+        let connections = Connections::new(Arc::clone(&host));
+        let listener_setup = ListenerSetup {
             service: Arc::clone(&service),
-            host: Arc::clone(&host),
-            peers: Arc::clone(&peers),
-            client_runtime: runtime.handle().clone(),
-            channels: start("channels")?,
-            payloads: start("transfers")?,
-            handshakes,
-            client_tls: tls::client_tls(&credentials)?,
-            peer_tls: tls::peer_tls(&credentials, Arc::clone(&nodes), service.calendar.clone())?,
-            encapsulation: Encapsulation::new(keys.own.clone(), credentials.clone()),
-            dialler: Dialler::new(credentials, Arc::clone(&nodes), service.calendar.clone())?,
-            nodes: Arc::clone(&nodes),
-            keys: Arc::clone(&keys),
-            session_limits,
+            credentials: credentials.clone(),
+            node_key: publisher.keys.own.clone(),
+            connections: Arc::clone(&connections),
+            handshakes: Arc::clone(&handshakes),
+            limits: session_limits,
+        };
+        let clients = ClientListener::start(listener_setup, runtime.handle())?;
+        let peer_setup = PeerSetup {
             own,
+            credentials,
+            attester: Arc::clone(&service.attester),
+            nodes: Arc::clone(&publisher.nodes),
+            keys: Arc::clone(&publisher.keys),
+            connections: Arc::clone(&connections),
+            handshakes: Arc::clone(&handshakes),
+            manager: manager.clone(),
             clock,
+            calendar: service.committed.calendar.clone(),
+        };
+        let network = PeerNetwork::start(peer_setup, &channels)?;
+        let peers = Arc::clone(&network.peers);
+        let payloads = match payload_files.filter(|_| service.committed.reader.find(synod_payloads::NAME).is_some()) {
+            Some(files) => Payloads::start(Arc::clone(&service), Arc::clone(&network), Arc::clone(&transfers), files),
+            None => Weak::new(),
+        };
+        let sessions = Arc::new(Sessions {
+            service: Arc::clone(&service),
+            connections,
+            clients,
+            network,
+            payloads,
+            client_runtime: runtime.handle().clone(),
+            channels,
+            handshakes,
+            transfers,
         });
-        if let Some(files) = payload_files.filter(|_| service.reader.find(synod_payloads::NAME).is_some()) {
-            let payloads = Arc::new(Payloads::new(Arc::clone(&connections), files));
-            service.set_payloads(&payloads);
-            connections.context.payloads.spawn(repair::run(payloads));
-        }
         let (to_sessions, sessions_inbox) = unbounded_channel();
         let (to_worker, worker_inbox) = channel();
-        let port = EnclavePort { manager, connections: Arc::clone(&connections) };
+        let port = EnclavePort { manager, sessions: Arc::clone(&sessions) };
 
         #[cfg(feature = "adversary")]
         crate::adversary::watch(own.node, port.manager.clone());
@@ -227,7 +231,7 @@ impl Enclave {
             let (to_thread, inbox) = channel();
             flusher = Some(Flusher::new(store.latest(), memtable_bytes, to_thread.clone()));
             to_history = Some(to_thread);
-            let reader = service.reader.clone();
+            let reader = service.committed.reader.clone();
             spawn("history", &host, move || history::run(store, &inbox, &reader))?;
         }
         let ((to_snapshots, inbox), stored, manager) = (channel(), stored_snapshots.clone(), port.manager.clone());
@@ -242,20 +246,18 @@ impl Enclave {
             // send.
             let _ = worker_sessions.send(ToSessions::Stop);
         })?;
-        let ((errands, inbox), manager) = (channel::<Errand>(), port.manager.clone());
-        spawn("errands", &host, move || inbox.into_iter().for_each(|errand| manager.event(errand())))?;
+        let ((errands, inbox), manager) = (channel::<Job>(), port.manager.clone());
+        spawn("errands", &host, move || inbox.into_iter().for_each(|job| manager.event(job())))?;
         // Dropping the runtime drops the sessions and closes their connections. Jobs in the thread pools finish without a
         // receiver.
-        let sessions = spawn("sessions", &host, move || runtime.block_on(connections.run(sessions_inbox)))?;
+        let sessions = spawn("sessions", &host, move || runtime.block_on(sessions.run(sessions_inbox)))?;
         let manager = Manager {
             node,
             clock,
             service,
             host: Arc::clone(&host),
             peers,
-            nodes,
-            keys,
-            rotation,
+            publisher,
             worker: to_worker,
             errands,
             snapshots: stored_snapshots,
@@ -287,13 +289,10 @@ impl Enclave {
 struct Resumed {
     own: Peer,
     node: Node,
-    nodes: Arc<NodeKeys>,
     worker: Worker,
     reexecutor: Reexecutor,
-    service: Arc<Service>,
     credentials: Credentials,
-    rotation: Rotation,
-    keys: Arc<KeyProvider>,
+    publisher: Publisher,
     /// What is on disk of append-only maps, and the size of a memtable.
     history: Option<(Store, usize)>,
 }
@@ -321,7 +320,7 @@ fn resume(
     }
     let nodes = Arc::new(nodes);
     let certificate = Certificate::from_pem(&setup.slot_certificate).map_err(not_valid("slot's certificate"))?;
-    let id = slot::own_slot(&certificate, node_key.verifying_key(), &public)?;
+    let id = own_slot(&certificate, node_key.verifying_key(), &public)?;
     let own = Peer { node: id, key: node_key.verifying_key().actor_id() };
     let credentials = Credentials::from_pem(setup.slot_certificate.as_bytes(), slot_key.as_bytes())?;
     let keys = KeyProvider {
@@ -343,20 +342,28 @@ fn resume(
     let pools = Pools::start().map_err(EnclaveError::Thread)?;
     let governance = GovernanceApi::new(tip.network, LOG_BYTES_MAX);
     let attester = Attester { platform: setup.platform, network: tip.network, key: Digest(own.key.0) };
-    let service =
-        Arc::new(Service::new(worker.reader(), Calendar::new(clock), manager.clone(), pools, governance, attester));
-    let (shared_nodes, shared_service) = (Arc::clone(&nodes), Arc::clone(&service));
-    let (slot, first) = ((id, certificate), (first, tip.time));
-    let mut rotation = Rotation::new(slot, first, credentials.clone(), shared_nodes, shared_service);
+    let committed = CommittedState::new(worker.reader(), Calendar::new(clock), governance);
+    let service = Arc::new(Service::new(committed, manager.clone(), pools, attester));
+    let rotation = Rotation::new(RotationSetup {
+        node: id,
+        slot: certificate,
+        first,
+        since: tip.time,
+        credentials: credentials.clone(),
+        nodes: Arc::clone(&nodes),
+        published: Arc::clone(&service.committed.certificates),
+    });
     let state = start.governance_tables().committed().clone();
     nodes.govern(&state);
     service.govern(GovernanceSnapshot::new(TxId::new(tip.tx_view, tip.seqno), tip.time, state));
-    let mut store = snapshots::restore(&mut start, &snapshots, setup.snapshots.as_ref())?;
+    let mut publisher = Publisher { service, nodes, keys: Arc::new(keys), rotation };
+    let mut store =
+        snapshots::restore(&mut start, &snapshots, setup.snapshots.as_ref()).map_err(EnclaveError::LedgerUnreadable)?;
     *copied = start.copied();
     let interval = setup.snapshots.map(|settings| settings.interval);
     start.take_snapshots(interval);
     let memtable_bytes = interval.unwrap_or(u64::MAX).min(MEMTABLE_BYTES) as usize;
-    replay(&mut start, &mut worker, &service, (&nodes, &keys), &mut rotation);
+    replay(&mut start, &mut worker, &mut publisher);
     let mut logged = Instant::now();
     for record in records(start.next_index()) {
         if logged.elapsed() >= PROGRESS_EVERY {
@@ -367,57 +374,31 @@ fn resume(
             history::flush_at_start(store, memtable_bytes, &mut worker);
         }
         start.push(record.map_err(EnclaveError::LedgerUnreadable)?)?;
-        replay(&mut start, &mut worker, &service, (&nodes, &keys), &mut rotation);
+        replay(&mut start, &mut worker, &mut publisher);
     }
-    slot::check_listed(own, &nodes)?;
+    let Publisher { service, nodes, keys, .. } = &publisher;
+    check_listed(own, nodes)?;
     let node = start.finish(clock.now(), setup.vote)?;
     // Set before the first session starts.
-    service.serving.set(node.availability());
+    service.admission.serving.set(node.availability());
     if let Some(store) = &store {
         keys.copy.set_history(store.latest());
-        service.history.get_or_init(|| store.latest());
+        service.committed.history.get_or_init(|| store.latest());
     }
     let history = store.map(|store| (store, memtable_bytes));
     let reexecutor = Reexecutor::new(&kits);
-    Ok(Resumed { own, node, nodes, worker, reexecutor, service, credentials, rotation, keys: Arc::new(keys), history })
+    Ok(Resumed { own, node, worker, reexecutor, credentials, publisher, history })
 }
 
 /// Applies the node's actions for the records read so far.
-fn replay(
-    start: &mut Start,
-    worker: &mut Worker,
-    service: &Service,
-    (nodes, keys): (&NodeKeys, &KeyProvider),
-    rotation: &mut Rotation,
-) {
+fn replay(start: &mut Start, worker: &mut Worker, publisher: &mut Publisher) {
     while let Some(action) = start.poll_action() {
         match action {
             Action::Worker(message) => {
                 // Only executions produce a result, and nothing is executed during replay.
                 let _ = worker.handle(message);
             }
-            Action::Restored(restored) => {
-                let RestoredHistory { views, governed, services, session_keys, events } = *restored;
-                keys.session.extend(&session_keys);
-                services.into_iter().for_each(|next| rotation.rotated(next));
-                nodes.govern(&governed.state);
-                // Another version may have written them. Older events are then reconstructed from the tables.
-                let last = views.last().map_or(Seqno(0), |last| last.seqno);
-                let events = Contents::from_bytes(&events).unwrap_or_else(|_| Contents::after(last));
-                service.restored(&views, governed, events);
-            }
-            Action::Committed { txid, time } => service.committed(txid, time),
-            Action::ServiceRotated(next) => rotation.rotated(next),
-            Action::EpochBegan(session) => keys.session.extend(&[session]),
-            Action::GovernanceCommitted(governed) => {
-                keys.copy.note_committed(governed.committed);
-                nodes.govern(&governed.state);
-                service.governed(governed);
-            }
-            Action::StateCompared { index, committed, is_equal } => {
-                snapshots::compared(service, keys, index, committed, is_equal);
-            }
-            other => unreachable!("unexpected action during replay: {other:?}"),
+            other => publisher.publish(other),
         }
     }
 }

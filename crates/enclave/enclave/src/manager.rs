@@ -5,31 +5,25 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
 use std::time::{Duration, Instant};
 
+use synod_api::{Histogram, Service};
 use synod_node::{Action, Availability, Event, Node, Probe, Refusal, Report, Role, Stage, StopReason};
+use synod_peers::{Peers, StoredSnapshots};
+use synod_transport::{Clock, HostSink, ToManager};
 use synod_types::boundary::{Append, Ticket, ToHost};
-use synod_types::{AdapterId, LogIndex, Seqno, Time, TxId};
+use synod_types::{AdapterId, LogIndex, Seqno, TxId};
 use synod_worker::ToWorker;
 use tokio::sync::mpsc::UnboundedSender;
 
-use crate::client::metrics::Histogram;
-use crate::client::service::Service;
-use crate::clock::Clock;
-use crate::manager_port::ToManager;
-use crate::peer::Peers;
-use crate::peer::nodes::NodeKeys;
-use crate::peer::provisioning::KeyProvider;
+use crate::publisher::Publisher;
 use crate::sessions::ToSessions;
 use crate::snapshots;
-use crate::stored::StoredSnapshots;
-use crate::stream::HostSink;
-use crate::tls::rotation::Rotation;
 use crate::worker::{Handover, Work};
 
 /// How often the node gets fresh randomness. An old copy of its generator in memory then predicts no keys.
 const RESEED_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Work that would delay the node, such as opening a sealed block. Its result is an event.
-pub type Errand = Box<dyn FnOnce() -> Event + Send>;
+pub type Job = Box<dyn FnOnce() -> Event + Send>;
 
 /// The node, and the parts that its actions address.
 pub struct Manager {
@@ -43,16 +37,12 @@ pub struct Manager {
     pub host: HostSink,
     /// The peer channels.
     pub peers: Arc<Peers>,
-    /// The public keys of the nodes.
-    pub nodes: Arc<NodeKeys>,
-    /// What other nodes need to start.
-    pub keys: Arc<KeyProvider>,
-    /// The service keys.
-    pub rotation: Rotation,
+    /// Passes on what the node has committed.
+    pub publisher: Publisher,
     /// Sends messages to the worker thread.
     pub worker: Sender<Work>,
     /// Sends slow work to the thread for errands, which ends only after this one.
-    pub errands: Sender<Errand>,
+    pub errands: Sender<Job>,
     /// The snapshots on disk.
     pub snapshots: StoredSnapshots,
     /// Sends messages to the sessions thread.
@@ -120,7 +110,7 @@ impl Manager {
     }
 
     fn handle(&mut self, message: ToManager, timings: &mut Timings) {
-        let metrics = &self.service.metrics;
+        let metrics = &self.service.telemetry.metrics;
         let event = match message {
             ToManager::Event(event) => event,
             // The permit is released when the message is processed.
@@ -151,7 +141,7 @@ impl Manager {
         while let Some(action) = self.node.poll_action() {
             match action {
                 Action::Send { to, bytes } => {
-                    self.peers.send(to, bytes, &self.service.metrics.peer_messages_dropped);
+                    self.peers.send(to, bytes, &self.service.telemetry.metrics.peer_messages_dropped);
                 }
                 Action::Append(append) => {
                     timings.appended(&append, self.node.status().role == Role::Leader);
@@ -173,7 +163,7 @@ impl Manager {
                         _ => None,
                     };
                     if let Some(calls) = calls {
-                        let queue = &self.service.metrics.queue;
+                        let queue = &self.service.telemetry.metrics.queue;
                         timings.executing(calls, |time, calls| queue.observe_times(time, calls));
                     }
                     to_worker.push(message);
@@ -181,33 +171,29 @@ impl Manager {
                 Action::Snapshot(snapshot) => {
                     self.hand_over(
                         &mut to_worker,
-                        Handover::Snapshot(snapshot, self.service.governance.log.contents()),
+                        Handover::Snapshot(snapshot, self.service.committed.governance.log.contents()),
                     );
-                }
-                Action::StateCompared { index, committed, is_equal } => {
-                    snapshots::compared(&self.service, &self.keys, index, committed, is_equal);
                 }
                 Action::Restored(_) => unreachable!("a running node continues from its own state"),
                 Action::Respond(more) if responses.is_empty() => responses = more,
                 Action::Respond(more) => responses.extend(more),
                 Action::Reauthenticate(requests) => self.to_sessions(ToSessions::Reauthenticate(requests)),
                 Action::Answer { token, result } => self.to_sessions(ToSessions::Answer { token, result }),
-                Action::Committed { txid, time } => self.committed(txid, time, timings),
-                Action::ServiceRotated(next) => {
+                Action::Committed { txid, .. } => {
+                    self.count_committed(txid, timings);
+                    self.publisher.publish(action);
+                }
+                Action::ServiceRotated(ref next) => {
                     tracing::info!(key = %next.verifying_key().digest(), "the service has a new key");
-                    self.rotation.rotated(next);
+                    self.publisher.publish(action);
                 }
-                Action::EpochBegan(session) => {
+                Action::EpochBegan(ref session) => {
                     tracing::info!(epoch = %session.epoch, "the network has new session keys");
-                    self.keys.session.extend(&[session]);
+                    self.publisher.publish(action);
                 }
-                Action::OldKeys(report) => self.keys.session.update(report),
-                Action::GovernanceCommitted(governed) => {
-                    self.keys.copy.note_committed(governed.committed);
-                    self.nodes.govern(&governed.state);
-                    self.service.governed(governed);
-                }
-                Action::PeersChanged(nodes) => self.nodes.keep(nodes),
+                Action::OldKeys(report) => self.publisher.keys.session.update(report),
+                Action::GovernanceCommitted(_) | Action::StateCompared { .. } => self.publisher.publish(action),
+                Action::PeersChanged(nodes) => self.publisher.nodes.keep(nodes),
                 Action::Availability(serving) => {
                     if serving == Availability::Removed {
                         tracing::warn!(
@@ -218,7 +204,7 @@ impl Manager {
                         let hint = "synod node status shows how members resume it";
                         tracing::warn!(hint, "the network is paused, because all nodes were stopped");
                     }
-                    self.service.serving.set(serving);
+                    self.service.admission.serving.set(serving);
                 }
                 Action::Stop { reason } => stopped = Some(reason),
             }
@@ -239,7 +225,7 @@ impl Manager {
 
     fn tell_operator(&self, report: Report) {
         match report {
-            Report::Proof(proof) => self.service.proofs.hold(*proof),
+            Report::Proof(proof) => self.service.telemetry.proofs.hold(*proof),
             Report::RenewalRefused => {
                 let hint =
                     "compare `synod verify node` with the rules for what nodes run, before the node is suspended";
@@ -254,9 +240,9 @@ impl Manager {
 
     /// Tells the sessions and the metrics about the state of the node.
     fn report(&self, timings: &mut Timings) {
-        let (status, metrics) = (self.node.status(), &self.service.metrics);
+        let (status, metrics) = (self.node.status(), &self.service.telemetry.metrics);
         let is_leader = status.role == Role::Leader;
-        self.service.set_leads(is_leader);
+        self.service.node.set_leads(is_leader);
         metrics.set_status(&status);
         // A follower forwards requests and executes none.
         timings.keep_waiting(if is_leader { self.node.waiting_calls() as u64 } else { 0 });
@@ -269,12 +255,12 @@ impl Manager {
         }
     }
 
-    fn committed(&self, txid: TxId, time: Time, timings: &mut Timings) {
-        let metrics = &self.service.metrics;
-        let before = self.service.views.last();
+    /// Updates the metrics for a committed block that is not yet published.
+    fn count_committed(&self, txid: TxId, timings: &mut Timings) {
+        let metrics = &self.service.telemetry.metrics;
+        let before = self.service.committed.views.last();
         metrics.blocks.count();
         metrics.transactions.add(txid.seqno.0.saturating_sub(before.seqno.0));
-        self.service.committed(txid, time);
         observe_ended(&mut timings.replicating, txid.seqno, &metrics.replicate);
     }
 
@@ -396,8 +382,8 @@ impl Probe for BlockProbe {
         let took = now.duration_since(self.last);
         match stage {
             Stage::Executed => {}
-            Stage::Sealed => self.service.metrics.seal.observe(took),
-            Stage::Signed => self.service.metrics.sign.observe(took),
+            Stage::Sealed => self.service.telemetry.metrics.seal.observe(took),
+            Stage::Signed => self.service.telemetry.metrics.sign.observe(took),
         }
         self.last = now;
     }

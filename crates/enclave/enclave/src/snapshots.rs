@@ -1,26 +1,24 @@
 //! Snapshots: a thread seals them, and a starting node continues from the newest one.
 
 use std::error::Error;
+use std::io;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender};
 use std::time::Instant;
 
 use bytes::Bytes;
+use synod_api::{Contents, Service};
 use synod_kv::DiskMaps;
 use synod_ledger::Checkpoint;
 use synod_lsm::{ManifestRefused, Snapshots, Store};
 use synod_node::{Event, Snapshot, Start};
+use synod_peers::{KeyProvider, StoredSnapshots};
+use synod_transport::ManagerPort;
 use synod_types::boundary::SealedFiles;
 use synod_types::{Digest, Encode, LogIndex};
 use synod_worker::WorkerSnapshot;
 
-use crate::client::governance::log::Contents;
-use crate::client::service::Service;
-use crate::enclave::EnclaveError;
 use crate::history::ToHistory;
-use crate::manager_port::ManagerPort;
-use crate::peer::provisioning::KeyProvider;
-use crate::stored::StoredSnapshots;
 
 /// The state of a node after a block.
 pub struct FullSnapshot {
@@ -69,9 +67,9 @@ pub fn compared(service: &Service, keys: &KeyProvider, index: LogIndex, committe
     if is_equal {
         keys.copy.note_committed(committed);
         keys.copy.confirm(index);
-        return service.metrics.state_confirmed.set(index.0);
+        return service.telemetry.metrics.state_confirmed.set(index.0);
     }
-    service.metrics.state_differs.set(1);
+    service.telemetry.metrics.state_differs.set(1);
     let hint = "see Troubleshooting in the manual";
     tracing::error!(%index, hint, "the state of this node differs from that of the leader");
 }
@@ -96,11 +94,11 @@ pub fn restore(
     start: &mut Start,
     snapshots: &StoredSnapshots,
     settings: Option<&SnapshotSettings>,
-) -> Result<Option<Store>, EnclaveError> {
+) -> io::Result<Option<Store>> {
     if let Some(settings) = settings {
-        settings.history.list().map_err(EnclaveError::LedgerUnreadable)?;
+        settings.history.list()?;
     }
-    let indexes = snapshots.list().map_err(EnclaveError::LedgerUnreadable)?;
+    let indexes = snapshots.list()?;
     for (place, index) in indexes.iter().copied().enumerate() {
         let mut store = None;
         let open = |manifest: &[u8]| match settings {

@@ -2,13 +2,11 @@
 
 use std::sync::mpsc::{Receiver, Sender};
 
+use synod_api::{Contents, QuotaWatch, Service};
 use synod_node::{Event, Reexecution, Response, Snapshot};
 use synod_worker::{Reexecutor, ToWorker, Worker, WorkerSnapshot};
 use tokio::sync::mpsc::UnboundedSender;
 
-use crate::client::governance::log::Contents;
-use crate::client::service::Service;
-use crate::client::usage::QuotaWatch;
 use crate::history::Flusher;
 use crate::sessions::ToSessions;
 use crate::snapshots::FullSnapshot;
@@ -62,9 +60,9 @@ pub fn run(
                     // The reason is private: authorized clients find it in the node's status.
                     tracing::warn!(adapter = adapter.0, %decided, "an adapter refused settings that the members accepted");
                 }
-                service.manager.event(Event::Executed(executed));
+                service.node.manager.event(Event::Executed(executed));
             }
-            if commits && service.waits.any_reached(service.reader.latest().seqno) {
+            if commits && service.committed.waits.any_reached(service.committed.reader.latest().seqno) {
                 // The sessions thread ends after this one.
                 let _ = sessions.send(ToSessions::Published);
             }
@@ -95,8 +93,8 @@ pub fn reexecute(
     for (blocks, base) in inbox {
         let event = blocks.run(&mut reexecutor, base);
         if let Event::Reexecuted(result) = &event {
-            service.metrics.reexecuted.add(result.confirmed);
+            service.telemetry.metrics.reexecuted.add(result.confirmed);
         }
-        service.manager.event(event);
+        service.node.manager.event(event);
     }
 }

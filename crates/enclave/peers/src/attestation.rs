@@ -6,23 +6,19 @@
 //!  verdict   ─▶    empty, or why the peer is refused
 //!  ◀─  verdict
 //! ```
-//! Each is a frame as in [`crate::peer`]. [`check_peer`] decides. The first frame of a channel follows the verdicts.
+//! Each is a frame as in [`crate::frame`]. [`synod_node::check_peer`] decides. The first frame of a channel follows the verdicts.
 
 use std::io;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
-use synod_attest::{Binding, Evidence, Purpose, TLS_EXPORTER_LABEL};
-use synod_node::{AttestationRefused, check_peer};
+use synod_attest::{Binding, Evidence, Purpose};
+use synod_node::AttestationRefused;
+use synod_tee::Platform;
 use synod_types::{Digest, Encode};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 use tokio::task::spawn_blocking;
-use tokio::time::timeout;
 
-use crate::peer::nodes::Peer;
-use crate::peer::provisioning::write_frame;
-use crate::sessions::Sessions;
-use crate::tasks::HANDSHAKE_TIME_MAX;
+use crate::frame::write_frame;
 
 /// The peer does not accept this node's evidence.
 #[derive(Debug, thiserror::Error)]
@@ -46,60 +42,19 @@ impl RefusedByPeer {
     }
 }
 
-/// The `tls-exporter` value of a connection.
-///
-/// # Errors
-/// If the handshake is not complete.
-pub fn exporter<T>(connection: &rustls::ConnectionCommon<T>) -> io::Result<[u8; 32]> {
-    connection.export_keying_material([0; 32], TLS_EXPORTER_LABEL, None).map_err(io::Error::other)
-}
-
-impl Sessions {
-    /// Exchanges evidence with `peer` over the TLS connection `tls`, which has this `tls-exporter` value.
-    ///
-    /// # Errors
-    /// If one of the two refuses the other, or the connection fails.
-    pub async fn attest<S>(&self, peer: Peer, exporter: [u8; 32], tls: S) -> io::Result<S>
-    where
-        S: AsyncRead + AsyncWrite + Unpin,
-    {
-        timeout(HANDSHAKE_TIME_MAX, self.exchange_evidence(peer, exporter, tls)).await?
-    }
-
-    async fn exchange_evidence<S>(&self, peer: Peer, exporter: [u8; 32], mut tls: S) -> io::Result<S>
-    where
-        S: AsyncRead + AsyncWrite + Unpin,
-    {
-        let (service, handshakes) = (Arc::clone(&self.context.service), &self.context.handshakes);
-        let expected = binding(exporter, service.attester.network, Digest(peer.key.0));
-        let now = service.calendar.now();
-        // A processor may take seconds to report.
-        let evidence = spawn_blocking(move || service.attester.evidence(exporter, NO_NONCE)).await??;
-        let check = |theirs: Vec<u8>| async move {
-            // Members may have removed the peer since it connected.
-            let tables = self.context.nodes.tables();
-            let checking = async move { Ok(check_peer(&tables, peer.node, &theirs, &expected, now)) };
-            Ok(handshakes.run(checking).await?.expect("the node has read these tables"))
-        };
-        exchange(&mut tls, &evidence, check).await.inspect_err(|error| {
-            let mut logged = self.refusal_logged.lock();
-            // A peer could connect again and again to fill the log.
-            let is_due = logged.is_none_or(|at| at.elapsed() >= REFUSAL_LOGGED_EVERY);
-            if is_due && error.get_ref().is_some_and(|error| error.is::<AttestationRefused>()) {
-                *logged = Some(Instant::now());
-                tracing::warn!(peer = %peer.node, reason = %error, "peer refused");
-            }
-        })?;
-        Ok(tls)
-    }
-}
-
 /// The binding of evidence to a connection. The `tls-exporter` value is new for each one, so it needs no nonce.
 pub const fn binding(exporter: [u8; 32], network: Digest, key: Digest) -> Binding {
     Binding { purpose: Purpose::Connection { exporter }, network, key, nonce: NO_NONCE }
 }
 
-const NO_NONCE: [u8; 32] = [0; 32];
+/// The nonce in evidence for a connection.
+pub const NO_NONCE: [u8; 32] = [0; 32];
+
+/// Evidence for a connection. A processor may take seconds to report.
+pub async fn report(platform: &Arc<Platform>, binding: Binding) -> io::Result<Evidence> {
+    let platform = Arc::clone(platform);
+    spawn_blocking(move || platform.evidence(&binding)).await?
+}
 
 /// Sends evidence, checks that of the peer, and exchanges the verdicts.
 ///
@@ -139,9 +94,6 @@ where
     let bytes = bytes?;
     written.map(|()| bytes)
 }
-
-/// The shortest time between two refusals in the log.
-const REFUSAL_LOGGED_EVERY: Duration = Duration::from_secs(1);
 
 /// The largest evidence, in bytes: as in the proposals that admit nodes.
 const EVIDENCE_BYTES_MAX: usize = synod_governance::limits::EVIDENCE_BYTES_MAX;

@@ -11,15 +11,15 @@ use synod_governance::bounded::{Blob, Name, TextBlob};
 use synod_governance::entries::{AdapterEntry, Address, CertificateDer, CodeEntry, CodeVerdict, NodeClaims};
 use synod_governance::{AddActor, Constitution, NodeEntry, NodeRole, Pins, Role};
 use synod_kv::State;
+use synod_node::check_peer;
 use synod_tee::{Build, Platform};
+use synod_transport::{Calendar, Clock, Credentials, exporter, key_id};
 use synod_types::{ActorId, NodeId, Seqno, Time};
 use tokio::io::{DuplexStream, duplex};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::*;
-use crate::clock::{Calendar, Clock};
-use crate::peer::nodes::NodeKeys;
-use crate::tls::credentials::Credentials;
+use crate::nodes::NodeKeys;
 use crate::tls::{Dialler, dial_name, peer_tls};
 
 const NETWORK: Digest = Digest([5; 32]);
@@ -58,7 +58,7 @@ impl World {
         let listener = peer_tls(&self.one.credentials(), Arc::clone(&nodes), calendar).unwrap();
         let mut tls = TlsAcceptor::from(listener).accept(io).await?;
         let certificate = &tls.get_ref().1.peer_certificates().unwrap()[0];
-        let peer = crate::tls::key_id(certificate).unwrap();
+        let peer = key_id(certificate).unwrap();
         let node = nodes.slot_of(peer).ok_or_else(|| io::Error::other("not listed"))?;
         let exporter = exporter(tls.get_ref().1)?;
         let expected = binding(exporter, NETWORK, Digest(peer.0));

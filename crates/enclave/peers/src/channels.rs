@@ -15,17 +15,8 @@
 //! because consensus sends newer ones in their place.
 //!
 //! The state of a peer is kept while it is connected or has unprocessed messages, so reconnecting does not reset its
-//! memory quota. Who is a node is decided in [`crate::peer::nodes`]; this module keeps the state of at most [`PEERS_MAX`]
+//! memory quota. Who is a node is decided in [`crate::nodes`]; this module keeps the state of at most [`PEERS_MAX`]
 //! peers.
-
-pub mod attestation;
-pub mod copy;
-pub mod dial;
-pub mod epoch_keys;
-pub mod locked;
-pub mod nodes;
-pub mod provisioning;
-pub mod recover;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -34,16 +25,13 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
 use synod_node::Event as NodeEvent;
+use synod_transport::{Counter, Lock, ManagerPort, ToManager, read_scratch};
 use synod_types::{Digest, NodeId, Untrusted, limits};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::timeout;
 
-use crate::client::metrics::Counter;
-use crate::lock::Lock;
-use crate::manager_port::{ManagerPort, ToManager};
-use crate::peer::nodes::Peer;
-use crate::scratch::read_scratch;
+use crate::nodes::Peer;
 
 /// All peer channels.
 #[derive(Default)]
@@ -105,7 +93,7 @@ impl Peers {
     }
 
     /// The peers to which a channel is open.
-    pub fn connected(&self) -> Vec<NodeId> {
+    pub(crate) fn connected(&self) -> Vec<NodeId> {
         self.links.lock().iter().filter(|(_, link)| link.waiting.lock().is_connected).map(|(peer, _)| *peer).collect()
     }
 
@@ -113,7 +101,7 @@ impl Peers {
     ///
     /// # Errors
     /// The reason for the end.
-    pub async fn carry<S>(
+    pub(crate) async fn carry<S>(
         &self,
         peer: Peer,
         claim: Claim,
@@ -338,4 +326,5 @@ const SIGN_OF_LIFE_INTERVAL: Duration = Duration::from_secs(1);
 const SILENCE_MAX: Duration = Duration::from_secs(5);
 
 #[cfg(test)]
+#[path = "channels_tests.rs"]
 mod tests;

@@ -20,37 +20,30 @@
 //!
 //! **After a crash** during a copy, the verified records stay. The node applies them when it starts, and gets the rest from the leader.
 
-mod checked_ledger;
-mod source;
-mod target;
-
 use std::error::Error;
 use std::io::{self, ErrorKind};
 use std::time::{Duration, Instant};
 
-use crate::peer::provisioning::ProvisionError;
-
-pub use self::source::CopySource;
-pub use self::target::CopyTarget;
+use crate::provisioning::ProvisionError;
 
 /// The request for a copy, in place of a recovery record.
 pub const ASK_FOR_COPY: &[u8] = &[1];
 
-const KEYS: u8 = 0;
-const STATE: u8 = 1;
-const RECORDS: u8 = 2;
-const HISTORY: u8 = 3;
-const END: u8 = 4;
-const BUSY: u8 = 5;
+pub const KEYS: u8 = 0;
+pub const STATE: u8 = 1;
+pub const RECORDS: u8 = 2;
+pub const HISTORY: u8 = 3;
+pub const END: u8 = 4;
+pub const BUSY: u8 = 5;
 
 /// The speed of a copy. The other side could delay it, to keep this node from copies of others.
-struct Pace {
-    begun: Instant,
-    bytes: u64,
+pub struct Pace {
+    pub begun: Instant,
+    pub bytes: u64,
 }
 
 impl Pace {
-    fn begin() -> Self {
+    pub fn begin() -> Self {
         Self { begun: Instant::now(), bytes: 0 }
     }
 
@@ -58,22 +51,22 @@ impl Pace {
     ///
     /// # Errors
     /// If the copy is too slow.
-    fn add(&mut self, size: usize) -> io::Result<()> {
+    pub fn add(&mut self, size: usize) -> io::Result<()> {
         self.bytes += size as u64;
         let expected = self.begun.elapsed().saturating_sub(SILENCE_MAX).as_secs() * BYTES_PER_SECOND_MIN;
         if self.bytes < expected { Err(io::Error::new(ErrorKind::TimedOut, "the copy is too slow")) } else { Ok(()) }
     }
 }
 
-fn invalid(reason: impl Into<Box<dyn Error + Send + Sync>>) -> ProvisionError {
+pub fn invalid(reason: impl Into<Box<dyn Error + Send + Sync>>) -> ProvisionError {
     ProvisionError::Copy(reason.into())
 }
 
 /// The size at which a frame is sent: each is written to disk and synced.
-const FRAME_BYTES: usize = 8 << 20;
+pub const FRAME_BYTES: usize = 8 << 20;
 
 /// The lowest speed after the first [`SILENCE_MAX`]: less than a slow line between two countries has.
 const BYTES_PER_SECOND_MIN: u64 = 512 << 10;
 
 /// The longest time for one frame. The other side may write it to a slow disk first.
-const SILENCE_MAX: Duration = Duration::from_secs(60);
+pub const SILENCE_MAX: Duration = Duration::from_secs(60);

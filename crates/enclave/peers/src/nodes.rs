@@ -31,14 +31,11 @@ use synod_crypto::VerifyingKey;
 use synod_crypto::slot::{SlotRefused, endorsed_slot, slot_of};
 use synod_governance::{NodeEntry, Tables, UnchangedTables};
 use synod_kv::State;
+use synod_transport::{BESIDE_MAX, Lock, key_id};
 use synod_types::limits::NODES_MAX;
 use synod_types::{ActorId, NodeId, Time};
 use tokio::sync::watch;
 use tokio::time::timeout;
-
-use crate::lock::Lock;
-use crate::tls::key_id;
-use crate::tls::rotation::BESIDE_MAX;
 
 /// The public keys of the nodes. Shared between threads.
 #[derive(Debug)]
@@ -143,12 +140,12 @@ impl NodeKeys {
     }
 
     /// Replaces the service key. Certificates of earlier keys then authenticate only listed nodes.
-    pub fn rotated(&self, service: VerifyingKey) {
+    pub(crate) fn rotated(&self, service: VerifyingKey) {
         *self.service.lock() = service;
     }
 
     /// Replaces the node list.
-    pub fn set_list(&self, nodes: impl IntoIterator<Item = (NodeId, ActorId)>) {
+    pub(crate) fn set_list(&self, nodes: impl IntoIterator<Item = (NodeId, ActorId)>) {
         let nodes: BTreeMap<_, _> = nodes.into_iter().collect();
         self.list.send_if_modified(|list| {
             if list.nodes == nodes {
@@ -191,7 +188,7 @@ impl NodeKeys {
     ///
     /// # Errors
     /// If the key belongs to no node.
-    pub fn peer(
+    pub(crate) fn peer(
         &self,
         key: ActorId,
         certificate: &[u8],
@@ -211,7 +208,7 @@ impl NodeKeys {
     ///
     /// # Errors
     /// If they are missing, or belong to no node.
-    pub fn authenticate(&self, certificates: &[CertificateDer<'_>], now: Time) -> io::Result<Peer> {
+    pub(crate) fn authenticate(&self, certificates: &[CertificateDer<'_>], now: Time) -> io::Result<Peer> {
         let (own, between) =
             certificates.split_first().ok_or_else(|| io::Error::other("the peer sent no certificate"))?;
         let key = key_id(own).map_err(io::Error::other)?;
@@ -244,7 +241,7 @@ impl NodeKeys {
     }
 
     /// Records that `peer` connects at `now`, and returns why it is accepted.
-    pub fn begin(&self, peer: Peer, now: Time) -> PeerStatus {
+    pub(crate) fn begin(&self, peer: Peer, now: Time) -> PeerStatus {
         let mut status = PeerStatus::Joining;
         self.list.send_if_modified(|list| {
             if list.active_slot(peer.key).is_some() {
@@ -260,34 +257,34 @@ impl NodeKeys {
     }
 
     /// The slot of a key in the node list.
-    pub fn slot_of(&self, key: ActorId) -> Option<NodeId> {
+    pub(crate) fn slot_of(&self, key: ActorId) -> Option<NodeId> {
         self.list.borrow().slot_of(key)
     }
 
     /// The nodes in consensus with a higher slot than `own`. Empty if `own` was removed.
-    pub fn above(&self, own: NodeId) -> Vec<NodeId> {
+    pub(crate) fn above(&self, own: NodeId) -> Vec<NodeId> {
         let list = self.list.borrow();
         if list.was_removed(own) { Vec::new() } else { list.active_nodes().filter(|node| *node > own).collect() }
     }
 
     /// Whether `own` was removed.
-    pub fn has_left(&self, own: NodeId) -> bool {
+    pub(crate) fn has_left(&self, own: NodeId) -> bool {
         self.list.borrow().was_removed(own)
     }
 
     /// Whether the node list contains the slot of `peer` with another key.
-    pub fn slot_has_other_key(&self, peer: Peer) -> bool {
+    pub(crate) fn slot_has_other_key(&self, peer: Peer) -> bool {
         self.list.borrow().nodes.get(&peer.node).is_some_and(|key| *key != peer.key)
     }
 
     /// Whether `node` is in the node list.
-    pub fn is_listed(&self, node: NodeId) -> bool {
+    pub(crate) fn is_listed(&self, node: NodeId) -> bool {
         self.list.borrow().nodes.contains_key(&node)
     }
 
     /// The nodes that `own` dials: those with lower slots. If no list has contained `own` yet, also unknown lower
     /// slots that a newer list may contain. Empty if `own` was removed.
-    pub fn to_dial(&self, own: NodeId) -> Vec<NodeId> {
+    pub(crate) fn to_dial(&self, own: NodeId) -> Vec<NodeId> {
         let list = self.list.borrow();
         if list.was_removed(own) {
             return Vec::new();
@@ -298,7 +295,7 @@ impl NodeKeys {
     }
 
     /// Completes when the list has changed since `seen` was created or last passed to this function.
-    pub async fn changed(&self, seen: &mut ListSeen) {
+    pub(crate) async fn changed(&self, seen: &mut ListSeen) {
         if seen.0.changed().await.is_err() {
             // The sender is gone: there are no more changes.
             std::future::pending::<()>().await;
@@ -306,12 +303,12 @@ impl NodeKeys {
     }
 
     /// A marker of the current list for [`NodeKeys::changed`].
-    pub fn seen(&self) -> ListSeen {
+    pub(crate) fn seen(&self) -> ListSeen {
         ListSeen(self.list.subscribe())
     }
 
     /// Completes when `peer` was removed and its grace period has elapsed.
-    pub async fn removal_grace_elapsed(&self, peer: Peer) {
+    pub(crate) async fn removal_grace_elapsed(&self, peer: Peer) {
         let mut list = self.list.subscribe();
         // This fails only when the list is dropped, and the channels with it.
         while list.wait_for(|list| !list.accepts(peer)).await.is_ok() {

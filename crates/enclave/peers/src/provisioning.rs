@@ -9,38 +9,26 @@
 //! lists. So a node with an old disk, whose list still contains a removed node, gives it nothing new.
 //!
 //! The key must be in the committed node list, and the evidence must satisfy the members' rules: see
-//! [`crate::peer::attestation`]. So no operator copies keys. The starting node knows the network's id, the digest of the
+//! [`crate::attestation`]. So no operator copies keys. The starting node knows the network's id, the digest of the
 //! genesis block, and checks everything against it. It therefore needs no proof from the other side.
 
 use std::io;
-use std::sync::Arc;
 
-use bytes::{Bytes, BytesMut};
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::SeedableRng;
 use rustls::AlertDescription;
-use synod_attest::{Binding, Evidence};
 use synod_crypto::{HistoryKey, LedgerKeys, NetworkKeys, NodeKey, ServiceKey, SessionKeys, VerifyingKey, random_bytes};
-use synod_governance::Tables;
 use synod_ledger::{SealedBlock, check_genesis};
 use synod_node::{KeyRecords, RecoveryRecord};
-use synod_tee::Platform;
 use synod_threshold::{PublicKey, SealedKeyShares, ShareRefused};
+use synod_transport::HANDSHAKE_TIME_MAX;
 use synod_types::boundary::LogRecord;
 use synod_types::codec::DecodeReason;
 use synod_types::limits::{BLOCK_BYTES_MAX, NODES_MAX};
 use synod_types::{ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, NodeId};
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::task::spawn_blocking;
-use tokio::time::timeout;
 use zeroize::Zeroizing;
 
-use crate::peer::attestation::RefusedByPeer;
-use crate::peer::copy::{ASK_FOR_COPY, CopySource};
-use crate::peer::epoch_keys::EpochKeys;
-use crate::peer::nodes::Peer;
-use crate::sessions::Sessions;
-use crate::tasks::HANDSHAKE_TIME_MAX;
+use crate::attestation::RefusedByPeer;
 
 /// What a node needs to start.
 #[derive(Debug)]
@@ -121,100 +109,6 @@ impl From<io::Error> for ProvisionError {
     }
 }
 
-/// Evidence for a connection. A processor may take seconds to report.
-pub async fn report(platform: &Arc<Platform>, binding: Binding) -> io::Result<Evidence> {
-    let platform = Arc::clone(platform);
-    spawn_blocking(move || platform.evidence(&binding)).await?
-}
-
-/// Writes the size of `bytes`, and `bytes`.
-pub async fn write_frame<S: AsyncWrite + Unpin>(io: &mut S, bytes: &[u8]) -> io::Result<()> {
-    io.write_u32_le(u32::try_from(bytes.len()).expect("blocks and keys are far below 4 GiB")).await?;
-    io.write_all(bytes).await?;
-    io.flush().await
-}
-
-/// Reads what [`write_frame`] has written. It may contain keys.
-pub async fn read_frame<S: AsyncRead + Unpin>(io: &mut S, size_max: usize) -> io::Result<Zeroizing<Vec<u8>>> {
-    let mut bytes = Zeroizing::new(vec![0; read_size(io, size_max).await?]);
-    io.read_exact(&mut bytes).await?;
-    Ok(bytes)
-}
-
-/// Like [`read_frame`] for long streams without keys. It reuses the memory of `buffer`, and neither clears nor erases it: that
-/// took about half of the receiver's time in a copy.
-pub async fn read_frame_into<S: AsyncRead + Unpin>(
-    io: &mut S,
-    size_max: usize,
-    buffer: &mut BytesMut,
-) -> io::Result<Bytes> {
-    let size = read_size(io, size_max).await?;
-    buffer.reserve(size);
-    let mut frame = io.take(size as u64);
-    while buffer.len() < size {
-        if frame.read_buf(buffer).await? == 0 {
-            return Err(io::ErrorKind::UnexpectedEof.into());
-        }
-    }
-    Ok(buffer.split().freeze())
-}
-
-async fn read_size<S: AsyncRead + Unpin>(io: &mut S, size_max: usize) -> io::Result<usize> {
-    let size = io.read_u32_le().await? as usize;
-    if size > size_max { Err(io::Error::new(io::ErrorKind::InvalidData, "the message is too large")) } else { Ok(size) }
-}
-
-/// What this node passes on to nodes that start.
-pub struct KeyProvider {
-    /// The network's ID.
-    pub network: Digest,
-    /// The payload of the genesis block.
-    pub genesis: Bytes,
-    /// The first key of the service.
-    pub service: ServiceKey,
-    /// The session keys of the epochs in this node's log.
-    pub session: EpochKeys,
-    /// The addresses of this node's peers.
-    pub peers: PeerAddresses,
-    /// This node's key. It also decrypts the shares of its owner.
-    pub own: NodeKey,
-    /// The ledger and the state.
-    pub copy: CopySource,
-}
-
-impl KeyProvider {
-    /// The keys that `asked` contains and the history key, if this node has them or can restore them. Without a ledger, a node
-    /// asks for the first ones.
-    async fn find(&self, asked: Option<&RecoveryRecord>) -> Option<(SessionKeys, HistoryKey)> {
-        let all = self.session.all().await?;
-        let network_keys =
-            |session: &SessionKeys| NetworkKeys { service: self.service.clone(), session: session.clone() };
-        let first = all.first()?;
-        let session = match asked {
-            Some(asked) => all.iter().rev().find(|session| asked.keys.is_of(&network_keys(session)))?,
-            None => first,
-        };
-        Some((session.clone(), HistoryKey::of_first_epoch(&network_keys(first))))
-    }
-
-    /// Encodes these keys for the node in `slot`.
-    fn provision(&self, slot: NodeId, session: &SessionKeys, history: &HistoryKey) -> Vec<u8> {
-        let mut out = Encoder::default();
-        PROVISION.encode(&mut out);
-        slot.encode(&mut out);
-        out.count(self.peers.len());
-        for (node, address) in &self.peers {
-            node.encode(&mut out);
-            out.bytes(address.as_bytes());
-        }
-        out.bytes(&self.genesis);
-        out.bytes(self.service.expose_pem().as_bytes());
-        out.bytes(&session.expose_bytes());
-        out.raw(history.expose_secret());
-        out.finish()
-    }
-}
-
 impl Answer {
     /// Encodes the shares of the actor that owns this node for `recipient`. `own` are the keys that this node has had.
     ///
@@ -249,7 +143,7 @@ impl Answer {
         out.finish()
     }
 
-    pub(super) fn read(bytes: &[u8], network: Digest, records: &KeyRecords) -> Result<Self, ProvisionError> {
+    pub(crate) fn read(bytes: &[u8], network: Digest, records: &KeyRecords) -> Result<Self, ProvisionError> {
         let mut input = Decoder::new(bytes);
         let at = input.reading("kind of answer").clone();
         match u8::decode(&mut input)? {
@@ -269,7 +163,8 @@ impl Answer {
     }
 }
 
-const PROVISION: u8 = 0;
+// The kinds of answers.
+pub const PROVISION: u8 = 0;
 const SHARES: u8 = 1;
 const GENESIS: u8 = 2;
 
@@ -292,57 +187,6 @@ impl Provision {
             && public.keys.service == *keys.service.verifying_key()
             && keys.session.first().is_some_and(|first| public.fits(first));
         if is_right { Ok(Self { slot, genesis: genesis.to_record(), keys, peers }) } else { Err(other()) }
-    }
-}
-
-impl Sessions {
-    /// Hands the keys to `peer`, which has connected with this `tls-exporter` value.
-    pub async fn provide_keys<S>(&self, peer: Peer, exporter: [u8; 32], tls: S) -> io::Result<()>
-    where
-        S: AsyncRead + AsyncWrite + Unpin,
-    {
-        let mut tls = self.attest(peer, exporter, tls).await?;
-        let keys = &self.context.keys;
-        let sending = async {
-            let asked = read_frame(&mut tls, BLOCK_BYTES_MAX).await?;
-            let recipient = self.listed_key(peer)?;
-            if **asked == *ASK_FOR_COPY {
-                return io::Result::Ok(Some(tls));
-            }
-            let asked = if asked.is_empty() {
-                None
-            } else {
-                Some(RecoveryRecord::from_bytes(&asked).map_err(io::Error::other)?)
-            };
-            let found = keys.find(asked.as_ref()).await;
-            self.listed_key(peer)?;
-            let answer = match (found, asked) {
-                (Some((session, history)), _) => keys.provision(peer.node, &session, &history),
-                // This node lags behind, the epoch's first block was never committed, or too few nodes run to restore old keys.
-                (None, Some(asked)) => {
-                    Answer::shares(keys.network, &asked, std::slice::from_ref(&keys.own), &recipient)?
-                }
-                (None, None) => Answer::genesis(&keys.genesis),
-            };
-            write_frame(&mut tls, &Zeroizing::new(answer)).await?;
-            tls.shutdown().await?;
-            Ok(None)
-        };
-        if let Some(mut tls) = timeout(PROVISION_TIME_MAX, sending).await?? {
-            keys.provide_copy(exporter, || self.listed_key(peer).map(drop), &mut tls).await?;
-            return tls.shutdown().await;
-        }
-        tracing::info!(peer = %peer.node, "answered a node that needs the network's keys");
-        Ok(())
-    }
-
-    /// The key of a listed peer. Check it after each wait: members may have removed the node meanwhile, and evidence about
-    /// unlisted keys is not checked.
-    fn listed_key(&self, peer: Peer) -> io::Result<VerifyingKey> {
-        let listed = Tables::new(&self.context.nodes.tables()).node(peer.node).expect("the node has read these tables");
-        let key = listed.and_then(|node| VerifyingKey::from_spki_der(&node.public_key).ok());
-        key.filter(|key| key.digest() == Digest(peer.key.0))
-            .ok_or_else(|| io::Error::other("only listed nodes get the keys"))
     }
 }
 

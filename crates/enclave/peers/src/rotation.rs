@@ -9,11 +9,10 @@ use synod_crypto::rotated::{endorsement, is_endorsed, reissued};
 use synod_crypto::x509::{NameRefused, Validity, service_certificate};
 use synod_ledger::{ServiceHistory, ServiceIdentity};
 use synod_node::NewService;
+use synod_transport::{Credentials, ENDORSEMENTS_MAX, Lock};
 use synod_types::{NodeId, Time};
 
-use crate::client::service::Service;
-use crate::peer::nodes::NodeKeys;
-use crate::tls::credentials::Credentials;
+use crate::nodes::NodeKeys;
 
 /// The service keys so far, and the parts of the enclave that use them.
 pub struct Rotation {
@@ -27,22 +26,34 @@ pub struct Rotation {
     since: Time,
     credentials: Credentials,
     nodes: Arc<NodeKeys>,
-    service: Arc<Service>,
+    published: Arc<Lock<String>>,
+}
+
+/// The inputs of a [`Rotation`].
+pub struct RotationSetup {
+    /// This node's slot.
+    pub node: NodeId,
+    /// The slot certificate from the node's directory.
+    pub slot: Certificate,
+    /// The first identity of the service.
+    pub first: Arc<ServiceIdentity>,
+    /// When that identity took effect.
+    pub since: Time,
+    /// Receives the certificates for TLS handshakes.
+    pub credentials: Credentials,
+    /// Receives the key that issues the certificates of peers.
+    pub nodes: Arc<NodeKeys>,
+    /// Receives the service certificates for clients, in PEM.
+    pub published: Arc<Lock<String>>,
 }
 
 impl Rotation {
-    /// Starts with the first identity of the service and the time when it took effect. `slot` is the certificate of
-    /// this node, `node`.
-    pub fn new(
-        (node, slot): (NodeId, Certificate),
-        (first, since): (Arc<ServiceIdentity>, Time),
-        credentials: Credentials,
-        nodes: Arc<NodeKeys>,
-        service: Arc<Service>,
-    ) -> Self {
+    /// Starts with the first identity of the service.
+    pub fn new(setup: RotationSetup) -> Self {
+        let RotationSetup { node, slot, first, since, credentials, nodes, published } = setup;
         let history = ServiceHistory::new(first.verifying_key().clone());
-        let rotation = Self { node, slot, keys: vec![first], history, since, credentials, nodes, service };
-        *rotation.service.certificates.lock() = rotation.certificates(&[]);
+        let rotation = Self { node, slot, keys: vec![first], history, since, credentials, nodes, published };
+        *rotation.published.lock() = rotation.certificates(&[]);
         rotation
     }
 
@@ -55,7 +66,7 @@ impl Rotation {
         self.keys.push(next.identity);
         let endorsements = self.endorsements();
         self.show(&endorsements);
-        *self.service.certificates.lock() = self.certificates(&endorsements);
+        *self.published.lock() = self.certificates(&endorsements);
     }
 
     /// Presents a certificate of the current key from the next handshake on, if the service issued the node's own
@@ -64,13 +75,13 @@ impl Rotation {
         const WHY: &str = "the node still presents its original certificate";
         if !is_endorsed(&self.slot, self.keys[0].verifying_key()) {
             // Clients that trust the other authority would reject a certificate of the service.
-            return tracing::info!(reason = "it was issued by another authority", "{WHY}");
+            return tracing::info!(target: LOG_TARGET, reason = "it was issued by another authority", "{WHY}");
         }
         match self.chain(endorsements) {
             Ok(chain) => self.credentials.show(chain),
             Err(error) => {
                 let hint = "clients that pin the current service certificate reject this node: recreate its directory";
-                tracing::warn!(%error, hint, "{WHY}");
+                tracing::warn!(target: LOG_TARGET, %error, hint, "{WHY}");
             }
         }
     }
@@ -120,10 +131,5 @@ impl Rotation {
     }
 }
 
-/// The number of earlier keys that endorse the current one. Each adds two certificates of 400 bytes to a handshake,
-/// and some verifiers check all of them. The first key of the service is always included.
-pub const ENDORSEMENTS_MAX: usize = 8;
-
-/// The number of certificates that a node presents in addition to its own. An unauthenticated peer can make this node
-/// verify that many, with two signatures each.
-pub const BESIDE_MAX: usize = 2 * ENDORSEMENTS_MAX - 1;
+/// The name by which operators filter these messages.
+const LOG_TARGET: &str = "synod_enclave::tls::rotation";

@@ -8,7 +8,7 @@ use synod_crypto::{Certificate, VerifyingKey};
 use synod_ledger::GenesisPublic;
 use synod_types::NodeId;
 
-use crate::peer::nodes::{NodeKeys, Peer};
+use crate::nodes::{NodeKeys, Peer};
 
 /// Why this node's slot cannot be determined.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -59,19 +59,22 @@ pub async fn log_join_status(own: Peer, nodes: &NodeKeys) {
         return;
     }
     let (slot, key) = (own.node, own.key);
-    tracing::info!(%slot, %key, "the ledger on this disk does not list this node's key yet; reading newer records from other nodes");
+    tracing::info!(target: LOG_TARGET, %slot, %key, "the ledger on this disk does not list this node's key yet; reading newer records from other nodes");
     loop {
         nodes.changed(&mut seen).await;
         match check_listed(own, nodes) {
             Ok(()) if nodes.slot_of(own.key).is_none() => {}
-            Ok(()) => return tracing::info!(%slot, "added to the node list"),
+            Ok(()) => return tracing::info!(target: LOG_TARGET, %slot, "added to the node list"),
             Err(error) => {
                 let hint = "stop the node and recreate its directory for that slot";
-                return tracing::error!(%error, hint, "this node cannot join the network");
+                return tracing::error!(target: LOG_TARGET, %error, hint, "this node cannot join the network");
             }
         }
     }
 }
+
+/// The name by which operators filter these messages.
+const LOG_TARGET: &str = "synod_enclave::slot";
 
 #[cfg(test)]
 mod tests {

@@ -1,23 +1,24 @@
 use std::io;
 
 use rustls::client::ResolvesClientCert;
+use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::PemObject;
 use rustls::sign::CertifiedKey;
-use rustls::{HandshakeKind, RootCertStore};
+use rustls::{HandshakeKind, RootCertStore, SignatureScheme, version};
 use synod_crypto::rotated::{check_service, is_endorsed};
 use synod_crypto::x509::{Validity, actor_certificate, node_certificate, service_certificate};
 use synod_crypto::{ActorKey, Certificate, NodeKey as SlotKey, ServiceKey};
 use synod_ledger::{ServiceHistory, ServiceIdentity};
 use synod_node::NewService;
-use synod_types::{Seqno, Time, TxId, View};
+use synod_transport::{Clock, ENDORSEMENTS_MAX, Lock, client_tls};
+use synod_types::{ActorId, Seqno, Time, TxId, View};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
 use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
 
 use super::*;
-use crate::peer::nodes::{Peer, PeerStatus};
-use crate::testing::World;
-use crate::tls::rotation::{ENDORSEMENTS_MAX, Rotation};
+use crate::nodes::{Peer, PeerStatus};
+use crate::rotation::{Rotation, RotationSetup};
 
 const VALIDITY: Validity = Validity { from: Time(0), until: Time(4_000_000_000_000_000) };
 
@@ -43,7 +44,7 @@ fn dial(credentials: &Credentials, nodes: Arc<NodeKeys>, to: NodeId) -> Arc<Clie
 
 /// A calendar without ledger time.
 fn calendar() -> Calendar {
-    Calendar::new(crate::clock::Clock::start())
+    Calendar::new(Clock::start())
 }
 
 /// An actor with a self-signed certificate.
@@ -57,7 +58,9 @@ fn actor() -> (Certificate, PrivateKeyDer<'static>) {
 fn client_builder(service: &ServiceKey) -> rustls::ConfigBuilder<ClientConfig, rustls::client::WantsClientCert> {
     let mut roots = RootCertStore::empty();
     roots.add(service_certificate(service, VALIDITY).to_pki()).unwrap();
-    let builder = ClientConfig::builder_with_provider(provider()).with_protocol_versions(&[&version::TLS13]).unwrap();
+    let builder = ClientConfig::builder_with_provider(default_provider().into())
+        .with_protocol_versions(&[&version::TLS13])
+        .unwrap();
     builder.with_root_certificates(roots)
 }
 
@@ -114,7 +117,7 @@ async fn both_listeners_require_the_certificates_key() {
     let (credentials, id, certificate) = node(&service, 1);
     let (victim, _) = actor();
     let (_, other_key) = actor();
-    let key = provider().key_provider.load_private_key(other_key).unwrap();
+    let key = default_provider().key_provider.load_private_key(other_key).unwrap();
     let thief = |certificate: &Certificate| {
         let stolen = Arc::new(CertifiedKey::new(vec![certificate.to_pki()], Arc::clone(&key)));
         Arc::new(client_builder(&service).with_client_cert_resolver(Arc::new(Thief(stolen))))
@@ -195,7 +198,7 @@ async fn joining_nodes_are_accepted_and_removed_ones_get_an_alert() {
     let (near, far) = handshake(Arc::clone(&to_one), Arc::clone(&listener)).await;
     near.unwrap();
     far.unwrap();
-    let now = crate::clock::Clock::start().now();
+    let now = Clock::start().now();
     assert_eq!(nodes.begin(Peer { node: NodeId(4), key: four_id }, now), PeerStatus::Removed);
     let (near, far) = handshake(to_one, listener).await;
     assert_eq!(tls_error(far.unwrap_err()), Error::InvalidCertificate(CertificateError::Revoked));
@@ -250,32 +253,33 @@ async fn pins_of_earlier_service_keys_stay_valid_after_rotations() {
     let keys: Vec<_> = (0..=2 * ENDORSEMENTS_MAX as u8).map(|seed| ServiceKey::from_seed(&[seed; 32])).collect();
     let (credentials, id, certificate) = node(&keys[0], 1);
     let nodes = listing(&keys[0], &[(NodeId(1), id)]);
-    let world = World::new();
+    let published = Arc::<Lock<String>>::default();
     let identity = |key: &ServiceKey| Arc::new(ServiceIdentity::new(key.clone()));
-    let now = crate::clock::Clock::start().now();
+    let now = Clock::start().now();
     let decided = |place: usize| TxId::new(View(2), Seqno(10 * place as u64));
     let next = |place: usize| NewService { identity: identity(&keys[place]), decided: decided(place), time: now };
-    let service = Arc::clone(&world.service);
-    let mut rotation = Rotation::new(
-        (NodeId(1), certificate),
-        (identity(&keys[0]), now),
-        credentials.clone(),
-        Arc::clone(&nodes),
-        service,
-    );
+    let mut rotation = Rotation::new(RotationSetup {
+        node: NodeId(1),
+        slot: certificate,
+        first: identity(&keys[0]),
+        since: now,
+        credentials: credentials.clone(),
+        nodes: Arc::clone(&nodes),
+        published: Arc::clone(&published),
+    });
     let (actor, actor_key) = actor();
     let client = |pinned: &ServiceKey| {
         let chain = vec![actor.to_pki()];
         Arc::new(client_builder(pinned).with_client_auth_cert(chain, actor_key.clone_key()).unwrap())
     };
     let listener = client_tls(&credentials).unwrap();
-    let certificates = |world: &World| {
-        let text = world.service.certificates.lock().clone();
+    let certificates = || {
+        let text = published.lock().clone();
         let certificates = CertificateDer::pem_slice_iter(text.as_bytes());
         certificates.map(|der| Certificate::from_der(der.unwrap().to_vec()).unwrap()).collect::<Vec<_>>()
     };
-    assert_eq!(certificates(&world).len(), 1);
-    assert_eq!(certificates(&world)[0].verifying_key().as_ref(), Ok(keys[0].verifying_key()));
+    assert_eq!(certificates().len(), 1);
+    assert_eq!(certificates()[0].verifying_key().as_ref(), Ok(keys[0].verifying_key()));
     (1..keys.len()).for_each(|place| rotation.rotated(next(place)));
 
     let last = keys.last().unwrap();
@@ -288,13 +292,13 @@ async fn pins_of_earlier_service_keys_stay_valid_after_rotations() {
         let (near, _) = handshake(client(unknown), Arc::clone(&listener)).await;
         assert!(matches!(tls_error(near.unwrap_err()), Error::InvalidCertificate(_)));
     }
-    let text = world.service.certificates.lock().clone();
+    let text = published.lock().clone();
     let history = ServiceHistory::from_pem(&text, last.verifying_key()).unwrap().unwrap();
     let terms: Vec<_> = history.terms().map(|(term, _)| (term.key.clone(), term.after)).collect();
     let after = |place: usize| (place > 0).then(|| decided(place));
     let expected: Vec<_> = (0..keys.len()).map(|place| (keys[place].verifying_key().clone(), after(place))).collect();
     assert_eq!(terms, expected);
-    let certificates = certificates(&world);
+    let certificates = certificates();
     assert!(certificates.iter().all(|certificate| check_service(certificate, now) == Ok(())));
     assert_eq!(certificates.len(), 1 + ENDORSEMENTS_MAX);
     assert!(certificates.iter().all(|certificate| certificate.verifying_key().as_ref() == Ok(last.verifying_key())));
@@ -322,9 +326,16 @@ async fn certificates_of_other_authorities_survive_a_rotation() {
     let (credentials, id, certificate) = node(&other, 1);
     let nodes = listing(&keys[0], &[(NodeId(1), id)]);
     let identity = |key: &ServiceKey| Arc::new(ServiceIdentity::new(key.clone()));
-    let (now, service) = (crate::clock::Clock::start().now(), Arc::clone(&World::new().service));
-    let first = (identity(&keys[0]), now);
-    let mut rotation = Rotation::new((NodeId(1), certificate), first, credentials.clone(), nodes, service);
+    let now = Clock::start().now();
+    let mut rotation = Rotation::new(RotationSetup {
+        node: NodeId(1),
+        slot: certificate,
+        first: identity(&keys[0]),
+        since: now,
+        credentials: credentials.clone(),
+        nodes,
+        published: Arc::default(),
+    });
     rotation.rotated(NewService { identity: identity(&keys[1]), decided: TxId::new(View(2), Seqno(9)), time: now });
     let (actor, actor_key) = actor();
     let client = client_builder(&other).with_client_auth_cert(vec![actor.to_pki()], actor_key).unwrap();

@@ -1,14 +1,12 @@
-//! `GET /node/attestation/<nonce>`: fresh evidence of the code that this node runs.
+//! Fresh evidence of the code that this node runs.
 
 use std::io;
-
 use std::sync::Arc;
 
 use synod_attest::{Binding, Evidence, Purpose};
 use synod_node::Event;
 use synod_tee::Platform;
 use synod_types::{Digest, Encode};
-use synod_worker::{ContentType, Reply};
 
 /// Presents this node's evidence to clients and peers.
 #[derive(Debug)]
@@ -37,15 +35,10 @@ impl Attester {
         let evidence = self
             .platform
             .evidence(&binding)
-            .inspect_err(|error| tracing::warn!(%error, "the processor does not report"));
+            .inspect_err(|error| tracing::warn!(target: LOG_TARGET, %error, "the processor does not report"));
         Event::Attested { binding, evidence: evidence.ok().map(|evidence| evidence.to_bytes().into()) }
     }
-
-    /// The response to a client with this nonce.
-    pub fn respond(&self, nonce: [u8; 32], exporter: [u8; 32]) -> Reply {
-        match self.evidence(exporter, nonce) {
-            Ok(evidence) => Reply::new(200, ContentType::Binary, evidence.to_bytes().into()),
-            Err(error) => Reply::text(503, format!("the processor does not report: {error}")),
-        }
-    }
 }
+
+/// The name by which operators filter these messages.
+const LOG_TARGET: &str = "synod_enclave::client::attestation";

@@ -21,6 +21,7 @@ impl Clock {
     }
 
     /// The current time.
+    #[inline]
     pub fn now(&self) -> Time {
         self.start_time.after(self.start.elapsed())
     }
@@ -43,11 +44,13 @@ impl Calendar {
     }
 
     /// Records the time of a committed block.
+    #[inline]
     pub fn note(&self, time: Time) {
         self.ledger.fetch_max(time.0, Ordering::Relaxed);
     }
 
     /// The current time.
+    #[inline]
     pub fn now(&self) -> Time {
         self.clock.now().max(Time(self.ledger.load(Ordering::Relaxed)))
     }

@@ -34,11 +34,13 @@ impl ManagerPort {
     }
 
     /// Sends an event to the node.
+    #[inline]
     pub fn event(&self, event: Event) {
         self.send(ToManager::Event(event));
     }
 
     /// Sends a message to the manager. After the manager has stopped, the message is dropped.
+    #[inline]
     pub fn send(&self, message: ToManager) {
         let _ = self.0.send(message);
     }

@@ -1,7 +1,5 @@
-//! Thread pools for long plans and reads.
+//! A thread pool for the jobs of many actors.
 //!
-//! Plans and reads have separate pools, so that heavy reads do not delay writes. Governance and evidence have their own.
-//! Reads beyond an actor's [allowance](crate::read_time) run in a pool with low priority.
 //! In a pool, actors take turns, and no actor can occupy all threads ([`FairQueue`]). Each connection has only a few jobs
 //! in a pool at once, so that the actor's other connections do not wait long. Jobs of cancelled requests are skipped.
 //!
@@ -17,63 +15,8 @@ use synod_types::ActorId;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
-use crate::client::purpose::Purpose;
 use crate::fair_queue::FairQueue;
 use crate::lock::Lock;
-use crate::read_time::ReadTime;
-
-/// The thread pools of a node.
-pub struct Pools {
-    plans: Pool,
-    reads: Pool,
-    governance: Pool,
-    /// The pool for reads that `read_time` does not allow in `reads`.
-    pub background: Pool,
-    /// What each actor may still use of `reads`.
-    pub read_time: ReadTime,
-    /// The pool for evidence that clients request. A processor makes one report at a time, which may take seconds, and peers need
-    /// reports too. With one thread, clients delay a peer by one report at most.
-    pub reports: Pool,
-    /// The thread that authenticates encapsulated messages.
-    pub hellos: Pool,
-    /// The thread for the files of payloads.
-    pub payloads: Pool,
-}
-
-impl Pools {
-    /// Starts the threads.
-    ///
-    /// # Errors
-    /// If the system cannot start them.
-    pub fn start() -> io::Result<Self> {
-        Ok(Self {
-            plans: Pool::start("plan", plan_threads())?,
-            reads: Pool::start("read", READ_THREADS)?,
-            governance: Pool::start("governance", GOVERNANCE_THREADS)?,
-            background: Pool::start_with("background", (BACKGROUND_THREADS, READ_THREADS - 1), lower_priority)?,
-            read_time: ReadTime::default(),
-            reports: Pool::start("report", 1)?,
-            hellos: Pool::start("hellos", 1)?,
-            payloads: Pool::start("payloads", 1)?,
-        })
-    }
-
-    /// The pool for plans: decoding writes and verifying their signatures.
-    pub const fn plans(&self, purpose: Purpose) -> &Pool {
-        match purpose {
-            Purpose::Applications => &self.plans,
-            Purpose::Governance => &self.governance,
-        }
-    }
-
-    /// The pool for reads of snapshots, and for responses that combine many replies.
-    pub const fn reads(&self, purpose: Purpose) -> &Pool {
-        match purpose {
-            Purpose::Applications => &self.reads,
-            Purpose::Governance => &self.governance,
-        }
-    }
-}
 
 struct Job {
     /// The runtime that delivers its batch. Only short jobs extend a batch, so others have none.
@@ -95,6 +38,7 @@ pub enum Length {
 
 impl Length {
     /// The length of the plan for a body of `size` bytes.
+    #[inline]
     pub const fn of_plan(size: usize) -> Self {
         if size <= SHORT_PLAN_BYTES_MAX { Self::Short } else { Self::Unknown }
     }
@@ -117,13 +61,29 @@ struct Jobs {
 }
 
 impl Pool {
-    fn start(name: &str, threads: usize) -> io::Result<Self> {
+    /// Beside a busy thread of normal priority, a thread with this niceness gets 6 % of the time. With a smaller share, a long read
+    /// would outlast its client.
+    pub const BACKGROUND_NICENESS: i32 = 12;
+
+    /// Starts `threads` threads with this name.
+    ///
+    /// # Errors
+    /// If the system cannot start the threads.
+    pub fn start(name: &str, threads: usize) -> io::Result<Self> {
         // Leave one thread free for other actors.
-        Self::start_with(name, (threads, (threads - 1).max(1)), || ())
+        Self::start_with(name, threads, (threads - 1).max(1), || ())
+    }
+
+    /// Starts threads with low priority, of which one actor may occupy `per_actor_max`.
+    ///
+    /// # Errors
+    /// If the system cannot start the threads.
+    pub fn start_background(name: &str, threads: usize, per_actor_max: usize) -> io::Result<Self> {
+        Self::start_with(name, threads, per_actor_max, lower_priority)
     }
 
     /// Each thread calls `prepare` before its first job.
-    fn start_with(name: &str, (threads, per_actor_max): (usize, usize), prepare: fn()) -> io::Result<Self> {
+    fn start_with(name: &str, threads: usize, per_actor_max: usize, prepare: fn()) -> io::Result<Self> {
         let waiting = FairQueue::new(per_actor_max);
         let pool = Self(Arc::new(Queue {
             jobs: Lock::new(Jobs { waiting, idle: 0, is_closed: false }),
@@ -266,34 +226,9 @@ impl synod_kv::Timer for PoolTimer {
 fn lower_priority() {
     if cfg!(target_os = "linux") {
         // Without it, the reads still run, and only take more time from others.
-        let _ = rustix::process::nice(BACKGROUND_NICENESS);
+        let _ = rustix::process::nice(Pool::BACKGROUND_NICENESS);
     }
 }
-
-/// Beside a busy thread of normal priority, a thread with this niceness gets 6 % of the time. With a smaller share, a long read
-/// would outlast its client.
-const BACKGROUND_NICENESS: i32 = 12;
-
-/// Threads for background reads. On a busy node, one such read may take many seconds, so three actors must still leave a thread.
-const BACKGROUND_THREADS: usize = 7;
-
-/// One planning thread per core, and one more that the busiest actor cannot occupy.
-fn plan_threads() -> usize {
-    thread::available_parallelism().map_or(1, usize::from).min(PLAN_CORES_MAX) + 1
-}
-
-/// Cores used for plans: more would verify signatures faster than a leader executes transactions.
-const PLAN_CORES_MAX: usize = 16;
-
-/// Reading threads: each may hold several copies of the largest response.
-const READ_THREADS: usize = 3;
-
-/// Governance threads: members use them only occasionally.
-const GOVERNANCE_THREADS: usize = 1;
-
-/// Plans of one connection in the pool at once. Most take less than a hundred microseconds, and the threads should
-/// not run idle before the session sends more.
-pub const POOL_PLANS_MAX: usize = 16;
 
 /// The largest body with a short plan: twice that of a token transfer. It can contain up to 93 signatures, and a result may wait
 /// for five such plans.
@@ -301,9 +236,6 @@ const SHORT_PLAN_BYTES_MAX: usize = 1 << 10;
 
 /// Results that a thread delivers together: few enough that the other plans of their connection keep two threads busy.
 const BATCH_RESULTS_MAX: usize = 6;
-
-/// Reads of one connection in the pool at once: each may take a second and delays others.
-pub const POOL_READS_MAX: usize = 4;
 
 #[cfg(test)]
 #[path = "pool_tests.rs"]

@@ -4,7 +4,8 @@ use std::task::{Context, Waker};
 use tokio::sync::Semaphore;
 
 use super::*;
-use crate::testing::ACTOR;
+
+const ACTOR: ActorId = ActorId([1; 32]);
 
 /// A job without a result.
 fn job(run: impl FnOnce() + Send + 'static) -> Job {
@@ -123,13 +124,4 @@ async fn batches_release_the_turns_of_failed_jobs() {
     drop((cancelled, release));
     assert_eq!([first.await, panicked.await, last.await], [Some(()), None, Some(())]);
     assert!(turns.acquire_many(4).await.is_ok());
-}
-
-#[cfg(target_os = "linux")]
-#[tokio::test]
-async fn only_the_background_has_low_priority() {
-    let niceness = || rustix::process::getpriority_process(None).unwrap();
-    let (pools, normal) = (Pools::start().unwrap(), niceness());
-    assert_eq!(pools.background.run(ACTOR, (), niceness).await, Some((normal + BACKGROUND_NICENESS).min(19)));
-    assert_eq!(pools.reads(Purpose::Applications).run(ACTOR, (), niceness).await, Some(normal));
 }

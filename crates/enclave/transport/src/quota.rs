@@ -39,24 +39,26 @@ impl Quota {
     }
 
     /// Creates an empty permit for `actor`.
+    #[inline]
     pub fn permit(self: &Arc<Self>, actor: ActorId) -> Permit {
         Permit { quota: Arc::clone(self), actor, amount: 0 }
     }
 
     /// Creates a permit for `amount`, if the quota allows it.
+    #[inline]
     pub fn take(self: &Arc<Self>, actor: ActorId, amount: usize) -> Option<Permit> {
         let mut permit = self.permit(actor);
         permit.grow_to(amount).then_some(permit)
     }
 
     /// Whether the quota is used up for `actor`.
+    #[inline]
     pub fn is_used_up(&self, actor: ActorId) -> bool {
         let taken = self.taken.lock();
         taken.total >= self.total_max || taken.of(actor) >= self.per_actor_max
     }
 
     /// The amount that `actor` uses.
-    #[cfg(test)]
     pub fn taken_by(&self, actor: ActorId) -> usize {
         self.taken.lock().of(actor)
     }
@@ -82,6 +84,7 @@ impl Taken {
 impl Permit {
     /// Grows the permit to `amount`. Returns false, without a change, if the quota does not allow it.
     #[must_use]
+    #[inline]
     pub fn grow_to(&mut self, amount: usize) -> bool {
         let Some(more @ 1..) = amount.checked_sub(self.amount) else { return true };
         let mut taken = self.quota.taken.lock();
@@ -95,6 +98,7 @@ impl Permit {
     }
 
     /// Sets the amount, even above the quota: for resources that are already in use.
+    #[inline]
     pub fn set(&mut self, amount: usize) {
         if amount != self.amount {
             self.quota.taken.lock().replace(self.actor, self.amount, amount);
@@ -111,12 +115,14 @@ impl Permit {
     }
 
     /// Whether the quota is used up for the permit's actor.
+    #[inline]
     pub fn is_used_up(&self) -> bool {
         self.quota.is_used_up(self.actor)
     }
 }
 
 impl Drop for Permit {
+    #[inline]
     fn drop(&mut self) {
         self.set(0);
     }

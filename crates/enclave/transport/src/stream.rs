@@ -161,6 +161,7 @@ impl AsyncRead for Stream {
 }
 
 impl AsyncWrite for Stream {
+    #[inline]
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         self.poll_write_vectored(cx, &[IoSlice::new(bytes)])
     }
@@ -195,10 +196,12 @@ impl AsyncWrite for Stream {
         Poll::Ready(Ok(size))
     }
 
+    #[inline]
     fn is_write_vectored(&self) -> bool {
         true
     }
 
+    #[inline]
     fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
         // Written bytes are already at the host.
         Poll::Ready(Ok(()))
@@ -244,6 +247,7 @@ mod tests {
         (stream, feed, log)
     }
 
+    #[inline]
     fn poll_write(stream: &mut Stream, bytes: &[u8]) -> Poll<usize> {
         let mut cx = Context::from_waker(Waker::noop());
         Pin::new(stream).poll_write(&mut cx, bytes).map(Result::unwrap)

@@ -4,10 +4,10 @@
 //! client's certificates take some hundred microseconds of CPU time, and unauthenticated clients can start them. A
 //! separate thread keeps them from delaying sessions and channels.
 
+use std::io;
 use std::sync::Arc;
-use std::thread::JoinHandle;
+use std::thread::{self, JoinHandle};
 use std::time::Duration;
-use std::{io, thread};
 
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::Notify;

@@ -85,7 +85,7 @@ fn every_page_of_the_book_is_in_its_summary() {
 fn the_http_reference_lists_every_error_code() {
     let page = repository::read("docs/src/reference/http.md");
     let mut codes = BTreeSet::new();
-    let paths = repository::files_below("crates/enclave/enclave/src", ".rs");
+    let paths = repository::files_below("crates/enclave", ".rs");
     for path in paths.iter().filter(|path| !repository::relative(path).contains("tests")) {
         let source = fs::read_to_string(path).expect("a source file is readable");
         let code = source.split("#[cfg(test)]\nmod ").next().unwrap_or_default();

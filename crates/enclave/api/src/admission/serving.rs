@@ -9,7 +9,7 @@ use std::time::Duration;
 use synod_node::Refusal;
 use tokio::sync::watch;
 
-use crate::client::http::error::Failure;
+use crate::http::error::Failure;
 
 /// Whether this node serves clients. Initially it does not.
 #[derive(Debug, Default)]
@@ -22,7 +22,7 @@ impl Serving {
     }
 
     /// The error response for all paths except those below `/node/`; `None` if clients are served.
-    pub fn refusal(&self) -> Option<Failure> {
+    pub(crate) fn refusal(&self) -> Option<Failure> {
         match *self.0.borrow() {
             synod_node::Availability::Available | synod_node::Availability::GovernanceOnly(_) => None,
             synod_node::Availability::Removed => Some(Refusal::NodeRemoved.into()),
@@ -36,7 +36,7 @@ impl Serving {
     }
 
     /// The error response for applications while only governance is served.
-    pub fn application_refusal(&self) -> Option<Refusal> {
+    pub(crate) fn application_refusal(&self) -> Option<Refusal> {
         match *self.0.borrow() {
             synod_node::Availability::GovernanceOnly(refusal) => Some(refusal),
             _ => None,
@@ -44,7 +44,7 @@ impl Serving {
     }
 
     /// Completes when the node is removed; never if it was removed before the call.
-    pub async fn removed(&self) {
+    pub(crate) async fn removed(&self) {
         let mut serving = self.0.subscribe();
         let was_removed = *serving.borrow_and_update() == synod_node::Availability::Removed;
         // The sender is dropped only when the node stops, which ends all sessions.

@@ -2,7 +2,7 @@
 //!
 //! The table is replaced as a whole: during replay of the ledger, and after each committed change of actors, before
 //! that change is answered. Sessions look their actor up for each request, because its kind may change.
-//! [`crate::client::identity`] decides when a session ends. The leader authorizes each write once more when it orders it.
+//! [`crate::identity`] decides when a session ends. The leader authorizes each write once more when it orders it.
 
 use std::collections::HashMap;
 use std::sync::{PoisonError, RwLock};

@@ -9,9 +9,8 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use synod_governance::view::{AsOf, EventPlace, event};
 use synod_governance::{Event, Read, Tables};
+use synod_transport::Lock;
 use synod_types::{Decode, DecodeError, Decoder, Encode, Encoder, Seqno};
-
-use crate::lock::Lock;
 
 /// One encoded event.
 #[derive(Clone, PartialEq, Eq)]
@@ -58,7 +57,7 @@ pub enum After {
 
 impl Log {
     /// Creates an empty log for at most `bytes_max` bytes.
-    pub fn new(bytes_max: usize) -> Self {
+    pub(crate) fn new(bytes_max: usize) -> Self {
         Self { contents: Lock::default(), bytes_max }
     }
 
@@ -68,12 +67,12 @@ impl Log {
     }
 
     /// Continues with the events in a snapshot.
-    pub fn restore(&self, contents: Contents) {
+    pub(crate) fn restore(&self, contents: Contents) {
         *self.contents.lock() = contents;
     }
 
     /// Appends the events of the next transaction.
-    pub fn push(&self, frames: Vec<Frame>) {
+    pub(crate) fn push(&self, frames: Vec<Frame>) {
         let mut contents = self.contents.lock();
         contents.bytes += frames.iter().map(Frame::size).sum::<usize>();
         contents.frames.extend(frames);
@@ -85,7 +84,7 @@ impl Log {
     }
 
     /// Returns the events after `place`: about [`PAGE_BYTES`], at least one if there is any.
-    pub fn after(&self, place: EventPlace) -> After {
+    pub(crate) fn after(&self, place: EventPlace) -> After {
         let contents = self.contents.lock();
         let is_whole = place.seqno >= contents.complete_from || place == EventPlace::end_of(place.seqno);
         if place.seqno.next() < contents.complete_from || !is_whole {

@@ -1,18 +1,4 @@
-//! The governance API of client sessions: documents, and a stream of events.
-
-pub mod log;
-pub mod query;
-#[cfg(test)]
-mod quota_tests;
-pub mod route;
-#[cfg(test)]
-mod route_tests;
-pub mod settings;
-#[cfg(test)]
-mod settings_tests;
-#[cfg(test)]
-pub mod testing;
-pub mod watch;
+//! What the governance API keeps of committed transactions, beside the tables.
 
 use std::sync::Arc;
 
@@ -20,25 +6,23 @@ use synod_governance::Tables;
 use synod_governance::view::{AsOf, EventPlace};
 use synod_kv::State;
 use synod_node::GovernanceCommitted;
+use synod_transport::Quota;
 use synod_types::{Digest, Seqno, TxId};
 
-use log::{Frame, Log};
-use watch::WATCHES_OF_ACTOR_MAX;
-
-use crate::client::quota::Quota;
-use crate::client::views::{GOVERNED_VIEWS_MAX, Views};
+use crate::committed::event_log::{Frame, Log};
+use crate::committed::views::{GOVERNED_VIEWS_MAX, Views};
 
 /// State of the governance API in addition to the tables. Shared between threads.
 #[derive(Debug)]
 pub struct GovernanceApi {
     /// The id of the network.
-    pub network: Digest,
+    pub(crate) network: Digest,
     /// The latest events.
     pub log: Log,
     /// The event streams.
-    pub watchers: Arc<Quota>,
+    pub(crate) watchers: Arc<Quota>,
     /// The views of governance transactions. Each committed one is recorded in order, at least once.
-    pub views: Views,
+    pub(crate) views: Views,
 }
 
 impl GovernanceApi {
@@ -54,7 +38,7 @@ impl GovernanceApi {
     ///
     /// # Panics
     /// If the tables are malformed. The node validates them before it applies them.
-    pub fn happened(&self, before: &State, governed: &GovernanceCommitted) {
+    pub(crate) fn happened(&self, before: &State, governed: &GovernanceCommitted) {
         let GovernanceCommitted { txid, time, state, events, .. } = governed;
         self.views.committed(*txid);
         let txid_of = |seqno| self.txid_of(seqno);
@@ -68,7 +52,10 @@ impl GovernanceApi {
     }
 
     /// The transaction id of a committed governance transaction, if its view is still known.
-    pub fn txid_of(&self, seqno: Seqno) -> Option<TxId> {
+    pub(crate) fn txid_of(&self, seqno: Seqno) -> Option<TxId> {
         self.views.txid(seqno)
     }
 }
+
+/// Event streams of one actor at one node: some people and their tools, with several connections each.
+pub const WATCHES_OF_ACTOR_MAX: usize = 64;

@@ -18,13 +18,13 @@ pub struct GovernanceTables(watch::Sender<Arc<GovernanceSnapshot>>);
 #[derive(Clone, Default)]
 pub struct GovernanceSnapshot {
     /// The last governance transaction, or the genesis block.
-    pub txid: TxId,
+    pub(crate) txid: TxId,
     /// The ledger time of that transaction.
-    pub time: Time,
+    pub(crate) time: Time,
     /// The tables.
-    pub state: State,
+    pub(crate) state: State,
     /// The encoded constitution, cached after the first request: it is long, and the same for all clients.
-    pub constitution: OnceLock<Reply>,
+    pub(crate) constitution: OnceLock<Reply>,
 }
 
 impl GovernanceSnapshot {

@@ -20,12 +20,12 @@ struct Known {
 
 impl Views {
     /// Creates an empty map for at most `views_max` views.
-    pub const fn new(views_max: usize) -> Self {
+    pub(crate) const fn new(views_max: usize) -> Self {
         Self { known: RwLock::new(Known { last: Vec::new(), forgotten: Seqno(0) }), views_max }
     }
 
     /// Records that `txid` is committed. Must be called in order.
-    pub fn committed(&self, txid: TxId) {
+    pub(crate) fn committed(&self, txid: TxId) {
         let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
         // Blocks of one view are consecutive: only the last one matters.
         if let Some(end) = known.last.last_mut().filter(|end| end.view == txid.view) {
@@ -39,13 +39,13 @@ impl Views {
     }
 
     /// Replaces the content with the last committed transaction of each view, ascending.
-    pub fn restore(&self, last: &[TxId]) {
+    pub(crate) fn restore(&self, last: &[TxId]) {
         *self.known.write().unwrap_or_else(PoisonError::into_inner) = Known::default();
         last.iter().for_each(|txid| self.committed(*txid));
     }
 
     /// The transaction id of the committed `seqno`; `None` if its view is unknown.
-    pub fn txid(&self, seqno: Seqno) -> Option<TxId> {
+    pub(crate) fn txid(&self, seqno: Seqno) -> Option<TxId> {
         let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
         let place = known.last.partition_point(|end| end.seqno < seqno);
         known.last.get(place).filter(|_| seqno > known.forgotten).map(|end| TxId::new(end.view, seqno))

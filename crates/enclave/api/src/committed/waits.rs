@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use synod_transport::Lock;
 use synod_types::Seqno;
 use tokio::sync::oneshot::{Sender, channel};
-
-use crate::lock::Lock;
 
 /// Requests that wait for a seqno. Shared between waiting threads and the publishing thread, which pays one atomic
 /// load while none waits.
@@ -46,7 +45,7 @@ impl Waits {
     ///
     /// # Errors
     /// If that takes longer than [`WAIT_TIME_MAX`].
-    pub async fn reached(&self, seqno: Seqno, published: impl Fn() -> Seqno) -> Result<(), Expired> {
+    pub(crate) async fn reached(&self, seqno: Seqno, published: impl Fn() -> Seqno) -> Result<(), Expired> {
         if published() >= seqno {
             return Ok(());
         }
@@ -71,6 +70,7 @@ impl Waits {
     }
 
     /// Whether a request waits for a seqno up to `published`.
+    #[inline]
     pub fn any_reached(&self, published: Seqno) -> bool {
         self.lowest.load(Ordering::SeqCst) <= published.0
     }
@@ -84,7 +84,7 @@ impl Waits {
     }
 
     /// Ends the waits whose time is over.
-    pub fn expire(&self, now: Instant) {
+    pub(crate) fn expire(&self, now: Instant) {
         drop(self.take(|_, deadline| deadline <= now));
     }
 
@@ -117,7 +117,7 @@ pub const WAIT_TIME_MAX: Duration = Duration::from_secs(5);
 #[cfg(test)]
 impl Waits {
     /// The number of waiting requests.
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.waiting.lock().requests.len()
     }
 }

@@ -6,11 +6,11 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
+use synod_transport::{Permit, Quota};
 use synod_types::ActorId;
 use tokio::sync::Notify;
 
-use crate::client::quota::{Permit, Quota};
-use crate::client::service::BACKLOG_BYTES_SMALL;
+use crate::admission::BACKLOG_BYTES_SMALL;
 
 /// The bytes of responses that one connection holds.
 #[derive(Debug)]

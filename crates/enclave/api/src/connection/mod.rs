@@ -1,15 +1,18 @@
 //! What the requests of one client connection share.
 
+pub mod answers;
+pub mod writes;
+
 use std::sync::Arc;
 
 use tokio::sync::Semaphore;
 
-use crate::client::http::answers::Answers;
-use crate::client::identity::AuthenticatedClient;
-use crate::client::purpose::Purpose;
-use crate::client::service::Service;
-use crate::client::writes::{Order, Writes};
-use crate::pool::{POOL_PLANS_MAX, POOL_READS_MAX};
+use crate::connection::answers::Answers;
+use crate::connection::writes::{Order, Writes};
+use crate::identity::AuthenticatedClient;
+use crate::pools::{POOL_PLANS_MAX, POOL_READS_MAX};
+use crate::purpose::Purpose;
+use crate::service::Service;
 
 /// One client connection. Its requests run on the sessions thread, one at a time.
 pub struct Connection {
@@ -33,8 +36,8 @@ impl Connection {
     /// Creates the state of a connection with `client`.
     pub fn new(service: Arc<Service>, client: Arc<AuthenticatedClient>, purpose: Purpose, order: Order) -> Arc<Self> {
         Arc::new(Self {
-            writes: Writes::new(service.manager.clone(), order),
-            answers: Answers::new(client.actor(), Arc::clone(service.backlogs(purpose))),
+            writes: Writes::new(service.node.manager.clone(), order),
+            answers: Answers::new(client.actor(), Arc::clone(service.admission.backlogs(purpose))),
             plans: Arc::new(Semaphore::new(POOL_PLANS_MAX)),
             reads: Arc::new(Semaphore::new(POOL_READS_MAX)),
             service,

@@ -6,9 +6,7 @@
 use std::collections::BTreeMap;
 
 use synod_node::{ClientRequest, Event};
-
-use crate::lock::Lock;
-use crate::manager_port::ManagerPort;
+use synod_transport::{Lock, ManagerPort};
 
 /// The writes of one connection that are not yet submitted.
 pub struct Writes {

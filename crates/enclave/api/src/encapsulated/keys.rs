@@ -8,9 +8,8 @@ use std::time::Instant;
 
 use synod_crypto::NodeKey;
 use synod_encapsulation::{ENCAPSULATED_RETRY_TIME_MAX, KEY_PERIOD, KeyPair, PublicKey};
+use synod_transport::Lock;
 use synod_types::Digest;
-
-use crate::lock::Lock;
 
 /// The current key and the one before.
 pub struct Keys {

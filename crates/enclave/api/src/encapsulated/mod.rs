@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use bytes::{Bytes, BytesMut};
 use synod_crypto::NodeKey;
 use synod_encapsulation::{CHUNK_BYTES_MAX, Chunks, Exchange, KEY_PATH, PATH, PublicKey, Refused, frame_size};
-use synod_types::boundary::ConnectionId;
+use synod_transport::Credentials;
 use synod_types::{ActorId, Encode};
 use synod_worker::{ContentType, Method, Reply};
 use tokio::io::{
@@ -24,16 +24,16 @@ use tokio::io::{
 use tokio::time::{timeout, timeout_at};
 
 use self::keys::Keys;
-use crate::client::http::error::Failure;
-use crate::client::http::head::{Facts, parse_any_size};
-use crate::client::http::response::Response;
-use crate::client::identity::Identity;
-use crate::client::probes::{self, Probe};
-use crate::client::purpose::Purpose;
-use crate::client::service::Service;
-use crate::client::{self, Handshake, Protocol, SESSIONLESS_TIME_MAX};
-use crate::sessions::{Context, Sessions};
-use crate::tls::credentials::Credentials;
+use crate::http::Protocol;
+use crate::http::error::Failure;
+use crate::http::head::{Facts, parse_any_size};
+use crate::http::response::Response;
+use crate::identity::Identity;
+use crate::probe::Probe;
+use crate::purpose::Purpose;
+use crate::readiness;
+use crate::service::Service;
+use crate::session::{self, Handshake, SESSIONLESS_TIME_MAX};
 
 /// What a node needs for encapsulated requests.
 pub struct Encapsulation {
@@ -55,18 +55,22 @@ pub fn certificate_required() -> Failure {
     Failure::new(403, "CertificateRequired", "the client has sent no certificate", hint)
 }
 
-/// Serves a proxy until the connection closes.
+/// Serves a proxy until the connection closes. `admit` counts the connection towards the share of each message's actor.
 ///
 /// # Errors
 /// If the connection breaks, or is idle for too long.
-pub async fn serve<S: AsyncRead + AsyncWrite>(io: S, sessions: &Sessions, id: ConnectionId) -> io::Result<()> {
-    let context = &sessions.context;
+pub async fn serve<S: AsyncRead + AsyncWrite>(
+    io: S,
+    service: &Arc<Service>,
+    encapsulation: &Encapsulation,
+    admit: impl Fn(Handshake) -> Handshake,
+) -> io::Result<()> {
     let (reader, mut writer) = split(io);
     let (mut reader, mut last_actor) = (BufReader::new(reader), None);
     loop {
         let time_max = if last_actor.is_some() { IDLE_TIME_MAX } else { SESSIONLESS_TIME_MAX };
         let Message { handshake, exchange, facts, expires } =
-            match timeout(time_max, receive(&mut reader, last_actor, context)).await?? {
+            match timeout(time_max, receive(&mut reader, last_actor, service, encapsulation)).await?? {
                 Received::Message(message) => *message,
                 Received::Other(reply) => {
                     let mut output = BytesMut::new();
@@ -75,7 +79,7 @@ pub async fn serve<S: AsyncRead + AsyncWrite>(io: S, sessions: &Sessions, id: Co
                     return writer.shutdown().await;
                 }
             };
-        let handshake = sessions.admitted(id, handshake);
+        let handshake = admit(handshake);
         last_actor = handshake.identity.as_ref().ok().map(|identity| identity.client().actor());
         let keep_alive = facts.keep_alive && last_actor.is_some();
         let (outside, inside) = duplex(PIPE_BYTES);
@@ -91,10 +95,10 @@ pub async fn serve<S: AsyncRead + AsyncWrite>(io: S, sessions: &Sessions, id: Co
             tokio::select! {
                 never = requests => match never {},
                 // If the session fails, the client notices that responses are missing.
-                _ = client::serve(inside, Arc::clone(&context.service), handshake) => Ok(()),
+                _ = session::serve(inside, Arc::clone(service), handshake) => Ok(()),
             }
         };
-        let next_key = context.encapsulation.keys.current(Instant::now()).public;
+        let next_key = encapsulation.keys.current(Instant::now()).public;
         tokio::try_join!(
             session,
             seal_responses(from_session, (exchange.responses, next_key), keep_alive, &mut writer)
@@ -129,11 +133,12 @@ struct Message {
 async fn receive(
     reader: &mut (impl AsyncBufRead + Unpin),
     last_actor: Option<ActorId>,
-    context: &Context,
+    service: &Arc<Service>,
+    encapsulation: &Encapsulation,
 ) -> io::Result<Received> {
-    let Encapsulation { keys, credentials } = &context.encapsulation;
+    let Encapsulation { keys, credentials } = encapsulation;
     let refuse = |failure: Failure| {
-        context.service.metrics.failures.count();
+        service.telemetry.metrics.failures.count();
         Ok(Received::Other(failure.reply()))
     };
     let (target, facts) = match read_head(reader).await? {
@@ -141,7 +146,7 @@ async fn receive(
         Err(failure) => return refuse(failure),
     };
     if let Some(probe) = Probe::at(&target) {
-        return Ok(Received::Other(probe.reply(probes::is_ready(&context.service)).await));
+        return Ok(Received::Other(probe.reply(readiness::is_ready(service)).await));
     }
     match (facts.method, target.as_str()) {
         (Some(Method::Post), PATH) => {}
@@ -155,12 +160,10 @@ async fn receive(
     let mut body = reader.take(facts.body_size as u64);
     let Ok(frame) = read_frame(&mut body).await else { return refuse(invalid(Refused::Malformed)) };
     let facts = Facts { body_size: body.limit() as usize, ..facts };
-    let (keys, service) = (Arc::clone(keys), Arc::clone(&context.service));
-    let opening = context
-        .service
-        .pools
-        .hellos
-        .run(last_actor.unwrap_or_default(), (), move || open(&frame, facts, &keys, &service));
+    let keys = Arc::clone(keys);
+    let shared = Arc::clone(service);
+    let opening =
+        service.pools.hellos.run(last_actor.unwrap_or_default(), (), move || open(&frame, facts, &keys, &shared));
     opening.await.ok_or(ErrorKind::InvalidData)?.map_or_else(refuse, |message| Ok(Received::Message(message.into())))
 }
 

@@ -9,15 +9,15 @@ use synod_governance::limits::ACTIONS_MAX;
 use synod_governance::view::{self, AsOf, Wanted};
 use synod_governance::{Action, Draft, ProposalId, Refused, Tables, check_draft};
 use synod_node::governance_refusal;
+use synod_transport::Permit;
 use synod_types::{ActorId, TxId};
 use synod_worker::Reply;
 
-use super::route::Listed;
-use super::settings;
-use crate::client::governance_tables::GovernanceSnapshot;
-use crate::client::http::error::Failure;
-use crate::client::quota::Permit;
-use crate::client::service::Service;
+use crate::committed::governance_tables::GovernanceSnapshot;
+use crate::governance::settings;
+use crate::http::error::Failure;
+use crate::router::governance::Listed;
+use crate::service::Service;
 
 /// A governance query.
 pub enum GovernanceQuery {
@@ -38,8 +38,8 @@ impl GovernanceQuery {
     /// of milliseconds.
     pub fn answer(&self, service: &Service, reader: &ActorId) -> (Reply, TxId) {
         // Read in this order: governance transactions reach the tables before their snapshot is published.
-        let (_, published) = service.snapshot();
-        let snapshot = service.tables.latest();
+        let (_, published) = service.committed.snapshot();
+        let snapshot = service.committed.tables.latest();
         let reply = self.reply(service, &snapshot, reader);
         let reply = reply.unwrap_or_else(|unreadable| governance_refusal(&unreadable.into()));
         (reply, [published, snapshot.txid].into_iter().max_by_key(|txid| txid.seqno).unwrap_or_default())
@@ -51,9 +51,9 @@ impl GovernanceQuery {
         snapshot: &GovernanceSnapshot,
         reader: &ActorId,
     ) -> synod_governance::Read<Reply> {
-        let network = service.governance.network;
+        let network = service.committed.governance.network;
         let GovernanceSnapshot { txid, time, state, .. } = snapshot;
-        let txid_of = |seqno| service.governance.txid_of(seqno);
+        let txid_of = |seqno| service.committed.governance.txid_of(seqno);
         let (tables, as_of) = (Tables(state), AsOf { network, txid: *txid, time: *time, txid_of: &txid_of });
         Ok(match self {
             Self::Constitution => match snapshot.constitution.get() {

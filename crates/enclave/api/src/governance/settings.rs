@@ -13,8 +13,8 @@ use synod_governance::{Action, ActionReason, Env, Read, Reason, Refused, SetAdap
 use synod_node::governance_refusal;
 use synod_worker::{Plan, Reply, Then};
 
-use crate::client::governance_tables::GovernanceSnapshot;
-use crate::client::service::Service;
+use crate::committed::governance_tables::GovernanceSnapshot;
+use crate::service::Service;
 
 /// Plans a governance request that may be a proposal: submits it, unless an adapter rejects its settings. May take
 /// some tens of milliseconds.
@@ -47,10 +47,10 @@ pub fn try_out(
 /// The facts of a transaction that would follow `snapshot` now.
 pub fn next_env(service: &Service, snapshot: &GovernanceSnapshot) -> Env {
     Env {
-        network: service.governance.network,
+        network: service.committed.governance.network,
         seqno: snapshot.txid.seqno.next(),
         // Check certificates against the current time: the last transaction may be old.
-        time: service.calendar.now(),
+        time: service.committed.calendar.now(),
         root: synod_types::Digest::default(),
         vendors: VendorRoots::PRODUCTION,
     }
@@ -60,8 +60,8 @@ pub fn next_env(service: &Service, snapshot: &GovernanceSnapshot) -> Env {
 /// the response of the existing one.
 fn refusal(service: &Service, request: &[u8]) -> Option<Reply> {
     let body = proposed(request).filter(|body| body.actions.iter().any(|action| settings_of(action).is_some()))?;
-    let snapshot = service.tables.latest();
-    let digest = proposal_digest(&service.governance.network, &body);
+    let snapshot = service.committed.tables.latest();
+    let digest = proposal_digest(&service.committed.governance.network, &body);
     if Tables(&snapshot.state).proposal_by_digest(&digest).ok()?.is_some() {
         return None;
     }
@@ -75,11 +75,11 @@ fn refusal(service: &Service, request: &[u8]) -> Option<Reply> {
 fn refused(service: &Service, protocol: u32, actions: &[Action]) -> Vec<ActionReason> {
     let settings = actions.iter().enumerate().filter_map(|(place, action)| Some((place, settings_of(action)?)));
     let reason = |(place, set): (usize, &SetAdapter)| {
-        let why = match service.reader.protocol_needed(set.name.as_str(), &set.settings) {
+        let why = match service.committed.reader.protocol_needed(set.name.as_str(), &set.settings) {
             needed if needed > protocol => {
                 format!("they need protocol {needed}: upgrade all nodes, and raise it first with set_protocol")
             }
-            _ => service.reader.try_settings(set.name.as_str(), &set.settings).err()?.reason,
+            _ => service.committed.reader.try_settings(set.name.as_str(), &set.settings).err()?.reason,
         };
         Some(ActionReason { action: Some(place), reason: Reason::AdapterRefuses { name: set.name.clone(), why } })
     };

@@ -10,16 +10,16 @@ use std::time::Duration;
 use bytes::Bytes;
 use synod_governance::view::{AsOf, EventPlace, missed};
 use synod_governance::{Read, Tables};
+use synod_transport::Permit;
 use synod_types::{ActorId, Seqno, TxId, View};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use super::log::{After, Frame, page};
-use crate::client::governance_tables::GovernanceSnapshot;
-use crate::client::http::error::Failure;
-use crate::client::purpose::Purpose;
-use crate::client::quota::Permit;
-use crate::client::service::Service;
+use crate::committed::event_log::{After, Frame, page};
+use crate::committed::governance_tables::GovernanceSnapshot;
+use crate::http::error::Failure;
+use crate::purpose::Purpose;
+use crate::service::Service;
 
 /// One event stream.
 pub struct Watch {
@@ -41,11 +41,11 @@ impl Watch {
     /// # Errors
     /// If the actor has too many streams.
     pub fn begin(service: &Arc<Service>, actor: ActorId, after: Option<EventPlace>) -> Result<Self, Failure> {
-        let permit = service.governance.watchers.take(actor, 1).ok_or_else(|| {
+        let permit = service.committed.governance.watchers.take(actor, 1).ok_or_else(|| {
             let message = "this actor has too many event streams at this node";
             Failure::new(429, "TooManyWatches", message, "close another event stream, or use another node")
         })?;
-        let mut tables = service.tables.subscribe();
+        let mut tables = service.committed.tables.subscribe();
         let txid = tables.borrow_and_update().txid;
         Ok(Self {
             service: Arc::clone(service),
@@ -70,7 +70,7 @@ impl Watch {
         loop {
             // Mark as seen before reading the log: later changes then wake this task.
             self.tables.borrow_and_update();
-            match self.service.governance.log.after(self.at) {
+            match self.service.committed.governance.log.after(self.at) {
                 After::Frames(frames) => {
                     self.is_live = true;
                     return Some(self.give(frames));
@@ -79,7 +79,7 @@ impl Watch {
                     self.is_live = true;
                     let changed = tokio::select! {
                         changed = timeout(SILENCE_MAX, self.tables.changed()) => changed,
-                        () = self.service.serving.removed() => return None,
+                        () = self.service.admission.serving.removed() => return None,
                     };
                     match changed {
                         Ok(changed) => changed.ok()?,
@@ -104,7 +104,7 @@ impl Watch {
     /// The commit index of the current leader. `None` if this node reaches no leader: the stream then ends, so that
     /// the client does not wait for events at a partitioned node.
     async fn committed(&mut self) -> Option<TxId> {
-        timeout(SILENCE_MAX, self.service.read_index(None)).await.ok()?.ok()
+        timeout(SILENCE_MAX, self.service.node.read_index(None)).await.ok()?.ok()
     }
 
     fn give(&mut self, frames: Vec<Frame>) -> Vec<Bytes> {
@@ -124,9 +124,9 @@ impl Watch {
 }
 
 fn find(service: &Service, at: EventPlace, until: Seqno) -> Read<Vec<Frame>> {
-    let snapshot = service.tables.latest();
-    let (tables, network) = (Tables(&snapshot.state), service.governance.network);
-    let txid_of = |seqno| service.governance.txid_of(seqno);
+    let snapshot = service.committed.tables.latest();
+    let (tables, network) = (Tables(&snapshot.state), service.committed.governance.network);
+    let txid_of = |seqno| service.committed.governance.txid_of(seqno);
     let frames = missed(&snapshot.state, at, until, MISSED_AT_ONCE)?.into_iter().map(|(place, happened)| {
         // The view of an old transaction may be unknown. Clients that resume from it need only the seqno.
         let txid = txid_of(place.seqno).unwrap_or(TxId::new(View(0), place.seqno));
@@ -142,6 +142,3 @@ const SILENCE_MAX: Duration = Duration::from_secs(15);
 
 /// About the number of missed events reconstructed at once: a page or two.
 const MISSED_AT_ONCE: usize = 250;
-
-/// Event streams of one actor at one node: some people and their tools, with several connections each.
-pub const WATCHES_OF_ACTOR_MAX: usize = 64;

@@ -7,13 +7,11 @@
 use std::time::Duration;
 
 use httparse::Status;
+use synod_governance::view::EventPlace;
 use synod_types::{RequestId, TxId, limits};
 use synod_worker::Method;
 
-use synod_governance::view::EventPlace;
-
-use super::error::Failure;
-use crate::client::governance::route::event_place;
+use crate::http::error::Failure;
 
 /// The head of one request.
 // Only tests may print it: requests are private.
@@ -214,6 +212,20 @@ fn read_options(headers: &[httparse::Header<'_>]) -> (ReadOptions, Option<Failur
     let ours = headers.iter().filter(|header| may_be_ours(header.name.as_bytes()));
     let refused = ours.map(|header| options.read(header.name.as_bytes(), header.value)).find_map(Result::err);
     (options, refused)
+}
+
+/// Parses the position of an event: `view.seqno/place`, `view.seqno` for a transaction's last event, or `0` for the
+/// beginning.
+pub fn event_place(text: &str) -> Option<EventPlace> {
+    if text == "0" {
+        return Some(EventPlace::default());
+    }
+    let (txid, place) = text.split_once('/').map_or((text, None), |(txid, place)| (txid, Some(place)));
+    let TxId { seqno, .. } = txid.parse().ok()?;
+    match place {
+        None => Some(EventPlace::end_of(seqno)),
+        Some(place) => Some(EventPlace { seqno, place: place.parse().ok()? }),
+    }
 }
 
 /// Strips scheme and authority from an absolute target (RFC 9112, section 3.2.2).

@@ -5,7 +5,7 @@ use std::task::{Context, Poll};
 
 use tokio::time::{Instant, Sleep, sleep_until};
 
-use super::head::REQUEST_TIME_MAX;
+use crate::http::head::REQUEST_TIME_MAX;
 
 /// Detects clients that send a request too slowly.
 #[derive(Default)]

@@ -14,8 +14,8 @@ use std::collections::HashMap;
 use synod_types::ActorId;
 use synod_types::boundary::{ConnectionId, Origin, SessionLimits, Shares};
 
-use crate::client::http::error::Failure;
-use crate::client::purpose::Purpose;
+use crate::http::error::Failure;
+use crate::purpose::Purpose;
 
 /// The authenticated client connections.
 #[derive(Debug)]

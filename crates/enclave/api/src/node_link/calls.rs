@@ -9,8 +9,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use synod_node::{Answer, ClientRequest, QueryAnswer, Refusal};
-
-use crate::lock::Lock;
+use synod_transport::Lock;
 
 /// Writes that the node is processing.
 pub type Submissions = Arc<Calls<Submitted>>;

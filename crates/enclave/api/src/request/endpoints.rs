@@ -6,27 +6,33 @@ use bytes::Bytes;
 use synod_governance::statement::may_propose;
 use synod_node::Query;
 use synod_payloads::Refusal as PayloadRefusal;
-use synod_types::{AdapterId, Digest};
+use synod_transport::Permit;
+use synod_types::{AdapterId, Digest, Encode};
 use synod_worker::{ContentType, Plan, Reply, Then};
 
 use super::{Exchange, Failed, not_yet_applied};
-use crate::client::connection::Connection;
-use crate::client::governance::query::GovernanceQuery;
-use crate::client::governance::route::GovRoute;
-use crate::client::governance::settings;
-use crate::client::http::error::Failure;
-use crate::client::http::response::Response;
-use crate::client::queries;
-use crate::client::quota::Permit;
-use crate::client::router::PayloadRoute;
-use crate::client::service::Service;
-use crate::client::waits::Expired;
+use crate::committed::waits::Expired;
+use crate::connection::Connection;
+use crate::governance::query::GovernanceQuery;
+use crate::governance::settings;
+use crate::http::error::Failure;
+use crate::http::response::Response;
+use crate::queries;
+use crate::router::PayloadRoute;
+use crate::router::governance::GovRoute;
+use crate::service::Service;
 
 impl Exchange {
     /// Presents evidence of the code that this node runs.
     pub(super) async fn attest(&self, nonce: Digest) -> Result<Response, Failed> {
         let exporter = self.connection.client.exporter();
-        let read = move |service: &Service| (service.attester.respond(nonce.0, exporter), service.snapshot().1);
+        let read = move |service: &Service| {
+            let reply = match service.attester.evidence(exporter, nonce.0) {
+                Ok(evidence) => Reply::new(200, ContentType::Binary, evidence.to_bytes().into()),
+                Err(error) => Reply::text(503, format!("the processor does not report: {error}")),
+            };
+            (reply, service.committed.snapshot().1)
+        };
         self.read_in(&self.connection.service.pools.reports, self.turn(&self.connection.reads).await, None, read).await
     }
 
@@ -35,7 +41,7 @@ impl Exchange {
         let (service, actor) = (&self.connection.service, self.actor.id);
         let _body = self.charge_waiting(&body)?;
         self.wait_for_snapshot().await?;
-        let respond = |reply| Ok(Response { reply, txid: Some(service.snapshot().1) });
+        let respond = |reply| Ok(Response { reply, txid: Some(service.committed.snapshot().1) });
         let payloads = service.payloads().ok_or(PayloadRefusal::PayloadsNotSupported);
         let (record, payloads) = match payloads.and_then(|payloads| Ok((payloads.held(actor, id)?, payloads))) {
             Ok(held) => held,
@@ -46,7 +52,10 @@ impl Exchange {
             PayloadRoute::Read => {
                 let read = move |service: &Service| {
                     let content = payloads.read(id, &record);
-                    (content.map_or_else(|| PayloadRefusal::ContentMissing.reply(), with), service.snapshot().1)
+                    (
+                        content.map_or_else(|| PayloadRefusal::ContentMissing.reply(), with),
+                        service.committed.snapshot().1,
+                    )
                 };
                 self.read_in(&service.pools.payloads, self.turn(&self.connection.reads).await, None, read).await
             }
@@ -62,23 +71,23 @@ impl Exchange {
         let service = &self.connection.service;
         self.wait_for_snapshot().await?;
         // The certificates are replaced before the snapshot, so they are at least as new as the snapshot.
-        let txid = service.snapshot().1;
-        Ok(Response { reply: Reply::text(200, service.certificates.lock().clone()), txid: Some(txid) })
+        let txid = service.committed.snapshot().1;
+        Ok(Response { reply: Reply::text(200, service.committed.certificates.lock().clone()), txid: Some(txid) })
     }
 
     /// Queries the node.
     pub(super) async fn query(&self, query: Query) -> Result<Response, Failed> {
         let service = &self.connection.service;
-        let mut answer = service.query(query, self.kept.clone()).await;
+        let mut answer = service.node.query(query, self.kept.clone()).await;
         if queries::is_denial(&answer) {
             // The node may lag behind: repeat the query when it has applied everything that is committed. A node that
             // is not part of the network cannot get a read index.
-            if let Some(failure) = service.serving.refusal() {
+            if let Some(failure) = service.admission.serving.refusal() {
                 return Err(failure.into());
             }
-            let committed = service.read_index(self.kept.clone()).await?;
-            service.reached(committed.seqno).await.map_err(|Expired| not_yet_applied(service))?;
-            answer = service.query(query, self.kept.clone()).await;
+            let committed = service.node.read_index(self.kept.clone()).await?;
+            service.committed.reached(committed.seqno).await.map_err(|Expired| not_yet_applied(service))?;
+            answer = service.node.query(query, self.kept.clone()).await;
         }
         Ok(queries::response(service, query, answer?))
     }
@@ -95,9 +104,9 @@ impl Exchange {
             GovRoute::Rules(member) => GovernanceQuery::Rules(member),
             GovRoute::Events(_) => unreachable!("event streams begin at once"),
         };
-        service.metrics.reads.count();
+        service.telemetry.metrics.reads.count();
         self.wait_for_snapshot().await?;
-        let permit = service.charge_waiting_read(actor.id)?;
+        let permit = service.admission.charge_waiting_read(actor.id)?;
         let read = move |service: &Service| {
             let _permit = permit;
             query.answer(service, &actor.id)
@@ -123,7 +132,7 @@ impl Exchange {
     /// Charges the body to the actor's quota while it waits for a thread.
     fn charge_waiting(&self, body: &[u8]) -> Result<Arc<Permit>, Failure> {
         let Connection { service, purpose, .. } = &*self.connection;
-        let charge = || service.charge_waiting_body(*purpose, self.actor.id, body.len());
+        let charge = || service.admission.charge_waiting_body(*purpose, self.actor.id, body.len());
         self.permit.as_ref().map_or_else(charge, |permit| Ok(Arc::clone(permit)))
     }
 }

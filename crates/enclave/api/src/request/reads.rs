@@ -6,17 +6,17 @@ use std::time::Instant;
 use bytes::Bytes;
 use synod_kv::ReadBudget;
 use synod_node::Refusal;
+use synod_transport::{Pool, PoolTimer};
 use synod_types::{AdapterId, TxId};
 use synod_worker::Reply;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::{Exchange, Failed, INLINE_BYTES_MAX, no_such_adapter, not_yet_applied, panicked, permit, unread};
-use crate::client::connection::Connection;
-use crate::client::http::response::Response;
-use crate::client::purpose::Purpose;
-use crate::client::service::Service;
-use crate::client::waits::Expired;
-use crate::pool::{Pool, PoolTimer};
+use crate::committed::waits::Expired;
+use crate::connection::Connection;
+use crate::http::response::Response;
+use crate::purpose::Purpose;
+use crate::service::Service;
 
 impl Exchange {
     /// Reads the adapter's state.
@@ -28,8 +28,8 @@ impl Exchange {
         let actor = self.actor;
         // A waiting job holds no snapshot; it reads the latest one when it runs.
         let read = move |service: &Service| {
-            let (latest, txid) = service.snapshot();
-            let frontend = service.reader.frontend(adapter);
+            let (latest, txid) = service.committed.snapshot();
+            let frontend = service.committed.reader.frontend(adapter);
             let state = latest.state.with_budget(budget());
             (frontend.map_or_else(no_such_adapter, |it| it.read(&state, &actor, &query)), txid)
         };
@@ -39,11 +39,11 @@ impl Exchange {
     /// Reads the adapter's state on this thread, unless that may take long or needs the disk.
     pub(super) fn read_now(&self, adapter: AdapterId, query: &Bytes) -> Result<Option<Response>, Failed> {
         let service = &self.connection.service;
-        let frontend = service.reader.frontend(adapter).ok_or(Refusal::NoSuchAdapter)?;
+        let frontend = service.committed.reader.frontend(adapter).ok_or(Refusal::NoSuchAdapter)?;
         if query.len() > INLINE_BYTES_MAX || frontend.takes_long(query) {
             return Ok(None);
         }
-        let (latest, txid) = service.snapshot();
+        let (latest, txid) = service.committed.snapshot();
         let read = |budget: &_| frontend.read(&latest.state.with_budget(Arc::clone(budget)), &self.actor, query);
         Ok(without_disk(read).map(|reply| Response { reply, txid: Some(txid) }))
     }
@@ -53,10 +53,10 @@ impl Exchange {
         let Connection { service, answers, .. } = &*self.connection;
         let mut at_least = self.at_least;
         if self.linearizable {
-            at_least = at_least.max(Some(service.read_index(self.kept.clone()).await?.seqno));
+            at_least = at_least.max(Some(service.node.read_index(self.kept.clone()).await?.seqno));
         }
         if let Some(seqno) = at_least {
-            service.reached(seqno).await.map_err(|Expired| not_yet_applied(service))?;
+            service.committed.reached(seqno).await.map_err(|Expired| not_yet_applied(service))?;
         }
         answers.has_capacity(self.number).await;
         Ok(())
@@ -114,7 +114,7 @@ impl Exchange {
     ) -> Result<Response, Failed> {
         let (Connection { service, purpose, .. }, turn) = (&*self.connection, Arc::new(turn));
         let (shared, purpose, actor) = (Arc::clone(service), *purpose, self.actor.id);
-        let job = move || (!shared.backlogs(purpose).is_used_up(actor)).then(|| read(&shared));
+        let job = move || (!shared.admission.backlogs(purpose).is_used_up(actor)).then(|| read(&shared));
         // The turn is held here too until the response is there. The session counts it before other requests run.
         match pool.run(actor, Arc::clone(&turn), job).await {
             Some(Some((reply, txid))) => Ok(Response { reply, txid: Some(txid) }),

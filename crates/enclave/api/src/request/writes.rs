@@ -11,12 +11,12 @@ use synod_worker::{Reply, Then};
 
 use super::reads::{budget, without_disk};
 use super::{Exchange, Failed, INLINE_BYTES_MAX, no_such_adapter, not_yet_applied};
-use crate::client::calls::{Call, Submitted};
-use crate::client::connection::Connection;
-use crate::client::http::error::Failure;
-use crate::client::http::response::Response;
-use crate::client::service::Service;
-use crate::client::waits::Expired;
+use crate::committed::waits::Expired;
+use crate::connection::Connection;
+use crate::http::error::Failure;
+use crate::http::response::Response;
+use crate::node_link::calls::{Call, Submitted};
+use crate::service::Service;
 
 /// A write that the node is processing.
 pub(super) struct Submission {
@@ -27,7 +27,7 @@ pub(super) struct Submission {
 impl Exchange {
     /// Submits a write to the node, which executes it when its turn comes.
     pub(super) fn submit(&self, adapter: AdapterId, calls: Vec<Bytes>) -> Submission {
-        self.connection.service.metrics.writes.count();
+        self.connection.service.telemetry.metrics.writes.count();
         let (actor, validity, request_id) = (self.actor.id, self.validity, self.request_id);
         let request = ClientRequest { token: 0, actor, validity, request_id, adapter, calls };
         Submission { result: self.send(request), at: Instant::now() }
@@ -35,7 +35,7 @@ impl Exchange {
 
     fn send(&self, request: ClientRequest) -> Call<Submitted> {
         let Connection { service, writes, .. } = &*self.connection;
-        let result = service.submissions.open(self.kept.clone());
+        let result = service.node.submissions.open(self.kept.clone());
         writes.submit(self.number, ClientRequest { token: result.token, ..request });
         result
     }
@@ -65,10 +65,10 @@ impl Exchange {
                     Submitted::Reauthenticate(_) => return Err(Refusal::Reauthenticate.into()),
                 }
             };
-            service.metrics.commit.observe(submission.at.elapsed());
+            service.telemetry.metrics.commit.observe(submission.at.elapsed());
             // Clients may read their own writes: the response waits until reads can see the write.
-            let is_readable =
-                service.latest_seqno() >= txid.seqno || Box::pin(service.reached(txid.seqno)).await.is_ok();
+            let is_readable = service.committed.latest_seqno() >= txid.seqno
+                || Box::pin(service.committed.reached(txid.seqno)).await.is_ok();
             match then {
                 Then::Reply => {
                     let reply = replies.pop().ok_or_else(|| Failure::internal("the node returned no reply"))?;
@@ -85,8 +85,8 @@ impl Exchange {
     async fn reauthenticate(&self, adapter: AdapterId) -> Result<SessionValidity, Failed> {
         let Connection { service, client, writes, .. } = &*self.connection;
         let _place = writes.reserve(self.number, false);
-        let committed = service.read_index(self.kept.clone()).await.map_err(|_| Refusal::Reauthenticate)?;
-        service.reached(committed.seqno).await.map_err(|Expired| Refusal::Reauthenticate)?;
+        let committed = service.node.read_index(self.kept.clone()).await.map_err(|_| Refusal::Reauthenticate)?;
+        service.committed.reached(committed.seqno).await.map_err(|Expired| Refusal::Reauthenticate)?;
         let validity = client.reauthenticate(service)?;
         // The actor's certificate may have expired in the meantime.
         if adapter != AdapterId::GOVERNANCE {
@@ -105,12 +105,13 @@ impl Exchange {
     ) -> Result<Response, Failed> {
         let (service, actor) = (&self.connection.service, self.actor);
         let size = token.len() + replies.iter().map(|reply| reply.body.len()).sum::<usize>();
-        let takes_long = service.reader.frontend(adapter).is_some_and(|frontend| frontend.takes_long(&token));
+        let takes_long = service.committed.reader.frontend(adapter).is_some_and(|frontend| frontend.takes_long(&token));
         let is_quick = replies.len() <= FINISH_INLINE_REPLIES_MAX && size <= INLINE_BYTES_MAX && !takes_long;
         let shared_token = token.clone();
-        let finish = move |service: &Service, budget: &Arc<ReadBudget>| match service.reader.frontend(adapter) {
+        let finish = move |service: &Service, budget: &Arc<ReadBudget>| match service.committed.reader.frontend(adapter)
+        {
             Some(frontend) => {
-                let state = service.reader.latest().state.with_budget(Arc::clone(budget));
+                let state = service.committed.reader.latest().state.with_budget(Arc::clone(budget));
                 frontend.finish(&state, &actor, &token, replies.clone())
             }
             None => no_such_adapter(),
@@ -119,7 +120,7 @@ impl Exchange {
             return Ok(Response { reply, txid: Some(txid) });
         }
         let read = move |service: &Service| (finish(service, &budget()), txid);
-        if !service.reader.frontend(adapter).is_some_and(|frontend| frontend.only_reports(&shared_token)) {
+        if !service.committed.reader.frontend(adapter).is_some_and(|frontend| frontend.only_reports(&shared_token)) {
             return self.read_in_pool(Some(txid), read).await;
         }
         // The response to writes is a part of them. It must not wait for the turns of slow reads.

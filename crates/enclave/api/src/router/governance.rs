@@ -1,11 +1,12 @@
 //! Maps paths below `/gov/` to routes.
 
-use synod_governance::view::{PROPOSALS_LISTED_MAX, Which};
-use synod_governance::{ProposalId, view::EventPlace};
-use synod_types::{ActorId, TxId};
+use synod_governance::ProposalId;
+use synod_governance::view::{EventPlace, PROPOSALS_LISTED_MAX, Which};
+use synod_types::ActorId;
 use synod_worker::Method;
 
-use crate::client::http::error::Failure;
+use crate::http::error::Failure;
+use crate::http::head::event_place;
 
 /// The route of a governance request.
 // Only tests may print it: requests are private.
@@ -64,20 +65,6 @@ pub fn route(method: Method, path: &str, query: &str) -> Result<GovRoute, Failur
         (true, _) => Ok(route),
         (false, Method::Post) => Err(Failure::new(405, "MethodNotAllowed", "the path supports only POST", "use POST")),
         (false, _) => Err(Failure::new(405, "MethodNotAllowed", "the path supports only GET", "use GET")),
-    }
-}
-
-/// Parses the position of an event: `view.seqno/place`, `view.seqno` for a transaction's last event, or `0` for the
-/// beginning.
-pub fn event_place(text: &str) -> Option<EventPlace> {
-    if text == "0" {
-        return Some(EventPlace::default());
-    }
-    let (txid, place) = text.split_once('/').map_or((text, None), |(txid, place)| (txid, Some(place)));
-    let TxId { seqno, .. } = txid.parse().ok()?;
-    match place {
-        None => Some(EventPlace::end_of(seqno)),
-        Some(place) => Some(EventPlace { seqno, place: place.parse().ok()? }),
     }
 }
 

@@ -1,11 +1,13 @@
 //! Maps request paths to routes.
 
+pub mod governance;
+
 use synod_types::{AdapterId, Digest, Seqno, TxId};
 use synod_worker::Method;
 
-use crate::client::governance::route::{GovRoute, route as gov_route};
-use crate::client::http::error::Failure;
-use crate::client::probes::Probe;
+use crate::http::error::Failure;
+use crate::probe::Probe;
+use crate::router::governance::{GovRoute, route as gov_route};
 
 /// The route of a request.
 // Only tests may print it: requests are private.

@@ -8,8 +8,8 @@ use h2::server::SendResponse;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, split};
 use tokio::time::timeout;
 
-use super::h2::send_data;
-use crate::client::governance::watch::Watch;
+use crate::governance::watch::Watch;
+use crate::session::h2::send_data;
 
 /// Responds with events over HTTP/1.1. The connection closes with the response, so no framing is needed.
 ///

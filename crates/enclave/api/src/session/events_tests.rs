@@ -7,8 +7,8 @@ use tokio::io::DuplexStream;
 use tokio::task::JoinHandle;
 
 use super::*;
-use crate::client::Protocol;
-use crate::client::governance::testing::Parliament;
+use crate::http::Protocol;
+use crate::session::parliament::Parliament;
 use crate::testing::{error_code, settle};
 
 type Task = JoinHandle<io::Result<()>>;
@@ -296,7 +296,7 @@ async fn http_2_streams_events_beside_other_responses() {
     }
     let expected = ["2.2/1 proposed 1", "2.3/1 voted 1", "2.4/1 voted 1", "2.4/2 closed 1", "2.5/1 proposed 2"];
     assert_eq!(brief(&parse_events(&text)), expected);
-    let streams = || parliament.world.service.governance.watchers.taken_by(parliament.orgs[1].id);
+    let streams = || parliament.world.service.committed.governance.watchers.taken_by(parliament.orgs[1].id);
     assert_eq!(streams(), 1);
     // Cancelled streams leave no state.
     drop(body);

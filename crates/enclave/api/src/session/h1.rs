@@ -18,6 +18,7 @@ use std::task::{Context, Poll, ready};
 
 use bytes::BytesMut;
 use synod_crypto::RequestIds;
+use synod_transport::Permit;
 use synod_types::limits;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::task::unconstrained;
@@ -25,17 +26,17 @@ use tokio::task::unconstrained;
 use self::in_flight::InFlight;
 use self::intake::{Fill, Intake, Reading};
 use self::output::Sending;
-use super::answers::ANSWERS_BYTES_MAX;
-use super::events;
-use super::head::too_slow;
-use super::slow::Slow;
-use crate::client::connection::Connection;
-use crate::client::governance::watch::Watch;
-use crate::client::identity::AuthenticatedClient;
-use crate::client::purpose::Purpose;
-use crate::client::quota::Permit;
-use crate::client::service::{BACKLOG_BYTES_SMALL, REQUESTS_SMALL, Service};
-use crate::client::writes::Order;
+use crate::admission::{BACKLOG_BYTES_SMALL, REQUESTS_SMALL};
+use crate::connection::Connection;
+use crate::connection::answers::ANSWERS_BYTES_MAX;
+use crate::connection::writes::Order;
+use crate::governance::watch::Watch;
+use crate::http::head::too_slow;
+use crate::http::slow::Slow;
+use crate::identity::AuthenticatedClient;
+use crate::purpose::Purpose;
+use crate::service::Service;
+use crate::session::events;
 
 /// One HTTP/1.1 client connection.
 pub struct Session<S> {
@@ -75,8 +76,8 @@ pub struct Session<S> {
 impl<S: AsyncRead + AsyncWrite + Unpin> Session<S> {
     /// Creates a session with `client` over `io`.
     pub fn new(io: S, service: Arc<Service>, client: Arc<AuthenticatedClient>, purpose: Purpose) -> Self {
-        let backlog = service.backlogs(purpose).permit(client.actor());
-        let requests = service.requests(purpose).permit(client.actor());
+        let backlog = service.admission.backlogs(purpose).permit(client.actor());
+        let requests = service.admission.requests(purpose).permit(client.actor());
         let connection = Connection::new(service, client, purpose, Order::Requests);
         Self {
             io,

@@ -8,8 +8,8 @@ use proptest::prelude::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
 
 use super::Session;
-use crate::client::identity::AuthenticatedClient;
-use crate::client::purpose::Purpose;
+use crate::identity::AuthenticatedClient;
+use crate::purpose::Purpose;
 use crate::testing::{ACTOR, World, settle};
 
 /// Parts of requests, good and bad, and bytes of any kind.

@@ -16,23 +16,24 @@ use h2::{RecvStream, SendStream};
 use http::{Request, StatusCode};
 use synod_crypto::RequestIds;
 use synod_node::Refusal;
+use synod_transport::Permit;
 use synod_types::limits;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use super::error::Failure;
-use super::events;
-use super::head::{HEAD_BYTES_MAX, REQUEST_TIME_MAX, ReadOptions, body_too_large, method, too_slow};
-use super::response::{Response, mime};
-use crate::client::connection::Connection;
-use crate::client::identity::AuthenticatedClient;
-use crate::client::purpose::Purpose;
-use crate::client::quota::Permit;
-use crate::client::request::{self, IncomingRequest, Outcome, Responding, permit};
-use crate::client::service::{BACKLOG_BYTES_SMALL, REQUESTS_SMALL, Service};
-use crate::client::writes::Order;
+use crate::admission::{BACKLOG_BYTES_SMALL, REQUESTS_SMALL};
+use crate::connection::Connection;
+use crate::connection::writes::Order;
+use crate::http::error::Failure;
+use crate::http::head::{HEAD_BYTES_MAX, REQUEST_TIME_MAX, ReadOptions, body_too_large, method, too_slow};
+use crate::http::response::{Response, mime};
+use crate::identity::AuthenticatedClient;
+use crate::purpose::Purpose;
+use crate::request::{self, IncomingRequest, Outcome, Responding, permit};
+use crate::service::Service;
+use crate::session::events;
 
 /// Serves `client` over `io` until the connection closes.
 ///
@@ -69,8 +70,8 @@ where
                 let Some(accepted) = accepted else { return Ok(()) };
                 let (request, mut respond) = accepted.map_err(io::Error::other)?;
                 let Connection { service, client, .. } = &*connection;
-                let mut memory = service.backlogs(purpose).permit(client.actor());
-                let mut requests = service.requests(purpose).permit(client.actor());
+                let mut memory = service.admission.backlogs(purpose).permit(client.actor());
+                let mut requests = service.admission.requests(purpose).permit(client.actor());
                 let in_flight = streams.len().max(STREAMS_MAX as usize - limits.streams.available_permits());
                 if in_flight >= REQUESTS_SMALL && (memory.is_used_up() || !requests.grow_to(1)) {
                     // REFUSED_STREAM tells the client that the request was not processed and may be retried (RFC
@@ -177,7 +178,7 @@ impl Stream {
         let target = parts.uri.path_and_query().map_or("/", |target| target.as_str()).to_owned();
         let head = Head { method: method(parts.method.as_str())?, target, options };
         let Connection { service, client, purpose, .. } = &*self.connection;
-        let backlog = service.backlogs(*purpose).permit(client.actor());
+        let backlog = service.admission.backlogs(*purpose).permit(client.actor());
         let mut body = Body { bytes: BytesMut::new(), permit: None, backlog, room: None };
         while let Some(data) = stream.data().await {
             let Ok(data) = data else { return Ok(None) };
@@ -196,7 +197,7 @@ impl Stream {
             return Err(body_too_large());
         }
         let (Connection { service, client, purpose, .. }, bodies) = (&*self.connection, &self.limits.bodies);
-        service.charge_body(*purpose, client.actor(), &mut body.permit, size)?;
+        service.admission.charge_body(*purpose, client.actor(), &mut body.permit, size)?;
         let permits = u32::try_from(data.len()).unwrap_or(u32::MAX);
         let more = Arc::clone(bodies).try_acquire_many_owned(permits);
         let more = more.map_err(|_| Failure::from(Refusal::TooManyPending))?;

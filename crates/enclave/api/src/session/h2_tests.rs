@@ -2,7 +2,7 @@ use h2::client::SendRequest;
 use tokio::io::duplex;
 
 use super::*;
-use crate::pool::POOL_READS_MAX;
+use crate::pools::POOL_READS_MAX;
 use crate::testing::{ACTOR, World, error_code, settle};
 
 async fn connect(world: &World) -> SendRequest<Bytes> {
@@ -76,7 +76,7 @@ async fn requests_above_the_quota_are_refused() {
     assert!((STREAM_BYTES / 4..=STREAM_BYTES / 2).contains(&size), "{size}");
     let world = World::new();
     let mut client = connect(&world).await;
-    let backlogs = world.service.backlogs(Purpose::Applications);
+    let backlogs = world.service.admission.backlogs(Purpose::Applications);
     let waiting = [(); REQUESTS_SMALL].map(|()| send(&mut client, "PUT", "/app/box/a", b""));
     settle().await;
     assert_eq!(backlogs.taken_by(ACTOR), REQUESTS_SMALL * STREAM_BYTES);
@@ -185,7 +185,7 @@ async fn reads_pause_while_the_client_does_not_read() {
     world.commit(&requests[0]);
     assert_eq!(write.await.unwrap().0, 200);
 
-    let most = crate::client::http::answers::ANSWERS_BYTES_MAX / large.len() + 1 + 2 * POOL_READS_MAX;
+    let most = crate::connection::answers::ANSWERS_BYTES_MAX / large.len() + 1 + 2 * POOL_READS_MAX;
     let mut responses = Vec::new();
     for _ in 0..200 {
         let request = Request::builder().uri("https://a/app/box/slow").body(()).unwrap();
@@ -245,7 +245,7 @@ async fn cancelled_requests_leave_no_state() {
     for _ in 0..20 {
         send_and_reset(&mut client, "GET", "/app/box/a", &[("synod-at-least", "2.9")]).await;
     }
-    assert_eq!((world.service.submissions.len(), world.service.waits.len()), (0, 0));
+    assert_eq!((world.service.node.submissions.len(), world.service.committed.waits.len()), (0, 0));
     world.gate.open();
     assert_eq!(send(&mut client, "GET", "/app/box/slow", b"").await.unwrap().0, 404);
     assert!(world.gate.came() <= POOL_READS_MAX, "{} of {reads} were done", world.gate.came());
@@ -271,5 +271,5 @@ async fn cancelled_requests_keep_their_permit_until_answered() {
         world.commit(request);
     }
     settle().await;
-    assert_eq!(world.service.submissions.len(), 0);
+    assert_eq!(world.service.node.submissions.len(), 0);
 }

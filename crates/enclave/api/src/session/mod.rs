@@ -1,32 +1,13 @@
 //! Client connections after the TLS handshake. Authenticated clients are served; others receive the reason for the
 //! rejection.
 
-pub mod actors;
-pub mod attestation;
-pub mod calls;
-pub mod connection;
-pub mod encapsulated;
-pub mod expiry;
-pub mod governance;
-pub mod governance_tables;
-pub mod growth;
-pub mod http;
-pub mod identity;
-pub mod metrics;
+mod events;
+mod h1;
+mod h2;
 pub mod monitor;
-pub mod probes;
-pub mod proofs;
-pub mod purpose;
-pub mod queries;
-pub mod quota;
-pub mod request;
-pub mod router;
-pub mod service;
-pub mod session_table;
-pub mod usage;
-pub mod views;
-pub mod waits;
-pub mod writes;
+pub mod once;
+#[cfg(test)]
+mod parliament;
 
 use std::io;
 use std::sync::Arc;
@@ -35,13 +16,14 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::sleep;
 
-use crate::client::http::error::Failure;
-use crate::client::http::once::respond_once;
-use crate::client::http::{h1, h2};
-use crate::client::identity::Identity;
-use crate::client::purpose::Purpose;
-use crate::client::service::Service;
-use crate::serving::PARTING_TIME;
+use crate::admission::serving::PARTING_TIME;
+use crate::http::Protocol;
+use crate::http::error::Failure;
+use crate::identity::Identity;
+use crate::purpose::Purpose;
+use crate::readiness;
+use crate::service::Service;
+use crate::session::once::respond_once;
 
 /// The result of a TLS handshake with a client.
 pub struct Handshake {
@@ -51,22 +33,6 @@ pub struct Handshake {
     pub purpose: Purpose,
     /// The negotiated protocol.
     pub protocol: Protocol,
-}
-
-/// The protocol that a client negotiated (ALPN, RFC 7301).
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Protocol {
-    /// HTTP/1.1.
-    Http1,
-    /// HTTP/2.
-    Http2,
-}
-
-impl Protocol {
-    /// The protocol with this ALPN identifier. HTTP/1.1 needs none.
-    pub fn of(negotiated: Option<&[u8]>) -> Self {
-        if negotiated == Some(b"h2") { Self::Http2 } else { Self::Http1 }
-    }
 }
 
 /// Serves a client until the connection closes, its authentication ends, or the node is removed.
@@ -90,7 +56,7 @@ where
         }
     };
     let parted = async {
-        service.serving.removed().await;
+        service.admission.serving.removed().await;
         sleep(PARTING_TIME).await;
     };
     tokio::select! {
@@ -113,16 +79,16 @@ where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     // If this node's governance tables are outdated, that is the reason to report, not a missing actor.
-    let failure = service.serving.refusal().unwrap_or(failure);
+    let failure = service.admission.serving.refusal().unwrap_or(failure);
     let reply = |_: bool, _: &str| {
-        service.metrics.failures.count();
+        service.telemetry.metrics.failures.count();
         Some(failure.reply())
     };
-    respond_once(io, protocol, probes::is_ready(service), reply).await
+    respond_once(io, protocol, readiness::is_ready(service), reply).await
 }
 
 /// How long a client without a session may stay connected: a slow line's request head, and the response.
-const SESSIONLESS_TIME_MAX: Duration = Duration::from_secs(10);
+pub const SESSIONLESS_TIME_MAX: Duration = Duration::from_secs(10);
 
 #[cfg(test)]
 mod tests;

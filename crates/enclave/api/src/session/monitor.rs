@@ -10,20 +10,21 @@ use synod_node::governance_tables::kind;
 use synod_worker::{ActorFacts, Method};
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use crate::client::http::error::Failure;
-use crate::client::http::once::respond_once;
-use crate::client::identity::identified;
-use crate::client::router::{Route, route};
-use crate::client::service::Service;
-use crate::client::{Protocol, metrics, probes};
+use crate::http::Protocol;
+use crate::http::error::Failure;
+use crate::identity::identified;
+use crate::router::{Route, route};
+use crate::service::Service;
+use crate::session::once::respond_once;
+use crate::{metrics, readiness};
 
 /// Authenticates the monitor that presented this chain, leaf first.
 ///
 /// # Errors
 /// If no actor has issued the leaf, or it is no longer valid.
 pub fn authenticate(service: &Service, presented: &[Vec<u8>]) -> Result<Monitor, Failure> {
-    let tables = service.tables.latest();
-    identified(identify_monitor(Tables::new(&tables.state), presented, service.calendar.now()))
+    let tables = service.committed.tables.latest();
+    identified(identify_monitor(Tables::new(&tables.state), presented, service.committed.calendar.now()))
 }
 
 /// Responds to one request.
@@ -39,10 +40,10 @@ where
         if is_get && matches!(route(Method::Get, target, |_| None), Ok(Route::Metrics)) {
             return Some(metrics::reply(service, &reader, monitor.valid_until));
         }
-        service.metrics.failures.count();
+        service.telemetry.metrics.failures.count();
         let hint = "use the certificate of a member or participant";
         let message = "the certificate of a monitor allows only GET /node/metrics, /liveness and /readiness";
         Some(Failure::new(403, "MetricsOnly", message, hint).reply())
     };
-    respond_once(io, protocol, probes::is_ready(service), reply).await
+    respond_once(io, protocol, readiness::is_ready(service), reply).await
 }

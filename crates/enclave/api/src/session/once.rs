@@ -7,16 +7,17 @@ use std::io;
 
 use bytes::{Bytes, BytesMut};
 use h2::server::Builder;
+use synod_transport::read_scratch;
 use synod_worker::{Method, Reply};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
 
-use super::h2::answer_at_once;
-use super::head::{HEAD_BYTES_MAX, parse};
-use super::response::Response;
-use crate::client::probes::Probe;
-use crate::client::{Protocol, SESSIONLESS_TIME_MAX};
-use crate::scratch::read_scratch;
+use crate::http::Protocol;
+use crate::http::head::{HEAD_BYTES_MAX, parse};
+use crate::http::response::Response;
+use crate::probe::Probe;
+use crate::session::SESSIONLESS_TIME_MAX;
+use crate::session::h2::answer_at_once;
 
 /// Responds to the first request head and closes the connection. Probes get their answer from `is_ready`. For other
 /// requests, `reply` gets whether the method is GET, and the target.

@@ -18,11 +18,12 @@ use synod_worker::Reply;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 use tokio::task::JoinHandle;
 
-use crate::client::governance::log::LOG_BYTES_MAX;
-use crate::client::governance_tables::GovernanceSnapshot;
-use crate::client::identity::Identity;
-use crate::client::purpose::Purpose;
-use crate::client::{Handshake, Protocol, serve};
+use crate::committed::event_log::LOG_BYTES_MAX;
+use crate::committed::governance_tables::GovernanceSnapshot;
+use crate::http::Protocol;
+use crate::identity::Identity;
+use crate::purpose::Purpose;
+use crate::session::{Handshake, serve};
 use crate::testing::{NETWORK, World};
 
 /// The time of all transactions.
@@ -94,10 +95,10 @@ impl Parliament {
     /// Executes a governance request in its own transaction, and commits it.
     pub fn request(&self, org: usize, request: &Request) -> Result<(Outcome, TxId), Refused> {
         let service = &self.world.service;
-        let snapshot = service.tables.latest();
+        let snapshot = service.committed.tables.latest();
         let actor = &self.orgs[org];
         let role = Tables(&snapshot.state).actor(&actor.id).unwrap().map_or(Role::Participant, |actor| actor.role);
-        let txid = TxId::new(View(2), service.reader.latest().seqno.next());
+        let txid = TxId::new(View(2), service.committed.reader.latest().seqno.next());
         let env = Env {
             network: NETWORK,
             seqno: txid.seqno,
@@ -110,7 +111,7 @@ impl Parliament {
         let outcome = execute(&snapshot.state, &env, &caller, request)?;
         let mut state = snapshot.state.clone();
         state.apply(&outcome.writes, txid.seqno);
-        service.views.committed(txid);
+        service.committed.views.committed(txid);
         service.governed(GovernanceCommitted {
             txid,
             committed: (LogIndex(txid.seqno.0), Digest::default()),
@@ -155,7 +156,7 @@ impl Parliament {
     }
 
     pub fn accept(&self, org: usize, id: ProposalId) {
-        let digest = Tables(&self.world.service.tables.latest().state).proposal(id).unwrap().unwrap().digest;
+        let digest = Tables(&self.world.service.committed.tables.latest().state).proposal(id).unwrap().unwrap().digest;
         let ballot = BallotBody { proposal: id, digest, choice: Choice::Accept, counter: 1 };
         self.request(org, &Request::Vote(self.orgs[org].sign(&ballot))).unwrap();
     }

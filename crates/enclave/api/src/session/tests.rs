@@ -1,3 +1,7 @@
+mod governance_quotas;
+mod governance_routes;
+mod governance_settings;
+
 use ::h2::client as h2_client;
 use ::http::Request;
 use bytes::Bytes;
@@ -91,7 +95,7 @@ async fn probes_need_no_actor_and_get_only_a_status() {
         let (response, _stream) = client.send_request(request, true).unwrap();
         assert_eq!(response.await.unwrap().status().as_u16(), status);
     }
-    assert_eq!(world.service.metrics.failures.get(), 0);
+    assert_eq!(world.service.telemetry.metrics.failures.get(), 0);
 }
 
 #[tokio::test(start_paused = true)]
@@ -115,7 +119,7 @@ async fn removing_an_actor_ends_its_sessions_and_requests() {
     stream.send_data(Bytes::from_static(b"x"), true).unwrap();
     settle().await;
     let submitted = world.submitted().concat();
-    assert_eq!((submitted.len(), world.service.submissions.len()), (2, 2));
+    assert_eq!((submitted.len(), world.service.node.submissions.len()), (2, 2));
     assert!(!h1.is_finished() && !h2.is_finished());
 
     let tables = tables.with(Role::Participant, &other.certificate, Pins::default());
@@ -132,7 +136,7 @@ async fn removing_an_actor_ends_its_sessions_and_requests() {
     assert!(response.await.is_err());
     settle().await;
     submitted.iter().for_each(|request| world.commit(request));
-    assert_eq!(world.service.submissions.len(), 0);
+    assert_eq!(world.service.node.submissions.len(), 0);
 }
 
 /// Pending and later requests get the error. The node's own status stays available.
@@ -144,7 +148,7 @@ async fn removing_the_node_answers_pending_requests_and_ends_sessions() {
     far.write_all(b"PUT /app/box/a HTTP/1.1\r\nhost: a\r\ncontent-length: 1\r\n\r\nx").await.unwrap();
     let (_client, h2) = connect_h2(&world, &[&actor]).await;
     settle().await;
-    world.service.serving.set(synod_node::Availability::Removed);
+    world.service.admission.serving.set(synod_node::Availability::Removed);
     world.respond(world.submitted().concat()[0].token, Err(Refusal::NodeRemoved));
     settle().await;
     assert!(!h1.is_finished() && !h2.is_finished(), "a slow line takes its time");

@@ -1,14 +1,10 @@
 //! How state, free memory and free disk space have changed in the last hour, for the status of a node.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
-use synod_worker::state_used;
-
-use crate::client::service::Service;
-use crate::lock::Lock;
+use synod_transport::Lock;
 
 /// Samples of the [`SIZES`] in bytes, oldest first.
 #[derive(Default)]
@@ -17,19 +13,9 @@ pub struct Growth(Lock<VecDeque<(Instant, [u64; 3])>>);
 /// The names of the sizes in the status.
 const SIZES: [&str; 3] = ["state", "memory_free", "disk_free"];
 
-/// Takes samples until the task is dropped.
-pub async fn sample(service: Arc<Service>) {
-    loop {
-        tokio::time::sleep(INTERVAL).await;
-        let Service { reader, metrics, growth, .. } = &*service;
-        // All actors read this. The exact number would reveal the size of each hidden write.
-        metrics.state.set(state_used(&reader.latest().state).values().sum::<u64>() >> 20 << 20);
-        growth.add(Instant::now(), [metrics.state.get(), metrics.memory_free.get(), metrics.disk_free.get()]);
-    }
-}
-
 impl Growth {
-    fn add(&self, now: Instant, sizes: [u64; 3]) {
+    /// Adds a sample of the [`SIZES`].
+    pub fn add(&self, now: Instant, sizes: [u64; 3]) {
         let mut samples = self.0.lock();
         if samples.len() == GROWTH_SAMPLES_MAX {
             samples.pop_front();
@@ -49,7 +35,8 @@ impl Growth {
     }
 }
 
-const INTERVAL: Duration = Duration::from_secs(5);
+/// The time between two samples.
+pub const INTERVAL: Duration = Duration::from_secs(5);
 
 /// The samples of one hour: long enough to even out snapshots and merges of history.
 const GROWTH_SAMPLES_MAX: usize = 721;

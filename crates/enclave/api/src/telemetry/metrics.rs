@@ -8,84 +8,12 @@ use std::fmt::Write;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use synod_governance::Tables;
 use synod_node::{Role, Status};
-use synod_types::Time;
-use synod_worker::{ActorFacts, Reply};
-
-use crate::client::service::Service;
-use crate::client::usage;
-
-/// The response to `GET /node/metrics` for `reader`, whose certificates are valid until `valid_until`.
-pub fn reply(service: &Service, reader: &ActorFacts, valid_until: Time) -> Reply {
-    let latest = service.tables.latest();
-    let tables = Tables::new(&latest.state);
-    let nodes = tables.nodes().unwrap_or_default();
-    let voters = nodes.values().filter(|node| node.role.is_voter()).count();
-    let damaged = service.history.get().map(|history| {
-        let help = "Whether a file with history was damaged or unreadable since the node's start.";
-        gauge("synod_history_damaged", help, history.get().is_damaged().into())
-    });
-    let parts = [
-        service.metrics.text(),
-        gauge("synod_nodes", "Nodes in the node list.", nodes.len() as u64),
-        gauge("synod_voters", "Nodes in the node list that are no validators.", voters as u64),
-        gauge(
-            "synod_proofs",
-            "Proofs of misbehaviour against nodes in the node list.",
-            service.proofs.against_listed(tables),
-        ),
-        gauge(
-            "synod_client_expiry_timestamp_seconds",
-            "When the certificates of this client expire.",
-            valid_until.seconds(),
-        ),
-        damaged.unwrap_or_default(),
-        usage::metrics(service, reader),
-    ];
-    Reply::text(200, parts.concat())
-}
+use synod_transport::{Counter, Gauge};
 
 /// A gauge in the Prometheus text format.
 pub fn gauge(name: &str, help: &str, value: u64) -> String {
     format!("# HELP {name} {help}\n# TYPE {name} gauge\n{name} {value}\n")
-}
-
-/// A monotonic counter.
-#[derive(Debug, Default)]
-pub struct Counter(AtomicU64);
-
-impl Counter {
-    /// Adds one.
-    pub fn count(&self) {
-        self.add(1);
-    }
-
-    /// Adds `number`.
-    pub fn add(&self, number: u64) {
-        self.0.fetch_add(number, Ordering::Relaxed);
-    }
-
-    /// The current value.
-    pub fn get(&self) -> u64 {
-        self.0.load(Ordering::Relaxed)
-    }
-}
-
-/// A value that can rise and fall.
-#[derive(Debug, Default)]
-pub struct Gauge(AtomicU64);
-
-impl Gauge {
-    /// Sets the value.
-    pub fn set(&self, number: u64) {
-        self.0.store(number, Ordering::Relaxed);
-    }
-
-    /// The current value.
-    pub fn get(&self) -> u64 {
-        self.0.load(Ordering::Relaxed)
-    }
 }
 
 /// The role of the node: one series for each, of which one is 1.
@@ -176,7 +104,7 @@ macro_rules! metrics {
 
         impl Metrics {
             /// The metrics in the Prometheus text format.
-            pub fn text(&self) -> String {
+            pub(crate) fn text(&self) -> String {
                 let mut out = String::new();
                 $(metrics!(@write $kind self.$field, $name, $help, out);)*
                 out

@@ -7,10 +7,9 @@ use serde_json::json;
 use synod_governance::Tables;
 use synod_governance::entries::Consequence;
 use synod_misbehaviour::{Offence, Proof};
+use synod_transport::Lock;
 use synod_types::{Decode, NodeId};
 use synod_worker::Reply;
-
-use crate::lock::Lock;
 
 /// The latest proof against each node for each kind of offence.
 #[derive(Debug, Default)]
@@ -39,7 +38,7 @@ impl Proofs {
             Some((_, None)) => {}
             None => {
                 let (offence, proof, hint) = (offence.name(), proof.digest(), "`synod node proofs` saves the proof");
-                tracing::error!(%node, offence, %proof, hint, "another node has misbehaved");
+                tracing::error!(target: LOG_TARGET, %node, offence, %proof, hint, "another node has misbehaved");
             }
         }
         known.proofs.insert((node, offence), (proof, None));
@@ -50,7 +49,7 @@ impl Proofs {
     ///
     /// # Panics
     /// If the tables are malformed. The node validates them before it applies them.
-    pub fn add_convictions(&self, tables: Tables<'_>) {
+    pub(crate) fn add_convictions(&self, tables: Tables<'_>) {
         let mut known = self.0.lock();
         for conviction in tables.convictions().expect("the node has read these tables") {
             let proof = Proof::from_bytes(&conviction.proof).expect("governance has verified the proof");
@@ -65,13 +64,13 @@ impl Proofs {
     }
 
     /// The number of proofs against nodes that are still listed with the same key.
-    pub fn against_listed(&self, tables: Tables<'_>) -> u64 {
+    pub(crate) fn against_listed(&self, tables: Tables<'_>) -> u64 {
         let is_listed = |proof: &Proof| tables.culprit(proof).is_ok_and(|entry| entry.is_some());
         self.0.lock().proofs.values().filter(|(proof, _)| is_listed(proof)).count() as u64
     }
 
     /// The response.
-    pub fn reply(&self) -> Reply {
+    pub(crate) fn reply(&self) -> Reply {
         let Known { proofs, body } = &mut *self.0.lock();
         let shown = proofs.values().map(|(proof, consequence)| {
             json!({
@@ -87,3 +86,6 @@ impl Proofs {
         Reply::json(200, body.clone())
     }
 }
+
+/// The name by which operators filter these messages.
+const LOG_TARGET: &str = "synod_enclave::client::proofs";

@@ -7,31 +7,32 @@
 //!
 //! Neither consensus nor the leader sees the content. Transfers have a thread of their own, and so have the files. A node decides with its committed state to which nodes it sends any.
 
-pub mod repair;
+mod repair;
 mod store;
 mod transfer;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
+use synod_api::{PayloadStore, PayloadWrite, Service};
 use synod_crypto::sha256;
 use synod_governance::Tables;
 use synod_payloads::{Record, Refusal};
+use synod_peers::{Peer, PeerNetwork};
+use synod_transport::{Lock, Quota, TaskThread};
 use synod_types::boundary::SealedFiles;
 use synod_types::{ActorId, NodeId};
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
 use self::store::Store;
-use crate::client::quota::Quota;
-use crate::lock::Lock;
-use crate::peer::nodes::Peer;
-use crate::sessions::Sessions;
 
 /// The payloads of a node.
 pub struct Payloads {
-    sessions: Arc<Sessions>,
+    service: Arc<Service>,
+    network: Arc<PeerNetwork>,
+    transfers: Arc<TaskThread>,
     store: Store,
     /// To other nodes.
     connections: Lock<BTreeMap<NodeId, transfer::Slot>>,
@@ -40,49 +41,26 @@ pub struct Payloads {
 }
 
 impl Payloads {
-    /// Keeps the payloads in `files`.
-    pub fn new(sessions: Arc<Sessions>, files: Arc<dyn SealedFiles>) -> Self {
-        let (connections, writes) = (Lock::default(), Quota::new(WRITES_MAX, WRITES_PER_ACTOR_MAX));
-        Self { sessions, store: Store::new(files), connections, writes }
-    }
-
-    /// The record of a payload, if `actor` may read it and this node must store it.
-    ///
-    /// # Errors
-    /// Otherwise.
-    pub fn held(&self, actor: ActorId, id: u64) -> Result<Record, Refusal> {
-        let record = synod_payloads::record_for(&self.sessions.context.service.reader.latest().state, actor, id)?;
-        match self.owner(self.sessions.context.own) {
-            _ if record.deleted_by().is_some() => Err(Refusal::PayloadDeleted),
-            Some(owner) if record.content.holders.contains(&owner) => Ok(record),
-            _ => Err(Refusal::NotAHolder),
-        }
-    }
-
-    /// Reads the content. Blocks.
-    pub fn read(&self, id: u64, record: &Record) -> Option<Bytes> {
-        self.store.read(id, record)
-    }
-
-    /// Stores the content on this node, and on one node of each other holder. `actor` has sent it.
-    ///
-    /// # Errors
-    /// If it is not the payload's, or a holder does not store it. Some nodes may have it then.
-    pub async fn write(
-        self: Arc<Self>,
-        actor: ActorId,
-        id: u64,
-        record: Record,
-        content: Bytes,
-    ) -> Result<(), Refusal> {
-        let permit = self.writes.take(actor, 1).ok_or(Refusal::TooManyPayloads)?;
-        let ((done, result), sessions) = (oneshot::channel(), Arc::clone(&self.sessions));
-        // It continues if the client goes away: a cancelled transfer would close a connection that all actors share.
-        sessions.context.payloads.spawn(async move {
-            let _permit = permit;
-            let _ = done.send(self.write_everywhere(actor, id, record, content).await);
+    /// Keeps the payloads in `files`, and offers them to the clients of `service`. The repair task on the thread `transfers` owns
+    /// the result.
+    pub fn start(
+        service: Arc<Service>,
+        network: Arc<PeerNetwork>,
+        transfers: Arc<TaskThread>,
+        files: Arc<dyn SealedFiles>,
+    ) -> Weak<Self> {
+        let writes = Quota::new(WRITES_MAX, WRITES_PER_ACTOR_MAX);
+        let payloads = Arc::new(Self {
+            service,
+            network,
+            transfers,
+            store: Store::new(files),
+            connections: Lock::default(),
+            writes,
         });
-        result.await.unwrap_or(Err(Refusal::ContentNotStored))
+        payloads.service.set_payloads(Arc::<Self>::downgrade(&payloads));
+        payloads.transfers.spawn(repair::run(Arc::clone(&payloads)));
+        Arc::downgrade(&payloads)
     }
 
     async fn write_everywhere(
@@ -92,7 +70,7 @@ impl Payloads {
         record: Record,
         content: Bytes,
     ) -> Result<(), Refusal> {
-        let (nodes, own) = (self.nodes(), self.owner(self.sessions.context.own));
+        let (nodes, own) = (self.nodes(), self.owner(self.network.own));
         let of = |holder: &ActorId| nodes.iter().filter(|(_, owner)| owner == holder).map(|(peer, _)| *peer).collect();
         let others: Vec<Vec<Peer>> =
             record.content.holders.iter().filter(|holder| Some(**holder) != own).map(of).collect();
@@ -126,12 +104,12 @@ impl Payloads {
         job: impl FnOnce(&Self) -> T + Send + 'static,
     ) -> Option<T> {
         let payloads = Arc::clone(self);
-        self.sessions.context.service.pools.payloads.run(actor, (), move || job(&payloads)).await
+        self.service.pools.payloads.run(actor, (), move || job(&payloads)).await
     }
 
     /// The listed nodes with their owners.
     fn nodes(&self) -> Vec<(Peer, ActorId)> {
-        let nodes = Tables::new(&self.sessions.context.nodes.tables()).nodes().expect("the node has read these tables");
+        let nodes = Tables::new(&self.network.nodes.tables()).nodes().expect("the node has read these tables");
         nodes
             .into_iter()
             .map(|(node, entry)| (Peer { node, key: ActorId(sha256(&[&entry.public_key]).0) }, entry.owner))
@@ -140,9 +118,36 @@ impl Payloads {
 
     /// The owner of `peer`, if the node list has it with this key.
     fn owner(&self, peer: Peer) -> Option<ActorId> {
-        let entry =
-            Tables::new(&self.sessions.context.nodes.tables()).node(peer.node).expect("the node has read these tables");
+        let entry = Tables::new(&self.network.nodes.tables()).node(peer.node).expect("the node has read these tables");
         entry.filter(|entry| sha256(&[&entry.public_key]).0 == peer.key.0).map(|entry| entry.owner)
+    }
+}
+
+impl PayloadStore for Payloads {
+    fn held(&self, actor: ActorId, id: u64) -> Result<Record, Refusal> {
+        let record = synod_payloads::record_for(&self.service.committed.reader.latest().state, actor, id)?;
+        match self.owner(self.network.own) {
+            _ if record.deleted_by().is_some() => Err(Refusal::PayloadDeleted),
+            Some(owner) if record.content.holders.contains(&owner) => Ok(record),
+            _ => Err(Refusal::NotAHolder),
+        }
+    }
+
+    fn read(&self, id: u64, record: &Record) -> Option<Bytes> {
+        self.store.read(id, record)
+    }
+
+    fn write(self: Arc<Self>, actor: ActorId, id: u64, record: Record, content: Bytes) -> PayloadWrite {
+        Box::pin(async move {
+            let permit = self.writes.take(actor, 1).ok_or(Refusal::TooManyPayloads)?;
+            let (done, result) = oneshot::channel();
+            // It continues if the client goes away: a cancelled transfer would close a connection that all actors share.
+            Arc::clone(&self.transfers).spawn(async move {
+                let _permit = permit;
+                let _ = done.send(self.write_everywhere(actor, id, record, content).await);
+            });
+            result.await.unwrap_or(Err(Refusal::ContentNotStored))
+        })
     }
 }
 

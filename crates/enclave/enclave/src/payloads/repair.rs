@@ -5,13 +5,14 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use synod_api::PayloadStore;
 use synod_payloads::{has_records, held_by, record};
+use synod_peers::Peer;
 use synod_types::ActorId;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use super::Payloads;
-use crate::peer::nodes::Peer;
 
 /// The payloads that this node lacks.
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -24,7 +25,7 @@ struct Missing {
 /// Runs until the task is dropped. Comparing does not wait for fetching, which may take hours on a new node.
 pub async fn run(payloads: Arc<Payloads>) {
     // Most networks have no payloads. Their nodes need not wake the disk's thread.
-    while !has_records(&payloads.sessions.context.service.reader.latest().state) {
+    while !has_records(&payloads.service.committed.reader.latest().state) {
         sleep(PAUSE_MIN).await;
     }
     let (found, mut missing) = watch::channel(Missing::default());
@@ -59,7 +60,7 @@ impl Payloads {
                 let begun = Instant::now();
                 (work(payloads), begun.elapsed())
             };
-            let (result, took) = self.on_disk(self.sessions.context.own.key, timed).await.unwrap_or_default();
+            let (result, took) = self.on_disk(self.network.own.key, timed).await.unwrap_or_default();
             then(result);
             sleep(PAUSE_MIN.max(PAUSE_FACTOR * took)).await;
         }
@@ -67,16 +68,16 @@ impl Payloads {
 
     /// Only a deletion removes a file. The owner may have a new ID, and a node that has restarted may lack the record.
     fn remove_deleted(&self) {
-        let state = &self.sessions.context.service.reader.latest().state;
+        let state = &self.service.committed.reader.latest().state;
         let is_deleted = |id: &u64| record(state, *id).is_some_and(|record| record.deleted_by().is_some());
         self.store.list().into_iter().flatten().filter(is_deleted).for_each(|id| self.store.remove(id));
     }
 
     fn missing(&self) -> Missing {
-        let (Some(owner), Ok(stored)) = (self.owner(self.sessions.context.own), self.store.list()) else {
+        let (Some(owner), Ok(stored)) = (self.owner(self.network.own), self.store.list()) else {
             return Missing::default();
         };
-        let state = &self.sessions.context.service.reader.latest().state;
+        let state = &self.service.committed.reader.latest().state;
         let ids: BTreeSet<_> = held_by(state, owner).filter(|id| !stored.contains(id)).collect();
         let mut holders = BTreeSet::new();
         holders.extend(ids.iter().filter_map(|id| record(state, *id)).flat_map(|record| record.content.holders));
@@ -85,7 +86,7 @@ impl Payloads {
 
     async fn fetch_missing(self: &Arc<Self>, Missing { mut ids, holders }: Missing) {
         for (peer, owner) in self.nodes() {
-            if !ids.is_empty() && holders.contains(&owner) && self.sessions.context.peers.is_connected(peer.node) {
+            if !ids.is_empty() && holders.contains(&owner) && self.network.peers.is_connected(peer.node) {
                 // The next peer or the next round continues.
                 let _ = self.fetch_from(peer, &mut ids).await;
             }
@@ -94,7 +95,7 @@ impl Payloads {
 
     /// Fetches what `peer` has of `ids`, and removes these from the set.
     async fn fetch_from(self: &Arc<Self>, peer: Peer, ids: &mut BTreeSet<u64>) -> io::Result<()> {
-        let own = self.sessions.context.own;
+        let own = self.network.own;
         for id in &self.list_of(peer).await? & ids {
             let Some(record) = self.owner(own).and_then(|owner| self.held(owner, id).ok()) else { continue };
             let Some(content) = self.fetch(peer, id).await? else { continue };

@@ -13,20 +13,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use synod_api::PayloadStore;
 use synod_payloads::{PAYLOAD_BYTES_MAX, Refusal, held_by};
+use synod_peers::{AcceptedPeer, Peer, read_frame, write_frame};
+use synod_transport::{Registration, Stream};
 use synod_types::Seqno;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 use tokio_rustls::client::TlsStream;
 
 use super::Payloads;
-use crate::peer::attestation::exporter;
-use crate::peer::nodes::Peer;
-use crate::peer::provisioning::{read_frame, write_frame};
-use crate::sessions::Guard;
-use crate::stream::Stream;
-use crate::tls::PAYLOADS_PROTOCOL;
 
 const PUT: u8 = 0;
 const GET: u8 = 1;
@@ -38,13 +34,13 @@ pub type Slot = Arc<Mutex<Option<Connection>>>;
 pub struct Connection {
     peer: Peer,
     tls: TlsStream<Stream>,
-    _guard: Guard,
+    _registration: Registration,
 }
 
 impl Payloads {
     /// Sends the request of [`put`] to one of `peers`, which belong to a holder.
     pub(super) async fn send_to_one(self: Arc<Self>, mut peers: Vec<Peer>, request: Bytes) -> Result<(), Refusal> {
-        peers.sort_by_key(|peer| !self.sessions.context.peers.is_connected(peer.node));
+        peers.sort_by_key(|peer| !self.network.peers.is_connected(peer.node));
         for peer in peers {
             if let Ok(Some(_)) = self.ask(peer, &request).await {
                 return Ok(());
@@ -87,28 +83,19 @@ impl Payloads {
     }
 
     async fn connect(&self, peer: Peer) -> io::Result<Connection> {
-        let sessions = &self.sessions;
-        let (tls, guard) =
-            sessions.connect(peer.node, sessions.context.dialler.with_protocol(peer.node, PAYLOADS_PROTOCOL)).await?;
-        // TLS also accepts keys that a later node list may contain.
-        if sessions.peer(tls.get_ref().1.peer_certificates())? != peer {
-            return Err(io::Error::other("the node has another key than in the node list"));
-        }
-        let exporter = exporter(tls.get_ref().1)?;
-        Ok(Connection { peer, tls: sessions.attest(peer, exporter, tls).await?, _guard: guard })
+        let (tls, registration) = self.network.connect_for_payloads(peer).await?;
+        Ok(Connection { peer, tls, _registration: registration })
     }
 
     /// Attests a peer and answers its requests, until the connection closes or is idle, or the peer is not listed.
     ///
     /// # Errors
     /// In all these cases.
-    pub async fn serve<S>(self: Arc<Self>, peer: Peer, exporter: [u8; 32], tls: S) -> io::Result<()>
-    where
-        S: AsyncRead + AsyncWrite + Unpin,
-    {
+    pub async fn serve(self: Arc<Self>, accepted: AcceptedPeer) -> io::Result<()> {
+        let AcceptedPeer { peer, exporter, tls } = accepted;
         let check_listed = || self.owner(peer).ok_or_else(|| io::Error::other("the peer is not in the node list"));
         check_listed()?;
-        let mut tls = self.sessions.attest(peer, exporter, tls).await?;
+        let mut tls = self.network.attest(peer, exporter, tls).await?;
         loop {
             let request = Bytes::from_owner(timeout(IDLE_TIME_MAX, read_frame(&mut tls, FRAME_BYTES_MAX)).await??);
             check_listed()?;
@@ -120,10 +107,10 @@ impl Payloads {
 
     async fn answer(self: &Arc<Self>, peer: Peer, request: Bytes) -> Option<Bytes> {
         let (&[kind, ref id @ ..], content) = request.split_first_chunk::<HEAD_SIZE>()?;
-        let (id, service) = (u64::from_le_bytes(*id), &self.sessions.context.service);
+        let (id, service) = (u64::from_le_bytes(*id), &self.service);
         // The sender may have learned of the commit first.
-        service.reached(Seqno(id)).await.ok()?;
-        let (owner, state) = (self.owner(peer)?, service.reader.latest().state.clone());
+        service.committed.reached(Seqno(id)).await.ok()?;
+        let (owner, state) = (self.owner(peer)?, service.committed.reader.latest().state.clone());
         if kind == LIST {
             let list = move |payloads: &Self| {
                 let present = payloads.store.list().ok()?;

@@ -8,8 +8,8 @@ use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::chunk::{FileHeader, append_record};
 use synod_types::{Decode, Digest};
 
-use super::invalid;
-use crate::peer::provisioning::ProvisionError;
+use crate::copy::invalid;
+use crate::provisioning::ProvisionError;
 
 /// A ledger whose order and governance transactions were checked from the genesis block on. It is verified once all its
 /// [`PendingRecords`] are.

@@ -15,6 +15,7 @@ use bytes::{Bytes, BytesMut};
 use synod_crypto::{NetworkKeys, SealingKey, SessionKeys, VerifyingKey, random_bytes};
 use synod_lsm::{CopyPart, FilesCopy};
 use synod_node::{ReceivedState, SnapshotCopy, check_peer, follower_vote};
+use synod_transport::{exporter, key_id};
 use synod_types::boundary::{Append, LogRecord, SealedFiles};
 use synod_types::codec::DecodeReason;
 use synod_types::limits::BLOCK_BYTES_MAX;
@@ -24,15 +25,13 @@ use tokio::time::timeout;
 use tokio_rustls::client::TlsStream;
 use zeroize::Zeroizing;
 
-use super::checked_ledger::CheckedLedger;
-use super::{ASK_FOR_COPY, BUSY, END, FRAME_BYTES, HISTORY, KEYS, Pace, RECORDS, SILENCE_MAX, STATE, invalid};
-use crate::peer::attestation::{binding, exchange, exporter};
-use crate::peer::locked::LockedNode;
-use crate::peer::provisioning::{
-    PROVISION_TIME_MAX, Provision, ProvisionError, read_frame, read_frame_into, report, write_frame,
-};
+use crate::attestation::{binding, exchange, report};
+use crate::copy::{ASK_FOR_COPY, BUSY, END, FRAME_BYTES, HISTORY, KEYS, Pace, RECORDS, SILENCE_MAX, STATE, invalid};
+use crate::frame::{read_frame, read_frame_into, write_frame};
+use crate::locked::LockedNode;
+use crate::locked::checked_ledger::CheckedLedger;
+use crate::provisioning::{PROVISION_TIME_MAX, Provision, ProvisionError};
 use crate::stored::StoredSnapshots;
-use crate::tls::key_id;
 
 /// Where a new node stores a copy.
 pub struct CopyTarget<'h> {
@@ -174,12 +173,12 @@ impl<'c> Receiving<'c> {
             let frame = reading.await.map_err(io::Error::from)??;
             let Some(kind) = frame.first() else { break };
             if pace.bytes == 0 {
-                tracing::info!("copying the ledger and the state of another node");
+                tracing::info!(target: LOG_TARGET, "copying the ledger and the state of another node");
             }
             pace.add(frame.len())?;
             self.frame(*kind, frame.slice(1..))?;
             if logged.elapsed() >= PROGRESS_EVERY {
-                tracing::info!(mib = pace.bytes >> 20, "copying the ledger and the state of another node");
+                tracing::info!(target: LOG_TARGET, mib = pace.bytes >> 20, "copying the ledger and the state of another node");
                 logged = Instant::now();
             }
         }
@@ -190,7 +189,7 @@ impl<'c> Receiving<'c> {
         // The node then applies the ledger, and needs the space.
         completed.inspect_err(|_| self.snapshots.remove(self.index))?;
         let seconds = pace.begun.elapsed().as_secs();
-        tracing::info!(mib = pace.bytes >> 20, seconds, "copied the ledger and the state of another node");
+        tracing::info!(target: LOG_TARGET, mib = pace.bytes >> 20, seconds, "copied the ledger and the state of another node");
         Ok(())
     }
 
@@ -367,3 +366,6 @@ const FRAMES_VERIFYING_MAX: usize = 4;
 
 /// How often the log reports progress.
 const PROGRESS_EVERY: Duration = Duration::from_secs(10);
+
+/// The name by which operators filter these messages.
+const LOG_TARGET: &str = "synod_enclave::peer::copy::target";

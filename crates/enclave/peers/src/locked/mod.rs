@@ -3,6 +3,10 @@
 //! If no node runs, the nodes of M actors restore the keys together: see [`RecoveryRecord`]. Each sends its actor's
 //! shares to the others. It checks them with the node list and the rules in the public part of its ledger.
 
+mod checked_ledger;
+pub mod copy_target;
+pub mod recover;
+
 use std::collections::BTreeMap;
 use std::future::ready;
 use std::io;
@@ -18,6 +22,7 @@ use synod_ledger::{BlockKind, GovernancePublic, KeyHistory, SealedBlock, check_a
 use synod_node::{KeyRecords, PublicState, RecoveryRecord, check_peer, public_state};
 use synod_tee::Platform;
 use synod_threshold::{KeyShares, PrivateKey, SealedKeyShares, ShareRefused};
+use synod_transport::{Calendar, Clock, Credentials, HANDSHAKE_TIME_MAX, Lock, TlsSetupError, exporter};
 use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::limits::BLOCK_BYTES_MAX;
 use synod_types::{ActorId, Decode, Digest, LogIndex, NodeId, Time};
@@ -26,28 +31,23 @@ use tokio::time::timeout;
 use tokio_rustls::client::TlsStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-use crate::clock::{Calendar, Clock};
-use crate::lock::Lock;
-use crate::peer::attestation::{binding, exchange, exporter};
-use crate::peer::nodes::{NodeKeys, Peer};
-use crate::peer::provisioning::{
-    Answer, KEYS_BYTES_MAX, PROVISION_TIME_MAX, Provision, ProvisionError, read_frame, report, write_frame,
-};
-use crate::peer::recover::ContinueError;
+use crate::attestation::{binding, exchange, report};
+use crate::frame::{read_frame, write_frame};
+use crate::locked::recover::ContinueError;
+use crate::nodes::{NodeKeys, Peer};
+use crate::provisioning::{Answer, KEYS_BYTES_MAX, PROVISION_TIME_MAX, Provision, ProvisionError};
 use crate::stored::{StoredLedger, StoredSnapshots};
-use crate::tasks::HANDSHAKE_TIME_MAX;
-use crate::tls::credentials::Credentials;
-use crate::tls::{KEYS_PROTOCOL, TlsSetupError, applicant_tls, dial_name, peer_tls};
+use crate::tls::{KEYS_PROTOCOL, applicant_tls, dial_name, peer_tls};
 
 /// A node that waits for the network's keys.
 pub struct LockedNode {
-    pub(super) network: Digest,
+    network: Digest,
     certificate: Certificate,
-    pub(super) key: NodeKey,
+    key: NodeKey,
     /// All keys that the node has had, as far as it still has them. Each may open shares.
     own: Vec<NodeKey>,
-    pub(super) platform: Arc<Platform>,
-    pub(super) calendar: Calendar,
+    platform: Arc<Platform>,
+    calendar: Calendar,
     /// `None` if the ledger is empty.
     ledger: Option<PublicLedger>,
     /// The shares so far.
@@ -130,7 +130,7 @@ impl LockedNode {
     }
 
     /// The keys of the ledger, if there are enough shares.
-    pub(super) fn restore_keys(&self) -> Result<LedgerKeys, ContinueError> {
+    fn restore_keys(&self) -> Result<LedgerKeys, ContinueError> {
         let ledger = self.ledger.as_ref().ok_or(ContinueError::Empty)?;
         let shares: Vec<_> = self.shares.lock().values().cloned().collect();
         let (last, history) = ledger.recovery.keys.combine(&shares)?;
@@ -196,7 +196,7 @@ impl LockedNode {
     }
 
     /// Begins TLS with another node. This node's certificate may be from any issuer.
-    pub(super) async fn connect<S: AsyncRead + AsyncWrite + Unpin>(&self, io: S) -> io::Result<TlsStream<S>> {
+    async fn connect<S: AsyncRead + AsyncWrite + Unpin>(&self, io: S) -> io::Result<TlsStream<S>> {
         let config = applicant_tls(&self.certificate, &self.key).map_err(io::Error::other)?;
         TlsConnector::from(config).connect(dial_name(), io).await
     }

@@ -13,7 +13,7 @@ use synod_threshold::{KeyAgreement, KeyUnavailable, PublicKey, SealedKeyShares, 
 use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::{ActorId, Digest, NodeId, Untrusted};
 
-use crate::peer::locked::LockedNode;
+use crate::locked::LockedNode;
 
 /// Why a node cannot continue a ledger.
 #[derive(Debug, thiserror::Error)]

@@ -8,46 +8,50 @@ use std::time::{Duration, Instant};
 
 use rustls::{AlertDescription, ClientConfig};
 use synod_node::AttestationRefused;
+use synod_transport::{HANDSHAKE_TIME_MAX, Registration, Stream, exporter};
 use synod_types::NodeId;
-use synod_types::boundary::{ConnectionId, ToHost};
-use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-use crate::peer::attestation::{RefusedByPeer, exporter};
-use crate::sessions::{Guard, Sessions};
-use crate::stream::Stream;
-use crate::tasks::HANDSHAKE_TIME_MAX;
-use crate::tls::dial_name;
+use super::PeerNetwork;
+use crate::attestation::RefusedByPeer;
+use crate::nodes::Peer;
+use crate::tls::{PAYLOADS_PROTOCOL, common_protocol, dial_name};
 
-impl Sessions {
-    /// Connects to `node` with TLS. The connection exists until the guard is dropped.
+impl PeerNetwork {
+    /// Opens an attested connection to `peer` for payloads. The connection exists until the registration is dropped.
+    ///
+    /// # Errors
+    /// If the peer is unreachable, or one of the two refuses the other.
+    pub async fn connect_for_payloads(&self, peer: Peer) -> io::Result<(TlsStream<Stream>, Registration)> {
+        let (tls, registration) =
+            self.connect(peer.node, self.dialler.with_protocol(peer.node, PAYLOADS_PROTOCOL)).await?;
+        // TLS also accepts keys that a later node list may contain.
+        if self.peer(tls.get_ref().1.peer_certificates())? != peer {
+            return Err(io::Error::other("the node has another key than in the node list"));
+        }
+        let exporter = exporter(tls.get_ref().1)?;
+        Ok((self.attest(peer, exporter, tls).await?, registration))
+    }
+
+    /// Connects to `node` with TLS. The connection exists until the registration is dropped.
     ///
     /// # Errors
     /// If the node is unreachable, or the handshake fails.
-    pub async fn connect(
-        self: &Arc<Self>,
-        node: NodeId,
-        config: Arc<ClientConfig>,
-    ) -> io::Result<(TlsStream<Stream>, Guard)> {
-        let connection = ConnectionId(2 * self.last_dialled.fetch_add(1, Ordering::Relaxed) + 1);
-        let (sender, connected) = oneshot::channel();
-        let (stream, guard) = self.open(connection, Some(sender));
-        (self.context.host)(ToHost::Connect { connection, node });
-        // The host has its own connect timeout. It drops the sender if it cannot connect.
-        timeout(HANDSHAKE_TIME_MAX, connected).await?.map_err(|_| io::ErrorKind::NotConnected)?;
+    async fn connect(&self, node: NodeId, config: Arc<ClientConfig>) -> io::Result<(TlsStream<Stream>, Registration)> {
+        let (stream, registration) = self.connections.dial(node).await?;
         let connecting = TlsConnector::from(config).connect(dial_name(), stream);
-        Ok((timeout(HANDSHAKE_TIME_MAX, connecting).await??, guard))
+        Ok((timeout(HANDSHAKE_TIME_MAX, connecting).await??, registration))
     }
 
     /// Connects to `node` once and exchanges messages until the channel closes.
-    async fn dial_once(self: &Arc<Self>, node: NodeId, config: &Arc<ClientConfig>) -> Dialled {
+    async fn dial_once(&self, node: NodeId, config: &Arc<ClientConfig>) -> Dialled {
         let connected = self.connect(node, Arc::clone(config)).await;
         let since = Instant::now();
         let ended = match connected {
-            Ok((tls, _guard)) => self.open_channel(tls).await,
+            Ok((tls, _registration)) => self.open_channel(tls).await,
             Err(error) => Err(error),
         };
         match ended {
@@ -59,9 +63,9 @@ impl Sessions {
 
     async fn open_channel(&self, tls: TlsStream<Stream>) -> io::Result<()> {
         let peer = self.peer(tls.get_ref().1.peer_certificates())?;
-        let status = self.context.nodes.begin(peer, self.context.clock.now());
+        let status = self.nodes.begin(peer, self.clock.now());
         let exporter = exporter(tls.get_ref().1)?;
-        let protocol = crate::tls::common_protocol(tls.get_ref().1);
+        let protocol = common_protocol(tls.get_ref().1);
         self.carry(peer, status, protocol, self.attest(peer, exporter, tls).await?).await
     }
 }
@@ -82,35 +86,35 @@ enum Dialled {
 }
 
 /// Runs one dial task for each peer that this node has to dial, and follows changes of the node list.
-pub async fn dial_all(shared: Arc<Sessions>) {
-    let mut seen = shared.context.nodes.seen();
+pub async fn dial_all(network: Arc<PeerNetwork>) {
+    let mut seen = network.nodes.seen();
     let mut dialled: HashMap<NodeId, JoinHandle<()>> = HashMap::new();
     loop {
         dialled.retain(|_, task| !task.is_finished());
-        for node in shared.context.nodes.to_dial(shared.context.own.node) {
-            dialled.entry(node).or_insert_with(|| tokio::spawn(dial(Arc::clone(&shared), node)));
+        for node in network.nodes.to_dial(network.own.node) {
+            dialled.entry(node).or_insert_with(|| tokio::spawn(dial(Arc::clone(&network), node)));
         }
-        shared.context.nodes.changed(&mut seen).await;
+        network.nodes.changed(&mut seen).await;
     }
 }
 
 /// Dials `node` until it is removed from the peers to dial.
-async fn dial(shared: Arc<Sessions>, node: NodeId) {
+async fn dial(network: Arc<PeerNetwork>, node: NodeId) {
     let (shortest, longest) = DIAL_PAUSE;
     let mut pause = shortest;
     let mut refused = String::new();
-    let config = shared.context.dialler.to(node);
-    let nodes = &shared.context.nodes;
+    let config = network.dialler.to(node);
+    let nodes = &network.nodes;
     let mut seen = nodes.seen();
-    while nodes.to_dial(shared.context.own.node).contains(&node) {
-        pause = match shared.dial_once(node, &config).await {
+    while nodes.to_dial(network.own.node).contains(&node) {
+        pause = match network.dial_once(node, &config).await {
             Dialled::Stood => shortest,
             Dialled::Failed => (2 * pause).min(longest),
             Dialled::Refused(error) => {
                 let hint = hint(&error);
                 let error = error.to_string();
                 if refused != error {
-                    tracing::warn!(peer = %node, %error, hint, "peer connection rejected: node identity not accepted");
+                    tracing::warn!(target: LOG_TARGET, peer = %node, %error, hint, "peer connection rejected: node identity not accepted");
                     refused = error;
                 }
                 let (shortest, longest) = DIAL_REFUSED_PAUSE;
@@ -147,14 +151,14 @@ fn hint(error: &io::Error) -> &'static str {
 
 /// Dials peers that should dial this node if no channel is open. If this node was removed, they accept the connection
 /// and report the removal. If a peer was removed, it no longer dials, but this node may still need it to catch up.
-pub async fn probe_isolated_peers(shared: Arc<Sessions>) {
+pub async fn probe_isolated_peers(network: Arc<PeerNetwork>) {
     loop {
         sleep(ALONE_FOR).await;
-        for node in shared.context.nodes.above(shared.context.own.node) {
-            let is_alone = shared.open_channels.load(Ordering::Relaxed) == 0;
-            let may_have_left = !shared.context.nodes.is_listed(node) && !shared.context.peers.is_connected(node);
+        for node in network.nodes.above(network.own.node) {
+            let is_alone = network.open_channels.load(Ordering::Relaxed) == 0;
+            let may_have_left = !network.nodes.is_listed(node) && !network.peers.is_connected(node);
             if is_alone || may_have_left {
-                shared.dial_once(node, &shared.context.dialler.to(node)).await;
+                network.dial_once(node, &network.dialler.to(node)).await;
             }
         }
     }
@@ -171,3 +175,6 @@ const STEADY_AFTER: Duration = Duration::from_secs(1);
 
 /// How long a node without channels waits before it dials peers that should dial it.
 const ALONE_FOR: Duration = Duration::from_secs(10);
+
+/// The name by which operators filter these messages.
+const LOG_TARGET: &str = "synod_enclave::peer::dial";

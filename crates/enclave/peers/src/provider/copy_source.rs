@@ -7,6 +7,7 @@ use bytes::Bytes;
 use synod_crypto::{NetworkKeys, SealingKey, SessionKeys};
 use synod_lsm::Latest;
 use synod_node::{Refusal, open_snapshot};
+use synod_transport::Lock;
 use synod_types::boundary::EntryKind;
 use synod_types::chunk::{FileHeader, append_record};
 use synod_types::{Digest, Encode, Encoder, LogIndex};
@@ -17,9 +18,9 @@ use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 use zeroize::Zeroizing;
 
-use super::{BUSY, END, FRAME_BYTES, HISTORY, KEYS, Pace, RECORDS, SILENCE_MAX, STATE};
-use crate::lock::Lock;
-use crate::peer::provisioning::{KeyProvider, write_frame};
+use crate::copy::{BUSY, END, FRAME_BYTES, HISTORY, KEYS, Pace, RECORDS, SILENCE_MAX, STATE};
+use crate::frame::write_frame;
+use crate::provider::KeyProvider;
 use crate::stored::{RecordSource, StoredSnapshots};
 
 /// What a node copies to others.
@@ -74,7 +75,7 @@ impl KeyProvider {
     ///
     /// # Errors
     /// If the connection fails or is too slow, or the files of this node are not readable.
-    pub async fn provide_copy<S>(
+    pub(crate) async fn provide_copy<S>(
         self: &Arc<Self>,
         exporter: [u8; 32],
         check_receiver: impl FnOnce() -> io::Result<()>,
@@ -90,7 +91,7 @@ impl KeyProvider {
             let committed = *self.copy.committed.lock();
             let session = self.session.all().await.ok_or_else(|| io::Error::other(Refusal::KeysUnavailable))?;
             check_receiver()?;
-            tracing::info!("a joining node copies the ledger and the state");
+            tracing::info!(target: LOG_TARGET, "a joining node copies the ledger and the state");
             let (sender, mut frames) = channel(FRAMES_AHEAD);
             let provider = Arc::clone(self);
             spawn_blocking(move || {
@@ -193,3 +194,6 @@ impl KeyProvider {
 
 /// How many frames are read from disk before they are sent.
 const FRAMES_AHEAD: usize = 2;
+
+/// The name by which operators filter these messages.
+const LOG_TARGET: &str = "synod_enclave::peer::copy::source";

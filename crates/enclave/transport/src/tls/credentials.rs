@@ -73,3 +73,11 @@ impl fmt::Debug for Credentials {
         f.write_str("Credentials(<redacted>)")
     }
 }
+
+/// The number of earlier keys that endorse the current one. Each adds two certificates of 400 bytes to a handshake,
+/// and some verifiers check all of them. The first key of the service is always included.
+pub const ENDORSEMENTS_MAX: usize = 8;
+
+/// The number of certificates that a node presents in addition to its own. An unauthenticated peer can make this node
+/// verify that many, with two signatures each.
+pub const BESIDE_MAX: usize = 2 * ENDORSEMENTS_MAX - 1;

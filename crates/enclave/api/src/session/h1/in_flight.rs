@@ -5,12 +5,13 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 
-use crate::client::connection::Connection;
-use crate::client::governance::watch::Watch;
-use crate::client::http::error::Failure;
-use crate::client::http::response::Response;
-use crate::client::request::{IncomingRequest, Later, Outcome, Responding, error, poll, respond};
-use crate::lock::Lock;
+use synod_transport::Lock;
+
+use crate::connection::Connection;
+use crate::governance::watch::Watch;
+use crate::http::error::Failure;
+use crate::http::response::Response;
+use crate::request::{IncomingRequest, Later, Outcome, Responding, error, poll, respond};
 
 /// Requests without a sent response.
 pub struct InFlight {

@@ -5,15 +5,14 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use bytes::{Buf, BytesMut};
+use synod_transport::{Permit, read_scratch};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::{INPUT_BYTES_TYPICAL, Session};
-use crate::client::connection::Connection;
-use crate::client::http::error::Failure;
-use crate::client::http::head::{Facts, Head, malformed, parse};
-use crate::client::quota::Permit;
-use crate::client::request::IncomingRequest;
-use crate::scratch::read_scratch;
+use crate::connection::Connection;
+use crate::http::error::Failure;
+use crate::http::head::{Facts, Head, malformed, parse};
+use crate::request::IncomingRequest;
 
 /// The request that is being read.
 pub struct Reading {
@@ -97,7 +96,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<S> {
         if input.len() < size + body {
             self.continue_due = facts.expects_continue;
             let Connection { service, client, purpose, .. } = &*self.connection;
-            service.charge_body(*purpose, client.actor(), &mut permit, body)?;
+            service.admission.charge_body(*purpose, client.actor(), &mut permit, body)?;
             self.reading = Reading { needed: size + body, permit };
             return Ok(false);
         }

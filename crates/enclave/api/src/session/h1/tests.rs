@@ -20,8 +20,8 @@ use tokio::task::JoinHandle;
 
 use super::in_flight::{SLOT_BYTES, SLOTS_KEPT};
 use super::*;
-use crate::client::writes::BURST_WRITES;
-use crate::pool::POOL_READS_MAX;
+use crate::connection::writes::BURST_WRITES;
+use crate::pools::POOL_READS_MAX;
 use crate::testing::{ACTOR, Tables, World, error_code, settle};
 
 struct Client {

@@ -8,15 +8,15 @@ use synod_types::limits::REQUEST_BODY_BYTES_MAX;
 use synod_worker::Method;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use super::testing::{Parliament, bytes};
-use crate::client::Protocol;
-use crate::client::connection::Connection;
-use crate::client::http::head::ReadOptions;
-use crate::client::identity::AuthenticatedClient;
-use crate::client::purpose::Purpose;
-use crate::client::request::{IncomingRequest, Later, Responding, respond};
-use crate::client::writes::Order;
-use crate::pool::POOL_READS_MAX;
+use crate::connection::Connection;
+use crate::connection::writes::Order;
+use crate::http::Protocol;
+use crate::http::head::ReadOptions;
+use crate::identity::AuthenticatedClient;
+use crate::pools::POOL_READS_MAX;
+use crate::purpose::Purpose;
+use crate::request::{IncomingRequest, Later, Responding, respond};
+use crate::session::parliament::{Parliament, bytes};
 use crate::testing::{ACTOR, error_code, settle};
 
 /// An application session of Papa with this request.
@@ -40,7 +40,9 @@ async fn governance_is_served_when_applications_use_up_their_quotas() {
     }
     // Many actors use up the quota for bodies.
     let service = &world.service;
-    let body = |byte| service.charge_waiting_body(Purpose::Applications, ActorId([byte; 32]), REQUEST_BODY_BYTES_MAX);
+    let body = |byte| {
+        service.admission.charge_waiting_body(Purpose::Applications, ActorId([byte; 32]), REQUEST_BODY_BYTES_MAX)
+    };
     let taken: Vec<_> = (0..=u8::MAX).flat_map(|byte| std::iter::from_fn(move || body(byte).ok())).collect();
     assert!(!taken.is_empty());
     let large = format!("PUT /app/box/a HTTP/1.1\r\nhost: a\r\ncontent-length: {REQUEST_BODY_BYTES_MAX}\r\n\r\n");
@@ -87,7 +89,7 @@ async fn misdirected_requests_name_the_right_server_name() {
 #[tokio::test]
 async fn the_constitution_is_encoded_once_for_all_clients() {
     let mut parliament = Parliament::new();
-    let kept = |parliament: &Parliament| parliament.world.service.tables.latest().constitution.get().cloned();
+    let kept = |parliament: &Parliament| parliament.world.service.committed.tables.latest().constitution.get().cloned();
     assert!(kept(&parliament).is_none());
     let (_, first) = parliament.get(0, "/gov/constitution").await;
     let body = kept(&parliament).unwrap().body;
@@ -156,7 +158,9 @@ fn request(
 async fn bodies_keep_their_permit_until_their_job_ends() {
     let parliament = Parliament::new();
     let service = &parliament.world.service;
-    let room = || service.charge_waiting_body(Purpose::Governance, parliament.orgs[3].id, 2 * REQUEST_BODY_BYTES_MAX);
+    let room = || {
+        service.admission.charge_waiting_body(Purpose::Governance, parliament.orgs[3].id, 2 * REQUEST_BODY_BYTES_MAX)
+    };
     let dry_run = (Method::Post, "/gov/dry-run");
     let (connection, mut request) = request(&parliament, 3, dry_run, br#"{"actions":[]}"#);
     let turns = Arc::clone(&connection.reads).acquire_many_owned(POOL_READS_MAX as u32).await.unwrap();

@@ -2,7 +2,7 @@ use serde_json::json;
 use synod_governance::{Action, AddNode, NodeEntry, NodeRole, RemoveNode, Tables};
 use synod_types::{AdapterId, NodeId};
 
-use super::testing::{Parliament, bytes};
+use crate::session::parliament::{Parliament, bytes};
 use crate::testing::{NETWORK, error_code, settle};
 
 #[tokio::test]
@@ -15,7 +15,7 @@ async fn governance_requests_are_submitted_unchanged() {
     assert_eq!((status, body.as_str()), (200, r#"{"proposal":1}"#));
     assert!(head.contains("synod-txid: 2.2"), "{head}");
 
-    let (mut far, _task) = parliament.connect(1, crate::client::Protocol::Http1, 1 << 16);
+    let (mut far, _task) = parliament.connect(1, crate::session::Protocol::Http1, 1 << 16);
     let head = format!("POST /gov/requests HTTP/1.1\r\nhost: a\r\n{id}content-length: 3\r\n\r\nabc");
     tokio::io::AsyncWriteExt::write_all(&mut far, head.as_bytes()).await.unwrap();
     settle().await;
@@ -71,7 +71,7 @@ async fn documents_are_served_to_all_actors_with_their_transaction() {
 #[tokio::test]
 async fn governance_reads_wait_for_the_requested_transaction() {
     let mut parliament = Parliament::new();
-    let (mut far, _task) = parliament.connect(0, crate::client::Protocol::Http1, 1 << 16);
+    let (mut far, _task) = parliament.connect(0, crate::session::Protocol::Http1, 1 << 16);
     let read = b"GET /gov/proposals HTTP/1.1\r\nhost: a\r\nsynod-at-least: 2.2\r\nconnection: close\r\n\r\n";
     tokio::io::AsyncWriteExt::write_all(&mut far, read).await.unwrap();
     settle().await;
@@ -84,7 +84,7 @@ async fn governance_reads_wait_for_the_requested_transaction() {
 #[tokio::test]
 async fn dry_runs_return_changes_or_reasons_and_write_nothing() {
     let parliament = Parliament::new();
-    let before = parliament.world.service.tables.latest().state.digest();
+    let before = parliament.world.service.committed.tables.latest().state.digest();
     let run = async |actions: serde_json::Value| {
         let body = json!({ "actions": actions }).to_string();
         let (status, _, body) = parliament.ask(3, "POST", "/gov/dry-run", "", body.as_bytes()).await;
@@ -96,7 +96,7 @@ async fn dry_runs_return_changes_or_reasons_and_write_nothing() {
     assert_eq!((status, changes), (200, expected));
 
     let NodeEntry { name, owner, public_key, address, .. } = {
-        let snapshot = parliament.world.service.tables.latest();
+        let snapshot = parliament.world.service.committed.tables.latest();
         Tables(&snapshot.state).node(NodeId(1)).unwrap().unwrap()
     };
     let node = AddNode { name, owner, public_key, address, evidence: None, role: NodeRole::Voter };
@@ -122,5 +122,5 @@ async fn dry_runs_return_changes_or_reasons_and_write_nothing() {
         let (status, _, answer) = parliament.ask(0, "POST", "/gov/dry-run", "", body.as_bytes()).await;
         assert!(status == 400 && answer.len() < 1_000, "{status} {}", answer.len());
     }
-    assert_eq!(parliament.world.service.tables.latest().state.digest(), before);
+    assert_eq!(parliament.world.service.committed.tables.latest().state.digest(), before);
 }

@@ -5,8 +5,8 @@ use synod_node::{Query, QueryAnswer, Role, Status};
 use synod_types::{NodeId, TxId, View};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use super::testing::{Parliament, bytes};
-use crate::client::Protocol;
+use crate::http::Protocol;
+use crate::session::parliament::{Parliament, bytes};
 
 fn set(adapter: &str, settings: &str) -> Action {
     let settings = TextBlob::new(settings.as_bytes().to_vec()).unwrap();
@@ -81,7 +81,7 @@ async fn the_status_lists_settings_that_an_adapter_refused() {
     let id = parliament.propose(0, vec![set("box", "open")]);
     parliament.accept(0, id);
     parliament.accept(1, id);
-    let decided = parliament.world.service.tables.latest().txid;
+    let decided = parliament.world.service.committed.tables.latest().txid;
     for (at, settings, expected) in [
         (
             decided.seqno.0,

@@ -58,5 +58,5 @@ async fn closed_sessions_leave_no_state() {
     // Writing the answer fails, and with it the session ends.
     settle().await;
     assert!(client.session.is_finished());
-    world.service.manager.event(NodeEvent::Timeout);
+    world.service.node.manager.event(NodeEvent::Timeout);
 }

@@ -167,7 +167,7 @@ async fn lagging_nodes_catch_up_before_denying_a_transaction() {
     assert_eq!(client.answers().await[0].1, r#"{"status":"Committed","txid":"2.2"}"#);
 
     for (serving, code) in [(Availability::Removed, "NodeRemoved"), (Availability::Joining, "NodeJoining")] {
-        world.service.serving.set(serving);
+        world.service.admission.serving.set(serving);
         for (status, expected) in [(TxStatus::Unknown, (503, code)), (TxStatus::Committed, (200, ""))] {
             client.send(ask).await;
             let (token, query) = world.queries().remove(0);

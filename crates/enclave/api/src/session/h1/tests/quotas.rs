@@ -21,7 +21,7 @@ async fn requests_above_an_actors_quota_wait() {
     let world = World::new();
     let other = ActorId([2; 32]);
     let facts = |id| ActorFacts { id, kind: ActorKind::Participant };
-    world.service.actors.replace([facts(ACTOR), facts(other)]);
+    world.service.committed.actors.replace([facts(ACTOR), facts(other)]);
     let [mut busy, mut second, mut light] = [ACTOR, ACTOR, other].map(|actor| connect(&world, actor, 4 << 20));
     busy.send(&put("a", "x").repeat(IN_FLIGHT_MAX)).await;
     assert_eq!(world.submitted().concat().len(), IN_FLIGHT_MAX);
@@ -158,7 +158,7 @@ async fn responses_behind_a_read_do_not_block_it() {
 #[tokio::test]
 async fn unread_responses_are_charged_to_their_actor() {
     let (world, size, _) = large_world().await;
-    let backlogs = world.service.backlogs(Purpose::Applications);
+    let backlogs = world.service.admission.backlogs(Purpose::Applications);
     let mut client = connect(&world, ACTOR, 1 << 16);
     client.send(&get("a").repeat(400)).await;
     assert!(backlogs.taken_by(ACTOR) >= ANSWERS_BYTES_MAX);
@@ -171,10 +171,10 @@ async fn actors_above_their_quota_get_only_small_responses() {
     let world = World::new();
     let other = ActorId([2; 32]);
     let facts = |id| ActorFacts { id, kind: ActorKind::Participant };
-    world.service.actors.replace([facts(ACTOR), facts(other)]);
-    let mut unread = world.service.backlogs(Purpose::Applications).permit(ACTOR);
+    world.service.committed.actors.replace([facts(ACTOR), facts(other)]);
+    let mut unread = world.service.admission.backlogs(Purpose::Applications).permit(ACTOR);
     while !unread.is_used_up() {
-        unread.set(2 * world.service.backlogs(Purpose::Applications).taken_by(ACTOR) + 1);
+        unread.set(2 * world.service.admission.backlogs(Purpose::Applications).taken_by(ACTOR) + 1);
     }
     let (mut client, mut light) = (client(&world), connect(&world, other, 1 << 16));
     client.send(&get("slow")).await;
@@ -198,7 +198,7 @@ async fn actors_above_their_quota_get_only_small_responses() {
 #[tokio::test]
 async fn small_requests_in_flight_take_quota() {
     let world = World::new();
-    let backlogs = world.service.backlogs(Purpose::Applications);
+    let backlogs = world.service.admission.backlogs(Purpose::Applications);
     let (mut one, mut other) = (client(&world), client(&world));
     one.send(&put("a", "").repeat(1_000)).await;
     assert_eq!(world.submitted().concat().len(), 1_000);
@@ -239,7 +239,9 @@ async fn refused_bodies_release_their_quota_at_once() {
     client.send(&put("a", "1")).await;
     let (size, half) = (1 << 20, "x".repeat(1 << 19));
     client.send(&format!("PUT /app/box/b HTTP/1.1\r\nhost: a\r\ncontent-length: {size}\r\n\r\n{half}")).await;
-    let all = || world.service.charge_waiting_body(Purpose::Applications, ACTOR, 8 * limits::REQUEST_BODY_BYTES_MAX);
+    let all = || {
+        world.service.admission.charge_waiting_body(Purpose::Applications, ACTOR, 8 * limits::REQUEST_BODY_BYTES_MAX)
+    };
     assert!(all().is_err());
     tokio::time::advance(Duration::from_mins(1)).await;
     settle().await;

@@ -21,7 +21,7 @@ async fn reauthentication_uses_current_tables_and_keeps_write_order() {
     let change = make("other", None, |_| ()).certificate;
     let tables = Tables::default().with(Role::Participant, &change, Pins::default());
     world.govern(&tables.without(&change));
-    world.service.actors.replace([ActorFacts { id: ACTOR, kind: ActorKind::Participant }]);
+    world.service.committed.actors.replace([ActorFacts { id: ACTOR, kind: ActorKind::Participant }]);
     world.publish_nothing(Seqno(2));
     settle().await;
     let again = world.submitted().concat();

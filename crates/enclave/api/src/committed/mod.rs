@@ -1,0 +1,86 @@
+//! The committed state, as client sessions see it. The manager and the worker publish it; sessions read it and wait for it.
+
+pub mod actors;
+pub mod event_log;
+pub mod governance;
+pub mod governance_tables;
+pub mod views;
+pub mod waits;
+
+use std::sync::{Arc, OnceLock};
+
+use synod_lsm::Latest;
+use synod_transport::{Calendar, Lock};
+use synod_types::{Seqno, Time, TxId, View};
+use synod_worker::{Committed, Reader};
+
+use crate::committed::actors::Actors;
+use crate::committed::governance::GovernanceApi;
+use crate::committed::governance_tables::GovernanceTables;
+use crate::committed::views::{VIEWS_MAX, Views};
+use crate::committed::waits::{Expired, Waits};
+
+/// What the network has committed, as far as this node has applied it. Shared between threads.
+pub struct CommittedState {
+    /// Committed snapshots and the adapters' frontends.
+    pub reader: Reader,
+    /// The actors that may send requests.
+    pub(crate) actors: Actors,
+    /// The governance tables.
+    pub(crate) tables: GovernanceTables,
+    /// The time for checking certificates.
+    pub calendar: Calendar,
+    /// The service certificates for clients, in PEM: the current one, and its endorsements by earlier keys.
+    pub certificates: Arc<Lock<String>>,
+    /// Governance events and the transaction ids of governance transactions.
+    pub governance: GovernanceApi,
+    /// Requests that wait for a snapshot.
+    pub waits: Waits,
+    /// The views of committed transactions, updated for every block before its snapshot is published.
+    pub views: Views,
+    /// The files with history, if this node moves any to disk.
+    pub history: OnceLock<Latest>,
+}
+
+impl CommittedState {
+    /// Creates the state before the first transaction.
+    pub fn new(reader: Reader, calendar: Calendar, governance: GovernanceApi) -> Self {
+        Self {
+            reader,
+            actors: Actors::default(),
+            tables: GovernanceTables::default(),
+            calendar,
+            certificates: Arc::default(),
+            governance,
+            waits: Waits::default(),
+            views: Views::new(VIEWS_MAX),
+            history: OnceLock::new(),
+        }
+    }
+
+    /// Records a committed block: its last transaction and its time. Called before the block's snapshot is published.
+    pub fn record_block(&self, txid: TxId, time: Time) {
+        self.views.committed(txid);
+        self.calendar.note(time);
+    }
+
+    /// The latest committed snapshot, and the id of its last transaction.
+    pub(crate) fn snapshot(&self) -> (Arc<Committed>, TxId) {
+        let latest = self.reader.latest();
+        let txid = self.views.txid(latest.seqno).unwrap_or(TxId::new(View(0), latest.seqno));
+        (latest, txid)
+    }
+
+    /// The last transaction in the latest committed snapshot.
+    pub(crate) fn latest_seqno(&self) -> Seqno {
+        self.reader.latest().seqno
+    }
+
+    /// Completes when `seqno` is published.
+    ///
+    /// # Errors
+    /// If that takes too long.
+    pub async fn reached(&self, seqno: Seqno) -> Result<(), Expired> {
+        self.waits.reached(seqno, || self.latest_seqno()).await
+    }
+}

@@ -1,0 +1,5 @@
+//! The governance API of client sessions: documents, and a stream of events.
+
+pub mod query;
+pub mod settings;
+pub mod watch;

@@ -1,0 +1,187 @@
+//! The client port: completes TLS handshakes, tells actors from monitors and proxies, and limits the sessions of each actor.
+
+mod session_table;
+
+use std::io;
+use std::sync::Arc;
+use std::time::Instant;
+
+use synod_crypto::NodeKey;
+use synod_crypto::chain::is_monitor;
+use synod_governance::Monitor;
+use synod_transport::{Connections, Credentials, Lock, Stream, TaskThread, TlsSetupError, client_tls, exporter};
+use synod_types::boundary::{ConnectionId, SessionLimits};
+use tokio::runtime::Handle;
+use tokio_rustls::TlsAcceptor;
+
+use crate::encapsulated::{self, Encapsulation};
+use crate::http::Protocol;
+use crate::http::error::Failure;
+use crate::identity::Identity;
+use crate::listener::session_table::{Holder, Kind, SessionTable};
+use crate::metrics::sample_growth;
+use crate::purpose::Purpose;
+use crate::service::Service;
+use crate::session::{self, Handshake, monitor};
+use crate::{expiry, readiness, upkeep};
+
+/// The inputs of a [`ClientListener`].
+pub struct ListenerSetup {
+    /// Shared state of all client sessions.
+    pub service: Arc<Service>,
+    /// This node's certificates and key, for TLS.
+    pub credentials: Credentials,
+    /// This node's key, for encapsulated requests.
+    pub node_key: NodeKey,
+    /// The registry of connections.
+    pub connections: Arc<Connections>,
+    /// The thread of TLS handshakes.
+    pub handshakes: Arc<TaskThread>,
+    /// The limits on authenticated client connections.
+    pub limits: SessionLimits,
+}
+
+/// Serves the connections to the client port.
+pub struct ClientListener {
+    service: Arc<Service>,
+    acceptor: TlsAcceptor,
+    /// The keys for requests that arrive through a proxy.
+    encapsulation: Encapsulation,
+    connections: Arc<Connections>,
+    handshakes: Arc<TaskThread>,
+    /// The connections that belong to actors.
+    table: Lock<SessionTable>,
+}
+
+impl ClientListener {
+    /// Creates the listener, and starts the service's periodic tasks. `sessions` is the runtime of client sessions.
+    ///
+    /// # Errors
+    /// If the provider does not support TLS 1.3.
+    pub fn start(setup: ListenerSetup, sessions: &Handle) -> Result<Self, TlsSetupError> {
+        let ListenerSetup { service, credentials, node_key, connections, handshakes, limits } = setup;
+        let acceptor = client_tls(&credentials)?.into();
+        let encapsulation = Encapsulation::new(node_key, credentials);
+        handshakes.spawn(expiry::watch(Arc::clone(&service)));
+        sessions.spawn(sample_growth(Arc::clone(&service)));
+        sessions.spawn(upkeep::run(Arc::clone(&service)));
+        sessions.spawn(readiness::check_readiness(Arc::clone(&service)));
+        Ok(Self {
+            service,
+            acceptor,
+            encapsulation,
+            connections,
+            handshakes,
+            table: Lock::new(SessionTable::new(limits)),
+        })
+    }
+
+    /// Ends expired waits, drops expired keys, and updates the gauge of sessions. Called about once a second.
+    pub fn tick(&self, now: Instant) {
+        self.service.committed.waits.expire(now);
+        self.service.telemetry.metrics.sessions.set(self.table.lock().count() as u64);
+        self.encapsulation.keys.expire(now);
+    }
+
+    /// Serves a connection until it closes.
+    ///
+    /// # Errors
+    /// If the handshake fails, the connection breaks, or the client's authentication ends.
+    pub async fn serve(&self, id: ConnectionId, stream: Stream) -> io::Result<()> {
+        let _guard = TableGuard { table: &self.table, id };
+        let service = Arc::clone(&self.service);
+        let closed = stream.closed();
+        let accepting = self.acceptor.accept(stream);
+        let accepted = self.handshakes.run(async move {
+            let tls = accepting.await?;
+            let connection = tls.get_ref().1;
+            let protocol = Protocol::of(connection.alpn_protocol());
+            let purpose = Purpose::of(connection.server_name());
+            let presented: Vec<_> =
+                connection.peer_certificates().into_iter().flatten().map(|der| der.to_vec()).collect();
+            let actor = |identity| ClientKind::Actor(Handshake { identity, purpose, protocol });
+            let kind = match presented.first() {
+                Some(leaf) if is_monitor(leaf) => match monitor::authenticate(&service, &presented) {
+                    Ok(monitor) => ClientKind::Monitor(monitor, protocol),
+                    Err(failure) => actor(Err(failure)),
+                },
+                Some(_) => actor(Identity::authenticate(&service, presented, exporter(connection)?)),
+                None if protocol == Protocol::Http2 => actor(Err(encapsulated::certificate_required())),
+                None => ClientKind::Proxy,
+            };
+            Ok((tls, kind))
+        });
+        let metrics = &self.service.telemetry.metrics;
+        let (tls, kind) = accepted.await.inspect_err(|_| metrics.handshakes_failed.count())?;
+        metrics.connections.count();
+        let serve = async {
+            let service = &self.service;
+            match kind {
+                ClientKind::Actor(handshake) => {
+                    session::serve(tls, Arc::clone(service), self.admitted(id, handshake)).await
+                }
+                // Other connections need not reserve the memory of these.
+                ClientKind::Monitor(monitor, protocol) => {
+                    match self.admit(id, Holder { actor: monitor.actor, kind: Kind::Monitoring }) {
+                        Ok(()) => Box::pin(monitor::serve(tls, service, monitor, protocol)).await,
+                        Err(failure) => Box::pin(session::reject(tls, service, failure, protocol)).await,
+                    }
+                }
+                ClientKind::Proxy => {
+                    let admit = |handshake| self.admitted(id, handshake);
+                    Box::pin(encapsulated::serve(tls, service, &self.encapsulation, admit)).await
+                }
+            }
+        };
+        tokio::select! {
+            biased;
+            result = serve => result,
+            // Its reads must not delay those of others.
+            () = closed => Err(io::ErrorKind::ConnectionReset.into()),
+        }
+    }
+
+    /// Counts a connection towards the share of its actor. The handshake has an error if the actor's share is used up.
+    fn admitted(&self, id: ConnectionId, handshake: Handshake) -> Handshake {
+        let Handshake { identity, purpose, protocol } = handshake;
+        let identity = identity.and_then(|identity| {
+            let holder = Holder { actor: identity.client().actor(), kind: purpose.into() };
+            self.admit(id, holder).map(|()| identity)
+        });
+        Handshake { identity, purpose, protocol }
+    }
+
+    fn admit(&self, id: ConnectionId, holder: Holder) -> Result<(), Failure> {
+        let metrics = &self.service.telemetry.metrics;
+        // A connection that has closed displaces no other.
+        let Some(origin) = self.connections.origin(id) else { return Ok(()) };
+        let evicted = self.table.lock().admit(id, origin, holder).inspect_err(|_| metrics.sessions_refused.count())?;
+        if let Some(evicted) = evicted {
+            metrics.sessions_evicted.count();
+            self.connections.evict(evicted);
+        }
+        self.connections.report_authenticated(id);
+        Ok(())
+    }
+}
+
+/// The other side of a connection to the client port.
+enum ClientKind {
+    /// An actor, or a client that gets the reason why it is not one.
+    Actor(Handshake),
+    Monitor(Monitor, Protocol),
+    /// It has no certificate.
+    Proxy,
+}
+
+/// Removes a connection from the session table when its task ends.
+struct TableGuard<'a> {
+    table: &'a Lock<SessionTable>,
+    id: ConnectionId,
+}
+
+impl Drop for TableGuard<'_> {
+    fn drop(&mut self) {
+        self.table.lock().remove(self.id);
+    }
+}

@@ -1,0 +1,119 @@
+//! The link from client sessions to the node: writes and queries go to the manager thread, and their results come back.
+
+pub mod calls;
+
+use synod_node::{ClientRequest, Event as NodeEvent, Query, QueryAnswer, Refusal, Response};
+use synod_transport::{Lock, ManagerPort};
+use synod_types::TxId;
+use tokio::sync::{oneshot, watch};
+
+use crate::node_link::calls::{Kept, Queries, Submissions, Submitted};
+
+/// The calls that the node is processing. Shared between threads.
+pub struct NodeLink {
+    /// The node.
+    pub manager: ManagerPort,
+    /// Writes that the node is processing.
+    pub(crate) submissions: Submissions,
+    /// Queries that the node is processing.
+    queries: Queries,
+    read_indexes: Lock<ReadIndexes>,
+    leads: watch::Sender<bool>,
+}
+
+/// Linearizable reads share read-index queries. One query is in flight at a time. Later reads wait for the next one,
+/// because the read index must be newer than the read.
+#[derive(Debug, Default)]
+struct ReadIndexes {
+    /// The reads of the query in flight; empty without one.
+    asked: Vec<ReadIndexCall>,
+    next: Vec<ReadIndexCall>,
+}
+
+type ReadIndexCall = (oneshot::Sender<Result<TxId, Refusal>>, Kept);
+
+impl NodeLink {
+    /// Creates a link without calls.
+    pub(crate) fn new(manager: ManagerPort) -> Self {
+        Self {
+            manager,
+            submissions: Submissions::default(),
+            queries: Queries::default(),
+            read_indexes: Lock::default(),
+            leads: watch::Sender::new(false),
+        }
+    }
+
+    /// Delivers the node's responses to writes.
+    pub fn respond(&self, responses: Vec<Response>) {
+        let answered = |Response { token, result }| (token, Submitted::Answered(result));
+        self.submissions.finish(responses.into_iter().map(answered));
+    }
+
+    /// Returns writes to their sessions, whose clients must reauthenticate.
+    pub fn reauthenticate(&self, requests: Vec<ClientRequest>) {
+        let again = |request: ClientRequest| (request.token, Submitted::Reauthenticate(Box::new(request)));
+        self.submissions.finish(requests.into_iter().map(again));
+    }
+
+    /// Watches whether this node believes that it is the leader.
+    pub(crate) fn watch_leadership(&self) -> watch::Receiver<bool> {
+        self.leads.subscribe()
+    }
+
+    /// Sets whether this node is the leader.
+    pub fn set_leads(&self, leads: bool) {
+        self.leads.send_if_modified(|led| std::mem::replace(led, leads) != leads);
+    }
+
+    /// Queries the node.
+    ///
+    /// # Errors
+    /// If the node refuses.
+    pub(crate) async fn query(&self, query: Query, kept: Kept) -> Result<QueryAnswer, Refusal> {
+        let answer = self.queries.open(kept);
+        self.manager.event(NodeEvent::Query { token: answer.token, query });
+        answer.await
+    }
+
+    /// Returns the transaction that a linearizable read must include (Raft dissertation, section 6.4).
+    ///
+    /// # Errors
+    /// If no leader can be reached.
+    pub(crate) async fn read_index(&self, kept: Kept) -> Result<TxId, Refusal> {
+        let (sender, index) = oneshot::channel();
+        {
+            let mut reads = self.read_indexes.lock();
+            reads.next.push((sender, kept));
+            self.send_read_index(&mut reads);
+        }
+        index.await.unwrap_or(Err(Refusal::Stopping))
+    }
+
+    /// Delivers the node's answer to a query.
+    pub fn answer(&self, token: u64, result: Result<QueryAnswer, Refusal>) {
+        if token != READ_INDEX_TOKEN {
+            return self.queries.finish([(token, result)]);
+        }
+        let index = result.map(|answer| match answer {
+            QueryAnswer::ReadIndex(txid) => txid,
+            other => unreachable!("the answer to a read-index query: {other:?}"),
+        });
+        let mut reads = self.read_indexes.lock();
+        for (sender, _kept) in std::mem::take(&mut reads.asked) {
+            // The request may have been cancelled.
+            let _ = sender.send(index);
+        }
+        self.send_read_index(&mut reads);
+    }
+
+    fn send_read_index(&self, reads: &mut ReadIndexes) {
+        if reads.asked.is_empty() && !reads.next.is_empty() {
+            reads.asked = std::mem::take(&mut reads.next);
+            self.manager.event(NodeEvent::Query { token: READ_INDEX_TOKEN, query: Query::ReadIndex });
+        }
+    }
+}
+
+/// The token of read-index queries.
+const READ_INDEX_TOKEN: u64 = 1;

@@ -1,0 +1,29 @@
+//! What client sessions need of the [payloads](synod_payloads) of a node. Storing one involves peers, which this crate does not know.
+
+use std::pin::Pin;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use synod_payloads::{Record, Refusal};
+use synod_types::ActorId;
+
+/// The contents of payloads.
+pub trait PayloadStore: Send + Sync {
+    /// The record of a payload, if `actor` may read it and this node must store it.
+    ///
+    /// # Errors
+    /// Otherwise.
+    fn held(&self, actor: ActorId, id: u64) -> Result<Record, Refusal>;
+
+    /// Reads the content. Blocks.
+    fn read(&self, id: u64, record: &Record) -> Option<Bytes>;
+
+    /// Stores the content on this node, and on one node of each other holder. `actor` has sent it.
+    ///
+    /// # Errors
+    /// If it is not the payload's, or a holder does not store it. Some nodes may have it then.
+    fn write(self: Arc<Self>, actor: ActorId, id: u64, record: Record, content: Bytes) -> PayloadWrite;
+}
+
+/// Completes when all holders have stored a content.
+pub type PayloadWrite = Pin<Box<dyn Future<Output = Result<(), Refusal>> + Send>>;

@@ -1,0 +1,39 @@
+//! What a node reports about itself to operators, monitors and probes.
+
+pub mod growth;
+pub mod metrics;
+pub mod proofs;
+
+use std::sync::Arc;
+
+use synod_governance::renewal::Expiring;
+use synod_transport::Lock;
+use tokio::sync::{Notify, watch};
+
+use crate::telemetry::growth::Growth;
+use crate::telemetry::metrics::Metrics;
+use crate::telemetry::proofs::Proofs;
+
+/// Metrics, warnings and readiness. Shared between threads.
+#[derive(Default)]
+pub struct Telemetry {
+    /// The node's metrics.
+    pub metrics: Metrics,
+    /// How some of them have changed.
+    pub(crate) growth: Growth,
+    /// The proofs of misbehaviour.
+    pub proofs: Proofs,
+    /// The certificates that expire soon, as of the last check.
+    pub(crate) expiring: Lock<Arc<[Expiring]>>,
+    /// Whether the node is ready, for probes.
+    pub(crate) readiness: Readiness,
+}
+
+/// The checks of readiness, which all probes share.
+#[derive(Debug, Default)]
+pub struct Readiness {
+    /// Requests a check.
+    pub wanted: Notify,
+    /// The result of the last check.
+    pub result: watch::Sender<bool>,
+}

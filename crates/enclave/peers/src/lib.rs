@@ -1,0 +1,41 @@
+//! The enclave's connections to other nodes: channels for consensus, and keys and copies for nodes that start.
+//!
+//! A running node has a [`PeerNetwork`]. Until it has the network's keys, it is a [`LockedNode`]. No module uses one in a row above its own:
+//!
+//! | layer | modules |
+//! |---|---|
+//! | a running node, and one that starts | `network`, `provider`; `locked` |
+//! | protocols | `channels`, `copy`, `provisioning`, `attestation` |
+//! | the identity of nodes | `tls`, `rotation`, `slot`, `nodes` |
+//! | bytes | `frame`, `stored` |
+//!
+//! Connections run on the thread `channels`. `synod-enclave` lists all threads and pools. This crate knows nothing of client sessions.
+
+mod attestation;
+mod channels;
+mod copy;
+mod frame;
+mod locked;
+mod network;
+mod nodes;
+mod provider;
+mod provisioning;
+mod rotation;
+mod slot;
+mod stored;
+#[cfg(test)]
+mod testing;
+mod tls;
+
+pub use channels::Peers;
+pub use frame::{read_frame, write_frame};
+pub use locked::copy_target::CopyTarget;
+pub use locked::recover::{ContinueError, seal_auditor_shares, seal_shares};
+pub use locked::{LockedError, LockedNode, MissingShares};
+pub use network::{AcceptedPeer, PeerNetwork, PeerSetup};
+pub use nodes::{NodeKeys, Peer};
+pub use provider::{CopySource, EpochKeys, KeyProvider};
+pub use provisioning::{Answer, PeerAddresses, Provision, ProvisionError};
+pub use rotation::{Rotation, RotationSetup};
+pub use slot::{SlotUnknown, check_listed, own_slot};
+pub use stored::{RecordSource, Stored, StoredLedger, StoredSnapshots};

@@ -1,0 +1,62 @@
+//! Runs the [attestation](crate::attestation) of a connection against the node list in force.
+
+use std::io;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use synod_node::{AttestationRefused, check_peer};
+use synod_transport::HANDSHAKE_TIME_MAX;
+use synod_types::Digest;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::task::spawn_blocking;
+use tokio::time::timeout;
+
+use super::PeerNetwork;
+use crate::attestation::{NO_NONCE, binding, exchange};
+use crate::nodes::Peer;
+
+impl PeerNetwork {
+    /// Exchanges evidence with `peer` over the TLS connection `tls`, which has this `tls-exporter` value.
+    ///
+    /// # Errors
+    /// If one of the two refuses the other, or the connection fails.
+    pub async fn attest<S>(&self, peer: Peer, exporter: [u8; 32], tls: S) -> io::Result<S>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        timeout(HANDSHAKE_TIME_MAX, self.exchange_evidence(peer, exporter, tls)).await?
+    }
+
+    async fn exchange_evidence<S>(&self, peer: Peer, exporter: [u8; 32], mut tls: S) -> io::Result<S>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        let attester = Arc::clone(&self.attester);
+        let expected = binding(exporter, attester.network, Digest(peer.key.0));
+        let now = self.calendar.now();
+        // A processor may take seconds to report.
+        let evidence = spawn_blocking(move || attester.evidence(exporter, NO_NONCE)).await??;
+        let check = |theirs: Vec<u8>| async move {
+            // Members may have removed the peer since it connected.
+            let tables = self.nodes.tables();
+            let checking = async move { Ok(check_peer(&tables, peer.node, &theirs, &expected, now)) };
+            Ok(self.handshakes.run(checking).await?.expect("the node has read these tables"))
+        };
+        exchange(&mut tls, &evidence, check).await.inspect_err(|error| {
+            let mut logged = self.refusal_logged.lock();
+            // A peer could connect again and again to fill the log.
+            let is_due = logged.is_none_or(|at| at.elapsed() >= REFUSAL_LOGGED_EVERY);
+            if is_due && error.get_ref().is_some_and(|error| error.is::<AttestationRefused>()) {
+                *logged = Some(Instant::now());
+                tracing::warn!(target: LOG_TARGET, peer = %peer.node, reason = %error, "peer refused");
+            }
+        })?;
+        Ok(tls)
+    }
+}
+
+/// The shortest time between two refusals in the log.
+const REFUSAL_LOGGED_EVERY: Duration = Duration::from_secs(1);
+
+/// The name by which operators filter these messages.
+const LOG_TARGET: &str = "synod_enclave::peer::attestation";

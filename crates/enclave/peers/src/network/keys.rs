@@ -1,0 +1,72 @@
+//! Answers a node that starts: the running side of [`crate::provisioning`].
+
+use std::io;
+
+use synod_crypto::VerifyingKey;
+use synod_governance::Tables;
+use synod_node::RecoveryRecord;
+use synod_types::limits::BLOCK_BYTES_MAX;
+use synod_types::{Decode, Digest};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
+use tokio::time::timeout;
+use zeroize::Zeroizing;
+
+use super::PeerNetwork;
+use crate::copy::ASK_FOR_COPY;
+use crate::frame::{read_frame, write_frame};
+use crate::nodes::Peer;
+use crate::provisioning::{Answer, PROVISION_TIME_MAX};
+
+impl PeerNetwork {
+    /// Hands the keys to `peer`, which has connected with this `tls-exporter` value.
+    pub(super) async fn provide_keys<S>(&self, peer: Peer, exporter: [u8; 32], tls: S) -> io::Result<()>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        let mut tls = self.attest(peer, exporter, tls).await?;
+        let keys = &self.keys;
+        let sending = async {
+            let asked = read_frame(&mut tls, BLOCK_BYTES_MAX).await?;
+            let recipient = self.listed_key(peer)?;
+            if **asked == *ASK_FOR_COPY {
+                return io::Result::Ok(Some(tls));
+            }
+            let asked = if asked.is_empty() {
+                None
+            } else {
+                Some(RecoveryRecord::from_bytes(&asked).map_err(io::Error::other)?)
+            };
+            let found = keys.find(asked.as_ref()).await;
+            self.listed_key(peer)?;
+            let answer = match (found, asked) {
+                (Some((session, history)), _) => keys.provision(peer.node, &session, &history),
+                // This node lags behind, the epoch's first block was never committed, or too few nodes run to restore old keys.
+                (None, Some(asked)) => {
+                    Answer::shares(keys.network, &asked, std::slice::from_ref(&keys.own), &recipient)?
+                }
+                (None, None) => Answer::genesis(&keys.genesis),
+            };
+            write_frame(&mut tls, &Zeroizing::new(answer)).await?;
+            tls.shutdown().await?;
+            Ok(None)
+        };
+        if let Some(mut tls) = timeout(PROVISION_TIME_MAX, sending).await?? {
+            keys.provide_copy(exporter, || self.listed_key(peer).map(drop), &mut tls).await?;
+            return tls.shutdown().await;
+        }
+        tracing::info!(target: LOG_TARGET, peer = %peer.node, "answered a node that needs the network's keys");
+        Ok(())
+    }
+
+    /// The key of a listed peer. Check it after each wait: members may have removed the node meanwhile, and evidence about
+    /// unlisted keys is not checked.
+    fn listed_key(&self, peer: Peer) -> io::Result<VerifyingKey> {
+        let listed = Tables::new(&self.nodes.tables()).node(peer.node).expect("the node has read these tables");
+        let key = listed.and_then(|node| VerifyingKey::from_spki_der(&node.public_key).ok());
+        key.filter(|key| key.digest() == Digest(peer.key.0))
+            .ok_or_else(|| io::Error::other("only listed nodes get the keys"))
+    }
+}
+
+/// The name by which operators filter these messages.
+const LOG_TARGET: &str = "synod_enclave::peer::provisioning";

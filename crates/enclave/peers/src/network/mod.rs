@@ -1,0 +1,207 @@
+//! The connections of a running node to other nodes: it accepts and dials them, and authenticates and attests each peer.
+
+mod dial;
+mod evidence;
+mod keys;
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Instant;
+
+use rustls::pki_types::CertificateDer;
+use synod_transport::{
+    Attester, Calendar, Clock, Connections, Credentials, Lock, ManagerPort, Stream, TaskThread, TlsSetupError, exporter,
+};
+use synod_types::boundary::ConnectionId;
+use synod_types::limits;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::sync::Semaphore;
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::server::TlsStream;
+
+use crate::channels::{Claim, Peers};
+use crate::network::dial::{dial_all, probe_isolated_peers};
+use crate::nodes::{NodeKeys, Peer, PeerStatus};
+use crate::provider::KeyProvider;
+use crate::slot::log_join_status;
+use crate::tls::{Dialler, KEYS_PROTOCOL, PAYLOADS_PROTOCOL, common_protocol, peer_tls};
+
+/// The inputs of a [`PeerNetwork`].
+pub struct PeerSetup {
+    /// This node.
+    pub own: Peer,
+    /// This node's certificates and key.
+    pub credentials: Credentials,
+    /// Presents this node's evidence.
+    pub attester: Arc<Attester>,
+    /// The keys of the nodes.
+    pub nodes: Arc<NodeKeys>,
+    /// What other nodes need to start.
+    pub keys: Arc<KeyProvider>,
+    /// The registry of connections.
+    pub connections: Arc<Connections>,
+    /// The thread of TLS handshakes.
+    pub handshakes: Arc<TaskThread>,
+    /// Receives the messages of peers.
+    pub manager: ManagerPort,
+    /// This node's clock.
+    pub clock: Clock,
+    /// The time for checking certificates and evidence.
+    pub calendar: Calendar,
+}
+
+/// Shared state of all connections to other nodes.
+pub struct PeerNetwork {
+    /// This node.
+    pub own: Peer,
+    /// The keys of the nodes.
+    pub nodes: Arc<NodeKeys>,
+    /// The channels to other nodes.
+    pub peers: Arc<Peers>,
+    attester: Arc<Attester>,
+    keys: Arc<KeyProvider>,
+    connections: Arc<Connections>,
+    handshakes: Arc<TaskThread>,
+    manager: ManagerPort,
+    clock: Clock,
+    calendar: Calendar,
+    acceptor: TlsAcceptor,
+    dialler: Dialler,
+    /// Limits the channels to unlisted peers.
+    unlisted: Semaphore,
+    /// The number of open peer channels.
+    open_channels: AtomicUsize,
+    /// When the last refusal of a peer's evidence was logged.
+    refusal_logged: Lock<Option<Instant>>,
+}
+
+/// An accepted connection whose peer is authenticated, and not yet attested.
+pub struct AcceptedPeer {
+    /// The other side.
+    pub peer: Peer,
+    /// The `tls-exporter` value of the connection.
+    pub exporter: [u8; 32],
+    /// The connection.
+    pub tls: TlsStream<Stream>,
+}
+
+impl AcceptedPeer {
+    /// Whether the peer wants to transfer payloads. [`PeerNetwork::serve`] is for all other connections.
+    pub fn is_for_payloads(&self) -> bool {
+        self.tls.get_ref().1.alpn_protocol() == Some(PAYLOADS_PROTOCOL)
+    }
+}
+
+impl PeerNetwork {
+    /// Starts dialling peers, on the thread `channels`.
+    ///
+    /// # Errors
+    /// If the provider does not support TLS 1.3.
+    pub fn start(setup: PeerSetup, channels: &TaskThread) -> Result<Arc<Self>, TlsSetupError> {
+        let PeerSetup { own, credentials, attester, nodes, keys, connections, handshakes, manager, clock, calendar } =
+            setup;
+        let acceptor = peer_tls(&credentials, Arc::clone(&nodes), calendar.clone())?.into();
+        let dialler = Dialler::new(credentials, Arc::clone(&nodes), calendar.clone())?;
+        let network = Arc::new(Self {
+            own,
+            nodes: Arc::clone(&nodes),
+            peers: Arc::default(),
+            attester,
+            keys,
+            connections,
+            handshakes,
+            manager,
+            clock,
+            calendar,
+            acceptor,
+            dialler,
+            unlisted: Semaphore::new(UNLISTED_MAX),
+            open_channels: AtomicUsize::new(0),
+            refusal_logged: Lock::default(),
+        });
+        channels.spawn(dial_all(Arc::clone(&network)));
+        channels.spawn(probe_isolated_peers(Arc::clone(&network)));
+        channels.spawn(async move { log_join_status(own, &nodes).await });
+        Ok(network)
+    }
+
+    /// The number of listed nodes to which a channel is open.
+    pub fn connected_count(&self) -> usize {
+        self.peers.connected().into_iter().filter(|peer| self.nodes.is_listed(*peer)).count()
+    }
+
+    /// Completes the TLS handshake of a connection to the peer listener.
+    ///
+    /// # Errors
+    /// If the handshake fails, or the other side is not a node.
+    pub async fn accept(&self, id: ConnectionId, stream: Stream) -> io::Result<AcceptedPeer> {
+        let tls = self.handshakes.run(self.acceptor.accept(stream)).await?;
+        let peer = self.peer(tls.get_ref().1.peer_certificates())?;
+        self.connections.report_authenticated(id);
+        Ok(AcceptedPeer { peer, exporter: exporter(tls.get_ref().1)?, tls })
+    }
+
+    /// Attests a peer, then hands it the keys or exchanges messages with it until the channel closes.
+    ///
+    /// # Errors
+    /// If one of the two refuses the other, or the connection fails.
+    pub async fn serve(&self, accepted: AcceptedPeer) -> io::Result<()> {
+        let AcceptedPeer { peer, exporter, tls } = accepted;
+        // A removed node learns of its removal when it connects again: see [`NodeKeys`].
+        let status = self.nodes.begin(peer, self.clock.now());
+        if tls.get_ref().1.alpn_protocol() == Some(KEYS_PROTOCOL) {
+            return self.provide_keys(peer, exporter, tls).await;
+        }
+        // The node with the higher slot dials. Exceptions: a removed peer may connect in either direction, because no
+        // listed node dials it; and if this node was removed, it dials no peer and accepts every one.
+        let own = self.own.node;
+        if peer.node <= own && status != PeerStatus::Removed && !self.nodes.has_left(own) {
+            return Err(io::Error::other("this node dials the peer, not the reverse"));
+        }
+        let protocol = common_protocol(tls.get_ref().1);
+        self.carry(peer, status, protocol, self.attest(peer, exporter, tls).await?).await
+    }
+
+    /// Authenticates the peer with these certificates, against the node list in force.
+    fn peer(&self, certificates: Option<&[CertificateDer<'_>]>) -> io::Result<Peer> {
+        self.nodes.authenticate(certificates.unwrap_or_default(), self.calendar.now())
+    }
+
+    /// Exchanges messages with `peer` until the channel closes or the peer is no longer a node.
+    async fn carry<S>(&self, peer: Peer, status: PeerStatus, protocol: u32, tls: S) -> io::Result<()>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        let _permit = match status {
+            PeerStatus::Listed => None,
+            PeerStatus::Joining | PeerStatus::Removed => {
+                let permit = self.unlisted.try_acquire();
+                Some(permit.map_err(|_| io::Error::other("too many unlisted peers are connected"))?)
+            }
+        };
+        let node = peer.node;
+        let claim = if self.nodes.slot_has_other_key(peer) { Claim::Weaker } else { Claim::Full };
+        tracing::info!(target: LOG_TARGET, peer = %node, ?status, protocol, "connected");
+        self.open_channels.fetch_add(1, Ordering::Relaxed);
+        let result = tokio::select! {
+            result = self.peers.carry(peer, claim, protocol, tls, &self.manager) => result,
+            () = self.nodes.removal_grace_elapsed(peer) => Err(io::Error::other("the peer was removed from the node list")),
+        };
+        self.open_channels.fetch_sub(1, Ordering::Relaxed);
+        match &result {
+            // A process that exits closes its connections without a TLS close_notify alert.
+            Err(error) if error.kind() != io::ErrorKind::UnexpectedEof => {
+                tracing::info!(target: LOG_TARGET, peer = %node, %error, "peer connection failed");
+            }
+            _ => tracing::info!(target: LOG_TARGET, peer = %node, "peer closed the connection"),
+        }
+        result
+    }
+}
+
+/// Open channels to unlisted peers: a whole network that this node lags behind.
+const UNLISTED_MAX: usize = limits::NODES_MAX;
+
+/// The name by which operators filter these messages.
+const LOG_TARGET: &str = "synod_enclave::sessions";

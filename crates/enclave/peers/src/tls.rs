@@ -1,0 +1,139 @@
+//! TLS between nodes: both certificates must belong to nodes according to [`NodeKeys`].
+
+use std::sync::Arc;
+
+use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::{CertificateError, ClientConfig, Error, ServerConfig};
+use synod_crypto::Certificate;
+use synod_crypto::chain::ChainRefused;
+use synod_crypto::slot::SlotRefused;
+use synod_governance::protocol::{FIRST, LATEST};
+use synod_transport::{
+    AnyKey, Calendar, CertificatePolicy, Credentials, TlsSetupError, client_config, key_id, server_config,
+};
+use synod_types::NodeId;
+
+use crate::nodes::{NodeKeys, PeerRejected};
+
+/// The TLS configuration of the peer listener.
+///
+/// # Errors
+/// If the provider does not support TLS 1.3.
+pub fn peer_tls(
+    credentials: &Credentials,
+    nodes: Arc<NodeKeys>,
+    calendar: Calendar,
+) -> Result<Arc<ServerConfig>, TlsSetupError> {
+    server_config(
+        credentials,
+        NodeKey { nodes, calendar, only: None },
+        &[&PEER_PROTOCOLS[..], &[KEYS_PROTOCOL, PAYLOADS_PROTOCOL]].concat(),
+    )
+}
+
+/// The TLS configuration with which a new node requests the network's keys. It accepts every node, because it verifies
+/// what it receives.
+///
+/// # Errors
+/// If the provider does not support TLS 1.3.
+pub fn applicant_tls(
+    certificate: &Certificate,
+    key: &synod_crypto::NodeKey,
+) -> Result<Arc<ClientConfig>, TlsSetupError> {
+    let credentials = Credentials::from_pem(certificate.to_pem().as_bytes(), key.expose_pem().as_bytes())?;
+    client_config(credentials, AnyKey, &[KEYS_PROTOCOL])
+}
+
+/// Creates TLS configurations for dialling peers.
+pub struct Dialler {
+    nodes: Arc<NodeKeys>,
+    calendar: Calendar,
+    credentials: Credentials,
+}
+
+impl Dialler {
+    /// Uses these credentials for dialling.
+    ///
+    /// # Errors
+    /// If the provider does not support TLS 1.3.
+    pub fn new(credentials: Credentials, nodes: Arc<NodeKeys>, calendar: Calendar) -> Result<Self, TlsSetupError> {
+        let dialler = Self { nodes, calendar, credentials };
+        dialler.config(NodeId(0), &PEER_PROTOCOLS)?;
+        Ok(dialler)
+    }
+
+    /// The TLS configuration for dialling `node`. It rejects every other node.
+    pub fn to(&self, node: NodeId) -> Arc<ClientConfig> {
+        self.config(node, &PEER_PROTOCOLS).expect("`new` has built the same configuration")
+    }
+
+    /// Like [`Self::to`], for another ALPN protocol.
+    pub fn with_protocol(&self, node: NodeId, protocol: &[u8]) -> Arc<ClientConfig> {
+        self.config(node, &[protocol]).expect("`new` has built the same configuration")
+    }
+
+    fn config(&self, node: NodeId, protocols: &[&[u8]]) -> Result<Arc<ClientConfig>, TlsSetupError> {
+        let (nodes, calendar) = (Arc::clone(&self.nodes), self.calendar.clone());
+        let policy = NodeKey { nodes, calendar, only: Some(node) };
+        client_config(self.credentials.clone(), policy, protocols)
+    }
+}
+
+/// Accepts any node, or only the node `only`.
+#[derive(Debug)]
+struct NodeKey {
+    nodes: Arc<NodeKeys>,
+    calendar: Calendar,
+    only: Option<NodeId>,
+}
+
+impl CertificatePolicy for NodeKey {
+    fn verify(&self, certificate: &CertificateDer<'_>, between: &[CertificateDer<'_>]) -> Result<(), Error> {
+        // Use the calendar, not the time that rustls passes: that is the host's clock alone.
+        match self.nodes.peer(key_id(certificate)?, certificate, between, self.calendar.now()) {
+            Ok(peer) if self.only.is_none_or(|only| only == peer.node) => Ok(()),
+            Ok(_) => Err(Error::InvalidCertificate(CertificateError::ApplicationVerificationFailure)),
+            Err(error) => Err(Error::InvalidCertificate(alert(&error))),
+        }
+    }
+}
+
+/// The TLS alert for each rejection.
+const fn alert(error: &PeerRejected) -> CertificateError {
+    match error {
+        PeerRejected::Removed => CertificateError::Revoked,
+        PeerRejected::Unknown(SlotRefused::NotIssued(ChainRefused::Expired { .. })) => CertificateError::Expired,
+        PeerRejected::Unknown(SlotRefused::NotIssued(ChainRefused::NotValidYet { .. })) => {
+            CertificateError::NotValidYet
+        }
+        PeerRejected::OtherSlot { .. } => CertificateError::NotValidForName,
+        PeerRejected::Unknown(_) | PeerRejected::OtherKey { .. } => CertificateError::ApplicationVerificationFailure,
+    }
+}
+
+/// The server name for dialling peers. rustls requires one, but it is ignored.
+pub fn dial_name() -> ServerName<'static> {
+    ServerName::try_from("synod-node").expect("a valid DNS name")
+}
+
+/// The ALPN names of peer connections, one for each [protocol](synod_governance::protocol) from the latest down to the first.
+///
+/// A handshake thus chooses the highest protocol that both nodes know. Nodes refuse peers that offer none of these names, so
+/// clients and peers cannot use each other's listener.
+const PEER_PROTOCOLS: [&[u8]; LATEST as usize] = [b"synod-peer/5+2", b"synod-peer/5"];
+
+/// The highest protocol that both ends of this connection know.
+pub fn common_protocol(connection: &rustls::CommonState) -> u32 {
+    let mut known = (FIRST..=LATEST).rev().zip(PEER_PROTOCOLS);
+    known.find(|(_, name)| connection.alpn_protocol() == Some(name)).map_or(FIRST, |(number, _)| number)
+}
+
+/// The ALPN protocol with which new nodes request the network's keys.
+pub const KEYS_PROTOCOL: &[u8] = b"synod-keys/5";
+
+/// The ALPN protocol with which nodes exchange payloads.
+pub const PAYLOADS_PROTOCOL: &[u8] = b"synod-payloads/1";
+
+#[cfg(test)]
+#[path = "tls_tests.rs"]
+mod tests;

@@ -1,0 +1,42 @@
+//! What the parts of the enclave share: connections through the host, TLS, threads, time and quotas.
+//!
+//! | subject | items |
+//! |---|---|
+//! | connections | [`Connections`] turns the host's messages into a [`Stream`] for each connection |
+//! | identity | [`Credentials`], [`server_config`] and [`client_config`] for TLS; [`Attester`] for evidence |
+//! | threads | [`TaskThread`] for async tasks, [`Pool`] for blocking jobs, [`ManagerPort`] to reach the node |
+//! | time | [`Clock`] for the node, [`Calendar`] for certificates |
+//! | accounting | [`Quota`], [`ReadTime`], [`Counter`], [`Gauge`] |
+//!
+//! `synod-api` serves clients with these, and `synod-peers` serves other nodes. `synod-enclave` lists all threads and pools.
+
+mod attester;
+mod clock;
+mod connections;
+mod counter;
+mod fair_queue;
+mod lock;
+mod manager_port;
+mod pool;
+mod quota;
+mod read_time;
+mod scratch;
+mod stream;
+mod tasks;
+mod tls;
+
+pub use attester::Attester;
+pub use clock::{Calendar, Clock};
+pub use connections::{Connections, Incoming, Registration};
+pub use counter::{Counter, Gauge};
+pub use lock::Lock;
+pub use manager_port::{ManagerPort, ToManager};
+pub use pool::{Length, Pool, PoolTimer};
+pub use quota::{Permit, Quota};
+pub use read_time::{Foreground, ReadTime};
+pub use scratch::read_scratch;
+pub use stream::{HostSink, Stream};
+pub use tasks::{HANDSHAKE_TIME_MAX, TaskThread};
+pub use tls::credentials::{BESIDE_MAX, Credentials, ENDORSEMENTS_MAX};
+pub use tls::verifier::{AnyKey, CertificatePolicy};
+pub use tls::{TlsSetupError, client_config, client_tls, exporter, key_id, server_config};
