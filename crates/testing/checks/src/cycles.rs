@@ -17,10 +17,7 @@ const TOLERATED: &[(&str, &str)] = &[
     ("crates/base/crypto", "chain crl rotated seal secret slot x509"),
     ("crates/client/client", "attestation client dial encapsulated governance hedge identity network nodes tls"),
     ("crates/client/describe", "action events evidence proposal"),
-    (
-        "crates/client/gateway",
-        "batch console corda filters forward front idle item probes sawtooth server subscriptions tessera users websocket",
-    ),
+    ("crates/client/gateway", "console corda ethereum front idle probes sawtooth server users"),
     ("crates/core/attest", "claims dcap evidence reason release roots snp software"),
     (
         "crates/core/governance",
