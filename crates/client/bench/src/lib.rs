@@ -27,7 +27,7 @@ mod rpc;
 mod run;
 mod stats;
 #[cfg(test)]
-#[path = "../../../client/client/tests/it/common/mod.rs"]
+#[path = "../../client/tests/it/common/mod.rs"]
 mod test_server;
 mod transaction;
 
