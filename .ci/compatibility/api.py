@@ -15,7 +15,7 @@ from .rust.workspace import Definition, Module, Target, Workspace
 
 # All items of these crates are public. So are the types of other crates in their signatures, with the types of their
 # fields, and with the methods that need no further types except errors.
-PUBLIC = ("synod_types::", "synod_kv::", "synod_worker::", "synod_client::", "synod_gateway::")
+PUBLIC = ("synod_types::", "synod_kv::", "synod_worker::", "synod_client::", "synod_gateway::", "synod::")
 
 # Users pass the types of these modules to the client, also where a signature names only a trait.
 PUBLIC_TYPES = ("synod_governance::bounded::", "synod_governance::statement::", "synod_governance::view::")

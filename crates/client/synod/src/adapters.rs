@@ -5,7 +5,7 @@ use synod_governance::bounded::TextBlob;
 use synod_governance::entries::AdapterEntry;
 use synod_worker::{AdapterKit, SetupError};
 
-/// All adapters. A network's genesis block lists the ones that it uses.
+/// The built-in adapters. A network's genesis block lists the ones that it uses.
 pub fn kits() -> Vec<AdapterKit> {
     vec![synod_log::kit(), synod_evm::kit(), synod_payloads::kit(), synod_sawtooth::kit(), synod_corda::kit()]
 }
@@ -32,8 +32,8 @@ pub fn normalize(adapter: &mut AdapterEntry, in_force: &[AdapterEntry], protocol
 }
 
 /// The lowest protocol whose nodes all know these settings.
-pub fn protocol_needed(adapter: &AdapterEntry) -> u32 {
-    let kit = kits().into_iter().find(|kit| kit.name == adapter.name.as_str());
+pub fn protocol_needed(adapter: &AdapterEntry, kits: &[AdapterKit]) -> u32 {
+    let kit = kits.iter().find(|kit| kit.name == adapter.name.as_str());
     kit.map_or(synod_governance::protocol::FIRST, |kit| (kit.adapter)().protocol_needed(&adapter.settings))
 }
 
@@ -41,11 +41,11 @@ pub fn protocol_needed(adapter: &AdapterEntry) -> u32 {
 ///
 /// # Errors
 /// If an adapter finds a mistake.
-pub fn review(constitution: &Constitution) -> Result<(), SetupError> {
-    for kit in kits() {
+pub fn review(constitution: &Constitution, kits: &[AdapterKit]) -> Result<(), SetupError> {
+    for kit in kits {
         if let Some(entry) = constitution.adapters.iter().find(|entry| entry.name.as_str() == kit.name) {
             (kit.adapter)().review(b"", &entry.settings)?;
-            let needed = protocol_needed(entry);
+            let needed = protocol_needed(entry, kits);
             if needed > constitution.protocol_number() {
                 return Err(SetupError { adapter: kit.name, reason: format!("they need protocol {needed}") });
             }

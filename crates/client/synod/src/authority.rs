@@ -4,13 +4,12 @@ use std::path::Path;
 
 use rustls::SignatureScheme;
 use rustls::sign::Signer;
-use synod_client::{ClientError, Identity};
+use synod_client::{ClientError, Identity, now};
 use synod_crypto::Certificate;
 use synod_crypto::chain::check_can_issue;
 use synod_crypto::issue::{NewLeaf, Scheme};
 
 use crate::failure::{Failure, Hint};
-use crate::node_dir::now;
 
 /// A CA that can issue leaves.
 pub struct Authority {

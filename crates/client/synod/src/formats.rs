@@ -7,6 +7,8 @@ use std::path::{Path, PathBuf};
 
 use serde_json::json;
 use synod_client::NETWORK_FILE;
+use synod_daemon::ledger_files::files;
+use synod_daemon::node_dir::NODE_CONFIG;
 use synod_host::NodeConfig;
 use synod_ledger::BLOCK_FORMAT;
 use synod_types::boundary::EntryKind;
@@ -15,10 +17,8 @@ use synod_types::chunk::{Damage, DamageReason, Scan};
 use crate::cli::{
     AuditCommand, Command, ImageCommand, LedgerCommand, NodeCommand, RecoverCommand, ShareCommand, VerifyCommand,
 };
-use crate::command::ledger::files;
 use crate::failure::Failure;
 use crate::output;
-use crate::sandbox::NODE_CONFIG;
 
 /// A place in a ledger that this version cannot read.
 struct Unsupported {

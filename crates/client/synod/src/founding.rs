@@ -4,20 +4,19 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use synod_client::Identity;
+use synod_client::{Identity, now};
 use synod_crypto::{Certificate, NodeKey, chain};
+use synod_daemon::platform;
 use synod_governance::bounded::{Blob, Name};
 use synod_governance::document::{Document, FoundingFiles, Problem};
-use synod_governance::entries::AdapterEntry;
-use synod_governance::entries::{Address, CertificateDer};
+use synod_governance::entries::{AdapterEntry, Address, CertificateDer};
 use synod_governance::{AddNode, Constitution, NodeEntry, NodeRole, PublicKeyDer, Role, protocol};
 use synod_node::{Genesis, GenesisRefused};
 use synod_types::{ActorId, NodeId};
+use synod_worker::AdapterKit;
 
 use crate::adapters;
 use crate::failure::{Failure, Hint};
-use crate::node_dir::now;
-use crate::platform;
 
 /// The genesis data, and the keys of the nodes, which are created while the document is read.
 pub struct Founding {
@@ -40,8 +39,8 @@ impl Founding {
     ///
     /// # Errors
     /// If the file is unreadable, or the constitution is invalid.
-    pub fn read(path: &Path, nodes: u64) -> Result<Self, Refused> {
-        Self::from_text(&read(path)?, path, nodes).map_err(Refused::sorted)
+    pub fn read(path: &Path, nodes: u64, kits: &[AdapterKit]) -> Result<Self, Refused> {
+        Self::from_text(&read(path)?, path, nodes, kits).map_err(Refused::sorted)
     }
 
     /// Whether the network has the Ethereum adapter.
@@ -76,7 +75,7 @@ impl Founding {
     }
 
     /// Parses the text of the file at `path`.
-    fn from_text(text: &str, path: &Path, nodes: u64) -> Result<Self, Vec<Problem>> {
+    fn from_text(text: &str, path: &Path, nodes: u64, kits: &[AdapterKit]) -> Result<Self, Vec<Problem>> {
         let keys = RefCell::new(BTreeMap::new());
         let node_key = |slot| {
             let key = NodeKey::generate();
@@ -95,14 +94,14 @@ impl Founding {
         if let Ok(claims) = platform::own_claims() {
             document.add_claims(&claims);
         }
-        Ok(Self { genesis: checked(&mut document)?, keys: keys.into_inner() })
+        Ok(Self { genesis: checked(&mut document, kits)?, keys: keys.into_inner() })
     }
 
     /// Reads the document at `path`, which lists no nodes, and adds these nodes.
     ///
     /// # Errors
     /// If the file is unreadable, or the constitution or a node is invalid.
-    pub fn with_nodes(path: &Path, nodes: Vec<AddNode>) -> Result<Genesis, Refused> {
+    pub fn with_nodes(path: &Path, nodes: Vec<AddNode>, kits: &[AdapterKit]) -> Result<Genesis, Refused> {
         let text = read(path)?;
         let read = || {
             let mut document = parse_founding(&text, path, &|_| Blob::default())?;
@@ -115,7 +114,7 @@ impl Founding {
                 let entry = document.admitted(node, now());
                 document.add_node(slot, entry);
             }
-            checked(&mut document)
+            checked(&mut document, kits)
         };
         read().map_err(Refused::sorted)
     }
@@ -126,7 +125,7 @@ impl Founding {
 ///
 /// # Errors
 /// If the file is unreadable, or contains no constitution.
-pub fn read_expected(path: &Path, in_force: &[AdapterEntry]) -> Result<Constitution, Refused> {
+pub fn read_expected(path: &Path, in_force: &[AdapterEntry], kits: &[AdapterKit]) -> Result<Constitution, Refused> {
     let text = read(path)?;
     if let Ok(document) = Document::parse(&text) {
         return Ok(document.constitution().clone());
@@ -136,8 +135,10 @@ pub fn read_expected(path: &Path, in_force: &[AdapterEntry]) -> Result<Constitut
     expected.nodes.clear();
     for adapter in &mut expected.adapters {
         // Settings that found no new network may have founded an older one. They are compared as they are.
-        let protocol =
-            in_force.iter().find(|own| own.name == adapter.name).map_or(protocol::FIRST, adapters::protocol_needed);
+        let protocol = in_force
+            .iter()
+            .find(|own| own.name == adapter.name)
+            .map_or(protocol::FIRST, |own| adapters::protocol_needed(own, kits));
         let _ = adapters::normalize(adapter, in_force, protocol);
     }
     Ok(expected)
@@ -161,7 +162,7 @@ fn read(path: &Path) -> Result<String, Refused> {
 }
 
 /// The genesis data of this constitution, if it can found a network.
-fn checked(document: &mut Document) -> Result<Genesis, Vec<Problem>> {
+fn checked(document: &mut Document, kits: &[AdapterKit]) -> Result<Genesis, Vec<Problem>> {
     document.add_protocol();
     let mut genesis = Genesis { constitution: document.constitution().clone(), time: now() };
     let mut problems = document.genesis_writes(genesis.time).err().unwrap_or_default();
@@ -173,12 +174,12 @@ fn checked(document: &mut Document) -> Result<Genesis, Vec<Problem>> {
             "there is no [[adapter]]: the network could not serve applications, and members cannot add adapters later";
         problems.push(document.adapter_problem("", reason.into()));
     }
-    match prepare_adapters(&mut genesis) {
+    match prepare_adapters(&mut genesis, kits) {
         Err(GenesisRefused::Settings(refused)) => {
             problems.push(document.adapter_problem(refused.adapter, refused.reason));
         }
         Err(GenesisRefused::NoSuchAdapter { name }) => {
-            let known: Vec<_> = adapters::kits().iter().map(|kit| kit.name).collect();
+            let known: Vec<_> = kits.iter().map(|kit| kit.name).collect();
             let reason = format!("there is no adapter {name:?}; this version supports {}", known.join(", "));
             problems.push(document.adapter_problem(&name, reason));
         }
@@ -189,11 +190,11 @@ fn checked(document: &mut Document) -> Result<Genesis, Vec<Problem>> {
 }
 
 /// Treats the adapters' settings like those of a proposal.
-fn prepare_adapters(genesis: &mut Genesis) -> Result<(), GenesisRefused> {
+fn prepare_adapters(genesis: &mut Genesis, kits: &[AdapterKit]) -> Result<(), GenesisRefused> {
     let protocol = genesis.constitution.protocol_number();
     genesis.constitution.adapters.iter_mut().try_for_each(|adapter| adapters::normalize(adapter, &[], protocol))?;
-    genesis.check_adapters(&adapters::kits())?;
-    Ok(adapters::review(&genesis.constitution)?)
+    genesis.check_adapters(kits)?;
+    Ok(adapters::review(&genesis.constitution, kits)?)
 }
 
 impl Refused {
@@ -244,3 +245,6 @@ fn node(slot: u64, owner: ActorId, public_key: PublicKeyDer) -> NodeEntry {
 fn certificate(file: &Path) -> Result<CertificateDer, String> {
     synod_files::certificate(file).map(|read| CertificateDer::of(&read)).map_err(|error| error.to_string())
 }
+
+/// The file name of the initial constitution, in the network's directory.
+pub const GENESIS: &str = "genesis.toml";

@@ -1,23 +1,23 @@
-//! `synod`: runs nodes and sandboxes, connects to networks, and verifies ledgers.
+//! The program `synod` as a library: it runs nodes and sandboxes, connects to networks, and verifies ledgers.
 //!
-//! [`cli`] is the command line. [`command`] has a module for each command, and [`sandbox`] runs whole networks. Other
-//! crates do the work: `synod-enclave` and `synod-host` implement nodes, `synod-client` clients, `synod-gateway` the
-//! Ethereum gateway, and `synod-bench` the benchmarks.
+//! A program with adapters of its own passes them to [`main`], with or without the built-in [`kits`]:
+//!
+//! ```no_run
+//! # use synod_log as my_adapter;
+//! fn main() -> std::process::ExitCode {
+//!     let mut kits = synod::kits();
+//!     kits.push(my_adapter::kit());
+//!     synod::main(&kits)
+//! }
+//! ```
+//!
+//! This crate sets the global allocator, so such a program cannot set another one.
+//!
+//! `cli` is the command line. `command` has a module for each command, and `sandbox` runs whole networks. Other crates do the work:
+//! `synod-daemon` runs nodes, `synod-client` implements clients, `synod-gateway` the gateway, and `synod-bench` the benchmarks.
 
-/// Replaces the standard macro, which panics if the reader of standard error has gone, as in `2>&1 | head`. Messages quote files, nodes
-/// and other users, so none may control the terminal.
-macro_rules! eprint {
-    ($($arguments:tt)*) => {
-        drop(std::io::Write::write_all(&mut std::io::stderr(), $crate::output::printable(&format!($($arguments)*)).as_bytes()))
-    };
-}
-
-/// See [`eprint`].
-macro_rules! eprintln {
-    ($($arguments:tt)+) => {
-        eprint!("{}\n", format_args!($($arguments)+))
-    };
-}
+#[macro_use(eprint, eprintln)]
+extern crate synod_daemon;
 
 mod adapters;
 mod authority;
@@ -25,34 +25,40 @@ mod cli;
 mod command;
 mod failure;
 mod formats;
+mod founding;
 mod hsm;
 mod image;
-mod node_dir;
+mod local_network;
 mod output;
 mod overwrite;
-mod platform;
-mod provision;
+mod runtime;
 mod sandbox;
 mod signals;
 
 use std::process::ExitCode;
 
 use clap::Parser;
-use tokio::runtime::Builder;
-use tokio::task::LocalSet;
+use synod_daemon::node_dir::NodeDir;
+use synod_daemon::{RunOptions, disclosure, vm};
+use synod_worker::AdapterKit;
 
-use command::governance;
+use crate::cli::{Cli, Command, NetworkCommand, NodeCommand, NodeRunArgs, VerifyCommand, misuse};
+use crate::command::governance;
+use crate::failure::{Failure, Hint};
+use crate::runtime::wait_for;
 
-use cli::{Cli, Command, NetworkCommand, NodeCommand, VerifyCommand, misuse};
-use failure::{Failure, Hint};
+pub use crate::adapters::kits;
 
 /// Most memory of a node is freed by another thread than the one that has allocated it, which is slow with glibc's allocator.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-fn main() -> ExitCode {
-    if image::init::is_init() {
-        image::init::init();
+/// Runs the command line of this process with these adapters, and returns the exit status.
+///
+/// Call this first in `main`, always with the same adapters: sandboxes and virtual machines start the program again for each node.
+pub fn main(kits: &[AdapterKit]) -> ExitCode {
+    if vm::is_init() {
+        vm::init();
     }
     let arguments: Vec<_> = std::env::args_os().collect();
     let Cli { json, command } = match Cli::try_parse_from(&arguments) {
@@ -62,48 +68,52 @@ fn main() -> ExitCode {
     synod_files::ask_for_passphrases(output::ask_for_passphrase);
     // Many commands read or create private keys.
     let hidden = synod_tee::hide_memory().hint("synod needs Linux");
-    let status = hidden.and_then(|()| run(command.unwrap_or_else(Command::sandbox), json));
+    let status = hidden.and_then(|()| run(command.unwrap_or_else(Command::sandbox), kits, json));
     status.unwrap_or_else(|failure| failure.report())
 }
 
-fn run(command: Command, json: bool) -> Result<ExitCode, Failure> {
+fn run(command: Command, kits: &[AdapterKit], json: bool) -> Result<ExitCode, Failure> {
     formats::check(&command, json)?;
     match command {
         // These commands choose their exit status.
-        Command::Sandbox(args) => return wait_for(sandbox::sandbox(args, json)),
+        Command::Sandbox(args) => return wait_for(sandbox::sandbox(args, kits, json)),
         Command::Node(NodeCommand::Status(args)) => return wait_for(command::node::status(args, json)),
         Command::Verify(VerifyCommand::Node(args)) => return wait_for(command::verify::node(args, json)),
         Command::Verify(VerifyCommand::Bundle(args)) => return command::verify::bundle(&args, json),
-        Command::Verify(VerifyCommand::Proof(args)) => return command::proof::verify(&args, json),
-        Command::Ledger(command) => return command::ledger::ledger(&command, json),
+        Command::Verify(VerifyCommand::Proof(args)) => return command::proof::verify(&args, kits, json),
+        Command::Ledger(command) => return command::ledger::ledger(&command, kits, json),
         Command::Bench(command) => return wait_for(command::bench::bench(command, json)),
 
         // A node has its own runtimes and threads.
-        Command::Node(NodeCommand::Run(args)) => command::run_node::run(&args)?,
+        Command::Node(NodeCommand::Run(NodeRunArgs { dir, supervised, vm_disk })) => {
+            synod_daemon::run(&RunOptions { dir: NodeDir::new(dir), supervised, vm_disk }, kits)?;
+        }
         Command::Node(NodeCommand::Init(args)) => command::init::init(&args, json)?,
         Command::Node(NodeCommand::Join(args)) => command::join::join(&args, json)?,
         Command::Node(NodeCommand::Vouch(args)) => command::vouch::vouch(&args)?,
         Command::Node(NodeCommand::Renew(args)) => command::renew::renew(&args, json)?,
-        Command::Node(NodeCommand::Reseal(args)) => command::run_node::reseal(&args)?,
+        Command::Node(NodeCommand::Reseal(args)) => command::renew::reseal(&args)?,
         Command::Node(NodeCommand::Service(args)) => wait_for(command::service::service(args, json))?,
-        Command::Node(NodeCommand::AuditorKey(args)) => wait_for(platform::export_auditor_key(&args))?,
+        Command::Node(NodeCommand::AuditorKey(args)) => {
+            wait_for(disclosure::export_auditor_keys(&args.dir, &args.out))?;
+        }
         Command::Node(NodeCommand::Proofs(args)) => wait_for(command::proof::list(args, json))?,
-        Command::Network(NetworkCommand::New(args)) => command::network::new(&args, json)?,
+        Command::Network(NetworkCommand::New(args)) => command::network::new(&args, kits, json)?,
         Command::Measure(args) => command::verify::measure(&args, json)?,
         Command::Release(command) => command::release::release(&command, json)?,
         Command::Identity(command) => command::identity::identity(&command, json)?,
         Command::Backup(args) => command::backup::backup(&args, json)?,
         Command::Audit(command) => command::decrypt::audit(&command, json)?,
         Command::Share(command) => command::share::share(&command, json)?,
-        Command::Recover(command) => command::recover::recover(&command, json)?,
-        Command::Migrate(args) => command::migrate::migrate(&args, json)?,
+        Command::Recover(command) => command::recover::recover(&command, kits, json)?,
+        Command::Migrate(args) => command::migrate::migrate(&args, kits, json)?,
         Command::Image(command) => wait_for(image::image(command, json))?,
         Command::Gateway(args) => wait_for(command::gateway::gateway(args, json))?,
         Command::Log(command) => wait_for(command::log::log(command, json))?,
         Command::Evm(command) => wait_for(command::evm::evm(command, json))?,
         Command::Payload(command) => wait_for(command::payload::payload(command, json))?,
         Command::Receipt(command) => wait_for(command::receipt::receipt(command, json))?,
-        Command::Constitution(command) => wait_for(governance::constitution(command, json))?,
+        Command::Constitution(command) => wait_for(governance::constitution(command, kits, json))?,
         Command::Proposal(command) => wait_for(governance::proposal(command, json))?,
         Command::Ballot(command) => wait_for(governance::ballot(command, json))?,
         Command::Rule(command) => wait_for(governance::rule(command, json))?,
@@ -111,10 +121,4 @@ fn run(command: Command, json: bool) -> Result<ExitCode, Failure> {
         Command::Gov(command) => wait_for(governance::gov(command, json))?,
     }
     Ok(ExitCode::SUCCESS)
-}
-
-/// Runs a client command on one thread, to leave the other cores to local nodes.
-fn wait_for<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
-    let runtime = Builder::new_current_thread().enable_all().build().hint("let the process open files and sockets")?;
-    LocalSet::new().block_on(&runtime, work)
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use indicatif::{ProgressBar, ProgressStyle};
 use serde::Serialize;
 use synod_client::ClientOptions;
+use synod_daemon::terminal::{printable, printable_json};
 use zeroize::Zeroizing;
 
 use crate::failure::{Failure, Hint};
@@ -57,30 +58,6 @@ pub fn bytes(bytes: &[u8]) -> Result<(), Failure> {
 pub fn verbatim(body: &[u8]) -> Result<(), Failure> {
     bytes(body)?;
     text("\n")
-}
-
-/// Escapes the characters that control a terminal or the direction of text.
-pub fn printable(text: &str) -> String {
-    escaped(text, |character| character.escape_unicode().to_string())
-}
-
-/// Like [`printable`], with the escapes of JSON. They keep its value.
-fn printable_json(json: &str) -> String {
-    escaped(json, |character| format!("\\u{:04x}", u32::from(character)))
-}
-
-fn escaped(text: &str, escape: impl Fn(char) -> String) -> String {
-    let is_hidden =
-        |c| matches!(c, '\u{61c}' | '\u{200b}'..='\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-    let mut printable = String::with_capacity(text.len());
-    for character in text.chars() {
-        match character {
-            '\n' | '\t' => printable.push(character),
-            _ if character.is_control() || is_hidden(character) => printable.push_str(&escape(character)),
-            _ => printable.push(character),
-        }
-    }
-    printable
 }
 
 /// Asks for the passphrase of a file on a terminal. Does not ask in scripts.
@@ -144,17 +121,4 @@ pub fn spinner(what: impl Into<String>) -> ProgressBar {
 pub fn progress(what: impl Into<String>, total: u64) -> ProgressBar {
     let style = ProgressStyle::with_template("{msg} {wide_bar} {pos}/{len} {eta}").expect("a constant template");
     ProgressBar::new(total).with_style(style).with_message(what.into())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn escaped_json_keeps_its_value() {
-        let text = "\u{1b}]0;title\u{7}\u{9b}2J\u{7f}\u{202e}é\r\n";
-        let json = printable_json(&serde_json::to_string(text).unwrap());
-        assert_eq!(json, r#""\u001b]0;title\u0007\u009b2J\u007f\u202eé\r\n""#);
-        assert_eq!(serde_json::from_str::<String>(&json).unwrap(), text);
-    }
 }

@@ -1,11 +1,11 @@
 //! Writes where a user's files may already be. A command replaces only what it has shown to be an older form of its own output.
 
-use std::fs;
-use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
+use std::{fs, io};
+
+use synod_daemon::file::{Access, write};
 
 use crate::failure::{Failure, unreadable, unwritable};
-use crate::sandbox::{Access, write};
 
 /// Writes a command's output. A file at `path` is replaced if it is empty, or if `is_older` accepts its content. `older` describes
 /// such content.
@@ -19,10 +19,10 @@ pub fn replace_older(
     is_older: impl FnOnce(&[u8]) -> bool,
 ) -> Result<(), Failure> {
     match fs::metadata(path) {
-        Err(_) => write(path, content, Access::Public),
+        Err(_) => Ok(write(path, content, Access::Public)?),
         // Such as /dev/stdout.
         Ok(metadata) if metadata.is_dir() || is_stream(path, &metadata) => {
-            fs::write(path, content).map_err(unwritable(path))
+            Ok(fs::write(path, content).map_err(unwritable(path))?)
         }
         Ok(metadata) => {
             let old = metadata.is_file().then(|| synod_files::bytes(path, REPLACED_BYTES_MAX).ok()).flatten();
@@ -31,7 +31,7 @@ pub fn replace_older(
                 return Err(Failure::new(what, "the file is unchanged; choose another name, or remove it first"));
             }
             // A symbolic link stays one.
-            write(&fs::canonicalize(path).map_err(unreadable(path))?, content, Access::Public)
+            Ok(write(&fs::canonicalize(path).map_err(unreadable(path))?, content, Access::Public)?)
         }
     }
 }
@@ -40,19 +40,6 @@ fn is_stream(path: &Path, metadata: &fs::Metadata) -> bool {
     use std::os::unix::fs::FileTypeExt as _;
     let is_descriptor = path == Path::new("/dev/stdout") || path.starts_with("/dev/fd");
     is_descriptor || metadata.file_type().is_char_device() || metadata.file_type().is_fifo()
-}
-
-/// Copies a file that is about to be replaced to `PATH.old`, or to `PATH.old.2` and so on. Returns that path.
-///
-/// # Errors
-/// If it is unreadable, or the copy is not writable.
-pub fn keep_old(path: &Path, access: Access) -> Result<PathBuf, Failure> {
-    let content = fs::read(path).map_err(unreadable(path))?;
-    let numbered = (2..).map(|number| path.with_added_extension(format!("old.{number}")));
-    let mut names = std::iter::once(path.with_added_extension("old")).chain(numbered);
-    let is_usable = |name: &PathBuf| name.symlink_metadata().is_err() || fs::read(name).is_ok_and(|old| old == content);
-    let name = names.find(is_usable).expect("the numbers do not end");
-    write(&name, &content, access).map(|()| name)
 }
 
 /// Whether nothing is at `path`, or only directories such as fresh volumes are. ext4 puts `lost+found` into each.
@@ -74,7 +61,7 @@ pub fn is_vacant(path: &Path) -> bool {
 /// If it cannot be created or filled.
 pub fn make(dir: &Path, fill: impl FnOnce(&Path) -> Result<(), Failure>) -> Result<(), Failure> {
     if !is_vacant(dir) {
-        return Err(crate::failure::already_exists(dir, "choose a new or empty directory"));
+        return Err(crate::failure::already_exists(dir, "choose a new or empty directory").into());
     }
     if dir.exists() {
         // A mount point can neither be renamed over, nor get files from beside it.
@@ -125,23 +112,12 @@ mod tests {
     }
 
     #[test]
-    fn every_replaced_file_is_kept() {
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join("a.crt");
-        for (content, name) in [("1", "a.crt.old"), ("2", "a.crt.old.2"), ("2", "a.crt.old.2")] {
-            fs::write(&path, content).unwrap();
-            assert_eq!(keep_old(&path, Access::Public).unwrap(), dir.path().join(name));
-        }
-        assert_eq!(fs::read(dir.path().join("a.crt.old")).unwrap(), b"1");
-    }
-
-    #[test]
     fn mount_points_are_filled_in_place() {
         let volume = tempfile::tempdir().unwrap();
         let dir = volume.path();
         fs::create_dir_all(dir.join("ledger/lost+found")).unwrap();
         fs::write(dir.join("ledger/lost+found/#12"), "from fsck").unwrap();
-        let fill = |dir: &Path| write(&dir.join("ledger/first"), b"1", Access::Public);
+        let fill = |dir: &Path| Ok(write(&dir.join("ledger/first"), b"1", Access::Public)?);
         make(dir, |dir| fill(dir).and(Err(Failure::new("no space", "")))).unwrap_err();
         assert!(is_vacant(dir) && dir.join("ledger/lost+found/#12").exists());
         make(dir, fill).unwrap();

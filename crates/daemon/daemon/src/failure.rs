@@ -1,13 +1,13 @@
-//! The errors of commands, each with a hint.
+//! Errors for operators, each with a hint and an exit status.
 
 use std::error::Error;
 use std::path::Path;
 use std::process::ExitCode;
 use std::{fmt, io};
 
-use crate::output::printable;
+use crate::terminal::printable;
 
-/// The error of a command.
+/// An error that ends the program.
 #[derive(Debug)]
 pub struct Failure {
     error: Box<dyn Error + Send + Sync>,
@@ -65,13 +65,6 @@ impl From<synod_files::FileError> for Failure {
     }
 }
 
-impl From<synod_client::ClientError> for Failure {
-    fn from(error: synod_client::ClientError) -> Self {
-        let hint = error.hint().to_owned();
-        Self::new(error, hint)
-    }
-}
-
 /// Converts a read error for a path from the user.
 pub fn unreadable(path: &Path) -> impl FnOnce(io::Error) -> Failure {
     cannot_read(path, "check the path")
@@ -87,21 +80,10 @@ pub fn unwritable(path: &Path) -> impl FnOnce(io::Error) -> Failure {
     move |error| Failure::new(format!("cannot write {}: {error}", path.display()), "choose a writable path")
 }
 
-/// Converts the error of a program that does not start. `if_missing` is the hint if it is not installed.
-pub fn cannot_run(program: &str, if_missing: &str) -> impl FnOnce(io::Error) -> Failure {
-    move |error| {
-        let hint = if error.kind() == io::ErrorKind::NotFound { if_missing } else { "check the program" };
-        Failure::new(format!("cannot run {program}: {error}"), hint)
-    }
-}
-
 /// The failure for a path that must be new.
 pub fn already_exists(path: &Path, hint: &str) -> Failure {
     Failure::new(format!("{} already exists", path.display()), hint)
 }
-
-/// The hint for data that this program cannot decode.
-pub const SAME_VERSION: &str = "use the version of synod that the network runs";
 
 /// Adds hints to errors.
 pub trait Hint<T> {
@@ -117,6 +99,15 @@ impl<T, E: Into<Box<dyn Error + Send + Sync>>> Hint<T> for Result<T, E> {
         self.map_err(|error| Failure::new(error, hint))
     }
 }
+
+/// Exit status after a failed sync. The disk may lack data that the operating system reports as written.
+pub const DISK_FAILED: u8 = 74;
+
+/// Exit status of a node that the members removed.
+pub const REMOVED: u8 = 76;
+
+/// Exit status after a detected rollback of the disk, in this run or an earlier one.
+pub const REFUSED: u8 = 77;
 
 #[cfg(test)]
 mod tests {

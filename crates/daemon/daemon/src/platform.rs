@@ -3,32 +3,22 @@
 //! The software platform's key is in the file `platform.key` next to the nodes' directories. It stands in for the secret of a processor: the
 //! key files of the nodes are useless without it. `platform.crt` shows which organisation vouches for what runs here.
 
+use std::convert::Infallible;
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use synod_attest::{Claims, CodeId};
-use synod_crypto::x509::{Validity, platform_certificate};
-use synod_crypto::{ActorKey, AuditorKeys, Certificate, NodeKey, PlatformKey};
-use synod_enclave::SLOT_KEY;
+use synod_crypto::issue::NewLeaf;
+use synod_crypto::x509::{Validity, der_signature, platform_certificate};
+use synod_crypto::{ActorKey, Certificate, NodeKey, PlatformKey, VerifyingKey};
 use synod_governance::entries::NodeClaims;
 use synod_tee::{Build, Platform, UnsealError, protected_by};
 use zeroize::Zeroizing;
 
-use crate::cli::NodeAuditorKeyArgs;
-use crate::failure::{Failure, Hint, already_exists, unreadable};
-use crate::image;
-use crate::node_dir::now;
-use crate::overwrite::keep_old;
-use crate::provision::ask_running_nodes;
-use crate::sandbox::{Access, write, write_new};
-
-/// The file of a sealed key in a node's directory, and the name under which the key is sealed.
-pub type KeyFile = (&'static str, &'static str);
-
-/// The slot's key.
-pub const SLOT_KEY_FILE: KeyFile = ("slot.key", SLOT_KEY);
-/// The slot's next key, until members accept it.
-pub const NEXT_SLOT_KEY_FILE: KeyFile = ("slot.key.next", SLOT_KEY);
+use crate::clock::now;
+use crate::failure::{Failure, Hint, unreadable};
+use crate::file::{Access, keep_old, write, write_new};
+use crate::node_dir::{IN_VM, KeyFile, SLOT_KEY_FILE};
 
 /// The platform of the node in the directory `node`: the processor that protects the node, or software.
 ///
@@ -56,7 +46,7 @@ pub fn of_node(node: &Path) -> Result<Platform, Failure> {
 /// The processor that protects the node in the directory `node`. Only our images use it: in other virtual machines, such as
 /// those of clouds, the processor measures the firmware, but not this program.
 fn processor(node: &Path) -> Option<synod_attest::Platform> {
-    protected_by().filter(|_| node == Path::new(image::init::NODE))
+    protected_by().filter(|_| node == Path::new(IN_VM))
 }
 
 /// The platform of the node in the directory `node`, which may not exist yet. If it has no key, creates one, for which
@@ -88,24 +78,34 @@ pub fn lacks_platform_key(node: &Path) -> Result<bool, Failure> {
     Ok(node.join(SLOT_KEY_FILE.0).exists() && !key_file(node)?.exists())
 }
 
-/// The key of the software platform of the node in the directory `node`.
+/// The public key of the software platform of the node in the directory `node`.
 ///
 /// # Errors
 /// If it is unreadable.
-pub fn key(node: &Path) -> Result<PlatformKey, Failure> {
-    read_key(&key_file(node)?)
+pub fn public_key(node: &Path) -> Result<VerifyingKey, Failure> {
+    Ok(read_key(&key_file(node)?)?.verifying_key().clone())
 }
 
-/// Like [`key`], but creates the key if there is none.
+/// Like [`public_key`], but creates the key if there is none.
 ///
 /// # Errors
 /// If it is unreadable, or cannot be written.
-pub fn key_or_new(node: &Path) -> Result<PlatformKey, Failure> {
+pub fn public_key_or_new(node: &Path) -> Result<VerifyingKey, Failure> {
     let path = key_file(node)?;
     if !path.exists() {
         write_new(&path, PlatformKey::generate().expose_pem().as_bytes(), Access::Secret)?;
     }
-    read_key(&path)
+    public_key(node)
+}
+
+/// The certificate signing request for `leaf`, in DER, signed with the key of the software platform.
+///
+/// # Errors
+/// If the key is unreadable.
+pub fn signing_request(node: &Path, leaf: &NewLeaf<'_>) -> Result<Vec<u8>, Failure> {
+    let key = read_key(&key_file(node)?)?;
+    let Ok(request) = leaf.request(|message| Ok::<_, Infallible>(der_signature(&key.sign(message).0)));
+    Ok(request)
 }
 
 /// Writes the chain of the platform's key, and returns its path.
@@ -137,7 +137,7 @@ pub const VOUCHED_DAYS: u32 = 365;
 ///
 /// # Errors
 /// If the file is not writable.
-pub fn create_key_in_memory(node: &Path) -> Result<(), Failure> {
+pub(crate) fn create_key_in_memory(node: &Path) -> Result<(), Failure> {
     write(&key_file(node)?, PlatformKey::generate().expose_pem().as_bytes(), Access::Secret)
 }
 
@@ -162,7 +162,7 @@ pub fn unsealed(node: &Path, platform: &Platform, (file, name): KeyFile) -> Resu
 ///
 /// # Errors
 /// If `platform.key` is not the one that sealed the key, or the file is unreadable.
-pub fn readable_key(
+pub(crate) fn readable_key(
     node: &Path,
     platform: &Platform,
     (file, name): KeyFile,
@@ -186,7 +186,7 @@ pub fn readable_key(
 ///
 /// # Errors
 /// As [`readable_key`].
-pub fn readable_or_new_key(node: &Path, platform: &Platform, file: KeyFile) -> Result<NodeKey, Failure> {
+pub(crate) fn readable_or_new_key(node: &Path, platform: &Platform, file: KeyFile) -> Result<NodeKey, Failure> {
     match readable_key(node, platform, file)? {
         Some(pem) => NodeKey::from_pem(&pem).hint("remove the file, so that the node gets a new key"),
         None => Ok(NodeKey::generate()),
@@ -216,20 +216,8 @@ pub fn reseal(node: &Path) -> Result<bool, Failure> {
     }
 }
 
-/// Writes the auditor's keys of a running network to a file: one for each epoch in the ledger of the node.
-///
-/// # Errors
-/// If no node hands over the key, or the file exists or is not writable.
-pub async fn export_auditor_key(args: &NodeAuditorKeyArgs) -> Result<(), Failure> {
-    if args.out.exists() {
-        return Err(already_exists(&args.out, "choose a new file with --out"));
-    }
-    let keys = ask_running_nodes(&args.dir).await?;
-    write_new(&args.out, AuditorKeys::new(&keys.session).to_pem().as_bytes(), Access::Secret)
-}
-
 /// Explains why the key `name` cannot be unsealed.
-pub fn refused(name: &str, error: &UnsealError) -> Failure {
+pub(crate) fn refused(name: &str, error: &UnsealError) -> Failure {
     let hint = match error {
         UnsealError::OtherBuild { .. } => {
             "after an upgrade, if members have rules for code, create a new key: synod node renew --dir DIR; \
@@ -271,7 +259,7 @@ mod tests {
     use synod_crypto::pem;
 
     use super::*;
-    use crate::sandbox::made_for_test;
+    use crate::testing::made_for_test;
 
     /// All files below `dir`.
     fn files(dir: &Path) -> Vec<Vec<u8>> {

@@ -1,66 +1,71 @@
-//! `synod node run`: runs the host and the enclave of one node.
+//! Runs the host and the enclave of one node.
 
-use std::fs;
-use std::io::{self, IsTerminal, Read};
+use std::io::{self, Read};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread;
 use std::time::Duration;
+use std::{fs, thread};
 
 use synod_enclave::{Enclave, EnclaveError, Setup, SnapshotSettings, StartingNode};
-use synod_host::{Acceptor, Host, HostError, LedgerError, NodeConfig, explained, terminated};
+use synod_host::{Acceptor, Host, HostError, LedgerError, explained, terminated};
 use synod_tee::Platform;
 use synod_types::boundary::{Listener, Restart, ToHost};
+use synod_worker::AdapterKit;
 use tokio::runtime::Builder;
 use tokio::sync::{oneshot, watch};
 use tokio::time::sleep;
-use tracing::level_filters::LevelFilter;
-use tracing_subscriber::filter::Targets;
-use tracing_subscriber::layer::SubscriberExt;
-use tracing_subscriber::util::SubscriberInitExt;
 
-use crate::adapters;
-use crate::cli::{NodeResealArgs, NodeRunArgs};
-use crate::command::init::create_keys_at_start;
-use crate::command::renew::replace_unreadable_key;
-use crate::failure::{Failure, Hint, cannot_read, unwritable};
-use crate::platform::NEXT_SLOT_KEY_FILE;
-use crate::provision::SlotKey;
-use crate::sandbox::NODE_CONFIG;
-use crate::{image, platform, provision};
+use crate::admission::{create_keys_at_start, replace_unreadable_key};
+use crate::failure::{DISK_FAILED, Failure, Hint, REFUSED, cannot_read, unwritable};
+use crate::node_dir::{DISK, NEXT_SLOT_KEY_FILE, NodeDir};
+use crate::provision::{self, NEXT_KEY, SlotKey};
+use crate::{log, platform, vm};
 
-/// Runs a node until it is stopped or fails.
+/// Which node to run, and under what supervisor.
+#[derive(Clone, Debug)]
+pub struct RunOptions {
+    /// The node's directory.
+    pub dir: NodeDir,
+    /// Whether the node stops when standard input closes, which happens when the supervisor exits.
+    pub supervised: bool,
+    /// The disk of a virtual machine, whose directories are in memory. The node also stores there the files that it changes.
+    pub vm_disk: Option<PathBuf>,
+}
+
+/// Runs a node with these adapters, until it is stopped or fails.
+///
+/// The node owns the process: it installs the log and the panic hook, and may start the program again with the same arguments.
 ///
 /// # Errors
 /// If its directory is incomplete, its ports are in use, or it fails.
-pub fn run(args: &NodeRunArgs) -> Result<(), Failure> {
-    write_log();
+pub fn run(options: &RunOptions, kits: &[AdapterKit]) -> Result<(), Failure> {
+    log::start();
     synod_enclave::redact_panics();
     synod_tee::protect_memory().hint("the node needs Linux")?;
-    let dir = &args.dir;
-    let load = || NodeConfig::load(&dir.join(NODE_CONFIG)).map_err(|error| host_failure(&error));
+    let dir = &options.dir;
+    let load = || dir.config().map_err(|error| host_failure(&error));
     load()?;
-    if args.vm_disk.is_none() && dir.join(image::DISK).exists() {
+    if options.vm_disk.is_none() && dir.join(DISK).exists() {
         let hint = format!("start it with synod image run --dir {}", dir.display());
         return Err(Failure::new("this node runs in a VM, which has its ledger", hint).with_exit(REFUSED));
     }
     create_keys_at_start(dir)?;
-    if let Some(disk) = &args.vm_disk {
+    if let Some(disk) = &options.vm_disk {
         replace_unreadable_key(dir)?;
-        image::store(dir, &load()?, disk)?;
+        vm::store(dir, &load()?, disk)?;
     }
     let mut host = Host::open(load()?).map_err(|error| host_failure(&error))?;
     let platform = Arc::new(platform::of_node(dir)?);
-    let Supervision { starting, is_asked_to_stop } = Supervision::start(args, &host, &platform)?;
+    let Supervision { starting, is_asked_to_stop } = Supervision::start(options, &host, &platform)?;
     let Some(keys) = provision::unlock(dir, &mut host, &platform, until_true(is_asked_to_stop.clone()))? else {
         return Ok(());
     };
     // The addresses of other nodes may have been added.
     let config = load()?;
-    if let Some(disk) = &args.vm_disk {
-        image::store(dir, &config, disk)?;
+    if let Some(disk) = &options.vm_disk {
+        vm::store(dir, &config, disk)?;
     }
     let (clients, peers) = (config.client_address.clone(), config.peer_address.clone());
     let known = config.peers.iter().map(|(slot, address)| (*slot, address.clone())).collect();
@@ -72,7 +77,7 @@ pub fn run(args: &NodeRunArgs) -> Result<(), Failure> {
         slot_key: read(dir, "slot.key")?,
         keys,
         peers: known,
-        adapters: adapters::kits(),
+        adapters: kits.to_vec(),
         ledger: provision::stored_ledger(&host),
         snapshots: host.snapshot_interval().map(|interval| SnapshotSettings {
             interval,
@@ -108,18 +113,18 @@ pub fn run(args: &NodeRunArgs) -> Result<(), Failure> {
     };
     drop(starting);
     let _pid = PidFile::write(dir)?;
-    tracing::info!(node = %enclave.id(), pid = std::process::id(), %clients, %peers, "the node is running");
+    tracing::info!(target: log::RUN, node = %enclave.id(), pid = std::process::id(), %clients, %peers, "the node is running");
 
     let port = enclave.port();
     let reason = host
         .run(move |message| port.send(message), until_true(is_asked_to_stop.clone()))
         .map_err(|error| host_failure(&error))?;
-    tracing::info!(%reason, "stopped");
+    tracing::info!(target: log::RUN, %reason, "stopped");
     if *is_asked_to_stop.borrow() {
         return Ok(());
     }
     // In a VM, the enclave is the whole machine.
-    if restarts.load(Ordering::Relaxed) && args.vm_disk.is_none() {
+    if restarts.load(Ordering::Relaxed) && options.vm_disk.is_none() {
         return Err(start_again());
     }
     let hint = if dir.join(NEXT_SLOT_KEY_FILE.0).exists() {
@@ -138,23 +143,6 @@ fn start_again() -> Failure {
     Failure::new(format!("the node cannot restart itself: {error}"), "start the node again")
 }
 
-/// Seals the keys of a stopped node for this version of the program.
-///
-/// # Errors
-/// If a key was sealed on another platform, or a file is unreadable or not writable.
-pub fn reseal(args: &NodeResealArgs) -> Result<(), Failure> {
-    image::import(&args.dir)?;
-    let dir = args.dir.display();
-    match platform::reseal(&args.dir)? {
-        true => eprintln!(
-            "sealed the keys in {dir} for this version\nhint: if members have rules for code, record the new version too: \
-             synod node renew --dir {dir}"
-        ),
-        false => eprintln!("the keys in {dir} are already sealed for this version"),
-    }
-    Ok(())
-}
-
 /// The thread that listens to the node's supervisor, also while the main thread is busy with the ledger.
 struct Supervision {
     /// The thread answers probes until this is dropped.
@@ -163,10 +151,10 @@ struct Supervision {
 }
 
 impl Supervision {
-    fn start(args: &NodeRunArgs, host: &Host, platform: &Platform) -> Result<Self, Failure> {
+    fn start(options: &RunOptions, host: &Host, platform: &Platform) -> Result<Self, Failure> {
         let hint = "raise the process's limits on open files and threads";
         // The last key is the current one. If its certificate does not fit, a later step reports that.
-        let slot = SlotKey::read_all(&args.dir, platform)?.pop();
+        let slot = SlotKey::read_all(&options.dir, platform)?.pop();
         let node = slot.and_then(|slot| StartingNode::new(&slot.certificate, &slot.key).ok());
         let runtime = Builder::new_current_thread().enable_all().build().hint(hint)?;
         let (starting, started) = oneshot::channel();
@@ -181,7 +169,7 @@ impl Supervision {
                 }
             });
         }
-        let ((ask, is_asked_to_stop), supervised) = (watch::channel(false), args.supervised);
+        let ((ask, is_asked_to_stop), supervised) = (watch::channel(false), options.supervised);
         let listen = move || {
             runtime.block_on(stop(supervised));
             ask.send_replace(true);
@@ -229,17 +217,6 @@ async fn stop(supervised: bool) {
 fn read(dir: &Path, name: &str) -> Result<Vec<u8>, Failure> {
     let path = dir.join(name);
     fs::read(&path).map_err(cannot_read(&path, "set --dir to a complete node directory"))
-}
-
-/// Writes log messages to standard error, which supervisors redirect to the file `log`.
-fn write_log() {
-    let named = std::env::var("SYNOD_LOG").ok().and_then(|names| names.parse().ok());
-    let levels = named.unwrap_or_else(|| Targets::new().with_default(LevelFilter::INFO));
-    let to_people = std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none();
-    let lines = tracing_subscriber::fmt::layer().with_ansi(to_people).with_writer(std::io::stderr);
-    // Libraries describe the requests that they parse, and the host can read the log.
-    let own = Targets::new().with_target("synod", LevelFilter::TRACE);
-    tracing_subscriber::registry().with(own).with(levels).with(lines).init();
 }
 
 fn host_failure(error: &HostError) -> Failure {
@@ -316,24 +293,5 @@ const PID: &str = "pid";
 /// their answer, and other clients are closed.
 const QUICK_START_TIME_MAX: Duration = Duration::from_secs(2);
 
-/// What the operator of this node can do if members replaced its key.
-pub fn key_replaced_hint(dir: &Path) -> &'static str {
-    if dir.join(NEXT_SLOT_KEY_FILE.0).exists() { NEXT_KEY } else { INSTALL_KEY }
-}
-
-const INSTALL_KEY: &str = "if members replaced the key, copy the new slot.key and slot.crt to the node's directory; if you do not have \
-                           them, create another key: synod node renew --dir DIR";
-
-const NEXT_KEY: &str = "if members accepted the node's new key, start the node with the version that created the key";
-
 const COMPARE: &str = "synod ledger verify checks the ledger; a node cannot start from a backup or from the ledger of another node, so \
                        add a new node instead, and remove this one";
-
-/// Exit status after a failed sync. The disk may lack data that the operating system reports as written.
-pub const DISK_FAILED: u8 = 74;
-
-/// Exit status of a node that the members removed.
-pub const REMOVED: u8 = 76;
-
-/// Exit status after a detected rollback of the disk, in this run or an earlier one.
-pub const REFUSED: u8 = 77;

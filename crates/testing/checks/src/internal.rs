@@ -7,6 +7,7 @@ const PUBLIC: &[&str] = &[
     "crates/base/types/Cargo.toml",
     "crates/client/client/Cargo.toml",
     "crates/client/gateway/Cargo.toml",
+    "crates/client/synod/Cargo.toml",
     "crates/core/kv/Cargo.toml",
     "crates/core/worker/Cargo.toml",
 ];

@@ -3,10 +3,10 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use serde::{Deserialize, Serialize};
+use synod_daemon::admission::Applicant;
 
 /// A new node.
-#[derive(Clone, Debug, Args, Serialize, Deserialize)]
+#[derive(Clone, Debug, Args)]
 pub struct NewNodeArgs {
     /// The node's name in the constitution.
     #[arg(long)]
@@ -25,12 +25,18 @@ pub struct NewNodeArgs {
     pub peer_address: String,
     /// The node executes every block again, and never votes.
     #[arg(long)]
-    #[serde(default)]
     pub validator: bool,
     /// The publisher's signed release of this build (COSE_Sign1), if members accept releases instead of votes.
     #[arg(long, value_name = "FILE")]
-    #[serde(skip)]
     pub release: Option<PathBuf>,
+}
+
+impl NewNodeArgs {
+    /// The node that these options describe.
+    pub fn applicant(&self) -> Applicant {
+        let Self { name, owner, address, client_address, peer_address, validator, release } = self.clone();
+        Applicant { name, owner, address, client_address, peer_address, validator, release }
+    }
 }
 
 /// The options of `synod node join`.

@@ -6,9 +6,12 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use synod_crypto::{LedgerKeys, NodeKey, SessionKeys, VerifyingKey};
+use synod_crypto::{NodeKey, SessionKeys, VerifyingKey};
+use synod_daemon::disclosure;
+use synod_daemon::file::{Access, write_new};
+use synod_daemon::node_dir::{NODE_CONFIG, read_certificate};
+use synod_daemon::recovery::seal_auditor_shares;
 use synod_describe::events;
-use synod_enclave::seal_auditor_shares;
 use synod_governance::bounded::Blob;
 use synod_governance::{Request, statement};
 use synod_kv::WriteSet;
@@ -22,10 +25,8 @@ use super::ledger::{walk, walk_blocks};
 use super::recover::{DEVICE, own_key};
 use crate::cli::{AuditCommand, AuditDecryptArgs, AuditShareArgs, LedgerKeyArgs};
 use crate::failure::{Failure, Hint, SAME_VERSION, unreadable};
-use crate::node_dir::read_certificate;
-use crate::provision::{SlotKey, ask_running_nodes};
-use crate::sandbox::{Access, NODE_CONFIG, write_new};
-use crate::{output, platform};
+use crate::output;
+use crate::runtime::wait_for;
 
 /// Decrypts a ledger, or gives a share to an auditor.
 ///
@@ -106,7 +107,7 @@ impl Granted {
         let (mut granted, dir) = (Self::default(), fs::canonicalize(dir).map_err(unreadable(dir))?);
         let is_node = |dir: &&Path| dir.join(NODE_CONFIG).exists();
         let Some(node) = dir.ancestors().take(2).find(is_node) else { return Ok(granted) };
-        let keys = match crate::wait_for(ask_running_nodes(node)) {
+        let keys = match wait_for(disclosure::request_session_keys(node)) {
             Ok(keys) => Some(keys),
             // Public governance needs no keys.
             Err(failure) => restored_beside(node)?.or_else(|| {
@@ -114,7 +115,7 @@ impl Granted {
                 None
             }),
         };
-        keys.iter().flat_map(|keys| &keys.session).for_each(|keys| granted.add_session(keys));
+        keys.iter().flatten().for_each(|keys| granted.add_session(keys));
         Ok(granted)
     }
 
@@ -147,14 +148,10 @@ impl Granted {
 }
 
 /// Restores the keys of a node's ledger from the shares of all nodes in its parent directory; `None` if they are too few.
-fn restored_beside(node: &Path) -> Result<Option<LedgerKeys>, Failure> {
-    let beside = node.parent().and_then(|parent| fs::read_dir(parent).ok()).into_iter().flatten().flatten();
-    let keys_of = |dir: PathBuf| SlotKey::read_all(&dir, &platform::of_node(&dir).ok()?).ok();
-    let nodes = beside.map(|entry| entry.path()).filter(|dir| dir.join(NODE_CONFIG).exists());
-    let keys: Vec<_> = nodes.filter_map(keys_of).flatten().map(|slot| slot.key).collect();
+fn restored_beside(node: &Path) -> Result<Option<Vec<SessionKeys>>, Failure> {
     let mut records = KeyRecords::default();
     let ledger = walk_blocks(node, |block| records.note(block).hint(SAME_VERSION))?;
-    Ok(records.restore(ledger.network, &keys))
+    Ok(disclosure::restore_session_keys(node, ledger.network, &records))
 }
 
 fn read_share(file: &Path) -> Result<(Epoch, ActorId, SealedSessionShares), Failure> {

@@ -5,12 +5,13 @@ use std::path::Path;
 
 use serde_json::json;
 use synod_console::{Abis, Options};
+use synod_daemon::file;
 use synod_files::{FileError, LARGE_FILE_BYTES_MAX, SMALL_FILE_BYTES_MAX};
 use synod_gateway::{Access, Gateway, GatewayError, Origins, Port, Protocol, ServerCertificate, Token, Users};
 
 use crate::cli::{AbiArgs, GatewayArgs};
 use crate::failure::{Failure, Hint};
-use crate::{output, sandbox, signals};
+use crate::{output, signals};
 
 /// Serves until the process is stopped.
 ///
@@ -144,7 +145,7 @@ fn load_token(file: &Path) -> Result<Token, Failure> {
         Err(FileError::Unreadable { error, .. }) if error.kind() == ErrorKind::NotFound => {
             let token = Token::generate();
             let line = format!("{}\n", token.expose_secret());
-            sandbox::write(file, line.as_bytes(), sandbox::Access::Secret).map_err(|_| {
+            file::write(file, line.as_bytes(), file::Access::Secret).map_err(|_| {
                 let message = format!("cannot write {}", file.display());
                 Failure::new(message, "choose a writable file for the token")
             })?;

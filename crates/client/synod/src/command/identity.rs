@@ -1,25 +1,23 @@
 //! `synod identity new|renew|show`: certificates and keys of actors.
 
 use serde_json::json;
-use synod_client::IdentityFiles;
 use synod_client::pkcs11::{self, Uri};
+use synod_client::{IdentityFiles, now};
 use synod_crypto::issue::{NewLeaf, Usage};
 use synod_crypto::x509::{
     RenewalRefused, Validity, actor_certificate, der_signature, organisation_certificate, renewed_certificate,
 };
 use synod_crypto::{ActorKey, Certificate, pem};
+use synod_daemon::admission::Proposal;
+use synod_daemon::file::{Access, keep_old, write, write_new};
 use synod_governance::bounded::Name;
 use synod_governance::entries::CertificateDer;
 use synod_governance::{Action, ReplaceActor};
 
-use super::join::Proposal;
 use crate::authority::Authority;
 use crate::cli::{IdentityCommand, IdentityNewArgs, IdentityRenewArgs, IdentityShowArgs};
 use crate::failure::{Failure, Hint};
-use crate::node_dir::{VALID_DAYS, now};
 use crate::output;
-use crate::overwrite::keep_old;
-use crate::sandbox::{Access, write, write_new};
 
 /// Creates, renews or shows a certificate.
 ///
@@ -150,3 +148,6 @@ pub const CSR_LABEL: &str = "CERTIFICATE REQUEST";
 
 /// The validity of leaves in days: a year, because the organisation can issue the next one without a vote.
 const LEAF_DAYS: u32 = 365;
+
+/// The validity of certificates of a sandbox's actors and of `synod identity new`, in days: ten years.
+pub const VALID_DAYS: u32 = 3_650;

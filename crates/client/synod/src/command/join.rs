@@ -5,27 +5,24 @@ use std::fs;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
-use serde::{Deserialize, Serialize};
-use synod_attest::{Binding, Evidence};
+use serde::Serialize;
 use synod_client::{NETWORK_FILE, Network, NetworkFile, NodeLine};
-use synod_crypto::NodeKey;
-use synod_governance::bounded::{Blob, Name};
-use synod_governance::entries::Address;
-use synod_governance::limits::EVIDENCE_BYTES_MAX;
-use synod_governance::{Action, AddNode, Admission, NodeRole, ReplaceNode};
+use synod_daemon::admission::{NewKey, Proposal, host_of};
+use synod_daemon::file::{Access, write};
+use synod_daemon::ledger_files::{first_record, node_keys};
+use synod_daemon::node_dir::{LEDGER, NODE_CONFIG, NodeDir, SERVICE_CERTIFICATE, read_certificate};
+use synod_daemon::platform;
+use synod_governance::{Action, AddNode, ReplaceNode};
 use synod_host::NodeConfig;
 use synod_ledger::{GenesisPublic, SealedBlock, check_genesis};
 use synod_tee::Platform;
 use synod_types::boundary::LogRecord;
-use synod_types::{ActorId, Decode, NodeId};
+use synod_types::{Decode, NodeId};
 
-use crate::cli::{NewNodeArgs, NodeJoinArgs};
+use crate::cli::NodeJoinArgs;
 use crate::failure::{Failure, Hint, already_exists, cannot_read};
-use crate::node_dir::{first_record, node_keys, provisional_certificate, read_certificate, write_network, write_slot};
 use crate::output;
 use crate::overwrite::{is_vacant, make};
-use crate::platform;
-use crate::sandbox::{Access, LEDGER, NODE_CONFIG, SERVICE_CERTIFICATE, write};
 
 /// The output with `--json`. Programs rely on the field names.
 #[derive(Serialize)]
@@ -37,36 +34,22 @@ struct Joining {
     proposal: String,
 }
 
-/// The TOML form of a proposal.
-#[derive(Serialize, Deserialize)]
-pub struct Proposal {
-    /// The explanation.
-    pub note: String,
-    /// The action.
-    pub action: [Action; 1],
-}
-
-impl Proposal {
-    /// The text of a proposal with this action, for `synod proposal submit`.
-    pub fn text(note: String, action: Action) -> String {
-        toml::to_string(&Self { note, action: [action] }).expect("an action has a TOML form")
-    }
-}
-
 /// Creates the directory, and prints the proposal that adds the node.
 ///
 /// # Errors
 /// If the directory exists, the template node is incomplete, or an argument is invalid.
 pub fn join(args: &NodeJoinArgs, json: bool) -> Result<(), Failure> {
     if !is_vacant(&args.dir) {
-        return Err(already_exists(&args.dir, "choose a new directory with --dir; an existing node must keep its own"));
+        return Err(
+            already_exists(&args.dir, "choose a new directory with --dir; an existing node must keep its own").into()
+        );
     }
     let like = TemplateNode::read(&args.like)?;
     let id = NodeId(args.id);
-    let (key, name) = (NodeKey::generate(), host_of(&args.node.client_address)?);
+    let names = [host_of(&args.node.client_address)?];
     if like.slots.contains(&id) {
-        let entry = entry(&args.node, Some(id), &key, &like.platform)?;
-        return replace_key(args, &like, &key, entry, json);
+        // The files are for a node on the machine of the template.
+        return replace_key(args, &NewKey::generate(&names, &like.platform)?, json);
     }
     if like.genesis_public.keys.node(id).is_some() {
         return Err(Failure::new(
@@ -82,11 +65,13 @@ pub fn join(args: &NodeJoinArgs, json: bool) -> Result<(), Failure> {
     }
 
     let platform = platform::for_new_node(&args.dir, None)?;
-    let entry = entry(&args.node, None, &key, &platform)?;
+    let key = NewKey::generate(&names, &platform)?;
+    let entry = key.entry(&args.node.applicant(), None)?;
     make(&args.dir, |dir| {
-        write_slot(dir, &key, &provisional_certificate(&key, &[name])?, &platform)?;
-        write_network(dir, &dir.join(LEDGER), &like.service_certificate, &like.genesis)?;
-        write(&dir.join(NODE_CONFIG), config.to_toml().as_bytes(), Access::Public)
+        let dir = NodeDir::new(dir);
+        key.write(&dir)?;
+        dir.write_network(&dir.join(LEDGER), &like.service_certificate, &like.genesis)?;
+        Ok(dir.write_config(&config)?)
     })?;
     if let Some((file, text)) = &network {
         write(file, text.as_bytes(), Access::Public)?;
@@ -95,7 +80,7 @@ pub fn join(args: &NodeJoinArgs, json: bool) -> Result<(), Failure> {
     let note = format!("add {} as node {id}", entry.name.as_str());
     let proposal = Proposal::text(note, Action::AddNode(entry));
     if json {
-        let (dir, key) = (args.dir.display().to_string(), key.verifying_key().actor_id().to_hex());
+        let (dir, key) = (args.dir.display().to_string(), key.id().to_hex());
         return output::json(&Joining { dir, id: id.0, key, network_line, proposal });
     }
     output::text(&proposal)?;
@@ -113,17 +98,10 @@ pub fn join(args: &NodeJoinArgs, json: bool) -> Result<(), Failure> {
 
 /// Creates a new key and certificate for an existing node, and prints the proposal that registers the key. The
 /// directory contains no ledger, because a node must never lose the data that it acknowledged.
-fn replace_key(
-    args: &NodeJoinArgs,
-    like: &TemplateNode,
-    key: &NodeKey,
-    entry: AddNode,
-    json: bool,
-) -> Result<(), Failure> {
+fn replace_key(args: &NodeJoinArgs, key: &NewKey<'_>, json: bool) -> Result<(), Failure> {
     let id = NodeId(args.id);
-    let certificate = provisional_certificate(key, &[host_of(&args.node.client_address)?])?;
-    // The files are for a node on the machine of the template.
-    make(&args.dir, |dir| write_slot(dir, key, &certificate, &like.platform))?;
+    let entry = key.entry(&args.node.applicant(), Some(id))?;
+    make(&args.dir, |dir| Ok(key.write(&NodeDir::new(dir))?))?;
     let note = format!("replace the key of node {id}");
     let AddNode { name, owner, public_key, address, evidence, .. } = entry;
     let replace = ReplaceNode {
@@ -137,7 +115,7 @@ fn replace_key(
     let proposal = Proposal::text(note, Action::ReplaceNode(replace));
     let dir = args.dir.display();
     if json {
-        let key = key.verifying_key().actor_id().to_hex();
+        let key = key.id().to_hex();
         let network_line = network_line(args)?;
         return output::json(&Joining { dir: dir.to_string(), id: id.0, key, network_line, proposal });
     }
@@ -211,72 +189,6 @@ impl TemplateNode {
         }
         config
     }
-}
-
-/// The node in the proposal, with evidence of this build. `slot` is `None` for a new node.
-///
-/// # Errors
-/// If an argument is invalid.
-pub fn entry(args: &NewNodeArgs, slot: Option<NodeId>, key: &NodeKey, platform: &Platform) -> Result<AddNode, Failure> {
-    let owner = owner(&args.owner)?;
-    let admission = Admission { slot, owner: Some(owner) };
-    let evidence = admission_evidence(&admission, key, platform, args.release.as_deref())?;
-    Ok(AddNode {
-        name: Name::new(args.name.as_str()).hint("choose another name with --name")?,
-        owner,
-        public_key: Blob::new(key.verifying_key().to_spki_der()).expect("a key of ours fits"),
-        address: Address::new(args.address.as_str()).hint("set the address with --address")?,
-        evidence: Some(evidence),
-        role: if args.validator { NodeRole::Validator } else { NodeRole::Voter },
-    })
-}
-
-/// The evidence with which a node with this key requests its admission. `release` is the signed release of this build, if
-/// there is one.
-///
-/// # Errors
-/// If the platform refuses, the release is unreadable, or the evidence is too large.
-pub fn admission_evidence(
-    admission: &Admission,
-    key: &NodeKey,
-    platform: &Platform,
-    release: Option<&Path>,
-) -> Result<Blob<EVIDENCE_BYTES_MAX>, Failure> {
-    let release = release.map(|path| synod_files::bytes(path, EVIDENCE_BYTES_MAX)).transpose()?;
-    let evidence = platform.evidence(&Binding::admission(key.verifying_key().digest()));
-    let evidence = evidence.hint("try again: the machine's host may limit how often the processor reports")?;
-    Blob::new(admission.sign(key, &Evidence { release, ..evidence })).hint("vouch with a shorter certificate chain")
-}
-
-/// The actor with this id, or with the certificate in this file.
-///
-/// # Errors
-/// If it is neither.
-pub fn owner(owner: &str) -> Result<ActorId, Failure> {
-    if let Some(id) = ActorId::from_hex(owner) {
-        return Ok(id);
-    }
-    let hint = "set --owner to an actor's id of 64 hexadecimal digits, or to a file with the actor's certificate";
-    match synod_files::certificate(Path::new(owner)) {
-        Ok(certificate) => Ok(certificate.actor_id()),
-        Err(synod_files::FileError::Unreadable { error, .. }) => {
-            Err(Failure::new(format!("{owner} is not an actor's id, and cannot be read: {error}"), hint))
-        }
-        Err(invalid) => Err(Failure::new(invalid, hint)),
-    }
-}
-
-/// The DNS name or IP address in `host:port`.
-///
-/// # Errors
-/// If the text has another form.
-pub fn host_of(place: &str) -> Result<String, Failure> {
-    let hint = "set --client-address to host:port, such as 127.0.0.1:8104 or [::1]:8104";
-    let malformed = || Failure::new(format!("{place:?} is not a host and a port"), hint);
-    let (host, port) = place.rsplit_once(':').ok_or_else(malformed)?;
-    let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
-    port.parse::<u16>().ok().filter(|_| !host.is_empty()).ok_or_else(malformed)?;
-    Ok(host.to_owned())
 }
 
 /// Whether the address is specific enough to connect to: not a wildcard address or port.

@@ -2,31 +2,33 @@
 
 use std::fs;
 use std::io::ErrorKind;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::ExitCode;
 
 use bytes::Bytes;
 use serde_json::json;
+use synod_daemon::file::{Access, write};
+use synod_daemon::ledger_files::files;
 use synod_ledger::{BlockKind, Report, SealedBlock, VerifiedEntry, Verifier};
 use synod_node::AuditRefused;
 use synod_types::chunk::parse_file_name;
+use synod_worker::AdapterKit;
 
 use super::audit::{self, Governance};
 use crate::cli::{LedgerArgs, LedgerCommand, ShowArgs};
-use crate::failure::{Failure, Hint, cannot_read, unreadable};
+use crate::failure::{Failure, Hint, unreadable};
 use crate::output;
-use crate::sandbox::LEDGER;
 
 /// Verifies, shows or audits a ledger's files.
 ///
 /// # Errors
 /// If there are no files, or one is damaged.
-pub fn ledger(command: &LedgerCommand, json: bool) -> Result<ExitCode, Failure> {
+pub fn ledger(command: &LedgerCommand, kits: &[AdapterKit], json: bool) -> Result<ExitCode, Failure> {
     match command {
         LedgerCommand::Verify(args) => verify(args, json)?,
         LedgerCommand::Show(args) => show(args, json)?,
         LedgerCommand::Audit(args) => audit::audit(args, json)?,
-        LedgerCommand::Replay(args) => return super::replay::replay(args, json),
+        LedgerCommand::Replay(args) => return super::replay::replay(args, kits, json),
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -40,7 +42,7 @@ fn verify(args: &LedgerArgs, json: bool) -> Result<(), Failure> {
     }
     let verified = walk_with(&mut verifier, &args.dir, |_| Ok(()))?;
     if let (Ok(()), Some(path), Some(committed)) = (&verified, &args.verified, verifier.committed()) {
-        crate::sandbox::write(path, &committed, crate::sandbox::Access::Public)?;
+        write(path, &committed, Access::Public)?;
     }
     let report = verified.and_then(|()| verifier.finish());
     if json && let Err(failure) = &report {
@@ -152,7 +154,7 @@ pub fn walk_with(
                     let hint = "make the archive readable; --continue FILE skips only the files that an earlier run with FILE has verified";
                     Failure::new(format!("{name} was archived as {}, which is missing", archived.display()), hint)
                 }
-                None => unreadable(&path)(error),
+                None => unreadable(&path)(error).into(),
             }
         })?;
         let mut told = Ok(());
@@ -170,37 +172,6 @@ pub fn walk_with(
     }
     progress.finish_and_clear();
     Ok(Ok(()))
-}
-
-/// The ledger directory of the node in `dir`, or `dir` itself.
-pub fn ledger_dir(dir: &Path) -> PathBuf {
-    let inner = dir.join(LEDGER);
-    if inner.is_dir() { inner } else { dir.to_path_buf() }
-}
-
-/// The chunk files of `dir`, or of the ledger in it, in order, with their sizes.
-///
-/// # Errors
-/// If there are none, or the directory is unreadable.
-pub fn files(dir: &Path) -> Result<Vec<(PathBuf, u64)>, Failure> {
-    let hint = "use a node's directory or its ledger directory";
-    let dir = ledger_dir(dir);
-    let entries = fs::read_dir(&dir).map_err(cannot_read(&dir, hint))?;
-    let mut files = Vec::new();
-    for entry in entries {
-        let entry = entry.hint(hint)?;
-        if parse_file_name(&entry.file_name().to_string_lossy()).is_some() {
-            // Archived files are links, and may be missing.
-            let size = fs::metadata(entry.path()).map_or(0, |metadata| metadata.len());
-            files.push((entry.path(), size));
-        }
-    }
-    if files.is_empty() {
-        return Err(Failure::new(format!("there is no ledger file in {}", dir.display()), hint));
-    }
-    // Names contain the first index with leading zeros, so they sort correctly.
-    files.sort();
-    Ok(files)
 }
 
 fn as_json(report: &Report) -> serde_json::Value {

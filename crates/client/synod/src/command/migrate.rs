@@ -9,20 +9,25 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde::Serialize;
-use synod_client::{NETWORK_FILE, NetworkFile};
+use synod_client::{NETWORK_FILE, NetworkFile, now};
+use synod_daemon::file::{Access, write};
+use synod_daemon::ledger_files::records;
+use synod_daemon::node_dir::{LEDGER, NODE_CONFIG, SERVICE_CERTIFICATE};
+use synod_daemon::platform;
 use synod_host::extend_ledger;
 use synod_migrate::{MigrateError, Migration, OldNetwork, Successor};
 use synod_types::{Digest, NodeId};
+use synod_worker::AdapterKit;
 use zeroize::Zeroizing;
 
 use crate::cli::{Command, MigrateArgs};
 use crate::failure::{Failure, Hint, cannot_read, unreadable, unwritable};
-use crate::node_dir::{now, records};
+use crate::founding::Founding;
+use crate::local_network::genesis::found_with;
+use crate::local_network::{ACCOUNTS, NetworkDir};
 use crate::overwrite::LOST_AND_FOUND;
-use crate::sandbox::{
-    ACCOUNTS, Access, Founding, LEDGER, NODE_CONFIG, NetworkDir, SERVICE_CERTIFICATE, found_with, write,
-};
-use crate::{adapters, output, platform, signals};
+use crate::runtime::wait_for;
+use crate::{output, signals};
 
 /// The result. Programs rely on the field names.
 #[derive(Serialize)]
@@ -43,13 +48,14 @@ struct Job {
     old_dir: PathBuf,
     network_file: NetworkFile,
     new_dir: PathBuf,
+    kits: Vec<AdapterKit>,
 }
 
 /// Migrates a network.
 ///
 /// # Errors
 /// If the old network does not verify, or the new directory has content or is not writable.
-pub fn migrate(args: &MigrateArgs, json: bool) -> Result<(), Failure> {
+pub fn migrate(args: &MigrateArgs, kits: &[AdapterKit], json: bool) -> Result<(), Failure> {
     let file = args.old.join(NETWORK_FILE);
     let hint = "use the directory of the whole network, which contains network.json and the directories of the nodes";
     let network_file = serde_json::from_slice(&fs::read(&file).map_err(cannot_read(&file, hint))?);
@@ -67,7 +73,7 @@ pub fn migrate(args: &MigrateArgs, json: bool) -> Result<(), Failure> {
     let old = old?;
     eprintln!("verified {} up to transaction {}", old.ledger().display(), old.last());
 
-    let summary = crate::wait_for(run_until_stopped(Job { old, old_dir, network_file, new_dir }))?;
+    let summary = wait_for(run_until_stopped(Job { old, old_dir, network_file, new_dir, kits: kits.to_vec() }))?;
     summary.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
     output::json_or_text(json, &summary, || {
         let Summary { network, transactions, nodes, .. } = &summary;
@@ -88,7 +94,7 @@ fn check_new(old: &Path, new: &Path) -> Result<(), Failure> {
         .map(|mut entries| entries.any(|entry| !entry.is_ok_and(|entry| entry.file_name() == LOST_AND_FOUND)))
     {
         Ok(true) => Err(Failure::new(format!("{} is not empty", new.display()), NEW_DIRECTORY)),
-        Err(error) if error.kind() != ErrorKind::NotFound => Err(cannot_read(new, NEW_DIRECTORY)(error)),
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(cannot_read(new, NEW_DIRECTORY)(error).into()),
         _ => Ok(()),
     }
 }
@@ -150,7 +156,7 @@ impl Job {
         let mut begun = None;
         found_with(dir, founding, |genesis, service, session| {
             let (migration, record) =
-                Migration::begin(&self.old, genesis, &adapters::kits(), (service, session), (*signer, key))?;
+                Migration::begin(&self.old, genesis, &self.kits, (service, session), (*signer, key))?;
             begun = Some(migration);
             Ok(record)
         })?;
@@ -229,7 +235,7 @@ fn copy(from: &Path, to: &Path) -> Result<(), Failure> {
         return Ok(());
     }
     let access = if from.extension().is_some_and(|ending| ending == "crt") { Access::Public } else { Access::Secret };
-    write(to, &Zeroizing::new(fs::read(from).map_err(unreadable(from))?), access)
+    Ok(write(to, &Zeroizing::new(fs::read(from).map_err(unreadable(from))?), access)?)
 }
 
 /// Moves the content of `draft` to `to`, which is missing or contains only the draft.

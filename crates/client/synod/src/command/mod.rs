@@ -24,7 +24,6 @@ pub mod recover;
 pub mod release;
 pub mod renew;
 pub mod replay;
-pub mod run_node;
 pub mod service;
 pub mod share;
 mod share_backup;

@@ -3,27 +3,26 @@
 use std::path::Path;
 
 use synod_client::{IdentityFiles, NETWORK_FILE, NetworkFile, NodeLine};
-use synod_crypto::x509::{Validity, service_certificate};
-use synod_crypto::{NodeKey, ServiceKey, SessionKeys, random_bytes};
+use synod_daemon::admission::Proposal;
+use synod_daemon::file::{Access, write};
+use synod_daemon::founder::{Founded, Founder, OWN_NODE};
+use synod_daemon::node_dir::{NODE_CONFIG, NodeDir, SERVICE_CERTIFICATE};
 use synod_governance::document::to_toml;
 use synod_governance::{Action, AddNode};
 use synod_host::NodeConfig;
-use synod_types::{Decode, Epoch};
+use synod_worker::AdapterKit;
 
-use super::join::Proposal;
 use crate::cli::NetworkNewArgs;
 use crate::failure::{Failure, Hint, already_exists};
-use crate::node_dir::{SLOT_CERTIFICATE, now, read_certificate, write_network, write_slot};
-use crate::platform::SLOT_KEY_FILE;
-use crate::sandbox::{Access, Founding, GENESIS, NODE_CONFIG, SERVICE_CERTIFICATE, write};
-use crate::{adapters, output, platform};
+use crate::founding::{Founding, GENESIS};
+use crate::output;
 
 /// Creates the genesis block and the network's keys in the directory of this founder's node.
 ///
 /// # Errors
 /// If the constitution or a node is invalid, or a file is not writable.
-pub fn new(args: &NetworkNewArgs, json: bool) -> Result<(), Failure> {
-    let mut config = NodeConfig::parse(&read(&args.dir.join(NODE_CONFIG))?).hint(OWN_NODE)?;
+pub fn new(args: &NetworkNewArgs, kits: &[AdapterKit], json: bool) -> Result<(), Failure> {
+    let config = NodeConfig::parse(&read(&args.dir.join(NODE_CONFIG))?).hint(OWN_NODE)?;
     if args.dir.join(SERVICE_CERTIFICATE).exists() {
         return Err(Failure::new(
             format!("the node in {} already belongs to a network", args.dir.display()),
@@ -36,14 +35,14 @@ pub fn new(args: &NetworkNewArgs, json: bool) -> Result<(), Failure> {
         return Err(already_exists(
             file,
             "choose a new directory with --out: these files may be those of another network",
-        ));
+        )
+        .into());
     }
-    let platform = platform::of_node(&args.dir)?;
-    let key = NodeKey::from_pem(&platform::unsealed(&args.dir, &platform, SLOT_KEY_FILE)?).hint(OWN_NODE)?;
+    let founder = Founder::open(NodeDir::new(&args.dir))?;
     let nodes = args.nodes.iter().map(|file| read_node(file)).collect::<Result<Vec<_>, _>>()?;
-    let founding = Founding::with_nodes(&args.constitution, nodes);
+    let founding = Founding::with_nodes(&args.constitution, nodes, kits);
     let genesis = founding.map_err(|refused| refused.into_failure(&args.constitution))?;
-    let spki = key.verifying_key().to_spki_der();
+    let spki = founder.public_key().to_spki_der();
     let own = genesis.constitution.nodes.iter().find(|(_, node)| node.public_key[..] == spki[..]);
     let Some((slot, _)) = own else {
         return Err(Failure::new(
@@ -52,19 +51,7 @@ pub fn new(args: &NetworkNewArgs, json: bool) -> Result<(), Failure> {
         ));
     };
 
-    let (service, session_keys) = (ServiceKey::generate(), SessionKeys::generate(Epoch(1)));
-    let record = genesis
-        .seal(&adapters::kits(), &service, &session_keys, random_bytes())
-        .hint("synod constitution check FILE checks a constitution")?;
-    let block = synod_ledger::SealedBlock::from_bytes(&record.payload).expect("it was sealed just now");
-    let network = block.header.network;
-    let service_certificate = service_certificate(&service, Validity::endless(now())).to_pem();
-    let certificate = read_certificate(&args.dir.join(SLOT_CERTIFICATE), OWN_NODE)?;
-    let certificate = synod_crypto::rotated::reissued(&service, *slot, &certificate).hint(OWN_NODE)?;
-    write_slot(&args.dir, &key, &certificate, &platform)?;
-    config.network = network;
-    write(&args.dir.join(NODE_CONFIG), config.to_toml().as_bytes(), Access::Public)?;
-    write_network(&args.dir, &args.dir.join(&config.directory), &service_certificate, &record)?;
+    let Founded { network, service_certificate } = founder.found(&genesis, *slot, config, kits)?;
 
     write(&args.out.join(SERVICE_CERTIFICATE), service_certificate.as_bytes(), Access::Public)?;
     write(&args.out.join(GENESIS), to_toml(&genesis.constitution).as_bytes(), Access::Public)?;
@@ -110,5 +97,3 @@ pub fn read_node(file: &Path) -> Result<AddNode, Failure> {
 fn read(path: &Path) -> Result<String, Failure> {
     Ok(synod_files::text(path, synod_files::SMALL_FILE_BYTES_MAX)?)
 }
-
-const OWN_NODE: &str = "set --dir to the directory that synod node init created for your node";

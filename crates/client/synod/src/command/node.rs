@@ -2,11 +2,12 @@
 
 mod protocol;
 
-use serde::Serialize;
 use std::process::ExitCode;
+
+use serde::Serialize;
 use synod_client::{
     CertificateExpiring, Client, Growth, Identity, LinkError, NodeEntry, NodeProtocol, NodeStatus, Request,
-    SettingsRefused, StateUsage, Trend,
+    SettingsRefused, StateUsage, Trend, now,
 };
 use synod_crypto::Certificate;
 use synod_governance::Constitution;
@@ -18,7 +19,6 @@ use synod_types::limits::{STATE_QUOTA_WARNING_PERCENT, is_near_state_quota};
 use super::key_holders::{self, KeyHolders};
 use crate::cli::NetworkArgs;
 use crate::failure::Failure;
-use crate::node_dir::now;
 use crate::output;
 
 /// The status of all nodes, as `synod node status --json` prints it. Programs rely on the field names.

@@ -7,11 +7,13 @@ use std::process::ExitCode;
 use serde::Serialize;
 use serde_json::json;
 use synod_client::ReportedProof;
+use synod_daemon::file::{Access, write};
 use synod_governance::entries::Consequence;
 use synod_ledger::{BlockKind, SealedBlock, Tip, check};
 use synod_misbehaviour::{InvalidBlock, Offence, Proof, ProofRefused, Verified};
 use synod_node::{Audit, Replayed};
 use synod_types::{Decode, Digest, TxId};
+use synod_worker::AdapterKit;
 
 use super::decrypt::Granted;
 use super::ledger::walk;
@@ -20,7 +22,6 @@ use super::replay::{Replayer, unusable};
 use crate::cli::{NodeProofsArgs, VerifyProofArgs};
 use crate::failure::{Failure, Hint};
 use crate::output;
-use crate::sandbox::{Access, write};
 
 /// A line of the list. Programs rely on the field names.
 #[derive(Serialize)]
@@ -92,7 +93,7 @@ const PROOF_FILE_BYTES_MAX: usize = 8 * synod_types::limits::BLOCK_BYTES_MAX;
 ///
 /// # Errors
 /// If the proof does not hold, or cannot be checked.
-pub fn verify(args: &VerifyProofArgs, json: bool) -> Result<ExitCode, Failure> {
+pub fn verify(args: &VerifyProofArgs, kits: &[AdapterKit], json: bool) -> Result<ExitCode, Failure> {
     let text = synod_files::text(&args.file, PROOF_FILE_BYTES_MAX)?;
     let proof = Proof::from_pem(&text).map_err(refused)?;
     let (proven, wrong) = match (proof.verify_evidence().map_err(refused)?, &args.ledger) {
@@ -102,7 +103,7 @@ pub fn verify(args: &VerifyProofArgs, json: bool) -> Result<ExitCode, Failure> {
             (verified == Verified::Contradiction, None)
         }
         (Verified::Contradiction, Some(dir)) => compare(&proof, dir, args, |_, _| Ok(())).map(|()| (true, None))?,
-        (Verified::SignedBlock(invalid), Some(dir)) => (true, Some(execute(&proof, invalid, dir, args)?)),
+        (Verified::SignedBlock(invalid), Some(dir)) => (true, Some(execute(&proof, invalid, dir, args, kits)?)),
     };
     let (node, offence, view) = (proof.node, proof.evidence.offence(), proof.evidence.view());
     let (key, digest) = (proof.key.digest().to_hex(), proof.digest().to_hex());
@@ -159,6 +160,7 @@ fn execute(
     invalid: &InvalidBlock,
     dir: &Path,
     args: &VerifyProofArgs,
+    kits: &[AdapterKit],
 ) -> Result<(TxId, String), Failure> {
     let header = &invalid.signed.header;
     let (mut parent, mut block) = (None, SealedBlock::from_shared(&invalid.attached).ok());
@@ -178,7 +180,7 @@ fn execute(
         .hint(hint)?;
     // This also shows that the attached content is the signed one.
     check(&block, &parent.ok_or("the ledger ends before the block").hint(hint)?).hint(hint)?;
-    match replay(&block, dir, Granted::of_user(dir, &args.keys)?)? {
+    match replay(&block, dir, Granted::of_user(dir, &args.keys)?, kits)? {
         Replayed::Invalid { offence, txid, reason } if offence == invalid.offence => Ok((txid, reason)),
         Replayed::Invalid { offence, .. } => Err(other_offence(offence)),
         Replayed::Same => {
@@ -189,13 +191,13 @@ fn execute(
 }
 
 /// Applies the ledger up to `block`, which continues it, and executes that.
-fn replay(block: &SealedBlock, dir: &Path, keys: Granted) -> Result<Replayed, Failure> {
+fn replay(block: &SealedBlock, dir: &Path, keys: Granted, kits: &[AdapterKit]) -> Result<Replayed, Failure> {
     let before = |apply: &mut dyn FnMut(&SealedBlock) -> Result<(), Failure>| {
         let is_needed = |own: &&SealedBlock| own.header.count > 0 && own.header.index < block.header.index;
         walk(dir, |entry| entry.block.filter(is_needed).map_or(Ok(()), &mut *apply))
     };
     if block.header.kind == BlockKind::Application {
-        let mut state = Replayer::new(&keys);
+        let mut state = Replayer::new(&keys, kits);
         before(&mut |own| state.apply(own))?;
         return state.check(block);
     }

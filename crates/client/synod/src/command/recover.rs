@@ -8,48 +8,46 @@
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use synod_client::governance::finish as assemble;
 use synod_client::{Identity, now};
 use synod_crypto::{VerifyingKey, sha256};
+use synod_daemon::file::{Access, write, write_new};
+use synod_daemon::node_dir::{APPROVALS, NodeDir};
+use synod_daemon::recovery::{Approvals, MORE_SHARES, Recovery, seal_shares};
+use synod_daemon::{disclosure, vm};
 use synod_describe::{events, evidence};
-use synod_enclave::{LockedNode, seal_shares};
-use synod_files::{LARGE_FILE_BYTES_MAX, SMALL_FILE_BYTES_MAX};
+use synod_files::LARGE_FILE_BYTES_MAX;
 use synod_governance::bounded::Blob;
 use synod_governance::statement::prepare as prepare_statement;
 use synod_governance::{Action, Constitution, RecoveryBody, Statement, Tables};
-use synod_host::{HostError, NodeConfig, is_vacant, write_ledger};
 use synod_kv::State;
-use synod_ledger::{GovernancePublic, SealedBlock};
+use synod_ledger::GovernancePublic;
 use synod_node::RecoveryRecord;
-use synod_threshold::{PrivateKey, SealedKeyShares};
+use synod_threshold::SealedKeyShares;
 use synod_types::{ActorId, Decode, Digest, Encode, NodeId, Seqno, TxId};
+use synod_worker::AdapterKit;
 
 use super::governance::{certificates, prepared};
-use super::init::creates_keys_at_start;
-use super::ledger::ledger_dir;
 use super::ledger_copy::LedgerCopy;
 use super::network::read_node;
 use super::share::ShareKey;
 use crate::cli::{RecoverApproveArgs, RecoverCommand, RecoverFinishArgs, RecoverPlanArgs, RecoverPrepareArgs};
-use crate::failure::{Failure, Hint, SAME_VERSION, already_exists};
-use crate::provision::SlotKey;
-use crate::provision::approvals::{APPROVALS, Approvals, MORE_SHARES};
-use crate::sandbox::{Access, LEDGER, NODE_CONFIG, read_expected, write, write_new};
-use crate::{image, node_dir, output, platform};
+use crate::failure::{Failure, Hint, SAME_VERSION};
+use crate::founding::read_expected;
+use crate::output;
 
 /// Carries out one step of a recovery.
 ///
 /// # Errors
 /// If a file is unusable, or the step is refused.
-pub fn recover(command: &RecoverCommand, json: bool) -> Result<(), Failure> {
+pub fn recover(command: &RecoverCommand, kits: &[AdapterKit], json: bool) -> Result<(), Failure> {
     match command {
         RecoverCommand::Plan(args) => plan(args, json),
         RecoverCommand::Prepare(args) => prepare(args),
-        RecoverCommand::Approve(args) => approve(args),
+        RecoverCommand::Approve(args) => approve(args, kits),
         RecoverCommand::Finish(args) => finish(args, json),
     }
 }
@@ -213,7 +211,7 @@ fn prepare(args: &RecoverPrepareArgs) -> Result<(), Failure> {
     prepared::write(&args.out, &prepare_statement(&plan.body, plan.network, now(), chain).hint(KEY_KINDS)?)
 }
 
-fn approve(args: &RecoverApproveArgs) -> Result<(), Failure> {
+fn approve(args: &RecoverApproveArgs, kits: &[AdapterKit]) -> Result<(), Failure> {
     let plan = Plan::load(&args.plan)?;
     let own =
         (!args.ledgers.is_empty()).then(|| LedgerCopy::newest(&args.ledgers)).transpose()?.map(|(newest, _)| newest);
@@ -229,7 +227,7 @@ fn approve(args: &RecoverApproveArgs) -> Result<(), Failure> {
         ));
     }
     let known = match &args.constitution {
-        Some(file) => read_expected(file, &[]).map_err(|refused| refused.into_failure(file))?,
+        Some(file) => read_expected(file, &[], kits).map_err(|refused| refused.into_failure(file))?,
         None => Constitution::named(plan.body.node.name.clone()),
     };
     plan.show(&known);
@@ -299,20 +297,14 @@ fn shares_for_node(
 pub fn own_key(share_key: Option<&str>, node: Option<&Path>) -> Result<Option<ShareKey>, Failure> {
     match (share_key, node) {
         (Some(place), _) => ShareKey::open(place).map(Some),
-        (None, Some(dir)) => own_slot(dir).map(|slot| Some(ShareKey::File(PrivateKey::from(&slot.key)))),
+        (None, Some(dir)) => Ok(Some(ShareKey::File(disclosure::share_key(dir)?))),
         (None, None) => Ok(None),
     }
 }
 
-/// The current key of the node in this directory.
-fn own_slot(dir: &Path) -> Result<SlotKey, Failure> {
-    let mut keys = SlotKey::read_all(dir, &platform::of_node(dir)?)?;
-    Ok(keys.pop().expect("a node has at least one key"))
-}
-
 fn finish(args: &RecoverFinishArgs, json: bool) -> Result<(), Failure> {
     let (plan, approvals) = (Plan::load(&args.plan)?, read_approvals(&args.approvals)?);
-    match (&args.ledger, creates_keys_at_start(&args.dir)) {
+    match (&args.ledger, NodeDir::new(&args.dir).creates_keys_at_start()) {
         (Some(copy), false) => continue_copy(&plan, &approvals, copy, &args.dir, json),
         (None, true) => pass_to_machine(&plan, &approvals, &args.dir, json),
         (Some(_), true) => Err(Failure::new("this node continues the ledger on its own disk", "leave out --ledger")),
@@ -332,7 +324,7 @@ fn pass_to_machine(plan: &Plan, approvals: &Approvals, dir: &Path, json: bool) -
     }
     let file = dir.join(APPROVALS);
     write(&file, &approvals.to_bytes(), Access::Public)?;
-    if image::pass_operator_files(dir)? {
+    if vm::pass_operator_files(dir)? {
         eprintln!("the node reads the approvals from its disk within ten seconds; its log shows the result");
     } else {
         eprintln!("wrote {}\nhint: add it to the disk of the node with synod image disk", file.display());
@@ -342,36 +334,8 @@ fn pass_to_machine(plan: &Plan, approvals: &Approvals, dir: &Path, json: bool) -
 
 /// Continues `copy` in the directory of the new node.
 fn continue_copy(plan: &Plan, approvals: &Approvals, copy: &Path, dir: &Path, json: bool) -> Result<(), Failure> {
-    let network = plan.network;
-    let mut config =
-        NodeConfig::parse(&synod_files::text(&dir.join(NODE_CONFIG), SMALL_FILE_BYTES_MAX).hint(NEW_NODE)?)
-            .hint(NEW_NODE)?;
-    let own = own_slot(dir)?;
-    if own.key.verifying_key().to_spki_der() != plan.body.node.public_key[..] {
-        return Err(Failure::new("the members approved another node", NEW_NODE));
-    }
-    let ledger = dir.join(LEDGER);
-    if !is_vacant(&ledger) {
-        return Err(already_exists(&ledger, NEW_NODE));
-    }
-    let (platform, stored) = (Arc::new(platform::of_node(dir)?), node_dir::stored(copy)?);
-    let locked = LockedNode::new(network, own.certificate, own.key, &[], platform, &stored);
-    let recovered = approvals.continue_ledger(&locked.hint("synod ledger verify checks the copy")?, &stored)?;
-
-    config.network = network;
-    write(&dir.join(NODE_CONFIG), config.to_toml().as_bytes(), Access::Public)?;
-    let draft = dir.join("ledger.draft");
-    let first = recovered.records[0].index;
-    let copied =
-        node_dir::records(copy)?.take_while(|record| record.as_ref().map_or(true, |record| record.index < first));
-    let all = copied.chain(recovered.records.iter().cloned().map(Ok));
-    write_ledger(&ledger_dir(copy), (&draft, &ledger), network, all, recovered.vote).map_err(|error| {
-        let hint = continue_hint(&error);
-        Failure::new(error, hint)
-    })?;
-
-    let block = recovered.records.iter().find_map(|record| SealedBlock::from_bytes(&record.payload).ok());
-    let block = block.expect("a recovery adds a block");
+    let recovery = Recovery { network: plan.network, node: &plan.body.node, approvals };
+    let block = recovery.continue_copy(copy, &NodeDir::new(dir))?;
     let txid = TxId::new(block.header.view, block.header.first_seqno);
     let public = GovernancePublic::from_bytes(&block.public).expect("it was sealed just now");
     let service = public.service.expect("a recovery replaces the service key").digest();
@@ -389,15 +353,6 @@ fn continue_copy(plan: &Plan, approvals: &Approvals, copy: &Path, dir: &Path, js
     );
     eprintln!("      then add further nodes by vote. Never start the lost nodes again");
     Ok(())
-}
-
-const fn continue_hint(error: &HostError) -> &'static str {
-    match error {
-        HostError::Quarantined { .. } => {
-            "use the latest copy of the new node's ledger. Only if there is none, or this command was interrupted, remove that file"
-        }
-        _ => "use a writable copy of the ledger that no node uses, and check the space on the disk of the new node",
-    }
 }
 
 fn read_approvals(files: &[PathBuf]) -> Result<Approvals, Failure> {
@@ -423,4 +378,3 @@ const KEY_KINDS: &str = "use a key on P-256 or P-384, or an Ed25519 key";
 const LONG_CHAIN: &str = "use a shorter certificate chain";
 /// For errors of an HSM.
 pub const DEVICE: &str = "check that the device is connected, and that its key may do ECDH";
-const NEW_NODE: &str = "set --dir to the directory that synod node init created for the new node";

@@ -6,12 +6,13 @@ use serde::Serialize;
 use synod_ledger::SealedBlock;
 use synod_node::{AuditRefused, Replay, ReplayError, ReplayKeys, Replayed};
 use synod_types::TxId;
+use synod_worker::AdapterKit;
 
 use super::decrypt::Granted;
 use super::ledger::walk;
 use crate::cli::ReplayArgs;
 use crate::failure::{Failure, SAME_VERSION};
-use crate::{adapters, output};
+use crate::output;
 
 /// The result. Programs rely on the field names.
 #[derive(Default, Serialize)]
@@ -38,9 +39,9 @@ struct Invalid {
 ///
 /// # Errors
 /// If the files are damaged, or keys are missing.
-pub fn replay(args: &ReplayArgs, json: bool) -> Result<ExitCode, Failure> {
+pub fn replay(args: &ReplayArgs, kits: &[AdapterKit], json: bool) -> Result<ExitCode, Failure> {
     let keys = Granted::of_user(&args.dir, &args.keys)?;
-    let (mut state, mut summary) = (Replayer::new(&keys), Summary::default());
+    let (mut state, mut summary) = (Replayer::new(&keys, kits), Summary::default());
     walk(&args.dir, |entry| {
         let Some(block) = entry.block.filter(|block| block.header.count > 0) else { return Ok(()) };
         summary.add(block, state.check(block)?);
@@ -87,13 +88,14 @@ impl Summary {
 /// A [`Replay`] with the user's keys, which begins with the first block that it applies.
 pub struct Replayer<'k> {
     keys: &'k Granted,
+    kits: &'k [AdapterKit],
     replay: Option<Replay>,
 }
 
 impl<'k> Replayer<'k> {
     /// Before the genesis block.
-    pub const fn new(keys: &'k Granted) -> Self {
-        Self { keys, replay: None }
+    pub const fn new(keys: &'k Granted, kits: &'k [AdapterKit]) -> Self {
+        Self { keys, kits, replay: None }
     }
 
     /// As [`Replay::check`].
@@ -104,7 +106,7 @@ impl<'k> Replayer<'k> {
         let keys = self.keys_for(block)?;
         let replayed = match &mut self.replay {
             Some(replay) => replay.check(block, keys).map_err(ReplayError::from),
-            None => Replay::new(&adapters::kits(), block, keys).map(|(_, replayed)| replayed),
+            None => Replay::new(self.kits, block, keys).map(|(_, replayed)| replayed),
         };
         replayed.map_err(|error| unusable(block, &error))
     }
@@ -117,7 +119,7 @@ impl<'k> Replayer<'k> {
         let keys = self.keys_for(block)?;
         let applied = match &mut self.replay {
             Some(replay) => replay.apply(block, keys).map_err(ReplayError::from),
-            None => Replay::new(&adapters::kits(), block, keys).map(|(replay, _)| self.replay = Some(replay)),
+            None => Replay::new(self.kits, block, keys).map(|(replay, _)| self.replay = Some(replay)),
         };
         applied.map_err(|error| unusable(block, &error))
     }

@@ -4,12 +4,13 @@ use std::path::Path;
 
 use serde_json::json;
 use synod_crypto::{NodeKey, VerifyingKey, sha256};
+use synod_daemon::admission::{Proposal, owner};
+use synod_daemon::file::{Access, write_new};
 use synod_governance::bounded::Blob;
 use synod_governance::{Action, PublicKeyDer, SetShareKey};
 use synod_threshold::{KeyAgreement, KeyUnavailable, PrivateKey, PublicKey};
 use zeroize::Zeroizing;
 
-use super::join::{Proposal, owner};
 use super::ledger_copy::LedgerCopy;
 use super::recover::DEVICE;
 use super::share_backup::{backup, restore};
@@ -17,7 +18,6 @@ use crate::cli::{ShareCommand, ShareNewArgs, ShareShowArgs};
 use crate::failure::{Failure, Hint};
 use crate::hsm::{self, DeviceKey};
 use crate::output;
-use crate::sandbox::{Access, write_new};
 
 /// Creates, shows, backs up or restores a share key.
 ///

@@ -13,12 +13,12 @@ use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 use aws_lc_rs::pbkdf2;
 use serde_json::json;
 use synod_crypto::{NodeKey, SALT_SIZE, pem, random_bytes};
+use synod_daemon::file::{Access, write_new};
 use zeroize::Zeroizing;
 
 use super::share;
 use crate::cli::ShareCopyArgs;
 use crate::failure::{Failure, Hint};
-use crate::sandbox::{Access, write_new};
 use crate::{hsm, output};
 
 /// Writes an encrypted copy of a share key.

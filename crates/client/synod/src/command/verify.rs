@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use synod_attest::{Assurance, Binding, CodeId, Evidence, Platform, Roots};
 use synod_client::attestation::{NodeEvidence, NodeRefused, Requirement, appraise, assurance};
 use synod_client::governance::Governance;
-use synod_client::{Client, LinkError, Network, NodeEntry};
+use synod_client::{Client, LinkError, Network, NodeEntry, now};
 use synod_describe::events;
 use synod_governance::Constitution;
 use synod_governance::bounded::Blob;
@@ -18,7 +18,6 @@ use synod_types::{Decode, Digest, Encode, NodeId, Time};
 
 use crate::cli::{MeasureArgs, TrustArgs, VerifyBundleArgs, VerifyNodeArgs};
 use crate::failure::{Failure, Hint};
-use crate::node_dir::now;
 use crate::output;
 
 /// The result for one node. Programs rely on the field names.

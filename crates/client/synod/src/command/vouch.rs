@@ -1,20 +1,19 @@
 //! `synod node vouch`: an organisation certifies the key of a software platform, with its CA's key or through a request.
 
-use std::convert::Infallible;
 use std::path::Path;
 
+use synod_client::now;
 use synod_crypto::chain::verify_code_signer;
 use synod_crypto::issue::{NewLeaf, Usage};
-use synod_crypto::x509::{Validity, der_signature};
-use synod_crypto::{Certificate, PlatformKey, pem};
+use synod_crypto::x509::Validity;
+use synod_crypto::{Certificate, VerifyingKey, pem};
+use synod_daemon::platform::{self, VOUCHED_DAYS};
 
 use super::identity::CSR_LABEL;
 use crate::authority::Authority;
 use crate::cli::NodeVouchArgs;
 use crate::failure::Failure;
-use crate::node_dir::now;
 use crate::overwrite::{is_vacant, replace_older};
-use crate::platform::{self, VOUCHED_DAYS};
 
 /// Issues, requests or installs the certificate of the platform's key.
 ///
@@ -25,7 +24,7 @@ pub fn vouch(args: &NodeVouchArgs) -> Result<(), Failure> {
     let authority = args.issuer.as_deref().map(Authority::open).transpose()?;
     let answer = args.certificate.as_deref().map(synod_files::chain).transpose()?;
     let needs_new_key = answer.is_none() && platform::lacks_platform_key(&args.dir)?;
-    let key = if answer.is_some() { platform::key(&args.dir)? } else { platform::key_or_new(&args.dir)? };
+    let key = if answer.is_some() { platform::public_key(&args.dir)? } else { platform::public_key_or_new(&args.dir)? };
     let dir = args.dir.display();
     if needs_new_key {
         eprintln!(
@@ -36,11 +35,11 @@ pub fn vouch(args: &NodeVouchArgs) -> Result<(), Failure> {
         );
     }
     let validity = Validity::days(now(), VOUCHED_DAYS);
-    let leaf = NewLeaf { name: "platform", key: key.verifying_key(), usage: Usage::Platform, validity };
+    let leaf = NewLeaf { name: "platform", key: &key, usage: Usage::Platform, validity };
     let (name, mut chain) = match (&authority, answer) {
         (Some(authority), _) => (authority.name().to_owned(), authority.issue(&leaf)?),
         (None, Some(chain)) => (checked(&chain, &key)?, chain),
-        (None, None) => return request(&args.dir, &leaf, &key),
+        (None, None) => return request(&args.dir, &leaf),
     };
     // Verifiers have the root, or an authority below it.
     chain.retain(|certificate| !certificate.names_issuer(certificate) || !certificate.is_authority());
@@ -54,8 +53,8 @@ pub fn vouch(args: &NodeVouchArgs) -> Result<(), Failure> {
     Ok(())
 }
 
-fn request(node: &Path, leaf: &NewLeaf<'_>, key: &PlatformKey) -> Result<(), Failure> {
-    let Ok(request) = leaf.request(|message| Ok::<_, Infallible>(der_signature(&key.sign(message).0)));
+fn request(node: &Path, leaf: &NewLeaf<'_>) -> Result<(), Failure> {
+    let request = platform::signing_request(node, leaf)?;
     let path = platform::key_file(node)?.with_extension("csr");
     let is_request = |old: &[u8]| pem::decode(CSR_LABEL, &String::from_utf8_lossy(old)).is_some();
     replace_older(&path, pem::encode(CSR_LABEL, &request).as_bytes(), "a certificate signing request", is_request)?;
@@ -69,8 +68,8 @@ fn request(node: &Path, leaf: &NewLeaf<'_>, key: &PlatformKey) -> Result<(), Fai
 }
 
 /// Checks a CA's answer as nodes will. Returns the name of the CA.
-fn checked(chain: &[Certificate], key: &PlatformKey) -> Result<String, Failure> {
-    if chain[0].spki_der() != key.verifying_key().to_spki_der() {
+fn checked(chain: &[Certificate], key: &VerifyingKey) -> Result<String, Failure> {
+    if chain[0].spki_der() != key.to_spki_der() {
         let hint = "use the CA's answer to the request of this machine, platform.csr";
         return Err(Failure::new("the certificate is for another key than platform.key", hint));
     }

@@ -6,16 +6,16 @@ use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 use synod_attest::{CodeId, Platform};
+use synod_daemon::file::{Access, write};
+use synod_daemon::vm::{INIT, MODULE_FOLDER};
 use synod_tee::Build;
 
 use super::cpio::Archive;
-use super::init::{INIT, MODULE_FOLDER};
 use super::kernel::Kernel;
 use super::launch::{Firmware, PROCESSOR};
 use crate::cli::ImageBuildArgs;
 use crate::failure::{Failure, Hint, unreadable};
 use crate::output;
-use crate::sandbox::{Access, write};
 
 /// The content of `measurement.json`: everything that decides what a VM runs.
 #[derive(Debug, Serialize)]
@@ -75,7 +75,8 @@ pub fn build(args: &ImageBuildArgs, json: bool) -> Result<(), Failure> {
         return Err(crate::failure::already_exists(
             &file,
             "choose a new directory with --out: this one has no image of Synod",
-        ));
+        )
+        .into());
     }
     let working = output::spinner("building the image");
     let kernel = Kernel::read(args.kernel.as_deref())?;

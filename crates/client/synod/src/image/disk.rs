@@ -7,12 +7,13 @@ use std::path::Path;
 
 use rustix::fs::{FlockOperation, fcntl_lock};
 use rustix::io::Errno;
+use synod_daemon::ledger_files;
+use synod_daemon::node_dir::NODE_CONFIG;
+use synod_daemon::vm::{Interface, Settings};
 use synod_host::{NodeConfig, copy_ledger, move_ledger};
 
-use super::settings::{Interface, Settings};
 use crate::cli::{ImageDiskArgs, ImageExportArgs};
 use crate::failure::{Failure, Hint, already_exists, unwritable};
-use crate::sandbox::NODE_CONFIG;
 
 /// Makes the disk of a node's VM. If the disk exists, replaces its settings; the VM may be running.
 ///
@@ -49,7 +50,7 @@ pub fn export(args: &ImageExportArgs) -> Result<(), Failure> {
     check_stopped(&args.disk)?;
     let network = Settings::read(&args.disk)?.node.network;
     let (out, hint) = (&args.out, "choose a new directory with --out");
-    if crate::command::ledger::files(out).is_ok() {
+    if ledger_files::files(out).is_ok() {
         return Err(Failure::new(format!("{} already contains a ledger", out.display()), hint));
     }
     fs::create_dir_all(out).map_err(unwritable(out))?;
@@ -59,11 +60,11 @@ pub fn export(args: &ImageExportArgs) -> Result<(), Failure> {
     let names = fs::read_dir(&draft).and_then(|entries| entries.map(|entry| Ok(entry?.file_name())).collect());
     let names: BTreeSet<_> = names.map_err(unwritable(out))?;
     if let Some(name) = names.iter().find(|name| out.join(name).symlink_metadata().is_ok()) {
-        return Err(already_exists(&out.join(name), hint));
+        return Err(already_exists(&out.join(name), hint).into());
     }
     // The first file comes last: an interrupted export must not look like a shorter ledger.
     let moved = names.iter().rev().try_for_each(|name| fs::rename(draft.path().join(name), out.join(name)));
-    moved.and_then(|()| File::open(out)?.sync_all()).map_err(unwritable(out))
+    Ok(moved.and_then(|()| File::open(out)?.sync_all()).map_err(unwritable(out))?)
 }
 
 /// Fails if QEMU uses the disk: its content changes, and opening it could cut off a write in progress.
@@ -99,9 +100,6 @@ pub fn make(disk: &Path, settings: &Settings, size_gib: u64) -> Result<(), Failu
         Failure::new(error, hint)
     })
 }
-
-/// The node's disk, in its directory.
-pub const DISK: &str = "disk";
 
 /// The socket for QEMU's commands, next to the disk.
 pub const MONITOR: &str = "monitor";

@@ -4,9 +4,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use synod_daemon::vm::MODULES;
 use tempfile::TempDir;
 
-use super::init::MODULES;
 use crate::failure::{Failure, Hint, cannot_run, unreadable, unwritable};
 
 /// A kernel and its modules.

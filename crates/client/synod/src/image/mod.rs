@@ -5,22 +5,18 @@
 //!
 //! - [`build`] makes the image: Debian's kernel, and an [archive](cpio) with this program as `/init`. It computes what a
 //!   processor will [measure](launch).
-//! - [`disk`] makes the disk of one node. It contains the [`settings`] and the ledger, and no file system.
+//! - [`disk`] makes the disk of one node. It contains the [settings](vm::Settings) and the ledger, and no file system.
 //! - [`run`] boots the node in QEMU.
-//! - [`init`] is the first process of the VM. It starts the node.
+//! - [`vm::init`] is the first process of the VM. It starts the node.
 
 mod build;
 mod cpio;
 mod disk;
-pub mod init;
-mod interface;
 mod kernel;
 mod launch;
 mod run;
-mod settings;
 
-pub use disk::DISK;
-pub use settings::{import, pass_operator_files, store};
+use synod_daemon::vm;
 
 use crate::cli::ImageCommand;
 use crate::failure::Failure;
@@ -36,9 +32,6 @@ pub async fn image(command: ImageCommand, json: bool) -> Result<(), Failure> {
         ImageCommand::Disk(args) => disk::disk(&args),
         ImageCommand::Export(args) => disk::export(&args),
         ImageCommand::Run(args) => run::run(&args).await,
-        ImageCommand::Proposal(args) => output::bytes(&settings::proposal(&args.disk)?),
+        ImageCommand::Proposal(args) => output::bytes(&vm::proposal(&args.disk)?),
     }
 }
-
-/// The name under which QEMU passes the key of the software platform.
-const PLATFORM_KEY_ITEM: &str = "opt/org.synod/platform.key";

@@ -7,18 +7,17 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
+use synod_daemon::node_dir::{DISK, NODE_CONFIG};
+use synod_daemon::vm::{Interface, PLATFORM_KEY_ITEM, Settings, import};
 use synod_host::NodeConfig;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, ChildStdout, Command};
 use tokio::time::timeout;
 
-use super::PLATFORM_KEY_ITEM;
 use super::build::{COMMAND_LINE, INITRD, KERNEL};
-use super::disk::{self, DISK};
-use super::settings::{Interface, Settings, import};
+use super::disk;
 use crate::cli::{Accelerator, ImageRunArgs};
 use crate::failure::{Failure, Hint, cannot_run};
-use crate::sandbox::NODE_CONFIG;
 use crate::{output, signals};
 
 /// Runs the VM of a node until it is stopped or fails.

@@ -1,4 +1,4 @@
-//! The files of a sandbox's directory.
+//! A network whose nodes share one directory: `synod sandbox` runs it, and `synod migrate` creates one.
 //!
 //! ```text
 //! DIR/network.json      the network file for clients (SYNOD_NODES refers to it)
@@ -15,22 +15,23 @@
 //! Networks created from a constitution file have no accounts, members/ and participants/.
 //! Keys are readable by their owner only.
 
+pub mod genesis;
+mod ports;
+
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, Write};
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use synod_client::{IdentityFiles, NETWORK_FILE, Network, NetworkFile, NodeEntry, NodeLine};
+use synod_daemon::file::{Access, keep_old, write, write_failure};
+use synod_daemon::node_dir::{LEDGER, NODE_CONFIG, SERVICE_CERTIFICATE};
 use synod_governance::document::Document;
 use synod_host::NodeConfig;
 use synod_types::NodeId;
-use tempfile::{NamedTempFile, PersistError};
 
-use super::create::network_of;
-use super::founding::has_ethereum;
-use super::ports;
+use self::genesis::network_of;
 use crate::cli::SandboxArgs;
 use crate::failure::{Failure, Hint, already_exists};
+use crate::founding::{GENESIS, has_ethereum};
 
 /// A network's directory, locked by this process.
 pub struct NetworkDir {
@@ -38,9 +39,9 @@ pub struct NetworkDir {
     _lock: File,
 }
 
-/// A node's directory.
+/// A node of the network, with its directory.
 #[derive(Clone, Debug)]
-pub struct NodeDir {
+pub struct LocalNode {
     id: NodeId,
     path: PathBuf,
 }
@@ -51,7 +52,7 @@ impl NetworkDir {
     /// # Errors
     /// If another sandbox uses it, or it is not writable.
     pub fn lock(path: &Path) -> Result<Self, Failure> {
-        let refused = |error| unwritable(format!("cannot write to {}", path.display()), &error);
+        let refused = |error| write_failure(format!("cannot write to {}", path.display()), &error);
         fs::create_dir_all(path).map_err(refused)?;
         let lock = OpenOptions::new().create(true).append(true).open(path.join("lock")).map_err(refused)?;
         if lock.try_lock().is_err() {
@@ -86,7 +87,9 @@ impl NetworkDir {
         let usual = [SERVICE_CERTIFICATE, GENESIS, ADMIN_KEY, "node-1"];
         let mut paths = usual.iter().chain(names).map(|name| self.path.join(name));
         let hint = format!("restore {NETWORK_FILE} to continue that network, or choose another --dir for a new one");
-        paths.find(|path| !crate::overwrite::is_vacant(path)).map_or(Ok(()), |path| Err(already_exists(&path, &hint)))
+        paths
+            .find(|path| !crate::overwrite::is_vacant(path))
+            .map_or(Ok(()), |path| Err(already_exists(&path, &hint).into()))
     }
 
     /// Whether the network has the Ethereum adapter, as a new one without a constitution file does.
@@ -100,7 +103,7 @@ impl NetworkDir {
     ///
     /// # Errors
     /// If the network file is unusable.
-    pub fn nodes(&self) -> Result<Vec<NodeDir>, Failure> {
+    pub fn nodes(&self) -> Result<Vec<LocalNode>, Failure> {
         let network = Network::load(&self.path)?;
         let own = |entry: &NodeEntry| entry.dir.as_deref() == Some(self.node(entry.id.0).path());
         let nodes: Vec<_> =
@@ -113,8 +116,8 @@ impl NetworkDir {
     }
 
     /// The directory of node `id`.
-    pub fn node(&self, id: u64) -> NodeDir {
-        NodeDir { id: NodeId(id), path: self.path.join(format!("node-{id}")) }
+    pub fn node(&self, id: u64) -> LocalNode {
+        LocalNode { id: NodeId(id), path: self.path.join(format!("node-{id}")) }
     }
 
     /// Writes each node.toml and the network file. Keeps the ports of an earlier run if they are still free, and all settings
@@ -122,7 +125,7 @@ impl NetworkDir {
     ///
     /// # Errors
     /// If there are no free ports, or a file is not writable.
-    pub fn configure(&self, nodes: Vec<NodeDir>, args: &SandboxArgs) -> Result<Vec<NodeDir>, Failure> {
+    pub fn configure(&self, nodes: Vec<LocalNode>, args: &SandboxArgs) -> Result<Vec<LocalNode>, Failure> {
         let listen_addresses = listen_addresses(&nodes)?;
         let network = network_of(&nodes[0].path.join(LEDGER))?;
         for (node, place) in nodes.iter().zip(&listen_addresses) {
@@ -145,7 +148,7 @@ impl NetworkDir {
 
     fn write_network_file(
         &self,
-        nodes: &[NodeDir],
+        nodes: &[LocalNode],
         listen_addresses: &[ListenAddresses],
         identity: Option<IdentityFiles>,
     ) -> Result<(), Failure> {
@@ -160,7 +163,7 @@ impl NetworkDir {
         let file =
             NetworkFile { service_certificate: SERVICE_CERTIFICATE.into(), identity, nodes: lines, encapsulate: false };
         let text = serde_json::to_string_pretty(&file).expect("paths of ours are text");
-        write(&self.network_file(), text.as_bytes(), Access::Public)
+        Ok(write(&self.network_file(), text.as_bytes(), Access::Public)?)
     }
 
     /// The network file of an earlier run.
@@ -187,13 +190,13 @@ impl NetworkDir {
     }
 
     /// The remote nodes of an earlier network file.
-    fn remote_lines(&self, nodes: &[NodeDir]) -> Vec<NodeLine> {
+    fn remote_lines(&self, nodes: &[LocalNode]) -> Vec<NodeLine> {
         let lines = self.earlier().map(|file| file.nodes).unwrap_or_default();
         lines.into_iter().filter(|line| nodes.iter().all(|node| node.id.0 != line.id)).collect()
     }
 }
 
-impl NodeDir {
+impl LocalNode {
     /// The node's ID.
     pub fn id(&self) -> NodeId {
         self.id
@@ -222,8 +225,8 @@ struct ListenAddresses {
 }
 
 /// The previous addresses of all nodes if their ports are free, otherwise new ones.
-fn listen_addresses(nodes: &[NodeDir]) -> Result<Vec<ListenAddresses>, Failure> {
-    let earlier = |node: &NodeDir| {
+fn listen_addresses(nodes: &[LocalNode]) -> Result<Vec<ListenAddresses>, Failure> {
+    let earlier = |node: &LocalNode| {
         let config = NodeConfig::load(&node.path.join(NODE_CONFIG)).ok()?;
         Some(ListenAddresses { client: config.client_address, peer: config.peer_address })
     };
@@ -251,103 +254,21 @@ fn valid_config(file: &Path) -> Result<Option<NodeConfig>, Failure> {
     }
     let text = synod_files::text(file, synod_files::SMALL_FILE_BYTES_MAX).map_err(|error| error.to_string());
     text.and_then(|text| NodeConfig::parse(&text)).map(Some).or_else(|error| {
-        let old = crate::overwrite::keep_old(file, Access::Public)?;
+        let old = keep_old(file, Access::Public)?;
         eprintln!("warning: replacing the invalid {}, which is kept as {}: {error}", file.display(), old.display());
         Ok(None)
     })
 }
 
-/// The read permissions of a file.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Access {
-    /// Everyone.
-    Public,
-    /// Its owner only.
-    Secret,
-}
-
-/// Writes a file atomically: readers see the old or the new content.
-///
-/// # Errors
-/// If the file is not writable.
-pub fn write(path: &Path, content: &[u8], access: Access) -> Result<(), Failure> {
-    write_whole(path, content, access, NamedTempFile::persist)
-        .map_err(|error| unwritable(format!("cannot write {}", path.display()), &error))
-}
-
-/// Writes a new file.
-///
-/// # Errors
-/// If it exists, or is not writable.
-pub fn write_new(path: &Path, content: &[u8], access: Access) -> Result<(), Failure> {
-    write_whole(path, content, access, NamedTempFile::persist_noclobber).map_err(|error| match error.kind() {
-        io::ErrorKind::AlreadyExists if path.symlink_metadata().is_ok() => {
-            already_exists(path, "choose a new file with --out")
-        }
-        _ => unwritable(format!("cannot write {}", path.display()), &error),
-    })
-}
-
-fn unwritable(what: String, error: &io::Error) -> Failure {
-    let hint = match error.kind() {
-        io::ErrorKind::StorageFull => "free some space, or choose a directory on another disk with --dir",
-        _ => "choose a writable directory with --dir",
-    };
-    Failure::new(format!("{what}: {error}"), hint)
-}
-
-fn write_whole<'p>(
-    path: &'p Path,
-    content: &[u8],
-    access: Access,
-    rename: fn(NamedTempFile, &'p Path) -> Result<File, PersistError>,
-) -> io::Result<()> {
-    let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    fs::create_dir_all(parent)?;
-    let mode = fs::Permissions::from_mode(if access == Access::Secret { 0o600 } else { 0o644 });
-    let mut draft = tempfile::Builder::new().suffix(".draft").permissions(mode).tempfile_in(parent)?;
-    draft.write_all(content)?;
-    draft.as_file().sync_all()?;
-    rename(draft, path)?;
-    // A key must survive a power loss, once its public half is printed.
-    File::open(parent)?.sync_all()
-}
-
-/// The file name of the service's certificate, in the network's and in each node's directory.
-pub const SERVICE_CERTIFICATE: &str = "service.crt";
-
 /// The path of the auditor's key for governance data, in the network's directory.
 pub const ADMIN_KEY: &str = "auditor/admin.key";
-
-/// The file name of the initial constitution, in the network's directory.
-pub const GENESIS: &str = "genesis.toml";
 
 /// The file name of the development accounts, in the network's directory.
 pub const ACCOUNTS: &str = "accounts.json";
 
-/// The file name of a node's configuration.
-pub const NODE_CONFIG: &str = "node.toml";
-
-/// The name of the ledger's directory, in a node's directory.
-pub const LEDGER: &str = "ledger";
-
 #[cfg(test)]
 mod tests {
-    use std::os::unix::fs::PermissionsExt;
-
     use super::*;
-
-    #[test]
-    fn secret_files_are_never_readable_by_others() {
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join("deep/er/slot.key");
-        for content in ["one", "two"] {
-            write(&path, content.as_bytes(), Access::Secret).unwrap();
-            assert_eq!(fs::read_to_string(&path).unwrap(), content);
-            assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
-        }
-        assert_eq!(fs::read_dir(path.parent().unwrap()).unwrap().count(), 1);
-    }
 
     #[test]
     fn resumed_networks_keep_local_and_remote_nodes() {
@@ -362,7 +283,7 @@ mod tests {
 
         let dir = NetworkDir::lock(made.path()).unwrap();
         let nodes = dir.nodes().unwrap();
-        assert_eq!(nodes.iter().map(NodeDir::id).collect::<Vec<_>>(), [NodeId(2)]);
+        assert_eq!(nodes.iter().map(LocalNode::id).collect::<Vec<_>>(), [NodeId(2)]);
         dir.configure(nodes, &crate::sandbox::args_for_test()).unwrap();
         let after: NetworkFile = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
         let line = |line: &NodeLine| (line.id, line.url.clone(), line.dir.clone());

@@ -9,8 +9,8 @@ use synod_client::Identity;
 use synod_types::NodeId;
 use tokio::process::{Child, Command};
 
-use super::layout::NetworkDir;
 use super::supervise::Killer;
+use crate::local_network::NetworkDir;
 
 /// The controls of a network whose keys the sandbox has generated.
 pub struct Controls {

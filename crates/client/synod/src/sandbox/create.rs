@@ -1,36 +1,33 @@
 //! Creates a network: keys, certificates, and the genesis block in each node's ledger.
 
 use std::collections::BTreeMap;
-use std::fs;
 
-use bytes::Bytes;
 use serde_json::json;
-use synod_crypto::x509::{Validity, actor_certificate, organisation_certificate, service_certificate};
-use synod_crypto::{ActorKey, AuditorKeys, Certificate, NodeKey, ServiceKey, SessionKeys, random_bytes};
-
-use synod_governance::document::to_toml;
+use synod_client::now;
+use synod_crypto::x509::{Validity, actor_certificate, organisation_certificate};
+use synod_crypto::{ActorKey, Certificate, NodeKey};
+use synod_daemon::file::{Access, write};
+use synod_daemon::platform;
 use synod_governance::entries::AdminPart;
 use synod_governance::{NodeRole, Role};
 use synod_node::Genesis;
-use synod_types::boundary::LogRecord;
-use synod_types::chunk::file_name;
-use synod_types::{Epoch, NodeId};
+use synod_types::NodeId;
+use synod_worker::AdapterKit;
 
 use super::accounts::DEV_ACCOUNTS;
-use super::founding::Founding;
-use super::layout::{ACCOUNTS, ADMIN_KEY, Access, GENESIS, LEDGER, NetworkDir, SERVICE_CERTIFICATE, write};
-use crate::adapters;
 use crate::cli::{Admin, ReadPolicy, SandboxArgs};
+use crate::command::identity::VALID_DAYS;
 use crate::command::share;
-use crate::failure::{Failure, Hint, cannot_read};
-use crate::node_dir::{VALID_DAYS, now, slot_certificate, write_network, write_slot};
-use crate::platform;
+use crate::failure::{Failure, Hint};
+use crate::founding::Founding;
+use crate::local_network::genesis::found;
+use crate::local_network::{ACCOUNTS, NetworkDir};
 
 /// Creates a network for experiments. Its directory contains the keys of all actors.
 ///
 /// # Errors
 /// If a file is not writable.
-pub fn create(dir: &NetworkDir, args: &SandboxArgs) -> Result<(), Failure> {
+pub fn create(dir: &NetworkDir, args: &SandboxArgs, kits: &[AdapterKit]) -> Result<(), Failure> {
     let validity = Validity::days(now(), VALID_DAYS);
     let mut genesis = Genesis::new("sandbox", now()).hint(MISTAKE)?;
     genesis.constitution.protocol = Some(synod_governance::protocol::LATEST);
@@ -66,15 +63,23 @@ pub fn create(dir: &NetworkDir, args: &SandboxArgs) -> Result<(), Failure> {
     }
     let claims = platform::own_claims()?;
     genesis.constitution.nodes.values_mut().for_each(|node| node.claims = Some(claims.clone()));
-    genesis.add_adapter(synod_log::NAME, "").hint(MISTAKE)?;
-    genesis
-        .add_adapter(synod_evm::NAME, &evm_settings(args.policy.unwrap_or(ReadPolicy::Transparent)))
-        .hint(MISTAKE)?;
-    genesis.add_adapter(synod_payloads::NAME, r#"{"quota_mib": 1024}"#).hint(MISTAKE)?;
-    genesis.add_adapter(synod_sawtooth::NAME, &sawtooth_settings(&genesis)).hint(MISTAKE)?;
-    genesis.add_adapter(synod_corda::NAME, r#"{"notaries": []}"#).hint(MISTAKE)?;
-    found(dir, &Founding { genesis, keys }, MISTAKE)?;
-    write(&dir.path().join(ACCOUNTS), accounts().as_bytes(), Access::Secret)
+    for kit in kits {
+        let settings = adapter_settings(kit.name, &genesis, args);
+        genesis.add_adapter(kit.name, &settings).hint(OWN_SETTINGS)?;
+    }
+    found(dir, &Founding { genesis, keys }, kits, OWN_SETTINGS)?;
+    Ok(write(&dir.path().join(ACCOUNTS), accounts().as_bytes(), Access::Secret)?)
+}
+
+/// The settings of a built-in adapter for experiments. Other adapters get empty settings.
+fn adapter_settings(name: &str, genesis: &Genesis, args: &SandboxArgs) -> String {
+    match name {
+        synod_evm::NAME => evm_settings(args.policy.unwrap_or(ReadPolicy::Transparent)),
+        synod_payloads::NAME => r#"{"quota_mib": 1024}"#.into(),
+        synod_sawtooth::NAME => sawtooth_settings(genesis),
+        synod_corda::NAME => r#"{"notaries": []}"#.into(),
+        _ => String::new(),
+    }
 }
 
 /// Lets all actors execute the two families of Sawtooth's tutorials.
@@ -85,60 +90,6 @@ fn sawtooth_settings(genesis: &Genesis) -> String {
         "{:#}",
         serde_json::json!({"families": {"intkey": family("1cf126"), "xo": family("5b7349")}, "readers": []})
     )
-}
-
-/// Creates a network with this constitution.
-///
-/// # Errors
-/// If a file is not writable.
-pub fn found(dir: &NetworkDir, founding: &Founding, hint: &str) -> Result<(), Failure> {
-    found_with(dir, founding, |genesis, service, session_keys| {
-        genesis.seal(&adapters::kits(), service, session_keys, random_bytes()).hint(hint)
-    })
-}
-
-/// Like [`found`], with the genesis block that `seal` returns.
-///
-/// # Errors
-/// If `seal` fails, or a file is not writable.
-pub fn found_with(
-    dir: &NetworkDir,
-    founding: &Founding,
-    seal: impl FnOnce(&Genesis, &ServiceKey, &SessionKeys) -> Result<LogRecord, Failure>,
-) -> Result<(), Failure> {
-    let service = ServiceKey::generate();
-    let service_certificate = service_certificate(&service, Validity::endless(now()));
-    let session_keys = SessionKeys::generate(Epoch(1));
-    let Founding { genesis, keys } = founding;
-    let platform = platform::for_new_node(dir.node(1).path(), None)?;
-    let mut genesis = genesis.clone();
-    for claims in genesis.constitution.nodes.values_mut().filter_map(|node| node.claims.as_mut()) {
-        claims.platform_key = Some(platform.key_digest());
-    }
-    let record = seal(&genesis, &service, &session_keys)?;
-
-    write(&dir.path().join(SERVICE_CERTIFICATE), service_certificate.to_pem().as_bytes(), Access::Public)?;
-    let names = ["localhost".to_owned(), "127.0.0.1".to_owned()];
-    for (id, key) in keys {
-        let node = dir.node(id.0);
-        write_slot(node.path(), key, &slot_certificate(&service, *id, key, &names)?, &platform)?;
-        write_network(node.path(), &node.path().join(LEDGER), &service_certificate.to_pem(), &record)?;
-    }
-    write(&dir.path().join(ADMIN_KEY), AuditorKeys::new(&[session_keys]).to_pem().as_bytes(), Access::Secret)?;
-    write(&dir.path().join(GENESIS), to_toml(&genesis.constitution).as_bytes(), Access::Public)
-}
-
-/// The network's id, from the genesis block.
-///
-/// # Errors
-/// If the ledger contains no genesis block.
-pub fn network_of(ledger: &std::path::Path) -> Result<synod_types::Digest, Failure> {
-    let first = ledger.join(file_name(synod_types::LogIndex(1)));
-    let hint = "the directory contains an incomplete network: remove it, or choose another --dir";
-    let bytes = fs::read(&first).map_err(cannot_read(&first, hint))?;
-    let scan = synod_types::chunk::Scan::new(Bytes::from(bytes))
-        .map_err(|damage| Failure::new(format!("{damage:?}"), hint))?;
-    Ok(scan.header().ok_or_else(|| Failure::new(format!("{} is empty", first.display()), hint))?.network)
 }
 
 /// An actor of the sandbox.
@@ -183,6 +134,9 @@ fn accounts() -> String {
 /// The hint for errors in generated constitutions.
 const MISTAKE: &str = "this is a defect of synod sandbox: please report it";
 
+/// The hint for an adapter that refuses empty settings.
+const OWN_SETTINGS: &str = "list the adapters and their settings in a file, and use it with --constitution";
+
 /// The chain ID of `geth --dev` and of Besu's development network. Some tools, such as Safe's, refuse IDs that they do not know. With
 /// 31337, tools expect features of the Hardhat and Foundry simulators.
 pub const CHAIN_ID: u64 = 1337;
@@ -192,13 +146,20 @@ const FUNDS_WEI: &str = "10000000000000000000000";
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
+    use bytes::Bytes;
+    use synod_daemon::node_dir::LEDGER;
+    use synod_types::chunk::file_name;
+
     use super::*;
+    use crate::local_network::genesis::network_of;
 
     #[test]
     fn a_new_network_has_every_file_and_its_ledger_verifies() {
         let dir = tempfile::tempdir().unwrap();
         let network = NetworkDir::lock(dir.path()).unwrap();
-        create(&network, &SandboxArgs { members: 2, ..crate::sandbox::args_for_test() }).unwrap();
+        create(&network, &SandboxArgs { members: 2, ..crate::sandbox::args_for_test() }, &crate::kits()).unwrap();
         for file in [
             "service.crt",
             "genesis.toml",

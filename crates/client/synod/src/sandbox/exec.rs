@@ -10,8 +10,8 @@ use tokio::process::Command;
 use tokio::time::timeout;
 
 use super::Urls;
-use super::layout::NetworkDir;
 use crate::failure::{Failure, Hint};
+use crate::local_network::NetworkDir;
 use crate::signals;
 
 /// Runs `command` in a shell and returns its exit status. If this process is interrupted, the command, which also

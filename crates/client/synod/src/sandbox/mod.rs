@@ -1,6 +1,6 @@
 //! `synod sandbox`: runs a whole network on this machine.
 //!
-//! The network has one directory (see [`layout`]). Each node is a separate process, which is restarted if it crashes.
+//! The network has one directory (see [`crate::local_network`]). Each node is a separate process, which is restarted if it crashes.
 //! The gateway and its console run in this process.
 
 mod accounts;
@@ -8,9 +8,6 @@ mod controls;
 mod create;
 mod development;
 mod exec;
-mod founding;
-mod layout;
-mod ports;
 mod show;
 mod supervise;
 
@@ -22,27 +19,25 @@ use std::time::{Duration, Instant};
 
 use synod_client::{Client, ClientOptions, NETWORK_FILE, Network, NodeEntry, Request};
 use synod_console::Abis;
+use synod_daemon::platform;
 use synod_gateway::{Gateway, GatewayError, Origins, Port, Token};
+use synod_worker::AdapterKit;
 
+use self::controls::Controls;
+use self::supervise::{Killer, Supervisor};
 use crate::cli::SandboxArgs;
 use crate::command::gateway::load_abis;
 use crate::command::node;
 use crate::failure::{Failure, Hint};
-use crate::{output, platform, signals};
-
-use controls::Controls;
-pub use create::found_with;
-pub use founding::{Founding, Refused, read_expected};
-use layout::NodeDir;
-pub use layout::{ACCOUNTS, NetworkDir};
-pub use layout::{Access, GENESIS, LEDGER, NODE_CONFIG, SERVICE_CERTIFICATE, write, write_new};
-use supervise::{Killer, Supervisor};
+use crate::founding::Founding;
+use crate::local_network::{ACCOUNTS, LocalNode, NetworkDir, genesis};
+use crate::{output, signals};
 
 /// Runs a network until it is stopped, or until the command of `--exec` ends.
 ///
 /// # Errors
 /// If the network cannot be created, resumed or started.
-pub async fn sandbox(args: SandboxArgs, json: bool) -> Result<ExitCode, Failure> {
+pub async fn sandbox(args: SandboxArgs, kits: &[AdapterKit], json: bool) -> Result<ExitCode, Failure> {
     let temporary = match &args.dir {
         Some(_) => None,
         None => Some(tempfile::Builder::new().prefix("synod-sandbox-").tempdir().hint("set a directory with --dir")?),
@@ -51,10 +46,11 @@ pub async fn sandbox(args: SandboxArgs, json: bool) -> Result<ExitCode, Failure>
     let path = std::path::absolute(path.expect("one of the two was set just before"))
         .hint("choose another directory with --dir")?;
     let dir = NetworkDir::lock(&path)?;
-    let founding = founding(&dir, &args)?;
+    let founding = founding(&dir, &args, kits)?;
     let abis = load_abis(&args.abis)?;
     // Open the port first, so that an error there leaves no incomplete network.
-    let has_ethereum = founding.as_ref().map_or_else(|| dir.has_ethereum(), Founding::has_ethereum);
+    let has_ethereum = kits.iter().any(|kit| kit.name == synod_evm::NAME)
+        && founding.as_ref().map_or_else(|| dir.has_ethereum(), Founding::has_ethereum);
     let needs_known_port = args.exec.is_none() && (has_ethereum || args.dev);
     let rpc_port = args.rpc_port.unwrap_or(if needs_known_port { DEFAULT_RPC_PORT } else { 0 });
     let anvil = if args.dev { Some(development::DevelopmentChain::start(rpc_port).await?) } else { None };
@@ -62,7 +58,7 @@ pub async fn sandbox(args: SandboxArgs, json: bool) -> Result<ExitCode, Failure>
     if anvil.is_some() {
         eprintln!("warning: with --dev, anvil serves the Ethereum URL from memory; nothing of it is in the ledger");
     }
-    let nodes = prepare(&dir, &args, founding)?;
+    let nodes = prepare(&dir, &args, founding, kits)?;
     let network = Network::load(dir.path())?;
     let killer = Killer::default();
     let gateway = gateway(port, &dir, &network, abis, killer.clone())?;
@@ -125,7 +121,7 @@ async fn work(
 }
 
 /// Reads the constitution file of a new network. Writes nothing.
-fn founding(dir: &NetworkDir, args: &SandboxArgs) -> Result<Option<Founding>, Failure> {
+fn founding(dir: &NetworkDir, args: &SandboxArgs, kits: &[AdapterKit]) -> Result<Option<Founding>, Failure> {
     let Some(constitution) = &args.constitution else { return Ok(None) };
     if dir.is_made() {
         return Err(Failure::new(
@@ -133,12 +129,18 @@ fn founding(dir: &NetworkDir, args: &SandboxArgs) -> Result<Option<Founding>, Fa
             "remove --constitution to resume the network, or choose another --dir",
         ));
     }
-    let founding = Founding::read(constitution, args.nodes).map_err(|refused| refused.into_failure(constitution))?;
+    let founding =
+        Founding::read(constitution, args.nodes, kits).map_err(|refused| refused.into_failure(constitution))?;
     founding.check_identity(args.identity.as_deref())?;
     Ok(Some(founding))
 }
 
-fn prepare(dir: &NetworkDir, args: &SandboxArgs, founding: Option<Founding>) -> Result<Vec<NodeDir>, Failure> {
+fn prepare(
+    dir: &NetworkDir,
+    args: &SandboxArgs,
+    founding: Option<Founding>,
+    kits: &[AdapterKit],
+) -> Result<Vec<LocalNode>, Failure> {
     let nodes: Vec<_> = match founding {
         None if dir.is_made() => {
             if args.policy.is_some() {
@@ -148,7 +150,7 @@ fn prepare(dir: &NetworkDir, args: &SandboxArgs, founding: Option<Founding>) -> 
         }
         Some(founding) => {
             dir.check_vacant(&[])?;
-            create::found(dir, &founding, "synod constitution check FILE checks a constitution")?;
+            genesis::found(dir, &founding, kits, "synod constitution check FILE checks a constitution")?;
             founding.keys.keys().map(|id| dir.node(id.0)).collect()
         }
         None if args.identity.is_some() => {
@@ -158,9 +160,9 @@ fn prepare(dir: &NetworkDir, args: &SandboxArgs, founding: Option<Founding>) -> 
             ));
         }
         None => {
-            dir.check_vacant(&["members", "participants", layout::ACCOUNTS])?;
+            dir.check_vacant(&["members", "participants", ACCOUNTS])?;
             let making = output::spinner("creating keys, certificates and the genesis block");
-            create::create(dir, args)?;
+            create::create(dir, args, kits)?;
             making.finish_and_clear();
             (1..=args.nodes + args.validators).map(|id| dir.node(id)).collect()
         }
@@ -176,7 +178,7 @@ fn prepare(dir: &NetworkDir, args: &SandboxArgs, founding: Option<Founding>) -> 
 }
 
 /// The nodes of an earlier run. Their keys may be sealed for an earlier version of this program.
-fn resumed(dir: &NetworkDir) -> Result<Vec<NodeDir>, Failure> {
+fn resumed(dir: &NetworkDir) -> Result<Vec<LocalNode>, Failure> {
     let nodes = dir.nodes()?;
     for node in &nodes {
         platform::reseal(node.path())?;
@@ -290,7 +292,7 @@ const REFUSAL_COUNTS_AFTER: Duration = Duration::from_secs(2);
 pub fn made_for_test(nodes: u64) -> tempfile::TempDir {
     let path = tempfile::tempdir().unwrap();
     let dir = NetworkDir::lock(path.path()).unwrap();
-    create::create(&dir, &SandboxArgs { nodes, members: 2, ..args_for_test() }).unwrap();
+    create::create(&dir, &SandboxArgs { nodes, members: 2, ..args_for_test() }, &crate::kits()).unwrap();
     dir.configure((1..=nodes).map(|id| dir.node(id)).collect(), &args_for_test()).unwrap();
     path
 }

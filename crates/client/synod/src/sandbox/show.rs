@@ -9,8 +9,8 @@ use synod_crypto::Certificate;
 
 use super::Urls;
 use super::accounts::{DEV_ACCOUNTS, DevAccount};
-use super::layout::{ACCOUNTS, NetworkDir};
 use crate::failure::{Failure, Hint};
+use crate::local_network::{ACCOUNTS, NetworkDir};
 use crate::output;
 
 /// Prints nodes, service identity, accounts, URLs and the location of keys.

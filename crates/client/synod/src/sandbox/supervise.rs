@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
+use synod_daemon::failure::{DISK_FAILED, REFUSED, REMOVED};
 use synod_types::NodeId;
 use synod_types::limits::NODES_MAX;
 use tokio::process::{Child, Command};
@@ -20,8 +21,7 @@ use tokio::sync::{broadcast, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::layout::NodeDir;
-use crate::command::run_node::{DISK_FAILED, REFUSED, REMOVED};
+use crate::local_network::LocalNode;
 
 /// The processes of all nodes.
 pub struct Supervisor {
@@ -56,7 +56,7 @@ impl Killer {
 
 impl Supervisor {
     /// Starts every node, and restarts crashed ones.
-    pub fn start(nodes: Vec<NodeDir>, killer: &Killer) -> Self {
+    pub fn start(nodes: Vec<LocalNode>, killer: &Killer) -> Self {
         let (stop, stopped) = watch::channel(false);
         let given_up = Arc::new(AtomicUsize::new(0));
         let mut keepers = JoinSet::new();
@@ -96,10 +96,10 @@ enum NodeEnd {
 }
 
 async fn keep(
-    node: &NodeDir,
+    node: &LocalNode,
     mut stop: watch::Receiver<bool>,
     killer: &Killer,
-    spawn: impl Fn(&NodeDir) -> io::Result<Child>,
+    spawn: impl Fn(&LocalNode) -> io::Result<Child>,
 ) -> NodeEnd {
     let mut pause = PAUSE_FIRST;
     while !*stop.borrow() {
@@ -187,7 +187,7 @@ fn last_error(log: &Path, status: ExitStatus) -> String {
     error.map(|error| format!(": {error}")).unwrap_or_default()
 }
 
-fn spawn(node: &NodeDir) -> io::Result<Child> {
+fn spawn(node: &LocalNode) -> io::Result<Child> {
     let log = OpenOptions::new().create(true).append(true).open(node.log())?;
     Command::new(std::env::current_exe()?)
         .args(["node", "run", "--supervised", "--dir"])
@@ -226,7 +226,7 @@ mod tests {
     use std::cell::Cell;
 
     use super::*;
-    use crate::sandbox::layout::NetworkDir;
+    use crate::local_network::NetworkDir;
 
     /// Supervises processes that exit with these statuses in turn. Returns the result and the number of starts.
     async fn kept(statuses: &[u8]) -> (NodeEnd, usize) {
@@ -234,7 +234,7 @@ mod tests {
         let node = NetworkDir::lock(dir.path()).unwrap().node(1);
         let (_stop, stopped) = watch::channel(false);
         let starts = Cell::new(0);
-        let spawn = |_: &NodeDir| {
+        let spawn = |_: &LocalNode| {
             let status = statuses[starts.get()];
             starts.set(starts.get() + 1);
             Command::new("sh").args(["-c", &format!("exit {status}")]).stdin(Stdio::piped()).spawn()
@@ -268,7 +268,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let node = NetworkDir::lock(dir.path()).unwrap().node(1);
         let (stop, stopped) = watch::channel(false);
-        let spawn = |_: &NodeDir| {
+        let spawn = |_: &LocalNode| {
             stop.send(true).unwrap();
             // Like a node, it runs until its standard input ends.
             Command::new("cat").stdin(Stdio::piped()).stdout(Stdio::null()).spawn()

@@ -1,52 +1,28 @@
-//! `synod node renew`: creates a new key for a node, and prints the proposal that registers it. A virtual machine does this
-//! itself if it cannot read the old key.
+//! The next key of a node: `synod node renew` creates it, or a virtual machine that cannot read the old key.
 
 use std::path::Path;
 
-use synod_crypto::NodeKey;
 use synod_crypto::rotated::names;
 use synod_crypto::slot::slot_of;
 use synod_governance::bounded::Blob;
 use synod_governance::{Action, Admission, ReplaceNode};
 use synod_tee::Platform;
-use synod_types::NodeId;
+use synod_types::{ActorId, NodeId};
 
-use super::init::{PROPOSAL, release_of};
-use super::join::{Proposal, admission_evidence};
-use crate::cli::NodeRenewArgs;
+use super::{Proposal, admission_evidence, provisional_certificate};
 use crate::failure::{Failure, Hint};
-use crate::node_dir::{NEXT_SLOT_CERTIFICATE, SLOT_CERTIFICATE, provisional_certificate, read_certificate};
-use crate::platform::{NEXT_SLOT_KEY_FILE, SLOT_KEY_FILE};
-use crate::sandbox::{Access, write};
-use crate::{image, output, platform};
-
-/// Creates the key beside the old one, and prints the proposal.
-///
-/// # Errors
-/// If the directory contains no node of a network, or is not writable.
-pub fn renew(args: &NodeRenewArgs, json: bool) -> Result<(), Failure> {
-    image::import(&args.dir)?;
-    let NextKey { slot, key, proposal } =
-        NextKey::create(&args.dir, &platform::of_node(&args.dir)?, args.release.as_deref())?;
-    if json {
-        let key = key.verifying_key().actor_id().to_hex();
-        return output::json(&serde_json::json!({"slot": slot.0, "key": key, "proposal": proposal}));
-    }
-    output::text(&proposal)?;
-    eprintln!("the next key of node {slot} is in {}", args.dir.display());
-    eprintln!(
-        "hint: submit the proposal. Once members accept it, the node stops: start it again with this version. \
-         A suspended node does not stop by itself"
-    );
-    Ok(())
-}
+use crate::file::{Access, keep_old, write};
+use crate::node_dir::{
+    NEXT_SLOT_CERTIFICATE, NEXT_SLOT_KEY_FILE, NodeDir, PROPOSAL, SLOT_CERTIFICATE, SLOT_KEY_FILE, read_certificate,
+};
+use crate::{log, platform};
 
 /// Creates a new key for the node in this directory if this build cannot read the old one, and writes the proposal next to
 /// it. So a virtual machine continues after an upgrade, with its ledger.
 ///
 /// # Errors
 /// If the platform refuses, or a file is unreadable or not writable.
-pub fn replace_unreadable_key(dir: &Path) -> Result<(), Failure> {
+pub fn replace_unreadable_key(dir: &NodeDir) -> Result<(), Failure> {
     let platform = platform::of_node(dir)?;
     let readable = |file| platform::readable_key(dir, &platform, file);
     match readable(SLOT_KEY_FILE) {
@@ -55,29 +31,35 @@ pub fn replace_unreadable_key(dir: &Path) -> Result<(), Failure> {
         Err(failure) if readable(NEXT_SLOT_KEY_FILE)?.is_none() => return Err(failure),
         _ => {}
     }
-    let NextKey { slot, proposal, .. } = NextKey::create(dir, &platform, release_of(dir).as_deref())?;
+    let NextKey { slot, proposal, .. } = NextKey::create(dir, &platform, dir.release().as_deref())?;
     write(&dir.join(PROPOSAL), proposal.as_bytes(), Access::Public)?;
-    tracing::warn!(%slot, "this build cannot read the node's key, and created a new one, on which members must vote");
+    tracing::warn!(target: log::NEXT_KEY, %slot, "this build cannot read the node's key, and created a new one, on which members must vote");
     Ok(())
 }
 
 /// A node's next key. It replaces the old one when members accept the proposal.
-struct NextKey {
-    slot: NodeId,
-    key: NodeKey,
-    proposal: String,
+pub struct NextKey {
+    /// The node.
+    pub slot: NodeId,
+    /// The digest of the public key.
+    pub id: ActorId,
+    /// The text of the proposal that registers the key.
+    pub proposal: String,
 }
 
 impl NextKey {
     /// Creates the key and its certificate beside the old ones. `release` is the signed release of this build.
-    fn create(dir: &Path, platform: &Platform, release: Option<&Path>) -> Result<Self, Failure> {
+    ///
+    /// # Errors
+    /// If the directory contains no node of a network, or is not writable.
+    pub fn create(dir: &Path, platform: &Platform, release: Option<&Path>) -> Result<Self, Failure> {
         let hint = "set --dir to the directory of a node that has joined a network";
         let certificate = read_certificate(&dir.join(SLOT_CERTIFICATE), hint)?;
         let slot = slot_of(certificate.der()).hint(hint)?;
         let (file, name) = NEXT_SLOT_KEY_FILE;
         // Members may be voting on the key from an earlier call.
         if dir.join(file).exists() && platform::readable_key(dir, platform, NEXT_SLOT_KEY_FILE)?.is_none() {
-            let old = crate::overwrite::keep_old(&dir.join(file), Access::Secret)?;
+            let old = keep_old(&dir.join(file), Access::Secret)?;
             eprintln!(
                 "warning: this build cannot read the key that an earlier call created; it is kept as {}",
                 old.display()
@@ -101,7 +83,7 @@ impl NextKey {
             evidence: Some(admission_evidence(&Admission { slot: Some(slot), owner: None }, &key, platform, release)?),
         };
         let proposal = Proposal::text(format!("new key for node {slot}"), Action::ReplaceNode(replace));
-        Ok(Self { slot, key, proposal })
+        Ok(Self { slot, id: key.verifying_key().actor_id(), proposal })
     }
 }
 
@@ -115,13 +97,13 @@ mod tests {
     use synod_types::Decode;
 
     use super::*;
-    use crate::command::init::RELEASE;
-    use crate::sandbox::made_for_test;
+    use crate::node_dir::RELEASE;
+    use crate::testing::made_for_test;
 
     /// A node whose key another build has sealed.
-    fn upgraded() -> (tempfile::TempDir, std::path::PathBuf) {
+    fn upgraded() -> (tempfile::TempDir, NodeDir) {
         let net = made_for_test(1);
-        let node = net.path().join("node-1");
+        let node = NodeDir::new(net.path().join("node-1"));
         let (file, name) = SLOT_KEY_FILE;
         let pem = platform::unsealed(&node, &platform::of_node(&node).unwrap(), SLOT_KEY_FILE).unwrap();
         let key = PlatformKey::from_pem(&fs::read_to_string(net.path().join("platform.key")).unwrap()).unwrap();

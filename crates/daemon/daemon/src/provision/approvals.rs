@@ -20,9 +20,8 @@ use synod_types::{ActorId, Decode, DecodeError, Decoder, Encode, Encoder, LogInd
 
 use super::stored_ledger;
 use crate::failure::{Failure, Hint};
-
-/// The file with the approvals, in the directory of a node that creates its key in its VM.
-pub const APPROVALS: &str = "approvals";
+use crate::log;
+use crate::node_dir::APPROVALS;
 
 /// After how long the same approvals are tried again, in case the disk had failed. Each attempt reads the whole ledger.
 const RETRY_DELAY: Duration = Duration::from_secs(60);
@@ -41,7 +40,7 @@ impl Approvals {
     ///
     /// # Errors
     /// If a share is wrong, the shares or the statements are too few, or the ledger is invalid.
-    pub fn continue_ledger(&self, node: &LockedNode, ledger: &StoredLedger) -> Result<Recovered, Failure> {
+    pub(crate) fn continue_ledger(&self, node: &LockedNode, ledger: &StoredLedger) -> Result<Recovered, Failure> {
         for (holder, shares) in &self.shares {
             node.add_shares(*holder, shares).hint("let this organisation approve the plan again")?;
         }
@@ -97,7 +96,7 @@ impl AwaitedApprovals {
         }
         self.tried = Some((content.clone(), Instant::now()));
         if content.is_empty() {
-            tracing::info!(hint = "see synod recover --help", "waiting for the approvals of a recovery");
+            tracing::info!(target: log::APPROVALS, hint = "see synod recover --help", "waiting for the approvals of a recovery");
             return Ok(false);
         }
         let approvals = Approvals::from_bytes(&content).hint("run synod recover finish again");
@@ -105,7 +104,7 @@ impl AwaitedApprovals {
         {
             Ok(recovered) => recovered,
             Err(failure) => {
-                tracing::warn!(%failure, "the approvals do not continue this ledger; waiting for others");
+                tracing::warn!(target: log::APPROVALS, %failure, "the approvals do not continue this ledger; waiting for others");
                 return Ok(false);
             }
         };
@@ -113,7 +112,7 @@ impl AwaitedApprovals {
         let truncate_from = records.first().map(|record| record.index);
         let append = Append { truncate_from, records, vote: Some(vote), ..Append::default() };
         host.write(&append).hint("check the space on the disk of the node")?;
-        tracing::info!("continued the ledger with the approvals of the members");
+        tracing::info!(target: log::APPROVALS, "continued the ledger with the approvals of the members");
         Ok(true)
     }
 }

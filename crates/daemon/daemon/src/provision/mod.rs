@@ -7,8 +7,6 @@ pub mod approvals;
 mod requests;
 mod slot_key;
 
-use std::collections::btree_map::Entry;
-use std::path::Path;
 use std::sync::Arc;
 use std::{fs, io};
 
@@ -17,19 +15,20 @@ use synod_crypto::rotated::reissued;
 use synod_crypto::slot::issued_slot;
 use synod_crypto::x509::{Validity, service_certificate};
 use synod_enclave::{Answer, Provision, ProvisionError, Stored, StoredLedger, StoredSnapshots};
-use synod_host::{Host, NodeConfig};
+use synod_host::Host;
 use synod_tee::Platform;
+use synod_types::LogIndex;
 use synod_types::boundary::Listener;
-use synod_types::{LogIndex, NodeId};
 use tokio::runtime::Builder;
 
 use self::requests::{KeyRequests, ask_once};
-pub use self::slot_key::SlotKey;
-use crate::command::init::PROPOSAL;
+use crate::clock::now;
 use crate::failure::{Failure, Hint, unwritable};
-use crate::node_dir::{self, NEXT_SLOT_CERTIFICATE, now, write_slot};
-use crate::platform::{self, NEXT_SLOT_KEY_FILE};
-use crate::sandbox::{Access, NODE_CONFIG, SERVICE_CERTIFICATE, write};
+use crate::file::{Access, write};
+use crate::node_dir::{NEXT_SLOT_CERTIFICATE, NEXT_SLOT_KEY_FILE, NodeDir, PROPOSAL, SERVICE_CERTIFICATE};
+use crate::{ledger_files, log, platform};
+
+pub use self::slot_key::SlotKey;
 
 /// Gets the keys of the network for the node in this directory. Waits until members accept the node, and until enough other
 /// nodes can be reached. Returns `None` if `stop` completes first.
@@ -37,7 +36,7 @@ use crate::sandbox::{Access, NODE_CONFIG, SERVICE_CERTIFICATE, write};
 /// # Errors
 /// If the directory is incomplete or not writable, or the settings name no network.
 pub fn unlock(
-    dir: &Path,
+    dir: &NodeDir,
     host: &mut Host,
     platform: &Arc<Platform>,
     stop: impl Future<Output = ()>,
@@ -68,12 +67,12 @@ pub fn stored_ledger(host: &Host) -> StoredLedger {
 }
 
 /// Writes what the node has learned to its directory.
-fn install(dir: &Path, slot: &SlotKey, provision: &Provision, platform: &Platform) -> Result<(), Failure> {
+fn install(dir: &NodeDir, slot: &SlotKey, provision: &Provision, platform: &Platform) -> Result<(), Failure> {
     let SlotKey { is_next, key, certificate } = slot;
     let service = &provision.keys.service;
     if *is_next || issued_slot(certificate.der(), service.verifying_key(), None).is_err() {
         let certificate = reissued(service, provision.slot, certificate).hint(CREATE)?;
-        write_slot(dir, key, &certificate, platform)?;
+        dir.write_slot(key, &certificate, platform)?;
     }
     let accepted = if *is_next { &[PROPOSAL, NEXT_SLOT_KEY_FILE.0, NEXT_SLOT_CERTIFICATE][..] } else { &[PROPOSAL] };
     for path in accepted.iter().map(|file| dir.join(file)).filter(|path| path.exists()) {
@@ -85,8 +84,8 @@ fn install(dir: &Path, slot: &SlotKey, provision: &Provision, platform: &Platfor
         write(&path, certificate.to_pem().as_bytes(), Access::Public)?;
     }
     let peers = provision.peers.iter().filter(|(peer, _)| *peer != provision.slot).cloned();
-    add_peers(&dir.join(NODE_CONFIG), peers)?;
-    tracing::info!(slot = %provision.slot, "got the network's keys");
+    dir.add_peers(peers)?;
+    tracing::info!(target: log::PROVISION, slot = %provision.slot, "got the network's keys");
     Ok(())
 }
 
@@ -94,11 +93,11 @@ fn install(dir: &Path, slot: &SlotKey, provision: &Provision, platform: &Platfor
 ///
 /// # Errors
 /// If the directory is incomplete, or no node hands over the keys.
-pub async fn ask_running_nodes(dir: &Path) -> Result<LedgerKeys, Failure> {
+pub async fn ask_running_nodes(dir: &NodeDir) -> Result<LedgerKeys, Failure> {
     let platform = Arc::new(platform::of_node(dir)?);
-    let config = NodeConfig::load(&dir.join(NODE_CONFIG)).hint("set --dir to the directory of a node")?;
+    let config = dir.config().hint("set --dir to the directory of a node")?;
     let slots = SlotKey::read_all(dir, &platform)?;
-    let nodes = SlotKey::lock_all(&slots, config.network, &platform, &node_dir::stored(&config.directory)?)?;
+    let nodes = SlotKey::lock_all(&slots, config.network, &platform, &ledger_files::stored(&config.directory)?)?;
     let (mut reason, mut is_removed) = (String::new(), false);
     for address in std::iter::once(&config.peer_address).chain(config.peers.values()) {
         for node in &nodes {
@@ -124,35 +123,21 @@ pub async fn ask_running_nodes(dir: &Path) -> Result<LedgerKeys, Failure> {
     ))
 }
 
-/// Adds the peers to `node.toml` that the operator did not list.
-///
-/// # Errors
-/// If the file is not valid or not writable.
-pub fn add_peers(file: &Path, peers: impl IntoIterator<Item = (NodeId, String)>) -> Result<(), Failure> {
-    let text = synod_files::text(file, synod_files::SMALL_FILE_BYTES_MAX)?;
-    let mut config = NodeConfig::parse(&text).hint("correct node.toml")?;
-    let mut lines = String::new();
-    for (slot, address) in peers {
-        if let Entry::Vacant(unknown) = config.peers.entry(slot) {
-            lines += &format!("{slot} = {address:?}\n");
-            unknown.insert(address);
-        }
-    }
-    if lines.is_empty() {
-        return Ok(());
-    }
-    // Keep the operator's comments, unless the table has an unusual form.
-    let extended = match text.split_once("\n[peers]\n") {
-        Some((before, after)) => format!("{before}\n[peers]\n{lines}{after}"),
-        None => format!("{}\n\n[peers]\n{lines}", text.trim_end()),
-    };
-    let is_complete = NodeConfig::parse(&extended).is_ok_and(|found| found.peers == config.peers);
-    write(file, if is_complete { extended } else { config.to_toml() }.as_bytes(), Access::Public)
-}
-
 const CREATE: &str = "create the node's directory with synod node init";
 
 const VERIFY: &str = "synod ledger verify checks the ledger of this node";
+
+/// What the operator of this node can do if members replaced its key.
+fn key_replaced_hint(dir: &NodeDir) -> &'static str {
+    if dir.join(NEXT_SLOT_KEY_FILE.0).exists() { NEXT_KEY } else { INSTALL_KEY }
+}
+
+const INSTALL_KEY: &str = "if members replaced the key, copy the new slot.key and slot.crt to the node's directory; if you do not have \
+                           them, create another key: synod node renew --dir DIR";
+
+/// The hint for a node that has stopped while it has a next key.
+pub const NEXT_KEY: &str =
+    "if members accepted the node's new key, start the node with the version that created the key";
 
 #[cfg(test)]
 mod tests {
@@ -160,8 +145,8 @@ mod tests {
     use synod_crypto::x509::applicant_certificate;
 
     use super::*;
-    use crate::platform::SLOT_KEY_FILE;
-    use crate::sandbox::made_for_test;
+    use crate::node_dir::SLOT_KEY_FILE;
+    use crate::testing::made_for_test;
 
     #[test]
     fn a_crash_while_the_next_key_is_installed_loses_no_key() {

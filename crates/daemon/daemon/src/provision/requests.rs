@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,15 +16,14 @@ use tokio::time::{Instant, sleep_until};
 
 use super::approvals::AwaitedApprovals;
 use super::slot_key::SlotKey;
-use super::stored_ledger;
-use crate::command::init::{NO_NETWORK, creates_keys_at_start};
-use crate::command::run_node::{REMOVED, key_replaced_hint};
-use crate::failure::{Failure, Hint};
-use crate::sandbox::NODE_CONFIG;
+use super::{key_replaced_hint, stored_ledger};
+use crate::failure::{Failure, Hint, REMOVED};
+use crate::log;
+use crate::node_dir::{NO_NETWORK, NodeDir};
 
 /// Requests the network's keys from all peers, and answers those that wait too.
 pub struct KeyRequests<'a> {
-    dir: &'a Path,
+    dir: &'a NodeDir,
     slots: &'a [SlotKey],
     platform: &'a Arc<Platform>,
     config: NodeConfig,
@@ -45,7 +43,12 @@ impl<'a> KeyRequests<'a> {
     ///
     /// # Errors
     /// If the settings or the ledger are not usable.
-    pub fn new(dir: &'a Path, slots: &'a [SlotKey], host: &Host, platform: &'a Arc<Platform>) -> Result<Self, Failure> {
+    pub fn new(
+        dir: &'a NodeDir,
+        slots: &'a [SlotKey],
+        host: &Host,
+        platform: &'a Arc<Platform>,
+    ) -> Result<Self, Failure> {
         let config = load(dir)?;
         if config.network == NO_NETWORK {
             return Err(Failure::new(
@@ -128,14 +131,16 @@ impl<'a> KeyRequests<'a> {
         for (peer, address) in peers.remove_entry(&first).into_iter().chain(peers) {
             match self.copy_from(&address, slot, provision, host).await? {
                 Ok(()) => return Ok(!host.is_new()),
-                Err(error) => tracing::warn!(%peer, %error, "cannot copy the state of this node"),
+                Err(error) => {
+                    tracing::warn!(target: log::KEY_REQUESTS, %peer, %error, "cannot copy the state of this node")
+                }
             }
             // A copy that fails after its ledger was verified leaves that ledger.
             if !host.is_new() {
                 break;
             }
         }
-        tracing::warn!("no copy of the state has arrived; applying the whole ledger instead");
+        tracing::warn!(target: log::KEY_REQUESTS, "no copy of the state has arrived; applying the whole ledger instead");
         Ok(!host.is_new())
     }
 
@@ -166,7 +171,7 @@ impl<'a> KeyRequests<'a> {
     /// Whether the node waits for the approvals of a recovery: it is new, and has a ledger but no peer to ask.
     fn recovers_network(&self) -> bool {
         let node = self.listed();
-        self.config.peers.is_empty() && node.has_ledger() && !node.is_listed() && creates_keys_at_start(self.dir)
+        self.config.peers.is_empty() && node.has_ledger() && !node.is_listed() && self.dir.creates_keys_at_start()
     }
 
     fn read_ledger(&mut self, host: &Host) -> Result<(), Failure> {
@@ -187,7 +192,7 @@ impl<'a> KeyRequests<'a> {
         // Operators may correct the settings.
         match load(self.dir) {
             Ok(config) => self.config = config,
-            Err(failure) => tracing::warn!(%failure, "cannot load the settings again"),
+            Err(failure) => tracing::warn!(target: log::KEY_REQUESTS, %failure, "cannot load the settings again"),
         }
         if self.config.peers.is_empty() && self.rounds > 1 {
             let hint = "add the peer addresses of the other nodes under [peers]";
@@ -217,6 +222,7 @@ impl<'a> KeyRequests<'a> {
         {
             let nodes: Vec<_> = nodes.iter().map(ToString::to_string).collect();
             tracing::info!(
+                target: log::KEY_REQUESTS,
                 "the network's keys need the nodes of {actors} more organisation(s); start some of these nodes: {}",
                 nodes.join(", ")
             );
@@ -241,7 +247,7 @@ impl<'a> KeyRequests<'a> {
         let (reason, hint) = (error.to_string(), hint(&error, self.dir));
         let earlier = self.errors.insert(peer, error);
         if earlier.is_none_or(|earlier| earlier.to_string() != reason) {
-            tracing::info!(%peer, reason, hint, "no keys from this node yet; waiting");
+            tracing::info!(target: log::KEY_REQUESTS, %peer, reason, hint, "no keys from this node yet; waiting");
         }
         // One peer may lie. A node without a ledger was never accepted, and may know only one address.
         let removed = self.errors.values().filter(|error| matches!(error, ProvisionError::Removed)).count();
@@ -261,14 +267,14 @@ impl<'a> KeyRequests<'a> {
         let node = Arc::clone(self.listed());
         tokio::spawn(async move {
             if let Some(Err(error)) = permit.unless_evicted(node.serve(io)).await {
-                tracing::debug!(%error, "a node got no shares");
+                tracing::debug!(target: log::KEY_REQUESTS, %error, "a node got no shares");
             }
         });
     }
 }
 
 /// What the operator of the node in `dir` can do if a peer hands over no keys. Connections fail as long as the peer is off.
-fn hint(error: &ProvisionError, dir: &Path) -> Option<&'static str> {
+fn hint(error: &ProvisionError, dir: &NodeDir) -> Option<&'static str> {
     match error {
         ProvisionError::NotListed => Some("submit the node's proposal, and let members accept it"),
         ProvisionError::Removed => Some(key_replaced_hint(dir)),
@@ -290,8 +296,8 @@ fn hint(error: &ProvisionError, dir: &Path) -> Option<&'static str> {
     }
 }
 
-fn load(dir: &Path) -> Result<NodeConfig, Failure> {
-    NodeConfig::load(&dir.join(NODE_CONFIG)).hint("correct node.toml")
+fn load(dir: &NodeDir) -> Result<NodeConfig, Failure> {
+    dir.config().hint("correct node.toml")
 }
 
 /// What a peer answered to the key at this place.
@@ -333,9 +339,9 @@ mod tests {
 
     use super::*;
     use crate::platform;
-    use crate::sandbox::made_for_test;
+    use crate::testing::made_for_test;
 
-    async fn request_keys(dir: &Path) -> Result<Provision, Failure> {
+    async fn request_keys(dir: &NodeDir) -> Result<Provision, Failure> {
         let platform = Arc::new(platform::of_node(dir).unwrap());
         let slots = SlotKey::read_all(dir, &platform).unwrap();
         let mut host = Host::open(load(dir).unwrap()).unwrap();
@@ -356,7 +362,7 @@ mod tests {
     #[tokio::test]
     async fn one_lying_peer_does_not_keep_nodes_from_their_keys() {
         let net = made_for_test(3);
-        let [first, second, third] = [1, 2, 3].map(|id| net.path().join(format!("node-{id}")));
+        let [first, second, third] = [1, 2, 3].map(|id| NodeDir::new(net.path().join(format!("node-{id}"))));
         tokio::spawn(lie(TcpListener::bind(load(&third).unwrap().peer_address).await.unwrap()));
         // The first node to have both shares no longer answers the other.
         let provision = tokio::select! {
@@ -368,7 +374,7 @@ mod tests {
         // The lie has an effect: most peers of this node tell it.
         let mut config = load(&first).unwrap();
         config.peers.retain(|peer, _| *peer == NodeId(3));
-        std::fs::write(first.join(NODE_CONFIG), config.to_toml()).unwrap();
+        first.write_config(&config).unwrap();
         let refused = request_keys(&first).await.unwrap_err();
         assert!(refused.to_string().contains("this node was removed"), "{refused}");
     }

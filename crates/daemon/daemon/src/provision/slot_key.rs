@@ -10,8 +10,10 @@ use synod_types::Digest;
 
 use super::{CREATE, VERIFY};
 use crate::failure::{Failure, Hint};
-use crate::node_dir::{NEXT_SLOT_CERTIFICATE, SLOT_CERTIFICATE, read_certificate};
-use crate::platform::{self, KeyFile, NEXT_SLOT_KEY_FILE, SLOT_KEY_FILE};
+use crate::node_dir::{
+    KeyFile, NEXT_SLOT_CERTIFICATE, NEXT_SLOT_KEY_FILE, SLOT_CERTIFICATE, SLOT_KEY_FILE, read_certificate,
+};
+use crate::platform;
 
 /// The key with which the node may get the network's keys. Until members accept the next key, it is the old one.
 pub struct SlotKey {
@@ -46,6 +48,11 @@ impl SlotKey {
             }
         }
         Ok(keys)
+    }
+
+    /// The last key of [`Self::read_all`].
+    pub fn read_current(dir: &Path, platform: &Platform) -> Result<Self, Failure> {
+        Ok(Self::read_all(dir, platform)?.pop().expect("a node has at least one key"))
     }
 
     /// One locked node for each of these keys.

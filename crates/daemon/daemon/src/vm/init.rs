@@ -25,8 +25,9 @@ use zeroize::Zeroizing;
 use super::settings::{ENDORSEMENTS, Interface, Settings};
 use super::{PLATFORM_KEY_ITEM, interface};
 use crate::failure::{Failure, Hint, unreadable};
+use crate::file::{Access, write};
+use crate::node_dir::{IN_VM, NODE_CONFIG};
 use crate::platform::create_key_in_memory;
-use crate::sandbox::{Access, NODE_CONFIG, write};
 
 /// Whether this process is the first one of a VM.
 pub fn is_init() -> bool {
@@ -81,7 +82,7 @@ fn prepare_kernel() -> io::Result<()> {
 
 /// Writes the node's directory, which is in memory.
 fn write_node(settings: &Settings) -> Result<(), Failure> {
-    let dir = Path::new(NODE);
+    let dir = Path::new(IN_VM);
     settings.write_files(dir)?;
     write(&endorsements(), settings.endorsements.as_bytes(), Access::Public)?;
     // The operator must not choose which files the node writes.
@@ -107,7 +108,7 @@ fn load(name: &str) -> Result<(), Errno> {
 fn run() -> Result<ExitStatus, Failure> {
     let hint = "use the image of synod image build";
     let mut node = Command::new(INIT);
-    node.arg0("synod").args(["node", "run", "--dir", NODE, "--vm-disk", DISK]).env_clear().env("NO_COLOR", "1");
+    node.arg0("synod").args(["node", "run", "--dir", IN_VM, "--vm-disk", DISK]).env_clear().env("NO_COLOR", "1");
     let mut node = node.spawn().hint(hint)?;
     stop_with_power_button(&node);
     thread::spawn(follow_settings);
@@ -120,7 +121,7 @@ fn follow_settings() {
         thread::sleep(SETTINGS_AGE_MAX);
         let Ok(settings) = Settings::read(Path::new(DISK)) else { continue };
         // The next round tries again.
-        let _ = settings.write_operator_files(Path::new(NODE));
+        let _ = settings.write_operator_files(Path::new(IN_VM));
         let known = fs::read_to_string(endorsements()).unwrap_or_default();
         if settings.endorsements != known
             && write(&endorsements(), settings.endorsements.as_bytes(), Access::Public).is_ok()
@@ -132,7 +133,7 @@ fn follow_settings() {
 
 /// The endorsements of the platform, in memory.
 fn endorsements() -> PathBuf {
-    Path::new(NODE).with_file_name(ENDORSEMENTS)
+    Path::new(IN_VM).with_file_name(ENDORSEMENTS)
 }
 
 /// How long the node may use files that the operator has replaced: soon enough to see the effect, for one read of 2 MiB.
@@ -178,10 +179,7 @@ pub const MODULES: [&str; 11] = [
 ];
 
 /// How the lines of this process begin.
-pub const PREFIX: &str = "synod vm:";
-
-/// The node's directory, in memory.
-pub const NODE: &str = "/run/synod/node";
+const PREFIX: &str = "synod vm:";
 
 /// The kernel's own limit for one process.
 const OPEN_FILES_MAX: u64 = 1 << 20;

@@ -29,14 +29,12 @@ use synod_crypto::Certificate;
 use synod_crypto::slot::slot_of;
 use synod_host::{LEDGER_START, NodeConfig};
 
-use super::disk::DISK;
-use crate::command::init::{NO_NETWORK, PROPOSAL, RELEASE, REQUEST, creates_keys_at_start};
 use crate::failure::{Failure, Hint, unreadable, unwritable};
-use crate::node_dir::{NEXT_SLOT_CERTIFICATE, SLOT_CERTIFICATE};
-use crate::platform::{NEXT_SLOT_KEY_FILE, SLOT_KEY_FILE};
-use crate::provision::add_peers;
-use crate::provision::approvals::APPROVALS;
-use crate::sandbox::{Access, NODE_CONFIG, SERVICE_CERTIFICATE, write};
+use crate::file::{Access, write};
+use crate::node_dir::{
+    APPROVALS, DISK, NEXT_SLOT_CERTIFICATE, NEXT_SLOT_KEY_FILE, NO_NETWORK, NodeDir, PROPOSAL, RELEASE, REQUEST,
+    SERVICE_CERTIFICATE, SLOT_CERTIFICATE, SLOT_KEY_FILE,
+};
 
 /// The settings of one VM.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -80,7 +78,7 @@ impl Settings {
     pub fn of_node(node: &Path, config: NodeConfig, interface: Interface) -> Result<Self, Failure> {
         let [operator_files, node_files] = [read_files(node, &OPERATOR_FILES)?, read_files(node, &NODE_FILES)?];
         if let Some(missing) = OWN_KEY.into_iter().find(|name| !node_files.contains_key(*name))
-            && !creates_keys_at_start(node)
+            && !NodeDir::new(node).creates_keys_at_start()
         {
             return Err(unreadable(&node.join(missing))(ErrorKind::NotFound.into()));
         }
@@ -171,7 +169,7 @@ pub fn import(node: &Path) -> Result<(), Failure> {
     let disk = node.join(DISK);
     let Ok((_, Some(settings))) = read_part(&disk, FROM_NODE) else { return Ok(()) };
     write_files(node, &NODE_FILES, &settings.node_files)?;
-    add_peers(&node.join(NODE_CONFIG), settings.node.peers)?;
+    NodeDir::new(node).add_peers(settings.node.peers)?;
     // The new files must survive a power loss before the disk no longer has them.
     File::open(node).and_then(|dir| dir.sync_all()).map_err(unwritable(node))?;
     write_part(&disk, FROM_NODE, None)
@@ -287,7 +285,7 @@ mod tests {
     use synod_types::NodeId;
 
     use super::*;
-    use crate::sandbox::made_for_test;
+    use crate::testing::made_for_test;
 
     /// A node, its settings, and an empty disk in its directory.
     fn made() -> (tempfile::TempDir, PathBuf, Settings) {
@@ -299,7 +297,7 @@ mod tests {
     }
 
     fn settings(node: &Path) -> Settings {
-        let config = NodeConfig { file: None, ..NodeConfig::load(&node.join(NODE_CONFIG)).unwrap() };
+        let config = NodeConfig { file: None, ..NodeDir::new(node).config().unwrap() };
         let [address, gateway] = ["10.0.0.7", "10.0.0.1"].map(|address| address.parse().unwrap());
         let interface = Interface { address, prefix: 24, gateway, name_server: None };
         Settings::of_node(node, config, interface).unwrap()

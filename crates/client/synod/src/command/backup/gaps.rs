@@ -3,12 +3,12 @@
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
+use synod_daemon::ledger_files::files;
 use synod_types::LogIndex;
 use synod_types::chunk::FileHeader;
 
 use super::copy::{Chunk, Copy};
 use super::{Interrupted, NEW_DIRECTORY, describe, first_index, read, refusal};
-use crate::command::ledger::files;
 use crate::failure::Failure;
 
 /// Copies the records that are missing between the files in `dir`. The `node` must have the copy's history.

@@ -11,15 +11,15 @@ use std::path::{Path, PathBuf};
 
 use serde_json::json;
 use synod_client::Network;
+use synod_daemon::ledger_files::{files, ledger_dir};
+use synod_daemon::node_dir::{DISK, NODE_CONFIG};
 use synod_types::chunk::parse_file_name;
 use synod_types::{LogIndex, View};
 
 use self::copy::{Chunk, Copy, Refused, Unusable};
-use super::ledger::{files, ledger_dir};
 use crate::cli::BackupArgs;
 use crate::failure::{Failure, Hint, cannot_read, unreadable, unwritable};
-use crate::sandbox::NODE_CONFIG;
-use crate::{image, output};
+use crate::output;
 
 /// Copies the ledger.
 ///
@@ -31,7 +31,7 @@ pub fn backup(args: &BackupArgs, json: bool) -> Result<(), Failure> {
         (None, Some(network)) => local_node(network)?,
         (None, None) => return Err(Failure::new("no node was named", "set --node to a node's directory")),
     };
-    if node.join(image::DISK).exists() {
+    if node.join(DISK).exists() {
         let hint = "stop the VM, and export the ledger: synod image export --disk DIR/disk --out COPY";
         return Err(Failure::new("this node runs in a VM, which has its ledger", hint));
     }
@@ -89,6 +89,12 @@ enum Interrupted {
 impl From<Failure> for Interrupted {
     fn from(failure: Failure) -> Self {
         Self::Failed(failure)
+    }
+}
+
+impl From<synod_daemon::failure::Failure> for Interrupted {
+    fn from(failure: synod_daemon::failure::Failure) -> Self {
+        Failure::from(failure).into()
     }
 }
 

@@ -1,6 +1,7 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
+use synod_daemon::ledger_files::first_record;
 use synod_ledger::SealedBlock;
 use synod_types::boundary::LogRecord;
 use synod_types::chunk::{FileHeader, append_record, file_name};
@@ -8,7 +9,6 @@ use synod_types::{Decode, Digest, Encode, Seqno};
 use tempfile::TempDir;
 
 use super::*;
-use crate::node_dir::first_record;
 use crate::sandbox::made_for_test;
 
 static GENESIS: LazyLock<LogRecord> =

@@ -11,24 +11,24 @@ use synod_describe::settings_diff;
 use synod_governance::document::{Change, Document, diff};
 use synod_governance::renewal::{Expiring, expiring};
 use synod_governance::{Constitution, Role};
+use synod_worker::AdapterKit;
 
+use super::session::Session;
 use crate::cli::{ConstitutionCommand, ConstitutionDiffArgs};
 use crate::command::node::warn_of_refused_settings;
 use crate::failure::{Failure, Hint};
+use crate::founding::{Founding, Refused, read_expected};
 use crate::output;
-use crate::sandbox::{Founding, Refused, read_expected};
-
-use super::session::Session;
 
 /// Prints the constitution in force, compares it with a file, or checks a new one.
 ///
 /// # Errors
 /// If no node responds, a node refuses, the new constitution is invalid, or the constitution differs from the file.
-pub async fn constitution(command: ConstitutionCommand, json: bool) -> Result<(), Failure> {
+pub async fn constitution(command: ConstitutionCommand, kits: &[AdapterKit], json: bool) -> Result<(), Failure> {
     let args = match command {
         ConstitutionCommand::Show(args) => args,
-        ConstitutionCommand::Check(args) => return check(&args.file, json),
-        ConstitutionCommand::Diff(args) => return compare(&args, json).await,
+        ConstitutionCommand::Check(args) => return check(&args.file, kits, json),
+        ConstitutionCommand::Diff(args) => return compare(&args, kits, json).await,
     };
     let session = Session::open(&args.network)?;
     let answer = session.governance.constitution().await?;
@@ -48,7 +48,7 @@ fn parse(toml: &str) -> Result<Constitution, Failure> {
 }
 
 /// Prints how the constitution in force differs from the file.
-async fn compare(args: &ConstitutionDiffArgs, json: bool) -> Result<(), Failure> {
+async fn compare(args: &ConstitutionDiffArgs, kits: &[AdapterKit], json: bool) -> Result<(), Failure> {
     let AgreedConstitution { view, silent } = Session::open(&args.network)?.governance.agreed_constitution().await?;
     if let Some(node) = silent.first() {
         // It may be the only honest one.
@@ -59,7 +59,7 @@ async fn compare(args: &ConstitutionDiffArgs, json: bool) -> Result<(), Failure>
     }
     let mut in_force = parse(&view.toml)?;
     let mut expected =
-        read_expected(&args.file, &in_force.adapters).map_err(|refused| refused.into_failure(&args.file))?;
+        read_expected(&args.file, &in_force.adapters, kits).map_err(|refused| refused.into_failure(&args.file))?;
     let mut nodes = Vec::new();
     if expected.nodes.is_empty() {
         // The program that founds a network chooses its protocol, unless the document does.
@@ -145,8 +145,8 @@ fn shortened(toml: &str) -> String {
 /// Five lines of a usual terminal: most certificates and policies are shorter.
 const LINE_CHARS_MAX: usize = 400;
 
-fn check(file: &Path, json: bool) -> Result<(), Failure> {
-    match Founding::read(file, NODES) {
+fn check(file: &Path, kits: &[AdapterKit], json: bool) -> Result<(), Failure> {
+    match Founding::read(file, NODES, kits) {
         Ok(founding) => fits(file, &founding.genesis.constitution, json),
         Err(refused) => {
             if let (true, Refused::Problems(problems)) = (json, &refused) {

@@ -10,13 +10,13 @@ use base64::prelude::BASE64_STANDARD;
 use serde::{Deserialize, Serialize};
 use synod_client::governance::finish;
 use synod_crypto::Certificate;
+use synod_daemon::file::{self, Access};
 use synod_files::{LARGE_FILE_BYTES_MAX, SMALL_FILE_BYTES_MAX};
 use synod_governance::bounded::Blob;
 use synod_governance::statement::{Body, Unsigned};
 use synod_types::{Digest, Time};
 
 use crate::failure::{Failure, Hint, already_exists};
-use crate::sandbox::{self, Access};
 
 /// The JSON form of an unsigned statement.
 #[derive(Debug, Serialize, Deserialize)]
@@ -108,11 +108,11 @@ pub fn write(out: &Path, unsigned: &Unsigned) -> Result<(), Failure> {
             .is_some_and(|earlier| file == json || fs::read(file).is_ok_and(|old| old == earlier.to_be_signed()))
     };
     if let Some(other) = [json.as_path(), out].into_iter().find(|file| file.exists() && !is_earlier(file)) {
-        return Err(already_exists(other, "choose a new file with --out"));
+        return Err(already_exists(other, "choose a new file with --out").into());
     }
     let text = serde_json::to_string_pretty(&Prepared::of(unsigned)?).expect("texts and numbers have a JSON form");
-    sandbox::write(&json, (text + "\n").as_bytes(), Access::Public)?;
-    sandbox::write(out, &unsigned.to_be_signed(), Access::Public)?;
+    file::write(&json, (text + "\n").as_bytes(), Access::Public)?;
+    file::write(out, &unsigned.to_be_signed(), Access::Public)?;
     eprintln!("sign {}; the statement is in {}", out.display(), json.display());
     eprintln!("hint: openssl dgst -sha256 -sign KEY -out SIGNATURE {}", out.display());
     Ok(())

@@ -1,14 +1,12 @@
 //! Tests of the directory and the proposal that `synod node join` creates.
 
 use clap::Parser;
-
+use synod_crypto::{Certificate, NodeKey};
+use synod_daemon::node_dir::{KeyFile, SLOT_KEY_FILE};
 use zeroize::Zeroizing;
-
-use synod_crypto::Certificate;
 
 use super::*;
 use crate::cli::{Cli, Command, NodeCommand};
-use crate::platform::{KeyFile, SLOT_KEY_FILE};
 use crate::sandbox::made_for_test;
 
 const OWNER: &str = "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa";
@@ -109,9 +107,9 @@ fn later_joiners_find_earlier_ones_in_the_network_file() {
 #[test]
 fn the_proposal_reads_back_as_the_action() {
     let net = made_for_test(1);
-    let key = NodeKey::generate();
     let platform = platform::of_node(&net.path().join("node-1")).unwrap();
-    let entry = entry(&args(net.path(), &[]).node, None, &key, &platform).unwrap();
+    let key = NewKey::generate(&["localhost".into()], &platform).unwrap();
+    let entry = key.entry(&args(net.path(), &[]).node.applicant(), None).unwrap();
     let proposal = Proposal::text("n".into(), Action::AddNode(entry.clone()));
     let table: toml::Table = toml::from_str(&proposal).unwrap();
     let action = table["action"].as_array().unwrap()[0].clone();

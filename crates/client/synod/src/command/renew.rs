@@ -1,0 +1,45 @@
+//! `synod node renew` and `synod node reseal`: give a node a key that this build can read.
+
+use synod_daemon::admission::NextKey;
+use synod_daemon::{platform, vm};
+
+use crate::cli::{NodeRenewArgs, NodeResealArgs};
+use crate::failure::Failure;
+use crate::output;
+
+/// Creates the key beside the old one, and prints the proposal.
+///
+/// # Errors
+/// If the directory contains no node of a network, or is not writable.
+pub fn renew(args: &NodeRenewArgs, json: bool) -> Result<(), Failure> {
+    vm::import(&args.dir)?;
+    let NextKey { slot, id, proposal } =
+        NextKey::create(&args.dir, &platform::of_node(&args.dir)?, args.release.as_deref())?;
+    if json {
+        return output::json(&serde_json::json!({"slot": slot.0, "key": id.to_hex(), "proposal": proposal}));
+    }
+    output::text(&proposal)?;
+    eprintln!("the next key of node {slot} is in {}", args.dir.display());
+    eprintln!(
+        "hint: submit the proposal. Once members accept it, the node stops: start it again with this version. \
+         A suspended node does not stop by itself"
+    );
+    Ok(())
+}
+
+/// Seals the keys of a stopped node for this version of the program.
+///
+/// # Errors
+/// If a key was sealed on another platform, or a file is unreadable or not writable.
+pub fn reseal(args: &NodeResealArgs) -> Result<(), Failure> {
+    vm::import(&args.dir)?;
+    let dir = args.dir.display();
+    match platform::reseal(&args.dir)? {
+        true => eprintln!(
+            "sealed the keys in {dir} for this version\nhint: if members have rules for code, record the new version too: \
+             synod node renew --dir {dir}"
+        ),
+        false => eprintln!("the keys in {dir} are already sealed for this version"),
+    }
+    Ok(())
+}

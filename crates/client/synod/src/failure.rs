@@ -1,0 +1,87 @@
+//! The errors of commands, each with a hint.
+
+use std::error::Error;
+use std::process::ExitCode;
+use std::{fmt, io};
+
+use synod_daemon::failure;
+
+pub use synod_daemon::failure::{already_exists, cannot_read, unreadable, unwritable};
+
+/// The error of a command. It wraps the daemon's, so that `?` also converts the errors of client crates, which the daemon must not know.
+#[derive(Debug)]
+pub struct Failure(failure::Failure);
+
+impl Failure {
+    /// Creates a failure from an error and a hint, which is printed after `hint:`.
+    pub fn new(error: impl Into<Box<dyn Error + Send + Sync>>, hint: impl Into<String>) -> Self {
+        Self(failure::Failure::new(error, hint))
+    }
+
+    /// Sets a specific exit status.
+    #[must_use]
+    pub fn with_exit(self, exit: u8) -> Self {
+        Self(self.0.with_exit(exit))
+    }
+
+    /// What the user can do.
+    pub fn hint(&self) -> &str {
+        self.0.hint()
+    }
+
+    /// Prints the error, its causes and the hint to standard error.
+    pub fn report(&self) -> ExitCode {
+        self.0.report()
+    }
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+impl From<failure::Failure> for Failure {
+    fn from(failure: failure::Failure) -> Self {
+        Self(failure)
+    }
+}
+
+impl From<synod_files::FileError> for Failure {
+    fn from(error: synod_files::FileError) -> Self {
+        Self(error.into())
+    }
+}
+
+impl From<synod_client::ClientError> for Failure {
+    fn from(error: synod_client::ClientError) -> Self {
+        let hint = error.hint().to_owned();
+        Self::new(error, hint)
+    }
+}
+
+/// Converts the error of a program that does not start. `if_missing` is the hint if it is not installed.
+pub fn cannot_run(program: &str, if_missing: &str) -> impl FnOnce(io::Error) -> Failure {
+    move |error| {
+        let hint = if error.kind() == io::ErrorKind::NotFound { if_missing } else { "check the program" };
+        Failure::new(format!("cannot run {program}: {error}"), hint)
+    }
+}
+
+/// The hint for data that this program cannot decode.
+pub const SAME_VERSION: &str = "use the version of synod that the network runs";
+
+/// Adds hints to errors.
+pub trait Hint<T> {
+    /// Returns the value, or a failure with this hint.
+    ///
+    /// # Errors
+    /// If `self` is an error.
+    fn hint(self, hint: impl Into<String>) -> Result<T, Failure>;
+}
+
+impl<T, E: Into<Box<dyn Error + Send + Sync>>> Hint<T> for Result<T, E> {
+    fn hint(self, hint: impl Into<String>) -> Result<T, Failure> {
+        self.map_err(|error| Failure::new(error, hint))
+    }
+}

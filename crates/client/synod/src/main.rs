@@ -1,0 +1,5 @@
+//! The program `synod`, with the built-in adapters.
+
+fn main() -> std::process::ExitCode {
+    synod::main(&synod::kits())
+}

@@ -1,0 +1,65 @@
+//! Creates the keys of nodes, and the proposals with which members admit them. A key leaves this module only sealed.
+
+mod first_key;
+mod next_key;
+
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+use synod_attest::{Binding, Evidence};
+use synod_crypto::x509::{Validity, applicant_certificate};
+use synod_crypto::{Certificate, NodeKey};
+use synod_governance::bounded::Blob;
+use synod_governance::limits::EVIDENCE_BYTES_MAX;
+use synod_governance::{Action, Admission};
+use synod_tee::Platform;
+
+use crate::clock::now;
+use crate::failure::{Failure, Hint};
+
+pub(crate) use self::first_key::create_keys_at_start;
+pub use self::first_key::{Applicant, NewKey, NewNode, host_of, owner};
+pub use self::next_key::NextKey;
+pub(crate) use self::next_key::replace_unreadable_key;
+
+/// The TOML form of a proposal.
+#[derive(Serialize, Deserialize)]
+pub struct Proposal {
+    /// The explanation.
+    pub note: String,
+    /// The action.
+    pub action: [Action; 1],
+}
+
+impl Proposal {
+    /// The text of a proposal with this action, for `synod proposal submit`.
+    pub fn text(note: String, action: Action) -> String {
+        toml::to_string(&Self { note, action: [action] }).expect("an action has a TOML form")
+    }
+}
+
+/// The evidence with which a node with this key requests its admission. `release` is the signed release of this build, if
+/// there is one.
+///
+/// # Errors
+/// If the platform refuses, the release is unreadable, or the evidence is too large.
+fn admission_evidence(
+    admission: &Admission,
+    key: &NodeKey,
+    platform: &Platform,
+    release: Option<&Path>,
+) -> Result<Blob<EVIDENCE_BYTES_MAX>, Failure> {
+    let release = release.map(|path| synod_files::bytes(path, EVIDENCE_BYTES_MAX)).transpose()?;
+    let evidence = platform.evidence(&Binding::admission(key.verifying_key().digest()));
+    let evidence = evidence.hint("try again: the machine's host may limit how often the processor reports")?;
+    Blob::new(admission.sign(key, &Evidence { release, ..evidence })).hint("vouch with a shorter certificate chain")
+}
+
+/// The certificate of a slot's key, until the node gets one from the service at its start.
+///
+/// # Errors
+/// If a name is invalid.
+fn provisional_certificate(key: &NodeKey, names: &[String]) -> Result<Certificate, Failure> {
+    applicant_certificate(key, names, Validity::endless(now()))
+        .hint("use DNS names or IP addresses for the client addresses")
+}

@@ -1,0 +1,36 @@
+//! Runs a node: unseals its key, gets the network's keys, and connects the host to the enclave.
+//!
+//! This crate is trusted with all keys and data. It has two entry points: [`run()`] is the process of a node, and [`vm::init`] the first
+//! process of a confidential virtual machine. It knows no command line and no client.
+//!
+//! The commands of operators leave their work with a node's key to these modules:
+//!
+//! | module | work |
+//! |---|---|
+//! | [`platform`] | seals and unseals keys |
+//! | [`admission`] | creates a node's key, and the proposal for the members |
+//! | [`founder`] | creates the keys of a new network |
+//! | [`recovery`] | restores the keys of a lost network from shares, and continues its ledger |
+//! | [`disclosure`] | hands keys to the commands for audits and recoveries |
+
+#[macro_use]
+pub mod terminal;
+
+pub mod admission;
+mod clock;
+pub mod disclosure;
+pub mod failure;
+pub mod file;
+pub mod founder;
+pub mod ledger_files;
+mod log;
+pub mod node_dir;
+pub mod platform;
+mod provision;
+pub mod recovery;
+mod run;
+#[cfg(test)]
+mod testing;
+pub mod vm;
+
+pub use run::{RunOptions, run};

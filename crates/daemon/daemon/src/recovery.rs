@@ -1,0 +1,81 @@
+//! Continues a copy of a lost network's ledger in the directory of a new node: the last step of `synod recover`.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use synod_enclave::LockedNode;
+use synod_files::SMALL_FILE_BYTES_MAX;
+use synod_governance::AddNode;
+use synod_host::{HostError, NodeConfig, is_vacant, write_ledger};
+use synod_ledger::SealedBlock;
+use synod_types::{Decode, Digest};
+
+use crate::failure::{Failure, Hint, already_exists};
+use crate::ledger_files::{self, ledger_dir};
+use crate::node_dir::{LEDGER, NODE_CONFIG, NodeDir};
+use crate::platform;
+use crate::provision::SlotKey;
+
+pub use synod_enclave::{seal_auditor_shares, seal_shares};
+
+pub use crate::provision::approvals::{Approvals, MORE_SHARES};
+
+/// A recovery that members have approved.
+pub struct Recovery<'a> {
+    /// The network's ID.
+    pub network: Digest,
+    /// The node that continues the ledger.
+    pub node: &'a AddNode,
+    /// The members' statements and shares.
+    pub approvals: &'a Approvals,
+}
+
+impl Recovery<'_> {
+    /// Continues `copy` in the directory of the new node. Returns the block that records the recovery.
+    ///
+    /// # Errors
+    /// If the node is not the approved one, the approvals do not suffice, or a ledger is unusable.
+    pub fn continue_copy(self, copy: &Path, dir: &NodeDir) -> Result<SealedBlock, Failure> {
+        let Self { network, node, approvals } = self;
+        let mut config =
+            NodeConfig::parse(&synod_files::text(&dir.join(NODE_CONFIG), SMALL_FILE_BYTES_MAX).hint(NEW_NODE)?)
+                .hint(NEW_NODE)?;
+        let platform = Arc::new(platform::of_node(dir)?);
+        let own = SlotKey::read_current(dir, &platform)?;
+        if own.key.verifying_key().to_spki_der() != node.public_key[..] {
+            return Err(Failure::new("the members approved another node", NEW_NODE));
+        }
+        let ledger = dir.join(LEDGER);
+        if !is_vacant(&ledger) {
+            return Err(already_exists(&ledger, NEW_NODE));
+        }
+        let stored = ledger_files::stored(copy)?;
+        let locked = LockedNode::new(network, own.certificate, own.key, &[], platform, &stored);
+        let recovered = approvals.continue_ledger(&locked.hint("synod ledger verify checks the copy")?, &stored)?;
+
+        config.network = network;
+        dir.write_config(&config)?;
+        let draft = dir.join("ledger.draft");
+        let first = recovered.records[0].index;
+        let copied = ledger_files::records(copy)?
+            .take_while(|record| record.as_ref().map_or(true, |record| record.index < first));
+        let all = copied.chain(recovered.records.iter().cloned().map(Ok));
+        write_ledger(&ledger_dir(copy), (&draft, &ledger), network, all, recovered.vote).map_err(|error| {
+            let hint = continue_hint(&error);
+            Failure::new(error, hint)
+        })?;
+        let block = recovered.records.iter().find_map(|record| SealedBlock::from_bytes(&record.payload).ok());
+        Ok(block.expect("a recovery adds a block"))
+    }
+}
+
+const fn continue_hint(error: &HostError) -> &'static str {
+    match error {
+        HostError::Quarantined { .. } => {
+            "use the latest copy of the new node's ledger. Only if there is none, or this command was interrupted, remove that file"
+        }
+        _ => "use a writable copy of the ledger that no node uses, and check the space on the disk of the new node",
+    }
+}
+
+const NEW_NODE: &str = "set --dir to the directory that synod node init created for the new node";

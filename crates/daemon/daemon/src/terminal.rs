@@ -1,0 +1,55 @@
+//! Text for terminals. Messages quote files, nodes and other users, so none may control the terminal.
+
+/// Replaces the standard macro, which panics if the reader of standard error has gone, as in `2>&1 | head`. The text is
+/// [printable](crate::terminal::printable).
+#[macro_export]
+macro_rules! eprint {
+    ($($arguments:tt)*) => {
+        drop(std::io::Write::write_all(&mut std::io::stderr(), $crate::terminal::printable(&format!($($arguments)*)).as_bytes()))
+    };
+}
+
+/// Like [`eprint`](crate::eprint), with a line break.
+#[macro_export]
+macro_rules! eprintln {
+    ($($arguments:tt)+) => {
+        $crate::eprint!("{}\n", format_args!($($arguments)+))
+    };
+}
+
+/// Escapes the characters that control a terminal or the direction of text.
+pub fn printable(text: &str) -> String {
+    escaped(text, |character| character.escape_unicode().to_string())
+}
+
+/// Like [`printable`], with the escapes of JSON. They keep its value.
+pub fn printable_json(json: &str) -> String {
+    escaped(json, |character| format!("\\u{:04x}", u32::from(character)))
+}
+
+fn escaped(text: &str, escape: impl Fn(char) -> String) -> String {
+    let is_hidden =
+        |c| matches!(c, '\u{61c}' | '\u{200b}'..='\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+    let mut printable = String::with_capacity(text.len());
+    for character in text.chars() {
+        match character {
+            '\n' | '\t' => printable.push(character),
+            _ if character.is_control() || is_hidden(character) => printable.push_str(&escape(character)),
+            _ => printable.push(character),
+        }
+    }
+    printable
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn escaped_json_keeps_its_value() {
+        let text = "\u{1b}]0;title\u{7}\u{9b}2J\u{7f}\u{202e}é\r\n";
+        let json = printable_json(&serde_json::to_string(text).unwrap());
+        assert_eq!(json, r#""\u001b]0;title\u0007\u009b2J\u007f\u202eé\r\n""#);
+        assert_eq!(serde_json::from_str::<String>(&json).unwrap(), text);
+    }
+}
