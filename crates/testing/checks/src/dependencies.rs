@@ -98,6 +98,23 @@ const MAY_NAME: &[(&str, &[&str])] = &[
     ("synod-host", &["synod-types"]),
     ("synod-files", &["synod-types", "synod-crypto"]),
     (
+        "synod-daemon",
+        &[
+            "synod-types",
+            "synod-crypto",
+            "synod-ledger",
+            "synod-worker",
+            "synod-governance",
+            "synod-attest",
+            "synod-threshold",
+            "synod-node",
+            "synod-tee",
+            "synod-enclave",
+            "synod-host",
+            "synod-files",
+        ],
+    ),
+    (
         "synod-client",
         &[
             "synod-types",
@@ -154,7 +171,7 @@ const MAY_NAME: &[(&str, &[&str])] = &[
             "synod-corda",
             "synod-attest",
             "synod-tee",
-            "synod-enclave",
+            "synod-daemon",
             "synod-host",
             "synod-files",
             "synod-client",
@@ -289,16 +306,18 @@ fn locked(path: &str) -> BTreeMap<String, BTreeSet<String>> {
 }
 
 /// The output of `cargo metadata`, reduced to names.
-struct Workspace {
+pub struct Workspace {
     /// Every member with its `[dependencies]` and `[build-dependencies]`.
-    direct: BTreeMap<String, BTreeSet<String>>,
+    pub direct: BTreeMap<String, BTreeSet<String>>,
+    /// The folder of every member.
+    pub folder_of: BTreeMap<String, String>,
     /// Every package with its build dependencies, by package id.
     resolved: BTreeMap<String, BTreeSet<String>>,
     name_of: BTreeMap<String, String>,
 }
 
 impl Workspace {
-    fn load() -> Self {
+    pub fn load() -> Self {
         let output = Command::new(env!("CARGO"))
             .args(["metadata", "--locked", "--format-version", "1", "--filter-platform", "x86_64-unknown-linux-gnu"])
             .current_dir(repository::root())
@@ -309,23 +328,26 @@ impl Workspace {
 
         let members: BTreeSet<&str> = array(&metadata["workspace_members"]).map(text).collect();
         let mut direct = BTreeMap::new();
+        let mut folder_of = BTreeMap::new();
         let mut name_of = BTreeMap::new();
         for package in array(&metadata["packages"]) {
             let (id, name) = (text(&package["id"]), text(&package["name"]).to_owned());
             name_of.insert(id.to_owned(), name.clone());
             if members.contains(id) {
                 let built_with = array(&package["dependencies"]).filter(|named| named["kind"] != "dev");
+                let folder = text(&package["manifest_path"]).trim_end_matches("/Cargo.toml");
+                folder_of.insert(name.clone(), repository::relative(folder.as_ref()));
                 direct.insert(name, built_with.map(|named| text(&named["name"]).to_owned()).collect());
             }
         }
         let resolved = array(&metadata["resolve"]["nodes"])
             .map(|node| (text(&node["id"]).to_owned(), array(&node["deps"]).filter_map(built_with).collect()))
             .collect();
-        Self { direct, resolved, name_of }
+        Self { direct, folder_of, resolved, name_of }
     }
 
     /// The names of all transitive build dependencies of `name`.
-    fn all_below(&self, name: &str) -> BTreeSet<String> {
+    pub fn all_below(&self, name: &str) -> BTreeSet<String> {
         let start = self.name_of.iter().find(|(_, of)| *of == name).expect("the crate is a member").0;
         let mut below = BTreeSet::new();
         let mut to_visit = vec![start];

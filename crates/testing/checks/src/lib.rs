@@ -13,3 +13,4 @@ mod limits;
 mod repository;
 mod sources;
 mod tokens;
+mod zones;

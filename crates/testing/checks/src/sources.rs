@@ -2,7 +2,8 @@
 
 use std::fs;
 
-use crate::repository;
+use crate::tokens::{self, Token, starts_with};
+use crate::{imports, repository};
 
 /// Directories with deterministic code: events and time in, actions out.
 const DETERMINISTIC: &[&str] = &["crates/base", "crates/core", "crates/adapters"];
@@ -23,6 +24,9 @@ const FORBIDDEN: &[(&str, &str)] = &[
 
 /// Markers of unfinished work.
 const PROMISES: &[&str] = &["todo!(", "unimplemented!(", "FIXME", "not yet implemented"];
+
+/// The most files with methods of `Node`. Each method can change the whole node, so a reviewer has to read them all.
+const NODE_FILES_MAX: usize = 10;
 
 #[test]
 fn the_core_names_no_clock_socket_file_or_thread() {
@@ -62,6 +66,42 @@ fn no_source_leaves_a_promise_behind() {
         }
     }
     assert!(found.is_empty(), "unfinished code:\n{}", found.join("\n"));
+}
+
+#[test]
+fn few_files_have_methods_of_the_node() {
+    let mut found = Vec::new();
+    visit_production_code("crates/core/node/src", |file, tokens| {
+        let blocks = tokens.split(|token| token.text == "impl").skip(1);
+        let mut types = blocks.map(|mut block| {
+            while block.get(1).is_some_and(|token| token.text == "::") {
+                block = &block[2..];
+            }
+            block
+        });
+        if types.any(|name| starts_with(name, &["Node", "{"])) {
+            found.push(file.to_owned());
+        }
+    });
+    assert!(!found.is_empty(), "the search finds `impl Node`");
+    assert!(found.len() <= NODE_FILES_MAX, "give the new methods to a part of the node; `impl Node` is in {found:#?}");
+}
+
+/// A sandbox publishes the keys of its accounts, and opens its gateway to everyone.
+#[test]
+fn no_module_of_the_program_uses_the_sandbox() {
+    let imports = imports::of_crate("crates/client/synod");
+    assert!(imports.contains_key("sandbox"), "the search finds the sandbox");
+    let found: Vec<_> = imports.values().filter_map(|used| used.get("sandbox")).collect();
+    assert!(found.is_empty(), "move what these lines need out of the sandbox: {found:#?}");
+}
+
+/// Calls `visit` with the path and the tokens of each file below `folder`; tests left out.
+pub fn visit_production_code(folder: &str, mut visit: impl FnMut(&str, &[Token<'_>])) {
+    let files = repository::files_below(folder, ".rs").into_iter().map(|path| repository::relative(&path));
+    for file in files.filter(|file| !file.contains("/tests/") && !file.ends_with("tests.rs")) {
+        visit(&file, &tokens::of_production_code(&repository::read(&file)));
+    }
 }
 
 /// Lines of code below `folder`, each with its place; comments and items for tests left out.

@@ -1,0 +1,109 @@
+//! Checks that the table of trust zones in ARCHITECTURE.md is true.
+
+use std::collections::BTreeSet;
+
+use crate::dependencies::Workspace;
+use crate::{repository, sources};
+
+/// The types of the secret keys of nodes, platforms, services and ledgers, and the ways to get them from a node's directory.
+const SECRETS: &str = "NodeKey PlatformKey ServiceKey LedgerKeys NetworkKeys SessionKeys ApplicationKey AdminKey HistoryKey \
+                       LinkKey AuditorKeys GrantedKeys ReplayKeys unseal unsealed disclosure";
+
+/// Where `crates/client` names some of [`SECRETS`]. ARCHITECTURE.md describes these exceptions.
+const SECRETS_OF_CLIENTS: &[(&str, &str)] = &[
+    // The user of a sandbox or of a migration owns all nodes.
+    ("migrate/", "NodeKey ServiceKey SessionKeys"),
+    ("synod/src/founding.rs", "NodeKey"),
+    ("synod/src/local_network/genesis.rs", "ServiceKey SessionKeys AuditorKeys"),
+    ("synod/src/sandbox/create.rs", "NodeKey"),
+    // Audits open a ledger with a grant, with shares, or through the directory of a node. An auditor's own key is a `NodeKey`.
+    ("synod/src/command/audit.rs", "NodeKey AuditorKeys"),
+    ("synod/src/command/decrypt.rs", "NodeKey SessionKeys AuditorKeys GrantedKeys disclosure"),
+    ("synod/src/command/replay.rs", "ReplayKeys"),
+    ("synod/src/lib.rs", "disclosure"),
+    // An organisation opens its shares with the key of its node, or with its own share key, which is a `NodeKey` too.
+    ("synod/src/command/recover.rs", "disclosure"),
+    ("synod/src/command/share.rs", "NodeKey"),
+    ("synod/src/command/share_backup.rs", "NodeKey"),
+];
+
+#[test]
+fn each_row_lists_the_crates_of_its_folder() {
+    let listed: BTreeSet<_> = rows().into_iter().flatten().collect();
+    let mut existing = BTreeSet::from_iter(repository::crate_folders());
+    existing.retain(|folder| !folder.starts_with("crates/testing/"));
+    let differing: Vec<_> = listed.symmetric_difference(&existing).collect();
+    assert!(differing.is_empty(), "the table of ARCHITECTURE.md and the folders differ in {differing:?}");
+}
+
+/// The crates for tests are in no row, so no shipped crate can depend on one.
+#[test]
+fn shipped_crates_depend_on_their_own_row_or_lower_ones() {
+    let workspace = Workspace::load();
+    let rows = rows();
+    let row_of = |name: &String| rows.iter().position(|row| row.contains(&workspace.folder_of[name]));
+    for (name, used) in &workspace.direct {
+        let Some(own_row) = row_of(name) else { continue };
+        let ours = used.iter().filter(|used| workspace.direct.contains_key(*used));
+        let above: Vec<_> = ours.filter(|used| row_of(used).is_none_or(|row| row < own_row)).collect();
+        assert!(above.is_empty(), "{name} depends on {above:?}, which ARCHITECTURE.md has in a higher row or in none");
+    }
+}
+
+#[test]
+fn the_api_and_the_peers_do_not_know_each_other() {
+    let workspace = Workspace::load();
+    for (one, other) in [("synod-api", "synod-peers"), ("synod-peers", "synod-api")] {
+        assert!(!workspace.all_below(one).contains(other), "{one} must not depend on {other}");
+    }
+}
+
+#[test]
+fn the_daemon_has_no_command_line_and_no_http_client() {
+    let mut below = Workspace::load().all_below("synod-daemon");
+    below.retain(|name| name.starts_with("clap") || name.starts_with("hyper"));
+    assert!(below.is_empty(), "the trusted daemon must not depend on {below:?}");
+}
+
+#[test]
+fn clients_reach_the_enclave_only_through_the_daemon() {
+    let workspace = Workspace::load();
+    let is_in = |name: &str, zone| workspace.folder_of.get(name).is_some_and(|folder| folder.starts_with(zone));
+    // Clients encapsulate requests, measure programs and hide their own memory.
+    let shared = ["synod-encapsulation", "synod-tee"];
+    for (name, used) in workspace.direct.iter().filter(|(name, _)| is_in(name, "crates/client/")) {
+        let inner: Vec<_> =
+            used.iter().filter(|used| is_in(used, "crates/enclave/") && !shared.contains(&used.as_str())).collect();
+        assert!(inner.is_empty(), "{name} must not depend on {inner:?}");
+    }
+}
+
+#[test]
+fn clients_name_secret_keys_only_where_listed() {
+    let mut found = BTreeSet::new();
+    sources::visit_production_code("crates/client", |file, tokens| {
+        let file = file.trim_start_matches("crates/client/");
+        let listed = SECRETS_OF_CLIENTS.iter().map(|(path, _)| *path).find(|path| file.starts_with(path));
+        let named = SECRETS.split(' ').filter(|secret| tokens.iter().any(|token| token.text == *secret));
+        found.extend(named.map(|secret| format!("{}: {secret}", listed.unwrap_or(file))));
+    });
+    let listed = SECRETS_OF_CLIENTS.iter();
+    let listed =
+        listed.flat_map(|(path, secrets)| secrets.split(' ').map(move |secret| format!("{path}: {secret}"))).collect();
+    let new: Vec<_> = found.difference(&listed).collect();
+    assert!(new.is_empty(), "move this work with keys to crates/daemon: {new:#?}");
+    let gone: Vec<_> = listed.difference(&found).collect();
+    assert!(gone.is_empty(), "remove these from SECRETS_OF_CLIENTS: {gone:#?}");
+}
+
+/// The folders of the crates in each row, from the top. A crate is a single word in backquotes in the second column.
+fn rows() -> Vec<Vec<String>> {
+    let document = repository::read("ARCHITECTURE.md");
+    let table = document.lines().skip_while(|line| !line.starts_with("| folder | crates |")).skip(2);
+    let row = |line: &str| {
+        let (zone, rest) = line.strip_prefix("| `")?.split_once("/` |")?;
+        let names = rest.split('|').next()?.split('`').skip(1).step_by(2).filter(|name| !name.contains(['/', ' ']));
+        Some(names.map(|name| format!("crates/{zone}/{name}")).collect())
+    };
+    table.map_while(row).collect()
+}
