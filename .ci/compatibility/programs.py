@@ -80,7 +80,7 @@ def _libraries(root: Path, cargo_options: list[str]) -> tuple[dict[str, str], li
 
 
 def _test_project(project: Path, output: Path, libraries: dict[str, str], search: list[str]) -> None:
-    """Does what `cargo test` does for a project with a library and a folder `tests`."""
+    """Does what `cargo test` does for a project with a library and a folder `tests`, and runs its program."""
     name = tomllib.loads((project / "Cargo.toml").read_text())["package"]["name"].replace("-", "_")
     source, library, tests = project / "src/lib.rs", output / f"lib{name}.rlib", output / "tests"
     options = _options(_dependencies(project, with_itself=False), libraries, search)
@@ -93,6 +93,11 @@ def _test_project(project: Path, output: Path, libraries: dict[str, str], search
             subprocess.run([*rustc, own, "--test", file, "-o", tests], check=True)
             subprocess.run([tests], cwd=project, check=True)
     subprocess.run(["rustdoc", "--test", source, f"--crate-name={name}", own, *options], check=True)
+    if (main := project / "src/main.rs").exists():
+        program = output / name.replace("_", "-")
+        # Each node hashes its program when it starts.
+        subprocess.run([*rustc, own, "-Cstrip=symbols", main, "-o", program], check=True)
+        subprocess.run([program, "sandbox", "--exec", "./story.sh"], cwd=project, check=True)
 
 
 def _dependencies(project: Path, *, with_itself: bool) -> set[str]:
