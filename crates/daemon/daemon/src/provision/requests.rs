@@ -8,8 +8,8 @@ use std::time::Duration;
 use synod_enclave::{Answer, CopyTarget, LockedNode, MissingShares, Provision, ProvisionError, StoredSnapshots};
 use synod_host::{Acceptor, Host, NodeConfig, Permit, dial};
 use synod_tee::Platform;
-use synod_types::NodeId;
 use synod_types::boundary::Append;
+use synod_types::{NodeId, Quorums};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::time::{Instant, sleep_until};
@@ -251,7 +251,8 @@ impl<'a> KeyRequests<'a> {
         }
         // One peer may lie. A node without a ledger was never accepted, and may know only one address.
         let removed = self.errors.values().filter(|error| matches!(error, ProvisionError::Removed)).count();
-        if removed > self.config.peers.len() / 2 && self.nodes.iter().any(|node| node.has_ledger()) {
+        let is_confirmed = Quorums::majorities_of(self.config.peers.len()).commits(removed);
+        if is_confirmed && self.nodes.iter().any(|node| node.has_ledger()) {
             return Err(Failure::new(ProvisionError::Removed, key_replaced_hint(self.dir)).with_exit(REMOVED));
         }
         Ok(None)
