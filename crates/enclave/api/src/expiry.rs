@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::service::Service;
 
-/// Updates [`Service::expiring`] with at most [`SHOWN_MAX`] certificates, and warns the operator once a day.
+/// Updates [`crate::Telemetry::expiring`] with at most [`SHOWN_MAX`] certificates, and warns the operator once a day.
 pub async fn watch(service: Arc<Service>) {
     let mut tables = service.committed.tables.subscribe();
     let mut warned: Option<(Arc<[Expiring]>, Instant)> = None;

@@ -80,7 +80,7 @@ impl Default for QuotaWatch {
 }
 
 impl QuotaWatch {
-    /// Starts with the first check after [`WATCH_INTERVAL`].
+    /// Starts with the first check after `WATCH_INTERVAL`.
     pub fn new() -> Self {
         Self { looked_at: Instant::now(), near: 0 }
     }

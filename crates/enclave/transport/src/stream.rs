@@ -15,7 +15,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use crate::lock::Lock;
 
-/// Sends messages to the host. It may call back into a [`Feed`] before it returns, so callers must hold no lock of a connection.
+/// Sends messages to the host. It may call back into a `Feed` before it returns, so callers must hold no lock of a connection.
 pub type HostSink = Arc<dyn Fn(ToHost) + Send + Sync>;
 
 /// The end for the session. Dropping it closes the connection.
