@@ -325,7 +325,7 @@ fn resume(
     let credentials = Credentials::from_pem(setup.slot_certificate.as_bytes(), slot_key.as_bytes())?;
     let keys = KeyProvider {
         network: tip.network,
-        genesis: genesis.clone().check(|record| Ok::<_, EnclaveError>(record.payload))?,
+        genesis: genesis.clone().danger_unchecked("read_genesis has verified it").payload,
         service: setup.keys.service.clone(),
         // Those of later epochs follow with `Action::EpochBegan`, once these are committed.
         session: EpochKeys::new(setup.keys.session.iter().take(1).cloned().collect(), manager.clone()),

@@ -57,7 +57,7 @@ impl StoredSnapshots {
     /// If the disk is unreadable.
     pub fn list(&self) -> io::Result<Vec<LogIndex>> {
         let Some(files) = &self.0 else { return Ok(Vec::new()) };
-        let mut numbers = files.list()?.check(Ok::<_, io::Error>)?;
+        let mut numbers = files.list()?.danger_unchecked("only names: each snapshot is authenticated when it is read");
         numbers.sort_unstable();
         Ok(numbers.into_iter().rev().map(LogIndex).collect())
     }

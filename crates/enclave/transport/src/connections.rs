@@ -68,8 +68,7 @@ impl Connections {
                 }
             }
             ToEnclave::Received { connection, bytes } => {
-                // TLS validates the bytes.
-                let Ok(bytes) = bytes.check(Ok::<Bytes, std::convert::Infallible>);
+                let bytes = bytes.danger_unchecked("TLS validates the bytes");
                 self.feed(connection, |feed| feed.received(bytes));
             }
             ToEnclave::Written { connection, size } => self.feed(connection, |feed| feed.written(size)),

@@ -45,7 +45,8 @@ impl Approvals {
             node.add_shares(*holder, shares).hint("let this organisation approve the plan again")?;
         }
         let statements = List::new(self.statements.clone()).hint("use the approvals of fewer members")?;
-        let records = (ledger.records)(LogIndex(1)).map(|record| record?.check(Ok));
+        let records =
+            (ledger.records)(LogIndex(1)).map(|record| Ok(record?.danger_unchecked("continue_ledger verifies it")));
         node.continue_ledger(records, statements).map_err(|error| {
             let hint = match &error {
                 ContinueError::Locked(_) => MORE_SHARES,

@@ -23,7 +23,8 @@ impl Store {
 
     /// The IDs of the files.
     pub fn list(&self) -> io::Result<BTreeSet<u64>> {
-        self.files.list()?.check(|ids| Ok(ids.into_iter().collect()))
+        let ids = self.files.list()?.danger_unchecked("only names: each file is authenticated when it is read");
+        Ok(ids.into_iter().collect())
     }
 
     /// The content, if this node has it and can read it.

@@ -212,5 +212,5 @@ pub fn stored(records: Vec<LogRecord>) -> StoredLedger {
 }
 
 fn open<T>(bytes: Untrusted<T>) -> T {
-    bytes.check(Ok::<T, std::convert::Infallible>).unwrap()
+    bytes.danger_unchecked("the test is the host")
 }

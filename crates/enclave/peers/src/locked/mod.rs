@@ -276,7 +276,10 @@ impl PublicLedger {
         calendar: &Calendar,
     ) -> Result<Option<Self>, LockedError> {
         let records = |from| {
-            (ledger.records)(from).map(|record| record.map_err(LockedError::Unreadable)?.check(Ok::<_, LockedError>))
+            (ledger.records)(from).map(|record| match record {
+                Ok(record) => Ok(record.danger_unchecked("each block that is used below is verified first")),
+                Err(error) => Err(LockedError::Unreadable(error)),
+            })
         };
         let Some(genesis) = records(LogIndex(1)).next().transpose()? else { return Ok(None) };
         let malformed = |_| LockedError::Ledger;
@@ -338,8 +341,7 @@ impl PublicLedger {
 /// What everyone can read in the ledger up to a snapshot, if this node has taken it.
 fn public_part(snapshots: &StoredSnapshots, index: LogIndex, network: Digest, own: &[NodeKey]) -> Option<PublicState> {
     let part = snapshots.parts(index).next()?.ok()?;
-    let Ok(part) = part.check(Ok::<_, std::convert::Infallible>);
-    public_state(&part, network, own.iter())
+    part.check(|part| public_state(&part, network, own.iter()).ok_or(())).ok()
 }
 
 /// Checks the node with this key against the node list and the rules in the record whose shares it wants.

@@ -153,7 +153,7 @@ impl KeyProvider {
         // `signed` is the size up to the last block: no signature covers later entries.
         let (mut records, mut signed) = (Vec::new(), 0);
         for record in (self.copy.records)(LogIndex(2)) {
-            let record = record?.check(Ok::<_, io::Error>)?;
+            let record = record?.danger_unchecked("the receiver verifies the copy");
             if record.index > committed {
                 break;
             }
