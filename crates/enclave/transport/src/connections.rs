@@ -7,7 +7,6 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use bytes::Bytes;
 use synod_types::NodeId;
 use synod_types::boundary::{ConnectionId, Listener, Origin, ToEnclave, ToHost};
 use tokio::sync::oneshot;
