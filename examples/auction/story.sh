@@ -9,7 +9,7 @@ request() {
     node=$(jq --raw-output ".nodes[$1 - 1].url" network.json)
     curl --silent --show-error --fail-with-body --max-time 30 --noproxy '*' --cacert service.crt \
         --cert "members/member-$1.crt" --key "members/member-$1.key" \
-        --request "$2" --data "${4:-}" "$node/app/auction/$3"
+        --write-out '\n' --request "$2" --data "${4:-}" "$node/app/auction/$3"
 }
 
 seconds=5
