@@ -1,9 +1,7 @@
 //! The events and actions of a node.
 
-mod query;
-mod request;
-mod status;
-mod stop_reason;
+pub mod opening;
+pub mod reexecution;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,14 +15,11 @@ use synod_types::boundary::{Append, FreeSpace, LedgerRange, LogRecord, ReadFaile
 use synod_types::{Digest, Epoch, LogIndex, NodeId, Time, TxId, Untrusted};
 use synod_worker::{Executed, ToWorker};
 
-use crate::accountability::reexecution::{Reexecuted, Reexecution};
-use crate::reads::opening::{Found, Opening};
+use crate::event::opening::{Found, Opening};
+use crate::event::reexecution::{Reexecuted, Reexecution};
 use crate::snapshot::Snapshot;
 
-pub use self::query::{Query, QueryAnswer, TxStatus};
-pub use self::request::{Answer, ClientRequest, Refusal, Response, SessionValidity};
-pub use self::status::{Availability, Protocols, Role, Status};
-pub use self::stop_reason::StopReason;
+pub use crate::types::*;
 
 /// An event. [`crate::Node::handle`] takes its time as a separate argument.
 #[derive(Debug)]

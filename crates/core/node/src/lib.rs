@@ -22,46 +22,49 @@
 //! - A request ID leads to at most one committed execution within the window of the request table.
 
 mod accountability;
-mod epochs;
+mod context;
+mod continuity;
 mod event;
-mod forgetting;
 mod governance;
+mod key_manager;
+mod keys;
+mod log;
 mod membership;
 mod node;
 mod peer;
 mod probe;
 mod reads;
-mod recover;
 mod redact;
-mod replication;
 mod requests;
 mod resume;
 mod snapshot;
-mod start;
+mod types;
 
-#[cfg(feature = "adversary")]
-pub use accountability::adversary::Lie;
-pub use accountability::reexecution::{Reexecuted, Reexecution};
 pub use accountability::replay::{Replay, ReplayError, ReplayKeys, Replayed};
+#[cfg(feature = "adversary")]
+pub use context::adversary::Lie;
+pub use event::opening::{Found, Opening};
+pub use event::reexecution::{Reexecuted, Reexecution};
 pub use event::{
     Action, Answer, Availability, ClientRequest, EntryFault, Event, GovernanceCommitted, NewService, OldKeys,
     Protocols, Query, QueryAnswer, Refusal, Report, Response, RestoredHistory, Role, SessionValidity, Status,
     StopReason, TxStatus,
 };
-pub use forgetting::SHARES_TIMEOUT;
 pub use governance::audit::{Audit, AuditRefused, Audited};
-pub use governance::auditors::{GrantedKeys, open_grant};
 pub use governance::genesis::{Genesis, GenesisRefused, adapters_named};
-pub use governance::recovery::{HistoryShares, KeyRecords, RecoveryRecord};
 pub use governance::{refusal as governance_refusal, tables as governance_tables};
+pub use key_manager::forgetting::SHARES_TIMEOUT;
+pub use keys::auditors::{GrantedKeys, open_grant};
+pub use keys::recovery::{HistoryShares, KeyRecords, RecoveryRecord};
+pub use log::sealing::CheckRefused;
+pub use log::vote_record::follower_vote;
 pub use membership::attestation::{AttestationRefused, check_peer};
 pub use membership::ignored_leader::BLOCK_TIME_AHEAD_MAX;
 pub use node::Node;
+pub use node::recover::{RecoverError, Recovered};
+pub use node::start::{Config, Start, StartError, Times};
 pub use probe::{NoProbe, Probe, Stage};
 pub use reads::ledger::{CLIENT_READS_AT_ONCE_MAX, CLIENT_READS_WAITING_MAX};
-pub use reads::opening::{Found, Opening};
-pub use recover::{RecoverError, Recovered};
-pub use replication::sealing::CheckRefused;
 pub use requests::disk_space::RESERVE_BYTES_PER_ACTOR_MAX;
 pub use requests::fair_queue::{WAITING_BYTES_MAX, WAITING_REQUESTS_MAX};
 pub use requests::inbox::{
@@ -69,6 +72,4 @@ pub use requests::inbox::{
     WAITING_GOVERNANCE_REQUESTS_MAX, WAITING_GOVERNANCE_REQUESTS_PER_ACTOR_MAX,
 };
 pub use requests::table::WINDOW as REQUEST_ID_WINDOW;
-pub use resume::vote_record::follower_vote;
 pub use snapshot::{PublicState, ReceivedState, Snapshot, SnapshotCopy, SnapshotRefused, open_snapshot, public_state};
-pub use start::{Config, Start, StartError, Times};

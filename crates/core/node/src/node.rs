@@ -1,5 +1,13 @@
 //! [`Node`]: the state machine, and the dispatch of its events.
 
+pub mod clients;
+pub mod follower;
+pub mod layers;
+pub mod leader;
+pub mod records;
+pub mod recover;
+pub mod start;
+
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -11,20 +19,20 @@ use synod_types::boundary::FreeSpace;
 use synod_types::{Encode, LogIndex, NodeId, Time, Untrusted, View, limits};
 
 use crate::accountability::Accountability;
-use crate::epochs::DeferredMessage;
+use crate::continuity::Continuity;
 use crate::event::{Action, Availability, Event, Protocols, Role, Status, StopReason};
-use crate::forgetting::Forgetting;
 use crate::governance::tables::GovernanceTables;
+use crate::key_manager::forgetting::Forgetting;
+use crate::keys::epochs::DeferredMessage;
+use crate::log::Log;
+use crate::log::synced::REPEAT_DELAY;
 use crate::membership::Membership;
+use crate::node::leader::Leader;
 use crate::peer::PeerMessage;
 use crate::probe::Probe;
 use crate::reads::Reads;
-use crate::replication::Log;
-use crate::replication::leader::Leader;
-use crate::replication::synced::REPEAT_DELAY;
 use crate::requests::Requests;
 use crate::requests::inbox::Origin;
-use crate::resume::continuity::Continuity;
 use crate::resume::unconfirmed_peers::UnconfirmedPeers;
 use crate::resume::{KnownNodes, LocalState, Promises, Resuming};
 use crate::snapshot::Schedule;
@@ -81,9 +89,9 @@ enum Timer {
     Consensus,
     /// The next block closes, even if more requests would fit.
     CloseBlock,
-    /// The session keys must be replaced: see [`crate::epochs`].
+    /// The session keys must be replaced: see [`crate::keys::epochs`].
     BeginEpoch,
-    /// Old session keys expire, or shares are missing: see [`crate::forgetting`].
+    /// Old session keys expire, or shares are missing: see [`crate::key_manager::forgetting`].
     OldKeys,
     /// Requests and reads may have expired.
     ExpireRequests,

@@ -2,6 +2,8 @@
 //!
 //! Consensus messages are opaque here. [`synod_consensus`] checks them.
 
+pub mod batch;
+
 use bytes::Bytes;
 use synod_consensus::Promise;
 use synod_crypto::SessionKeys;
@@ -15,10 +17,10 @@ use synod_types::{
 };
 use synod_worker::Reply;
 
+use crate::continuity::Prefix;
 use crate::event::{Answer, ClientRequest, Refusal, Response, SessionValidity};
-use crate::requests::batch::FORWARDED_MAX;
+use crate::peer::batch::FORWARDED_MAX;
 use crate::resume::KnownNodes;
-use crate::resume::continuity::Prefix;
 
 /// A message from one node to another.
 #[derive(Clone, PartialEq, Eq)]
@@ -44,7 +46,7 @@ pub enum PeerMessage {
         acknowledged: Box<Acknowledged>,
         /// Whether less space is free than the operator's reserve.
         space_low: bool,
-        /// The committed transactions, if the log is continuous: see [`crate::resume::continuity`].
+        /// The committed transactions, if the log is continuous: see [`crate::continuity`].
         continuous: Option<Prefix>,
     },
     /// Notifies a node of its removal. Its slot is never used again.

@@ -6,16 +6,16 @@ use std::fmt;
 
 use synod_types::{ByteCount, redacted_debug};
 
-use crate::accountability::reexecution::Reexecution;
+use crate::event::opening::{Found, Opening};
+use crate::event::reexecution::Reexecution;
 use crate::event::{Action, ClientRequest, GovernanceCommitted, QueryAnswer};
 use crate::governance::genesis::Genesis;
 use crate::governance::tables::GovernanceTables;
+use crate::node::start::Config;
 use crate::peer::PeerMessage;
-use crate::reads::opening::{Found, Opening};
 use crate::requests::digest::RequestDigest;
 use crate::requests::table::{RequestKey, RequestTable};
 use crate::snapshot::Snapshot;
-use crate::start::Config;
 
 redacted_debug! {
     ClientRequest { token, adapter, calls: ByteCount::of_each }

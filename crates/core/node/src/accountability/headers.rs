@@ -11,8 +11,8 @@ use synod_types::limits::NODES_MAX;
 use synod_types::{LogIndex, Untrusted};
 
 use crate::event::Action;
+use crate::log::sealing::decode;
 use crate::node::Node;
-use crate::replication::sealing::decode;
 
 /// The headers that were read from disk.
 #[derive(Debug, Default)]

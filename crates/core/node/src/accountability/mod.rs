@@ -8,13 +8,10 @@
 //! ```
 //! Convictions and leases are governance transactions. A node requests them like a client, in the name of its owner.
 
-#[cfg(feature = "adversary")]
-pub mod adversary;
 pub mod forks;
 pub mod headers;
 pub mod leases;
 pub mod proofs;
-pub mod reexecution;
 pub mod replay;
 pub mod statements;
 pub mod validation;
@@ -39,7 +36,7 @@ pub struct Accountability {
     pub validation: validation::Validation,
     pub leases: leases::Leases,
     #[cfg(feature = "adversary")]
-    pub adversary: adversary::Adversary,
+    pub adversary: crate::context::adversary::Adversary,
     /// The earliest time of the next [`Node::review`].
     review_at: Time,
     /// Whether a request of this node waits for its response.

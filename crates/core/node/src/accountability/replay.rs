@@ -11,10 +11,10 @@ use synod_misbehaviour::Offence;
 use synod_types::{AdapterId, Decode, Encode, TxId};
 use synod_worker::{AdapterKit, Apply, Reexecutor, Worker};
 
-use super::reexecution::{Difference, first_difference};
+use crate::event::reexecution::{Difference, first_difference};
 use crate::governance::audit::{AuditRefused, genesis_tables, replayed};
 use crate::governance::genesis::{GenesisRefused, adapters_named};
-use crate::replication::chain::Readable;
+use crate::log::chain::Readable;
 
 /// The state of a ledger after some of its blocks.
 pub struct Replay {

@@ -79,7 +79,7 @@ impl Node {
         consensus.record(index)
     }
 
-    pub(super) fn sign<S: Statement>(&self, statement: S) -> Signed<S> {
+    pub(crate) fn sign<S: Statement>(&self, statement: S) -> Signed<S> {
         let last = self.log.chain.last();
         Signed::new(statement, last.tip.network, last.sealer.node_key())
     }

@@ -19,11 +19,11 @@ use synod_types::limits::PEER_MESSAGE_BYTES_MAX;
 use synod_types::{Digest, LogIndex, NodeId, Seqno, Time};
 use synod_worker::{KEPT_STATES_MAX, ToWorker};
 
-use super::reexecution::{Purpose, Reexecuted, Reexecution, Step};
 use crate::event::Action;
+use crate::event::reexecution::{Purpose, Reexecuted, Reexecution, Step};
+use crate::log::chain::Position;
 use crate::node::Node;
 use crate::peer::ConsensusMessage;
-use crate::replication::chain::Position;
 
 /// The executions in progress, and what they need.
 #[derive(Default)]

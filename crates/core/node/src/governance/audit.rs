@@ -22,9 +22,9 @@ use synod_misbehaviour::Offence;
 use synod_types::{ActorId, AdapterId, Decode, DecodeError, Digest, Encode, NodeId, Time, TxId};
 
 use crate::accountability::replay::Replayed;
-use crate::governance::recovery::{RecoveryRecord, needs_new_record};
 use crate::governance::rotates;
 use crate::governance::tables::kind;
+use crate::keys::recovery::{RecoveryRecord, needs_new_record};
 
 /// Executes the governance requests of a ledger again, block by block.
 #[derive(Default)]

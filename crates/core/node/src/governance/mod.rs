@@ -10,9 +10,7 @@
 //! step.
 
 pub mod audit;
-pub mod auditors;
 pub mod genesis;
-pub mod recovery;
 pub mod settings;
 pub mod tables;
 
@@ -28,10 +26,10 @@ use synod_worker::{ActorFacts, ActorKind, Apply, Reply, ToWorker};
 
 use crate::event::{Action, Answer, ClientRequest, GovernanceCommitted, NewService, Refusal, SessionValidity};
 use crate::governance::audit::changed_nodes;
+use crate::log::chain::Position;
 use crate::membership::quorum_check::QuorumUnavailable;
 use crate::node::Node;
-use crate::replication::chain::Position;
-use crate::replication::layers::{Done, Layer};
+use crate::node::layers::{Done, Layer};
 use crate::requests::inbox::Waiting;
 use crate::requests::table::Known;
 

@@ -18,8 +18,8 @@ use synod_worker::{BlockEnv, Configure, DecidedSettings, Executed, ToWorker};
 
 use crate::event::Action;
 use crate::node::Node;
-use crate::replication::follower::answer_of;
-use crate::replication::layers::{Done, Layer};
+use crate::node::follower::answer_of;
+use crate::node::layers::{Done, Layer};
 use crate::requests::digest::RequestDigest;
 use crate::requests::table::Known;
 

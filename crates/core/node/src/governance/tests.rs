@@ -14,7 +14,7 @@ use super::*;
 use crate::event::SessionValidity;
 use crate::governance::audit::AuditRefused;
 use crate::governance::genesis::Genesis;
-use crate::replication::sealing::{CheckRefused, Seals};
+use crate::log::sealing::{CheckRefused, Seals};
 
 const NOW: Time = Time(1_800_000_000_000_000);
 

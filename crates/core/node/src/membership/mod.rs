@@ -28,13 +28,13 @@ use synod_types::boundary::{Append, LogRecord};
 use synod_types::{ConfigurationChange, Decode, Digest, LogIndex, NodeId, Time};
 
 use crate::event::{Action, Availability, Refusal, StopReason};
+use crate::log::Log;
+use crate::log::chain::Position;
 use crate::membership::ignored_leader::IgnoredLeader;
 use crate::membership::reconfigure::{PeerLiveness, ReconfigurationInput, Step};
 use crate::membership::unlisted_peers::UnlistedPeers;
 use crate::node::{Engine, Node};
 use crate::peer::PeerMessage;
-use crate::replication::Log;
-use crate::replication::chain::Position;
 
 use crate::resume::KnownNodes;
 

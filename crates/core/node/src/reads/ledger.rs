@@ -11,7 +11,7 @@ use synod_types::boundary::{LedgerRange, Ticket};
 use synod_types::{ActorId, AdapterId, LogIndex, Time, TxId};
 
 use crate::event::Action;
-use crate::reads::opening::Wanted;
+use crate::event::opening::Wanted;
 use crate::requests::inbox::{Waiting, take_matching};
 
 /// All ledger reads in progress or waiting.

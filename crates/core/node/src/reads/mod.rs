@@ -1,10 +1,9 @@
 //! Reads: of the ledger, for receipts and repeated requests, and linearizable reads of the state.
 
-pub mod history;
 pub mod ledger;
-pub mod opening;
 pub mod queries;
 pub mod read_index;
+pub mod refused;
 
 use crate::reads::ledger::LedgerReads;
 use crate::reads::read_index::ReadIndexQueue;

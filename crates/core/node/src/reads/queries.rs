@@ -3,10 +3,10 @@
 use synod_types::boundary::{LogRecord, ReadFailed, Ticket};
 use synod_types::{LogIndex, Seqno, Time, TxId, Untrusted};
 
+use crate::event::opening::{Found, Opening};
 use crate::event::{Action, Query, QueryAnswer, Refusal, TxStatus};
 use crate::node::{Engine, Node};
 use crate::reads::ledger::{ClientRead, Purpose};
-use crate::reads::opening::{Found, Opening};
 use crate::reads::read_index::ReadIndexCaller;
 use crate::requests::inbox::{REQUEST_TIMEOUT, Waiting};
 use crate::requests::table::RequestKey;

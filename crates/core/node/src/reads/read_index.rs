@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use synod_types::{LogIndex, Time};
 
 use crate::event::Refusal;
-use crate::requests::refused::RefusedRequest;
+use crate::reads::refused::RefusedRequest;
 
 /// All requests that wait for a read index.
 #[derive(Debug, Default)]
@@ -34,7 +34,7 @@ pub enum ReadIndexCaller {
         /// The query's token.
         token: u64,
     },
-    /// A governance request that this leader refuses. See [`crate::requests::refused`].
+    /// A governance request that this leader refuses. See [`crate::reads::refused`].
     Refused(Box<RefusedRequest>),
 }
 

@@ -14,8 +14,8 @@ use synod_types::boundary::FreeSpace;
 use synod_types::{ActorId, NodeId, Time};
 
 use crate::event::ClientRequest;
+use crate::log::synced::ANNOUNCE_DELAY;
 use crate::node::{Engine, Node};
-use crate::replication::synced::ANNOUNCE_DELAY;
 use crate::requests::inbox::Lane;
 
 /// The most bytes of governance blocks for each actor while disk space is low: some thousand ballots, or the largest

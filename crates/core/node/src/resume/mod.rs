@@ -16,9 +16,7 @@
 //!
 //! A crash must not look like a rollback: [`Promise`] explains what is compared.
 
-pub mod continuity;
 pub mod unconfirmed_peers;
-pub mod vote_record;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -27,9 +25,9 @@ use synod_consensus::{BrokenPromise, LogPrefix, Promise, Vote};
 use synod_types::{LogIndex, NodeId, Quorums, Time, View};
 
 use crate::event::StopReason;
-use crate::replication::synced::LogEnd;
+use crate::log::synced::LogEnd;
+use crate::log::vote_record::VoteRecord;
 use crate::resume::unconfirmed_peers::UnconfirmedPeers;
-use crate::resume::vote_record::VoteRecord;
 
 /// The promises of this node and of its peers.
 #[derive(Default)]

@@ -7,7 +7,7 @@ use synod_types::{Decode, DecodeError, Digest, LogIndex, Untrusted};
 use zeroize::Zeroizing;
 
 use super::{NodeState, SnapshotRefused, parts};
-use crate::governance::recovery::KeyRecords;
+use crate::keys::recovery::KeyRecords;
 
 /// Decrypts the parts of a snapshot that the node with the key `own` has written. `keys` finds the network's keys by the check value of the
 /// session keys.

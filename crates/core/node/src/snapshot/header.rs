@@ -10,7 +10,7 @@ use synod_crypto::{NodeKey, SALT_SIZE, SealingKey};
 use synod_ledger::{KeyHistory, Signers};
 use synod_types::{Decode, DecodeError, Decoder, Digest, Encode, Encoder, LogIndex, encode_fields};
 
-use crate::governance::recovery::KeyRecords;
+use crate::keys::recovery::KeyRecords;
 
 /// What everyone can read in a ledger, up to an entry.
 #[derive(Clone, Debug, PartialEq, Eq)]

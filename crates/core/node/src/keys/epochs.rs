@@ -7,7 +7,7 @@
 //! ```
 //! The leader begins an epoch when the nodes have changed, or the rules for what they run, when members decide it, and when
 //! the current one is as old as the constitution allows. Only listed nodes get the keys. Nodes forget those of old epochs:
-//! see [`crate::forgetting`].
+//! see [`crate::key_manager::forgetting`].
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,11 +22,11 @@ use synod_threshold::Secret;
 use synod_types::{Digest, Epoch, NodeId, Seqno, Time, Untrusted, encode_fields};
 
 use crate::event::Action;
-use crate::governance::recovery::needs_new_record;
+use crate::keys::recovery::needs_new_record;
+use crate::log::chain::Position;
+use crate::node::leader::Leadership;
 use crate::node::{Engine, Node};
 use crate::peer::PeerMessage;
-use crate::replication::chain::Position;
-use crate::replication::leader::Leadership;
 
 /// When the session keys must be replaced.
 #[derive(Clone, Copy, Debug, Default)]

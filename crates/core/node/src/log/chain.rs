@@ -13,11 +13,11 @@ use synod_types::boundary::LogRecord;
 use synod_types::{DecodeError, Digest, LogIndex, Seqno, TxId, View};
 use synod_worker::Apply;
 
-use crate::epochs::{EpochStart, EpochState};
 use crate::governance::Governance;
-use crate::governance::recovery::recovery_of;
 use crate::governance::settings::{SettingsProgress, applied};
-use crate::replication::synced::LogEnd;
+use crate::keys::epochs::{EpochStart, EpochState};
+use crate::keys::recovery::recovery_of;
+use crate::log::synced::LogEnd;
 use crate::requests::table::ageing;
 
 /// The decrypted content of another node's block.

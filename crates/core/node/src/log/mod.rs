@@ -1,22 +1,20 @@
 //! The log: the leader seals and proposes blocks, followers check and append them.
 
 pub mod chain;
-pub mod follower;
-pub mod layers;
-pub mod leader;
-mod records;
+pub mod history;
 pub mod sealing;
 pub mod synced;
+pub mod vote_record;
 
 use synod_ledger::Moment;
 use synod_types::{LogIndex, NodeId, Time, TxId, View};
 
 use crate::event::{NewService, TxStatus};
-use crate::governance::recovery::KeyRecords;
-use crate::reads::history::History;
-use crate::replication::chain::{Chain, Position};
-use crate::replication::sealing::Seals;
-use crate::replication::synced::Synced;
+use crate::keys::recovery::KeyRecords;
+use crate::log::chain::{Chain, Position};
+use crate::log::history::History;
+use crate::log::sealing::Seals;
+use crate::log::synced::Synced;
 
 /// This node's log.
 pub struct Log {

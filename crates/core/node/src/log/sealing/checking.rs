@@ -11,10 +11,10 @@ use synod_types::{ConfigurationChange, ConfigurationStep, Decode, DecodeError, D
 
 use super::Seals;
 use crate::governance::audit::{AuditRefused, reexecute};
-use crate::governance::recovery::RecoveryRecord;
 use crate::governance::settings::is_as_decided;
 use crate::governance::{self, Governance, rotates};
-use crate::replication::chain::{Position, Readable};
+use crate::keys::recovery::RecoveryRecord;
+use crate::log::chain::{Position, Readable};
 
 /// Why an entry is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -27,7 +27,7 @@ use synod_types::{
     CONFIGURATION_CHANGE_SIZE, Decode, DecodeError, Decoder, Digest, Encode, Encoder, LogIndex, NodeId, View,
 };
 
-use crate::replication::synced::LogEnd;
+use crate::log::synced::LogEnd;
 
 /// The record.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -22,26 +22,26 @@ use synod_types::{Decode, Encode, LogIndex, NodeId, Time, TxId, Untrusted, View}
 use synod_worker::{Apply, ToWorker};
 
 use crate::accountability::Accountability;
+use crate::continuity::Continuity;
 use crate::event::Action;
-use crate::forgetting::Forgetting;
-use crate::governance::recovery::KeyRecords;
 use crate::governance::settings::SettingsProgress;
 use crate::governance::tables::GovernanceTables;
+use crate::key_manager::forgetting::Forgetting;
+use crate::keys::recovery::KeyRecords;
+use crate::log::Log;
+use crate::log::chain::{Chain, Position};
+use crate::log::history::History;
+use crate::log::sealing::{CheckRefused, Seals, decode};
+use crate::log::synced::Synced;
+use crate::log::vote_record::Outdated;
 use crate::membership::Membership;
 use crate::membership::ignored_leader::IgnoredLeader;
 use crate::membership::unlisted_peers::UnlistedPeers;
+use crate::node::leader::Leader;
 use crate::node::{Engine, Node};
 use crate::probe::NoProbe;
 use crate::reads::Reads;
-use crate::reads::history::History;
-use crate::replication::Log;
-use crate::replication::chain::{Chain, Position};
-use crate::replication::leader::Leader;
-use crate::replication::sealing::{CheckRefused, Seals, decode};
-use crate::replication::synced::Synced;
 use crate::requests::Requests;
-use crate::resume::continuity::Continuity;
-use crate::resume::vote_record::Outdated;
 use crate::resume::{Disk, KnownNodes, Promises, Resuming};
 use crate::snapshot::Schedule;
 

@@ -12,11 +12,11 @@ use synod_worker::{
     ActorFacts, ActorKind, BlockEnv, Call, Configure, Inconclusive, Outcome, Reexecutor, WorkerSnapshot,
 };
 
-use crate::epochs::KeyRing;
 use crate::event::Event;
 use crate::governance::{self, settings};
-use crate::replication::chain::Readable;
-use crate::replication::sealing::decode;
+use crate::keys::epochs::KeyRing;
+use crate::log::chain::Readable;
+use crate::log::sealing::decode;
 
 /// Blocks to apply to an earlier state, some of them after a check.
 pub struct Reexecution {
@@ -112,7 +112,7 @@ pub struct Difference {
 ///
 /// # Errors
 /// If a difference would not prove that the leader has lied.
-pub(super) fn first_difference(
+pub(crate) fn first_difference(
     reexecutor: &mut Reexecutor,
     adapters: &[String],
     header: &BlockHeader,

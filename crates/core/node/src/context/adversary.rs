@@ -12,9 +12,9 @@ use synod_types::{Decode, Encode, LogIndex, NodeId, Time};
 use synod_worker::ToWorker;
 
 use crate::event::Action;
+use crate::log::chain::{Position, Readable};
 use crate::node::{Engine, Node};
 use crate::peer::{ConsensusMessage, PeerMessage};
-use crate::replication::chain::{Position, Readable};
 
 /// The ways to lie.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -18,14 +18,14 @@ use synod_misbehaviour::{Evidence, Proof};
 use synod_types::boundary::LogRecord;
 use synod_types::{Decode, Digest, Encode, Epoch, NodeId, Time};
 
-use crate::epochs::KeyRing;
+use crate::event::opening::BlockKeys;
 use crate::governance::Governance;
-use crate::governance::auditors::Place;
-use crate::governance::recovery::{HistoryShares, RecoveryRecord, needs_new_record};
+use crate::keys::auditors::Place;
+use crate::keys::epochs::KeyRing;
+use crate::keys::recovery::{HistoryShares, RecoveryRecord, needs_new_record};
+use crate::log::chain::Position;
+use crate::log::vote_record::VoteRecord;
 use crate::probe::{Probe, Stage};
-use crate::reads::opening::BlockKeys;
-use crate::replication::chain::Position;
-use crate::resume::vote_record::VoteRecord;
 
 pub use self::checking::CheckRefused;
 pub(crate) use self::checking::decode;

@@ -17,10 +17,10 @@ use synod_threshold::{PrivateKey, PublicKey, SealedShare, Share};
 use synod_types::{ActorId, Decode, Digest, Encode, Epoch, NodeId, Quorums, Seqno, Time};
 
 use crate::event::{Action, OldKeys, Refusal};
-use crate::governance::recovery::RecoveryRecord;
+use crate::keys::recovery::RecoveryRecord;
+use crate::log::synced::LogEnd;
 use crate::node::{Engine, Node};
 use crate::peer::PeerMessage;
-use crate::replication::synced::LogEnd;
 use crate::requests::inbox::Waiting;
 
 /// How long a node keeps old keys after it has restored them or has started, unless their lifetime is shorter. Clients cannot

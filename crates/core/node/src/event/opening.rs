@@ -13,11 +13,11 @@ use synod_types::boundary::{LogRecord, Ticket};
 use synod_types::{ActorId, Decode, Digest, RequestId, Seqno, TxId, Untrusted};
 use synod_worker::Reply;
 
-use crate::epochs::KeyRing;
 use crate::event::{Answer, Event};
 use crate::governance;
-use crate::replication::follower::answer_of;
-use crate::replication::sealing::decode;
+use crate::keys::epochs::KeyRing;
+use crate::log::sealing::decode;
+use crate::node::follower::answer_of;
 
 /// A block from the ledger, the keys to open it, and the data to find.
 pub struct Opening {

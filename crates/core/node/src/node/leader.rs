@@ -15,12 +15,12 @@ use synod_types::{AdapterId, LogIndex, Time, TxId, View};
 use synod_worker::{ActorFacts, BlockEnv, Call, DecidedSettings, Execute, Executed, Outcome, ToWorker};
 
 use crate::event::{Action, Answer, Refusal};
+use crate::log::chain::{Position, Readable};
+use crate::node::follower::readable;
+use crate::node::layers::{Done, Layer, Layers, Reader};
+use crate::node::records::request_record;
 use crate::node::{Engine, Node};
 use crate::probe::Stage;
-use crate::replication::chain::{Position, Readable};
-use crate::replication::follower::readable;
-use crate::replication::layers::{Done, Layer, Layers, Reader};
-use crate::replication::records::request_record;
 use crate::requests::digest::RequestDigest;
 use crate::requests::inbox::{GOVERNANCE_RUN_MAX, Lane, REQUEST_TIMEOUT, Waiting};
 use crate::requests::table::{Known, RequestKey};

@@ -7,8 +7,8 @@ use synod_types::{NodeId, Time, View};
 use crate::event::{Action, Answer, ClientRequest, Refusal, Response, StopReason};
 use crate::node::{Engine, Node};
 use crate::peer::PeerMessage;
+use crate::peer::batch::{Item, batches};
 use crate::requests::Requests;
-use crate::requests::batch::{Item, batches};
 use crate::requests::inbox::{Origin, Waiting};
 
 impl Node {

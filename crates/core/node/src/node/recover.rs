@@ -20,9 +20,9 @@ use synod_types::{ActorId, ConfigurationChange, ConfigurationStep, Encode, NodeI
 use synod_worker::{ActorFacts, ActorKind};
 
 use crate::governance::{self, Governance, public_change, rotates};
-use crate::replication::chain::Position;
-use crate::resume::vote_record::VoteRecord;
-use crate::start::Start;
+use crate::log::chain::Position;
+use crate::log::vote_record::VoteRecord;
+use crate::node::start::Start;
 
 /// What a new node adds to its copy of a ledger.
 #[derive(Debug)]

@@ -19,9 +19,9 @@ use synod_types::{Encode, RequestId, Seqno, Time};
 
 use crate::event::Refusal;
 use crate::governance::{self, Governance};
+use crate::log::chain::Position;
+use crate::node::leader::Leadership;
 use crate::node::{Engine, Node};
-use crate::replication::chain::Position;
-use crate::replication::leader::Leadership;
 
 /// The transactions of a log up to one of them.
 ///

@@ -1,0 +1,11 @@
+//! The values that a node exchanges with its callers: requests, queries, their answers, and its status.
+
+mod query;
+mod request;
+mod status;
+mod stop_reason;
+
+pub use self::query::{Query, QueryAnswer, TxStatus};
+pub use self::request::{Answer, ClientRequest, Refusal, Response, SessionValidity};
+pub use self::status::{Availability, Protocols, Role, Status};
+pub use self::stop_reason::StopReason;
