@@ -11,55 +11,38 @@
 //! The pause is a governance transaction, so it lasts through elections and restarts until members decide `resume_network`.
 
 use rand_chacha::rand_core::Rng;
-use synod_crypto::SALT_SIZE;
 use synod_governance::entries::Restart;
 use synod_governance::{Request, Tables};
-use synod_ledger::{PublicChange, Tip};
-use synod_types::{Encode, RequestId, Seqno, Time};
+use synod_ledger::PublicChange;
+use synod_types::{Encode, RequestId, Time};
 
-use crate::event::Refusal;
+use crate::context::{Context, Engine};
 use crate::governance::{self, Governance};
 use crate::log::chain::Position;
-use crate::node::leader::Leadership;
-use crate::node::{Engine, Node};
-
-/// The transactions of a log up to one of them.
-///
-/// Disks that start from old copies repeat the numbers of views and entries. But each view has a random salt, and one leader.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Prefix {
-    /// The last transaction.
-    pub seqno: Seqno,
-    /// The salt of a view that has this transaction, or begins after it.
-    pub salt: [u8; SALT_SIZE],
-}
-
-impl Prefix {
-    const fn of(tip: &Tip) -> Self {
-        Self { seqno: tip.seqno, salt: tip.salt }
-    }
-
-    /// Whether the log that ends with `tip` begins with this prefix. Always false once that log has opened another view.
-    fn precedes(&self, tip: &Tip) -> bool {
-        tip.salt == self.salt && tip.seqno >= self.seqno
-    }
-}
+use crate::peer::Prefix;
+use crate::types::Refusal;
 
 /// Whether a node's log continues that of a running network.
+#[derive(Debug, Default)]
+pub struct Continuity {
+    state: State,
+}
+
+/// Whether the log is continuous.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Continuity {
+enum State {
     /// Only the host vouches for the log.
     #[default]
     Unknown,
-    /// It does once this prefix of a peer is committed.
+    /// It is once this prefix of a peer is committed.
     Awaits(Prefix),
-    /// It does once this prefix is committed, which ends with this node's pause. Another leader may replace it.
+    /// It is once this prefix is committed, which ends with this node's pause. Another leader may replace it.
     Pauses(Prefix),
-    /// It does.
+    /// It is.
     Continuous,
 }
 
-impl Continuity {
+impl State {
     const fn awaited(self) -> Option<Prefix> {
         match self {
             Self::Awaits(prefix) | Self::Pauses(prefix) => Some(prefix),
@@ -68,106 +51,107 @@ impl Continuity {
     }
 }
 
-impl Node {
+impl Continuity {
     /// The committed transactions, for peers; `None` unless the log is continuous.
-    pub(crate) fn continuous_prefix(&self) -> Option<Prefix> {
-        (self.continuity == Continuity::Continuous).then(|| Prefix::of(&self.log.chain.committed().tip))
+    pub fn continuous_prefix(&self, cx: &Context) -> Option<Prefix> {
+        (self.state == State::Continuous).then(|| Prefix::of(&cx.log.chain.committed().tip))
     }
 
     /// A listed peer has announced its [`Self::continuous_prefix`].
-    pub(crate) fn on_continuous_peer(&mut self, now: Time, prefix: Prefix) {
-        let is_news = match self.continuity {
-            Continuity::Unknown => true,
+    pub fn on_continuous_peer(&mut self, now: Time, cx: &mut Context, prefix: Prefix) {
+        let is_news = match self.state {
+            State::Unknown => true,
             // A lagging peer must not hide that transactions are missing.
-            Continuity::Awaits(awaited) => awaited.seqno <= prefix.seqno && !self.has_awaited_prefix(),
-            Continuity::Pauses(_) => !self.has_awaited_prefix(),
-            Continuity::Continuous => false,
+            State::Awaits(awaited) => awaited.seqno <= prefix.seqno && !self.has_awaited_prefix(cx),
+            State::Pauses(_) => !self.has_awaited_prefix(cx),
+            State::Continuous => false,
         };
         if is_news {
-            self.continuity = Continuity::Awaits(prefix);
-            self.check_continuity(now);
+            self.state = State::Awaits(prefix);
+            self.check(now, cx);
         }
     }
 
     /// Notes if the awaited prefix is committed. Must see each committed entry.
-    pub(crate) fn check_continuity(&mut self, now: Time) {
-        if self.continuity.awaited().is_some_and(|prefix| prefix.precedes(&self.log.chain.committed().tip)) {
-            self.become_continuous(now);
+    pub fn check(&mut self, now: Time, cx: &mut Context) {
+        if self.state.awaited().is_some_and(|prefix| prefix.precedes(&cx.log.chain.committed().tip)) {
+            self.become_continuous(now, cx);
         }
     }
 
-    fn become_continuous(&mut self, now: Time) {
-        self.continuity = Continuity::Continuous;
-        self.log.synced.announce_by(now);
+    fn become_continuous(&mut self, now: Time, cx: &mut Context) {
+        self.state = State::Continuous;
+        cx.log.synced.announce_by(now);
     }
 
     /// Whether the commit of this log makes it continuous.
-    fn has_awaited_prefix(&self) -> bool {
-        let Some(prefix) = self.continuity.awaited() else { return false };
-        self.log.chain.uncommitted().any(|position| prefix.precedes(&position.tip))
+    fn has_awaited_prefix(&self, cx: &Context) -> bool {
+        let Some(prefix) = self.state.awaited() else { return false };
+        cx.log.chain.uncommitted().any(|position| prefix.precedes(&position.tip))
     }
 
     /// Lets a leader decide about a log that no peer has confirmed: it pauses the network, if the constitution asks for that.
-    pub(crate) fn establish_continuity(&mut self, now: Time) {
-        let chain = &self.log.chain;
+    /// `is_idle` says whether its worker executes no block. Returns whether it has proposed the pause.
+    #[must_use]
+    pub fn establish(&mut self, now: Time, cx: &mut Context, is_idle: bool) -> bool {
+        let chain = &cx.log.chain;
         // Until then, earlier leaders' entries may still change the setting.
-        let leads = self.leader.term.is_some() && chain.committed().record.view == chain.last().record.view;
-        if self.continuity == Continuity::Continuous || !leads || self.has_awaited_prefix() {
-            return;
+        let leads = chain.committed().record.view == chain.last().record.view;
+        if self.state == State::Continuous || !leads || self.has_awaited_prefix(cx) {
+            return false;
         }
-        match self.governance.restart() {
-            Restart::Vote => self.pause(now),
-            Restart::Automatic => self.become_continuous(now),
+        match cx.governance.restart() {
+            Restart::Vote => is_idle && self.pause(now, cx),
+            Restart::Automatic => {
+                self.become_continuous(now, cx);
+                false
+            }
         }
     }
 
-    /// Whether requests must wait for [`Self::establish_continuity`].
-    pub(crate) fn awaits_continuity(&self) -> bool {
+    /// Whether requests must wait for [`Self::establish`].
+    pub fn is_awaited(&self, cx: &Context) -> bool {
         // After a start, the last blocks are not yet known to be committed.
-        let latest = || Tables::new(&self.log.chain.last().tables).settings().expect("governance has read the tables");
-        self.continuity != Continuity::Continuous
-            && [self.governance.restart(), latest().restart].contains(&Restart::Vote)
+        let latest = || Tables::new(&cx.log.chain.last().tables).settings().expect("governance has read the tables");
+        self.state != State::Continuous && [cx.governance.restart(), latest().restart].contains(&Restart::Vote)
     }
 
     /// Why applications must not read the committed state; `None` if they may.
-    pub(crate) fn pause_refusal(&self) -> Option<Refusal> {
-        match self.governance.committed_pause() {
+    pub fn pause_refusal(&self, cx: &Context) -> Option<Refusal> {
+        match cx.governance.committed_pause() {
             Some(_) => Some(Refusal::NetworkPaused),
-            None => self.awaits_continuity().then_some(Refusal::Starting),
+            None => self.is_awaited(cx).then_some(Refusal::Starting),
         }
     }
 
-    /// Proposes the pause, unless no transaction can be sealed now.
-    fn pause(&mut self, now: Time) {
-        let Engine::Running(consensus) = &self.engine else { return };
-        let is_idle = self.leader.term.as_ref().is_some_and(Leadership::is_idle);
-        if !is_idle || consensus.transferring_to().is_some() || !self.may_seal_transactions() {
-            return;
+    /// Proposes the pause, unless no transaction can be sealed now. Returns whether it has.
+    fn pause(&mut self, now: Time, cx: &mut Context) -> bool {
+        let Engine::Running(consensus) = &cx.engine else { return false };
+        if consensus.transferring_to().is_some() || !cx.may_seal_transactions() {
+            return false;
         }
-        let block = self.seal_pause(now);
-        self.continuity = Continuity::Pauses(Prefix::of(&block.tip));
-        self.propose(block);
-        self.drain_effects(now);
-        // No client waits for it, so it is handled like a block of an earlier leader.
-        self.apply_inherited();
+        let block = seal_pause(now, cx);
+        self.state = State::Pauses(Prefix::of(&block.tip));
+        cx.propose(block);
+        true
     }
+}
 
-    fn seal_pause(&mut self, now: Time) -> Position {
-        let mut request_id = RequestId::default();
-        self.rng.fill_bytes(&mut request_id.0);
-        let (parent, seals) = (self.log.chain.last(), &self.log.seals);
-        let own = Tables::new(&parent.tables).node(self.id).expect("governance has read and written the tables");
-        let owner = own.and_then(|node| self.governance.actor(&node.owner));
-        let owner = owner.expect("a node that seals transactions is listed, and its owner is an actor");
-        let env = governance::env_after(&parent.tip, now);
-        let outcome = synod_governance::execute(&parent.tables, &env, &governance::caller(owner), &Request::Pause);
-        let outcome = outcome.expect("the constitution asks for a pause");
-        let admin = governance::admin_record(request_id, &[Request::Pause.to_bytes().into()], owner, &outcome);
-        let tables = governance::after(&parent.tables, &outcome.writes, &env);
-        let moment = self.log.moment(parent.tip.open_view, env.time);
-        let governance = Governance { tables, events: outcome.events, service: None };
-        let block = seals.seal_governance(parent, moment, &admin, PublicChange::default(), governance);
-        let block = block.expect("a pause is small");
-        seals.check(&block.record, parent).expect("followers accept the pause")
-    }
+fn seal_pause(now: Time, cx: &mut Context) -> Position {
+    let mut request_id = RequestId::default();
+    cx.rng.fill_bytes(&mut request_id.0);
+    let (parent, seals) = (cx.log.chain.last(), &cx.log.seals);
+    let own = Tables::new(&parent.tables).node(cx.id).expect("governance has read and written the tables");
+    let owner = own.and_then(|node| cx.governance.actor(&node.owner));
+    let owner = owner.expect("a node that seals transactions is listed, and its owner is an actor");
+    let env = governance::env_after(&parent.tip, now);
+    let outcome = synod_governance::execute(&parent.tables, &env, &governance::caller(owner), &Request::Pause);
+    let outcome = outcome.expect("the constitution asks for a pause");
+    let admin = governance::admin_record(request_id, &[Request::Pause.to_bytes().into()], owner, &outcome);
+    let tables = governance::after(&parent.tables, &outcome.writes, &env);
+    let moment = cx.log.moment(parent.tip.open_view, env.time);
+    let governance = Governance { tables, events: outcome.events, service: None };
+    let block = seals.seal_governance(parent, moment, &admin, PublicChange::default(), governance);
+    let block = block.expect("a pause is small");
+    seals.check(&block.record, parent).expect("followers accept the pause")
 }

@@ -4,22 +4,21 @@ pub mod opening;
 pub mod reexecution;
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use bytes::Bytes;
 use synod_attest::Binding;
-use synod_crypto::{SessionKeys, VerifyingKey};
+use synod_crypto::SessionKeys;
 use synod_kv::State;
-use synod_ledger::{Checkpoint, ServiceIdentity};
+use synod_ledger::Checkpoint;
 use synod_types::boundary::{Append, FreeSpace, LedgerRange, LogRecord, ReadFailed, Ticket};
 use synod_types::{Digest, Epoch, LogIndex, NodeId, Time, TxId, Untrusted};
 use synod_worker::{Executed, ToWorker};
 
 use crate::event::opening::{Found, Opening};
 use crate::event::reexecution::{Reexecuted, Reexecution};
+use crate::log::NewService;
 use crate::snapshot::Snapshot;
-
-pub use crate::types::*;
+use crate::types::{Availability, ClientRequest, Query, QueryAnswer, Refusal, Response, StopReason};
 
 /// An event. [`crate::Node::handle`] takes its time as a separate argument.
 #[derive(Debug)]
@@ -88,7 +87,7 @@ pub enum Event {
     },
     /// Begin to lie.
     #[cfg(feature = "adversary")]
-    Lie(crate::Lie),
+    Lie(crate::types::Lie),
     /// The free space on this node's machine has changed. A node starts with enough.
     FreeSpace(FreeSpace),
     /// An [`Action::Snapshot`] has ended, with the result of [`Snapshot::seal`]; `None` if it could not be written.
@@ -99,24 +98,6 @@ pub enum Event {
     Timeout,
     /// Shut down. A leader transfers its leadership first.
     Shutdown,
-}
-
-/// A new service identity.
-#[derive(Clone, Debug)]
-pub struct NewService {
-    /// The identity. It signs from the next transaction on.
-    pub identity: Arc<ServiceIdentity>,
-    /// The transaction with the members' decision, signed by the previous identity.
-    pub decided: TxId,
-    /// The time of its block.
-    pub time: Time,
-}
-
-impl NewService {
-    /// The public key.
-    pub fn verifying_key(&self) -> &VerifyingKey {
-        self.identity.verifying_key()
-    }
 }
 
 /// An action. The caller performs actions in order.

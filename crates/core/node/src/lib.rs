@@ -14,6 +14,18 @@
 //! view drops only the block at its worker. Blocks that it proposed stay as layers until the log commits or truncates
 //! them. The requests of a truncated block wait for the next block.
 //!
+//! # Layers
+//! A module uses only those after it in its row, and those in later rows.
+//!
+//! | modules | role |
+//! |---|---|
+//! | `node` | dispatches events, drives a write from admission to commit, and connects the parts |
+//! | `accountability`, `membership`, `key_manager`, `reads`, `continuity` | the parts: each has private state, borrows the context, and returns what the node must do next |
+//! | `context` | the log, the governance tables, the engine, the generator and the queue of actions |
+//! | `event`, `snapshot`, `resume` | events and actions, the work for other threads, and rollback detection |
+//! | `log` | seals and checks entries, and keeps the state after each |
+//! | `requests`, `peer`, `governance`, `keys`, `types`, `probe` | queues, formats and rules |
+//!
 //! # Invariants
 //! - A node acknowledges an entry only after checking it against its own chain.
 //! - The worker's layers are exactly the uncommitted blocks that this node executed, or inherited as leader.
@@ -40,22 +52,17 @@ mod resume;
 mod snapshot;
 mod types;
 
-pub use accountability::replay::{Replay, ReplayError, ReplayKeys, Replayed};
-#[cfg(feature = "adversary")]
-pub use context::adversary::Lie;
+pub use accountability::replay::{Replay, ReplayError, ReplayKeys};
 pub use event::opening::{Found, Opening};
 pub use event::reexecution::{Reexecuted, Reexecution};
-pub use event::{
-    Action, Answer, Availability, ClientRequest, EntryFault, Event, GovernanceCommitted, NewService, OldKeys,
-    Protocols, Query, QueryAnswer, Refusal, Report, Response, RestoredHistory, Role, SessionValidity, Status,
-    StopReason, TxStatus,
-};
-pub use governance::audit::{Audit, AuditRefused, Audited};
+pub use event::{Action, EntryFault, Event, GovernanceCommitted, OldKeys, Report, RestoredHistory};
+pub use governance::audit::{Audit, AuditRefused, Audited, Replayed};
 pub use governance::genesis::{Genesis, GenesisRefused, adapters_named};
 pub use governance::{refusal as governance_refusal, tables as governance_tables};
 pub use key_manager::forgetting::SHARES_TIMEOUT;
 pub use keys::auditors::{GrantedKeys, open_grant};
 pub use keys::recovery::{HistoryShares, KeyRecords, RecoveryRecord};
+pub use log::NewService;
 pub use log::sealing::CheckRefused;
 pub use log::vote_record::follower_vote;
 pub use membership::attestation::{AttestationRefused, check_peer};
@@ -73,3 +80,9 @@ pub use requests::inbox::{
 };
 pub use requests::table::WINDOW as REQUEST_ID_WINDOW;
 pub use snapshot::{PublicState, ReceivedState, Snapshot, SnapshotCopy, SnapshotRefused, open_snapshot, public_state};
+#[cfg(feature = "adversary")]
+pub use types::Lie;
+pub use types::{
+    Answer, Availability, ClientRequest, Protocols, Query, QueryAnswer, Refusal, Response, Role, SessionValidity,
+    Status, StopReason, TxStatus,
+};

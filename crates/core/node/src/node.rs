@@ -1,41 +1,48 @@
 //! [`Node`]: the state machine, and the dispatch of its events.
+//!
+//! A write passes [`clients`], then [`leader`] or [`governance`], then [`follower`] on the other nodes, and [`commit`] on all.
+//! Only this module and its children can reach the fields of a node.
 
-pub mod clients;
-pub mod follower;
-pub mod layers;
-pub mod leader;
-pub mod records;
+mod clients;
+mod commit;
+mod follower;
+mod governance;
+mod layers;
+mod leader;
+mod lifecycle;
+mod peers;
+mod records;
 pub mod recover;
+mod restore;
 pub mod start;
 
-use std::collections::VecDeque;
 use std::time::Duration;
 
-use bytes::Bytes;
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
-use synod_consensus::{Consensus, Effect, Promise, Restored};
-use synod_types::boundary::FreeSpace;
-use synod_types::{Encode, LogIndex, NodeId, Time, Untrusted, View, limits};
+use synod_consensus::{Consensus, Effect};
+use synod_types::boundary::{FreeSpace, LogRecord, ReadFailed, Ticket};
+use synod_types::{LogIndex, NodeId, Time, Untrusted, View};
 
-use crate::accountability::Accountability;
+use crate::accountability::validation::Validation;
+use crate::accountability::{Accountability, Duty, statements};
+use crate::context::{Context, Engine};
 use crate::continuity::Continuity;
-use crate::event::{Action, Availability, Event, Protocols, Role, Status, StopReason};
+use crate::event::{Action, Event};
 use crate::governance::tables::GovernanceTables;
-use crate::key_manager::forgetting::Forgetting;
-use crate::keys::epochs::DeferredMessage;
-use crate::log::Log;
-use crate::log::synced::REPEAT_DELAY;
-use crate::membership::Membership;
+use crate::key_manager::{KeyManager, rotation};
+use crate::membership::ignored_leader::IgnoredLeader;
+use crate::membership::unlisted_peers::UnlistedPeers;
+use crate::membership::{self, Membership, protocol};
 use crate::node::leader::Leader;
-use crate::peer::PeerMessage;
 use crate::probe::Probe;
 use crate::reads::Reads;
+use crate::reads::queries::OldKeysNeeded;
 use crate::requests::Requests;
 use crate::requests::inbox::Origin;
-use crate::resume::unconfirmed_peers::UnconfirmedPeers;
-use crate::resume::{KnownNodes, LocalState, Promises, Resuming};
+use crate::resume::Promises;
 use crate::snapshot::Schedule;
+use crate::types::{Availability, Protocols, Role, Status, StopReason};
 
 /// One node of a network, without its worker, disk and sockets.
 ///
@@ -47,39 +54,26 @@ use crate::snapshot::Schedule;
 ///
 /// The same events at the same times lead to the same actions, except for signature bytes.
 pub struct Node {
-    pub(crate) id: NodeId,
-    pub(crate) engine: Engine,
-    pub(crate) log: Log,
-    pub(crate) leader: Leader,
-    pub(crate) requests: Requests,
-    pub(crate) reads: Reads,
-    pub(crate) membership: Membership,
-    pub(crate) promises: Promises,
-    pub(crate) continuity: Continuity,
-    pub(crate) accountability: Accountability,
-    pub(crate) governance: GovernanceTables,
-    pub(crate) rng: ChaCha20Rng,
-    pub(crate) snapshots: Schedule,
-    /// A block, until the keys for its check arrive.
-    pub(crate) waiting_for_keys: Option<DeferredMessage>,
-    pub(crate) forgetting: Forgetting,
-    pub(crate) probe: Box<dyn Probe>,
-    pub(crate) actions: VecDeque<Action>,
+    /// What the parts share. Each borrows it for one call.
+    cx: Context,
+    leader: Leader,
+    requests: Requests,
+    reads: Reads,
+    membership: Membership,
+    promises: Promises,
+    continuity: Continuity,
+    accountability: Accountability,
+    validation: Validation,
+    ignored_leader: IgnoredLeader,
+    unlisted_peers: UnlistedPeers,
+    snapshots: Schedule,
+    keys: KeyManager,
+    probe: Box<dyn Probe>,
     /// When to look for expired requests.
-    pub(crate) expiry_at: Option<Time>,
+    expiry_at: Option<Time>,
     /// The deadline and the reason of a shutdown that waits for a leadership transfer.
-    pub(crate) stopping: Option<(Time, StopReason)>,
-    pub(crate) stopped: bool,
-}
-
-/// The consensus engine, or the step before it runs.
-pub(crate) enum Engine {
-    /// The node is still reading its disk.
-    Idle,
-    /// Peers have not confirmed the disk yet. Without an engine the node cannot vote or acknowledge.
-    Resuming { resuming: Resuming, restored: Option<Box<(synod_consensus::Config, Restored)>> },
-    /// The node participates.
-    Running(Box<Consensus>),
+    stopping: Option<(Time, StopReason)>,
+    stopped: bool,
 }
 
 /// The reasons to act without an event.
@@ -129,13 +123,16 @@ impl Node {
         if self.stopped {
             return;
         }
-        if self.accountability.forks.is_dropping() {
-            return self.finish_dropping(&event);
+        if self.accountability.is_dropping() {
+            if let Some(reason) = self.accountability.finish_dropping(&event) {
+                self.stop(reason);
+            }
+            return;
         }
         self.advance(now);
         match event {
-            Event::PeerAuthenticated { peer, key } => drop(self.membership.peer_keys.insert(peer, key)),
-            Event::PeerProtocol { peer, protocol } => drop(self.membership.peer_protocols.insert(peer, protocol)),
+            Event::PeerAuthenticated { peer, key } => self.cx.channels.note_key(peer, key),
+            Event::PeerProtocol { peer, protocol } => self.cx.channels.note_protocol(peer, protocol),
             Event::PeerConnected(peer) => self.on_peer_connected(peer),
             Event::PeerClosed(peer) => self.on_peer_closed(peer),
             Event::PeerMessage { from, bytes } => self.on_peer_message(now, from, bytes),
@@ -146,14 +143,16 @@ impl Node {
             Event::Executed(executed) => self.on_executed(executed),
             Event::Persisted(ticket) => self.on_persisted(now, ticket),
             Event::LedgerRead { ticket, records } => self.on_ledger_read(now, ticket, records),
-            Event::Opened { ticket, found } => self.on_opened(ticket, found),
+            Event::Opened { ticket, found } => self.reads.on_opened(&mut self.cx, &mut self.requests, ticket, found),
             Event::Reexecuted(result) => self.on_reexecuted(now, result),
-            Event::Attested { binding, evidence } => self.on_attested(now, binding, evidence.as_deref()),
+            Event::Attested { binding, evidence } => {
+                self.accountability.on_attested(now, &self.cx, binding, evidence.as_deref())
+            }
             #[cfg(feature = "adversary")]
-            Event::Lie(lie) => self.accountability.adversary.lie = Some(lie),
+            Event::Lie(lie) => self.cx.adversary.lie = Some(lie),
             Event::FreeSpace(space) => self.on_free_space(now, space),
             Event::SnapshotEnded(checkpoint) => self.snapshots.ended(checkpoint),
-            Event::OldKeysNeeded => self.need_old_keys(now),
+            Event::OldKeysNeeded => self.keys.need_old_keys(now, &self.cx),
             Event::Timeout => {}
             Event::Shutdown => self.shut_down(now, StopReason::Shutdown),
         }
@@ -162,7 +161,7 @@ impl Node {
 
     /// The next action, if any.
     pub fn poll_action(&mut self) -> Option<Action> {
-        self.actions.pop_front()
+        self.cx.actions.pop_front()
     }
 
     /// When to send [`Event::Timeout`] if no other event comes first.
@@ -171,61 +170,70 @@ impl Node {
             .into_iter()
             .filter_map(|timer| self.deadline(timer))
             .min()
-            .filter(|_| !self.accountability.forks.is_dropping())
+            .filter(|_| !self.accountability.is_dropping())
     }
 
     /// When `timer` expires, if it is set.
     fn deadline(&self, timer: Timer) -> Option<Time> {
         match timer {
-            Timer::Consensus => match &self.engine {
+            Timer::Consensus => match &self.cx.engine {
                 Engine::Idle => None,
                 Engine::Resuming { resuming, .. } => Some(resuming.wakes_at()),
                 Engine::Running(consensus) => consensus.poll_timeout(),
             },
             Timer::CloseBlock => self.block_closes_at(),
-            Timer::BeginEpoch => self.epoch_begins_at(),
-            Timer::OldKeys => self.old_keys_deadline(),
+            Timer::BeginEpoch => rotation::epoch_begins_at(&self.cx, self.leader.is_idle()),
+            Timer::OldKeys => self.keys.old_keys_deadline(&self.cx),
             Timer::ExpireRequests => self.expiry_at,
             Timer::Stop => self.stopping.map(|(at, _)| at),
-            Timer::AnnounceSynced => self.log.synced.announce_at(),
-            Timer::Review => self.review_at(),
+            Timer::AnnounceSynced => self.cx.log.synced.announce_at(),
+            Timer::Review => self
+                .accountability
+                .review_at(&self.cx)
+                .filter(|_| !self.membership.is_removed() && self.stopping.is_none()),
         }
     }
 
     /// The status of the node.
     pub fn status(&self) -> Status {
-        let last = &self.log.chain.last().tip;
-        let (mut role, view, leader) = match &self.engine {
+        let last = &self.cx.log.chain.last().tip;
+        let (mut role, view, leader) = match &self.cx.engine {
             Engine::Idle | Engine::Resuming { .. } => (Role::Resuming, last.entry_view, None),
             Engine::Running(consensus) => (role(consensus), consensus.view(), consensus.leader()),
         };
-        if self.membership.removed {
+        if self.membership.is_removed() {
             role = Role::Removed;
         } else if role == Role::Follower && self.availability() == Availability::Joining {
             // As far as this node knows, the node list does not contain its key.
             role = Role::Joining;
-        } else if role == Role::Joining && self.is_validating() {
+        } else if role == Role::Joining && membership::is_validating(&self.cx) {
             role = Role::Validator;
         }
         let epoch = last.epoch;
-        let (last, committed) = (self.log.chain.last().txid(), self.log.history.committed());
+        let (last, committed) = (self.cx.log.chain.last().txid(), self.cx.log.history.committed());
         let FreeSpace { disk_low, memory_low, .. } = self.requests.free_space;
-        let pause = self.governance.committed_pause();
-        let protocol = Protocols { in_force: self.governance.protocol(), known_by_all: self.protocol_of_all() };
-        Status { id: self.id, role, view, leader, last, committed, epoch, disk_low, memory_low, pause, protocol }
+        let pause = self.cx.governance.committed_pause();
+        let protocol =
+            Protocols { in_force: self.cx.governance.protocol(), known_by_all: protocol::protocol_of_all(&self.cx) };
+        Status { id: self.cx.id, role, view, leader, last, committed, epoch, disk_low, memory_low, pause, protocol }
+    }
+
+    /// Whether this node serves clients.
+    pub fn availability(&self) -> Availability {
+        self.membership.availability(&self.cx, &self.continuity)
     }
 
     /// The last log entry that all nodes have on disk, and the last one of this node; `None` unless it leads.
     pub fn replicated(&self) -> Option<(LogIndex, LogIndex)> {
-        let Engine::Running(consensus) = &self.engine else { return None };
-        Some((consensus.matched_by_all()?, self.log.chain.last().tip.index))
+        let Engine::Running(consensus) = &self.cx.engine else { return None };
+        Some((consensus.matched_by_all()?, self.cx.log.chain.last().tip.index))
     }
 
     /// Mixes fresh randomness into the generator, so that [`crate::Config::seed`] does not determine the keys of later epochs.
     pub fn add_entropy(&mut self, fresh: [u8; 32]) {
         let mut old = [0; 32];
-        self.rng.fill_bytes(&mut old);
-        self.rng = ChaCha20Rng::from_seed(synod_crypto::sha256(&[&old, &fresh]).0);
+        self.cx.rng.fill_bytes(&mut old);
+        self.cx.rng = ChaCha20Rng::from_seed(synod_crypto::sha256(&[&old, &fresh]).0);
     }
 
     /// The number of application calls that wait for a block or a leader.
@@ -235,7 +243,7 @@ impl Node {
 
     /// The governance tables.
     pub const fn governance_tables(&self) -> &GovernanceTables {
-        &self.governance
+        &self.cx.governance
     }
 
     /// Notifies `probe` of the stages that blocks pass in this node.
@@ -244,18 +252,18 @@ impl Node {
     }
 
     /// Starts the node after it has read its disk.
-    pub(crate) fn begin(&mut self, now: Time) {
-        self.keep_keys(now);
+    fn begin(&mut self, now: Time) {
+        self.keys.keep_keys(now, &self.cx);
         self.advance(now);
         self.settle(now);
     }
 
     /// Advances all clocks to `now`.
     fn advance(&mut self, now: Time) {
-        match &mut self.engine {
+        match &mut self.cx.engine {
             Engine::Idle => {}
             Engine::Resuming { resuming, .. } => {
-                if resuming.is_time_to_ask(now) && !self.membership.removed {
+                if resuming.is_time_to_ask(now) && !self.membership.is_removed() {
                     self.ask_all();
                 }
             }
@@ -284,42 +292,87 @@ impl Node {
         }
     }
 
+    fn on_old_keys_timer(&mut self, now: Time) {
+        let round = self.keys.continue_round(now, &mut self.cx);
+        self.end_round(round);
+        // Also after a failed round: further rounds must not keep other keys in memory.
+        self.keys.forget_if_due(now, &mut self.cx, &self.promises.of_peers, self.membership.is_removed());
+    }
+
+    /// Does what proofs and leases require.
+    fn review(&mut self, now: Time) {
+        let mut due = Vec::new();
+        for duty in self.accountability.review(now, &mut self.cx, self.leader.is_leading()) {
+            match duty {
+                Duty::Request(request) => due.push(*request),
+                Duty::Restart => self.shut_down(now, StopReason::LeaseRenewal),
+                Duty::Depose { leader, view } => self.ignored_leader.ignore(now, leader, view),
+            }
+        }
+        if let Some(request) = self.accountability.next_request(&mut self.cx, &due) {
+            self.admit(now, Origin::Client(request.token), request);
+        }
+    }
+
     /// Processes the consequences of an event, then sends the responses.
+    ///
+    /// The chain learns of a proposed entry only from the engine's effects. So each step that proposes one drains them, before the
+    /// next step reads the end of the log.
     fn settle(&mut self, now: Time) {
+        // The event may have started the engine, or changed the log or this node's role. All later steps depend on that.
         self.resume_if_confirmed(now);
         self.drain_effects(now);
+
+        // Each of these steps waits for those before it: an epoch begins only when removed nodes have left, a pause needs the
+        // keys of that epoch, and no request may precede the pause. Requests also come last because they occupy the worker,
+        // which must be idle for an epoch or a pause.
         self.reconfigure(now);
-        self.begin_epoch_if_due(now);
-        self.establish_continuity(now);
+        if rotation::begin_epoch_if_due(now, &mut self.cx, self.leader.is_idle()) {
+            self.drain_effects(now);
+        }
+        if self.leader.is_leading() && self.continuity.establish(now, &mut self.cx, self.leader.is_idle()) {
+            self.drain_effects(now);
+            // No client waits for the pause, so it is handled like a block of an earlier leader.
+            self.apply_inherited();
+        }
         self.pump(now);
         self.drain_effects(now);
+
+        // Report the result once. Waiting clients get their responses before a change of the availability turns them away.
         let is_idle = self.requests.inbox.is_idle() && self.reads.is_idle();
         self.expiry_at = if is_idle { None } else { self.expiry_at.or(Some(now.after(EXPIRY_INTERVAL))) };
-        self.announce_peers();
+        self.membership.announce_peers(&mut self.cx);
         self.flush_answers();
-        self.announce_availability();
-        self.drop_dead_branch();
+        self.membership.announce_availability(&mut self.cx, &self.continuity);
+
+        // These steps end the node: no append may follow the truncation of a branch, and no action may follow the stop. The
+        // branch stays while a snapshot is being written, because the caller could not remove an incomplete one.
+        if !self.stopped && !self.snapshots.is_writing() {
+            self.accountability.drop_dead_branch(&mut self.cx);
+        }
         self.stop_if_outdated();
     }
 
     /// Handles the effects of the engine until none is left.
-    pub(crate) fn drain_effects(&mut self, now: Time) {
+    fn drain_effects(&mut self, now: Time) {
         loop {
-            let Engine::Running(consensus) = &mut self.engine else { return };
+            let Engine::Running(consensus) = &mut self.cx.engine else { return };
             let Some(effect) = consensus.poll_effect() else { return };
             match effect {
-                Effect::Send { to, bytes } => self.send_consensus(to, bytes),
+                Effect::Send { to, bytes } => statements::send_consensus(&mut self.cx, to, bytes),
                 Effect::Truncated { from } => self.on_truncated(from),
                 Effect::Append(append) => self.on_append(append),
                 Effect::RoleChanged { role, view, leader } => self.on_role_changed(now, role, view, leader),
                 Effect::Committed { records } => {
                     for record in &records {
                         self.on_committed(record);
-                        self.check_continuity(now);
+                        self.continuity.check(now, &mut self.cx);
                     }
                 }
-                Effect::ReadReady { context, index } => self.on_read_ready(context, index),
-                Effect::NeedRecords { from, to } => self.read_for_peer(from, to),
+                Effect::ReadReady { context, index } => {
+                    self.reads.on_read_ready(&mut self.cx, &mut self.requests, context, index)
+                }
+                Effect::NeedRecords { from, to } => _ = self.reads.read_for_peer(&mut self.cx, from, to),
             }
         }
     }
@@ -338,149 +391,17 @@ impl Node {
         self.requests.inbox.recall(now, leader.map(|leader| (leader, view)));
     }
 
-    /// Sends a message.
-    ///
-    /// # Panics
-    /// If the message exceeds the size limit: the receiver would close the channel, and a retry would close it again.
-    pub(crate) fn send(&mut self, to: NodeId, message: &PeerMessage) {
-        #[cfg(feature = "adversary")]
-        let Some(message) = self.distort(to, message) else { return };
-        let bytes = Bytes::from(message.to_bytes());
-        assert!(bytes.len() <= limits::PEER_MESSAGE_BYTES_MAX, "blocks and batches are smaller than a message may be");
-        self.actions.push_back(Action::Send { to, bytes });
-    }
-
-    fn on_peer_connected(&mut self, peer: NodeId) {
-        self.requests.inbox.recall_from(peer);
-        if self.notify_if_removed(peer) {
-            return;
-        }
-        let is_unconfirmed = self.promises.is_unconfirmed(peer);
-        // This must be the first message on a new channel: the peer has seen nothing yet of this node since its start.
-        if self.promises.unconfirmed_peers.is_none() || is_unconfirmed {
-            self.send(peer, &PeerMessage::Resume);
-        }
-        // A peer that is starting needs this too, because this node may have stopped before it could announce its log
-        // end. An unconfirmed peer gets it after its answer.
-        if !is_unconfirmed {
-            self.announce_to(&[peer]);
-        }
-    }
-
-    fn on_peer_closed(&mut self, peer: NodeId) {
-        self.membership.peer_keys.remove(&peer);
-        self.membership.peer_protocols.remove(&peer);
-        if let Engine::Running(consensus) = &mut self.engine
-            && consensus.configuration().contains(peer)
-        {
-            consensus.unreachable(peer);
-        }
-    }
-
-    /// Drops messages that cannot be decoded: the channel authenticates the sender, not the content.
-    fn on_peer_message(&mut self, now: Time, from: NodeId, bytes: Untrusted<Bytes>) {
-        let Ok(message) = bytes.check(|bytes| PeerMessage::from_bytes(&bytes)) else { return };
-        if self.notify_if_removed(from) || self.ignores(from) {
-            return;
-        }
-        match message {
-            // An unlisted peer, or one with an unlisted key, may have joined since and may lead, so its consensus
-            // messages count. It must not forward requests or remove this node, and its log end is not remembered.
-            PeerMessage::Forward(_) | PeerMessage::Removed if !self.log.is_listed(from) => {}
-            PeerMessage::Forward(_) | PeerMessage::Removed | PeerMessage::Synced { .. }
-                if self.membership.has_unlisted_key(&self.log, from) => {}
-            PeerMessage::Consensus(message) => self.receive_consensus(now, from, message),
-            PeerMessage::Forward(requests) => requests.into_iter().for_each(|request| {
-                self.admit(now, Origin::Peer(from, request.token), request);
-            }),
-            // Requests go only to listed leaders, so responses must come from one.
-            PeerMessage::ForwardReply(_) if self.listed_leader() != Some(from) => {}
-            PeerMessage::ForwardReply(responses) => {
-                responses.into_iter().for_each(|response| self.on_forward_reply(from, response));
+    fn on_ledger_read(&mut self, now: Time, ticket: Ticket, records: Result<Vec<Untrusted<LogRecord>>, ReadFailed>) {
+        if let Some(from) = self.reads.end_for_peer(ticket) {
+            let records = records.unwrap_or_default();
+            if self.accountability.is_reading_header(ticket) {
+                return self.accountability.on_header_read(from, records.into_iter().next());
             }
-            PeerMessage::Resume => {
-                let (promise, known_nodes) = (self.promises.of_peers.of(from), self.known_nodes());
-                self.send(from, &PeerMessage::Remembered { promise, known_nodes });
-            }
-            PeerMessage::Remembered { promise, known_nodes } => self.on_remembered(now, from, promise, known_nodes),
-            PeerMessage::Synced { acknowledged, space_low, continuous } => {
-                let (view, index) = acknowledged.signed.statement.entry.rank();
-                self.on_acknowledged(now, from, &acknowledged);
-                self.repeat_search(from);
-                self.promises.of_peers.note(from, Promise::acknowledged(view, index, view));
-                self.requests.disk_space.update(from, space_low);
-                if let Some(prefix) = continuous.filter(|_| self.log.is_listed(from)) {
-                    self.on_continuous_peer(now, prefix);
-                }
-            }
-            PeerMessage::Removed => self.leave(),
-            PeerMessage::RequestKeys(check) => self.on_request_keys(now, from, check),
-            PeerMessage::Keys(keys) => self.on_keys(now, from, keys),
-            PeerMessage::RequestShare(record) => self.on_request_share(from, &record),
-            PeerMessage::Share(share) => self.on_share(now, from, &share),
-            PeerMessage::RequestAcknowledgement { .. } if self.key_of_peer(from).is_none() => {}
-            PeerMessage::RequestAcknowledgement { view, index } => self.on_request_acknowledgement(from, view, index),
-            PeerMessage::Acknowledged(acknowledged) => {
-                if self.on_acknowledged(now, from, &acknowledged) {
-                    self.search_fork(from);
-                }
-            }
-            PeerMessage::Challenge(lease) => self.on_challenge(from, *lease),
-            PeerMessage::Proof(proof) => {
-                self.on_proof(now, from, *proof);
-                self.repeat_search(from);
-            }
+            return self.on_peer_records(from, records);
         }
-    }
-
-    fn ask_all(&mut self) {
-        for peer in self.peers() {
-            self.send(peer, &PeerMessage::Resume);
+        if let Some(OldKeysNeeded) = self.reads.on_block_read(&mut self.cx, &mut self.requests, ticket, records) {
+            self.keys.need_old_keys(now, &self.cx);
         }
-    }
-
-    fn on_remembered(&mut self, now: Time, from: NodeId, seen: Promise, known_nodes: KnownNodes) {
-        let (was_unconfirmed, is_unlisted) =
-            (self.promises.is_unconfirmed(from), self.membership.is_unlisted(&self.log, from));
-        let checked = match (&mut self.engine, &mut self.promises.unconfirmed_peers) {
-            (Engine::Resuming { resuming, .. }, _) => {
-                resuming.is_unlisted(from, is_unlisted);
-                resuming.confirm(now, from, seen, known_nodes)
-            }
-            (Engine::Running(consensus), Some(unconfirmed_peers)) => {
-                let vote = self.promises.vote_record.vote;
-                let view_at = |index| consensus.view_at(index);
-                let standing = LocalState { node: self.id, vote, last: consensus.last(), view_at: &view_at };
-                unconfirmed_peers.confirm(&standing, from, seen, !is_unlisted)
-            }
-            (Engine::Idle | Engine::Running(_), _) => Ok(()),
-        };
-        match checked {
-            Err(reason) => self.stop(reason),
-            // An unlisted peer stays unconfirmed, and could mistake this for a memory from before this node's start.
-            Ok(()) if was_unconfirmed && !self.promises.is_unconfirmed(from) => self.announce_to(&[from]),
-            Ok(()) => {}
-        }
-    }
-
-    fn resume_if_confirmed(&mut self, now: Time) {
-        let Engine::Resuming { resuming, restored } = &mut self.engine else { return };
-        if self.stopped || !resuming.is_confirmed(now) {
-            return;
-        }
-        let (config, restored) = *restored.take().expect("a node resumes once");
-        let (disk, confirmed) = resuming.confirmed();
-        self.promises.unconfirmed_peers = Some(UnconfirmedPeers::new(confirmed, disk));
-        let mut consensus = Consensus::new(&config, restored, now).expect("the configuration was checked at start");
-        consensus.shorten_first_election_timeout();
-        if self.membership.removed {
-            consensus.stop_campaigning();
-        }
-        self.engine = Engine::Running(Box::new(consensus));
-        // A node on another branch accepts no append, so only the repeated announcement shows its log to the peers.
-        self.log.synced.announce_by(now.after(REPEAT_DELAY));
-        // The next start should not have to apply as much of the ledger as this one.
-        self.take_snapshot_if_due();
     }
 }
 

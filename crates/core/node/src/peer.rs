@@ -4,23 +4,24 @@
 
 pub mod batch;
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use synod_consensus::Promise;
-use synod_crypto::SessionKeys;
+use synod_crypto::{SALT_SIZE, SessionKeys};
 use synod_governance::entries::Lease;
+use synod_ledger::Tip;
 use synod_misbehaviour::{Acknowledgement, Signed, SignedHeader, VoteStatement};
 use synod_threshold::SealedShare;
 use synod_types::codec::DecodeReason;
 use synod_types::{
-    ActorId, AdapterId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, LogIndex, RequestId, Seqno, TxId, View,
-    encode_fields, limits,
+    ActorId, AdapterId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, LogIndex, NodeId, RequestId, Seqno,
+    TxId, View, encode_fields, limits,
 };
 use synod_worker::Reply;
 
-use crate::continuity::Prefix;
-use crate::event::{Answer, ClientRequest, Refusal, Response, SessionValidity};
 use crate::peer::batch::FORWARDED_MAX;
-use crate::resume::KnownNodes;
+use crate::types::{Answer, ClientRequest, Refusal, Response, SessionValidity};
 
 /// A message from one node to another.
 #[derive(Clone, PartialEq, Eq)]
@@ -284,6 +285,47 @@ impl Decode for Response {
             Err(Refusal::decode(input)?)
         };
         Ok(Self { token, result })
+    }
+}
+
+/// The nodes that a starting node asks, as known at one point of the log.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct KnownNodes {
+    /// The last committed entry at that point.
+    pub known_at: LogIndex,
+    /// The voters.
+    pub voters: BTreeSet<NodeId>,
+    /// Other nodes that are listed or still in the consensus configuration. A start does not depend on their answers.
+    pub others: BTreeSet<NodeId>,
+}
+
+impl KnownNodes {
+    /// All nodes.
+    pub fn nodes(&self) -> impl Iterator<Item = NodeId> + '_ {
+        self.voters.union(&self.others).copied()
+    }
+}
+
+/// The transactions of a log up to one of them.
+///
+/// Disks that start from old copies repeat the numbers of views and entries. But each view has a random salt, and one leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Prefix {
+    /// The last transaction.
+    pub seqno: Seqno,
+    /// The salt of a view that has this transaction, or begins after it.
+    pub salt: [u8; SALT_SIZE],
+}
+
+impl Prefix {
+    /// All transactions up to `tip`.
+    pub const fn of(tip: &Tip) -> Self {
+        Self { seqno: tip.seqno, salt: tip.salt }
+    }
+
+    /// Whether the log that ends with `tip` begins with this prefix. Always false once that log has opened another view.
+    pub fn precedes(&self, tip: &Tip) -> bool {
+        tip.salt == self.salt && tip.seqno >= self.seqno
     }
 }
 

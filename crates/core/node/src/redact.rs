@@ -8,7 +8,7 @@ use synod_types::{ByteCount, redacted_debug};
 
 use crate::event::opening::{Found, Opening};
 use crate::event::reexecution::Reexecution;
-use crate::event::{Action, ClientRequest, GovernanceCommitted, QueryAnswer};
+use crate::event::{Action, GovernanceCommitted};
 use crate::governance::genesis::Genesis;
 use crate::governance::tables::GovernanceTables;
 use crate::node::start::Config;
@@ -16,6 +16,7 @@ use crate::peer::PeerMessage;
 use crate::requests::digest::RequestDigest;
 use crate::requests::table::{RequestKey, RequestTable};
 use crate::snapshot::Snapshot;
+use crate::types::{ClientRequest, QueryAnswer};
 
 redacted_debug! {
     ClientRequest { token, adapter, calls: ByteCount::of_each }
@@ -150,7 +151,8 @@ mod tests {
     use synod_worker::Reply;
 
     use super::*;
-    use crate::event::{Answer, Event, Response, SessionValidity};
+    use crate::event::Event;
+    use crate::types::{Answer, Response, SessionValidity};
 
     /// 32 bytes that the tests search for as text, as numbers and in hexadecimal.
     const MARKER: &str = "the-planted-marker-of-this-test!";

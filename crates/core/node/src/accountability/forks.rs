@@ -15,9 +15,12 @@ use synod_misbehaviour::{EntryRef, Proof, VoteStatement};
 use synod_types::boundary::{Append, EntryKind, LogRecord, Ticket};
 use synod_types::{ConfigurationChange, ConfigurationStep, Decode, LogIndex, NodeId, View};
 
-use crate::event::{Action, Event, StopReason};
-use crate::node::{Engine, Node};
+use crate::accountability::Accountability;
+use crate::context::{Context, Engine};
+use crate::event::{Action, Event};
 use crate::peer::PeerMessage;
+use crate::reads::Reads;
+use crate::types::StopReason;
 
 /// What peers have signed about entries of this log that they lack.
 #[derive(Debug, Default)]
@@ -82,11 +85,6 @@ impl Forks {
         self.peers.clear();
     }
 
-    /// Whether the node only waits for its disk.
-    pub const fn is_dropping(&self) -> bool {
-        self.dropping.is_some()
-    }
-
     /// Whether `peer` cannot acknowledge this log's entry `index` in its `view`: it has another one, or has left the view
     /// without it.
     fn lacks(&self, peer: NodeId, view: View, index: LogIndex) -> bool {
@@ -95,65 +93,66 @@ impl Forks {
     }
 }
 
-impl Node {
-    /// Asks `peer` what its log has in place of the entry `own`.
-    pub(crate) fn compare_logs(&mut self, peer: NodeId, own: &EntryRef) {
-        self.send(peer, &PeerMessage::RequestAcknowledgement { view: own.view, index: own.index });
-    }
-
+impl Accountability {
     /// Continues the search with `peer`. Begins one if this log ends in the view of a leader that has equivocated, because the
     /// peer's log may be too long to compare with its acknowledgements.
-    pub(crate) fn search_fork(&mut self, peer: NodeId) {
-        let tip = &self.log.chain.last().tip;
-        let next = match self.accountability.forks.peers.get(&peer) {
+    pub fn search_fork(&self, cx: &mut Context, peer: NodeId) {
+        let tip = &cx.log.chain.last().tip;
+        let next = match self.forks.peers.get(&peer) {
             Some(fork) => fork.next(),
-            None => self.accountability.proofs.equivocation_in(tip.entry_view).map(|_| tip.index),
+            None => self.proofs.equivocation_in(tip.entry_view).map(|_| tip.index),
         };
-        if let Some(own) = next.and_then(|index| self.entry_at(index)) {
-            self.compare_logs(peer, &own);
+        if let Some(own) = next.and_then(|index| cx.entry_at(index)) {
+            compare_logs(cx, peer, &own);
         }
     }
 
     /// Repeats a search that may be stuck, because it has looked back further than one of the two nodes has entries in memory.
-    pub(crate) fn repeat_search(&mut self, peer: NodeId) {
-        if let Some(fork) = self.accountability.forks.peers.get_mut(&peer) {
+    pub fn repeat_search(&mut self, cx: &mut Context, peer: NodeId) {
+        if let Some(fork) = self.forks.peers.get_mut(&peer) {
             fork.step = 1;
         }
-        self.search_fork(peer);
+        self.search_fork(cx, peer);
     }
 
     /// Acknowledges the last synced entry that has at most this view and this index.
-    pub(crate) fn on_request_acknowledgement(&mut self, from: NodeId, view: View, index: LogIndex) {
-        let Engine::Running(consensus) = &self.engine else { return };
-        let index = consensus.last_up_to(index.min(self.log.synced.end().0), view);
-        if let Some(acknowledged) = self.acknowledge(index) {
-            self.send(from, &PeerMessage::Acknowledged(acknowledged));
+    pub fn on_request_acknowledgement(
+        &mut self,
+        cx: &mut Context,
+        reads: &mut Reads,
+        from: NodeId,
+        view: View,
+        index: LogIndex,
+    ) {
+        let Engine::Running(consensus) = &cx.engine else { return };
+        let index = consensus.last_up_to(index.min(cx.log.synced.end().0), view);
+        if let Some(acknowledged) = self.acknowledge(cx, reads, index) {
+            cx.send(from, &PeerMessage::Acknowledged(acknowledged));
         }
     }
 
     /// Acknowledges the last block up to `index` to a leader whose next block was refused. The leader may have another one there,
     /// and no longer in memory.
-    pub(crate) fn show_last_block(&mut self, leader: NodeId, index: LogIndex) {
+    pub fn show_last_block(&mut self, cx: &mut Context, reads: &mut Reads, leader: NodeId, index: LogIndex) {
         let mut records =
-            (1..=index.min(self.log.synced.end().0).0).rev().map_while(|index| self.record_at(LogIndex(index)));
+            (1..=index.min(cx.log.synced.end().0).0).rev().map_while(|index| cx.record_at(LogIndex(index)));
         if let Some(block) = records.find(|record| record.kind == EntryKind::Block) {
-            self.on_request_acknowledgement(leader, block.view, block.index);
+            self.on_request_acknowledgement(cx, reads, leader, block.view, block.index);
         }
     }
 
     /// Drops this node's branch if no quorum has committed it. Must be the last step of an event.
-    pub(crate) fn drop_dead_branch(&mut self) {
-        let Engine::Running(consensus) = &self.engine else { return };
-        // The caller could not remove an incomplete snapshot of the branch.
-        if self.accountability.forks.peers.is_empty() || self.snapshots.is_writing() || self.stopped {
+    pub fn drop_dead_branch(&mut self, cx: &mut Context) {
+        let Engine::Running(consensus) = &cx.engine else { return };
+        if self.forks.peers.is_empty() {
             return;
         }
-        let Some((from, proof)) = self.dead_branch(consensus) else { return };
+        let Some((from, proof)) = self.dead_branch(cx, consensus) else { return };
         let (last, view) = (LogIndex(from.0 - 1), proof.evidence.view());
         let unsigned = (1..from.0)
             .rev()
             .map_while(|index| consensus.record(LogIndex(index)).filter(|record| record.kind != EntryKind::Block));
-        let record = &mut self.promises.vote_record;
+        let record = &mut cx.log.vote_record;
         record.appended(&unsigned.collect::<Vec<_>>());
         record.synced =
             (last, consensus.view_at(last).expect("the log contains the entry before a fork")).min(record.synced);
@@ -163,47 +162,55 @@ impl Node {
         if record.vote.view <= view {
             record.vote = Vote { view: View(view.0 + 1), voted_for: None };
         }
-        let (ticket, vote) = (Ticket(self.log.synced.last_ticket().0 + 1), Some(self.log.seals.seal_vote(record)));
-        self.accountability.forks.dropping = Some((ticket, from));
-        self.actions.push_back(Action::RemoveSnapshots { from });
-        self.actions.push_back(Action::Append(Append { ticket, truncate_from: Some(from), records: Vec::new(), vote }));
+        let (ticket, vote) = (Ticket(cx.log.synced.last_ticket().0 + 1), Some(cx.log.seals.seal_vote(record)));
+        self.forks.dropping = Some((ticket, from));
+        cx.actions.push_back(Action::RemoveSnapshots { from });
+        cx.actions.push_back(Action::Append(Append { ticket, truncate_from: Some(from), records: Vec::new(), vote }));
     }
 
     /// The first entry of a branch at the end of this log that no quorum has committed, and the proof against its leader.
-    fn dead_branch(&self, consensus: &Consensus) -> Option<(LogIndex, Proof)> {
-        let (forks, record) = (&self.accountability.forks, &self.promises.vote_record);
+    fn dead_branch(&self, cx: &Context, consensus: &Consensus) -> Option<(LogIndex, Proof)> {
+        let (forks, record) = (&self.forks, &cx.log.vote_record);
         let (voters, (_, view)) = (&consensus.configuration().voters, consensus.last());
-        let proof = self.accountability.proofs.equivocation_in(view).filter(|_| record.lock.view <= view)?;
+        let proof = self.proofs.equivocation_in(view).filter(|_| record.lock.view <= view)?;
         let is_dead = |from: &LogIndex| {
             // The culprit may have counted itself for both branches.
             let lacking = voters.iter().filter(|voter| **voter != proof.node && forks.lacks(**voter, view, *from));
             consensus.view_at(*from) == Some(view)
                 && !consensus.configuration().quorums().commits(voters.len() - lacking.count())
-                && self.has_same_voters_from(*from)
+                && has_same_voters_from(cx, *from)
         };
         let found = forks.peers.values().filter(|fork| fork.next().is_none()).map(|fork| fork.differs);
         Some((found.filter(is_dead).min()?, proof.clone()))
     }
 
-    /// Whether the current voters decide on all entries from `from` on: neither these nor uncommitted entries change them.
-    fn has_same_voters_from(&self, from: LogIndex) -> bool {
-        let (first, last) = (from.min(self.log.chain.committed().tip.index.next()), self.log.chain.last().tip.index);
-        let keeps_voters = |record: LogRecord| {
-            record.kind != EntryKind::Configuration
-                || ConfigurationChange::from_bytes(&record.payload)
-                    .is_ok_and(|change| change.step == ConfigurationStep::AddLearner)
-        };
-        (first.0..=last.0).all(|index| self.record_at(LogIndex(index)).is_some_and(keeps_voters))
+    /// Whether the node drops its branch, and only waits for its disk.
+    pub const fn is_dropping(&self) -> bool {
+        self.forks.dropping.is_some()
     }
 
-    /// Handles an event while the branch is being dropped.
-    pub(crate) fn finish_dropping(&mut self, event: &Event) {
-        if let (Event::Persisted(persisted), Some((ticket, from))) = (event, self.accountability.forks.dropping)
-            && *persisted >= ticket
-        {
-            self.stop(StopReason::BranchDropped { from });
-        }
+    /// The reason to stop, if `event` shows that the dropped branch has left the disk.
+    pub fn finish_dropping(&self, event: &Event) -> Option<StopReason> {
+        let (ticket, from) = self.forks.dropping?;
+        matches!(event, Event::Persisted(persisted) if *persisted >= ticket)
+            .then_some(StopReason::BranchDropped { from })
     }
+}
+
+/// Asks `peer` what its log has in place of the entry `own`.
+pub(super) fn compare_logs(cx: &mut Context, peer: NodeId, own: &EntryRef) {
+    cx.send(peer, &PeerMessage::RequestAcknowledgement { view: own.view, index: own.index });
+}
+
+/// Whether the current voters decide on all entries from `from` on: neither these nor uncommitted entries change them.
+fn has_same_voters_from(cx: &Context, from: LogIndex) -> bool {
+    let (first, last) = (from.min(cx.log.chain.committed().tip.index.next()), cx.log.chain.last().tip.index);
+    let keeps_voters = |record: LogRecord| {
+        record.kind != EntryKind::Configuration
+            || ConfigurationChange::from_bytes(&record.payload)
+                .is_ok_and(|change| change.step == ConfigurationStep::AddLearner)
+    };
+    (first.0..=last.0).all(|index| cx.record_at(LogIndex(index)).is_some_and(keeps_voters))
 }
 
 #[cfg(test)]

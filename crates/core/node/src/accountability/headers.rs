@@ -10,9 +10,9 @@ use synod_types::boundary::{LogRecord, Ticket};
 use synod_types::limits::NODES_MAX;
 use synod_types::{LogIndex, Untrusted};
 
-use crate::event::Action;
+use crate::context::Context;
 use crate::log::sealing::decode;
-use crate::node::Node;
+use crate::reads::Reads;
 
 /// The headers that were read from disk.
 #[derive(Debug, Default)]
@@ -20,10 +20,27 @@ pub struct Headers {
     /// At most one for each node; `None` for an entry that is no block.
     read: BTreeMap<LogIndex, Option<SignedHeader>>,
     /// The read in progress.
-    pub reading: Option<Ticket>,
+    reading: Option<Ticket>,
 }
 
 impl Headers {
+    /// The header of the block at `index`. Begins to read a committed one that is not in memory.
+    pub(super) fn header_at(&mut self, cx: &mut Context, reads: &mut Reads, index: LogIndex) -> Option<SignedHeader> {
+        if let Some(record) = cx.record_at(index) {
+            return decode(&record).ok().as_ref().map(SignedHeader::of);
+        }
+        let is_on_disk = (LogIndex(2)..=cx.log.chain.committed().tip.index).contains(&index);
+        if is_on_disk && self.reading.is_none() && !self.read.contains_key(&index) {
+            self.reading = Some(reads.read_for_peer(cx, index, index));
+        }
+        self.read.get(&index).cloned().flatten()
+    }
+
+    /// Whether `ticket` belongs to the read in progress.
+    pub fn is_reading(&self, ticket: Ticket) -> bool {
+        self.reading == Some(ticket)
+    }
+
     /// Keeps the result of the read in progress, which was for the entry `index`.
     pub fn on_read(&mut self, index: LogIndex, record: Option<Untrusted<LogRecord>>) {
         self.reading = None;
@@ -32,24 +49,5 @@ impl Headers {
             self.read.pop_first();
         }
         self.read.insert(index, record.check(|record| decode(&record)).ok().as_ref().map(SignedHeader::of));
-    }
-}
-
-impl Node {
-    /// The header of the block at `index`. Begins to read a committed one that is not in memory.
-    pub(super) fn header_at(&mut self, index: LogIndex) -> Option<SignedHeader> {
-        if let Some(record) = self.record_at(index) {
-            return decode(&record).ok().as_ref().map(SignedHeader::of);
-        }
-        let headers = &mut self.accountability.headers;
-        let is_on_disk = (LogIndex(2)..=self.log.chain.committed().tip.index).contains(&index);
-        if is_on_disk && headers.reading.is_none() && !headers.read.contains_key(&index) {
-            let read @ Action::ReadLedger { ticket, .. } = self.reads.ledger.begin_for_peer(index, index) else {
-                unreachable!("it begins a read")
-            };
-            headers.reading = Some(ticket);
-            self.actions.push_back(read);
-        }
-        headers.read.get(&index).cloned().flatten()
     }
 }

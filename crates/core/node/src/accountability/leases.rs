@@ -15,16 +15,17 @@ use synod_governance::{NodeEntry, Renewal, Request, Tables};
 use synod_types::{Digest, NodeId, Time, View};
 
 use super::READABLE;
-use crate::event::{Action, StopReason};
+use crate::accountability::Duty;
+use crate::context::{Context, Engine};
+use crate::event::Action;
 use crate::membership::reconfigure::CAUGHT_UP_WITHIN;
-use crate::node::{Engine, Node};
 use crate::peer::PeerMessage;
 
 /// The state of this node's lease, and the timers of other nodes' leases.
 #[derive(Debug, Default)]
 pub struct Leases {
     /// Identifies this start of the enclave.
-    pub launch: Digest,
+    launch: Digest,
     /// When this node first looked at its lease.
     started: Option<Time>,
     /// The binding for the open challenge of this node, and the response once the platform has reported.
@@ -54,6 +55,131 @@ const ATTEST_AGAIN_AFTER: Duration = Duration::from_secs(5);
 const WAIT_INTERRUPTED_AFTER: Duration = Duration::from_secs(2);
 
 impl Leases {
+    /// `launch` identifies this start of the enclave.
+    pub fn new(launch: Digest) -> Self {
+        Self { launch, ..Self::default() }
+    }
+
+    /// The next duty about leases, if there is one.
+    pub(super) fn review(&mut self, now: Time, cx: &mut Context, is_leading: bool) -> Option<Duty> {
+        let length = cx.governance.lease()?;
+        let tables = cx.committed_tables();
+        let nodes = tables.nodes().expect(READABLE).into_iter().filter(|(_, entry)| !entry.is_suspended());
+        let holders: Vec<Holder> =
+            nodes.map(|(node, entry)| (node, entry.clone(), tables.lease(node, &entry).expect(READABLE))).collect();
+        self.started.get_or_insert(now);
+        let is_validator = cx.governance.validators().contains(&cx.id);
+        let own = match is_validator {
+            true => self.challenged.take(),
+            false => holders.iter().find(|(node, ..)| *node == cx.id).and_then(|(.., lease)| *lease),
+        };
+        if let Some((lease, challenge)) = own.and_then(|lease| Some((lease, lease.challenge?))) {
+            return self.respond_to_challenge(now, cx, length, &lease, &challenge);
+        }
+        if !is_leading {
+            return if is_validator { None } else { self.watch_leader(now, cx, length, &holders) };
+        }
+        for (node, entry, lease) in &holders {
+            if let Some(lease) = lease.filter(|lease| lease.challenge.is_some() && !entry.role.is_voter()) {
+                cx.send(*node, &PeerMessage::Challenge(Box::new(lease)));
+            }
+        }
+        self.next_to_advance(now, cx, length, &holders).map(|node| Request::AdvanceLease(node).into())
+    }
+
+    /// Keeps a challenge of the leader for the next review.
+    pub(super) fn on_challenge(&mut self, lease: Lease) {
+        self.challenged = Some(lease);
+    }
+
+    fn respond_to_challenge(
+        &mut self,
+        now: Time,
+        cx: &mut Context,
+        length: Duration,
+        lease: &Lease,
+        challenge: &Challenge,
+    ) -> Option<Duty> {
+        let Leases { launch, started, response, attest_again_at, .. } = self;
+        let binding = challenge.binding(cx.log.chain.last().tip.network, lease.key, *launch);
+        let is_new =
+            lease.launch != Some(*launch) && started.is_some_and(|at| now.since(at) < Lease::response_time(length));
+        match response {
+            Some((bound, renewal)) if *bound == binding && attest_again_at.is_none() => {
+                return renewal.clone().map(|renewal| Request::RenewLease(renewal).into());
+            }
+            Some((bound, renewal)) if *bound == binding => {
+                if attest_again_at.take_if(|at| *at <= now).is_some() {
+                    *renewal = None;
+                    cx.actions.push_back(Action::Attest(binding));
+                }
+            }
+            _ if is_new => {
+                *response = Some((binding, None));
+                cx.actions.push_back(Action::Attest(binding));
+            }
+            _ => return Some(Duty::Restart),
+        }
+        None
+    }
+
+    /// Signs the platform's evidence for the open challenge. Returns whether the response is ready.
+    pub(super) fn note_evidence(&mut self, cx: &Context, binding: Binding, evidence: Option<&[u8]>) -> bool {
+        if self.response.take_if(|(bound, _)| *bound == binding).is_none() {
+            return false;
+        }
+        let key = cx.log.chain.last().sealer.node_key();
+        let renewal = evidence.and_then(|evidence| Renewal::new(cx.id, self.launch, &binding, evidence, key));
+        self.response = renewal.map(|renewal| (binding, Some(renewal)));
+        self.response.is_some()
+    }
+
+    /// As leader, the node whose lease takes the next step.
+    fn next_to_advance(&mut self, now: Time, cx: &Context, length: Duration, holders: &[Holder]) -> Option<NodeId> {
+        if let Some((node, ..)) = holders.iter().find(|(.., lease)| lease.is_none()) {
+            return Some(*node);
+        }
+        let Engine::Running(consensus) = &cx.engine else { return None };
+        if let Some((node, challenge)) = challenged(holders) {
+            let waited = self.waited(now, consensus.view(), Awaited::Response(challenge));
+            let may_suspend = Tables::new(cx.governance.committed()).may_suspend(node).expect(READABLE);
+            return (waited >= Lease::response_time(length) && may_suspend).then_some(node);
+        }
+        let peers = cx.peer_liveness(now);
+        let is_down = |node| node != cx.id && !peers.get(&node).is_some_and(|peer| peer.is_reachable);
+        let is_behind =
+            |node| peers.get(&node).is_some_and(|peer| peer.matched.0 + CAUGHT_UP_WITHIN < consensus.committed().0);
+        let voters = &consensus.configuration().voters;
+        let active = || holders.iter().map(|(node, ..)| *node).filter(|node| voters.contains(node));
+        let ready: Vec<_> = active().filter(|node| !is_down(*node) && !is_behind(*node)).collect();
+        // With two voters, or three of which one is suspended, none can ever be spared.
+        let can_spare_one = consensus.configuration().quorums().commits(ready.len().saturating_sub(1))
+            || ready.len() == active().count();
+        let may_restart = |node| is_down(node) || !voters.contains(&node) || can_spare_one;
+        let due = holders.iter().filter_map(|(node, _, lease)| Some((lease.as_ref()?.next_step_at(length), *node)));
+        due.filter(|(at, node)| *at <= now && may_restart(*node)).min().map(|(_, node)| node)
+    }
+
+    /// Deposes a leader that does not renew its own lease. A correct leader may be late while it waits for other nodes.
+    fn watch_leader(&mut self, now: Time, cx: &Context, length: Duration, holders: &[Holder]) -> Option<Duty> {
+        let Engine::Running(consensus) = &cx.engine else { return None };
+        let is_valid = |lease: &Lease| now < Time(lease.since).after(length);
+        let has_expired = |leader: &NodeId| {
+            holders.iter().any(|(node, _, lease)| node == leader && !lease.as_ref().is_some_and(is_valid))
+        };
+        let is_blocked =
+            challenged(holders).is_some_and(|(node, _)| !cx.committed_tables().may_suspend(node).expect(READABLE));
+        match consensus.leader().filter(|leader| has_expired(leader) && !is_blocked) {
+            Some(leader) if self.waited(now, consensus.view(), Awaited::Leader) >= length => {
+                self.waiting = None;
+                return Some(Duty::Depose { leader, view: consensus.view() });
+            }
+            Some(_) => {}
+            None => self.waiting = None,
+        }
+        None
+    }
+
     /// Notes that governance has refused the response.
     pub(super) fn refused(&mut self, now: Time) {
         self.attest_again_at = Some(now.after(ATTEST_AGAIN_AFTER));
@@ -69,131 +195,6 @@ impl Leases {
 
 /// A node that is not suspended, with its lease.
 type Holder = (NodeId, NodeEntry, Option<Lease>);
-
-impl Node {
-    /// The next request about leases, if one is due.
-    pub(super) fn review_leases(&mut self, now: Time) -> Option<Request> {
-        let length = self.governance.lease()?;
-        let tables = self.committed_tables();
-        let nodes = tables.nodes().expect(READABLE).into_iter().filter(|(_, entry)| !entry.is_suspended());
-        let holders: Vec<Holder> =
-            nodes.map(|(node, entry)| (node, entry.clone(), tables.lease(node, &entry).expect(READABLE))).collect();
-        self.accountability.leases.started.get_or_insert(now);
-        let is_validator = self.governance.validators().contains(&self.id);
-        let own = match is_validator {
-            true => self.accountability.leases.challenged.take(),
-            false => holders.iter().find(|(node, ..)| *node == self.id).and_then(|(.., lease)| *lease),
-        };
-        if let Some((lease, challenge)) = own.and_then(|lease| Some((lease, lease.challenge?))) {
-            return self.respond_to_challenge(now, length, &lease, &challenge).map(Request::RenewLease);
-        }
-        if self.leader.term.is_none() {
-            if !is_validator {
-                self.watch_leader(now, length, &holders);
-            }
-            return None;
-        }
-        for (node, entry, lease) in &holders {
-            if let Some(lease) = lease.filter(|lease| lease.challenge.is_some() && !entry.role.is_voter()) {
-                self.send(*node, &PeerMessage::Challenge(Box::new(lease)));
-            }
-        }
-        self.next_to_advance(now, length, &holders).map(Request::AdvanceLease)
-    }
-
-    /// Keeps a challenge of the leader for the next review.
-    pub(crate) fn on_challenge(&mut self, from: NodeId, lease: Lease) {
-        if self.listed_leader() == Some(from) {
-            self.accountability.leases.challenged = Some(lease);
-        }
-    }
-
-    fn respond_to_challenge(
-        &mut self,
-        now: Time,
-        length: Duration,
-        lease: &Lease,
-        challenge: &Challenge,
-    ) -> Option<Renewal> {
-        let Leases { launch, started, response, attest_again_at, .. } = &mut self.accountability.leases;
-        let binding = challenge.binding(self.log.chain.last().tip.network, lease.key, *launch);
-        let is_new =
-            lease.launch != Some(*launch) && started.is_some_and(|at| now.since(at) < Lease::response_time(length));
-        match response {
-            Some((bound, renewal)) if *bound == binding && attest_again_at.is_none() => return renewal.clone(),
-            Some((bound, renewal)) if *bound == binding => {
-                if attest_again_at.take_if(|at| *at <= now).is_some() {
-                    *renewal = None;
-                    self.actions.push_back(Action::Attest(binding));
-                }
-            }
-            _ if is_new => {
-                *response = Some((binding, None));
-                self.actions.push_back(Action::Attest(binding));
-            }
-            _ => self.shut_down(now, StopReason::LeaseRenewal),
-        }
-        None
-    }
-
-    /// The platform has answered an [`Action::Attest`]. If it has failed, the next review asks again.
-    pub(crate) fn on_attested(&mut self, now: Time, binding: Binding, evidence: Option<&[u8]>) {
-        let (leases, key) = (&mut self.accountability.leases, self.log.chain.last().sealer.node_key());
-        if leases.response.take_if(|(bound, _)| *bound == binding).is_some()
-            && let Some(renewal) =
-                evidence.and_then(|evidence| Renewal::new(self.id, leases.launch, &binding, evidence, key))
-        {
-            leases.response = Some((binding, Some(renewal)));
-            self.accountability.review_at = now;
-        }
-    }
-
-    /// As leader, the node whose lease takes the next step.
-    fn next_to_advance(&mut self, now: Time, length: Duration, holders: &[Holder]) -> Option<NodeId> {
-        if let Some((node, ..)) = holders.iter().find(|(.., lease)| lease.is_none()) {
-            return Some(*node);
-        }
-        let Engine::Running(consensus) = &self.engine else { return None };
-        if let Some((node, challenge)) = challenged(holders) {
-            let waited = self.accountability.leases.waited(now, consensus.view(), Awaited::Response(challenge));
-            let may_suspend = Tables::new(self.governance.committed()).may_suspend(node).expect(READABLE);
-            return (waited >= Lease::response_time(length) && may_suspend).then_some(node);
-        }
-        let peers = self.peer_liveness(now);
-        let is_down = |node| node != self.id && !peers.get(&node).is_some_and(|peer| peer.is_reachable);
-        let is_behind =
-            |node| peers.get(&node).is_some_and(|peer| peer.matched.0 + CAUGHT_UP_WITHIN < consensus.committed().0);
-        let voters = &consensus.configuration().voters;
-        let active = || holders.iter().map(|(node, ..)| *node).filter(|node| voters.contains(node));
-        let ready: Vec<_> = active().filter(|node| !is_down(*node) && !is_behind(*node)).collect();
-        // With two voters, or three of which one is suspended, none can ever be spared.
-        let can_spare_one = consensus.configuration().quorums().commits(ready.len().saturating_sub(1))
-            || ready.len() == active().count();
-        let may_restart = |node| is_down(node) || !voters.contains(&node) || can_spare_one;
-        let due = holders.iter().filter_map(|(node, _, lease)| Some((lease.as_ref()?.next_step_at(length), *node)));
-        due.filter(|(at, node)| *at <= now && may_restart(*node)).min().map(|(_, node)| node)
-    }
-
-    /// Deposes a leader that does not renew its own lease. A correct leader may be late while it waits for other nodes.
-    fn watch_leader(&mut self, now: Time, length: Duration, holders: &[Holder]) {
-        let Engine::Running(consensus) = &self.engine else { return };
-        let is_valid = |lease: &Lease| now < Time(lease.since).after(length);
-        let has_expired = |leader: &NodeId| {
-            holders.iter().any(|(node, _, lease)| node == leader && !lease.as_ref().is_some_and(is_valid))
-        };
-        let is_blocked =
-            challenged(holders).is_some_and(|(node, _)| !self.committed_tables().may_suspend(node).expect(READABLE));
-        let leases = &mut self.accountability.leases;
-        match consensus.leader().filter(|leader| has_expired(leader) && !is_blocked) {
-            Some(leader) if leases.waited(now, consensus.view(), Awaited::Leader) >= length => {
-                leases.waiting = None;
-                self.membership.ignored_leader.ignore(now, leader, consensus.view());
-            }
-            Some(_) => {}
-            None => leases.waiting = None,
-        }
-    }
-}
 
 /// The node with an open challenge.
 fn challenged(holders: &[Holder]) -> Option<(NodeId, Challenge)> {

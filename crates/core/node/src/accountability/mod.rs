@@ -9,9 +9,9 @@
 //! Convictions and leases are governance transactions. A node requests them like a client, in the name of its owner.
 
 pub mod forks;
-pub mod headers;
-pub mod leases;
-pub mod proofs;
+mod headers;
+mod leases;
+mod proofs;
 pub mod replay;
 pub mod statements;
 pub mod validation;
@@ -19,30 +19,52 @@ pub mod validation;
 use std::time::Duration;
 
 use rand_chacha::rand_core::Rng;
-use synod_governance::{Request, Tables};
-use synod_types::{AdapterId, Encode, RequestId, Time};
+use synod_attest::Binding;
+use synod_governance::Request;
+use synod_governance::entries::Lease;
+use synod_types::boundary::{LogRecord, Ticket};
+use synod_types::{AdapterId, Digest, Encode, LogIndex, NodeId, RequestId, Time, Untrusted, View};
 
-use crate::event::{Action, ClientRequest, Report, Response, SessionValidity};
-use crate::node::{Engine, Node};
-use crate::requests::inbox::Origin;
+use crate::accountability::forks::Forks;
+use crate::accountability::headers::Headers;
+use crate::accountability::leases::Leases;
+use crate::accountability::proofs::Proofs;
+use crate::accountability::statements::Statements;
+use crate::context::Context;
+use crate::event::{Action, Report};
+use crate::requests::Requests;
+use crate::types::{ClientRequest, Response, SessionValidity};
 
 /// What a node knows and checks of other nodes.
 #[derive(Default)]
 pub struct Accountability {
-    pub statements: statements::Statements,
-    pub forks: forks::Forks,
-    pub headers: headers::Headers,
-    pub proofs: proofs::Proofs,
-    pub validation: validation::Validation,
-    pub leases: leases::Leases,
-    #[cfg(feature = "adversary")]
-    pub adversary: crate::context::adversary::Adversary,
-    /// The earliest time of the next [`Node::review`].
+    statements: Statements,
+    forks: Forks,
+    headers: Headers,
+    proofs: Proofs,
+    leases: Leases,
+    /// The earliest time of the next [`Self::review`].
     review_at: Time,
     /// Whether a request of this node waits for its response.
     is_requesting: bool,
     /// The number of its requests so far.
     turn: usize,
+}
+
+/// What a node must do after a review.
+pub enum Duty {
+    /// Make this governance request, when [`Accountability::next_request`] chooses it.
+    Request(Box<Request>),
+    /// Restart, to renew its lease.
+    Restart,
+    /// Ignore the leader of `view`, which has not renewed its lease.
+    Depose { leader: NodeId, view: View },
+}
+
+impl From<Request> for Duty {
+    fn from(request: Request) -> Self {
+        Self::Request(Box::new(request))
+    }
 }
 
 /// How often a node repeats its proofs and requests: short compared to an election and to the shortest useful lease.
@@ -54,71 +76,89 @@ const OWN_TOKEN: u64 = u64::MAX;
 /// Why the governance tables can be decoded.
 const READABLE: &str = "governance has read and written the tables";
 
-impl Node {
+impl Accountability {
+    /// `launch` identifies this start of the enclave.
+    pub fn new(launch: Digest) -> Self {
+        Self { leases: Leases::new(launch), ..Self::default() }
+    }
+
     /// When to call [`Self::review`]; `None` if no proof, rotation or lease needs it.
-    pub(crate) fn review_at(&self) -> Option<Time> {
-        let takes_part =
-            matches!(self.engine, Engine::Running(_)) && !self.membership.removed && self.stopping.is_none();
-        let is_needed = self.accountability.proofs.are_pending()
-            || self.governance.is_rotation_due()
-            || self.governance.lease().is_some();
-        (takes_part && is_needed).then_some(self.accountability.review_at)
+    pub fn review_at(&self, cx: &Context) -> Option<Time> {
+        let is_needed = self.proofs.are_pending() || cx.governance.is_rotation_due() || cx.governance.lease().is_some();
+        (cx.is_running() && is_needed).then_some(self.review_at)
     }
 
-    /// Repeats pending proofs, and makes the next request that is due.
-    pub(crate) fn review(&mut self, now: Time) {
-        self.accountability.review_at = now.after(REVIEW_INTERVAL);
-        let conviction = self.review_proofs(now);
-        let rotation =
-            (self.leader.term.is_some() && self.governance.is_rotation_due()).then_some(Request::RotateServiceKey);
-        let lease = self.review_leases(now);
-        let due: Vec<_> = [conviction, rotation, lease].into_iter().flatten().collect();
-        if !due.is_empty() && !self.accountability.is_requesting {
-            // In turn, because governance may refuse one of them for a long time.
-            self.accountability.turn = self.accountability.turn.wrapping_add(1);
-            self.request(now, &due[self.accountability.turn % due.len()]);
+    /// Repeats pending proofs, and returns what else is due.
+    #[must_use]
+    pub fn review(&mut self, now: Time, cx: &mut Context, is_leading: bool) -> Vec<Duty> {
+        self.review_at = now.after(REVIEW_INTERVAL);
+        let conviction = self.review_proofs(now, cx);
+        let rotation = (is_leading && cx.governance.is_rotation_due()).then_some(Request::RotateServiceKey);
+        let lease = self.leases.review(now, cx, is_leading);
+        [conviction, rotation].into_iter().flatten().map(Duty::from).chain(lease).collect()
+    }
+
+    /// Chooses one of the `due` requests for the node to admit, unless an earlier one waits for its response.
+    pub fn next_request(&mut self, cx: &mut Context, due: &[Request]) -> Option<ClientRequest> {
+        if due.is_empty() || self.is_requesting {
+            return None;
         }
-    }
-
-    fn request(&mut self, now: Time, request: &Request) {
-        let Some(own) = self.committed_tables().node(self.id).expect(READABLE) else { return };
+        // In turn, because governance may refuse one of them for a long time.
+        self.turn = self.turn.wrapping_add(1);
+        let request = &due[self.turn % due.len()];
+        let own = cx.committed_tables().node(cx.id).expect(READABLE)?;
         let mut request_id = RequestId::default();
-        self.rng.fill_bytes(&mut request_id.0);
+        cx.rng.fill_bytes(&mut request_id.0);
         let (adapter, calls) = (AdapterId::GOVERNANCE, vec![request.to_bytes().into()]);
-        self.accountability.is_requesting = true;
-        let request = ClientRequest {
+        self.is_requesting = true;
+        Some(ClientRequest {
             token: OWN_TOKEN,
             actor: own.owner,
             validity: SessionValidity::OF_NODE,
             request_id,
             adapter,
             calls,
-        };
-        self.admit(now, Origin::Client(OWN_TOKEN), request);
+        })
     }
 
     /// Removes the response to this node's own request from those for clients. The next review repeats a failed request.
-    pub(crate) fn take_own_response(&mut self) {
-        if !self.accountability.is_requesting {
+    pub fn take_own_response(&mut self, cx: &mut Context, requests: &mut Requests) {
+        if !self.is_requesting {
             return;
         }
-        let Some(Response { result, .. }) =
-            self.requests.responses.extract_if(.., |response| response.token == OWN_TOKEN).next()
-        else {
+        let Some(Response { result, .. }) = requests.take_response(OWN_TOKEN) else {
             return;
         };
-        self.accountability.is_requesting = false;
+        self.is_requesting = false;
         // Other refusals are normal: several nodes make the same request, and their tables lag behind.
         let body = result
             .ok()
             .and_then(|answer| serde_json::from_slice::<serde_json::Value>(&answer.replies.first()?.body).ok());
         if body.is_some_and(|body| matches!(body["error"]["code"].as_str(), Some("RenewalEvidence" | "NotRestarted"))) {
-            self.accountability.leases.refused(self.accountability.review_at);
-            self.actions.push_back(Action::Report(Report::RenewalRefused));
+            self.leases.refused(self.review_at);
+            cx.actions.push_back(Action::Report(Report::RenewalRefused));
         }
     }
 
-    fn committed_tables(&self) -> Tables<'_> {
-        Tables::new(self.governance.committed())
+    /// Keeps a challenge of the leader for the next review.
+    pub fn on_challenge(&mut self, lease: Lease) {
+        self.leases.on_challenge(lease);
+    }
+
+    /// The platform has answered an [`Action::Attest`]. If it has failed, the next review asks again.
+    pub fn on_attested(&mut self, now: Time, cx: &Context, binding: Binding, evidence: Option<&[u8]>) {
+        if self.leases.note_evidence(cx, binding, evidence) {
+            self.review_at = now;
+        }
+    }
+
+    /// Whether `ticket` belongs to the read of a block header.
+    pub fn is_reading_header(&self, ticket: Ticket) -> bool {
+        self.headers.is_reading(ticket)
+    }
+
+    /// Keeps the result of that read, which was for the entry `index`.
+    pub fn on_header_read(&mut self, index: LogIndex, record: Option<Untrusted<LogRecord>>) {
+        self.headers.on_read(index, record);
     }
 }

@@ -16,8 +16,10 @@ use synod_misbehaviour::{Evidence, InvalidBlock, Offence, Proof, Statement};
 use synod_types::{Digest, Encode, NodeId, Time, View};
 
 use super::READABLE;
+use crate::accountability::Accountability;
+use crate::accountability::validation::Validation;
+use crate::context::Context;
 use crate::event::{Action, Report};
-use crate::node::Node;
 use crate::peer::PeerMessage;
 
 /// For each key of a node and each kind of offence: the latest proof, and the one about the view in which this log ends. The
@@ -67,28 +69,26 @@ impl Proofs {
     }
 }
 
-impl Node {
+impl Accountability {
     /// Whether to ignore all messages of `peer`.
-    pub(crate) fn ignores(&self, peer: NodeId) -> bool {
-        let has_key = |key| self.membership.peer_keys.get(&peer).is_none_or(|own| own == key);
-        let Proofs(proofs) = &self.accountability.proofs;
+    pub fn ignores(&self, cx: &Context, peer: NodeId) -> bool {
+        let has_key = |key| cx.channels.key(peer).is_none_or(|own| own == key);
+        let Proofs(proofs) = &self.proofs;
         proofs.iter().any(|(((node, key, _), _), held)| *node == peer && held.is_ignored && has_key(key))
     }
 
     /// Whether the leader of `view` is known to have equivocated.
-    pub(crate) fn has_equivocated(&self, view: View) -> bool {
+    pub(super) fn has_equivocated(&self, cx: &Context, view: View) -> bool {
         let is_convicted = |node| {
-            let conviction = self.committed_tables().conviction(node, Offence::Equivocation).expect(READABLE);
+            let conviction = cx.committed_tables().conviction(node, Offence::Equivocation).expect(READABLE);
             conviction.is_some_and(|conviction| conviction.view == view.0)
         };
-        self.accountability.proofs.equivocation_in(view).is_some()
-            || self.log.seals.key_history.slots().any(is_convicted)
+        self.proofs.equivocation_in(view).is_some() || cx.log.seals.key_history.slots().any(is_convicted)
     }
 
     /// Holds `evidence` against `node`, if it is signed with one of the node's keys.
-    pub(crate) fn accuse(&mut self, now: Time, node: NodeId, evidence: Evidence) {
-        let (proofs, view, own_view) =
-            (&self.accountability.proofs, evidence.view(), self.log.chain.last().tip.entry_view);
+    pub(super) fn accuse(&mut self, now: Time, cx: &mut Context, node: NodeId, evidence: Evidence) {
+        let (proofs, view, own_view) = (&self.proofs, evidence.view(), cx.log.chain.last().tip.entry_view);
         let charge_of = |key: &VerifyingKey| (node, key.digest(), evidence.offence());
         // Voters can confirm only a recent block.
         let outdated = |key: &VerifyingKey| match (proofs.0.get(&(charge_of(key), view))?, &evidence) {
@@ -100,40 +100,40 @@ impl Node {
         };
         // Peers repeat their statements, and a leader its blocks.
         let keys =
-            self.keys_of(node).filter(|key| !proofs.covers(charge_of(key), view, own_view) || outdated(key).is_some());
-        let accuse = |key: &VerifyingKey| self.log.seals.accuse(node, key.clone(), evidence.clone());
+            cx.keys_of(node).filter(|key| !proofs.covers(charge_of(key), view, own_view) || outdated(key).is_some());
+        let accuse = |key: &VerifyingKey| cx.log.seals.accuse(node, key.clone(), evidence.clone());
         let Some(mut proof) = keys.map(accuse).find(|proof| proof.verify_evidence().is_ok()) else { return };
         let (finding, network, old) = (proof.finding(), proof.network, outdated(&proof.key));
         if let Evidence::InvalidBlock(invalid) = &mut proof.evidence {
             invalid.findings.extend(old.into_iter().flat_map(|old| old.findings.clone()));
-            invalid.findings.insert(self.id, finding.signature(network, self.log.chain.last().sealer.node_key()));
+            invalid.findings.insert(cx.id, finding.signature(network, cx.log.chain.last().sealer.node_key()));
         }
-        self.hold(now, proof);
+        self.hold(now, cx, proof);
     }
 
     /// Accuses the signer of `block`, which this node has found invalid.
-    pub(crate) fn accuse_signer(&mut self, now: Time, offence: Offence, block: &SealedBlock) {
-        self.accuse(now, block.header.signer, Evidence::InvalidBlock(Box::new(InvalidBlock::new(offence, block))));
+    pub fn accuse_signer(&mut self, now: Time, cx: &mut Context, offence: Offence, block: &SealedBlock) {
+        self.accuse(now, cx, block.header.signer, Evidence::InvalidBlock(Box::new(InvalidBlock::new(offence, block))));
     }
 
     /// Handles a proof that a peer holds.
-    pub(crate) fn on_proof(&mut self, now: Time, from: NodeId, proof: Proof) {
+    pub fn on_proof(&mut self, now: Time, cx: &mut Context, validation: &mut Validation, from: NodeId, proof: Proof) {
         let is_ours =
-            proof.network == self.log.chain.last().tip.network && self.keys_of(proof.node).any(|key| *key == proof.key);
-        if !is_ours || self.key_of_peer(from).is_none() {
+            proof.network == cx.log.chain.last().tip.network && cx.keys_of(proof.node).any(|key| *key == proof.key);
+        if !is_ours || cx.key_of_peer(from).is_none() {
             return;
         }
-        let own_view = self.log.chain.last().tip.entry_view;
-        if self.accountability.proofs.covers(charge(&proof), proof.evidence.view(), own_view) {
-            return self.add_findings(now, &proof);
+        let own_view = cx.log.chain.last().tip.entry_view;
+        if self.proofs.covers(charge(&proof), proof.evidence.view(), own_view) {
+            return self.add_findings(now, cx, &proof);
         }
-        if proof.verify(self.log.seals.service_key()).is_err() {
+        if proof.verify(cx.log.seals.service_key()).is_err() {
             return;
         }
         match &proof.evidence {
-            _ if self.committed_tables().is_conclusive(&proof).expect(READABLE) => self.hold(now, proof),
+            _ if cx.committed_tables().is_conclusive(&proof).expect(READABLE) => self.hold(now, cx, proof),
             Evidence::InvalidBlock(invalid) if invalid.offence == Offence::WrongExecution => {
-                self.confirm(from, &invalid.signed.header)
+                validation.confirm(cx, from, &invalid.signed.header)
             }
             // Each follower checks the governance blocks that it receives.
             _ => {}
@@ -141,43 +141,43 @@ impl Node {
     }
 
     /// Adds the valid findings in `other` to the held proof of the same offence.
-    fn add_findings(&mut self, now: Time, other: &Proof) {
-        let held = self.accountability.proofs.0.get(&(charge(other), other.evidence.view()));
+    fn add_findings(&mut self, now: Time, cx: &mut Context, other: &Proof) {
+        let held = self.proofs.0.get(&(charge(other), other.evidence.view()));
         let Some(mut proof) = held.map(|held| held.proof.clone()) else { return };
         let (Evidence::InvalidBlock(own), Evidence::InvalidBlock(theirs)) = (&mut proof.evidence, &other.evidence)
         else {
             return;
         };
-        let listed = self.log.chain.committed().tip.signers.keys();
+        let listed = cx.log.chain.committed().tip.signers.keys();
         let new = other.witnesses(|node| listed.node(node).filter(|_| !own.findings.contains_key(&node)).cloned());
         own.findings.extend(new.iter().map(|node| (*node, theirs.findings[node])));
         if !new.is_empty() {
-            self.hold(now, proof);
+            self.hold(now, cx, proof);
         }
     }
 
     /// Keeps a verified proof, and has the next review send it.
-    pub(crate) fn hold(&mut self, now: Time, proof: Proof) {
-        if proof.node == self.id {
+    pub(super) fn hold(&mut self, now: Time, cx: &mut Context, proof: Proof) {
+        if proof.node == cx.id {
             return;
         }
-        self.actions.push_back(Action::Report(Report::Proof(Box::new(proof.clone()))));
-        let conclusive_since = self.committed_tables().is_conclusive(&proof).expect(READABLE).then_some(now);
+        cx.actions.push_back(Action::Report(Report::Proof(Box::new(proof.clone()))));
+        let conclusive_since = cx.committed_tables().is_conclusive(&proof).expect(READABLE).then_some(now);
         let held = Held { conclusive_since, is_pending: true, is_ignored: conclusive_since.is_some(), proof };
         let (charge, view, own_view) =
-            (charge(&held.proof), held.proof.evidence.view(), self.log.chain.last().tip.entry_view);
-        let Proofs(proofs) = &mut self.accountability.proofs;
+            (charge(&held.proof), held.proof.evidence.view(), cx.log.chain.last().tip.entry_view);
+        let Proofs(proofs) = &mut self.proofs;
         proofs.retain(|(other, earlier), _| *other != charge || *earlier > view || *earlier == own_view);
         proofs.insert((charge, view), held);
-        self.accountability.review_at = now;
+        self.review_at = now;
     }
 
     /// Sends the pending proofs to all peers. Returns the request for the next conviction.
-    pub(super) fn review_proofs(&mut self, now: Time) -> Option<Request> {
-        let tables = synod_governance::Tables::new(self.governance.committed());
+    pub(super) fn review_proofs(&mut self, now: Time, cx: &mut Context) -> Option<Request> {
+        let tables = synod_governance::Tables::new(cx.governance.committed());
 
         let (mut pending, mut conviction) = (Vec::new(), None);
-        for held in self.accountability.proofs.0.values_mut() {
+        for held in self.proofs.0.values_mut() {
             let is_listed = tables.culprit(&held.proof).expect(READABLE).is_some();
             held.is_pending = is_listed && !tables.is_convicted(&held.proof).expect(READABLE);
             if held.is_pending {
@@ -197,7 +197,7 @@ impl Node {
         let conviction = conviction.map(|proof| EncodedProof::new(proof.to_bytes()).expect("proofs have a limit"));
         for proof in pending {
             let (culprit, message) = (proof.node, PeerMessage::Proof(Box::new(proof)));
-            self.peers().into_iter().filter(|peer| *peer != culprit).for_each(|peer| self.send(peer, &message));
+            cx.peers().into_iter().filter(|peer| *peer != culprit).for_each(|peer| cx.send(peer, &message));
         }
         conviction.map(Request::Convict)
     }

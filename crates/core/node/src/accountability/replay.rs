@@ -12,7 +12,7 @@ use synod_types::{AdapterId, Decode, Encode, TxId};
 use synod_worker::{AdapterKit, Apply, Reexecutor, Worker};
 
 use crate::event::reexecution::{Difference, first_difference};
-use crate::governance::audit::{AuditRefused, genesis_tables, replayed};
+use crate::governance::audit::{AuditRefused, Replayed, genesis_tables, replayed};
 use crate::governance::genesis::{GenesisRefused, adapters_named};
 use crate::log::chain::Readable;
 
@@ -30,24 +30,6 @@ pub struct ReplayKeys<'k> {
     pub application: &'k ApplicationKey,
     /// The key of the administrative parts; not needed if they are public.
     pub admin: Option<&'k AdminKey>,
-}
-
-/// The result of executing a block again.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Replayed {
-    /// All its transactions give the recorded results.
-    Same,
-    /// An adapter cannot repeat one of its calls, or it was migrated from another ledger.
-    NotRepeatable,
-    /// Its signer has lied, or ran another version.
-    Invalid {
-        /// The kind of lie.
-        offence: Offence,
-        /// The first wrong transaction.
-        txid: TxId,
-        /// What is wrong with it.
-        reason: String,
-    },
 }
 
 /// Why a ledger cannot be executed again.

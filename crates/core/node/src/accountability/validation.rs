@@ -13,16 +13,16 @@ use bytes::Bytes;
 use rand_chacha::rand_core::Rng;
 use synod_consensus::{NewEntries, RETAINED_BYTES_MAX, Summary};
 use synod_ledger::{BlockHeader, BlockKind};
-use synod_misbehaviour::{EntryRef, Offence};
+use synod_misbehaviour::EntryRef;
 use synod_types::boundary::LogRecord;
 use synod_types::limits::PEER_MESSAGE_BYTES_MAX;
 use synod_types::{Digest, LogIndex, NodeId, Seqno, Time};
 use synod_worker::{KEPT_STATES_MAX, ToWorker};
 
+use crate::context::Context;
 use crate::event::Action;
 use crate::event::reexecution::{Purpose, Reexecuted, Reexecution, Step};
 use crate::log::chain::Position;
-use crate::node::Node;
 use crate::peer::ConsensusMessage;
 
 /// The executions in progress, and what they need.
@@ -86,40 +86,37 @@ impl Validation {
         }
         delays
     }
-}
 
-impl Node {
     /// Decides on an append of `from` whose new `entries` are checked in all other respects.
-    pub(crate) fn validate(&mut self, from: NodeId, entries: &NewEntries, message: &Bytes) -> Verdict {
-        let is_validator = self.governance.validators().contains(&self.id);
-        let percent = if is_validator { 100 } else { self.governance.sample_percent() };
+    pub fn validate(&mut self, cx: &mut Context, from: NodeId, entries: &NewEntries, message: &Bytes) -> Verdict {
+        let is_validator = cx.governance.validators().contains(&cx.id);
+        let percent = if is_validator { 100 } else { cx.governance.sample_percent() };
         if percent == 0 || entries.records.is_empty() {
             return Verdict::Accept;
         }
         let checked = |record: &LogRecord| {
-            self.log.chain.checked(record.index, record.view).expect("the entries were just checked")
+            cx.log.chain.checked(record.index, record.view).expect("the entries were just checked")
         };
         let positions: Vec<_> = entries.records.iter().map(checked).collect();
-        let validation = &mut self.accountability.validation;
         // A quorum may have committed an invalid block, so a validator keeps it, and so does a follower of a later leader.
         let is_rejected = |position: &&&Position| {
             !is_validator
-                && validation.invalid.contains(&position.tip.chain)
+                && self.invalid.contains(&position.tip.chain)
                 && position.block.as_ref().is_some_and(|block| block.header.signer == from)
         };
         if let Some(rejected) = positions.iter().find(is_rejected) {
             return Verdict::Reject(rejected.tip.index);
         }
         let end = positions.last().expect("there are entries").tip.chain;
-        if validation.sampled == end {
+        if self.sampled == end {
             return Verdict::Accept;
         }
         // The leader cannot predict the sample.
-        let mut draw = |position: &Position| is_application(position) && self.rng.next_u32() % 100 < percent;
+        let mut draw = |position: &Position| is_application(position) && cx.rng.next_u32() % 100 < percent;
         let mut new: Vec<_> = positions.into_iter().map(|position| (position, draw(position))).collect();
         let Some(last) = new.iter().rposition(|(_, is_checked)| *is_checked) else { return Verdict::Accept };
         new.truncate(last + 1);
-        let earlier = self.log.chain.uncommitted().take_while(|position| position.tip.index <= entries.after);
+        let earlier = cx.log.chain.uncommitted().take_while(|position| position.tip.index <= entries.after);
         let steps = earlier.map(|position| (position, false)).chain(new);
         let steps = steps.map(|(position, is_checked)| Step {
             record: position.record.clone(),
@@ -127,87 +124,85 @@ impl Node {
             is_checked,
         });
         let steps = steps.collect();
-        (validation.is_sampling, validation.sampled) = (true, end);
-        validation.waiting_bytes += message.len();
-        validation.waiting.push_front((from, ConsensusMessage::bare(message.clone())));
-        self.reexecute(Purpose::Sample, self.log.chain.committed().tip.seqno, steps);
+        (self.is_sampling, self.sampled) = (true, end);
+        self.waiting_bytes += message.len();
+        self.waiting.push_front((from, ConsensusMessage::bare(message.clone())));
+        reexecute(cx, Purpose::Sample, cx.log.chain.committed().tip.seqno, steps);
         Verdict::Wait
     }
 
     /// Checks the accusation that the block with this header is invalid, if this log has the block and the state before it.
-    pub(super) fn confirm(&mut self, accuser: NodeId, header: &BlockHeader) {
-        let validation = &self.accountability.validation;
+    pub(super) fn confirm(&mut self, cx: &mut Context, accuser: NodeId, header: &BlockHeader) {
         let is_own =
-            header.kind == BlockKind::Application && self.entry_at(header.index) == Some(EntryRef::of_block(header));
-        if !is_own || validation.is_confirming || validation.refuted.contains(&accuser) {
+            header.kind == BlockKind::Application && cx.entry_at(header.index) == Some(EntryRef::of_block(header));
+        if !is_own || self.is_confirming || self.refuted.contains(&accuser) {
             return;
         }
-        let tip = &self.log.chain.committed().tip;
+        let tip = &cx.log.chain.committed().tip;
         let committed = Kept { next: tip.index.next(), seqno: tip.seqno, time: tip.time };
-        let Some(base) = validation.kept.iter().copied().chain([committed]).rfind(|kept| kept.next <= header.index)
-        else {
+        let Some(base) = self.kept.iter().copied().chain([committed]).rfind(|kept| kept.next <= header.index) else {
             return;
         };
         let step =
-            |index| Some(Step { record: self.record_at(index)?, content: None, is_checked: index == header.index });
+            |index| Some(Step { record: cx.record_at(index)?, content: None, is_checked: index == header.index });
         if let Some(steps) = (base.next.0..=header.index.0).map(LogIndex).map(step).collect() {
-            self.accountability.validation.is_confirming = true;
-            self.reexecute(Purpose::Confirm { accuser }, base.seqno, steps);
+            self.is_confirming = true;
+            reexecute(cx, Purpose::Confirm { accuser }, base.seqno, steps);
         }
     }
 
-    fn reexecute(&mut self, purpose: Purpose, base: Seqno, mut steps: Vec<Step>) {
-        steps.retain(|step| step.record.count > 0);
-        let (ring, adapters) = (self.log.seals.ring.clone(), self.governance.adapters().to_vec());
-        self.actions.push_back(Action::Reexecute(Reexecution { purpose, base, steps, ring, adapters }));
-    }
-
-    /// Accuses the signers of invalid blocks, and continues with the appends that have waited.
-    pub(crate) fn on_reexecuted(&mut self, now: Time, Reexecuted { purpose, invalid, confirmed }: Reexecuted) {
-        invalid.iter().for_each(|block| self.accuse_signer(now, Offence::WrongExecution, block));
-        let validation = &mut self.accountability.validation;
-        if let Purpose::Confirm { accuser } = purpose {
-            validation.is_confirming = false;
-            validation.refuted.extend((confirmed > 0).then_some(accuser));
-            return;
-        }
-        validation.is_sampling = false;
-        if !invalid.is_empty() {
-            validation.invalid = invalid.iter().map(|block| EntryRef::of_block(&block.header).chain).collect();
-        }
-        while let validation = &mut self.accountability.validation
-            && !validation.is_sampling
-            && let Some((from, message)) = validation.waiting.pop_front()
-        {
-            validation.waiting_bytes -= message.bytes.len();
-            if !self.ignores(from) {
-                self.receive_consensus(now, from, message);
+    /// Notes the result of an execution.
+    pub fn on_reexecuted(&mut self, Reexecuted { purpose, invalid, confirmed }: Reexecuted) {
+        match purpose {
+            Purpose::Confirm { accuser } => {
+                self.is_confirming = false;
+                self.refuted.extend((confirmed > 0).then_some(accuser));
+            }
+            Purpose::Sample => {
+                self.is_sampling = false;
+                if !invalid.is_empty() {
+                    self.invalid = invalid.iter().map(|block| EntryRef::of_block(&block.header).chain).collect();
+                }
             }
         }
+    }
+
+    /// Removes the oldest waiting append with its sender, unless a sample is being executed.
+    pub fn next_append(&mut self) -> Option<(NodeId, ConsensusMessage)> {
+        if self.is_sampling {
+            return None;
+        }
+        let (from, message) = self.waiting.pop_front()?;
+        self.waiting_bytes -= message.bytes.len();
+        Some((from, message))
     }
 
     /// Has the worker keep its state before the committed block `position`, if that is due.
-    pub(crate) fn keep_state(&mut self, position: &Position) {
-        if self.governance.validators().is_empty() && self.governance.sample_percent() == 0 {
+    pub fn keep_state(&mut self, cx: &mut Context, position: &Position) {
+        if cx.governance.validators().is_empty() && cx.governance.sample_percent() == 0 {
             return;
         }
-        let (validation, time) = (&mut self.accountability.validation, position.tip.time);
-        if validation.grown >= KEEP_EVERY_BYTES
-            || validation.kept.back().is_none_or(|last| time.since(last.time) >= KEEP_EVERY)
-        {
-            if validation.kept.len() == KEPT_STATES_MAX {
-                validation.kept.pop_front();
+        let time = position.tip.time;
+        if self.grown >= KEEP_EVERY_BYTES || self.kept.back().is_none_or(|last| time.since(last.time) >= KEEP_EVERY) {
+            if self.kept.len() == KEPT_STATES_MAX {
+                self.kept.pop_front();
             }
-            validation.kept.push_back(Kept {
+            self.kept.push_back(Kept {
                 next: position.record.index,
                 seqno: Seqno(position.record.first_seqno.0 - 1),
                 time,
             });
-            validation.grown = 0;
-            self.actions.push_back(Action::Worker(ToWorker::Keep));
+            self.grown = 0;
+            cx.actions.push_back(Action::Worker(ToWorker::Keep));
         }
-        validation.grown += position.record.payload.len();
+        self.grown += position.record.payload.len();
     }
+}
+
+fn reexecute(cx: &mut Context, purpose: Purpose, base: Seqno, mut steps: Vec<Step>) {
+    steps.retain(|step| step.record.count > 0);
+    let (ring, adapters) = (cx.log.seals.ring.clone(), cx.governance.adapters().to_vec());
+    cx.actions.push_back(Action::Reexecute(Reexecution { purpose, base, steps, ring, adapters }));
 }
 
 fn is_application(position: &Position) -> bool {

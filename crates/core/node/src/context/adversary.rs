@@ -11,36 +11,11 @@ use synod_misbehaviour::{EntryRef, VoteStatement};
 use synod_types::{Decode, Encode, LogIndex, NodeId, Time};
 use synod_worker::ToWorker;
 
+use crate::context::{Context, Engine};
 use crate::event::Action;
 use crate::log::chain::{Position, Readable};
-use crate::node::{Engine, Node};
 use crate::peer::{ConsensusMessage, PeerMessage};
-
-/// The ways to lie.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Lie {
-    /// As leader, adds a write to one transaction.
-    ForgeWriteSet,
-    /// As leader, adds a node without evidence to the writes of one governance transaction.
-    ForgeAdmission,
-    /// As leader, shows one follower other blocks than the rest.
-    Equivocate,
-    /// States in its votes that its log is empty.
-    DenyAcknowledgement,
-}
-
-impl Lie {
-    /// The lie with this name, such as `equivocate`.
-    pub fn named(name: &str) -> Option<Self> {
-        Some(match name {
-            "forge-write-set" => Self::ForgeWriteSet,
-            "forge-admission" => Self::ForgeAdmission,
-            "equivocate" => Self::Equivocate,
-            "deny-acknowledgement" => Self::DenyAcknowledgement,
-            _ => return None,
-        })
-    }
-}
+use crate::types::Lie;
 
 /// The state of a lying node.
 #[derive(Debug, Default)]
@@ -52,10 +27,10 @@ pub struct Adversary {
     twins: BTreeMap<LogIndex, (Bytes, Bytes, Tip)>,
 }
 
-impl Node {
+impl Context {
     /// Changes the first write set of the next block, also in this node's own state.
-    pub(crate) fn forge_write_set(&mut self, mut content: Content) -> Content {
-        if self.accountability.adversary.lie.take_if(|lie| *lie == Lie::ForgeWriteSet).is_none() {
+    pub fn forge_write_set(&mut self, mut content: Content) -> Content {
+        if self.adversary.lie.take_if(|lie| *lie == Lie::ForgeWriteSet).is_none() {
             return content;
         }
         let mut calls = content.requests.iter_mut().flat_map(|request| &mut request.calls);
@@ -70,8 +45,8 @@ impl Node {
     }
 
     /// Lists another node in the writes of the next governance transaction.
-    pub(crate) fn forge_admission(&mut self, mut outcome: synod_governance::Outcome) -> synod_governance::Outcome {
-        if self.accountability.adversary.lie.take_if(|lie| *lie == Lie::ForgeAdmission).is_some() {
+    pub fn forge_admission(&mut self, mut outcome: synod_governance::Outcome) -> synod_governance::Outcome {
+        if self.adversary.lie.take_if(|lie| *lie == Lie::ForgeAdmission).is_some() {
             let tables = Tables::new(self.governance.state());
             let own = tables.node(self.id).ok().flatten().expect("a leader is listed");
             let mut tx = synod_kv::Tx::resume(self.governance.state(), outcome.writes);
@@ -86,8 +61,8 @@ impl Node {
     }
 
     /// Seals a twin of the next block, a microsecond later. The second history ends before a block of another kind.
-    pub(crate) fn seal_twin(&mut self, position: &Position) {
-        let (adversary, parent) = (&mut self.accountability.adversary, self.log.chain.last());
+    pub(super) fn seal_twin(&mut self, position: &Position) {
+        let (adversary, parent) = (&mut self.adversary, self.log.chain.last());
         let (Some(Lie::Equivocate), Some(block), Engine::Running(consensus)) =
             (adversary.lie, &position.block, &self.engine)
         else {
@@ -113,8 +88,8 @@ impl Node {
     }
 
     /// What this node sends instead of `message`, if anything.
-    pub(crate) fn distort(&self, to: NodeId, message: &PeerMessage) -> Option<PeerMessage> {
-        let adversary = &self.accountability.adversary;
+    pub(super) fn distort(&self, to: NodeId, message: &PeerMessage) -> Option<PeerMessage> {
+        let adversary = &self.adversary;
         Some(match message.clone() {
             PeerMessage::Consensus(ConsensusMessage { vote: Some(vote), chain, bytes })
                 if adversary.lie == Some(Lie::DenyAcknowledgement) =>

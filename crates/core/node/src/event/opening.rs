@@ -13,11 +13,11 @@ use synod_types::boundary::{LogRecord, Ticket};
 use synod_types::{ActorId, Decode, Digest, RequestId, Seqno, TxId, Untrusted};
 use synod_worker::Reply;
 
-use crate::event::{Answer, Event};
+use crate::event::Event;
 use crate::governance;
 use crate::keys::epochs::KeyRing;
-use crate::log::sealing::decode;
-use crate::node::follower::answer_of;
+use crate::log::sealing::{Seals, decode};
+use crate::types::{Answer, answer_of};
 
 /// A block from the ledger, the keys to open it, and the data to find.
 pub struct Opening {
@@ -49,9 +49,9 @@ pub enum Found {
 
 /// The keys that open blocks and verify their receipts.
 pub(crate) struct BlockKeys {
-    pub(crate) ring: KeyRing,
-    pub(crate) history: Arc<KeyHistory>,
-    pub(crate) network: Digest,
+    ring: KeyRing,
+    history: Arc<KeyHistory>,
+    network: Digest,
 }
 
 impl Opening {
@@ -89,6 +89,11 @@ fn answer(opened: Opened, actor: ActorId, id: RequestId, txid: TxId) -> Option<A
 }
 
 impl BlockKeys {
+    /// The keys for opening committed blocks on another thread.
+    pub(crate) fn new(seals: &Seals) -> Self {
+        Self { ring: seals.ring.clone(), history: Arc::clone(&seals.key_history), network: seals.network() }
+    }
+
     /// The block of `record` with its session keys, if it contains the committed transaction `txid` of this network. Only one block ever
     /// committed with that view and seqno, and decryption proves that an enclave sealed it.
     fn covering(&self, record: &LogRecord, txid: TxId) -> Option<(SealedBlock, Opened, &SessionKeys)> {

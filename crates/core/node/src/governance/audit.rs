@@ -21,7 +21,6 @@ use synod_ledger::{
 use synod_misbehaviour::Offence;
 use synod_types::{ActorId, AdapterId, Decode, DecodeError, Digest, Encode, NodeId, Time, TxId};
 
-use crate::accountability::replay::Replayed;
 use crate::governance::rotates;
 use crate::governance::tables::kind;
 use crate::keys::recovery::{RecoveryRecord, needs_new_record};
@@ -279,4 +278,22 @@ impl std::fmt::Debug for Audit {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Audit(..)")
     }
+}
+
+/// The result of executing a block again.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Replayed {
+    /// All its transactions give the recorded results.
+    Same,
+    /// An adapter cannot repeat one of its calls, or it was migrated from another ledger.
+    NotRepeatable,
+    /// Its signer has lied, or ran another version.
+    Invalid {
+        /// The kind of lie.
+        offence: Offence,
+        /// The first wrong transaction.
+        txid: TxId,
+        /// What is wrong with it.
+        reason: String,
+    },
 }

@@ -15,7 +15,7 @@ use synod_types::boundary::LogRecord;
 use synod_types::{ActorId, AdapterId, Encode, NodeId, Seqno, Time};
 use synod_worker::{AdapterKit, SetupError, Worker};
 
-use crate::log::sealing::first_recovery;
+use crate::keys::recovery::first_recovery;
 
 /// The genesis document.
 #[derive(Clone)]

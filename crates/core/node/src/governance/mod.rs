@@ -21,17 +21,11 @@ use synod_attest::VendorRoots;
 use synod_governance::{Caller, Env, Event, Outcome, Refused, Request, Role, Scope, Tables, execute, view};
 use synod_kv::{State, WriteSet};
 use synod_ledger::{ActorRecord, AdminRecord, CallRecord, Content, PublicChange, RequestRecord, ServiceIdentity, Tip};
-use synod_types::{AdapterId, Decode, DecodeError, Digest, Encode, RequestId, Time, TxId};
-use synod_worker::{ActorFacts, ActorKind, Apply, Reply, ToWorker};
+use synod_types::{AdapterId, Decode, DecodeError, Digest, Encode, RequestId, Time};
+use synod_worker::{ActorFacts, ActorKind, Reply};
 
-use crate::event::{Action, Answer, ClientRequest, GovernanceCommitted, NewService, Refusal, SessionValidity};
 use crate::governance::audit::changed_nodes;
-use crate::log::chain::Position;
-use crate::membership::quorum_check::QuorumUnavailable;
-use crate::node::Node;
-use crate::node::layers::{Done, Layer};
-use crate::requests::inbox::Waiting;
-use crate::requests::table::Known;
+use crate::types::{ClientRequest, SessionValidity};
 
 /// The request of a governance block as block content, with one call that writes nothing for the worker.
 ///
@@ -57,98 +51,12 @@ pub struct Governance {
 }
 
 /// The write set for the worker.
-fn nothing() -> Bytes {
+pub fn nothing() -> Bytes {
     WriteSet::default().to_bytes().into()
 }
 
-impl Node {
-    /// Executes a governance request in a block of its own.
-    pub(crate) fn execute_governance(
-        &mut self,
-        now: Time,
-        waiting: Waiting,
-        actor: ActorFacts,
-        known: impl FnOnce(TxId) -> Known,
-    ) {
-        let tip = &self.log.chain.last().tip;
-        let (base, view) = (TxId::new(tip.tx_view, tip.seqno), tip.open_view);
-        let env = env_after(tip, now);
-        let time = env.time;
-        let request = &waiting.request;
-        let outcome = match carry_out(self.governance.state(), &env, actor, request) {
-            Ok(outcome) => outcome,
-            Err(reply) => return self.refuse_as_leader(waiting, Ok(Answer { txid: base, replies: vec![reply] })),
-        };
-        #[cfg(feature = "adversary")]
-        let outcome = self.forge_admission(outcome);
-        let (parent, before) = (self.log.chain.last(), self.governance.state());
-        let tables = after(before, &outcome.writes, &env);
-        if let Err(refused) = self.check_protocol(request, &tables) {
-            return self.refuse_as_leader(waiting, Ok(Answer { txid: base, replies: vec![refusal(&refused)] }));
-        }
-        let service = rotates(before, &tables).then(|| self.log.seals.next_service(parent, &parent.tip.salt));
-        let mut change = public_change(before, &tables, service.as_deref());
-        if let Some(Err(short)) = change.nodes.as_ref().map(|nodes| self.check_remaining_quorum(now, nodes)) {
-            return self.refuse_as_leader(waiting, Ok(Answer { txid: base, replies: vec![quorum_unavailable(short)] }));
-        }
-        let Ok(recovery) = self.log.seals.recovery_after(parent, &tables, time) else {
-            return self.defer_governance(now, waiting);
-        };
-        change.recovery = recovery.map(|recovery| recovery.to_bytes().into());
-        let reply = answer(&outcome);
-        let key = self.requests.table.key(request.actor, request.request_id);
-        let admin = admin_record(request.request_id, &request.calls, actor, &outcome);
-        let moment = self.log.moment(view, time);
-        let governance = Governance { tables, events: outcome.events, service };
-        let Ok(block) = self.log.seals.seal_governance(parent, moment, &admin, change, governance) else {
-            return self.refuse(waiting, Refusal::TooLarge);
-        };
-        let txid = TxId::new(view, env.seqno);
-        self.requests.table.push(block.age, [(key, known(txid))]);
-        let tables = block.tables.clone();
-        self.requests.disk_space.charge(request.actor, block.record.payload.len());
-        let index = self.propose(block);
-        self.governance.push(index, tables).expect("governance can decode its own tables");
-        let apply = Apply::one(env.seqno, &WriteSet::default());
-        self.actions.push_back(Action::Worker(ToWorker::Apply(apply)));
-        let done = Done { key, answer: Ok(Answer { txid, replies: vec![reply] }), waiting: vec![waiting] };
-        self.leader.layers.push(Layer { index, upto: txid, requests: vec![done], readers: Vec::new() });
-    }
-
-    /// Adds the tables of another node's governance block as a layer.
-    pub(crate) fn push_governance_tables(&mut self, position: &Position) {
-        if position.events.is_some() {
-            let pushed = self.governance.push(position.record.index, position.tables.clone());
-            pushed.expect("governance wrote these tables here, when the block was checked");
-        }
-    }
-
-    /// Commits a governance block: its tables become visible to readers, and its events are emitted.
-    pub(crate) fn commit_governance(&mut self, position: &Position) {
-        let Some(events) = &position.events else { return };
-        let (txid, time) = (position.txid(), position.tip.time);
-        self.log.governed = (txid, time);
-        if self.log.seals.note_keys(&position.tip) {
-            let service = NewService { identity: Arc::clone(position.sealer.service()), decided: txid, time };
-            self.log.services.push(service.clone());
-            self.actions.push_back(Action::ServiceRotated(service));
-        }
-        if !self.governance.commit(position.record.index) {
-            self.push_governance_tables(position);
-            self.governance.commit(position.record.index);
-        }
-        self.actions.push_back(Action::GovernanceCommitted(GovernanceCommitted {
-            txid,
-            committed: (position.tip.index, position.tip.chain),
-            time,
-            state: self.governance.committed().clone(),
-            events: events.to_vec(),
-        }));
-    }
-}
-
 /// Executes a request on the tables. Other nodes repeat this: see [`crate::governance::audit`].
-fn carry_out(state: &State, env: &Env, actor: ActorFacts, request: &ClientRequest) -> Result<Outcome, Reply> {
+pub fn carry_out(state: &State, env: &Env, actor: ActorFacts, request: &ClientRequest) -> Result<Outcome, Reply> {
     let [call] = &request.calls[..] else { return Err(malformed()) };
     let asked = match Request::from_bytes(call) {
         Ok(Request::Recover(_) | Request::Pause) | Err(_) => return Err(malformed()),
@@ -203,7 +111,7 @@ pub fn admin_record(request_id: RequestId, calls: &[Bytes], actor: ActorFacts, o
 }
 
 /// The request as the ledger stores it.
-fn record(request_id: RequestId, calls: &[Bytes], actor: ActorFacts, reply: &Reply) -> RequestRecord {
+pub fn record(request_id: RequestId, calls: &[Bytes], actor: ActorFacts, reply: &Reply) -> RequestRecord {
     let call = |input: &Bytes| CallRecord {
         input: input.clone(),
         write_set: None,
@@ -219,7 +127,7 @@ fn record(request_id: RequestId, calls: &[Bytes], actor: ActorFacts, reply: &Rep
 }
 
 /// The response to a request with this outcome.
-fn answer(outcome: &Outcome) -> Reply {
+pub fn answer(outcome: &Outcome) -> Reply {
     let status = outcome.status.map(|status| status.name().to_owned());
     let result = view::RequestResult { proposal: outcome.proposal, status };
     Reply::json(200, serde_json::json!(result).to_string()).with_writes()
@@ -231,21 +139,6 @@ fn malformed() -> Reply {
         "MalformedRequest",
         "this is not a governance request",
         "use the client library or `synod` to create the request",
-    )
-}
-
-/// Not 409: the same ballot succeeds once more nodes are reachable.
-fn quorum_unavailable(QuorumUnavailable { remaining, reachable }: QuorumUnavailable) -> Reply {
-    let without = "no further transaction could commit";
-    let message = match remaining {
-        0 => format!("no current voter would remain: {without}"),
-        _ => format!("only {reachable} of the {remaining} remaining voters can be reached: {without}"),
-    };
-    error(
-        503,
-        "TooFewNodesAnswer",
-        &message,
-        "start a majority of the remaining nodes and wait until new nodes have caught up, then send the ballot again",
     )
 }
 
@@ -279,10 +172,8 @@ pub fn refusal(refused: &Refused) -> Reply {
     Reply::json(status, serde_json::json!({ "error": body }).to_string())
 }
 
-fn error(status: u16, code: &str, message: &str, hint: &str) -> Reply {
+/// An error response.
+pub fn error(status: u16, code: &str, message: &str, hint: &str) -> Reply {
     let body = serde_json::json!({ "error": { "code": code, "message": message, "hint": hint } });
     Reply::json(status, body.to_string())
 }
-
-#[cfg(test)]
-mod tests;

@@ -13,15 +13,8 @@ use bytes::Bytes;
 use synod_governance::{Tables, settings_decided};
 use synod_kv::State;
 use synod_ledger::{ActorRecord, CallRecord, Content, RequestRecord};
-use synod_types::{AdapterId, Decode, DecodeError, Decoder, Encode, Encoder, RequestId, Seqno, TxId, encode_fields};
-use synod_worker::{BlockEnv, Configure, DecidedSettings, Executed, ToWorker};
-
-use crate::event::Action;
-use crate::node::Node;
-use crate::node::follower::answer_of;
-use crate::node::layers::{Done, Layer};
-use crate::requests::digest::RequestDigest;
-use crate::requests::table::Known;
+use synod_types::{AdapterId, Decode, DecodeError, Decoder, Encode, Encoder, RequestId, Seqno, encode_fields};
+use synod_worker::{DecidedSettings, Executed};
 
 /// For each adapter, the last decision about its settings and the last one that was applied.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -107,35 +100,8 @@ pub fn is_as_decided(content: &Content, progress: &SettingsProgress, tables: &St
         && applied(content).is_some_and(|applied| progress.due(tables) == Some(applied))
 }
 
-impl Node {
-    /// Has the worker apply the next decision; `None` if there is none.
-    pub(crate) fn configure(&mut self, env: BlockEnv) -> Option<DecidedSettings> {
-        let last = self.log.chain.last();
-        let decided = last.settings.due(&last.tables)?;
-        self.actions.push_back(Action::Worker(ToWorker::Configure(Configure { env, decided: decided.clone() })));
-        Some(decided)
-    }
-
-    /// Seals and proposes the result.
-    pub(crate) fn propose_settings(&mut self, decided: &DecidedSettings, executed: Executed) {
-        let env = executed.env;
-        let record = record(decided, executed);
-        let (txid, asked) = (TxId::new(env.view, env.first_seqno), RequestDigest::of_record(&record));
-        // No client uses this ID, but all nodes note it when they apply the block.
-        let key = self.requests.table.key(record.actor.id, record.request_id);
-        let done = Done { key, answer: answer_of(&record, txid), waiting: Vec::new() };
-        let content = Content { seed: env.seed, requests: vec![record], ..Content::default() };
-        let moment = self.log.moment(env.view, env.time);
-        let block = self.log.seals.seal(self.log.chain.last(), moment, &content, &mut *self.probe);
-        let block = block.expect("the worker limits the writes of settings");
-        self.requests.table.push(block.age, [(key, Known { seqno: txid.seqno, asked })]);
-        let index = self.propose(block);
-        self.leader.layers.push(Layer { index, upto: txid, requests: vec![done], readers: Vec::new() });
-    }
-}
-
 /// The record in the ledger: without an actor, and with a unique ID for each decision.
-fn record(decided: &DecidedSettings, executed: Executed) -> RequestRecord {
+pub fn record(decided: &DecidedSettings, executed: Executed) -> RequestRecord {
     let mut id = [0; 16];
     id[..8].copy_from_slice(&decided.at.0.to_le_bytes());
     id[8] = decided.adapter.0;
@@ -156,6 +122,7 @@ fn record(decided: &DecidedSettings, executed: Executed) -> RequestRecord {
 #[cfg(test)]
 mod tests {
     use synod_types::Time;
+    use synod_worker::BlockEnv;
 
     use super::*;
     use crate::governance::genesis::Genesis;

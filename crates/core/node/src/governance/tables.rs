@@ -14,7 +14,7 @@ use synod_kv::{EntryRefused, State, WriteSet};
 use synod_types::{ActorId, AdapterId, LogIndex, NodeId, Seqno, Time};
 use synod_worker::{ActorFacts, ActorKind};
 
-use crate::event::SessionValidity;
+use crate::types::SessionValidity;
 
 /// The tables at the committed entry and after each uncommitted governance block.
 #[derive(Default)]

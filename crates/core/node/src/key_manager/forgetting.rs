@@ -14,14 +14,17 @@ use std::time::Duration;
 use synod_crypto::HistoryKey;
 use synod_governance::{NodeEntry, Tables};
 use synod_threshold::{PrivateKey, PublicKey, SealedShare, Share};
-use synod_types::{ActorId, Decode, Digest, Encode, Epoch, NodeId, Quorums, Seqno, Time};
+use synod_types::{ActorId, Decode, Digest, Encode, Epoch, NodeId, Quorums, Time};
 
-use crate::event::{Action, OldKeys, Refusal};
+use crate::context::{Context, Engine};
+use crate::event::{Action, OldKeys};
+use crate::key_manager::{KeyManager, last_listed_epoch};
 use crate::keys::recovery::RecoveryRecord;
 use crate::log::synced::LogEnd;
-use crate::node::{Engine, Node};
 use crate::peer::PeerMessage;
 use crate::requests::inbox::Waiting;
+use crate::resume::PeerPromises;
+use crate::types::Refusal;
 
 /// How long a node keeps old keys after it has restored them or has started, unless their lifetime is shorter. Clients cannot
 /// make it restore them more often.
@@ -35,7 +38,7 @@ const SHARES_RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// Which keys a node has forgotten, and its attempt to restore them.
 #[derive(Default)]
-pub struct Forgetting {
+pub(super) struct Forgetting {
     /// The number of forgotten epochs, from the first one on.
     forgotten: usize,
     /// The node forgets nothing before this time.
@@ -58,49 +61,60 @@ struct Round {
     peers: BTreeMap<NodeId, Digest>,
 }
 
-impl Node {
+/// The end of a round. The node continues or refuses the requests and reads that have waited for old keys.
+pub struct RoundEnded {
+    /// The governance requests.
+    pub requests: Vec<Waiting>,
+    /// Whether the keys are restored.
+    pub result: Result<(), Refusal>,
+}
+
+impl KeyManager {
     /// When to forget keys, or to continue the round.
-    pub(crate) fn old_keys_deadline(&self) -> Option<Time> {
+    pub fn old_keys_deadline(&self, cx: &Context) -> Option<Time> {
         let Forgetting { forgotten, not_before, round, .. } = &self.forgetting;
         if let Some(round) = round {
             return Some(round.ask_at.min(round.deadline));
         }
-        let ended = self.log.chain.committed().epochs.get(forgotten + 1)?.time;
-        Some(ended.after(self.governance.key_lifetime()).max(*not_before))
+        let ended = cx.log.chain.committed().epochs.get(forgotten + 1)?.time;
+        Some(ended.after(cx.governance.key_lifetime()).max(*not_before))
     }
 
-    /// The time of [`Self::old_keys_deadline`] has come.
-    pub(crate) fn on_old_keys_timer(&mut self, now: Time) {
-        match &self.forgetting.round {
-            Some(round) if round.deadline <= now => {
-                let (found, needed) = (round.shares.len(), round.record.keys.threshold());
-                self.actions.push_back(Action::OldKeys(OldKeys::Unavailable { found, needed }));
-                self.abandon_round(Refusal::KeysUnavailable);
-            }
-            Some(_) => self.ask_for_shares(now),
-            None => {}
+    /// Asks for shares again, or gives up. Call it at the time of [`Self::old_keys_deadline`].
+    #[must_use]
+    pub fn continue_round(&mut self, now: Time, cx: &mut Context) -> Option<RoundEnded> {
+        let round = self.forgetting.round.as_ref()?;
+        if now < round.deadline {
+            return self.ask_for_shares(now, cx);
         }
-        // Also after a failed round: further rounds must not keep other keys in memory.
-        if self.forgetting.round.is_none() && self.old_keys_deadline().is_some_and(|at| at <= now) {
-            if self.may_forget() { self.forget_keys(now) } else { self.keep_keys(now) }
+        let report = OldKeys::Unavailable { found: round.shares.len(), needed: round.record.keys.threshold() };
+        cx.actions.push_back(Action::OldKeys(report));
+        self.abandon_round(Refusal::KeysUnavailable)
+    }
+
+    /// Forgets expired keys, unless the network could not restore them. A removed node always forgets them.
+    pub fn forget_if_due(&mut self, now: Time, cx: &mut Context, promises: &PeerPromises, is_removed: bool) {
+        if self.forgetting.round.is_none() && self.old_keys_deadline(cx).is_some_and(|at| at <= now) {
+            if is_removed || self.may_forget(cx, promises) {
+                self.forget_keys(now, cx)
+            } else {
+                self.keep_keys(now, cx)
+            }
         }
     }
 
     /// Postpones forgetting.
-    pub(crate) fn keep_keys(&mut self, now: Time) {
-        self.forgetting.not_before = now.after(self.governance.key_lifetime().min(RESTORED_KEYS_TIME_MAX));
+    pub fn keep_keys(&mut self, now: Time, cx: &Context) {
+        self.forgetting.not_before = now.after(cx.governance.key_lifetime().min(RESTORED_KEYS_TIME_MAX));
     }
 
     /// Whether every majority of the nodes can restore the keys. Otherwise, a network that still commits could be unable to
     /// start or replace a node.
-    fn may_forget(&mut self) -> bool {
-        if self.membership.removed {
-            return true;
-        }
-        let Engine::Running(consensus) = &self.engine else { return false };
-        let committed = self.log.chain.committed();
+    fn may_forget(&mut self, cx: &Context, promises: &PeerPromises) -> bool {
+        let Engine::Running(consensus) = &cx.engine else { return false };
+        let committed = cx.log.chain.committed();
         // Other nodes may need the history key to check an uncommitted decision.
-        if self.log.chain.uncommitted().any(|position| position.recovery != committed.recovery) {
+        if cx.log.chain.uncommitted().any(|position| position.recovery != committed.recovery) {
             return false;
         }
         let nodes = Tables::new(&committed.tables).nodes().expect("governance has read and written the tables");
@@ -108,145 +122,146 @@ impl Node {
         let (index, view) = known.map_or((committed.record.index, committed.record.view), |(_, since)| since);
         // A node that starts with an older list cannot exchange shares with the nodes that are new to it.
         let has_list = |node: &NodeId| {
-            let synced = self.promises.of_peers.of(*node);
-            *node == self.id || synced.entry_view >= view && synced.index >= index
+            let synced = promises.of(*node);
+            *node == cx.id || synced.entry_view >= view && synced.index >= index
         };
         let is_settled = nodes.keys().eq(&consensus.configuration().voters) && nodes.keys().all(has_list);
         let owners: Vec<_> = nodes.values().map(|node| node.owner).collect();
         self.forgetting.node_list = Some((nodes, (index, view)));
-        is_settled && majorities_have_shares(&owners, self.committed_record().keys.threshold())
+        is_settled && majorities_have_shares(&owners, committed_record(cx).keys.threshold())
     }
 
-    fn forget_keys(&mut self, now: Time) {
-        let (epochs, lifetime) = (&self.log.chain.committed().epochs, self.governance.key_lifetime());
+    fn forget_keys(&mut self, now: Time, cx: &mut Context) {
+        let (epochs, lifetime) = (&cx.log.chain.committed().epochs, cx.governance.key_lifetime());
         self.forgetting.forgotten = epochs[1..].partition_point(|next| next.time.after(lifetime) <= now);
         let upto = Epoch(u32::try_from(self.forgetting.forgotten).expect("epochs are numbered with 32 bits"));
-        self.log.seals.ring.forget_up_to(upto);
-        self.actions.push_back(Action::OldKeys(OldKeys::Forgotten { upto }));
-    }
-
-    /// Whether this node has forgotten the keys of the committed transaction `seqno`.
-    pub(crate) fn has_forgotten(&self, seqno: Seqno) -> bool {
-        let mut epochs = self.log.chain.committed().epochs.iter();
-        epochs.rfind(|epoch| epoch.after < seqno).is_some_and(|epoch| self.log.seals.ring.find(epoch.check).is_none())
+        cx.log.seals.ring.forget_up_to(upto);
+        cx.actions.push_back(Action::OldKeys(OldKeys::Forgotten { upto }));
     }
 
     /// Begins to restore forgotten keys, if there are any.
-    pub(crate) fn need_old_keys(&mut self, now: Time) {
+    pub fn need_old_keys(&mut self, now: Time, cx: &Context) {
         if self.forgetting.forgotten > 0 {
-            self.round(now);
+            self.round(now, cx);
         }
     }
 
     /// Queues a governance request again when the keys are restored.
-    pub(crate) fn defer_governance(&mut self, now: Time, waiting: Waiting) {
-        self.round(now).requests.push(waiting);
+    pub fn defer_governance(&mut self, now: Time, cx: &Context, waiting: Waiting) {
+        self.round(now, cx).requests.push(waiting);
     }
 
     /// Answers a peer's request for keys when they are restored.
-    pub(crate) fn defer_peer(&mut self, now: Time, peer: NodeId, check: Digest) {
-        self.round(now).peers.insert(peer, check);
+    pub(super) fn defer_peer(&mut self, now: Time, cx: &Context, peer: NodeId, check: Digest) {
+        self.round(now, cx).peers.insert(peer, check);
     }
 
     /// The current round, or a new one whose timer expires at once.
-    fn round(&mut self, now: Time) -> &mut Round {
+    fn round(&mut self, now: Time, cx: &Context) -> &mut Round {
         let round = self.forgetting.round.take().unwrap_or_else(|| {
-            let mut record = self.committed_record();
+            let mut record = committed_record(cx);
             // They may be large, and peers do not need them.
             record.grants.clear();
-            let shares = self.own_share(&record).map(|share| (self.id, share)).into_iter().collect();
+            let shares = own_share(cx, &record).map(|share| (cx.id, share)).into_iter().collect();
             let deadline = now.after(SHARES_TIMEOUT);
             Round { record, shares, ask_at: now, deadline, requests: Vec::new(), peers: BTreeMap::new() }
         });
         self.forgetting.round.insert(round)
     }
 
-    fn ask_for_shares(&mut self, now: Time) {
+    fn ask_for_shares(&mut self, now: Time, cx: &mut Context) -> Option<RoundEnded> {
         // This node's own share may be enough.
-        self.combine_shares(now);
-        let Some(round) = &mut self.forgetting.round else { return };
-        round.ask_at = now.after(SHARES_RETRY_DELAY);
-        let request = PeerMessage::RequestShare(round.record.to_bytes().into());
-        self.peers().into_iter().for_each(|peer| self.send(peer, &request));
-    }
-
-    /// Sends the share of this node's owner to a listed node, encrypted to its key. The record must list this key too.
-    pub(crate) fn on_request_share(&mut self, from: NodeId, record: &[u8]) {
-        // Before the record is decoded, which takes milliseconds.
-        if self.last_listed_epoch(from).is_none() {
-            return;
+        let ended = self.combine_shares(now, cx);
+        if let Some(round) = &mut self.forgetting.round {
+            round.ask_at = now.after(SHARES_RETRY_DELAY);
+            let request = PeerMessage::RequestShare(round.record.to_bytes().into());
+            cx.peers().into_iter().for_each(|peer| cx.send(peer, &request));
         }
-        let Ok(record) = RecoveryRecord::from_bytes(record) else { return };
-        let Some((_, key)) = record.node(from) else { return };
-        if self.membership.peer_keys.get(&from) != Some(&key.digest()) {
-            return;
-        }
-        let Some(share) = self.own_share(&record) else { return };
-        let tip = &self.log.chain.committed().tip;
-        let sealed =
-            record.keys.history().seal(record.scope(tip.network), &share, &PublicKey::from(&key), &mut self.rng);
-        self.send(from, &PeerMessage::Share(sealed));
-        self.actions.push_back(Action::OldKeys(OldKeys::ShareSent { to: from }));
+        ended
     }
 
     /// Checks a peer's share against the commitments in the record.
-    pub(crate) fn on_share(&mut self, now: Time, from: NodeId, sealed: &SealedShare) {
-        let Some(Round { record, shares, .. }) = &mut self.forgetting.round else { return };
-        let Some((holder, _)) = record.node(from) else { return };
+    #[must_use]
+    pub fn on_share(&mut self, now: Time, cx: &mut Context, from: NodeId, sealed: &SealedShare) -> Option<RoundEnded> {
+        let Round { record, shares, .. } = self.forgetting.round.as_mut()?;
+        let (holder, _) = record.node(from)?;
         if shares.iter().any(|(_, share)| share.holder == holder) {
-            return;
+            return None;
         }
-        let committed = self.log.chain.committed();
+        let committed = cx.log.chain.committed();
         let key = PrivateKey::from(committed.sealer.node_key());
         match record.keys.history().open_sent(record.scope(committed.tip.network), holder, sealed, &key) {
             Ok(share) => shares.push((from, share)),
-            Err(_) => self.actions.push_back(Action::OldKeys(OldKeys::ShareRefused { from })),
+            Err(_) => cx.actions.push_back(Action::OldKeys(OldKeys::ShareRefused { from })),
         }
-        self.combine_shares(now);
+        self.combine_shares(now, cx)
     }
 
-    fn combine_shares(&mut self, now: Time) {
-        let Some(Round { record, shares, .. }) = &self.forgetting.round else { return };
-        if shares.len() >= record.keys.threshold() {
-            let (senders, shares): (_, Vec<_>) = shares.iter().cloned().unzip();
-            if let Ok(history) = record.keys.history().combine(&shares) {
-                self.restore_keys(now, &history, senders);
-            }
+    fn combine_shares(&mut self, now: Time, cx: &mut Context) -> Option<RoundEnded> {
+        let Round { record, shares, .. } = self.forgetting.round.as_ref()?;
+        if shares.len() < record.keys.threshold() {
+            return None;
         }
+        let (senders, shares): (_, Vec<_>) = shares.iter().cloned().unzip();
+        let history = record.keys.history().combine(&shares).ok()?;
+        self.restore_keys(now, cx, &history, senders)
     }
 
-    /// Opens the keys of all epochs, and continues everything that waits for them. The history key came from the nodes `from`.
-    pub(crate) fn restore_keys(&mut self, now: Time, history: &HistoryKey, from: Vec<NodeId>) {
-        let committed = self.log.chain.committed();
-        let last = self.log.seals.network_keys(committed.sealer.keys());
+    /// Opens the keys of all epochs, and answers the peers that wait for them. The history key came from the nodes `from`.
+    #[must_use]
+    pub(super) fn restore_keys(
+        &mut self,
+        now: Time,
+        cx: &mut Context,
+        history: &HistoryKey,
+        from: Vec<NodeId>,
+    ) -> Option<RoundEnded> {
+        let committed = cx.log.chain.committed();
+        let last = cx.log.seals.network_keys(committed.sealer.keys());
         // Only a record that this node could not check may contain another key. The round then expires.
-        let Ok(keys) = self.log.key_records.unlock(committed.tip.network, last, history) else { return };
-        keys.session.iter().for_each(|keys| self.log.seals.ring.add(keys.clone()));
+        let keys = cx.log.key_records.unlock(committed.tip.network, last, history).ok()?;
+        keys.session.iter().for_each(|keys| cx.log.seals.ring.add(keys.clone()));
         self.forgetting.forgotten = 0;
-        self.keep_keys(now);
-        self.actions.push_back(Action::OldKeys(OldKeys::Restored { keys: keys.session, from }));
-        let Some(Round { requests, peers, .. }) = self.forgetting.round.take() else { return };
-        self.requests.inbox.put_back(requests.into_iter());
-        peers.into_iter().for_each(|(peer, check)| self.on_request_keys(now, peer, check));
-        self.reads.ledger.take_deferred().into_iter().for_each(|read| self.read_for_client(read));
+        self.keep_keys(now, cx);
+        cx.actions.push_back(Action::OldKeys(OldKeys::Restored { keys: keys.session, from }));
+        let Round { requests, peers, .. } = self.forgetting.round.take()?;
+        peers.into_iter().for_each(|(peer, check)| self.on_request_keys(now, cx, peer, check));
+        Some(RoundEnded { requests, result: Ok(()) })
     }
 
-    /// Refuses the requests and reads that wait for old keys. Peers ask again by themselves.
-    pub(crate) fn abandon_round(&mut self, refusal: Refusal) {
-        let Some(Round { requests, .. }) = self.forgetting.round.take() else { return };
-        requests.into_iter().for_each(|waiting| self.requests.respond(waiting, Err(refusal)));
-        self.reads.ledger.take_deferred().into_iter().for_each(|read| self.refuse_read(read.purpose, refusal));
+    /// Ends the round without the keys. Peers ask again by themselves.
+    #[must_use]
+    pub fn abandon_round(&mut self, refusal: Refusal) -> Option<RoundEnded> {
+        self.forgetting.round.take().map(|round| RoundEnded { requests: round.requests, result: Err(refusal) })
     }
+}
 
-    fn committed_record(&self) -> RecoveryRecord {
-        self.log.key_records.recovery().expect("nodes check the records that they acknowledge")
+/// Sends the share of this node's owner to a listed node, encrypted to its key. The record must list this key too.
+pub fn on_request_share(cx: &mut Context, from: NodeId, record: &[u8]) {
+    // Before the record is decoded, which takes milliseconds.
+    if last_listed_epoch(cx, from).is_none() {
+        return;
     }
+    let Ok(record) = RecoveryRecord::from_bytes(record) else { return };
+    let Some((_, key)) = record.node(from) else { return };
+    if cx.channels.key(from) != Some(&key.digest()) {
+        return;
+    }
+    let Some(share) = own_share(cx, &record) else { return };
+    let tip = &cx.log.chain.committed().tip;
+    let sealed = record.keys.history().seal(record.scope(tip.network), &share, &PublicKey::from(&key), &mut cx.rng);
+    cx.send(from, &PeerMessage::Share(sealed));
+    cx.actions.push_back(Action::OldKeys(OldKeys::ShareSent { to: from }));
+}
 
-    fn own_share(&self, record: &RecoveryRecord) -> Option<Share> {
-        let (committed, (owner, _)) = (self.log.chain.committed(), record.node(self.id)?);
-        let key = PrivateKey::from(committed.sealer.node_key());
-        record.keys.history().open_own(record.scope(committed.tip.network), owner, &key).ok()
-    }
+fn committed_record(cx: &Context) -> RecoveryRecord {
+    cx.log.key_records.recovery().expect("nodes check the records that they acknowledge")
+}
+
+fn own_share(cx: &Context, record: &RecoveryRecord) -> Option<Share> {
+    let (committed, (owner, _)) = (cx.log.chain.committed(), record.node(cx.id)?);
+    let key = PrivateKey::from(committed.sealer.node_key());
+    record.keys.history().open_own(record.scope(committed.tip.network), owner, &key).ok()
 }
 
 /// Whether every majority of the nodes with these `owners` has nodes of `threshold` different ones.

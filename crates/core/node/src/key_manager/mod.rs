@@ -1,3 +1,83 @@
 //! Creates, exchanges and forgets session keys. [`crate::keys::epochs`] describes the protocol.
 
 pub mod forgetting;
+pub mod rotation;
+
+use synod_crypto::SessionKeys;
+use synod_ledger::Tip;
+use synod_types::{Digest, Epoch, NodeId, Time, Untrusted};
+
+use crate::context::Context;
+use crate::key_manager::forgetting::{Forgetting, RoundEnded};
+use crate::peer::PeerMessage;
+
+/// The keys that a node waits for, and those that it has forgotten.
+#[derive(Default)]
+pub struct KeyManager {
+    /// A block, until the keys for its check arrive.
+    deferred: Option<DeferredMessage>,
+    forgetting: Forgetting,
+}
+
+/// A message with a block whose check needs unknown keys, until its sender has sent them.
+struct DeferredMessage {
+    from: NodeId,
+    check: Digest,
+    message: bytes::Bytes,
+}
+
+/// What can continue after a peer has sent the requested keys.
+pub struct KeysReceived {
+    /// The round of requests for shares, if the keys have ended it.
+    pub round: Option<RoundEnded>,
+    /// The consensus message that has waited.
+    pub message: Untrusted<bytes::Bytes>,
+}
+
+impl KeyManager {
+    /// Asks the sender of a block for the keys to check it. The message with the block waits.
+    pub fn request_keys(&mut self, now: Time, cx: &mut Context, from: NodeId, check: Digest, message: bytes::Bytes) {
+        self.deferred = Some(DeferredMessage { from, check, message });
+        cx.send(from, &PeerMessage::RequestKeys(check));
+        // The sender may be a removed node, which cannot restore forgotten keys any more.
+        if check == cx.log.chain.committed().epochs[0].check {
+            self.need_old_keys(now, cx);
+        }
+    }
+
+    /// Sends keys to a listed node. It gets only those of epochs that this node's log has reached while it contains the other one.
+    pub fn on_request_keys(&mut self, now: Time, cx: &mut Context, from: NodeId, check: Digest) {
+        let Some(epoch) = last_listed_epoch(cx, from) else { return };
+        match cx.log.seals.ring.find(check) {
+            Some(keys) if keys.epoch <= epoch => cx.send(from, &PeerMessage::Keys(keys.clone())),
+            None if cx.log.chain.committed().epochs.iter().any(|epoch| epoch.check == check) => {
+                self.defer_peer(now, cx, from, check);
+            }
+            _ => {}
+        }
+    }
+
+    /// Accepts keys that a message waits for. The keys are right if they match the block in it.
+    #[must_use]
+    pub fn on_keys(&mut self, now: Time, cx: &mut Context, from: NodeId, keys: SessionKeys) -> Option<KeysReceived> {
+        let deferred =
+            self.deferred.take_if(|deferred| deferred.from == from && deferred.check == keys.check_value())?;
+        let round = if deferred.check == cx.log.chain.committed().epochs[0].check {
+            let history = cx.log.seals.history_key(&keys);
+            self.restore_keys(now, cx, &history, vec![from])
+        } else {
+            cx.log.seals.ring.add(keys);
+            None
+        };
+        Some(KeysReceived { round, message: Untrusted::new(deferred.message) })
+    }
+}
+
+/// The last epoch in which this node's log lists the key of `peer`; `None` if the peer is unlisted or was removed.
+fn last_listed_epoch(cx: &Context, peer: NodeId) -> Option<Epoch> {
+    let key = cx.channels.key(peer)?;
+    // The last entries may remove the other node. It still votes, and they may need its vote.
+    let tips = [&cx.log.chain.last().tip, &cx.log.chain.committed().tip];
+    let is_listed = |tip: &&Tip| tip.signers.keys().node(peer).is_some_and(|listed| listed.digest() == *key);
+    tips.into_iter().filter(is_listed).map(|tip| tip.epoch).max()
+}

@@ -17,12 +17,14 @@ use synod_governance::entries::shares_needed;
 use synod_governance::limits::AUDITORS_MAX;
 use synod_governance::{Tables, UnchangedTables};
 use synod_kv::{EntryRefused, State, WriteSet};
-use synod_ledger::{BlockKind, EpochPublic, GenesisPublic, GovernancePublic, SealedBlock};
+use synod_ledger::{BlockKind, CHAIN_START, EpochPublic, GenesisPublic, GovernancePublic, SealedBlock};
 use synod_threshold::{
     KeyAgreement, KeyShares, KeyUnavailable, PrivateKey, PublicKey, ShareRefused, SplitHistoryKey, SplitKeys,
 };
 use synod_types::limits::BLOCK_BYTES_MAX;
-use synod_types::{ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, Epoch, NodeId, Seqno};
+use synod_types::{ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, Epoch, NodeId, Seqno, Time};
+
+use crate::keys::auditors::Place;
 
 /// The keys of a network in shares, and the rules for those who may get them.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -304,4 +306,20 @@ impl Decode for RecoveryRecord {
         let count = input.reading("keys for auditors").count(AUDITORS_MAX)?;
         Ok(Self { keys, rules, grants: (0..count).map(|_| bytes(input)).collect::<Result<_, _>>()? })
     }
+}
+
+/// The recovery record of a new network, which starts at `time`.
+///
+/// # Errors
+/// If this version cannot decode the tables.
+pub fn first_recovery(
+    tables: &State,
+    keys: &NetworkKeys,
+    network: Digest,
+    time: Time,
+) -> Result<RecoveryRecord, EntryRefused> {
+    let place = Place { network, chain: CHAIN_START, time, keys, history: None };
+    let grants = place.grants(Tables::new(tables).auditors()?.into_values(), std::slice::from_ref(&keys.session));
+    let history = HistoryKey::of_first_epoch(keys);
+    RecoveryRecord::new(tables, keys, HistoryShares::Split(&history), network, CHAIN_START, grants)
 }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use synod_crypto::LinkKey;
 use synod_governance::Event;
 use synod_kv::State;
-use synod_ledger::{BlockKind, Checkpoint, Content, SealedBlock, Sealer, Tip};
+use synod_ledger::{BlockKind, Checkpoint, Content, RequestRecord, SealedBlock, Sealer, Tip};
 use synod_types::boundary::LogRecord;
 use synod_types::{DecodeError, Digest, LogIndex, Seqno, TxId, View};
 use synod_worker::Apply;
@@ -145,6 +145,20 @@ impl Position {
     /// The last transaction up to the entry.
     pub const fn txid(&self) -> TxId {
         TxId::new(self.tip.tx_view, self.tip.seqno)
+    }
+
+    /// The decrypted content of another node's block.
+    pub fn readable(&self) -> &Readable {
+        self.content.as_deref().expect("blocks of other nodes were decrypted when they were checked")
+    }
+
+    /// The requests of another node's block, each with its last transaction.
+    pub fn requests(&self) -> impl Iterator<Item = (&RequestRecord, TxId)> {
+        let view = self.record.view;
+        self.readable().content.requests.iter().scan(self.record.first_seqno, move |next, request| {
+            *next = next.plus(request.calls.iter().filter(|call| call.write_set.is_some()).count() as u64);
+            Some((request, TxId::new(view, Seqno(next.0 - 1))))
+        })
     }
 
     /// Whether this is the first block of an epoch.

@@ -3,7 +3,7 @@
 use synod_types::codec::DecodeReason;
 use synod_types::{Decode, DecodeError, Decoder, Encode, Encoder, Seqno, TxId, View};
 
-use crate::event::TxStatus;
+use crate::types::TxStatus;
 
 /// The views of the committed transactions as runs. A view covers many transactions, so this stays small.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

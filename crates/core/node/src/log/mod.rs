@@ -1,4 +1,4 @@
-//! The log: the leader seals and proposes blocks, followers check and append them.
+//! The log: its entries with the state after each, the keys that seal and check them, and what is on disk.
 
 pub mod chain;
 pub mod history;
@@ -6,15 +6,19 @@ pub mod sealing;
 pub mod synced;
 pub mod vote_record;
 
-use synod_ledger::Moment;
-use synod_types::{LogIndex, NodeId, Time, TxId, View};
+use std::sync::Arc;
 
-use crate::event::{NewService, TxStatus};
+use synod_crypto::VerifyingKey;
+use synod_ledger::{Moment, ServiceIdentity};
+use synod_types::{LogIndex, NodeId, Seqno, Time, TxId, View};
+
 use crate::keys::recovery::KeyRecords;
 use crate::log::chain::{Chain, Position};
 use crate::log::history::History;
 use crate::log::sealing::Seals;
 use crate::log::synced::Synced;
+use crate::log::vote_record::VoteRecord;
+use crate::types::TxStatus;
 
 /// This node's log.
 pub struct Log {
@@ -26,6 +30,8 @@ pub struct Log {
     pub history: History,
     /// The synced end of the log.
     pub synced: Synced,
+    /// The record that the host stores beside the log.
+    pub vote_record: VoteRecord,
     /// The committed identities of the service after the first one.
     pub services: Vec<NewService>,
     /// The shares of the network's keys in committed blocks.
@@ -69,5 +75,39 @@ impl Log {
     /// Whether settings must be applied before anything else is executed.
     pub fn settings_are_due(&self) -> bool {
         self.chain.last().settings.is_due()
+    }
+
+    /// Whether the first block of the epoch is committed. Then the share holders can restore its keys.
+    pub fn has_committed_epoch(&self) -> bool {
+        self.chain.last().tip.epoch == self.chain.committed().tip.epoch
+    }
+
+    /// Whether transactions may be sealed with the session keys at the end of the log.
+    pub fn may_use_session_keys(&self) -> bool {
+        !self.chain.last().epoch.must_end() && self.has_committed_epoch()
+    }
+
+    /// Whether this node has forgotten the keys of the committed transaction `seqno`.
+    pub fn has_forgotten(&self, seqno: Seqno) -> bool {
+        let mut epochs = self.chain.committed().epochs.iter();
+        epochs.rfind(|epoch| epoch.after < seqno).is_some_and(|epoch| self.seals.ring.find(epoch.check).is_none())
+    }
+}
+
+/// A new service identity.
+#[derive(Clone, Debug)]
+pub struct NewService {
+    /// The identity. It signs from the next transaction on.
+    pub identity: Arc<ServiceIdentity>,
+    /// The transaction with the members' decision, signed by the previous identity.
+    pub decided: TxId,
+    /// The time of its block.
+    pub time: Time,
+}
+
+impl NewService {
+    /// The public key.
+    pub fn verifying_key(&self) -> &VerifyingKey {
+        self.identity.verifying_key()
     }
 }

@@ -11,18 +11,17 @@ use synod_crypto::{
 use synod_governance::Tables;
 use synod_kv::{EntryRefused, State};
 use synod_ledger::{
-    AdminRecord, BlockTooLarge, CHAIN_START, Content, EpochPublic, GenesisPublic, KeyHistory, Moment, PublicChange,
-    Sealed, Sealer, ServiceIdentity, Tip, check_genesis,
+    AdminRecord, BlockTooLarge, Content, EpochPublic, GenesisPublic, KeyHistory, Moment, PublicChange, Sealed, Sealer,
+    ServiceIdentity, Tip, check_genesis,
 };
 use synod_misbehaviour::{Evidence, Proof};
 use synod_types::boundary::LogRecord;
 use synod_types::{Decode, Digest, Encode, Epoch, NodeId, Time};
 
-use crate::event::opening::BlockKeys;
 use crate::governance::Governance;
 use crate::keys::auditors::Place;
 use crate::keys::epochs::KeyRing;
-use crate::keys::recovery::{HistoryShares, RecoveryRecord, needs_new_record};
+use crate::keys::recovery::{HistoryShares, RecoveryRecord, first_recovery, needs_new_record};
 use crate::log::chain::Position;
 use crate::log::vote_record::VoteRecord;
 use crate::probe::{Probe, Stage};
@@ -233,9 +232,9 @@ impl Seals {
         Arc::make_mut(&mut self.key_history).note(tip.signers.keys())
     }
 
-    /// The keys for opening committed blocks on another thread.
-    pub fn block_keys(&self) -> BlockKeys {
-        BlockKeys { ring: self.ring.clone(), history: Arc::clone(&self.key_history), network: self.network }
+    /// The ID of the network.
+    pub const fn network(&self) -> Digest {
+        self.network
     }
 
     /// Encrypts the vote record for the host.
@@ -255,26 +254,12 @@ impl Seals {
     }
 }
 
-/// The recovery record of a new network, which starts at `time`.
-///
-/// # Errors
-/// If this version cannot decode the tables.
-pub fn first_recovery(
-    tables: &State,
-    keys: &NetworkKeys,
-    network: Digest,
-    time: Time,
-) -> Result<RecoveryRecord, EntryRefused> {
-    let place = Place { network, chain: CHAIN_START, time, keys, history: None };
-    let grants = place.grants(Tables::new(tables).auditors()?.into_values(), std::slice::from_ref(&keys.session));
-    let history = HistoryKey::of_first_epoch(keys);
-    RecoveryRecord::new(tables, keys, HistoryShares::Split(&history), network, CHAIN_START, grants)
-}
-
 fn position(parent: &Position, sealed: Sealed) -> Position {
     let record = sealed.block.to_record();
     Position::after(parent, sealed.tip, record, Some(sealed.block))
 }
 
+#[cfg(test)]
+mod governance_tests;
 #[cfg(test)]
 mod tests;

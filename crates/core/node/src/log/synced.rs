@@ -8,10 +8,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use synod_types::boundary::Ticket;
-use synod_types::{LogIndex, NodeId, Time, View};
-
-use crate::node::{Engine, Node};
-use crate::peer::PeerMessage;
+use synod_types::{LogIndex, Time, View};
 
 /// How long after a sync the announcement is sent: long enough that it costs little under load.
 /// Until then only the leader knows of an acknowledgement.
@@ -75,48 +72,15 @@ impl Synced {
         self.announce_at = Some(self.announce_at.map_or(time, |at| at.min(time)));
     }
 
+    /// Notes that the synced end is announced `now`, and schedules the repetition.
+    pub fn note_announced(&mut self, now: Time) {
+        self.announce_at = Some(now.after(REPEAT_DELAY));
+        self.announced = self.end;
+    }
+
     /// When the next announcement is due.
     pub const fn announce_at(&self) -> Option<Time> {
         self.announce_at
-    }
-}
-
-impl Node {
-    pub(crate) fn on_persisted(&mut self, now: Time, ticket: Ticket) {
-        if self.log.synced.persisted(ticket) {
-            self.log.synced.announce_by(now.after(ANNOUNCE_DELAY));
-        }
-        let Engine::Running(consensus) = &mut self.engine else { panic!("appends begin when the node participates") };
-        consensus.persisted(ticket.0);
-    }
-
-    /// Announces the synced end to all peers.
-    pub(crate) fn announce_synced(&mut self, now: Time) {
-        self.log.synced.announce_at = Some(now.after(REPEAT_DELAY));
-        self.log.synced.announced = self.log.synced.end;
-        let (unconfirmed, confirmed): (Vec<_>, Vec<_>) =
-            self.peers().into_iter().partition(|peer| self.promises.is_unconfirmed(*peer));
-        self.announce_to(&confirmed);
-        for peer in unconfirmed {
-            if !self.membership.is_unlisted(&self.log, peer) {
-                // It could mistake the announcement for a memory from before this node's start. Its answer did not
-                // count if it was not listed then, so ask again. It gets the announcement after its answer.
-                self.send(peer, &PeerMessage::Resume);
-            }
-        }
-    }
-
-    /// Sends the announcement to these peers.
-    pub(crate) fn announce_to(&mut self, peers: &[NodeId]) {
-        if peers.is_empty() {
-            return;
-        }
-        let acknowledged = self
-            .acknowledge(self.log.synced.end().0)
-            .expect("the synced end is not before the last committed entry, which is in memory");
-        let (space_low, continuous) = (self.requests.disk_space.is_low(self.id), self.continuous_prefix());
-        let message = PeerMessage::Synced { acknowledged, space_low, continuous };
-        peers.iter().for_each(|peer| self.send(*peer, &message));
     }
 }
 

@@ -16,7 +16,8 @@ use std::time::Duration;
 
 use synod_types::{LogIndex, NodeId, Time, View};
 
-use crate::event::EntryFault;
+use crate::context::Context;
+use crate::event::{Action, EntryFault, Report};
 
 /// How far the time of a block may be ahead of this node's clock. Generous compared to normal clock skew, small
 /// compared to the times that contracts and epochs depend on.
@@ -73,8 +74,15 @@ impl IgnoredLeader {
         is_too_far_ahead
     }
 
+    /// Tells the operator of a refused entry, unless the same fault was reported recently.
+    pub fn report_refusal(&mut self, now: Time, cx: &mut Context, leader: NodeId, index: LogIndex, fault: EntryFault) {
+        if self.should_report(now, leader, fault) {
+            cx.actions.push_back(Action::Report(Report::EntryRefused { leader, index, fault }));
+        }
+    }
+
     /// Whether to tell the operator of this fault now.
-    pub fn should_report(&mut self, now: Time, leader: NodeId, fault: EntryFault) -> bool {
+    fn should_report(&mut self, now: Time, leader: NodeId, fault: EntryFault) -> bool {
         let is_due = self.reported.get(&(leader, fault)).is_none_or(|last| now.since(*last) >= REPORT_INTERVAL);
         if is_due {
             self.reported.insert((leader, fault), now);

@@ -9,8 +9,10 @@ use std::collections::BTreeMap;
 
 use synod_crypto::VerifyingKey;
 use synod_types::{NodeId, Quorums, Time};
+use synod_worker::Reply;
 
-use crate::node::{Engine, Node};
+use crate::context::{Context, Engine};
+use crate::governance::error;
 
 /// Too few of the remaining voters are reachable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,30 +23,42 @@ pub struct QuorumUnavailable {
     pub reachable: usize,
 }
 
-impl Node {
-    /// Checks that a majority of the voters that remain in `listed` is reachable. New nodes do not count until they
-    /// have caught up.
-    ///
-    /// # Errors
-    /// If there is no such majority, and `listed` removes a voter or replaces its key.
-    pub(crate) fn check_remaining_quorum(
-        &self,
-        now: Time,
-        listed: &BTreeMap<NodeId, VerifyingKey>,
-    ) -> Result<(), QuorumUnavailable> {
-        let Engine::Running(consensus) = &self.engine else { unreachable!("a leader's engine runs") };
-        let keys = self.log.chain.last().tip.signers.keys();
-        let voters = &consensus.configuration().voters;
-        let is_unchanged = |node: &NodeId| listed.get(node).is_some_and(|key| keys.node(*node) == Some(key));
-        if voters.iter().all(is_unchanged) {
-            return Ok(());
-        }
-        let peer_liveness = self.peer_liveness(now);
-        let is_reachable =
-            |node: &NodeId| *node == self.id || peer_liveness.get(node).is_some_and(|of| of.is_reachable);
-        let remaining = voters.iter().filter(|node| listed.contains_key(node)).count();
-        let reachable = voters.iter().filter(|node| is_unchanged(node) && is_reachable(node)).count();
-        let can_commit = Quorums::majorities_of(remaining).commits(reachable);
-        if can_commit { Ok(()) } else { Err(QuorumUnavailable { remaining, reachable }) }
+/// Checks that a majority of the voters that remain in `listed` is reachable. New nodes do not count until they
+/// have caught up.
+///
+/// # Errors
+/// If there is no such majority, and `listed` removes a voter or replaces its key.
+pub fn check_remaining_quorum(
+    now: Time,
+    cx: &Context,
+    listed: &BTreeMap<NodeId, VerifyingKey>,
+) -> Result<(), QuorumUnavailable> {
+    let Engine::Running(consensus) = &cx.engine else { unreachable!("a leader's engine runs") };
+    let keys = cx.log.chain.last().tip.signers.keys();
+    let voters = &consensus.configuration().voters;
+    let is_unchanged = |node: &NodeId| listed.get(node).is_some_and(|key| keys.node(*node) == Some(key));
+    if voters.iter().all(is_unchanged) {
+        return Ok(());
     }
+    let peer_liveness = cx.peer_liveness(now);
+    let is_reachable = |node: &NodeId| *node == cx.id || peer_liveness.get(node).is_some_and(|of| of.is_reachable);
+    let remaining = voters.iter().filter(|node| listed.contains_key(node)).count();
+    let reachable = voters.iter().filter(|node| is_unchanged(node) && is_reachable(node)).count();
+    let can_commit = Quorums::majorities_of(remaining).commits(reachable);
+    if can_commit { Ok(()) } else { Err(QuorumUnavailable { remaining, reachable }) }
+}
+
+/// Not 409: the same ballot succeeds once more nodes are reachable.
+pub fn quorum_unavailable(QuorumUnavailable { remaining, reachable }: QuorumUnavailable) -> Reply {
+    let without = "no further transaction could commit";
+    let message = match remaining {
+        0 => format!("no current voter would remain: {without}"),
+        _ => format!("only {reachable} of the {remaining} remaining voters can be reached: {without}"),
+    };
+    error(
+        503,
+        "TooFewNodesAnswer",
+        &message,
+        "start a majority of the remaining nodes and wait until new nodes have caught up, then send the ballot again",
+    )
 }

@@ -17,6 +17,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use synod_types::{Configuration, ConfigurationChange, ConfigurationStep, LogIndex, NodeId, Quorums};
 
+use crate::context::peers::PeerLiveness;
+
 /// How many entries a learner may lag behind the last committed one when it is promoted: as many as any follower that
 /// the leader waits for.
 pub const CAUGHT_UP_WITHIN: u64 = 64;
@@ -28,15 +30,6 @@ pub enum Step {
     Change(ConfigurationChange),
     /// Transfer leadership to a remaining node.
     TransferLeadership,
-}
-
-/// What a leader knows of another participant.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct PeerLiveness {
-    /// Whether the node answers, or was added so recently that it may still answer.
-    pub is_reachable: bool,
-    /// The last entry that it has acknowledged.
-    pub matched: LogIndex,
 }
 
 /// The state that determines the next step.

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use synod_types::{NodeId, Time};
 
-use crate::node::{Engine, Node};
+use crate::context::{Context, Engine};
 
 /// How long to accept unlisted peers without a new block, in maximum election timeouts. An elected leader sends blocks
 /// as soon as it knows where the logs match; a candidate may need some rounds.
@@ -39,6 +39,16 @@ impl UnlistedPeers {
         Self { election_timeout_max, ..Self::default() }
     }
 
+    /// Whether to accept a message from an unlisted leader or candidate.
+    pub fn accepts_leader(&mut self, now: Time, cx: &Context, listed_leader: Option<NodeId>) -> bool {
+        let Engine::Running(consensus) = &cx.engine else { return false };
+        if consensus.leader() == Some(cx.id) {
+            return false;
+        }
+        let is_active = |leader| cx.channels.heard_within(now, leader, self.election_timeout_max);
+        !listed_leader.is_some_and(is_active) && self.accepts(now)
+    }
+
     /// Whether to accept a message that arrives `now`.
     fn accepts(&mut self, now: Time) -> bool {
         if now < self.ignored_until {
@@ -58,26 +68,6 @@ impl UnlistedPeers {
     /// An unlisted peer has sent a new and valid block.
     pub const fn block_accepted(&mut self) {
         self.heard = None;
-    }
-}
-
-impl Node {
-    /// The leader, if it is another node and listed. Client requests go only to such a leader.
-    pub(crate) fn listed_leader(&self) -> Option<NodeId> {
-        let Engine::Running(consensus) = &self.engine else { return None };
-        let is_trusted = |leader| !self.membership.is_unlisted(&self.log, leader) && !self.ignores(leader);
-        consensus.leader().filter(|leader| *leader != self.id && is_trusted(*leader))
-    }
-
-    /// Whether to accept a message from an unlisted leader or candidate.
-    pub(crate) fn accepts_unlisted_leader(&mut self, now: Time) -> bool {
-        let Engine::Running(consensus) = &self.engine else { return false };
-        if consensus.leader() == Some(self.id) {
-            return false;
-        }
-        let within = self.membership.unlisted_peers.election_timeout_max;
-        let is_active = |leader| self.membership.last_heard.get(&leader).is_some_and(|at| now.since(*at) < within);
-        !self.listed_leader().is_some_and(is_active) && self.membership.unlisted_peers.accepts(now)
     }
 }
 

@@ -1,24 +1,26 @@
-//! Client requests: admission, forwarding to the leader, responses and expiry.
+//! Client requests and queries: admission, forwarding to the leader, responses and expiry.
 
-use std::time::Duration;
+use synod_types::{NodeId, Seqno, Time, TxId, View};
 
-use synod_types::{NodeId, Time, View};
-
-use crate::event::{Action, Answer, ClientRequest, Refusal, Response, StopReason};
-use crate::node::{Engine, Node};
+use crate::context::Engine;
+use crate::event::Action;
+use crate::key_manager::forgetting::RoundEnded;
+use crate::node::Node;
 use crate::peer::PeerMessage;
 use crate::peer::batch::{Item, batches};
-use crate::requests::Requests;
-use crate::requests::inbox::{Origin, Waiting};
+use crate::requests::Responses;
+use crate::requests::inbox::{Lane, Origin, Waiting};
+use crate::requests::table::RequestKey;
+use crate::types::{ClientRequest, Query, QueryAnswer, Refusal, Response, TxStatus};
 
 impl Node {
     /// Admits a request or refuses it immediately.
-    pub(crate) fn admit(&mut self, now: Time, origin: Origin, request: ClientRequest) {
+    pub(super) fn admit(&mut self, now: Time, origin: Origin, request: ClientRequest) {
         let refused = if self.stopping.is_some() {
             Some(Refusal::Stopping)
-        } else if self.membership.removed {
+        } else if self.membership.is_removed() {
             Some(Refusal::NodeRemoved)
-        } else if matches!(origin, Origin::Peer(..)) && self.leader.term.is_none() {
+        } else if matches!(origin, Origin::Peer(..)) && !self.leader.is_leading() {
             // The sender keeps the request and sends it to the next leader.
             Some(Refusal::NoLeader)
         } else if !request.fits_a_message() {
@@ -34,7 +36,7 @@ impl Node {
 
     /// Forwards the requests of this node's clients to the leader. Requests of other nodes' clients are refused with
     /// `NoLeader`.
-    pub(crate) fn forward(&mut self, now: Time, leader: NodeId, view: View) {
+    pub(super) fn forward(&mut self, now: Time, leader: NodeId, view: View) {
         // Governance requests go first, in messages of their own.
         for lane in self.requests.inbox.take_to_forward() {
             let mut requests = Vec::new();
@@ -46,13 +48,13 @@ impl Node {
                 requests.push(self.requests.inbox.forwarded(now, (leader, view), waiting));
             }
             for batch in batches(requests) {
-                self.send(leader, &PeerMessage::Forward(batch));
+                self.cx.send(leader, &PeerMessage::Forward(batch));
             }
         }
     }
 
     /// Passes on the leader's response. If the node no longer leads, the request stays and goes to the next leader.
-    pub(crate) fn on_forward_reply(&mut self, from: NodeId, response: Response) {
+    pub(super) fn on_forward_reply(&mut self, from: NodeId, response: Response) {
         if matches!(response.result, Err(Refusal::NoLeader | Refusal::Stopping | Refusal::NodeRemoved)) {
             return;
         }
@@ -61,10 +63,70 @@ impl Node {
         }
     }
 
+    pub(super) fn on_query(&mut self, now: Time, token: u64, query: Query) {
+        let result = match query {
+            Query::Status => Ok(QueryAnswer::Status(self.status())),
+            // Until peers confirm the disk, only the host vouches for the committed end.
+            Query::Transaction(_) | Query::TransactionAt(_) | Query::Receipt(..) if !self.cx.is_running() => {
+                Err(if self.membership.is_removed() { Refusal::NodeRemoved } else { Refusal::Starting })
+            }
+            Query::TransactionAt(seqno) => {
+                let view = self.cx.log.history.view(seqno).ok_or(Refusal::NotCommitted);
+                view.map(|view| QueryAnswer::TransactionAt(TxId::new(view, seqno)))
+            }
+            Query::Transaction(txid) => Ok(QueryAnswer::Transaction(self.cx.log.transaction_status(txid))),
+            Query::Receipt(txid, _) if self.cx.log.transaction_status(txid) != TxStatus::Committed => {
+                Err(Refusal::NotCommitted)
+            }
+            Query::Receipt(txid, actor) => {
+                return self.reads.read_receipt(now, &mut self.cx, &mut self.requests, token, txid, actor);
+            }
+            Query::ReadIndex if self.membership.is_removed() => Err(Refusal::NodeRemoved),
+            Query::ReadIndex => match self.reads.begin_read_index(now, &mut self.cx, token) {
+                Ok(()) => return,
+                Err(refusal) => Err(refusal),
+            },
+        };
+        self.cx.actions.push_back(Action::Answer { token, result });
+    }
+
+    /// Answers a retry of a request that was executed as transaction `seqno`. The transaction is committed or in a
+    /// layer.
+    pub(super) fn replay_response(&mut self, waiting: Waiting, key: RequestKey, seqno: Seqno) {
+        if let Some(done) = self.leader.layers.find_mut(key, seqno) {
+            return done.waiting.push(waiting);
+        }
+        self.reads.read_response(&mut self.cx, &mut self.requests, waiting, seqno);
+    }
+
+    /// Refuses a request that was ordered. An application request gets the refusal after the entries that it depends on
+    /// are committed.
+    pub(super) fn refuse(&mut self, waiting: Waiting, refusal: Refusal) {
+        match Lane::of(&waiting.request) {
+            Lane::Applications => self.respond_after_commit(waiting, Err(refusal)),
+            Lane::Governance => self.reads.refuse_as_leader(&mut self.cx, &mut self.requests, waiting, Err(refusal)),
+        }
+    }
+
+    /// Continues or refuses the requests and reads that have waited for old keys, if their round has ended.
+    pub(super) fn end_round(&mut self, round: Option<RoundEnded>) {
+        let Some(RoundEnded { requests, result }) = round else { return };
+        match result {
+            Ok(()) => {
+                self.requests.inbox.put_back(requests.into_iter());
+                self.reads.resume_deferred(&mut self.cx, &mut self.requests);
+            }
+            Err(refusal) => {
+                requests.into_iter().for_each(|waiting| self.requests.respond(waiting, Err(refusal)));
+                self.reads.refuse_deferred(&mut self.cx, &mut self.requests, refusal);
+            }
+        }
+    }
+
     /// Refuses expired requests with `NoLeader`. The client may retry with the same ID.
-    pub(crate) fn expire(&mut self, now: Time) {
+    pub(super) fn expire(&mut self, now: Time) {
         self.expiry_at = None;
-        let leader = match &self.engine {
+        let leader = match &self.cx.engine {
             Engine::Running(consensus) => consensus.leader().map(|leader| (leader, consensus.view())),
             Engine::Idle | Engine::Resuming { .. } => None,
         };
@@ -74,84 +136,34 @@ impl Node {
         for waiting in expired {
             self.requests.respond(waiting, Err(Refusal::NoLeader));
         }
-        self.expire_reads(now, Refusal::NoLeader);
-    }
-
-    /// Shuts down. A leader first tries to transfer its leadership.
-    pub(crate) fn shut_down(&mut self, now: Time, reason: StopReason) {
-        if self.transfer_leadership() {
-            self.stopping.get_or_insert((now.after(TRANSFER_TIMEOUT), reason));
-        } else {
-            self.stop(reason);
-        }
-    }
-
-    /// Stops the node and refuses all waiting requests.
-    pub(crate) fn stop(&mut self, reason: StopReason) {
-        if self.stopped {
-            return;
-        }
-        self.stopped = true;
-        self.refuse_all(Refusal::Stopping);
-        self.flush_answers();
-        self.actions.push_back(Action::Stop { reason });
+        self.reads.expire(now, &mut self.cx, &mut self.requests, Refusal::NoLeader);
     }
 
     /// Refuses all waiting requests and reads.
-    pub(crate) fn refuse_all(&mut self, refusal: Refusal) {
+    pub(super) fn refuse_all(&mut self, refusal: Refusal) {
         let mut waiting = self.requests.inbox.drain();
         waiting.extend(self.leader.layers.expired(|_| true));
         for waiting in waiting {
             self.requests.respond(waiting, Err(refusal));
         }
-        self.abandon_round(refusal);
-        self.expire_reads(Time(u64::MAX), refusal);
+        let round = self.keys.abandon_round(refusal);
+        self.end_round(round);
+        self.reads.expire(Time(u64::MAX), &mut self.cx, &mut self.requests, refusal);
     }
 
     /// Sends the responses of this event.
-    pub(crate) fn flush_answers(&mut self) {
-        self.take_own_response();
-        if !self.requests.responses.is_empty() {
-            self.actions.push_back(Action::Respond(std::mem::take(&mut self.requests.responses)));
+    pub(super) fn flush_answers(&mut self) {
+        self.accountability.take_own_response(&mut self.cx, &mut self.requests);
+        let Responses { to_clients, to_reauthenticate, to_peers } = self.requests.take_responses();
+        if !to_clients.is_empty() {
+            self.cx.actions.push_back(Action::Respond(to_clients));
         }
-        if !self.requests.to_reauthenticate.is_empty() {
-            self.actions.push_back(Action::Reauthenticate(std::mem::take(&mut self.requests.to_reauthenticate)));
+        if !to_reauthenticate.is_empty() {
+            self.cx.actions.push_back(Action::Reauthenticate(to_reauthenticate));
         }
-        for (to, responses) in std::mem::take(&mut self.requests.peer_responses) {
+        for (to, responses) in to_peers {
             for batch in batches(responses) {
-                self.send(to, &PeerMessage::ForwardReply(batch));
-            }
-        }
-    }
-}
-
-/// How long a stopping leader waits for its successor: a transfer takes one round trip and a sync, an election at worst
-/// a second.
-pub const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
-
-impl Requests {
-    /// Responds to an admitted request and releases its quota. A refusal means that the request was not executed. If
-    /// that is in doubt, the client gets another refusal.
-    pub fn respond(&mut self, waiting: Waiting, result: Result<Answer, Refusal>) {
-        self.inbox.answered(&waiting);
-        let result = if waiting.in_doubt { result.map_err(Refusal::in_doubt) } else { result };
-        match (waiting.origin, result) {
-            // The session needs the request to send it again.
-            (Origin::Client(_), Err(Refusal::Reauthenticate)) => self.to_reauthenticate.push(waiting.request),
-            (origin, result) => self.answer(origin, result),
-        }
-    }
-
-    pub fn answer(&mut self, origin: Origin, result: Result<Answer, Refusal>) {
-        match origin {
-            Origin::Client(token) => self.responses.push(Response { token, result }),
-            Origin::Peer(node, token) => {
-                let mut response = Response { token, result };
-                if !response.fits_a_message() {
-                    // The replies of a write are in its block, which is smaller. So this request has written nothing.
-                    response.result = Err(Refusal::TooLarge);
-                }
-                self.peer_responses.entry(node).or_default().push(response);
+                self.cx.send(to, &PeerMessage::ForwardReply(batch));
             }
         }
     }

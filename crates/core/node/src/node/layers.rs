@@ -4,9 +4,9 @@ use std::collections::VecDeque;
 
 use synod_types::{LogIndex, Seqno, TxId};
 
-use crate::event::{Answer, Refusal};
 use crate::requests::inbox::Waiting;
 use crate::requests::table::RequestKey;
+use crate::types::{Answer, Refusal};
 
 /// One uncommitted block on the worker's tip.
 #[derive(Debug)]

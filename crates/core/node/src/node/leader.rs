@@ -11,34 +11,46 @@ use std::time::Duration;
 
 use rand_chacha::rand_core::Rng;
 use synod_ledger::Content;
-use synod_types::{AdapterId, LogIndex, Time, TxId, View};
+use synod_types::{AdapterId, NodeId, Time, TxId, View};
 use synod_worker::{ActorFacts, BlockEnv, Call, DecidedSettings, Execute, Executed, Outcome, ToWorker};
 
-use crate::event::{Action, Answer, Refusal};
-use crate::log::chain::{Position, Readable};
-use crate::node::follower::readable;
+use crate::context::Engine;
+use crate::event::Action;
+use crate::node::Node;
 use crate::node::layers::{Done, Layer, Layers, Reader};
 use crate::node::records::request_record;
-use crate::node::{Engine, Node};
 use crate::probe::Stage;
 use crate::requests::digest::RequestDigest;
 use crate::requests::inbox::{GOVERNANCE_RUN_MAX, Lane, REQUEST_TIMEOUT, Waiting};
 use crate::requests::table::{Known, RequestKey};
+use crate::types::{Answer, Refusal, answer_of};
 
 /// The blocks at the worker, and the state of a leader.
 #[derive(Default)]
 pub struct Leader {
     /// The current view, if this node leads it.
-    pub term: Option<Leadership>,
+    term: Option<Leadership>,
     /// The uncommitted blocks in the worker's state.
     pub layers: Layers,
     /// Blocks at the worker from an earlier leadership. Their results are dropped.
-    pub stale_executions: u32,
+    stale_executions: u32,
+}
+
+impl Leader {
+    /// Whether this node has opened the current view.
+    pub const fn is_leading(&self) -> bool {
+        self.term.is_some()
+    }
+
+    /// Whether this node leads, and its worker executes no block.
+    pub fn is_idle(&self) -> bool {
+        self.term.as_ref().is_some_and(|term| term.executing.is_none())
+    }
 }
 
 /// The state of a leader in one view.
 #[derive(Debug)]
-pub struct Leadership {
+struct Leadership {
     view: View,
     /// The block at the worker.
     executing: Option<Executing>,
@@ -72,18 +84,11 @@ struct Batched {
     retries: Vec<Waiting>,
 }
 
-impl Leadership {
-    /// Whether the worker executes no block.
-    pub const fn is_idle(&self) -> bool {
-        self.executing.is_none()
-    }
-}
-
 impl Node {
     /// Processes waiting requests: a leader puts them into a block, a follower forwards them.
-    pub(crate) fn pump(&mut self, now: Time) {
-        let Engine::Running(consensus) = &self.engine else { return };
-        if self.leader.term.is_some() {
+    pub(super) fn pump(&mut self, now: Time) {
+        let Engine::Running(consensus) = &self.cx.engine else { return };
+        if self.leader.is_leading() {
             self.replay_governance();
             self.close_block_if_due(now);
         } else if let Some(leader) = self.listed_leader() {
@@ -92,34 +97,36 @@ impl Node {
     }
 
     /// When the next block closes without further requests; `None` if there is none, or if it waits for other events.
-    pub(crate) fn block_closes_at(&self) -> Option<Time> {
+    pub(super) fn block_closes_at(&self) -> Option<Time> {
         let closes_at = self.next_block_closes_at()?;
         let is_free = self.leader.term.as_ref()?.executing.is_none();
         (is_free && self.may_propose() && self.can_add_layer()).then_some(closes_at)
     }
 
     /// Whether transactions may be sealed now. The engine accepts no proposals during a leadership transfer.
-    pub(crate) fn may_propose(&self) -> bool {
-        let Engine::Running(consensus) = &self.engine else { return false };
-        consensus.transferring_to().is_none() && self.may_seal_transactions() && !self.awaits_continuity()
+    pub(super) fn may_propose(&self) -> bool {
+        let Engine::Running(consensus) = &self.cx.engine else { return false };
+        consensus.transferring_to().is_none()
+            && self.cx.may_seal_transactions()
+            && !self.continuity.is_awaited(&self.cx)
     }
 
     /// When the next block would close, if any request waits.
     fn next_block_closes_at(&self) -> Option<Time> {
-        if self.log.settings_are_due() {
+        if self.cx.log.settings_are_due() {
             return Some(Time(0));
         }
         let deadline = self.requests.inbox.first_deadline(self.requests.inbox.next_lane()?)?;
         let arrived = Time(deadline.0 - REQUEST_TIMEOUT.as_micros() as u64);
         // A governance transaction has a block of its own and does not wait for others.
-        let delay = if self.is_governance_next() { Duration::ZERO } else { self.governance.rules().block_delay() };
+        let delay = if self.is_governance_next() { Duration::ZERO } else { self.cx.governance.rules().block_delay() };
         Some(arrived.after(delay))
     }
 
     /// Whether the uncommitted blocks are few and small enough for another one.
     fn can_add_layer(&self) -> bool {
-        let bytes = self.log.chain.uncommitted().map(|position| position.record.payload.len());
-        self.leader.layers.count() < self.governance.rules().blocks_uncommitted_max as usize
+        let bytes = self.cx.log.chain.uncommitted().map(|position| position.record.payload.len());
+        self.leader.layers.count() < self.cx.governance.rules().blocks_uncommitted_max as usize
             && (self.is_governance_next() || bytes.sum::<usize>() < UNCOMMITTED_BYTES_MAX)
     }
 
@@ -127,7 +134,7 @@ impl Node {
         // Governance transactions execute at once, without the worker.
         for taken in 1.. {
             let Some(closes_at) = self.block_closes_at() else { return };
-            let is_full = self.requests.inbox.queued_calls() >= self.governance.rules().block_calls_max as usize;
+            let is_full = self.requests.inbox.queued_calls() >= self.cx.governance.rules().block_calls_max as usize;
             if self.leader.layers.count() > 0 && !is_full && closes_at > now && !self.is_governance_next() {
                 return;
             }
@@ -145,13 +152,13 @@ impl Node {
 
     /// Whether the next request is for governance, which has a block of its own.
     fn is_governance_next(&self) -> bool {
-        self.requests.inbox.next_lane() == Some(Lane::Governance) && !self.log.settings_are_due()
+        self.requests.inbox.next_lane() == Some(Lane::Governance) && !self.cx.log.settings_are_due()
     }
 
     /// Starts to lead `view`: adopts uncommitted blocks of earlier leaders, then opens the view.
-    pub(crate) fn start_leading(&mut self, now: Time, view: View) {
-        if self.membership.removed
-            || !self.log.chain.last().tip.signers.may_open_a_view(self.id, self.log.seals.own_key())
+    pub(super) fn start_leading(&mut self, now: Time, view: View) {
+        if self.membership.is_removed()
+            || !self.cx.log.chain.last().tip.signers.may_open_a_view(self.cx.id, self.cx.log.seals.own_key())
         {
             // Members have removed this node, and a transaction was sealed since. This node won the election before it
             // learned of its removal. The first entry of this view will tell it.
@@ -159,16 +166,16 @@ impl Node {
         }
         self.apply_inherited();
         let mut salt = [0; 32];
-        self.rng.fill_bytes(&mut salt);
-        let block = self.log.seals.seal_view_start(self.log.chain.last(), self.log.moment(view, now), salt);
-        self.propose(block);
+        self.cx.rng.fill_bytes(&mut salt);
+        let block = self.cx.log.seals.seal_view_start(self.cx.log.chain.last(), self.cx.log.moment(view, now), salt);
+        self.cx.propose(block);
         self.leader.term = Some(Leadership { view, executing: None, alone: 0 });
     }
 
     /// Stops leading. Drops the block at the worker, which is not proposed yet, and requeues its requests.
-    pub(crate) fn stop_leading(&mut self) {
+    pub(super) fn stop_leading(&mut self) {
         let Some(leadership) = self.leader.term.take() else { return };
-        self.requeue_refused();
+        self.reads.requeue_refused(&mut self.cx, &mut self.requests);
         if let Some(executing) = leadership.executing {
             self.leader.stale_executions += 1;
             self.drop_block(executing);
@@ -176,7 +183,7 @@ impl Node {
     }
 
     fn drop_block(&mut self, executing: Executing) {
-        self.actions.push_back(Action::Worker(ToWorker::Truncate { to: executing.base.seqno }));
+        self.cx.actions.push_back(Action::Worker(ToWorker::Truncate { to: executing.base.seqno }));
         self.put_back(executing.requests);
     }
 
@@ -187,28 +194,34 @@ impl Node {
     }
 
     /// Adopts the uncommitted blocks that this node did not execute itself as layers.
-    pub(crate) fn apply_inherited(&mut self) {
-        let top = self.leader.layers.last_mut().map_or(self.log.chain.committed().record.index, |layer| layer.index);
+    pub(super) fn apply_inherited(&mut self) {
+        let top = self.leader.layers.last_mut().map_or(self.cx.log.chain.committed().record.index, |layer| layer.index);
         let inherited =
-            self.log.chain.uncommitted().filter(|position| position.record.index > top && position.record.count > 0);
+            self.cx.log.chain.uncommitted().filter(|position| position.record.index > top && position.record.count > 0);
         let inherited: Vec<_> = inherited.cloned().collect();
         for position in inherited {
-            let Readable { content, apply } = readable(&position);
             let upto = position.txid();
-            let requests = self.requests.table.note_inherited(&position, content);
+            self.requests.table.note_requests(position.age, position.requests());
+            // A retry of these requests waits for the commit.
+            let done = position.requests().map(|(request, txid)| Done {
+                key: self.requests.table.key(request.actor.id, request.request_id),
+                answer: answer_of(request, txid),
+                waiting: Vec::new(),
+            });
+            let requests = done.collect();
             self.push_governance_tables(&position);
-            self.actions.push_back(Action::Worker(ToWorker::Apply(apply.clone())));
+            self.cx.actions.push_back(Action::Worker(ToWorker::Apply(position.readable().apply.clone())));
             self.leader.layers.push(Layer { index: position.record.index, upto, requests, readers: Vec::new() });
         }
     }
 
     /// Sends the next block to the worker: pending settings first, otherwise the oldest requests.
     fn execute(&mut self, now: Time) {
-        let last = self.log.chain.last();
+        let last = self.cx.log.chain.last();
         let base = last.txid();
         let view = self.leader.term.as_ref().expect("only a leader executes").view;
         let mut seed = [0; 32];
-        self.rng.fill_bytes(&mut seed);
+        self.cx.rng.fill_bytes(&mut seed);
         let env = BlockEnv { view, first_seqno: base.seqno.next(), time: now.max(last.tip.time), seed };
         let settings = self.configure(env);
         let uses_reserve = self.needs_low_disks(now);
@@ -243,8 +256,8 @@ impl Node {
         if calls.is_empty() {
             return;
         }
-        let state_quota = self.governance.state_quota();
-        self.actions.push_back(Action::Worker(ToWorker::Execute(Execute { env, calls, requests, state_quota })));
+        let state_quota = self.cx.governance.state_quota();
+        self.cx.actions.push_back(Action::Worker(ToWorker::Execute(Execute { env, calls, requests, state_quota })));
         self.leader.term.as_mut().expect("only a leader executes").executing = Some(executing);
     }
 
@@ -261,21 +274,21 @@ impl Node {
         let leadership = self.leader.term.as_mut().expect("only a leader executes");
         let is_alone = leadership.alone > 0;
         leadership.alone = leadership.alone.saturating_sub(1);
-        if is_alone { (1, 0) } else { (self.governance.rules().block_calls_max as usize, BLOCK_REQUEST_BYTES_MAX) }
+        if is_alone { (1, 0) } else { (self.cx.governance.rules().block_calls_max as usize, BLOCK_REQUEST_BYTES_MAX) }
     }
 
     /// Decides whether a request is executed. Returns `None` if it was answered or has joined its first attempt.
     fn order(&mut self, waiting: Waiting, executing: &mut Executing) -> Option<Batched> {
-        let Some(actor) = self.governance.actor(&waiting.request.actor) else {
+        let Some(actor) = self.cx.governance.actor(&waiting.request.actor) else {
             self.refuse(waiting, Refusal::NotAuthorized);
             return None;
         };
-        if !self.governance.holds(&waiting.request.validity, &waiting.request.actor, executing.env.time) {
+        if !self.cx.governance.holds(&waiting.request.validity, &waiting.request.actor, executing.env.time) {
             self.respond_after_commit(waiting, Err(Refusal::Reauthenticate));
             return None;
         }
         let adapter = waiting.request.adapter;
-        if adapter != AdapterId::GOVERNANCE && !self.governance.has_adapter(adapter) {
+        if adapter != AdapterId::GOVERNANCE && !self.cx.governance.has_adapter(adapter) {
             self.requests.respond(waiting, Err(Refusal::NoSuchAdapter));
             return None;
         }
@@ -284,7 +297,7 @@ impl Node {
         let in_block = executing.places.get(&key).map(|place| &mut executing.requests[*place]);
         let done = self.requests.table.find(key);
         match (in_block, done) {
-            (None, None) if adapter != AdapterId::GOVERNANCE && self.governance.is_paused() => {
+            (None, None) if adapter != AdapterId::GOVERNANCE && self.cx.governance.is_paused() => {
                 self.refuse(waiting, Refusal::NetworkPaused);
             }
             (None, None) if executing.uses_reserve && !self.requests.disk_space.may_use_reserve(&waiting.request) => {
@@ -299,7 +312,7 @@ impl Node {
     }
 
     /// Handles the worker's result: seals and proposes the block.
-    pub(crate) fn on_executed(&mut self, executed: Executed) {
+    pub(super) fn on_executed(&mut self, executed: Executed) {
         if self.leader.stale_executions > 0 {
             self.leader.stale_executions -= 1;
             return;
@@ -315,8 +328,8 @@ impl Node {
             self.answer_readers(executing, executed.outcomes);
             return;
         }
-        let Engine::Running(consensus) = &self.engine else { unreachable!("a leader's engine runs") };
-        if consensus.transferring_to().is_some() || !self.may_seal_transactions() {
+        let Engine::Running(consensus) = &self.cx.engine else { unreachable!("a leader's engine runs") };
+        if consensus.transferring_to().is_some() || !self.cx.may_seal_transactions() {
             // The engine accepts no proposals until the transfer has ended.
             self.drop_block(executing);
             return;
@@ -352,7 +365,7 @@ impl Node {
     }
 
     /// Sends `result` after the last layer is committed.
-    pub(crate) fn respond_after_commit(&mut self, waiting: Waiting, result: Result<Answer, Refusal>) {
+    pub(super) fn respond_after_commit(&mut self, waiting: Waiting, result: Result<Answer, Refusal>) {
         match self.leader.layers.last_mut() {
             Some(layer) => layer.readers.push((waiting, result)),
             None => self.requests.respond(waiting, result),
@@ -362,7 +375,7 @@ impl Node {
     /// Splits a block that is too large to seal: its requests run again, one per block. A single request that is too
     /// large is refused.
     fn split_block(&mut self, done: Vec<Done>, readers: Vec<Reader>, base: TxId) {
-        self.actions.push_back(Action::Worker(ToWorker::Truncate { to: base.seqno }));
+        self.cx.actions.push_back(Action::Worker(ToWorker::Truncate { to: base.seqno }));
         let is_one = done.len() + readers.len() == 1;
         let waiting =
             done.into_iter().flat_map(|done| done.waiting).chain(readers.into_iter().map(|(waiting, _)| waiting));
@@ -389,7 +402,7 @@ impl Node {
             let outcomes = &rest.as_slice()[..request.calls.len()];
             let writes = outcomes.iter().filter(|outcome| outcome.write_set.is_some()).count() as u64;
             // The request was ordered, so the network has this adapter.
-            let adapter = &self.governance.adapters()[usize::from(request.adapter.0)];
+            let adapter = &self.cx.governance.adapters()[usize::from(request.adapter.0)];
             let record = (writes > 0).then(|| request_record(request, adapter, batched.actor, outcomes));
             seqno = seqno.plus(writes);
             let txid = if seqno == executing.base.seqno { executing.base } else { TxId::new(view, seqno) };
@@ -404,31 +417,34 @@ impl Node {
                 readers.extend(waiting.map(|waiting| (waiting, Ok(answer.clone()))));
             }
         }
-        let checkpoint = self.snapshots.newer_than(self.log.chain.last().announced);
+        let checkpoint = self.snapshots.newer_than(self.cx.log.chain.last().announced);
         let content = Content { seed: executing.env.seed, requests: records, setup: None, checkpoint };
         #[cfg(feature = "adversary")]
-        let content = self.forge_write_set(content);
-        let moment = self.log.moment(view, executing.env.time);
-        let Ok(block) = self.log.seals.seal(self.log.chain.last(), moment, &content, &mut *self.probe) else {
+        let content = self.cx.forge_write_set(content);
+        let moment = self.cx.log.moment(view, executing.env.time);
+        let Ok(block) = self.cx.log.seals.seal(self.cx.log.chain.last(), moment, &content, &mut *self.probe) else {
             return self.split_block(done, readers, executing.base);
         };
         self.requests.table.push(block.age, known);
-        let index = self.propose(block);
+        let index = self.cx.propose(block);
         self.leader.layers.push(Layer { index, upto: TxId::new(view, seqno), requests: done, readers });
     }
 
-    /// Proposes a block that extends the last entry of the log.
-    ///
-    /// # Panics
-    /// If this node does not lead or is transferring its leadership. Callers check this first.
-    pub(crate) fn propose(&mut self, position: Position) -> LogIndex {
-        #[cfg(feature = "adversary")]
-        self.seal_twin(&position);
-        let Engine::Running(consensus) = &mut self.engine else { unreachable!("a leader's engine runs") };
-        let record = position.record.clone();
-        self.log.chain.note_checked(position);
-        consensus.propose(&record).expect("a leader without a pending transfer can propose at the end of its log");
-        record.index
+    /// Whether a quorum needs a node that is low on disk space or memory.
+    fn needs_low_disks(&self, now: Time) -> bool {
+        let Engine::Running(consensus) = &self.cx.engine else { return false };
+        let (voters, low) = (&consensus.configuration().voters, self.requests.disk_space.low_nodes());
+        // This runs for each block, so avoid allocations when no voter is low.
+        if low.is_disjoint(voters) {
+            return false;
+        }
+        let peers = self.cx.peer_liveness(now);
+        let is_reachable =
+            |node: &&NodeId| **node == self.cx.id || peers.get(node).is_some_and(|peer| peer.is_reachable);
+        let reachable: Vec<_> = voters.iter().filter(is_reachable).collect();
+        let quorums = consensus.configuration().quorums();
+        quorums.commits(reachable.len())
+            && !quorums.commits(reachable.iter().filter(|node| !low.contains(node)).count())
     }
 }
 

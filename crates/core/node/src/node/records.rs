@@ -5,7 +5,7 @@ use synod_ledger::{ActorRecord, CallRecord, RequestRecord, adapter_claims};
 use synod_types::Encode;
 use synod_worker::{ActorFacts, Outcome};
 
-use crate::event::ClientRequest;
+use crate::types::ClientRequest;
 
 /// The request as the ledger stores it: enough to apply it, to answer a retry, and to execute it again. Claims include
 /// the adapter's name, because adapters can return any digest.
@@ -35,7 +35,7 @@ mod tests {
     use synod_worker::{ActorKind, Reply};
 
     use super::*;
-    use crate::event::SessionValidity;
+    use crate::types::SessionValidity;
 
     #[test]
     fn claims_include_the_adapter() {

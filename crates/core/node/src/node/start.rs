@@ -16,33 +16,36 @@ use rand_chacha::rand_core::{Rng, SeedableRng};
 use synod_consensus::{ConfigError, RestoreError, Restored};
 use synod_crypto::{LedgerKeys, NodeKey};
 use synod_kv::WriteSet;
-use synod_misbehaviour::EntryRef;
 use synod_types::boundary::{EntryKind, LogRecord, Restart};
 use synod_types::{Decode, Encode, LogIndex, NodeId, Time, TxId, Untrusted, View};
 use synod_worker::{Apply, ToWorker};
 
 use crate::accountability::Accountability;
+use crate::accountability::validation::Validation;
+use crate::context::peers::Channels;
+use crate::context::{Context, Engine};
 use crate::continuity::Continuity;
 use crate::event::Action;
 use crate::governance::settings::SettingsProgress;
 use crate::governance::tables::GovernanceTables;
-use crate::key_manager::forgetting::Forgetting;
+use crate::key_manager::KeyManager;
 use crate::keys::recovery::KeyRecords;
 use crate::log::Log;
 use crate::log::chain::{Chain, Position};
 use crate::log::history::History;
 use crate::log::sealing::{CheckRefused, Seals, decode};
 use crate::log::synced::Synced;
-use crate::log::vote_record::Outdated;
-use crate::membership::Membership;
+use crate::log::vote_record::{Outdated, VoteRecord};
 use crate::membership::ignored_leader::IgnoredLeader;
 use crate::membership::unlisted_peers::UnlistedPeers;
+use crate::membership::{self, Membership};
+use crate::node::Node;
 use crate::node::leader::Leader;
-use crate::node::{Engine, Node};
+use crate::peer::KnownNodes;
 use crate::probe::NoProbe;
 use crate::reads::Reads;
 use crate::requests::Requests;
-use crate::resume::{Disk, KnownNodes, Promises, Resuming};
+use crate::resume::{Disk, Promises, Resuming};
 use crate::snapshot::Schedule;
 
 /// The configuration of a node.
@@ -154,15 +157,15 @@ impl StartError {
 
 /// A node that reads its disk.
 pub struct Start {
-    pub(crate) node: Node,
-    pub(crate) restored: Restored,
-    pub(crate) disk: Disk,
+    pub(super) node: Node,
+    pub(super) restored: Restored,
+    pub(super) disk: Disk,
     /// The last transaction of the snapshot, until its block was read.
-    pub(crate) snapshot: Option<TxId>,
+    pub(super) snapshot: Option<TxId>,
     /// The entry of the snapshot, if another node has sent it.
-    pub(crate) copy: Option<LogIndex>,
+    pub(super) copy: Option<LogIndex>,
     /// The settings of the engine, with the voters of the genesis document. [`Self::finish`] draws the seed.
-    pub(crate) consensus: synod_consensus::Config,
+    pub(super) consensus: synod_consensus::Config,
 }
 
 impl Start {
@@ -198,46 +201,54 @@ impl Start {
             seals,
             history: History::default(),
             synced: Synced::new((position.tip.index, position.tip.entry_view)),
+            vote_record: VoteRecord::default(),
             services: Vec::new(),
             key_records,
             governed: (position.txid(), position.tip.time),
         };
-        let mut node = Node {
+        let cx = Context {
             id,
             engine: Engine::Idle,
             log,
+            governance: governance_tables,
+            channels: Channels::default(),
+            rng: ChaCha20Rng::from_seed(config.seed),
+            actions: VecDeque::new(),
+            #[cfg(feature = "adversary")]
+            adversary: Default::default(),
+        };
+        let mut node = Node {
+            cx,
             leader: Leader::default(),
             requests: Requests::new(&config.seed),
             reads: Reads::default(),
             membership: Membership::default(),
             promises: Promises::default(),
             continuity: Continuity::default(),
-            accountability: Accountability::default(),
-            governance: governance_tables,
-            rng: ChaCha20Rng::from_seed(config.seed),
+            accountability: Accountability::new(synod_crypto::sha256(&[b"synod launch", &config.seed])),
+            validation: Validation::default(),
+            ignored_leader: IgnoredLeader::default(),
+            unlisted_peers: UnlistedPeers::default(),
             snapshots: Schedule::default(),
-            waiting_for_keys: None,
-            forgetting: Forgetting::default(),
+            keys: KeyManager::default(),
             probe: Box::new(NoProbe),
-            actions: VecDeque::new(),
             expiry_at: None,
             stopping: None,
             stopped: false,
         };
-        node.log.history.commit(position.tip.tx_view, position.record.first_seqno, position.tip.seqno);
+        node.cx.log.history.commit(position.tip.tx_view, position.record.first_seqno, position.tip.seqno);
         let apply = Apply::one(position.record.first_seqno, &setup);
-        node.actions.push_back(Action::Worker(ToWorker::Apply(apply)));
-        node.actions.push_back(Action::Worker(ToWorker::Commit { upto: position.tip.seqno }));
-        let (txid, time) = (node.log.history.committed(), position.tip.time);
-        node.actions.push_back(Action::Committed { txid, time });
+        node.cx.actions.push_back(Action::Worker(ToWorker::Apply(apply)));
+        node.cx.actions.push_back(Action::Worker(ToWorker::Commit { upto: position.tip.seqno }));
+        let (txid, time) = (node.cx.log.history.committed(), position.tip.time);
+        node.cx.actions.push_back(Action::Committed { txid, time });
         let disk = Disk::new((position.tip.index, position.tip.entry_view));
-        let voters = public.keys.nodes.keys().copied().filter(|id| !node.governance.validators().contains(id));
+        let voters = public.keys.nodes.keys().copied().filter(|id| !node.cx.governance.validators().contains(id));
         let mut consensus = synod_consensus::Config::new(id, voters, 0);
         if let Some(times) = config.times {
             consensus.election_timeout = times.election_timeout;
             consensus.heartbeat = times.heartbeat;
         }
-        node.accountability.leases.launch = synod_crypto::sha256(&[b"synod launch", &config.seed]);
         Ok(Self { node, restored, disk, snapshot: None, copy: None, consensus })
     }
 
@@ -247,19 +258,19 @@ impl Start {
     /// If the record does not extend the ledger, or its signature is invalid.
     pub fn push(&mut self, record: Untrusted<LogRecord>) -> Result<(), StartError> {
         let Ok(record) = record.check(Ok::<_, std::convert::Infallible>);
-        if self.snapshot.is_some() && record.index <= self.node.log.chain.committed().record.index {
+        if self.snapshot.is_some() && record.index <= self.node.cx.log.chain.committed().record.index {
             return self.check_snapshot(&record);
         }
-        let parent = self.node.log.chain.last();
-        let position = self.node.log.seals.check(&record, parent);
+        let parent = self.node.cx.log.chain.last();
+        let position = self.node.cx.log.seals.check(&record, parent);
         let position = position.map_err(|source| StartError::Record { index: record.index, source })?;
         self.restored.push(&record)?;
         self.disk.push((record.index, record.view));
         if record.kind == EntryKind::Block {
             self.restored.committed_up_to(position.tip.committed);
         }
-        self.node.log.chain.note_checked(position);
-        self.node.log.chain.append_checked(record.index, record.view);
+        self.node.cx.log.chain.note_checked(position);
+        self.node.cx.log.chain.append_checked(record.index, record.view);
         self.commit_known();
         Ok(())
     }
@@ -267,7 +278,7 @@ impl Start {
     /// Checks that the snapshot belongs to this log, if `record` is its last one. The chain of the next blocks covers all
     /// records before.
     fn check_snapshot(&mut self, record: &LogRecord) -> Result<(), StartError> {
-        let Position { tip, .. } = self.node.log.chain.committed();
+        let Position { tip, .. } = self.node.cx.log.chain.committed();
         if record.index < tip.index {
             return Ok(());
         }
@@ -280,8 +291,8 @@ impl Start {
 
     /// Applies all entries that are known to be committed.
     fn commit_known(&mut self) {
-        while self.node.log.chain.committed().record.index < self.restored.committed() {
-            let position = self.node.log.chain.commit_next();
+        while self.node.cx.log.chain.committed().record.index < self.restored.committed() {
+            let position = self.node.cx.log.chain.commit_next();
             self.node.commit_keys(&position);
             if position.record.count > 0 {
                 self.node.commit_block(&position);
@@ -326,41 +337,40 @@ impl Start {
     /// # Errors
     /// If this node did not seal the vote record or write the last entries of the log, or is not a node of the network.
     pub fn finish(mut self, now: Time, vote: Option<Untrusted<Bytes>>) -> Result<Node, StartError> {
-        let id = self.node.id;
+        let id = self.node.cx.id;
         if let Some(last) = self.snapshot {
-            let index = self.node.log.chain.committed().record.index;
+            let index = self.node.cx.log.chain.committed().record.index;
             return Err(StartError::LogRolledBack { node: id, index, view: last.view });
         }
         self.check_credential()?;
         let kept = vote.map(|vote| {
-            vote.check(|sealed| self.node.log.seals.open_vote(&sealed).ok_or(StartError::Vote { node: id }))
+            vote.check(|sealed| self.node.cx.log.seals.open_vote(&sealed).ok_or(StartError::Vote { node: id }))
         });
         if let Some(kept) = kept.transpose()? {
             self.restored.set_vote(kept.vote);
-            self.node.promises.vote_record = kept;
+            self.node.cx.log.vote_record = kept;
         }
         self.check_vote_record()?;
-        self.restored.committed_through(self.node.promises.vote_record.committed);
+        self.restored.committed_through(self.node.cx.log.vote_record.committed);
         self.commit_known();
         if let Some(index) = self.copy.filter(|_| !self.node.snapshots.is_confirmed()) {
             return Err(StartError::CopyUnconfirmed { index });
         }
         self.disk.vote = self.restored.vote();
-        self.node.log.synced = Synced::new(self.disk.last());
+        self.node.cx.log.synced = Synced::new(self.disk.last());
 
         let known_nodes = self.known_nodes()?;
-        let config = synod_consensus::Config { seed: self.node.rng.next_u64(), ..self.consensus };
-        self.node.requests.inbox.number_from(self.node.rng.next_u64());
+        let config = synod_consensus::Config { seed: self.node.cx.rng.next_u64(), ..self.consensus };
+        self.node.requests.inbox.number_from(self.node.cx.rng.next_u64());
         config.check()?;
-        self.node.membership.ignored_leader = IgnoredLeader::new(config.election_timeout.1);
-        self.node.membership.unlisted_peers = UnlistedPeers::new(config.election_timeout.1);
-        self.node.membership.removed = self.node.log.was_removed(id) && known_nodes.nodes().all(|node| node != id);
-        let resuming = Resuming::new(now, id, known_nodes, self.disk);
-        self.node.engine = Engine::Resuming { resuming, restored: Some(Box::new((config, self.restored))) };
-        self.node.accountability.statements.note_own(EntryRef::of_tip(&self.node.log.chain.last().tip));
-        if let Some(proof) = self.node.promises.vote_record.dropped.clone() {
-            self.node.hold(now, proof);
+        self.node.ignored_leader = IgnoredLeader::new(config.election_timeout.1);
+        self.node.unlisted_peers = UnlistedPeers::new(config.election_timeout.1);
+        if self.node.cx.log.was_removed(id) && known_nodes.nodes().all(|node| node != id) {
+            self.node.membership.mark_removed();
         }
+        let resuming = Resuming::new(now, id, known_nodes, self.disk);
+        self.node.cx.engine = Engine::Resuming { resuming, restored: Some(Box::new((config, self.restored))) };
+        self.node.accountability.on_started(now, &mut self.node.cx);
         self.node.begin(now);
         Ok(self.node)
     }
@@ -369,8 +379,8 @@ impl Start {
     /// about to join, or was removed. A credential that the slot never had is valid too: members may have replaced it
     /// while the node was offline, or may do so soon.
     fn check_credential(&self) -> Result<(), StartError> {
-        let Node { id, log, .. } = &self.node;
-        let is_older = self.node.has_replaced_key(log.chain.last()) && log.seals.had_own_key();
+        let Context { id, log, .. } = &self.node.cx;
+        let is_older = membership::has_replaced_key(&self.node.cx, log.chain.last()) && log.seals.had_own_key();
         if is_older { Err(StartError::Credential { node: *id }) } else { Ok(()) }
     }
 
@@ -379,9 +389,9 @@ impl Start {
         let refused = StartError::Config(ConfigError::ConfigurationNotAllowed);
         let first = self.consensus.voters.iter().copied();
         let configuration = self.restored.configuration(first).ok_or(refused)?;
-        let listed = self.node.log.chain.last().tip.signers.keys().nodes.keys().copied();
+        let listed = self.node.cx.log.chain.last().tip.signers.keys().nodes.keys().copied();
         Ok(KnownNodes {
-            known_at: self.node.log.chain.committed().record.index,
+            known_at: self.node.cx.log.chain.committed().record.index,
             others: self.restored.participants(&configuration).into_iter().chain(listed).collect(),
             voters: configuration.voters,
         })
@@ -389,8 +399,8 @@ impl Start {
 
     /// Checks the log against the vote record.
     fn check_vote_record(&self) -> Result<(), StartError> {
-        let (node, kept) = (self.node.id, &self.node.promises.vote_record);
-        let log = self.node.log.chain.uncommitted().rev().map(|position| &position.record);
+        let (node, kept) = (self.node.cx.id, &self.node.cx.log.vote_record);
+        let log = self.node.cx.log.chain.uncommitted().rev().map(|position| &position.record);
         if let Some(index) = kept.first_unrecorded_entry(log) {
             return Err(StartError::EngineEntry { node, index });
         }

@@ -5,7 +5,7 @@
 
 use synod_types::limits;
 
-use crate::event::{ClientRequest, Response};
+use crate::types::{ClientRequest, Response};
 
 /// The most requests or responses in one message.
 pub const FORWARDED_MAX: usize = 4_096;
@@ -80,8 +80,8 @@ mod tests {
     use synod_worker::Reply;
 
     use super::*;
-    use crate::event::{Answer, SessionValidity};
     use crate::peer::PeerMessage;
+    use crate::types::{Answer, SessionValidity};
 
     fn request(token: u64, calls: &[usize]) -> ClientRequest {
         let calls = calls.iter().map(|size| Bytes::from(vec![7; *size])).collect();

@@ -209,8 +209,8 @@ mod tests {
     use synod_types::{RequestId, Seqno};
 
     use super::*;
-    use crate::event::{ClientRequest, SessionValidity};
     use crate::requests::inbox::{Inbox, Origin, REQUEST_TIMEOUT};
+    use crate::types::{ClientRequest, SessionValidity};
 
     fn read(token: u64) -> ClientRead {
         read_by(1, token)

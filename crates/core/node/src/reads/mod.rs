@@ -2,7 +2,7 @@
 
 pub mod ledger;
 pub mod queries;
-pub mod read_index;
+mod read_index;
 pub mod refused;
 
 use crate::reads::ledger::LedgerReads;
@@ -12,9 +12,9 @@ use crate::reads::read_index::ReadIndexQueue;
 #[derive(Default)]
 pub struct Reads {
     /// Reads of blocks.
-    pub ledger: LedgerReads,
+    ledger: LedgerReads,
     /// Linearizable reads that wait for consensus.
-    pub indexes: ReadIndexQueue,
+    indexes: ReadIndexQueue,
 }
 
 impl Reads {

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use synod_types::{LogIndex, Time};
 
-use crate::event::Refusal;
 use crate::reads::refused::RefusedRequest;
+use crate::types::Refusal;
 
 /// All requests that wait for a read index.
 #[derive(Debug, Default)]

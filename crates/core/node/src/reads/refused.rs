@@ -9,10 +9,12 @@
 
 use synod_types::LogIndex;
 
-use crate::event::{Answer, Refusal};
-use crate::node::{Engine, Node};
+use crate::context::{Context, Engine};
+use crate::reads::Reads;
 use crate::reads::read_index::ReadIndexCaller;
-use crate::requests::inbox::{Lane, Waiting};
+use crate::requests::Requests;
+use crate::requests::inbox::Waiting;
+use crate::types::{Answer, Refusal};
 
 /// A refused request.
 #[derive(Debug)]
@@ -25,60 +27,37 @@ pub struct RefusedRequest {
     pub judged_at: LogIndex,
 }
 
-impl Node {
-    /// Refuses a request that was ordered. An application request gets the refusal after the entries that it depends on
-    /// are committed.
-    pub(crate) fn refuse(&mut self, waiting: Waiting, refusal: Refusal) {
-        match Lane::of(&waiting.request) {
-            Lane::Applications => self.respond_after_commit(waiting, Err(refusal)),
-            Lane::Governance => self.refuse_as_leader(waiting, Err(refusal)),
-        }
-    }
-
+impl Reads {
     /// Sends `result` after consensus has confirmed that this node leads.
-    pub(crate) fn refuse_as_leader(&mut self, waiting: Waiting, result: Result<Answer, Refusal>) {
-        let Engine::Running(consensus) = &mut self.engine else { unreachable!("a leader's engine runs") };
-        let (deadline, judged_at) = (waiting.deadline, self.log.chain.last().record.index);
+    pub fn refuse_as_leader(
+        &mut self,
+        cx: &mut Context,
+        requests: &mut Requests,
+        waiting: Waiting,
+        result: Result<Answer, Refusal>,
+    ) {
+        let Engine::Running(consensus) = &mut cx.engine else { unreachable!("a leader's engine runs") };
+        let (deadline, judged_at) = (waiting.deadline, cx.log.chain.last().record.index);
         let caller = ReadIndexCaller::Refused(Box::new(RefusedRequest { waiting, result, judged_at }));
-        let context = self.reads.indexes.ask(deadline, caller).expect("only linearizable reads are limited here");
+        let context = self.indexes.ask(deadline, caller).expect("only linearizable reads are limited here");
         if consensus.read_index(context).is_err()
-            && let Some(ReadIndexCaller::Refused(refused)) = self.reads.indexes.forget(context)
+            && let Some(ReadIndexCaller::Refused(refused)) = self.indexes.forget(context)
         {
-            self.requests.respond(refused.waiting, Err(Refusal::TooManyPending));
+            requests.respond(refused.waiting, Err(Refusal::TooManyPending));
         }
     }
 
     /// Requeues unsent refusals after a loss of leadership, for the next leader.
-    pub(crate) fn requeue_refused(&mut self) {
+    pub fn requeue_refused(&mut self, cx: &mut Context, requests: &mut Requests) {
         let mut again = Vec::new();
-        for (context, caller) in self.reads.indexes.take_refused() {
-            if let Engine::Running(consensus) = &mut self.engine {
+        for (context, caller) in self.indexes.take_refused() {
+            if let Engine::Running(consensus) = &mut cx.engine {
                 consensus.forget_read(context);
             }
             if let ReadIndexCaller::Refused(refused) = caller {
                 again.push(refused.waiting);
             }
         }
-        self.requests.inbox.put_back(again.into_iter());
-    }
-
-    /// Answers retries of governance requests from the ledger while the leader cannot seal transactions, for example
-    /// while a removed node still waits for its replacement.
-    pub(crate) fn replay_governance(&mut self) {
-        if self.requests.inbox.first_deadline(Lane::Governance).is_none() || self.may_propose() {
-            return;
-        }
-        let (governance_tables, requests, time) =
-            (&self.governance, &mut self.requests.table, self.log.chain.last().tip.time);
-        let done = self.requests.inbox.take_governance(|request| {
-            governance_tables
-                .actor(&request.actor)
-                .filter(|actor| governance_tables.holds(&request.validity, &actor.id, time))?;
-            let key = requests.key(request.actor, request.request_id);
-            requests.done(key, request).map(|seqno| (key, seqno))
-        });
-        for (waiting, (key, seqno)) in done {
-            self.replay_response(waiting, key, seqno);
-        }
+        requests.inbox.put_back(again.into_iter());
     }
 }

@@ -6,7 +6,7 @@ use siphasher::sip::SipHasher13;
 use synod_ledger::RequestRecord;
 use synod_types::{AdapterId, Decode, DecodeError, Decoder, Encode, Encoder};
 
-use crate::event::ClientRequest;
+use crate::types::ClientRequest;
 
 /// A hash of adapter and calls. SipHash-1-3 with a key of zeros. It is part of the state whose digest nodes compare, so it
 /// must never change.
@@ -58,7 +58,7 @@ mod tests {
     use synod_types::{ActorId, RequestId, Seqno, Time};
 
     use super::*;
-    use crate::event::SessionValidity;
+    use crate::types::SessionValidity;
 
     fn request(adapter: u8, calls: &[&'static str]) -> ClientRequest {
         let calls = calls.iter().map(|call| Bytes::from_static(call.as_bytes())).collect();

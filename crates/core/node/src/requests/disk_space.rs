@@ -10,13 +10,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use synod_types::boundary::FreeSpace;
-use synod_types::{ActorId, NodeId, Time};
+use synod_types::{ActorId, NodeId};
 
-use crate::event::ClientRequest;
-use crate::log::synced::ANNOUNCE_DELAY;
-use crate::node::{Engine, Node};
 use crate::requests::inbox::Lane;
+use crate::types::ClientRequest;
 
 /// The most bytes of governance blocks for each actor while disk space is low: some thousand ballots, or the largest
 /// proposal. The default reserve is enough for more than a hundred actors.
@@ -42,6 +39,11 @@ impl DiskSpace {
         }
     }
 
+    /// The nodes that are low.
+    pub const fn low_nodes(&self) -> &BTreeSet<NodeId> {
+        &self.low
+    }
+
     /// Whether `node` is low.
     pub fn is_low(&self, node: NodeId) -> bool {
         self.low.contains(&node)
@@ -64,39 +66,12 @@ impl DiskSpace {
     }
 }
 
-impl Node {
-    /// Handles a report of this node's host. Peers learn of it with the next announcement of the synced end.
-    pub(crate) fn on_free_space(&mut self, now: Time, space: FreeSpace) {
-        self.requests.free_space = space;
-        if self.requests.disk_space.is_low(self.id) != space.is_low() {
-            self.requests.disk_space.update(self.id, space.is_low());
-            self.log.synced.announce_by(now.after(ANNOUNCE_DELAY));
-        }
-    }
-
-    /// Whether a quorum needs a node that is low on disk space or memory.
-    pub(crate) fn needs_low_disks(&self, now: Time) -> bool {
-        let Engine::Running(consensus) = &self.engine else { return false };
-        let (voters, low) = (&consensus.configuration().voters, &self.requests.disk_space.low);
-        // This runs for each block, so avoid allocations when no voter is low.
-        if low.is_disjoint(voters) {
-            return false;
-        }
-        let peers = self.peer_liveness(now);
-        let is_reachable = |node: &&NodeId| **node == self.id || peers.get(node).is_some_and(|peer| peer.is_reachable);
-        let reachable: Vec<_> = voters.iter().filter(is_reachable).collect();
-        let quorums = consensus.configuration().quorums();
-        quorums.commits(reachable.len())
-            && !quorums.commits(reachable.iter().filter(|node| !low.contains(node)).count())
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use synod_types::{AdapterId, RequestId};
 
     use super::*;
-    use crate::event::SessionValidity;
+    use crate::types::SessionValidity;
 
     #[test]
     fn each_actor_has_a_share_of_the_reserve_for_governance() {

@@ -13,9 +13,9 @@ use std::collections::{BTreeMap, VecDeque};
 use synod_types::{ActorId, Time, limits};
 use synod_worker::{CALL_GAS, CALL_GAS_MAX, REQUEST_GAS_FULL};
 
-use crate::event::ClientRequest;
 use crate::requests::inbox::{Origin, Waiting, take_matching};
 use crate::requests::quota::Quota;
+use crate::types::ClientRequest;
 
 /// The most waiting application requests at one node. At 60,000 requests per second this is half a second of work, more
 /// than a client should queue. One actor may use half of it.

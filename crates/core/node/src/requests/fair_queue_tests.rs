@@ -2,8 +2,8 @@ use bytes::Bytes;
 use synod_types::{AdapterId, NodeId, RequestId};
 
 use super::*;
-use crate::event::{Refusal, SessionValidity};
 use crate::requests::inbox::{Inbox, Lane};
+use crate::types::{Refusal, SessionValidity};
 
 const FLOODING: u8 = 1;
 const MODEST: u8 = 2;

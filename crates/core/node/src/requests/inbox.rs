@@ -23,9 +23,9 @@ use synod_governance::Request;
 use synod_governance::limits::{ACTORS_MAX, CRL_BYTES_MAX, STATEMENT_BYTES_MAX};
 use synod_types::{ActorId, AdapterId, NodeId, Time, View, limits};
 
-use crate::event::{ClientRequest, Refusal};
 use crate::requests::fair_queue::FairQueue;
 use crate::requests::quota::Quota;
+use crate::types::{ClientRequest, Refusal};
 
 /// The most waiting governance requests at one node: as many ballots as proposals can be open.
 pub const WAITING_GOVERNANCE_REQUESTS_MAX: usize = 4_096;

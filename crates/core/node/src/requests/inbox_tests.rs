@@ -2,8 +2,8 @@ use bytes::Bytes;
 use synod_types::RequestId;
 
 use super::*;
-use crate::event::SessionValidity;
 use crate::requests::fair_queue::{WAITING_BYTES_MAX, WAITING_REQUESTS_MAX};
+use crate::types::SessionValidity;
 
 fn request(token: u64, size: usize) -> ClientRequest {
     ClientRequest {

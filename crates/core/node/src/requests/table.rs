@@ -7,17 +7,18 @@
 //! The age of an ID is measured in block times, but only by differences from a single clock: see [`ageing`].
 
 use std::collections::{HashMap, VecDeque};
+use std::hash::Hash;
 use std::sync::Arc;
 use std::time::Duration;
 
-use synod_ledger::Tip;
+use synod_ledger::{RequestRecord, Tip};
 use synod_types::limits::RETRY_TIME_MAX;
-use synod_types::{ActorId, RequestId, Seqno, encode_fields};
+use synod_types::{ActorId, RequestId, Seqno, TxId, encode_fields};
 
-use crate::event::ClientRequest;
 use crate::requests::digest::RequestDigest;
 use crate::requests::inbox::REQUEST_TIMEOUT;
 use crate::requests::index::RequestIndex;
+use crate::types::ClientRequest;
 
 /// The age at which request IDs expire. A client sends the last retry [`RETRY_TIME_MAX`] after the first attempt. It
 /// may wait for [`REQUEST_TIMEOUT`] at a follower and again at the leader, so it is ordered at most 50 s after the
@@ -152,6 +153,17 @@ impl RequestTable {
         let block = Block { age, first, requests: requests.into_iter().collect() };
         self.index.insert(first, block.keys());
         self.blocks.push_back(block);
+    }
+
+    /// Adds the requests of a block that another node ordered, each with its last transaction.
+    pub fn note_requests<'r>(&mut self, age: Duration, requests: impl Iterator<Item = (&'r RequestRecord, TxId)>) {
+        let noted: Vec<_> = requests
+            .map(|(request, last)| {
+                let key = self.key(request.actor.id, request.request_id);
+                (key, Known { seqno: last.seqno, asked: RequestDigest::of_record(request) })
+            })
+            .collect();
+        self.push(age, noted);
     }
 
     /// An empty table with the same seed and these actors, to add the blocks of a snapshot to.

@@ -24,10 +24,10 @@ use std::time::Duration;
 use synod_consensus::{BrokenPromise, LogPrefix, Promise, Vote};
 use synod_types::{LogIndex, NodeId, Quorums, Time, View};
 
-use crate::event::StopReason;
 use crate::log::synced::LogEnd;
-use crate::log::vote_record::VoteRecord;
+use crate::peer::KnownNodes;
 use crate::resume::unconfirmed_peers::UnconfirmedPeers;
+use crate::types::StopReason;
 
 /// The promises of this node and of its peers.
 #[derive(Default)]
@@ -36,8 +36,6 @@ pub struct Promises {
     pub of_peers: PeerPromises,
     /// Peers that have not confirmed this node's disk; `None` until the node participates.
     pub unconfirmed_peers: Option<UnconfirmedPeers>,
-    /// The record that the host stores beside the log.
-    pub vote_record: VoteRecord,
 }
 
 /// How often a starting node repeats its question, which may be lost with the channel.
@@ -149,24 +147,6 @@ impl Disk {
     pub fn check(&self, node: NodeId, witness: NodeId, seen: Promise) -> Result<(), StopReason> {
         let view_at = |index| self.view_at(index);
         LocalState { node, vote: self.vote, last: self.last(), view_at: &view_at }.check(witness, seen)
-    }
-}
-
-/// The nodes that a starting node asks, as known at one point of the log.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct KnownNodes {
-    /// The last committed entry at that point.
-    pub known_at: LogIndex,
-    /// The voters.
-    pub voters: BTreeSet<NodeId>,
-    /// Other nodes that are listed or still in the consensus configuration. A start does not depend on their answers.
-    pub others: BTreeSet<NodeId>,
-}
-
-impl KnownNodes {
-    /// All nodes.
-    pub fn nodes(&self) -> impl Iterator<Item = NodeId> + '_ {
-        self.voters.union(&self.others).copied()
     }
 }
 

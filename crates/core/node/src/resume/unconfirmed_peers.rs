@@ -9,8 +9,8 @@ use std::collections::BTreeSet;
 use synod_consensus::Promise;
 use synod_types::{NodeId, View};
 
-use crate::event::StopReason;
 use crate::resume::{Disk, LocalState};
+use crate::types::StopReason;
 
 /// See the module documentation.
 #[derive(Debug)]

@@ -12,40 +12,34 @@
 //! was replaced, it reads its whole ledger once.
 
 mod copy;
-mod digest;
+pub mod digest;
 mod header;
-mod parts;
+pub mod parts;
 mod schedule;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use rand_chacha::rand_core::Rng;
-use synod_consensus::{LogPrefix, Restored};
-use synod_crypto::{NetworkKeys, NodeKey, SALT_SIZE, ServiceKey};
-use synod_kv::{DiskMaps, EntryRefused, State};
-use synod_ledger::{Checkpoint, KeyHistory, ServiceIdentity, Tip};
-use synod_types::boundary::EntryKind;
-use synod_types::codec::DecodeReason;
-use synod_types::{ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, LogIndex, Time, TxId, Untrusted};
-use synod_worker::{ToWorker, WorkerSnapshot};
-
-use crate::event::{Action, GovernanceCommitted, NewService, RestoredHistory};
-use crate::governance::settings::SettingsProgress;
-use crate::governance::tables::GovernanceTables;
-use crate::keys::epochs::{EpochStart, EpochState};
-use crate::keys::recovery::KeyRecords;
-use crate::log::chain::{Chain, Position};
-use crate::log::history::History;
-use crate::node::recover::entry;
-use crate::node::start::Start;
-use crate::node::{Engine, Node};
-use crate::requests::table::ExecutedRequests;
-use crate::resume::Disk;
-pub use copy::{ReceivedState, SnapshotCopy, open_snapshot};
 use digest::state_digest;
 use header::Header;
+use synod_consensus::LogPrefix;
+use synod_crypto::{NetworkKeys, NodeKey, SALT_SIZE, ServiceKey};
+use synod_kv::{EntryRefused, State};
+use synod_ledger::{Checkpoint, KeyHistory, ServiceIdentity, Tip};
+use synod_types::codec::DecodeReason;
+use synod_types::{ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, LogIndex, Time, TxId};
+use synod_worker::WorkerSnapshot;
+
+use crate::governance::settings::SettingsProgress;
+use crate::keys::epochs::{EpochStart, EpochState};
+use crate::keys::recovery::KeyRecords;
+use crate::log::chain::Position;
+use crate::log::history::History;
+use crate::log::{Log, NewService};
+use crate::requests::table::ExecutedRequests;
+
+pub use copy::{ReceivedState, SnapshotCopy, open_snapshot};
 pub use header::PublicState;
 pub use schedule::Schedule;
 
@@ -94,6 +88,30 @@ pub enum SnapshotRefused {
 }
 
 impl Snapshot {
+    /// The state after the last committed entry of `log`. `salt` must be random, and `grown` is [`Schedule::grown`].
+    pub(crate) fn new(
+        log: &Log,
+        prefix: LogPrefix,
+        requests: ExecutedRequests,
+        grown: u64,
+        salt: [u8; SALT_SIZE],
+    ) -> Self {
+        let position = log.chain.committed().clone();
+        Self {
+            keys: log.seals.network_keys(position.sealer.keys()),
+            salt,
+            position,
+            services: log.services.clone(),
+            governed: log.governed,
+            key_history: Arc::clone(&log.seals.key_history),
+            key_records: log.key_records.clone(),
+            history: log.history.clone(),
+            prefix,
+            requests,
+            grown,
+        }
+    }
+
     /// The block.
     pub const fn index(&self) -> LogIndex {
         self.position.tip.index
@@ -105,7 +123,7 @@ impl Snapshot {
     }
 
     /// Seals the snapshot and passes its parts to `write`. This takes a second or more, so do it on another thread. A node that
-    /// starts from the snapshot returns `events` in [`RestoredHistory`]: what the caller has kept of the reported events. Returns the
+    /// starts from the snapshot returns `events` in [`crate::RestoredHistory`]: what the caller has kept of the reported events. Returns the
     /// digest of the state, for [`Event::SnapshotEnded`](crate::Event::SnapshotEnded).
     ///
     /// # Errors
@@ -159,32 +177,32 @@ impl Snapshot {
 }
 
 /// The first part of a snapshot.
-struct NodeState {
-    tip: Tip,
-    settings: SettingsProgress,
-    epoch: EpochState,
+pub(crate) struct NodeState {
+    pub tip: Tip,
+    pub settings: SettingsProgress,
+    pub epoch: EpochState,
     /// All epochs, the first one first.
-    epochs: Vec<EpochStart>,
-    age: Duration,
-    services: Vec<NewService>,
-    governed: (TxId, Time),
-    key_history: KeyHistory,
-    key_records: KeyRecords,
-    history: History,
-    prefix: LogPrefix,
-    payers: Vec<ActorId>,
+    pub epochs: Vec<EpochStart>,
+    pub age: Duration,
+    pub services: Vec<NewService>,
+    pub governed: (TxId, Time),
+    pub key_history: KeyHistory,
+    pub key_records: KeyRecords,
+    pub history: History,
+    pub prefix: LogPrefix,
+    pub payers: Vec<ActorId>,
     /// The actors of the requests, by their numbers in the later parts.
-    requesters: Vec<ActorId>,
+    pub requesters: Vec<ActorId>,
     /// The last checkpoint in the log.
-    announced: Option<Checkpoint>,
+    pub announced: Option<Checkpoint>,
     /// See [`Schedule::grown`].
-    grown: u64,
+    pub grown: u64,
     /// Whether another node has sent the state.
-    is_copy: bool,
+    pub is_copy: bool,
 }
 
 /// Changes with every change of a type in a snapshot. Nodes ignore snapshots of other formats, and digests of such states.
-const FORMAT: u8 = 4;
+pub const FORMAT: u8 = 4;
 
 impl Encode for NodeState {
     fn encode(&self, out: &mut Encoder) {
@@ -263,148 +281,6 @@ pub fn public_state<'k>(
     own_keys: impl Iterator<Item = &'k NodeKey>,
 ) -> Option<PublicState> {
     Header::from_bytes(part).ok()?.open(network, own_keys)
-}
-
-impl Node {
-    /// Takes a snapshot, if one is due and the last committed entry is a block: only blocks show that a snapshot belongs to a log.
-    pub(crate) fn take_snapshot_if_due(&mut self) {
-        let Engine::Running(consensus) = &self.engine else { return };
-        if self.log.chain.committed().record.kind != EntryKind::Block || !self.snapshots.begin_if_due() {
-            return;
-        }
-        let position = self.log.chain.committed().clone();
-        let mut salt = [0; SALT_SIZE];
-        self.rng.fill_bytes(&mut salt);
-        self.actions.push_back(Action::Snapshot(Box::new(Snapshot {
-            keys: self.log.seals.network_keys(position.sealer.keys()),
-            salt,
-            services: self.log.services.clone(),
-            governed: self.log.governed,
-            key_history: Arc::clone(&self.log.seals.key_history),
-            key_records: self.log.key_records.clone(),
-            history: self.log.history.clone(),
-            prefix: consensus.prefix(position.tip.index, position.tip.seqno.next()),
-            requests: self.requests.table.committed(self.leader.layers.count()),
-            grown: self.snapshots.grown(),
-            position,
-        })));
-    }
-
-    /// Compares this node's state with the one that a leader has announced up to the committed block `position`.
-    pub(crate) fn compare_state(&mut self, position: &Position) {
-        if let Some((index, is_equal)) = self.snapshots.compare(position.announced) {
-            let committed = (position.tip.index, position.tip.chain);
-            self.actions.push_back(Action::StateCompared { index, committed, is_equal });
-        }
-    }
-}
-
-impl Start {
-    /// Continues from a snapshot instead of the genesis block. Call it before [`Start::push`], which then ignores all records
-    /// up to the snapshot. `open` gets the [manifest](DiskMaps::manifest), and opens its files. Returns the last transaction in the
-    /// snapshot.
-    ///
-    /// # Errors
-    /// If the snapshot is damaged or incomplete, its keys are unknown, or `open` fails. Nothing has changed then.
-    pub fn restore<E, F>(
-        &mut self,
-        parts: impl IntoIterator<Item = Result<Untrusted<Bytes>, E>>,
-        open: impl FnOnce(&[u8]) -> Result<Option<Arc<dyn DiskMaps>>, F>,
-    ) -> Result<TxId, SnapshotRefused>
-    where
-        E: std::error::Error + Send + Sync + 'static,
-        F: std::error::Error + Send + Sync + 'static,
-    {
-        let genesis = self.node.log.chain.committed();
-        let seals = &self.node.log.seals;
-        let keys = |check| seals.ring.find(check).map(|session| seals.network_keys(session));
-        let mut parts = parts::Reader::begin(parts, genesis.tip.network, genesis.sealer.node_key(), keys)?;
-        let state = parts.next(|part, _| Ok(NodeState::from_bytes(part)?))?.ok_or(parts.damaged())?;
-        let events = parts.next(|part, _| Ok(Bytes::copy_from_slice(part)))?.ok_or(parts.damaged())?;
-        let session_keys = seals.ring.find_all(&state.epochs).ok_or(SnapshotRefused::KeysUnknown)?;
-        let Some(current) = session_keys.last().cloned() else { return Err(parts.damaged()) };
-
-        let mut requests = self.node.requests.table.emptied(&state.requesters);
-        let (mut tables, mut maps) = (State::default(), State::default());
-        let mut manifest = Vec::new();
-        let mut read = |part: &[u8], is_last| {
-            if is_last {
-                manifest = part.to_vec();
-                return Ok(());
-            }
-            Ok(parts::read(part, state.payers.len(), &mut requests, (&mut tables, &mut maps))?)
-        };
-        while parts.next(&mut read)?.is_some() {}
-        let governance = GovernanceTables::of(tables.clone())?;
-        let digest = state_digest(&state, &requests.committed(0), &tables, &maps);
-        let checkpoint = Checkpoint { index: state.tip.index, format: FORMAT, digest, size: parts.size() };
-        if let Some(disk_maps) = open(&manifest).map_err(|error| SnapshotRefused::History(Box::new(error)))? {
-            maps = maps.with_disk_maps(disk_maps);
-        }
-
-        let NodeState { tip, services, history, prefix, .. } = state;
-        let link = Arc::new(seals.history_key(&session_keys[0]).link(current.epoch));
-        let sealer = genesis.sealer.with_keys(current);
-        let sealer = services.last().map(|last| sealer.with_service(Arc::clone(&last.identity))).unwrap_or(sealer);
-        if *sealer.service_key() != tip.signers.keys().service {
-            return Err(parts.damaged());
-        }
-        let position = Position {
-            // Nothing reads these of a committed entry.
-            parent_chain: Digest::default(),
-            record: entry(&tip, EntryKind::Block, Bytes::new()),
-            block: None,
-            content: None,
-            events: None,
-            tables,
-            settings: state.settings,
-            sealer: Arc::new(sealer),
-            epoch: state.epoch,
-            epochs: Arc::new(state.epochs),
-            link,
-            recovery: Bytes::copy_from_slice(state.key_records.recovery_bytes()),
-            age: state.age,
-            announced: state.announced,
-            tip,
-        };
-        self.node.requests.table = requests;
-        self.node.governance = governance;
-        self.node.log.seals.key_history = Arc::new(state.key_history);
-        let (txid, time) = state.governed;
-        let restored = RestoredHistory {
-            views: history.last_of_views().collect(),
-            governed: GovernanceCommitted {
-                txid,
-                committed: (position.tip.index, position.tip.chain),
-                time,
-                state: position.tables.clone(),
-                events: Vec::new(),
-            },
-            services: services.clone(),
-            session_keys: session_keys[1..].to_vec(),
-            events,
-        };
-        // Those of the genesis block.
-        self.node.actions.clear();
-        self.node.actions.push_back(Action::Restored(Box::new(restored)));
-        let worker = WorkerSnapshot { seqno: position.tip.seqno, state: maps, payers: state.payers };
-        self.node.actions.push_back(Action::Worker(ToWorker::Restore(worker)));
-        let txid = history.committed();
-        self.node.actions.push_back(Action::Committed { txid, time: position.tip.time });
-        self.node.log.services = services;
-        self.node.log.governed = state.governed;
-        // The ledger after the snapshot may contain the digest that the leader announced.
-        self.node.snapshots.ended(Some(checkpoint));
-        self.node.snapshots.set_grown(state.grown);
-        self.copy = state.is_copy.then_some(position.tip.index);
-        self.node.log.key_records = state.key_records;
-        self.node.log.history = history;
-        self.node.log.chain = Chain::new(position);
-        self.disk = Disk::after(&prefix);
-        self.restored = Restored::after(prefix);
-        self.snapshot = Some(txid);
-        Ok(txid)
-    }
 }
 
 #[cfg(test)]

@@ -1,7 +1,8 @@
 //! A client's write request, and the node's answer or refusal.
 
 use bytes::Bytes;
-use synod_types::{ActorId, AdapterId, RequestId, Seqno, Time, TxId, encode_variants};
+use synod_ledger::RequestRecord;
+use synod_types::{ActorId, AdapterId, Decode, RequestId, Seqno, Time, TxId, encode_variants};
 use synod_worker::Reply;
 
 /// A write, authenticated and planned, not yet authorized.
@@ -131,4 +132,10 @@ encode_variants! {
         TooLarge, RequestIdReused, NodeRemoved, Starting, Reauthenticate, DiskSpaceLow, KeysUnavailable,
         NetworkPaused
     }
+}
+
+/// The response to a request in the ledger that ended with `txid`.
+pub fn answer_of(request: &RequestRecord, txid: TxId) -> Result<Answer, Refusal> {
+    let replies = request.calls.iter().map(|call| Reply::from_bytes(&call.reply)).collect::<Result<_, _>>();
+    Ok(Answer { txid, replies: replies.map_err(|_| Refusal::LedgerUnreadable)? })
 }

@@ -1,3 +1,6 @@
+//! Followers check the governance blocks and the epochs of a leader.
+
+use bytes::Bytes;
 use synod_attest::VendorRoots;
 use synod_crypto::x509::{Validity, actor_certificate};
 use synod_crypto::{ActorKey, AdminKey, ApplicationKey, Certificate, LedgerKeys, NodeKey, ServiceKey, SessionKeys};
@@ -5,16 +8,20 @@ use synod_governance::bounded::{Blob, List, Name, Note};
 use synod_governance::entries::CertificateDer;
 use synod_governance::statement::prepare;
 use synod_governance::{
-    Action as Asked, ActionReason, AddActor, BallotBody, Choice, Pins, ProposalBody, Reason, RotateServiceIdentity,
+    Action as Asked, ActionReason, AddActor, BallotBody, Choice, Env, Event, Pins, ProposalBody, Reason, Refused,
+    Request, Role, RotateServiceIdentity, Tables,
 };
-use synod_ledger::{EpochPublic, Moment};
-use synod_types::{ActorId, Epoch, NodeId, RequestId, Seqno, View};
+use synod_kv::State;
+use synod_ledger::{AdminRecord, EpochPublic, Moment, PublicChange, RequestRecord};
+use synod_types::{ActorId, AdapterId, Decode, Encode, Epoch, NodeId, RequestId, Seqno, Time, View};
+use synod_worker::{ActorFacts, ActorKind};
 
-use super::*;
-use crate::event::SessionValidity;
 use crate::governance::audit::AuditRefused;
 use crate::governance::genesis::Genesis;
+use crate::governance::{Governance, answer, carry_out, nothing, record, refusal};
+use crate::log::chain::Position;
 use crate::log::sealing::{CheckRefused, Seals};
+use crate::types::{ClientRequest, SessionValidity};
 
 const NOW: Time = Time(1_800_000_000_000_000);
 

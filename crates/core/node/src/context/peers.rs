@@ -1,0 +1,140 @@
+//! The other nodes: which there are, which keys they have, and whether they respond.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use synod_consensus::PeerProgress;
+use synod_crypto::VerifyingKey;
+use synod_types::{Digest, LogIndex, NodeId, Time};
+
+use crate::context::{Context, Engine};
+use crate::peer::KnownNodes;
+
+/// What the secure channels have shown of the peers.
+#[derive(Default)]
+pub struct Channels {
+    /// The authenticated keys of connected peers.
+    keys: BTreeMap<NodeId, Digest>,
+    /// The highest protocol that this node and each connected peer both know.
+    protocols: BTreeMap<NodeId, u32>,
+    /// When the last message of each participant arrived.
+    last_heard: BTreeMap<NodeId, Time>,
+}
+
+impl Channels {
+    /// Notes the digest of the key with which `peer` has authenticated.
+    pub fn note_key(&mut self, peer: NodeId, key: Digest) {
+        self.keys.insert(peer, key);
+    }
+
+    /// Notes the highest protocol that this node and `peer` both know.
+    pub fn note_protocol(&mut self, peer: NodeId, protocol: u32) {
+        self.protocols.insert(peer, protocol);
+    }
+
+    /// Notes a message of a participant.
+    pub fn note_heard(&mut self, now: Time, peer: NodeId) {
+        self.last_heard.insert(peer, now);
+    }
+
+    /// Forgets the handshake with `peer`.
+    pub fn close(&mut self, peer: NodeId) {
+        self.keys.remove(&peer);
+        self.protocols.remove(&peer);
+    }
+
+    /// The digest of the key of a connected peer.
+    pub fn key(&self, peer: NodeId) -> Option<&Digest> {
+        self.keys.get(&peer)
+    }
+
+    /// The highest protocol that this node and a connected peer both know.
+    pub fn protocol(&self, peer: NodeId) -> Option<u32> {
+        self.protocols.get(&peer).copied()
+    }
+
+    /// Whether the last message of `peer` arrived less than `period` ago.
+    pub fn heard_within(&self, now: Time, peer: NodeId, period: Duration) -> bool {
+        self.last_heard.get(&peer).is_some_and(|at| now.since(*at) < period)
+    }
+}
+
+/// What a leader knows of another participant.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct PeerLiveness {
+    /// Whether the node answers, or was added so recently that it may still answer.
+    pub is_reachable: bool,
+    /// The last entry that it has acknowledged.
+    pub matched: LogIndex,
+}
+
+/// How long a node counts as reachable after a message. The engine resets its own activity flags once per election
+/// timeout. This is longer than a heartbeat interval and shorter than an operator's reaction.
+const HEARD_WITHIN: Duration = Duration::from_secs(1);
+
+impl Context {
+    /// The nodes that this node exchanges messages with.
+    pub fn peers(&self) -> Vec<NodeId> {
+        match &self.engine {
+            Engine::Idle => Vec::new(),
+            Engine::Resuming { resuming, .. } => resuming.peers().collect(),
+            Engine::Running(_) => self.known_nodes().nodes().filter(|node| *node != self.id).collect(),
+        }
+    }
+
+    /// All nodes that this node knows.
+    pub fn known_nodes(&self) -> KnownNodes {
+        match &self.engine {
+            Engine::Idle => KnownNodes::default(),
+            Engine::Resuming { resuming, .. } => resuming.known_nodes().clone(),
+            Engine::Running(consensus) => {
+                let listed = self.log.chain.last().tip.signers.keys().nodes.keys().copied();
+                KnownNodes {
+                    known_at: self.log.chain.committed().record.index,
+                    voters: consensus.configuration().voters.clone(),
+                    others: consensus.participants().chain(listed).collect(),
+                }
+            }
+        }
+    }
+
+    /// The liveness of all other participants, as the leader knows it.
+    pub fn peer_liveness(&self, now: Time) -> BTreeMap<NodeId, PeerLiveness> {
+        let Engine::Running(consensus) = &self.engine else { return BTreeMap::new() };
+        let of = |peer: PeerProgress| {
+            let is_reachable = peer.recently_active || self.channels.heard_within(now, peer.node, HEARD_WITHIN);
+            (peer.node, PeerLiveness { is_reachable, matched: peer.matched })
+        };
+        consensus.peers().into_iter().map(of).collect()
+    }
+
+    /// Whether `peer` is missing in the node lists in force, or has another key there. A removed leader stays listed
+    /// until it has transferred its leadership.
+    pub fn is_unlisted(&self, peer: NodeId) -> bool {
+        let proved = self.channels.key(peer).copied();
+        [self.log.chain.last(), self.log.chain.committed()]
+            .iter()
+            .all(|position| !position.tip.signers.may_lead(peer, proved))
+    }
+
+    /// Whether `peer` has a listed slot but authenticated with a key that no known list assigns to it. Its previous key
+    /// still counts until the channel closes, so that the peer learns of the replacement.
+    pub fn has_unlisted_key(&self, peer: NodeId) -> bool {
+        let Some(proved) = self.channels.key(peer) else { return false };
+        let last = self.log.chain.last().tip.signers.keys().node(peer);
+        self.log.is_listed(peer)
+            && !self.log.seals.key_history.had_key(peer, *proved)
+            && last.is_none_or(|key| key.digest() != *proved)
+    }
+
+    /// Every key that the slot `node` has in this log.
+    pub fn keys_of(&self, node: NodeId) -> impl Iterator<Item = &VerifyingKey> {
+        self.log.chain.last().tip.signers.keys().node(node).into_iter().chain(self.log.seals.key_history.keys_of(node))
+    }
+
+    /// The key with which `peer` has authenticated, if this log knows it.
+    pub fn key_of_peer(&self, peer: NodeId) -> Option<VerifyingKey> {
+        let authenticated = self.channels.key(peer);
+        self.keys_of(peer).find(|key| authenticated.is_none_or(|digest| *digest == key.digest())).cloned()
+    }
+}

@@ -1,0 +1,63 @@
+//! Decides when the leader begins an epoch, and generates its keys.
+
+use rand_chacha::ChaCha20Rng;
+use rand_chacha::rand_core::SeedableRng;
+use synod_crypto::{AdminKey, ApplicationKey, SessionKeys};
+use synod_threshold::Secret;
+use synod_types::{Epoch, Time};
+
+use crate::context::{Context, Engine};
+
+/// When this node begins the next epoch; `None` if it does not lead, or must wait for another event.
+pub fn epoch_begins_at(cx: &Context, is_idle_leader: bool) -> Option<Time> {
+    let Engine::Running(consensus) = &cx.engine else { return None };
+    // The calls at the worker see the time of their block, which must not be before that of the previous one.
+    let may_begin = is_idle_leader
+        && consensus.transferring_to().is_none()
+        && cx.log.has_committed_epoch()
+        && cx.participants_are_listed();
+    epoch_ends_at(cx).filter(|_| may_begin)
+}
+
+/// As leader, begins the next epoch if it is due. Returns whether it has proposed a block.
+#[must_use]
+pub fn begin_epoch_if_due(now: Time, cx: &mut Context, is_idle_leader: bool) -> bool {
+    // The time is the cheaper check, and this runs after each event.
+    if epoch_ends_at(cx).is_none_or(|at| at > now) || epoch_begins_at(cx, is_idle_leader).is_none() {
+        return false;
+    }
+    let last = cx.log.chain.last();
+    let keys = generate(last.tip.epoch.next(), &mut cx.rng);
+    cx.log.seals.ring.add(keys.clone());
+    let block = cx.log.seals.seal_epoch_start(last, cx.log.moment(last.tip.open_view, now), keys);
+    cx.propose(block);
+    true
+}
+
+fn epoch_ends_at(cx: &Context) -> Option<Time> {
+    let last = cx.log.chain.last();
+    last.epoch.ends_at(&last.tip, cx.governance.epoch_length())
+}
+
+/// Random keys. Each is a scalar of P-256, so that it can be split among share holders.
+///
+/// Replaces the seed of `rng` afterwards. A seed determines all earlier output too, so it would keep forgotten keys in memory.
+fn generate(epoch: Epoch, rng: &mut ChaCha20Rng) -> SessionKeys {
+    let mut key = || *Secret::generate(rng).expose_secret();
+    let keys = SessionKeys { epoch, application: ApplicationKey::new(key()), admin: AdminKey::new(key()) };
+    *rng = ChaCha20Rng::from_rng(rng);
+    keys
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_generator_cannot_repeat_earlier_keys() {
+        let mut rng = ChaCha20Rng::from_seed([1; 32]);
+        let keys = generate(Epoch(2), &mut rng);
+        rng.set_word_pos(0);
+        assert_ne!(generate(Epoch(2), &mut rng), keys);
+    }
+}

@@ -1,0 +1,139 @@
+//! The leader executes governance requests, and passes decided settings to the adapters. [`crate::governance`] has the rules.
+
+use synod_kv::WriteSet;
+use synod_ledger::Content;
+use synod_types::{Encode, Time, TxId};
+use synod_worker::{ActorFacts, Apply, BlockEnv, Configure, DecidedSettings, Executed, ToWorker};
+
+use crate::event::Action;
+use crate::governance::settings::record;
+use crate::governance::{
+    Governance, admin_record, after, answer, carry_out, env_after, public_change, refusal, rotates,
+};
+use crate::membership::protocol;
+use crate::membership::quorum_check::{self, quorum_unavailable};
+use crate::node::Node;
+use crate::node::layers::{Done, Layer};
+use crate::requests::digest::RequestDigest;
+use crate::requests::inbox::{Lane, Waiting};
+use crate::requests::table::Known;
+use crate::types::{Answer, Refusal, answer_of};
+
+impl Node {
+    /// Executes a governance request in a block of its own.
+    pub(super) fn execute_governance(
+        &mut self,
+        now: Time,
+        waiting: Waiting,
+        actor: ActorFacts,
+        known: impl FnOnce(TxId) -> Known,
+    ) {
+        let tip = &self.cx.log.chain.last().tip;
+        let (base, view) = (TxId::new(tip.tx_view, tip.seqno), tip.open_view);
+        let env = env_after(tip, now);
+        let time = env.time;
+        let request = &waiting.request;
+        let outcome = match carry_out(self.cx.governance.state(), &env, actor, request) {
+            Ok(outcome) => outcome,
+            Err(reply) => {
+                return self.reads.refuse_as_leader(
+                    &mut self.cx,
+                    &mut self.requests,
+                    waiting,
+                    Ok(Answer { txid: base, replies: vec![reply] }),
+                );
+            }
+        };
+        #[cfg(feature = "adversary")]
+        let outcome = self.cx.forge_admission(outcome);
+        let (parent, before) = (self.cx.log.chain.last(), self.cx.governance.state());
+        let tables = after(before, &outcome.writes, &env);
+        if let Err(refused) = protocol::check_protocol(&self.cx, request, &tables) {
+            return self.reads.refuse_as_leader(
+                &mut self.cx,
+                &mut self.requests,
+                waiting,
+                Ok(Answer { txid: base, replies: vec![refusal(&refused)] }),
+            );
+        }
+        let service = rotates(before, &tables).then(|| self.cx.log.seals.next_service(parent, &parent.tip.salt));
+        let mut change = public_change(before, &tables, service.as_deref());
+        if let Some(Err(short)) =
+            change.nodes.as_ref().map(|nodes| quorum_check::check_remaining_quorum(now, &self.cx, nodes))
+        {
+            return self.reads.refuse_as_leader(
+                &mut self.cx,
+                &mut self.requests,
+                waiting,
+                Ok(Answer { txid: base, replies: vec![quorum_unavailable(short)] }),
+            );
+        }
+        let Ok(recovery) = self.cx.log.seals.recovery_after(parent, &tables, time) else {
+            return self.keys.defer_governance(now, &self.cx, waiting);
+        };
+        change.recovery = recovery.map(|recovery| recovery.to_bytes().into());
+        let reply = answer(&outcome);
+        let key = self.requests.table.key(request.actor, request.request_id);
+        let admin = admin_record(request.request_id, &request.calls, actor, &outcome);
+        let moment = self.cx.log.moment(view, time);
+        let governance = Governance { tables, events: outcome.events, service };
+        let Ok(block) = self.cx.log.seals.seal_governance(parent, moment, &admin, change, governance) else {
+            return self.refuse(waiting, Refusal::TooLarge);
+        };
+        let txid = TxId::new(view, env.seqno);
+        self.requests.table.push(block.age, [(key, known(txid))]);
+        let tables = block.tables.clone();
+        self.requests.disk_space.charge(request.actor, block.record.payload.len());
+        let index = self.cx.propose(block);
+        self.cx.governance.push(index, tables).expect("governance can decode its own tables");
+        let apply = Apply::one(env.seqno, &WriteSet::default());
+        self.cx.actions.push_back(Action::Worker(ToWorker::Apply(apply)));
+        let done = Done { key, answer: Ok(Answer { txid, replies: vec![reply] }), waiting: vec![waiting] };
+        self.leader.layers.push(Layer { index, upto: txid, requests: vec![done], readers: Vec::new() });
+    }
+
+    /// Answers retries of governance requests from the ledger while the leader cannot seal transactions, for example
+    /// while a removed node still waits for its replacement.
+    pub(super) fn replay_governance(&mut self) {
+        if self.requests.inbox.first_deadline(Lane::Governance).is_none() || self.may_propose() {
+            return;
+        }
+        let (governance_tables, requests, time) =
+            (&self.cx.governance, &mut self.requests.table, self.cx.log.chain.last().tip.time);
+        let done = self.requests.inbox.take_governance(|request| {
+            governance_tables
+                .actor(&request.actor)
+                .filter(|actor| governance_tables.holds(&request.validity, &actor.id, time))?;
+            let key = requests.key(request.actor, request.request_id);
+            requests.done(key, request).map(|seqno| (key, seqno))
+        });
+        for (waiting, (key, seqno)) in done {
+            self.replay_response(waiting, key, seqno);
+        }
+    }
+
+    /// Has the worker apply the next decision; `None` if there is none.
+    pub(super) fn configure(&mut self, env: BlockEnv) -> Option<DecidedSettings> {
+        let last = self.cx.log.chain.last();
+        let decided = last.settings.due(&last.tables)?;
+        self.cx.actions.push_back(Action::Worker(ToWorker::Configure(Configure { env, decided: decided.clone() })));
+        Some(decided)
+    }
+
+    /// Seals and proposes the result.
+    pub(super) fn propose_settings(&mut self, decided: &DecidedSettings, executed: Executed) {
+        let env = executed.env;
+        let record = record(decided, executed);
+        let (txid, asked) = (TxId::new(env.view, env.first_seqno), RequestDigest::of_record(&record));
+        // No client uses this ID, but all nodes note it when they apply the block.
+        let key = self.requests.table.key(record.actor.id, record.request_id);
+        let done = Done { key, answer: answer_of(&record, txid), waiting: Vec::new() };
+        let content = Content { seed: env.seed, requests: vec![record], ..Content::default() };
+        let moment = self.cx.log.moment(env.view, env.time);
+        let block = self.cx.log.seals.seal(self.cx.log.chain.last(), moment, &content, &mut *self.probe);
+        let block = block.expect("the worker limits the writes of settings");
+        self.requests.table.push(block.age, [(key, Known { seqno: txid.seqno, asked })]);
+        let index = self.cx.propose(block);
+        self.leader.layers.push(Layer { index, upto: txid, requests: vec![done], readers: Vec::new() });
+    }
+}

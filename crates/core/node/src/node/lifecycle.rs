@@ -1,0 +1,108 @@
+//! How a node begins to participate, follows the node list, leaves and stops.
+
+use std::time::Duration;
+
+use synod_consensus::Consensus;
+use synod_governance::protocol::LATEST;
+use synod_types::Time;
+
+use crate::context::Engine;
+use crate::event::Action;
+use crate::log::synced::REPEAT_DELAY;
+use crate::membership;
+use crate::membership::reconfigure::Step;
+use crate::node::Node;
+use crate::resume::unconfirmed_peers::UnconfirmedPeers;
+use crate::types::{Refusal, StopReason};
+
+impl Node {
+    pub(super) fn resume_if_confirmed(&mut self, now: Time) {
+        let Engine::Resuming { resuming, restored } = &mut self.cx.engine else { return };
+        if self.stopped || !resuming.is_confirmed(now) {
+            return;
+        }
+        let (config, restored) = *restored.take().expect("a node resumes once");
+        let (disk, confirmed) = resuming.confirmed();
+        self.promises.unconfirmed_peers = Some(UnconfirmedPeers::new(confirmed, disk));
+        let mut consensus = Consensus::new(&config, restored, now).expect("the configuration was checked at start");
+        consensus.shorten_first_election_timeout();
+        if self.membership.is_removed() {
+            consensus.stop_campaigning();
+        }
+        self.cx.engine = Engine::Running(Box::new(consensus));
+        // A node on another branch accepts no append, so only the repeated announcement shows its log to the peers.
+        self.cx.log.synced.announce_by(now.after(REPEAT_DELAY));
+        // The next start should not have to apply as much of the ledger as this one.
+        self.take_snapshot_if_due();
+    }
+
+    /// As leader, makes at most one step towards the node list. Every node checks whether it was removed or replaced.
+    pub(super) fn reconfigure(&mut self, now: Time) {
+        if membership::has_left(&self.cx, self.cx.id) {
+            self.leave();
+        }
+        if self.stopping.is_none()
+            && let Some(reason) = membership::key_replacement(&self.cx)
+        {
+            self.shut_down(now, reason);
+        }
+        match membership::next_step(now, &self.cx, self.leader.is_leading()) {
+            Some(Step::Change(change)) => {
+                let Engine::Running(consensus) = &mut self.cx.engine else { unreachable!("a leader's engine runs") };
+                // If the engine refuses the change now, the next event retries it.
+                let _ = consensus.change_configuration(change);
+                self.drain_effects(now);
+            }
+            Some(Step::TransferLeadership) => {
+                membership::transfer_leadership(&mut self.cx);
+                self.drain_effects(now);
+            }
+            None => {}
+        }
+    }
+
+    /// Stops serving clients and refuses all waiting requests. Committed transactions can still be queried.
+    pub(super) fn leave(&mut self) {
+        if self.membership.is_removed() {
+            return;
+        }
+        self.membership.mark_removed();
+        self.stop_leading();
+        if let Engine::Running(consensus) = &mut self.cx.engine {
+            consensus.stop_campaigning();
+        }
+        self.refuse_all(Refusal::NodeRemoved);
+    }
+
+    /// Stops a program that is older than the network's protocol, before it misjudges a block.
+    pub(super) fn stop_if_outdated(&mut self) {
+        let in_force = self.cx.governance.protocol();
+        if in_force > LATEST {
+            self.stop(StopReason::ProtocolUnknown { in_force, known: LATEST });
+        }
+    }
+
+    /// Shuts down. A leader first tries to transfer its leadership.
+    pub(super) fn shut_down(&mut self, now: Time, reason: StopReason) {
+        if membership::transfer_leadership(&mut self.cx) {
+            self.stopping.get_or_insert((now.after(TRANSFER_TIMEOUT), reason));
+        } else {
+            self.stop(reason);
+        }
+    }
+
+    /// Stops the node and refuses all waiting requests.
+    pub(super) fn stop(&mut self, reason: StopReason) {
+        if self.stopped {
+            return;
+        }
+        self.stopped = true;
+        self.refuse_all(Refusal::Stopping);
+        self.flush_answers();
+        self.cx.actions.push_back(Action::Stop { reason });
+    }
+}
+
+/// How long a stopping leader waits for its successor: a transfer takes one round trip and a sync, an election at worst
+/// a second.
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);

@@ -1,0 +1,202 @@
+//! The messages of peers, and what this node announces to them.
+
+use bytes::Bytes;
+use synod_consensus::Promise;
+use synod_types::boundary::{FreeSpace, LogRecord};
+use synod_types::{LogIndex, NodeId, Time, Untrusted};
+
+use crate::context::Engine;
+use crate::key_manager::{KeysReceived, forgetting};
+use crate::log::synced::ANNOUNCE_DELAY;
+use crate::membership;
+use crate::node::Node;
+use crate::peer::{KnownNodes, PeerMessage};
+use crate::requests::inbox::Origin;
+use crate::resume::LocalState;
+
+impl Node {
+    pub(super) fn on_peer_connected(&mut self, peer: NodeId) {
+        self.requests.inbox.recall_from(peer);
+        if membership::notify_if_removed(&mut self.cx, peer) {
+            return;
+        }
+        let is_unconfirmed = self.promises.is_unconfirmed(peer);
+        // This must be the first message on a new channel: the peer has seen nothing yet of this node since its start.
+        if self.promises.unconfirmed_peers.is_none() || is_unconfirmed {
+            self.cx.send(peer, &PeerMessage::Resume);
+        }
+        // A peer that is starting needs this too, because this node may have stopped before it could announce its log
+        // end. An unconfirmed peer gets it after its answer.
+        if !is_unconfirmed {
+            self.announce_to(&[peer]);
+        }
+    }
+
+    pub(super) fn on_peer_closed(&mut self, peer: NodeId) {
+        self.cx.channels.close(peer);
+        if let Engine::Running(consensus) = &mut self.cx.engine
+            && consensus.configuration().contains(peer)
+        {
+            consensus.unreachable(peer);
+        }
+    }
+
+    /// Drops messages that cannot be decoded: the channel authenticates the sender, not the content.
+    pub(super) fn on_peer_message(&mut self, now: Time, from: NodeId, bytes: Untrusted<Bytes>) {
+        let Ok(message) = bytes.check(|bytes| PeerMessage::from_bytes(&bytes)) else { return };
+        if membership::notify_if_removed(&mut self.cx, from) || self.accountability.ignores(&self.cx, from) {
+            return;
+        }
+        match message {
+            // An unlisted peer, or one with an unlisted key, may have joined since and may lead, so its consensus
+            // messages count. It must not forward requests or remove this node, and its log end is not remembered.
+            PeerMessage::Forward(_) | PeerMessage::Removed if !self.cx.log.is_listed(from) => {}
+            PeerMessage::Forward(_) | PeerMessage::Removed | PeerMessage::Synced { .. }
+                if self.cx.has_unlisted_key(from) => {}
+            PeerMessage::Consensus(message) => self.receive_consensus(now, from, message),
+            PeerMessage::Forward(requests) => requests.into_iter().for_each(|request| {
+                self.admit(now, Origin::Peer(from, request.token), request);
+            }),
+            // Requests go only to listed leaders, so responses must come from one.
+            PeerMessage::ForwardReply(_) if self.listed_leader() != Some(from) => {}
+            PeerMessage::ForwardReply(responses) => {
+                responses.into_iter().for_each(|response| self.on_forward_reply(from, response));
+            }
+            PeerMessage::Resume => {
+                let (promise, known_nodes) = (self.promises.of_peers.of(from), self.cx.known_nodes());
+                self.cx.send(from, &PeerMessage::Remembered { promise, known_nodes });
+            }
+            PeerMessage::Remembered { promise, known_nodes } => self.on_remembered(now, from, promise, known_nodes),
+            PeerMessage::Synced { acknowledged, space_low, continuous } => {
+                let (view, index) = acknowledged.signed.statement.entry.rank();
+                self.accountability.on_acknowledged(now, &mut self.cx, &mut self.reads, from, &acknowledged);
+                self.accountability.repeat_search(&mut self.cx, from);
+                self.promises.of_peers.note(from, Promise::acknowledged(view, index, view));
+                self.requests.disk_space.update(from, space_low);
+                if let Some(prefix) = continuous.filter(|_| self.cx.log.is_listed(from)) {
+                    self.continuity.on_continuous_peer(now, &mut self.cx, prefix);
+                }
+            }
+            PeerMessage::Removed => self.leave(),
+            PeerMessage::RequestKeys(check) => self.keys.on_request_keys(now, &mut self.cx, from, check),
+            PeerMessage::Keys(keys) => {
+                if let Some(KeysReceived { round, message }) = self.keys.on_keys(now, &mut self.cx, from, keys) {
+                    self.end_round(round);
+                    self.on_consensus_message(now, from, message);
+                }
+            }
+            PeerMessage::RequestShare(record) => forgetting::on_request_share(&mut self.cx, from, &record),
+            PeerMessage::Share(share) => {
+                let round = self.keys.on_share(now, &mut self.cx, from, &share);
+                self.end_round(round);
+            }
+            PeerMessage::RequestAcknowledgement { .. } if self.cx.key_of_peer(from).is_none() => {}
+            PeerMessage::RequestAcknowledgement { view, index } => {
+                self.accountability.on_request_acknowledgement(&mut self.cx, &mut self.reads, from, view, index)
+            }
+            PeerMessage::Acknowledged(acknowledged) => {
+                if self.accountability.on_acknowledged(now, &mut self.cx, &mut self.reads, from, &acknowledged) {
+                    self.accountability.search_fork(&mut self.cx, from);
+                }
+            }
+            PeerMessage::Challenge(_) if self.listed_leader() != Some(from) => {}
+            PeerMessage::Challenge(lease) => self.accountability.on_challenge(*lease),
+            PeerMessage::Proof(proof) => {
+                self.accountability.on_proof(now, &mut self.cx, &mut self.validation, from, *proof);
+                self.accountability.repeat_search(&mut self.cx, from);
+            }
+        }
+    }
+
+    pub(super) fn ask_all(&mut self) {
+        for peer in self.cx.peers() {
+            self.cx.send(peer, &PeerMessage::Resume);
+        }
+    }
+
+    fn on_remembered(&mut self, now: Time, from: NodeId, seen: Promise, known_nodes: KnownNodes) {
+        let (was_unconfirmed, is_unlisted) = (self.promises.is_unconfirmed(from), self.cx.is_unlisted(from));
+        let checked = match (&mut self.cx.engine, &mut self.promises.unconfirmed_peers) {
+            (Engine::Resuming { resuming, .. }, _) => {
+                resuming.is_unlisted(from, is_unlisted);
+                resuming.confirm(now, from, seen, known_nodes)
+            }
+            (Engine::Running(consensus), Some(unconfirmed_peers)) => {
+                let vote = self.cx.log.vote_record.vote;
+                let view_at = |index| consensus.view_at(index);
+                let standing = LocalState { node: self.cx.id, vote, last: consensus.last(), view_at: &view_at };
+                unconfirmed_peers.confirm(&standing, from, seen, !is_unlisted)
+            }
+            (Engine::Idle | Engine::Running(_), _) => Ok(()),
+        };
+        match checked {
+            Err(reason) => self.stop(reason),
+            // An unlisted peer stays unconfirmed, and could mistake this for a memory from before this node's start.
+            Ok(()) if was_unconfirmed && !self.promises.is_unconfirmed(from) => self.announce_to(&[from]),
+            Ok(()) => {}
+        }
+    }
+
+    /// Handles a report of this node's host. Peers learn of it with the next announcement of the synced end.
+    pub(super) fn on_free_space(&mut self, now: Time, space: FreeSpace) {
+        self.requests.free_space = space;
+        if self.requests.disk_space.is_low(self.cx.id) != space.is_low() {
+            self.requests.disk_space.update(self.cx.id, space.is_low());
+            self.cx.log.synced.announce_by(now.after(ANNOUNCE_DELAY));
+        }
+    }
+
+    /// Announces the synced end to all peers.
+    pub(super) fn announce_synced(&mut self, now: Time) {
+        self.cx.log.synced.note_announced(now);
+        let (unconfirmed, confirmed): (Vec<_>, Vec<_>) =
+            self.cx.peers().into_iter().partition(|peer| self.promises.is_unconfirmed(*peer));
+        self.announce_to(&confirmed);
+        for peer in unconfirmed {
+            if !self.cx.is_unlisted(peer) {
+                // The peer could mistake the announcement for a memory from before this node's start, so the peer must
+                // answer first. Ask again: an answer from before the peer was listed did not count.
+                self.cx.send(peer, &PeerMessage::Resume);
+            }
+        }
+    }
+
+    /// Sends the announcement to these peers.
+    fn announce_to(&mut self, peers: &[NodeId]) {
+        if peers.is_empty() {
+            return;
+        }
+        let (synced, _) = self.cx.log.synced.end();
+        let acknowledged = self
+            .accountability
+            .acknowledge(&mut self.cx, &mut self.reads, synced)
+            .expect("the synced end is not before the last committed entry, which is in memory");
+        let (space_low, continuous) =
+            (self.requests.disk_space.is_low(self.cx.id), self.continuity.continuous_prefix(&self.cx));
+        let message = PeerMessage::Synced { acknowledged, space_low, continuous };
+        peers.iter().for_each(|peer| self.cx.send(*peer, &message));
+    }
+
+    /// Passes records for a lagging follower to the engine, up to the first one that is not authentic: the follower
+    /// would reject it, and the engine would send it again and again.
+    pub(super) fn on_peer_records(&mut self, from: LogIndex, records: Vec<Untrusted<LogRecord>>) {
+        let Engine::Running(consensus) = &mut self.cx.engine else { return };
+        let mut sound = Vec::with_capacity(records.len());
+        for (index, record) in (from.0..).map(LogIndex).zip(records) {
+            let opens_view = consensus.view_at(LogIndex(index.0 - 1)) != consensus.view_at(index);
+            let check = |record: LogRecord| {
+                let is_ours = record.index == index && Some(record.view) == consensus.view_at(index);
+                let change = consensus.change_at(index);
+                if is_ours && self.cx.log.seals.is_authentic(&record, opens_view, change) {
+                    Ok(record)
+                } else {
+                    Err(())
+                }
+            };
+            let Ok(record) = record.check(check) else { break };
+            sound.push(record);
+        }
+        // If no record is authentic, the engine asks again later. It rejects records that it did not ask for.
+        let _ = consensus.records_read(from, &sound);
+    }
+}
