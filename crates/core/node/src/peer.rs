@@ -14,9 +14,9 @@ use synod_ledger::Tip;
 use synod_misbehaviour::{Acknowledgement, Signed, SignedHeader, VoteStatement};
 use synod_threshold::SealedShare;
 use synod_types::codec::DecodeReason;
+use synod_types::codec::field::{Blob, ListOf};
 use synod_types::{
-    ActorId, AdapterId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, LogIndex, NodeId, RequestId, Seqno,
-    TxId, View, encode_fields, limits,
+    Decode, DecodeError, Decoder, Digest, Encode, Encoder, LogIndex, NodeId, Seqno, TxId, View, encode_fields, limits,
 };
 use synod_worker::Reply;
 
@@ -231,29 +231,14 @@ impl PeerMessage {
 /// The most nodes in [`KnownNodes`]: the previously listed nodes and the current ones, if all were replaced at once.
 const KNOWN_NODES_MAX: usize = 2 * limits::NODES_MAX;
 
-impl Encode for ClientRequest {
-    fn encode(&self, out: &mut Encoder) {
-        self.token.encode(out);
-        self.actor.encode(out);
-        self.validity.encode(out);
-        self.request_id.encode(out);
-        self.adapter.encode(out);
-        out.list(&self.calls);
-    }
-}
-
-impl Decode for ClientRequest {
-    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        let token = u64::decode(input.reading("forwarded request"))?;
-        let actor = ActorId::decode(input)?;
-        let validity = SessionValidity::decode(input)?;
-        let request_id = RequestId::decode(input)?;
-        let adapter = AdapterId::decode(input)?;
-        let count = input.count(limits::REQUEST_CALLS_MAX)?;
-        let calls = (0..count)
-            .map(|_| input.bytes(limits::PEER_MESSAGE_BYTES_MAX).map(Bytes::copy_from_slice))
-            .collect::<Result<_, _>>()?;
-        Ok(Self { token, actor, validity, request_id, adapter, calls })
+encode_fields! {
+    ClientRequest as "forwarded request" {
+        token,
+        actor,
+        validity,
+        request_id,
+        adapter,
+        calls: ListOf(limits::REQUEST_CALLS_MAX, Blob(limits::PEER_MESSAGE_BYTES_MAX)),
     }
 }
 
@@ -331,7 +316,7 @@ impl Prefix {
 
 #[cfg(test)]
 mod tests {
-    use synod_types::{Epoch, NodeId, Time, View};
+    use synod_types::{ActorId, AdapterId, Epoch, NodeId, RequestId, Time, View};
 
     use super::*;
 

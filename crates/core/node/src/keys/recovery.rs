@@ -21,8 +21,9 @@ use synod_ledger::{BlockKind, CHAIN_START, EpochPublic, GenesisPublic, Governanc
 use synod_threshold::{
     KeyAgreement, KeyShares, KeyUnavailable, PrivateKey, PublicKey, ShareRefused, SplitHistoryKey, SplitKeys,
 };
+use synod_types::codec::field::{Blob, ListOf};
 use synod_types::limits::BLOCK_BYTES_MAX;
-use synod_types::{ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, Epoch, NodeId, Seqno, Time};
+use synod_types::{ActorId, Decode, DecodeError, Digest, Encode, Epoch, NodeId, Seqno, Time, encode_fields};
 
 use crate::keys::auditors::Place;
 
@@ -167,19 +168,10 @@ pub struct KeyRecords {
     previous: Vec<Bytes>,
 }
 
-impl Encode for KeyRecords {
-    fn encode(&self, out: &mut Encoder) {
-        out.bytes(&self.recovery);
-        out.list(&self.previous);
-    }
-}
-
-impl Decode for KeyRecords {
-    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        let recovery = Bytes::copy_from_slice(input.reading("recovery record").bytes(BLOCK_BYTES_MAX)?);
-        let count = input.reading("previous keys").count(usize::MAX)?;
-        let previous = (0..count).map(|_| Ok(Bytes::copy_from_slice(input.bytes(BLOCK_BYTES_MAX)?)));
-        Ok(Self { recovery, previous: previous.collect::<Result<_, _>>()? })
+encode_fields! {
+    KeyRecords {
+        recovery as "recovery record": Blob(BLOCK_BYTES_MAX),
+        previous as "previous keys": ListOf(usize::MAX, Blob(BLOCK_BYTES_MAX)),
     }
 }
 
@@ -290,21 +282,11 @@ fn holders(tables: &State) -> Result<BTreeMap<ActorId, Vec<PublicKey>>, EntryRef
     Ok(holders)
 }
 
-impl Encode for RecoveryRecord {
-    fn encode(&self, out: &mut Encoder) {
-        self.keys.encode(out);
-        out.bytes(&self.rules);
-        out.list(&self.grants);
-    }
-}
-
-impl Decode for RecoveryRecord {
-    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        let keys = SplitKeys::decode(input.reading("split keys"))?;
-        let bytes = |input: &mut Decoder<'_>| input.bytes(BLOCK_BYTES_MAX).map(Bytes::copy_from_slice);
-        let rules = bytes(input.reading("rules for nodes"))?;
-        let count = input.reading("keys for auditors").count(AUDITORS_MAX)?;
-        Ok(Self { keys, rules, grants: (0..count).map(|_| bytes(input)).collect::<Result<_, _>>()? })
+encode_fields! {
+    RecoveryRecord {
+        keys as "split keys",
+        rules as "rules for nodes": Blob(BLOCK_BYTES_MAX),
+        grants as "keys for auditors": ListOf(AUDITORS_MAX, Blob(BLOCK_BYTES_MAX)),
     }
 }
 

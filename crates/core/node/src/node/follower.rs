@@ -52,7 +52,7 @@ impl Node {
         let is_known = !self.cx.has_unlisted_key(from);
         let is_unlisted = self.cx.is_unlisted(from);
         // A cheap copy, in case this node must ask for keys.
-        let Ok(message) = bytes.clone().check(Ok::<_, std::convert::Infallible>);
+        let message = bytes.clone().danger_unchecked("the copy is admitted again before any use");
         if self.validation.delays(from, &ConsensusMessage::bare(message.clone())) {
             return;
         }

@@ -174,7 +174,7 @@ impl Start {
     /// # Errors
     /// If the record is not a genesis block, cannot be decrypted with the keys of `config`, or does not list this node.
     pub fn new(config: Config, genesis: Untrusted<LogRecord>) -> Result<Self, StartError> {
-        let Ok(genesis) = genesis.check(Ok::<_, std::convert::Infallible>);
+        let genesis = genesis.danger_unchecked("`Seals::new` verifies the block");
         let id = config.id;
         let restored = Restored::new(&genesis)?;
         let refused = |source| match source {
@@ -257,7 +257,7 @@ impl Start {
     /// # Errors
     /// If the record does not extend the ledger, or its signature is invalid.
     pub fn push(&mut self, record: Untrusted<LogRecord>) -> Result<(), StartError> {
-        let Ok(record) = record.check(Ok::<_, std::convert::Infallible>);
+        let record = record.danger_unchecked("the record is checked against the chain or the snapshot below");
         if self.snapshot.is_some() && record.index <= self.node.cx.log.chain.committed().record.index {
             return self.check_snapshot(&record);
         }

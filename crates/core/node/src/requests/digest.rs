@@ -4,7 +4,7 @@ use std::hash::Hasher;
 
 use siphasher::sip::SipHasher13;
 use synod_ledger::RequestRecord;
-use synod_types::{AdapterId, Decode, DecodeError, Decoder, Encode, Encoder};
+use synod_types::{AdapterId, encode_fields};
 
 use crate::types::ClientRequest;
 
@@ -16,17 +16,7 @@ use crate::types::ClientRequest;
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct RequestDigest(pub u64);
 
-impl Encode for RequestDigest {
-    fn encode(&self, out: &mut Encoder) {
-        self.0.encode(out);
-    }
-}
-
-impl Decode for RequestDigest {
-    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        u64::decode(input).map(Self)
-    }
-}
+encode_fields! { RequestDigest { 0 } }
 
 impl RequestDigest {
     /// The digest of a request.

@@ -206,7 +206,7 @@ where
     ) -> Result<Self, SnapshotRefused> {
         let mut parts = parts.into_iter().peekable();
         let header = parts.next().ok_or(SnapshotRefused::Damaged { number: 0 })?.map_err(unreadable)?;
-        let Ok(header) = header.check(Ok::<_, std::convert::Infallible>);
+        let header = header.danger_unchecked("the node's key authenticates the header below");
         let (digest, size) = (sha256(&[&header]), header.len() as u64);
         let header = Header::from_bytes(&header)?;
         if header.open(network, std::iter::once(own)).is_none() {
