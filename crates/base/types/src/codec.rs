@@ -140,6 +140,13 @@ impl Encoder {
     }
 }
 
+/// Continues after these bytes.
+impl From<Vec<u8>> for Encoder {
+    fn from(buffer: Vec<u8>) -> Self {
+        Self { buffer }
+    }
+}
+
 /// Decodes from the front of the input.
 #[derive(Clone, Debug)]
 pub struct Decoder<'a> {

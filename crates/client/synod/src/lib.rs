@@ -57,6 +57,9 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 ///
 /// Call this first in `main`, always with the same adapters: sandboxes and virtual machines start the program again for each node.
 pub fn main(kits: &[AdapterKit]) -> ExitCode {
+    if let Some(status) = synod_daemon::run_if_worker(kits) {
+        return status;
+    }
     if vm::is_init() {
         vm::init();
     }

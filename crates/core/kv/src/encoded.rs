@@ -42,9 +42,18 @@ impl EncodedWriteSet {
     /// # Errors
     /// If `bytes` is not exactly one canonical encoding.
     pub fn new(bytes: Bytes) -> Result<Self, DecodeError> {
+        Self::inspecting_maps(bytes, |_| ())
+    }
+
+    /// Checks an encoding, and shows the name of each written map to `inspect`.
+    ///
+    /// # Errors
+    /// As [`Self::new`].
+    pub fn inspecting_maps(bytes: Bytes, mut inspect: impl FnMut(&str)) -> Result<Self, DecodeError> {
         let mut input = Decoder::new(&bytes);
         let mut reader = Reader::begin(&mut input)?;
-        while let Some((_, count)) = reader.map()? {
+        while let Some((name, count)) = reader.map()? {
+            inspect(name);
             for _ in 0..count {
                 reader.entry()?;
             }

@@ -14,6 +14,7 @@
 
 mod budget;
 mod encoded;
+mod entry;
 mod history;
 mod inline;
 mod key;
@@ -30,6 +31,7 @@ mod write_set;
 
 pub use budget::{ReadBudget, Timer};
 pub use encoded::EncodedWriteSet;
+pub use entry::StateBuilder;
 pub use history::{AppendOnly, DiskMaps, HistoryError, Memtable, entry_key, map_name};
 pub use key::{FixedKey, Key, KeyBuffer, KeyCodec};
 pub use layers::Layers;

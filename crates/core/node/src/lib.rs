@@ -54,7 +54,7 @@ mod types;
 
 pub use accountability::replay::{Replay, ReplayError, ReplayKeys};
 pub use event::opening::{Found, Opening};
-pub use event::reexecution::{Reexecuted, Reexecution};
+pub use event::reexecution::{BlockExecutor, Reexecuted, Reexecution};
 pub use event::{Action, EntryFault, Event, GovernanceCommitted, OldKeys, Report, RestoredHistory};
 pub use governance::audit::{Audit, AuditRefused, Audited, Replayed};
 pub use governance::genesis::{Genesis, GenesisRefused, adapters_named};
@@ -79,10 +79,13 @@ pub use requests::inbox::{
     WAITING_GOVERNANCE_REQUESTS_MAX, WAITING_GOVERNANCE_REQUESTS_PER_ACTOR_MAX,
 };
 pub use requests::table::WINDOW as REQUEST_ID_WINDOW;
-pub use snapshot::{PublicState, ReceivedState, Snapshot, SnapshotCopy, SnapshotRefused, open_snapshot, public_state};
+pub use snapshot::{
+    MapsEnd, MapsSink, MapsSource, PublicState, ReceivedState, Snapshot, SnapshotCopy, SnapshotRefused, open_snapshot,
+    public_state,
+};
 #[cfg(feature = "adversary")]
 pub use types::Lie;
 pub use types::{
-    Answer, Availability, ClientRequest, Protocols, Query, QueryAnswer, Refusal, Response, Role, SessionValidity,
-    Status, StopReason, TxStatus,
+    Answer, Availability, ClientRequest, CommitPoint, Protocols, Query, QueryAnswer, Refusal, Response, Role,
+    SessionValidity, Status, StopReason, TxStatus,
 };

@@ -42,7 +42,7 @@ use crate::requests::Requests;
 use crate::requests::inbox::Origin;
 use crate::resume::Promises;
 use crate::snapshot::Schedule;
-use crate::types::{Availability, Protocols, Role, Status, StopReason};
+use crate::types::{Availability, CommitPoint, Protocols, Role, Status, StopReason};
 
 /// One node of a network, without its worker, disk and sockets.
 ///
@@ -234,6 +234,12 @@ impl Node {
         let mut old = [0; 32];
         self.cx.rng.fill_bytes(&mut old);
         self.cx.rng = ChaCha20Rng::from_seed(synod_crypto::sha256(&[&old, &fresh]).0);
+    }
+
+    /// The last committed entry.
+    pub fn commit_point(&self) -> CommitPoint {
+        let tip = &self.cx.log.chain.committed().tip;
+        CommitPoint { index: tip.index, chain: tip.chain, seqno: tip.seqno }
     }
 
     /// The number of application calls that wait for a block or a leader.

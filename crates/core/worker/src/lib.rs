@@ -1,8 +1,7 @@
 //! The worker: the part of a node that executes adapter code. It holds no keys.
 //!
 //! The manager sends batches ([`ToWorker`]), and the worker returns write sets and replies ([`Executed`]), which the
-//! manager seals without parsing. Reads do not transfer state between the two, so the worker could become a separate
-//! process without losing throughput.
+//! manager checks and seals. In a node, the worker is a jailed process of its own: adapters can open no file or socket.
 //!
 //! A ledger protocol consists of an [`Adapter`] (ordered execution) and a [`Frontend`] (stateless work before ordering,
 //! and reads of committed snapshots).
@@ -20,6 +19,7 @@ mod reexecutor;
 mod settings;
 mod snapshot;
 mod usage;
+mod wire;
 mod worker;
 
 pub use adapter::{

@@ -137,8 +137,12 @@ pub fn setup_writes(
         assert_own(adapter, &writes);
         Ok(writes)
     });
-    let reason = "the adapter failed on them; report it to its developers";
-    written.unwrap_or_else(|AdapterFailed| Err(SetupError { adapter, reason: reason.into() }))
+    written.unwrap_or_else(|AdapterFailed| Err(adapter_failed(adapter)))
+}
+
+/// The refusal of settings on which `adapter` has failed.
+pub fn adapter_failed(adapter: &'static str) -> SetupError {
+    SetupError { adapter, reason: "the adapter failed on them; report it to its developers".into() }
 }
 
 /// The reason, cut to the stored length.
@@ -146,11 +150,15 @@ fn cut(reason: &str) -> String {
     reason.chars().take(REASON_CHARS_MAX).collect()
 }
 
-/// Gives settings to an adapter on the state `tip`. Returns the writes, which include the adapter's new settings entry,
-/// and the reply for the ledger.
-pub fn configure(slot: &mut Slot, tip: &State, decided: &DecidedSettings) -> (WriteSet, Reply) {
-    let name = slot.name;
-    let (writes, stands, reply) = match try_settings(slot, tip, &decided.settings) {
+/// Records what the adapter `name` has made of settings on the state `tip`. Returns the writes, which include its new settings
+/// entry, and the reply for the ledger.
+pub fn record(
+    name: &str,
+    tip: &State,
+    decided: &DecidedSettings,
+    tried: Result<WriteSet, SetupError>,
+) -> (WriteSet, Reply) {
+    let (writes, stands, reply) = match tried {
         Ok(writes) => {
             let in_force = decided.settings.clone();
             (writes, AdapterSettings { in_force, decided_at: decided.at, refused: None }, Reply::text(200, ""))

@@ -74,7 +74,7 @@ impl Worker {
         match message {
             ToWorker::Restore(snapshot) => self.restore(snapshot),
             ToWorker::Execute(execute) => return Some(self.execute(&execute)),
-            ToWorker::Configure(configure) => return Some(self.configure(&configure)),
+            ToWorker::Configure(configure) => return Some(self.configure(&configure, settings::try_settings)),
             ToWorker::Apply(apply) => self.apply(&apply),
             ToWorker::Truncate { to } => self.layers.truncate(to),
             ToWorker::Commit { upto } => self.commit(upto),
@@ -152,11 +152,24 @@ impl Worker {
         Ok(executed)
     }
 
-    fn configure(&mut self, Configure { env, decided }: &Configure) -> Executed {
+    /// Like [`ToWorker::Configure`], for settings that have crashed other workers: refuses them without asking their adapter.
+    ///
+    /// # Panics
+    /// If the message is invalid.
+    pub fn refuse_settings(&mut self, configure: &Configure) -> Executed {
+        self.configure(configure, |slot, _, _| Err(settings::adapter_failed(slot.name)))
+    }
+
+    fn configure(
+        &mut self,
+        Configure { env, decided }: &Configure,
+        try_settings: impl FnOnce(&mut Slot, &State, &[u8]) -> Result<WriteSet, SetupError>,
+    ) -> Executed {
         self.assert_next(env.first_seqno);
         let slot =
             self.slots.get_mut(usize::from(decided.adapter.0)).expect("settings are those of this network's adapters");
-        let (writes, reply) = settings::configure(slot, self.layers.tip(), decided);
+        let tried = try_settings(slot, self.layers.tip(), &decided.settings);
+        let (writes, reply) = settings::record(slot.name, self.layers.tip(), decided, tried);
         // The adapter may have failed during its last call.
         slot.renew();
         self.layers.tip_mut().apply(&writes, env.first_seqno);
@@ -240,6 +253,13 @@ impl Worker {
 
     fn assert_next(&self, first_seqno: Seqno) {
         assert!(first_seqno == self.tip().next(), "the block starts at {first_seqno}, but the tip is {}", self.tip());
+    }
+}
+
+impl Executed {
+    /// The result of one request with so many calls that has made its adapter fail.
+    pub fn failed(env: BlockEnv, calls: usize) -> Self {
+        Self { env, outcomes: failed(calls).collect() }
     }
 }
 

@@ -1,7 +1,7 @@
 //! Runs a node: unseals its key, gets the network's keys, and connects the host to the enclave.
 //!
-//! This crate is trusted with all keys and data. It has two entry points: [`run()`] is the process of a node, and [`vm::init`] the first
-//! process of a confidential virtual machine. It knows no command line and no client.
+//! This crate is trusted with all keys and data. It has three entry points: [`run()`] is the process of a node, [`run_if_worker`] that of
+//! its worker, and [`vm::init`] the first process of a confidential virtual machine. It knows no command line and no client.
 //!
 //! The commands of operators leave their work with a node's key to these modules:
 //!
@@ -33,4 +33,4 @@ mod run;
 mod testing;
 pub mod vm;
 
-pub use run::{RunOptions, run};
+pub use run::{RunOptions, run, run_if_worker};

@@ -3,12 +3,13 @@
 use std::io::{self, Read};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
+use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use std::{fs, thread};
 
-use synod_enclave::{Enclave, EnclaveError, Setup, SnapshotSettings, StartingNode};
+use synod_enclave::{Enclave, EnclaveError, Launcher, Setup, SnapshotSettings, StartingNode};
 use synod_host::{Acceptor, Host, HostError, LedgerError, explained, terminated};
 use synod_tee::Platform;
 use synod_types::boundary::{Listener, Restart, ToHost};
@@ -32,6 +33,16 @@ pub struct RunOptions {
     pub supervised: bool,
     /// The disk of a virtual machine, whose directories are in memory. The node also stores there the files that it changes.
     pub vm_disk: Option<PathBuf>,
+}
+
+/// Serves as a node's worker, if a node has started this process for that. A program that calls [`run`] must call this first, with the
+/// same adapters.
+pub fn run_if_worker(kits: &[AdapterKit]) -> Option<ExitCode> {
+    synod_enclave::is_worker_process().then(|| {
+        log::start();
+        synod_enclave::redact_panics();
+        synod_enclave::run_worker_process(kits)
+    })
 }
 
 /// Runs a node with these adapters, until it is stopped or fails.
@@ -78,6 +89,7 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit]) -> Result<(), Failure> {
         keys,
         peers: known,
         adapters: kits.to_vec(),
+        launcher: Launcher::Process,
         ledger: provision::stored_ledger(&host),
         snapshots: host.snapshot_interval().map(|interval| SnapshotSettings {
             interval,
@@ -104,6 +116,12 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit]) -> Result<(), Failure> {
             return Err(host_failure(&host.refuse(error.to_string())));
         }
         Err(EnclaveError::KeySealed { name, source }) => return Err(platform::refused(name, &source)),
+        Err(error @ EnclaveError::Worker(_)) => {
+            return Err(Failure::new(
+                error,
+                "the node must be able to run /proc/self/exe, with memory for the whole state; see its log",
+            ));
+        }
         Err(error @ EnclaveError::LedgerUnreadable(_)) => {
             let hint = "make the ledger and its archive readable; synod ledger verify names a damaged file";
             return Err(Failure::new(error, hint));

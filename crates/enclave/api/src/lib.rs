@@ -11,7 +11,8 @@
 //! | shared state | `service`, and its parts `committed`, `admission`, `node_link`, `telemetry`, `pools`, `payloads` |
 //! | messages | `router`, `probe`, `purpose`, `http` |
 //!
-//! Sessions run on the thread `sessions`, and long work runs in the [`Pools`]. `synod-enclave` lists all threads and pools. This crate
+//! Sessions run on the thread `sessions`, adapters run in the worker, and other long work in the [`Pools`].
+//! `synod-enclave` lists all threads and pools. This crate
 //! knows nothing of peers.
 
 mod admission;
@@ -55,4 +56,3 @@ pub use service::Service;
 pub use starting::StartingNode;
 pub use telemetry::Telemetry;
 pub use telemetry::metrics::Histogram;
-pub use usage::QuotaWatch;

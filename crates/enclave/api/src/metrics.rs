@@ -1,27 +1,51 @@
 //! `GET /node/metrics`, and the task that samples sizes for the metrics and the status.
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use synod_governance::Tables;
-use synod_types::Time;
-use synod_worker::{ActorFacts, Reply, state_used};
+use synod_jail::{Health, QueryFailed, Usage};
+use synod_types::{ActorId, Time};
+use synod_worker::{ActorFacts, ActorKind, Reply};
 
 use crate::service::Service;
 use crate::telemetry::Telemetry;
 use crate::telemetry::growth::INTERVAL;
 use crate::telemetry::metrics::gauge;
-use crate::usage;
+use crate::usage::{self, QuotaWatch};
 
-/// The response to `GET /node/metrics` for `reader`, whose certificates are valid until `valid_until`.
-pub fn reply(service: &Service, reader: &ActorFacts, valid_until: Time) -> Reply {
+/// The worker's part of the metrics, as far as it has answered.
+pub struct WorkerFigures {
+    health: Option<Health>,
+    usage: Option<Usage>,
+}
+
+impl WorkerFigures {
+    /// Asks for what `reader` may see.
+    pub async fn visible_to(service: &Service, reader: ActorFacts) -> Self {
+        let (health, usage) =
+            tokio::join!(in_time(service.committed.worker.health()), in_time(usage::visible_to(service, reader)));
+        Self { health, usage }
+    }
+}
+
+/// The answer of the worker, unless it restarts or hangs: operators need status and metrics most of all then.
+pub async fn in_time<T>(query: impl Future<Output = Result<T, QueryFailed>>) -> Option<T> {
+    tokio::time::timeout(WORKER_WAIT_MAX, query).await.ok()?.ok()
+}
+
+/// How long status and metrics wait for the worker's part: far longer than a busy worker takes, and less than their clients wait.
+const WORKER_WAIT_MAX: Duration = Duration::from_millis(750);
+
+/// The response to `GET /node/metrics` for a client whose certificates are valid until `valid_until`.
+pub fn reply(service: &Service, worker: &WorkerFigures, valid_until: Time) -> Reply {
     let latest = service.committed.tables.latest();
     let tables = Tables::new(&latest.state);
     let nodes = tables.nodes().unwrap_or_default();
     let voters = nodes.values().filter(|node| node.role.is_voter()).count();
-    let damaged = service.committed.history.get().map(|history| {
+    let damaged = worker.health.as_ref().and_then(|health| health.is_history_damaged).map(|is_damaged| {
         let help = "Whether a file with history was damaged or unreadable since the node's start.";
-        gauge("synod_history_damaged", help, history.get().is_damaged().into())
+        gauge("synod_history_damaged", help, is_damaged.into())
     });
     let parts = [
         service.telemetry.metrics.text(),
@@ -38,18 +62,29 @@ pub fn reply(service: &Service, reader: &ActorFacts, valid_until: Time) -> Reply
             valid_until.seconds(),
         ),
         damaged.unwrap_or_default(),
-        usage::metrics(service, reader),
+        worker.usage.as_ref().map(|usage| usage::metrics(service, usage)).unwrap_or_default(),
+        gauge("synod_worker_up", "1 while the worker's process answers, else 0.", worker.health.is_some().into()),
+        gauge(
+            "synod_worker_jailed",
+            "1 if the kernel filters the worker's system calls, else 0.",
+            service.committed.worker.confinement().seccomp.into(),
+        ),
     ];
     Reply::text(200, parts.concat())
 }
 
 /// Takes samples until the task is dropped.
 pub async fn sample_growth(service: Arc<Service>) {
+    let mut quotas = QuotaWatch::new();
+    let member = ActorFacts { id: ActorId::default(), kind: ActorKind::Member };
     loop {
         tokio::time::sleep(INTERVAL).await;
         let Telemetry { metrics, growth, .. } = &service.telemetry;
-        // All actors read this. The exact number would reveal the size of each hidden write.
-        metrics.state.set(state_used(&service.committed.reader.latest().state).values().sum::<u64>() >> 20 << 20);
+        if let Some(usage) = in_time(usage::visible_to(&service, member)).await {
+            // All actors read this. The exact number would reveal the size of each hidden write.
+            metrics.state.set(usage.total >> 20 << 20);
+            quotas.look(&usage);
+        }
         growth.add(Instant::now(), [metrics.state.get(), metrics.memory_free.get(), metrics.disk_free.get()]);
     }
 }

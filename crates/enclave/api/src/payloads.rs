@@ -9,11 +9,11 @@ use synod_types::ActorId;
 
 /// The contents of payloads.
 pub trait PayloadStore: Send + Sync {
-    /// The record of a payload, if `actor` may read it and this node must store it.
+    /// Checks that this node must store the content of a payload.
     ///
     /// # Errors
     /// Otherwise.
-    fn held(&self, actor: ActorId, id: u64) -> Result<Record, Refusal>;
+    fn held(&self, record: Record) -> Result<Record, Refusal>;
 
     /// Reads the content. Blocks.
     fn read(&self, id: u64, record: &Record) -> Option<Bytes>;

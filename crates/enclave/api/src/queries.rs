@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use synod_node::{Query, QueryAnswer, Refusal, Status, TxStatus};
-use synod_types::TxId;
+use synod_types::{AdapterId, TxId};
 use synod_worker::{ContentType, Reply, SettingsRefused};
 
 use crate::http::error::Failure;
 use crate::http::response::Response;
+use crate::metrics::in_time;
 use crate::service::Service;
 
 /// Whether the answer says that a transaction is not committed; this may change.
@@ -16,13 +17,13 @@ pub const fn is_denial(answer: &Result<QueryAnswer, Refusal>) -> bool {
 }
 
 /// Converts the node's answer into a response.
-pub fn response(service: &Service, query: Query, answer: QueryAnswer) -> Response {
+pub async fn response(service: &Service, query: Query, answer: QueryAnswer) -> Response {
     let txid = match query {
         Query::Transaction(txid) | Query::Receipt(txid, _) => Some(txid),
         Query::Status | Query::TransactionAt(_) | Query::ReadIndex => None,
     };
     match answer {
-        QueryAnswer::Status(status) => Response { reply: status_reply(service, &status), txid: None },
+        QueryAnswer::Status(status) => Response { reply: status_reply(service, &status).await, txid: None },
         QueryAnswer::Transaction(status) => transaction(txid, status),
         QueryAnswer::TransactionAt(txid) => transaction(Some(txid), TxStatus::Committed),
         QueryAnswer::Receipt(receipt) => Response { reply: Reply::new(200, ContentType::Binary, receipt), txid },
@@ -50,7 +51,9 @@ pub fn committed(txid: &TxId) -> Reply {
     json(&serde_json::json!({ "committed": txid.to_string() }))
 }
 
-fn status_reply(service: &Service, status: &Status) -> Reply {
+async fn status_reply(service: &Service, status: &Status) -> Reply {
+    let worker = &service.committed.worker;
+    let health = in_time(worker.health()).await;
     let mut shown = serde_json::json!({
         "id": status.id.0,
         "role": status.role.name(),
@@ -62,6 +65,12 @@ fn status_reply(service: &Service, status: &Status) -> Reply {
         "disk_low": status.disk_low,
         "memory_low": status.memory_low,
         "growth": service.telemetry.growth.json(),
+        "worker": {
+            "running": health.is_some(),
+            "seccomp": worker.confinement().seccomp,
+            "landlock": worker.confinement().landlock,
+            "restarts": service.telemetry.metrics.worker_restarts.get(),
+        },
         "protocol": {
             "in_force": status.protocol.in_force,
             "known": synod_governance::protocol::LATEST,
@@ -72,11 +81,11 @@ fn status_reply(service: &Service, status: &Status) -> Reply {
     if let Some(pause) = status.pause {
         shown["pause"] = serde_json::json!(pause);
     }
-    let refused = |(adapter, refused): (&str, SettingsRefused)| {
+    let refused = |(adapter, refused): (AdapterId, SettingsRefused)| {
         let decided = service.committed.governance.txid_of(refused.decided_at).map(|txid| txid.to_string());
-        serde_json::json!({ "adapter": adapter, "decided": decided, "reason": refused.reason })
+        serde_json::json!({ "adapter": worker.name(adapter), "decided": decided, "reason": refused.reason })
     };
-    let refused: Vec<_> = service.committed.reader.refused_settings().map(refused).collect();
+    let refused: Vec<_> = health.unwrap_or_default().refused.into_iter().map(refused).collect();
     if !refused.is_empty() {
         shown["settings_refused"] = refused.into();
     }

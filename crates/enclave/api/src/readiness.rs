@@ -36,7 +36,7 @@ pub async fn check_readiness(service: Arc<Service>) {
 async fn is_up_to_date(service: &Service) -> bool {
     // Not the query that the reads of actors share: if it were lost in an election, they would wait for its timeout.
     let Ok(QueryAnswer::ReadIndex(committed)) = service.node.query(Query::ReadIndex, None).await else { return false };
-    service.committed.reached(committed.seqno).await.is_ok()
+    service.committed.reached(committed.seqno).await.is_ok() && service.committed.worker.health().await.is_ok()
 }
 
 /// The timeout of a check: some round trips between continents, on a busy node.

@@ -1,11 +1,11 @@
 //! The life of one client request, from its authentication to its response. Both HTTP versions call [`respond`].
 //!
-//! A request that has to wait continues as a future, which takes its data along. Others are answered at once: that
-//! saves copying the request, which would take as long as a short read.
+//! A request that has to wait continues as a future, which takes its data along. Others are answered at once.
 //!
-//! Long plans and reads run in a thread pool. If an adapter's frontend panics, only its request fails.
+//! Adapters plan and read in the worker's process. If a frontend panics there, only its request fails.
 
 mod endpoints;
+mod plans;
 mod reads;
 mod writes;
 
@@ -15,10 +15,11 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
+use synod_jail::QueryFailed;
 use synod_node::{Query, Refusal, SessionValidity};
-use synod_transport::{Length, Permit};
-use synod_types::{AdapterId, RequestId, Seqno, TxId};
-use synod_worker::{ActorFacts, Method, Plan, Reply, Request};
+use synod_transport::Permit;
+use synod_types::{RequestId, Seqno, TxId};
+use synod_worker::{ActorFacts, Method, Request};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::connection::Connection;
@@ -26,11 +27,11 @@ use crate::governance::watch::Watch;
 use crate::http::error::Failure;
 use crate::http::head::ReadOptions;
 use crate::http::response::Response;
-use crate::node_link::calls::Kept;
 use crate::router::governance::GovRoute;
 use crate::router::{Route, route};
 use crate::service::Service;
-use crate::{metrics, queries, readiness, usage};
+use crate::{queries, readiness};
+use synod_transport::Kept;
 
 /// A request as the session received it.
 pub struct IncomingRequest<'a> {
@@ -60,7 +61,7 @@ pub enum Responding {
     Later(Later),
 }
 
-/// A request that waits for the node, a snapshot or the thread pool.
+/// A request that waits for the node, the worker, a snapshot or a thread pool.
 pub type Later = Pin<Box<dyn Future<Output = Result<Response, Failed>> + Send>>;
 
 /// What the session sends.
@@ -91,7 +92,7 @@ fn process(connection: &Arc<Connection>, incoming: IncomingRequest<'_>) -> Resul
     // The TLS handshake has authenticated the client. The members may have removed its actor since.
     let actor = service.committed.actors.find(connection.client.actor()).ok_or(Refusal::NotAuthorized)?;
     connection.purpose.check(target)?;
-    let route = route(method, target, |name| service.committed.reader.find(name))?;
+    let route = route(method, target, |name| service.committed.worker.find(name))?;
     if let Some(failure) = service.admission.serving.refusal().filter(|_| !route.is_about_the_node()) {
         return Err(failure.into());
     }
@@ -121,7 +122,7 @@ fn process(connection: &Arc<Connection>, incoming: IncomingRequest<'_>) -> Resul
         Route::App { adapter, path, query } => {
             service.admission.serving.application_refusal().map_or(Ok(()), Err)?;
             let request = Request { method, path, query, body, now: service.committed.calendar.now() };
-            exchange.call_adapter(service, adapter, &request)
+            later(exchange.call_adapter(adapter, &request))
         }
         Route::Governance(GovRoute::Events(after)) => {
             let watch = Watch::begin(service, actor.id, options.last_event.or(after))?;
@@ -147,8 +148,8 @@ fn process(connection: &Arc<Connection>, incoming: IncomingRequest<'_>) -> Resul
             Ok(last_commit(&exchange.connection.service))
         }),
         Route::Commit => Ok(Responding::Now(Outcome::Response(last_commit(service)))),
-        Route::Metrics => now(metrics::reply(service, &actor, validity.valid_until)),
-        Route::Usage => now(usage::reply(service, &actor)),
+        Route::Metrics => later(async move { exchange.metrics().await }),
+        Route::Usage => later(async move { exchange.usage().await }),
         Route::Proofs => now(service.telemetry.proofs.reply()),
         Route::Probe(probe) => later(async move {
             let reply = probe.reply(readiness::is_ready(&exchange.connection.service)).await;
@@ -158,7 +159,7 @@ fn process(connection: &Arc<Connection>, incoming: IncomingRequest<'_>) -> Resul
 }
 
 fn last_commit(service: &Service) -> Response {
-    let txid = service.committed.snapshot().1;
+    let txid = service.committed.latest();
     Response { reply: queries::committed(&txid), txid: Some(txid) }
 }
 
@@ -181,77 +182,7 @@ struct Exchange {
     kept: Kept,
 }
 
-impl Exchange {
-    /// Lets the adapter's frontend plan the request, then reads or writes as planned.
-    fn call_adapter(self, service: &Service, adapter: AdapterId, request: &Request<'_>) -> Result<Responding, Failed> {
-        // POST bodies may contain signatures, and verifying one takes as long as a hundred reads.
-        if request.method == Method::Post || request.body.len() > INLINE_BYTES_MAX {
-            let Request { method, now, .. } = *request;
-            let (path, query) = (request.path.to_owned(), request.query.to_owned());
-            let (body, actor) = (Bytes::copy_from_slice(request.body), self.actor);
-            return later(async move {
-                let size = body.len();
-                let job = move |service: &Service| {
-                    plan(service, adapter, &actor, &Request { method, path: &path, query: &query, body: &body, now })
-                };
-                let plan = self.plan_in_pool(size, job).await?;
-                self.execute(adapter, plan).await
-            });
-        }
-        match plan(service, adapter, &self.actor, request) {
-            Plan::Answer(reply) => Ok(Responding::Now(Outcome::Response(Response { reply, txid: None }))),
-            Plan::Read(query) => {
-                service.telemetry.metrics.reads.count();
-                let is_waiting = self.linearizable || self.at_least.is_some() || !self.may_read();
-                match if is_waiting { None } else { self.read_now(adapter, &query)? } {
-                    Some(response) => Ok(Responding::Now(Outcome::Response(response))),
-                    None => later(async move { self.read(adapter, query).await }),
-                }
-            }
-            Plan::Execute { calls, then } => {
-                let submission = self.submit(adapter, calls);
-                later(self.answer(adapter, submission, then))
-            }
-        }
-    }
-
-    /// Reads or writes as planned.
-    async fn execute(self, adapter: AdapterId, plan: Plan) -> Result<Response, Failed> {
-        match plan {
-            Plan::Answer(reply) => Ok(Response { reply, txid: None }),
-            Plan::Read(query) => {
-                self.connection.service.telemetry.metrics.reads.count();
-                self.read(adapter, query).await
-            }
-            Plan::Execute { calls, then } => {
-                let submission = self.submit(adapter, calls);
-                self.answer(adapter, submission, then).await
-            }
-        }
-    }
-
-    /// Plans in the thread pool. Later writes of the connection wait for the plan.
-    async fn plan_in_pool(
-        &self,
-        size: usize,
-        plan: impl FnOnce(&Service) -> Plan + Send + 'static,
-    ) -> Result<Plan, Failed> {
-        let Connection { service, writes, plans, purpose, .. } = &*self.connection;
-        // Dropped when the plan is there. The request submits its write before any other runs, so it keeps its place.
-        let _place = writes.reserve(self.number, size <= INLINE_BYTES_MAX);
-        let turn = permit(plans).await;
-        let shared = Arc::clone(service);
-        let plan = service
-            .pools
-            .plans(*purpose)
-            .run_with_length(self.actor.id, turn, Length::of_plan(size), move || plan(&shared))
-            .await;
-        plan.ok_or_else(|| panicked().into())
-    }
-}
-
-/// Polls a request. If an adapter's frontend panics, only this request fails: the panic drops only state of the
-/// request itself.
+/// Polls a request. A panic fails only this request, because it drops only the state of the request itself.
 pub fn poll(request: &mut Later, service: &Service, cx: &mut Context<'_>) -> Poll<Response> {
     let polled = catch_unwind(AssertUnwindSafe(|| request.as_mut().poll(cx)));
     let polled = polled.unwrap_or_else(|_| Poll::Ready(Err(panicked().into())));
@@ -262,17 +193,6 @@ pub fn poll(request: &mut Later, service: &Service, cx: &mut Context<'_>) -> Pol
 pub fn error(service: &Service, failure: &Failure, txid: Option<TxId>) -> Response {
     service.telemetry.metrics.failures.count();
     Response { reply: failure.reply(), txid }
-}
-
-fn plan(service: &Service, adapter: AdapterId, actor: &ActorFacts, request: &Request<'_>) -> Plan {
-    match service.committed.reader.frontend(adapter) {
-        Some(frontend) => frontend.plan(actor, request),
-        None => Plan::Answer(no_such_adapter()),
-    }
-}
-
-fn no_such_adapter() -> Reply {
-    Failure::from(Refusal::NoSuchAdapter).reply()
 }
 
 /// Waits for a permit.
@@ -297,7 +217,17 @@ fn unread(committed: Option<TxId>) -> Failed {
 fn not_yet_applied(service: &Service) -> Failed {
     let message = "this node has not yet applied the requested transaction";
     let failure = Failure::new(503, "NotYetApplied", message, "retry, or send the request to another node");
-    Failed { failure, txid: Some(service.committed.snapshot().1) }
+    Failed { failure, txid: Some(service.committed.latest()) }
+}
+
+/// The response if the worker has not answered. It names the transaction that committed a write.
+fn unanswered(failed: QueryFailed, committed: Option<TxId>) -> Failed {
+    if failed == QueryFailed::AdapterFailed {
+        return panicked().into();
+    }
+    let outcome = if committed.is_some() { "the request is committed, but " } else { "" };
+    let hint = "retry with the same request id, here or at another node";
+    Failed { failure: Failure::new(503, "WorkerRestarting", format!("{outcome}{failed}"), hint), txid: committed }
 }
 
 impl Failed {
@@ -312,5 +242,5 @@ impl<F: Into<Failure>> From<F> for Failed {
     }
 }
 
-/// Requests up to this size are processed on the sessions thread: decoding them takes some microseconds.
+/// Requests up to this size need no thread of the worker's pools: decoding them takes some microseconds.
 pub const INLINE_BYTES_MAX: usize = 4 << 10;

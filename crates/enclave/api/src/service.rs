@@ -30,7 +30,7 @@ pub struct Service {
     pub telemetry: Telemetry,
     /// Presents this node's evidence.
     pub attester: Arc<Attester>,
-    /// Thread pools for long plans and reads.
+    /// Thread pools for long work outside the worker.
     pub pools: Pools,
     /// Weak, because they refer to this. Their repair task owns them.
     payloads: OnceLock<Weak<dyn PayloadStore>>,

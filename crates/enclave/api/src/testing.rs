@@ -23,7 +23,7 @@ use crate::committed::CommittedState;
 use crate::committed::event_log::LOG_BYTES_MAX;
 use crate::committed::governance::GovernanceApi;
 use crate::committed::governance_tables::GovernanceSnapshot;
-use crate::node_link::calls::Submitted;
+use crate::node_link::Submitted;
 use crate::pools::Pools;
 use crate::service::Service;
 
@@ -157,12 +157,13 @@ impl World {
         let gate = Arc::<Gate>::default();
         let frontend = Arc::new(BoxAdapter(Arc::clone(&gate)));
         let kit = AdapterKit { name: "box", adapter: || Box::new(BoxAdapter(Arc::default())), frontend };
-        let worker = Worker::new(&[kit]);
+        let worker = Worker::new(std::slice::from_ref(&kit));
+        let handle = synod_jail::WorkerHandle::direct(worker.reader(), &[kit]).unwrap();
         let (sender, inbox) = channel();
         let actor = ActorFacts { id: ACTOR, kind: ActorKind::Participant };
         let (pools, governance) = (Pools::start().unwrap(), GovernanceApi::new(NETWORK, log_bytes_max));
         let port = ManagerPort::new(sender);
-        let committed = CommittedState::new(worker.reader(), Calendar::new(Clock::start()), governance);
+        let committed = CommittedState::new(handle, Calendar::new(Clock::start()), governance);
         let service = Arc::new(Service::new(committed, port, pools, attester()));
         service.committed.actors.replace([actor]);
         service.admission.serving.set(synod_node::Availability::Available);
@@ -199,7 +200,7 @@ impl World {
     pub fn publish(&self, seqno: Seqno) {
         self.service.committed.views.committed(TxId::new(View(2), seqno));
         self.handle(ToWorker::Commit { upto: seqno });
-        self.service.committed.waits.publish(seqno);
+        self.service.committed.worker.publish(seqno);
     }
 
     /// The requests submitted since the last call, one list per message.

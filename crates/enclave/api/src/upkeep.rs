@@ -2,7 +2,6 @@
 //!
 //! Adapters have no clock. Four times a second, the leader asks them for due calls and orders these like client requests.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,14 +21,14 @@ pub async fn run(service: Arc<Service>) {
         sleep(INTERVAL).await;
         // Followers sleep here, without a timer.
         drop(leads.wait_for(|leads| *leads).await.expect("the service owns the sender"));
-        submit_due_calls(&service, &mut ids);
+        submit_due_calls(&service, &mut ids).await;
     }
 }
 
-fn submit_due_calls(service: &Service, ids: &mut RequestIds) {
+async fn submit_due_calls(service: &Service, ids: &mut RequestIds) {
     let now = service.committed.calendar.now();
-    // If an adapter panics, it is asked again in the next round.
-    let due = catch_unwind(AssertUnwindSafe(|| service.committed.reader.due(now))).unwrap_or_default();
+    // If an adapter fails, it is asked again in the next round.
+    let due = service.committed.worker.due(now).await.unwrap_or_default();
     let requests: Vec<_> = due.into_iter().map(|due| request(due, ids)).collect();
     if !requests.is_empty() {
         service.node.manager.event(Event::Requests(requests));

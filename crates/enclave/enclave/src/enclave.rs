@@ -10,8 +10,8 @@ use synod_api::{
     ClientListener, CommittedState, GovernanceApi, GovernanceSnapshot, LOG_BYTES_MAX, ListenerSetup, Pools, Service,
 };
 use synod_crypto::{Certificate, LedgerKeys, NodeKey};
+use synod_jail::{Launcher, Loader, WorkerHandle};
 use synod_ledger::{GenesisPublic, SealedBlock, ServiceIdentity, Tip, check_genesis};
-use synod_lsm::Store;
 use synod_node::{Action, Config, Event, GenesisRefused, Node, Start, StartError, Times, adapters_named};
 use synod_peers::{
     CopySource, EpochKeys, KeyProvider, NodeKeys, Peer, PeerAddresses, PeerNetwork, PeerSetup, Rotation, RotationSetup,
@@ -23,18 +23,17 @@ use synod_transport::{
 };
 use synod_types::boundary::{LogRecord, Restart, SealedFiles, SessionLimits, ToEnclave, ToHost};
 use synod_types::{Decode, Digest, LogIndex, NodeId, TxId, Untrusted, redacted_debug};
-use synod_worker::{AdapterKit, Reexecutor, Worker};
+use synod_worker::AdapterKit;
 use tokio::runtime::Builder;
 use tokio::sync::mpsc::unbounded_channel;
 use zeroize::Zeroizing;
 
-use crate::history::{self, Flusher, MEMTABLE_BYTES};
 use crate::manager::{Job, Manager};
 use crate::payloads::Payloads;
 use crate::publisher::Publisher;
 use crate::sessions::{Sessions, ToSessions};
 use crate::snapshots::{self, SnapshotSettings};
-use crate::worker::{self, Successors};
+use crate::supervisor::{self, Supervisor};
 
 /// The inputs of an enclave.
 #[derive(Clone)]
@@ -51,6 +50,8 @@ pub struct Setup {
     pub peers: PeerAddresses,
     /// The adapters in this binary.
     pub adapters: Vec<AdapterKit>,
+    /// Where they run.
+    pub launcher: Launcher,
     /// The ledger on disk.
     pub ledger: StoredLedger,
     /// How the node takes snapshots; `None` if it takes none.
@@ -107,6 +108,9 @@ pub enum EnclaveError {
     /// TLS rejected the slot's certificate or key.
     #[error("TLS cannot be set up")]
     Tls(#[from] TlsSetupError),
+    /// The worker could not be started, or has ended before it had the state.
+    #[error("the worker's process has failed")]
+    Worker(#[source] std::io::Error),
     /// A thread could not be started.
     #[error("a thread could not be started")]
     Thread(#[source] std::io::Error),
@@ -166,17 +170,18 @@ impl Enclave {
         let session_limits = setup.sessions;
         let mut copied = None;
         let resumed = match (resume(setup.clone(), &manager, clock, &mut copied), copied) {
-            (Err(error), Some(index)) => {
+            (Err(error), Some(index)) if !matches!(error, EnclaveError::Worker(_)) => {
                 tracing::warn!(%error, "the state from another node is not usable; applying the whole ledger");
                 stored_snapshots.remove(index);
                 resume(setup, &manager, clock, &mut None)
             }
             (resumed, _) => resumed,
         };
-        let Resumed { own, node, worker, reexecutor, credentials, publisher, history } = resumed?;
+        let Resumed { own, node, worker, supervisor, credentials, publisher } = resumed?;
         let service = Arc::clone(&publisher.service);
 
-        let runtime = Builder::new_current_thread().enable_time().build().map_err(EnclaveError::Thread)?;
+        let runtime = Builder::new_current_thread().enable_all().event_interval(TASKS_BETWEEN_POLLS).build();
+        let runtime = runtime.map_err(EnclaveError::Thread)?;
         let start = |name| TaskThread::start(name).map_err(EnclaveError::Thread);
         let handshakes = Arc::new(start("handshakes")?);
         let channels = start("channels")?;
@@ -205,7 +210,7 @@ impl Enclave {
         };
         let network = PeerNetwork::start(peer_setup, &channels)?;
         let peers = Arc::clone(&network.peers);
-        let payloads = match payload_files.filter(|_| service.committed.reader.find(synod_payloads::NAME).is_some()) {
+        let payloads = match payload_files.filter(|_| service.committed.worker.find(synod_payloads::NAME).is_some()) {
             Some(files) => Payloads::start(Arc::clone(&service), Arc::clone(&network), Arc::clone(&transfers), files),
             None => Weak::new(),
         };
@@ -221,31 +226,26 @@ impl Enclave {
             transfers,
         });
         let (to_sessions, sessions_inbox) = unbounded_channel();
-        let (to_worker, worker_inbox) = channel();
         let port = EnclavePort { manager, sessions: Arc::clone(&sessions) };
 
         #[cfg(feature = "adversary")]
         crate::adversary::watch(own.node, port.manager.clone());
-        let (mut flusher, mut to_history) = (None, None);
-        if let Some((store, memtable_bytes)) = history {
-            let (to_thread, inbox) = channel();
-            flusher = Some(Flusher::new(store.latest(), memtable_bytes, to_thread.clone()));
-            to_history = Some(to_thread);
-            let reader = service.committed.reader.clone();
-            spawn("history", &host, move || history::run(store, &inbox, &reader))?;
-        }
-        let ((to_snapshots, inbox), stored, manager) = (channel(), stored_snapshots.clone(), port.manager.clone());
-        spawn("snapshots", &host, move || snapshots::run(&inbox, (&stored, kept), &manager, to_history.as_ref()))?;
-        let ((reexecutions, inbox), shared) = (channel(), Arc::clone(&service));
-        spawn("reexecution", &host, move || worker::reexecute(reexecutor, inbox, &shared))?;
-        let successors = Successors { snapshots: to_snapshots, reexecutions };
-        let (shared, worker_sessions) = (Arc::clone(&service), to_sessions.clone());
-        spawn("worker", &host, move || {
-            worker::run(worker, &worker_inbox, &successors, &shared, &worker_sessions, flusher);
-            // The manager has ended. Let the sessions send their last responses. If they are gone, there is nothing to
-            // send.
-            let _ = worker_sessions.send(ToSessions::Stop);
+        let handle = service.committed.worker.clone();
+        let client_runtime = runtime.handle().clone();
+        let worker = handle.attach(worker, &client_runtime, |_, _| Ok(())).map_err(EnclaveError::Worker)?;
+        let to_host = Arc::clone(&host);
+        spawn("supervisor", &host, move || {
+            if let Err(error) = supervisor.run(worker, &client_runtime) {
+                to_host(ToHost::Stopped {
+                    reason: format!("no new worker has started: {error}"),
+                    restart: Restart::Allowed,
+                });
+            }
         })?;
+        let ((to_snapshots, inbox), stored, manager) = (channel(), stored_snapshots.clone(), port.manager.clone());
+        spawn("snapshots", &host, move || snapshots::run(&inbox, &stored, kept, &manager))?;
+        let ((to_reexecution, inbox), shared) = (channel(), Arc::clone(&service));
+        spawn("reexecution", &host, move || supervisor::reexecute(inbox, &shared))?;
         let ((errands, inbox), manager) = (channel::<Job>(), port.manager.clone());
         spawn("errands", &host, move || inbox.into_iter().for_each(|job| manager.event(job())))?;
         // Dropping the runtime drops the sessions and closes their connections. Jobs in the thread pools finish without a
@@ -258,13 +258,17 @@ impl Enclave {
             host: Arc::clone(&host),
             peers,
             publisher,
-            worker: to_worker,
+            to_snapshots,
+            to_reexecution,
             errands,
             snapshots: stored_snapshots,
-            sessions: to_sessions,
+            sessions: to_sessions.clone(),
         };
         spawn("manager", &Arc::clone(&host), move || {
             let stop = manager.run(&manager_inbox);
+            supervisor::stop(&handle);
+            // Let the sessions send their last responses. If they are gone, there is nothing to send.
+            let _ = to_sessions.send(ToSessions::Stop);
             let _ = sessions.join();
             host(match stop {
                 Some(stop) => ToHost::Stopped { reason: stop.to_string(), restart: stop.restart() },
@@ -289,12 +293,10 @@ impl Enclave {
 struct Resumed {
     own: Peer,
     node: Node,
-    worker: Worker,
-    reexecutor: Reexecutor,
+    worker: Loader,
+    supervisor: Supervisor,
     credentials: Credentials,
     publisher: Publisher,
-    /// What is on disk of append-only maps, and the size of a memtable.
-    history: Option<(Store, usize)>,
 }
 
 /// Replays the ledger. Sets `copied` to the entry of the snapshot with which it begins, if another node has sent that.
@@ -304,7 +306,7 @@ fn resume(
     clock: Clock,
     copied: &mut Option<LogIndex>,
 ) -> Result<Resumed, EnclaveError> {
-    let StoredLedger { records, snapshots } = setup.ledger;
+    let StoredLedger { records, snapshots } = setup.ledger.clone();
     let genesis =
         records(LogIndex(1)).next().ok_or(EnclaveError::NoGenesis)?.map_err(EnclaveError::LedgerUnreadable)?;
     let (public, tip) = genesis.clone().check(|record| read_genesis(&record).ok_or(EnclaveError::NoGenesis))?;
@@ -336,13 +338,18 @@ fn resume(
     let first = Arc::new(ServiceIdentity::new(setup.keys.service.clone()));
     let config = Config { id, node_key, keys: setup.keys, seed: synod_crypto::random_bytes(), times: setup.times };
 
-    let mut start = Start::new(config, genesis)?;
-    let kits = adapters_named(&setup.adapters, start.governance_tables().adapters().iter().map(String::as_str))?;
-    let mut worker = Worker::new(&kits);
+    let mut start = Start::new(config, genesis.clone())?;
+    let adapters = start.governance_tables().adapters().to_vec();
+    adapters_named(&setup.adapters, adapters.iter().map(String::as_str))?;
+    let results = manager.clone();
+    let handle = WorkerHandle::new(adapters, move |executed| results.event(Event::Executed(executed)));
+    let mut worker =
+        supervisor::launch(&setup.launcher, &handle, setup.snapshots.as_ref()).map_err(EnclaveError::Worker)?;
+    keys.copy.set_history(handle.clone());
     let pools = Pools::start().map_err(EnclaveError::Thread)?;
     let governance = GovernanceApi::new(tip.network, LOG_BYTES_MAX);
     let attester = Attester { platform: setup.platform, network: tip.network, key: Digest(own.key.0) };
-    let committed = CommittedState::new(worker.reader(), Calendar::new(clock), governance);
+    let committed = CommittedState::new(handle.clone(), Calendar::new(clock), governance);
     let service = Arc::new(Service::new(committed, manager.clone(), pools, attester));
     let rotation = Rotation::new(RotationSetup {
         node: id,
@@ -357,51 +364,52 @@ fn resume(
     nodes.govern(&state);
     service.govern(GovernanceSnapshot::new(TxId::new(tip.tx_view, tip.seqno), tip.time, state));
     let mut publisher = Publisher { service, nodes, keys: Arc::new(keys), rotation };
-    let mut store =
-        snapshots::restore(&mut start, &snapshots, setup.snapshots.as_ref()).map_err(EnclaveError::LedgerUnreadable)?;
+    let restored = snapshots::restore(&mut start, &mut worker, &snapshots, setup.snapshots.as_ref());
+    worker.check().map_err(EnclaveError::Worker)?;
+    restored.map_err(EnclaveError::LedgerUnreadable)?;
     *copied = start.copied();
-    let interval = setup.snapshots.map(|settings| settings.interval);
-    start.take_snapshots(interval);
-    let memtable_bytes = interval.unwrap_or(u64::MAX).min(MEMTABLE_BYTES) as usize;
-    replay(&mut start, &mut worker, &mut publisher);
+    start.take_snapshots(setup.snapshots.as_ref().map(|settings| settings.interval));
+    replay(&mut start, &mut worker, &mut publisher)?;
     let mut logged = Instant::now();
     for record in records(start.next_index()) {
         if logged.elapsed() >= PROGRESS_EVERY {
             tracing::info!(entry = %start.next_index(), "applying the ledger");
             logged = Instant::now();
         }
-        if let Some(store) = &mut store {
-            history::flush_at_start(store, memtable_bytes, &mut worker);
-        }
         start.push(record.map_err(EnclaveError::LedgerUnreadable)?)?;
-        replay(&mut start, &mut worker, &mut publisher);
+        replay(&mut start, &mut worker, &mut publisher)?;
     }
     let Publisher { service, nodes, keys, .. } = &publisher;
     check_listed(own, nodes)?;
+    handle.begin_after(start.commit_point());
     let node = start.finish(clock.now(), setup.vote)?;
     // Set before the first session starts.
     service.admission.serving.set(node.availability());
-    if let Some(store) = &store {
-        keys.copy.set_history(store.latest());
-        service.committed.history.get_or_init(|| store.latest());
-    }
-    let history = store.map(|store| (store, memtable_bytes));
-    let reexecutor = Reexecutor::new(&kits);
-    Ok(Resumed { own, node, worker, reexecutor, credentials, publisher, history })
+    let supervisor = Supervisor {
+        id,
+        service: Arc::clone(service),
+        keys: Arc::clone(keys),
+        launcher: setup.launcher,
+        genesis,
+        ledger: setup.ledger,
+        snapshots: setup.snapshots,
+    };
+    Ok(Resumed { own, node, worker, supervisor, credentials, publisher })
 }
 
 /// Applies the node's actions for the records read so far.
-fn replay(start: &mut Start, worker: &mut Worker, publisher: &mut Publisher) {
+fn replay(start: &mut Start, worker: &mut Loader, publisher: &mut Publisher) -> Result<(), EnclaveError> {
     while let Some(action) = start.poll_action() {
         match action {
-            Action::Worker(message) => {
-                // Only executions produce a result, and nothing is executed during replay.
-                let _ = worker.handle(message);
-            }
+            Action::Worker(message) => worker.replay(message),
             other => publisher.publish(other),
         }
     }
+    worker.check().map_err(EnclaveError::Worker)
 }
+
+/// After this many tasks, the thread of the sessions looks for the worker's answers. Each task may serve a burst of requests.
+const TASKS_BETWEEN_POLLS: u32 = 16;
 
 /// How often the log reports progress while the node reads its ledger.
 const PROGRESS_EVERY: Duration = Duration::from_secs(10);

@@ -1,34 +1,35 @@
-//! The enclave of a node: client and peer sessions, the manager loop and the worker loop.
+//! The enclave of a node: client and peer sessions, the manager loop, and the supervision of the worker's process.
 //!
 //! ```text
-//!  host --ToEnclave--> [sessions: TLS, HTTP]  --requests-->  [manager: Node]  --Execute-->  [worker: Worker]
-//!       <--ToHost----         ^  \--reads: committed snapshots----- | --answers-- | <--Executed--/
-//!                              \------------------------------------/             |
-//!       <--Append, ReadLedger ----------------------------------------------------/
+//!  host --ToEnclave--> [sessions: TLS, HTTP]  --requests-->  [manager: Node]  --Execute--> | [worker: Worker]
+//!       <--ToHost----         ^    ^---------------responses------/  |        <--Executed-- |
+//!                             \---------------- plans, reads ------- | ------------------> | [frontends]
+//!       <--Append, ReadLedger ---------------------------------------/                       another process
 //! ```
-//! These three threads do most of the work. Messages between threads carry batches: all requests of a burst, all
-//! responses of a block. Responses to writes pass through the worker thread, which first publishes the writes.
+//! Messages between threads carry batches: all requests of a burst, all responses of a block. Responses to writes wait until the
+//! worker has published the writes. [`synod_jail`] describes the worker's process, with its threads and pools.
 //!
 //! [`Enclave::start`] replays the ledger and starts the threads. [`Enclave::port`] receives the host's messages. The
 //! host learns the sizes and times of what crosses the boundary; DISCLOSURE.md lists them.
 //!
 //! This crate connects [`synod_api`], which serves clients, and [`synod_peers`], which serves other nodes. Both build on
-//! [`synod_transport`], and neither depends on the other. All four log under targets that begin with `synod_enclave`.
+//! [`synod_transport`], and neither depends on the other. All log under targets that begin with `synod_enclave`.
 //!
 //! # Threads
 //!
 //! | name | work |
 //! |---|---|
 //! | `manager` | owns the node: passes events to it and executes its actions |
-//! | `worker` | owns the adapters and their maps: executes and applies blocks |
-//! | `sessions` | client connections after the handshake, with short plans and reads |
+//! | `supervisor` | checks the worker's results, and replaces a worker that has ended |
+//! | `commands` | sends the blocks that did not fit into the worker's pipe |
+//! | `sessions` | client connections after the handshake, and their queries to the worker |
 //! | `channels` | peer connections, whose heartbeats must not wait for clients |
 //! | `handshakes` | TLS handshakes of both listeners, and checks of certificates and evidence |
 //! | `transfers` | sends, receives and repairs payloads |
 //! | `errands` | slow jobs of the node: opens blocks from disk, and gets evidence for leases |
-//! | `reexecution` | executes the blocks of other nodes again |
+//! | `reexecution` | has the worker execute the blocks of other nodes again, and compares |
 //! | `snapshots` | seals and writes snapshots |
-//! | `history` | moves older entries of append-only maps to disk; only if the node takes snapshots |
+//! | `files` | read and write the worker's files with history; only if the node takes snapshots |
 //!
 //! Temporary threads get evidence for peers, and read or verify a copy of the ledger.
 //!
@@ -36,9 +37,6 @@
 //!
 //! | name | work |
 //! |---|---|
-//! | `plan` | decodes writes and verifies their signatures |
-//! | `read` | long reads of applications |
-//! | `background` | reads beyond an actor's allowance, with low priority |
 //! | `governance` | plans and reads of governance sessions |
 //! | `report` | evidence that clients request |
 //! | `hellos` | authenticates encapsulated messages |
@@ -47,17 +45,17 @@
 #[cfg(feature = "adversary")]
 mod adversary;
 mod enclave;
-mod history;
 mod manager;
 mod payloads;
 mod publisher;
 mod sessions;
 mod snapshots;
-mod worker;
+mod supervisor;
 
 pub use enclave::{Enclave, EnclaveError, EnclavePort, SLOT_KEY, Setup, redact_panics};
 pub use snapshots::SnapshotSettings;
 pub use synod_api::StartingNode;
+pub use synod_jail::{Launcher, is_worker_process, run_worker_process};
 pub use synod_peers::{
     Answer, ContinueError, CopyTarget, LockedError, LockedNode, MissingShares, PeerAddresses, Provision,
     ProvisionError, RecordSource, SlotUnknown, Stored, StoredLedger, StoredSnapshots, seal_auditor_shares, seal_shares,

@@ -6,7 +6,8 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
 use std::time::{Duration, Instant};
 
 use synod_api::{Histogram, Service};
-use synod_node::{Action, Availability, Event, Node, Probe, Refusal, Report, Role, Stage, StopReason};
+use synod_jail::{PendingReexecution, Work};
+use synod_node::{Action, Availability, Event, Node, Probe, Refusal, Report, Role, Snapshot, Stage, StopReason};
 use synod_peers::{Peers, StoredSnapshots};
 use synod_transport::{Clock, HostSink, ToManager};
 use synod_types::boundary::{Append, Ticket, ToHost};
@@ -16,8 +17,7 @@ use tokio::sync::mpsc::UnboundedSender;
 
 use crate::publisher::Publisher;
 use crate::sessions::ToSessions;
-use crate::snapshots;
-use crate::worker::{Handover, Work};
+use crate::snapshots::{self, FullSnapshot};
 
 /// How often the node gets fresh randomness. An old copy of its generator in memory then predicts no keys.
 const RESEED_INTERVAL: Duration = Duration::from_secs(1);
@@ -39,8 +39,10 @@ pub struct Manager {
     pub peers: Arc<Peers>,
     /// Passes on what the node has committed.
     pub publisher: Publisher,
-    /// Sends messages to the worker thread.
-    pub worker: Sender<Work>,
+    /// The thread that seals snapshots.
+    pub to_snapshots: Sender<FullSnapshot>,
+    /// The thread that checks the blocks of other nodes.
+    pub to_reexecution: Sender<PendingReexecution>,
     /// Sends slow work to the thread for errands, which ends only after this one.
     pub errands: Sender<Job>,
     /// The snapshots on disk.
@@ -153,7 +155,7 @@ impl Manager {
                     let service = Arc::clone(&self.service);
                     let _ = self.errands.send(Box::new(move || service.attester.attest(binding)));
                 }
-                Action::Reexecute(blocks) => self.hand_over(&mut to_worker, Handover::Reexecution(blocks)),
+                Action::Reexecute(blocks) => to_worker.push(Work::Reexecution(blocks, self.to_reexecution.clone())),
                 Action::RemoveSnapshots { from } => snapshots::remove_from(&self.snapshots, from),
                 Action::Report(report) => self.tell_operator(report),
                 Action::Worker(message) => {
@@ -166,14 +168,9 @@ impl Manager {
                         let queue = &self.service.telemetry.metrics.queue;
                         timings.executing(calls, |time, calls| queue.observe_times(time, calls));
                     }
-                    to_worker.push(message);
+                    to_worker.push(Work::Message(message));
                 }
-                Action::Snapshot(snapshot) => {
-                    self.hand_over(
-                        &mut to_worker,
-                        Handover::Snapshot(snapshot, self.service.committed.governance.log.contents()),
-                    );
-                }
+                Action::Snapshot(snapshot) => to_worker.push(self.snapshot(snapshot)),
                 Action::Restored(_) => unreachable!("a running node continues from its own state"),
                 Action::Respond(more) if responses.is_empty() => responses = more,
                 Action::Respond(more) => responses.extend(more),
@@ -209,14 +206,16 @@ impl Manager {
                 Action::Stop { reason } => stopped = Some(reason),
             }
         }
-        // Clients may read their own writes: the worker passes on responses to writes after it has published them.
-        let answers_writes = responses.iter().any(|response| response.result.is_ok());
-        let after = if answers_writes { std::mem::take(&mut responses) } else { Vec::new() };
+        let worker = &self.service.committed.worker;
         // Sent last: sessions see a snapshot as soon as it is published, and need the views of its transactions.
-        if !to_worker.is_empty() || answers_writes {
-            self.to_worker(Work { messages: to_worker, handover: None, responses: after });
+        if !to_worker.is_empty() {
+            worker.send(to_worker, self.node.commit_point());
         }
-        if !responses.is_empty() {
+        if responses.iter().any(|response| response.result.is_ok()) {
+            // Clients may read their own writes.
+            let sessions = self.sessions.clone();
+            worker.when_published(move || drop(sessions.send(ToSessions::Responses(responses))));
+        } else if !responses.is_empty() {
             self.to_sessions(ToSessions::Responses(responses));
         }
         self.report(timings);
@@ -264,13 +263,12 @@ impl Manager {
         observe_ended(&mut timings.replicating, txid.seqno, &metrics.replicate);
     }
 
-    fn hand_over(&self, messages: &mut Vec<ToWorker>, handover: Handover) {
-        self.to_worker(Work { messages: std::mem::take(messages), handover: Some(handover), responses: Vec::new() });
-    }
-
-    fn to_worker(&self, work: Work) {
-        // The worker ends after this thread, or by a failed assertion, which ends the process.
-        let _ = self.worker.send(work);
+    /// The step that adds the worker's part to a snapshot.
+    fn snapshot(&self, node: Box<Snapshot>) -> Work {
+        let events = self.service.committed.governance.log.contents();
+        let thread = self.to_snapshots.clone();
+        // That thread ends only after this one.
+        Work::Snapshot(Box::new(move |worker| drop(thread.send(FullSnapshot { node, events, worker }))))
     }
 
     fn to_sessions(&self, message: ToSessions) {

@@ -15,7 +15,7 @@ use tokio::time::{MissedTickBehavior, interval};
 
 use crate::payloads::Payloads;
 
-/// Messages to the sessions thread from the manager and the worker.
+/// Messages to the sessions thread from the manager.
 #[derive(Debug)]
 pub enum ToSessions {
     /// From the node: responses to requests.
@@ -29,8 +29,6 @@ pub enum ToSessions {
         /// The answer.
         result: Result<QueryAnswer, Refusal>,
     },
-    /// From the worker: a snapshot that a request waits for is published.
-    Published,
     /// From the node: it has stopped. This is the last message.
     Stop,
 }
@@ -90,7 +88,6 @@ impl Sessions {
             ToSessions::Responses(responses) => service.node.respond(responses),
             ToSessions::Reauthenticate(requests) => service.node.reauthenticate(requests),
             ToSessions::Answer { token, result } => service.node.answer(token, result),
-            ToSessions::Published => service.committed.waits.publish(service.committed.reader.latest().seqno),
             ToSessions::Stop => unreachable!("handled by the caller"),
         }
     }

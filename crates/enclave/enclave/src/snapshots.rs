@@ -3,49 +3,38 @@
 use std::error::Error;
 use std::io;
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, Sender};
+use std::sync::mpsc::Receiver;
 use std::time::Instant;
 
 use bytes::Bytes;
 use synod_api::{Contents, Service};
-use synod_kv::DiskMaps;
+use synod_jail::{HistorySettings, Loader, PendingSnapshot};
 use synod_ledger::Checkpoint;
-use synod_lsm::{ManifestRefused, Snapshots, Store};
-use synod_node::{Event, Snapshot, Start};
+use synod_node::{Event, MapsSink, Snapshot, Start};
 use synod_peers::{KeyProvider, StoredSnapshots};
 use synod_transport::ManagerPort;
 use synod_types::boundary::SealedFiles;
-use synod_types::{Digest, Encode, LogIndex};
-use synod_worker::WorkerSnapshot;
-
-use crate::history::ToHistory;
+use synod_types::{Digest, Encode, LogIndex, Seqno};
 
 /// The state of a node after a block.
 pub struct FullSnapshot {
     pub node: Box<Snapshot>,
     pub events: Contents,
-    pub worker: WorkerSnapshot,
+    pub worker: PendingSnapshot,
 }
 
-/// Seals snapshots until the worker has ended.
-pub fn run(
-    inbox: &Receiver<FullSnapshot>,
-    (snapshots, kept): (&StoredSnapshots, usize),
-    manager: &ManagerPort,
-    history: Option<&Sender<ToHistory>>,
-) {
+/// Seals snapshots until the manager has ended.
+pub fn run(inbox: &Receiver<FullSnapshot>, snapshots: &StoredSnapshots, kept: usize, manager: &ManagerPort) {
     while let Ok(FullSnapshot { node, events, worker }) = inbox.recv() {
         let (begun, index) = (Instant::now(), node.index());
-        let sealed = node.seal(&worker, events.to_bytes(), |part: Bytes| snapshots.write(index, &part));
-        let written = sealed.and_then(|checkpoint| snapshots.complete(index, kept).map(|()| checkpoint));
+        let written = worker.write(|maps| {
+            let checkpoint = node.seal_from(maps, events.to_bytes(), |part: Bytes| snapshots.write(index, &part))?;
+            snapshots.complete(index, kept).map(|()| checkpoint)
+        });
         match &written {
             Ok(Checkpoint { size, .. }) => {
                 let (txid, mib, seconds) = (node.txid(), size >> 20, begun.elapsed().as_secs());
                 tracing::info!(%txid, mib, seconds, "wrote a snapshot of the state");
-                if let (Some(history), Some(files)) = (history, worker.state.disk_maps()) {
-                    // That thread ends only after this one.
-                    let _ = history.send(ToHistory::SnapshotCompleted(Arc::clone(files)));
-                }
             }
             Err(error) => {
                 let hint = "the node continues, but its next start takes longer";
@@ -85,36 +74,43 @@ pub struct SnapshotSettings {
     pub history: Arc<dyn SealedFiles>,
 }
 
-/// Continues from the newest snapshot that is not damaged, and removes the others: they would count among those to keep. Returns
-/// what is on disk of append-only maps; `None` if the node takes no snapshots.
+impl SnapshotSettings {
+    /// The worker's part.
+    pub(crate) fn for_worker(&self) -> HistorySettings {
+        HistorySettings {
+            files: Arc::clone(&self.history),
+            snapshots_kept: self.kept,
+            memtable_bytes: self.interval.min(MEMTABLE_BYTES),
+        }
+    }
+}
+
+/// The size at which entries leave memory, in bytes. Larger memtables take more memory; smaller ones are merged more often.
+const MEMTABLE_BYTES: u64 = 32 << 20;
+
+/// Continues from the newest snapshot that is not damaged, and removes the others: they would count among those to keep.
 ///
 /// # Errors
-/// If the host cannot list its files. This says nothing about the snapshots.
+/// If the host cannot list its files, or the worker ends. This says nothing about the snapshots.
 pub fn restore(
     start: &mut Start,
+    worker: &mut Loader,
     snapshots: &StoredSnapshots,
     settings: Option<&SnapshotSettings>,
-) -> io::Result<Option<Store>> {
+) -> io::Result<()> {
     if let Some(settings) = settings {
         settings.history.list()?;
     }
     let indexes = snapshots.list()?;
-    for (place, index) in indexes.iter().copied().enumerate() {
-        let mut store = None;
-        let open = |manifest: &[u8]| match settings {
-            Some(settings) => {
-                let opened = store.insert(open(settings, manifest, indexes.len() - place - 1)?);
-                Ok(Some(opened.latest().get() as Arc<dyn DiskMaps>))
-            }
-            None if manifest.is_empty() => Ok(None),
-            None => Err(HistoryRefused::NoSnapshots),
-        };
-        match start.restore(snapshots.parts(index), open) {
+    for (older, index) in indexes.iter().copied().rev().enumerate().rev() {
+        worker.reset(older);
+        match start.restore_into(snapshots.parts(index), worker) {
             Ok(txid) => {
                 tracing::info!(%txid, "starting from a snapshot");
-                return Ok(store);
+                return Ok(());
             }
             Err(error) => {
+                worker.check()?;
                 let causes = std::iter::successors(error.source(), |cause| (*cause).source());
                 let cause = causes.last().map(ToString::to_string);
                 tracing::warn!(snapshot = %index, %error, cause, "removing a snapshot that is not usable");
@@ -125,24 +121,10 @@ pub fn restore(
     if !indexes.is_empty() {
         tracing::info!("applying the whole ledger, because no snapshot is usable");
     }
-    let opened = settings.map(|settings| open(settings, &[], 0)).transpose();
-    Ok(opened.unwrap_or_else(|error| {
+    worker.reset(0);
+    if let Err(error) = worker.finish(Seqno(0), &[], &[]) {
+        worker.check()?;
         tracing::warn!(%error, "history stays in memory");
-        None
-    }))
-}
-
-/// Why a node cannot continue with the files that a snapshot lists.
-#[derive(Debug, thiserror::Error)]
-enum HistoryRefused {
-    #[error(transparent)]
-    Manifest(#[from] ManifestRefused),
-    /// The files would be incomplete after the next restart.
-    #[error("snapshot_interval_mib is 0, so this node keeps history in memory")]
-    NoSnapshots,
-}
-
-fn open(settings: &SnapshotSettings, manifest: &[u8], older: usize) -> Result<Store, ManifestRefused> {
-    let snapshots = Snapshots { kept: settings.kept, older };
-    Store::open(Arc::clone(&settings.history), manifest, snapshots, synod_crypto::random_bytes())
+    }
+    Ok(())
 }

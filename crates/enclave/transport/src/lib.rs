@@ -4,13 +4,14 @@
 //! |---|---|
 //! | connections | [`Connections`] turns the host's messages into a [`Stream`] for each connection |
 //! | identity | [`Credentials`], [`server_config`] and [`client_config`] for TLS; [`Attester`] for evidence |
-//! | threads | [`TaskThread`] for async tasks, [`Pool`] for blocking jobs, [`ManagerPort`] to reach the node |
+//! | threads | [`TaskThread`] for async tasks, [`Pool`] for blocking jobs, [`ManagerPort`] to reach the node, [`Calls`] for its results |
 //! | time | [`Clock`] for the node, [`Calendar`] for certificates |
-//! | accounting | [`Quota`], [`ReadTime`], [`Counter`], [`Gauge`] |
+//! | accounting | [`Quota`], [`Counter`], [`Gauge`] |
 //!
 //! `synod-api` serves clients with these, and `synod-peers` serves other nodes. `synod-enclave` lists all threads and pools.
 
 mod attester;
+mod calls;
 mod clock;
 mod connections;
 mod counter;
@@ -19,21 +20,20 @@ mod lock;
 mod manager_port;
 mod pool;
 mod quota;
-mod read_time;
 mod scratch;
 mod stream;
 mod tasks;
 mod tls;
 
 pub use attester::Attester;
+pub use calls::{Call, Calls, Kept};
 pub use clock::{Calendar, Clock};
 pub use connections::{Connections, Incoming, Registration};
 pub use counter::{Counter, Gauge};
 pub use lock::Lock;
 pub use manager_port::{ManagerPort, ToManager};
-pub use pool::{Length, Pool, PoolTimer};
+pub use pool::{Length, Pool};
 pub use quota::{Permit, Quota};
-pub use read_time::{Foreground, ReadTime};
 pub use scratch::read_scratch;
 pub use stream::{HostSink, Stream};
 pub use tasks::{HANDSHAKE_TIME_MAX, TaskThread};

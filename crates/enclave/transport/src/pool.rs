@@ -8,19 +8,16 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Condvar, PoisonError};
-use std::time::{Duration, Instant};
 use std::{io, thread};
 
 use synod_types::ActorId;
-use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
 use crate::fair_queue::FairQueue;
 use crate::lock::Lock;
 
 struct Job {
-    /// The runtime that delivers its batch. Only short jobs extend a batch, so others have none.
-    batch_runtime: Option<Handle>,
+    length: Length,
     run: Box<dyn FnOnce() -> Delivery + Send>,
 }
 
@@ -107,17 +104,6 @@ impl Pool {
         turn: impl Send + 'static,
         job: impl FnOnce() -> T + Send + 'static,
     ) -> Option<T> {
-        self.run_with_length(actor, turn, Length::Unknown, job).await
-    }
-
-    /// Like [`Self::run`], for a job whose length is known.
-    pub async fn run_with_length<T: Send + 'static>(
-        &self,
-        actor: ActorId,
-        turn: impl Send + 'static,
-        length: Length,
-        job: impl FnOnce() -> T + Send + 'static,
-    ) -> Option<T> {
         let (sender, receiver) = oneshot::channel();
         let run = move || -> Delivery {
             let result = (!sender.is_closed()).then(job);
@@ -126,8 +112,13 @@ impl Pool {
                 let _ = sender.send(result);
             })
         };
-        self.push(actor, Job { batch_runtime: (length == Length::Short).then(Handle::current), run: Box::new(run) });
+        self.spawn(actor, Length::Unknown, run);
         receiver.await.ok()?
+    }
+
+    /// Queues a job of `actor`, which returns the function that delivers its result.
+    pub fn spawn(&self, actor: ActorId, length: Length, job: impl FnOnce() -> Delivery + Send + 'static) {
+        self.push(actor, Job { length, run: Box::new(job) });
     }
 
     fn push(&self, actor: ActorId, job: Job) {
@@ -158,9 +149,9 @@ impl Queue {
             batch.extend(catch_unwind(AssertUnwindSafe(job.run)));
             next = self.finish(actor);
             let extends_batch =
-                next.as_ref().is_some_and(|(other, job)| *other == actor && job.batch_runtime.is_some());
+                next.as_ref().is_some_and(|(other, job)| *other == actor && job.length == Length::Short);
             if !extends_batch || batch.len() >= BATCH_RESULTS_MAX {
-                deliver(std::mem::take(&mut batch), job.batch_runtime);
+                batch.drain(..).for_each(|delivery| delivery());
             }
             next = next.or_else(|| self.next());
         }
@@ -186,39 +177,6 @@ impl Queue {
             jobs = self.more.wait(jobs).unwrap_or_else(PoisonError::into_inner);
             jobs.idle -= 1;
         }
-    }
-}
-
-/// Delivers several results from within the runtime of their requests. From outside, each would wake the runtime's thread, which then
-/// preempts this one.
-fn deliver(batch: Vec<Delivery>, runtime: Option<Handle>) {
-    let runtime = runtime.filter(|_| batch.len() > 1);
-    let run = || batch.into_iter().for_each(|delivery| delivery());
-    match runtime {
-        Some(runtime) => drop(runtime.spawn(async { run() })),
-        None => run(),
-    }
-}
-
-/// Pads lookups by blocking their thread of the pool. If the thread went on, the start of the client's next read would
-/// reveal the end of this one.
-#[derive(Debug)]
-pub struct PoolTimer(Instant);
-
-impl PoolTimer {
-    /// A timer that starts now.
-    pub fn start() -> Self {
-        Self(Instant::now())
-    }
-}
-
-impl synod_kv::Timer for PoolTimer {
-    fn now(&self) -> Duration {
-        self.0.elapsed()
-    }
-
-    fn sleep(&self, duration: Duration) {
-        thread::sleep(duration);
     }
 }
 

@@ -13,7 +13,7 @@ fn job(run: impl FnOnce() + Send + 'static) -> Job {
         run();
         Box::new(|| ())
     };
-    Job { batch_runtime: None, run: Box::new(run) }
+    Job { length: Length::Unknown, run: Box::new(run) }
 }
 
 /// A pool of one thread, which is busy until the sender is dropped.
@@ -69,25 +69,21 @@ fn actors_with_many_jobs_do_not_delay_others() {
     assert_eq!(log.iter().collect::<Vec<_>>(), ["one", "other", "two", "three"]);
 }
 
-/// Queues the jobs at once. Returns the order in which they run (`r`) and deliver (`d`, or `D` from within the runtime).
+/// Queues the jobs at once. Returns the order in which they run (`r`) and deliver (`d`).
 async fn order(jobs: &[(ActorId, Length)]) -> String {
     let (pool, release) = busy_pool();
     let (log, mut logged) = tokio::sync::mpsc::unbounded_channel();
-    let (unfinished, finished) = channel::<()>();
     // It separates the jobs from the one that keeps the pool busy.
     pool.push(ActorId([9; 32]), job(|| ()));
     for (actor, length) in jobs {
-        let (log, unfinished) = (log.clone(), unfinished.clone());
+        let log = log.clone();
         let run = move || -> Delivery {
             log.send('r').unwrap();
-            drop(unfinished);
-            Box::new(move || log.send(if Handle::try_current().is_ok() { 'D' } else { 'd' }).unwrap())
+            Box::new(move || log.send('d').unwrap())
         };
-        pool.push(*actor, Job { batch_runtime: (*length == Length::Short).then(Handle::current), run: Box::new(run) });
+        pool.push(*actor, Job { length: *length, run: Box::new(run) });
     }
-    drop((log, unfinished, release));
-    // This blocks the runtime, so it delivers only after all jobs have run.
-    assert!(finished.recv().is_err());
+    drop((log, release));
     let mut order = String::new();
     while let Some(step) = logged.recv().await {
         order.push(step);
@@ -99,7 +95,7 @@ async fn order(jobs: &[(ActorId, Length)]) -> String {
 async fn results_wait_only_for_short_jobs_of_their_actor() {
     let (short, long) = ((ACTOR, Length::of_plan(450)), (ACTOR, Length::of_plan(4 << 10)));
     assert_eq!(order(&[short]).await, "rd");
-    assert_eq!(order(&[short; 3]).await, "rrrDDD");
+    assert_eq!(order(&[short; 3]).await, "rrrddd");
     assert_eq!(order(&[short, long]).await, "rdrd");
     assert_eq!(order(&[short, (ActorId([2; 32]), Length::Short)]).await, "rdrd");
 }
@@ -107,21 +103,30 @@ async fn results_wait_only_for_short_jobs_of_their_actor() {
 #[tokio::test]
 async fn batches_of_results_are_limited() {
     let order = order(&[(ACTOR, Length::Short); BATCH_RESULTS_MAX + 1]).await;
-    assert_eq!((order.matches('D').count(), order.matches('d').count()), (BATCH_RESULTS_MAX, 1));
+    assert_eq!(order, "r".repeat(BATCH_RESULTS_MAX) + &"d".repeat(BATCH_RESULTS_MAX) + "rd");
 }
 
 #[tokio::test]
-async fn batches_release_the_turns_of_failed_jobs() {
+async fn failed_jobs_release_their_turns() {
     let (pool, release) = busy_pool();
     let turns = Arc::new(Semaphore::new(4));
     let [first, panicked, cancelled, last] = [0, 1, 2, 3].map(|number| {
         let turn = Arc::clone(&turns).try_acquire_owned().unwrap();
         let job = move || assert_ne!(number, 1, "as asked");
-        let mut result = Box::pin(pool.run_with_length(ACTOR, turn, Length::Short, job));
+        let mut result = Box::pin(pool.run(ACTOR, turn, job));
         assert!(result.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
         result
     });
     drop((cancelled, release));
     assert_eq!([first.await, panicked.await, last.await], [Some(()), None, Some(())]);
     assert!(turns.acquire_many(4).await.is_ok());
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn only_the_background_has_low_priority() {
+    let niceness = || rustix::process::getpriority_process(None).unwrap();
+    let background = Pool::start_background("test", 1, 1).unwrap();
+    assert_eq!(background.run(ACTOR, (), niceness).await, Some((niceness() + Pool::BACKGROUND_NICENESS).min(19)));
+    assert_eq!(Pool::start("test", 1).unwrap().run(ACTOR, (), niceness).await, Some(niceness()));
 }

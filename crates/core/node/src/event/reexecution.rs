@@ -9,7 +9,7 @@ use synod_ledger::{BlockHeader, BlockKind, CallRecord, Content, SealedBlock, ada
 use synod_types::boundary::LogRecord;
 use synod_types::{Encode, NodeId, Seqno, TxId};
 use synod_worker::{
-    ActorFacts, ActorKind, BlockEnv, Call, Configure, Inconclusive, Outcome, Reexecutor, WorkerSnapshot,
+    ActorFacts, ActorKind, Apply, BlockEnv, Call, Configure, Inconclusive, Outcome, Reexecutor, WorkerSnapshot,
 };
 
 use crate::event::Event;
@@ -64,17 +64,27 @@ impl Reexecution {
 
     /// Executes the blocks. Send the returned event to the node.
     pub fn run(self, reexecutor: &mut Reexecutor, base: Option<WorkerSnapshot>) -> Event {
+        let Some(base) = base else { return self.skip() };
+        reexecutor.reset(base);
+        let event = self.run_on(reexecutor);
+        // An old state keeps memory and files.
+        reexecutor.reset(WorkerSnapshot::default());
+        event
+    }
+
+    /// Like [`Self::run`], with an executor that has the state after [`Self::base`].
+    pub fn run_on(self, executor: &mut dyn BlockExecutor) -> Event {
         let mut result = Reexecuted { purpose: self.purpose, confirmed: 0, invalid: Vec::new() };
-        if let Some(base) = base {
-            reexecutor.reset(base);
-            self.run_steps(reexecutor, &mut result);
-            // An old state keeps memory and files.
-            reexecutor.reset(WorkerSnapshot::default());
-        }
+        self.run_steps(executor, &mut result);
         Event::Reexecuted(result)
     }
 
-    fn run_steps(&self, reexecutor: &mut Reexecutor, result: &mut Reexecuted) {
+    /// The event if that state is not available: nothing is confirmed, and no node is accused.
+    pub fn skip(self) -> Event {
+        Event::Reexecuted(Reexecuted { purpose: self.purpose, confirmed: 0, invalid: Vec::new() })
+    }
+
+    fn run_steps(&self, reexecutor: &mut dyn BlockExecutor, result: &mut Reexecuted) {
         for (place, Step { record, content, is_checked }) in self.steps.iter().enumerate() {
             let block = decode(record).expect("the node has checked the block");
             let Some(readable) = content.clone().or_else(|| self.open(&block)) else { return };
@@ -99,6 +109,32 @@ impl Reexecution {
     }
 }
 
+/// A [`Reexecutor`], in this process or in another. The methods are the same.
+pub trait BlockExecutor {
+    /// See [`Reexecutor::execute`].
+    fn execute(&mut self, env: BlockEnv, calls: Vec<Call>) -> Result<Vec<Outcome>, Inconclusive>;
+
+    /// See [`Reexecutor::configure`].
+    fn configure(&mut self, configure: Configure) -> Result<Vec<Outcome>, Inconclusive>;
+
+    /// See [`Reexecutor::apply`].
+    fn apply(&mut self, apply: &Apply);
+}
+
+impl BlockExecutor for Reexecutor {
+    fn execute(&mut self, env: BlockEnv, calls: Vec<Call>) -> Result<Vec<Outcome>, Inconclusive> {
+        Self::execute(self, env, &calls)
+    }
+
+    fn configure(&mut self, configure: Configure) -> Result<Vec<Outcome>, Inconclusive> {
+        Self::configure(self, configure)
+    }
+
+    fn apply(&mut self, apply: &Apply) {
+        Self::apply(self, apply);
+    }
+}
+
 /// A transaction whose record differs from the result of its call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Difference {
@@ -113,7 +149,7 @@ pub struct Difference {
 /// # Errors
 /// If a difference would not prove that the leader has lied.
 pub(crate) fn first_difference(
-    reexecutor: &mut Reexecutor,
+    reexecutor: &mut dyn BlockExecutor,
     adapters: &[String],
     header: &BlockHeader,
     content: &Content,
@@ -137,7 +173,7 @@ pub(crate) fn first_difference(
                     input: call.input.clone(),
                 }
             });
-            reexecutor.execute(env, &calls.collect::<Vec<_>>())?
+            reexecutor.execute(env, calls.collect())?
         }
     };
     Ok((0..).zip(&recorded).find_map(|(place, (request, call))| {

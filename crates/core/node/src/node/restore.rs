@@ -1,13 +1,14 @@
 //! Continues a start from a snapshot.
 
+use std::error::Error;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use synod_consensus::Restored;
-use synod_kv::{DiskMaps, State};
+use synod_kv::{DiskMaps, Entry, StateBuilder};
 use synod_ledger::Checkpoint;
 use synod_types::boundary::EntryKind;
-use synod_types::{Decode, Digest, TxId, Untrusted};
+use synod_types::{ActorId, Decode, Digest, Seqno, TxId, Untrusted};
 use synod_worker::{ToWorker, WorkerSnapshot};
 
 use crate::event::{Action, GovernanceCommitted, RestoredHistory};
@@ -17,7 +18,7 @@ use crate::node::recover::entry;
 use crate::node::start::Start;
 use crate::resume::Disk;
 use crate::snapshot::digest::state_digest;
-use crate::snapshot::{FORMAT, NodeState, SnapshotRefused, parts};
+use crate::snapshot::{FORMAT, MapsSink, NodeState, SnapshotRefused, parts};
 
 impl Start {
     /// Continues from a snapshot instead of the genesis block. Call it before [`Start::push`], which then ignores all records
@@ -32,9 +33,26 @@ impl Start {
         open: impl FnOnce(&[u8]) -> Result<Option<Arc<dyn DiskMaps>>, F>,
     ) -> Result<TxId, SnapshotRefused>
     where
-        E: std::error::Error + Send + Sync + 'static,
-        F: std::error::Error + Send + Sync + 'static,
+        E: Error + Send + Sync + 'static,
+        F: Error + Send + Sync + 'static,
     {
+        let mut maps =
+            LocalMaps { entries: StateBuilder::default(), open: Some(open), worker: WorkerSnapshot::default() };
+        let txid = self.restore_into(parts, &mut maps)?;
+        // Between `Action::Restored` and `Action::Committed`.
+        self.node.cx.actions.insert(1, Action::Worker(ToWorker::Restore(maps.worker)));
+        Ok(txid)
+    }
+
+    /// Like [`Self::restore`], for a worker in another process: its state goes to `maps`, and into no action.
+    ///
+    /// # Errors
+    /// As [`Self::restore`]. Only `maps` has changed then.
+    pub fn restore_into<E: Error + Send + Sync + 'static>(
+        &mut self,
+        parts: impl IntoIterator<Item = Result<Untrusted<Bytes>, E>>,
+        maps: &mut dyn MapsSink,
+    ) -> Result<TxId, SnapshotRefused> {
         let genesis = self.node.cx.log.chain.committed();
         let seals = &self.node.cx.log.seals;
         let keys = |check| seals.ring.find(check).map(|session| seals.network_keys(session));
@@ -45,22 +63,21 @@ impl Start {
         let Some(current) = session_keys.last().cloned() else { return Err(parts.damaged()) };
 
         let mut requests = self.node.requests.table.emptied(&state.requesters);
-        let (mut tables, mut maps) = (State::default(), State::default());
+        let mut tables = StateBuilder::default();
         let mut manifest = Vec::new();
         let mut read = |part: &[u8], is_last| {
             if is_last {
                 manifest = part.to_vec();
                 return Ok(());
             }
-            Ok(parts::read(part, state.payers.len(), &mut requests, (&mut tables, &mut maps))?)
+            Ok(parts::read(part, state.payers.len(), &mut requests, &mut tables, maps)?)
         };
         while parts.next(&mut read)?.is_some() {}
+        let tables = tables.finish();
         let governance = GovernanceTables::of(tables.clone())?;
-        let digest = state_digest(&state, &requests.committed(0), &tables, &maps);
+        let maps = maps.finish(state.tip.seqno, &state.payers, &manifest).map_err(SnapshotRefused::History)?;
+        let digest = state_digest(&state, &requests.committed(0), &tables, maps);
         let checkpoint = Checkpoint { index: state.tip.index, format: FORMAT, digest, size: parts.size() };
-        if let Some(disk_maps) = open(&manifest).map_err(|error| SnapshotRefused::History(Box::new(error)))? {
-            maps = maps.with_disk_maps(disk_maps);
-        }
 
         let NodeState { tip, services, history, prefix, .. } = state;
         let link = Arc::new(seals.history_key(&session_keys[0]).link(current.epoch));
@@ -107,8 +124,6 @@ impl Start {
         // Those of the genesis block.
         self.node.cx.actions.clear();
         self.node.cx.actions.push_back(Action::Restored(Box::new(restored)));
-        let worker = WorkerSnapshot { seqno: position.tip.seqno, state: maps, payers: state.payers };
-        self.node.cx.actions.push_back(Action::Worker(ToWorker::Restore(worker)));
         let txid = history.committed();
         self.node.cx.actions.push_back(Action::Committed { txid, time: position.tip.time });
         self.node.cx.log.services = services;
@@ -124,5 +139,36 @@ impl Start {
         self.restored = Restored::after(prefix);
         self.snapshot = Some(txid);
         Ok(txid)
+    }
+}
+
+/// Builds the worker's state in this process.
+struct LocalMaps<O> {
+    entries: StateBuilder,
+    open: Option<O>,
+    worker: WorkerSnapshot,
+}
+
+impl<O, F> MapsSink for LocalMaps<O>
+where
+    O: FnOnce(&[u8]) -> Result<Option<Arc<dyn DiskMaps>>, F>,
+    F: Error + Send + Sync + 'static,
+{
+    fn insert(&mut self, entry: Entry<'_>) {
+        self.entries.insert(entry);
+    }
+
+    fn finish(
+        &mut self,
+        seqno: Seqno,
+        payers: &[ActorId],
+        manifest: &[u8],
+    ) -> Result<Digest, Box<dyn Error + Send + Sync>> {
+        let mut state = std::mem::take(&mut self.entries).finish();
+        if let Some(disk_maps) = self.open.take().expect("a snapshot ends once")(manifest)? {
+            state = state.with_disk_maps(disk_maps);
+        }
+        self.worker = WorkerSnapshot { seqno, state, payers: payers.to_vec() };
+        Ok(self.worker.state.digest())
     }
 }

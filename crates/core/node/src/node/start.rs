@@ -47,6 +47,7 @@ use crate::reads::Reads;
 use crate::requests::Requests;
 use crate::resume::{Disk, Promises, Resuming};
 use crate::snapshot::Schedule;
+use crate::types::CommitPoint;
 
 /// The configuration of a node.
 pub struct Config {
@@ -287,6 +288,17 @@ impl Start {
         }
         self.snapshot = None;
         Ok(())
+    }
+
+    /// Applies the entries up to `index`, which a running node has committed. Compare the [`Self::commit_point`] afterwards.
+    pub fn commit_through(&mut self, index: LogIndex) {
+        self.restored.committed_through(index);
+        self.commit_known();
+    }
+
+    /// The last entry that is known to be committed.
+    pub fn commit_point(&self) -> CommitPoint {
+        self.node.commit_point()
     }
 
     /// Applies all entries that are known to be committed.

@@ -11,8 +11,8 @@ use crate::requests::table::ExecutedRequests;
 ///
 /// It excludes entries of append-only maps, which no transaction reads, and who pays for an entry. The latter can differ, because a leader
 /// charges the calls of a block one by one. Only its own decisions about quotas depend on that.
-pub fn state_digest(state: &NodeState, requests: &ExecutedRequests, tables: &State, maps: &State) -> Digest {
-    sha256(&[&shared_part(state), &requests_digest(requests).0, &tables.digest().0, &maps.digest().0])
+pub fn state_digest(state: &NodeState, requests: &ExecutedRequests, tables: &State, maps: Digest) -> Digest {
+    sha256(&[&shared_part(state), &requests_digest(requests).0, &tables.digest().0, &maps.0])
 }
 
 /// Each node has its own numbers for actors, so their IDs count.

@@ -14,6 +14,7 @@
 mod copy;
 pub mod digest;
 mod header;
+mod maps;
 pub mod parts;
 mod schedule;
 
@@ -25,7 +26,7 @@ use digest::state_digest;
 use header::Header;
 use synod_consensus::LogPrefix;
 use synod_crypto::{NetworkKeys, NodeKey, SALT_SIZE, ServiceKey};
-use synod_kv::{EntryRefused, State};
+use synod_kv::EntryRefused;
 use synod_ledger::{Checkpoint, KeyHistory, ServiceIdentity, Tip};
 use synod_types::codec::DecodeReason;
 use synod_types::{ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, LogIndex, Time, TxId};
@@ -41,6 +42,7 @@ use crate::requests::table::ExecutedRequests;
 
 pub use copy::{ReceivedState, SnapshotCopy, open_snapshot};
 pub use header::PublicState;
+pub use maps::{MapsEnd, MapsSink, MapsSource};
 pub use schedule::Schedule;
 
 /// The state of a node after a committed block, without its worker. Cheap to create.
@@ -133,13 +135,27 @@ impl Snapshot {
     /// If `worker` is not the state after the same block.
     pub fn seal<E>(
         &self,
-        worker: &WorkerSnapshot,
+        mut worker: &WorkerSnapshot,
+        events: Vec<u8>,
+        write: impl FnMut(Bytes) -> Result<(), E>,
+    ) -> Result<Checkpoint, E> {
+        assert!(worker.seqno == self.position.tip.seqno, "both parts of a snapshot are of one block");
+        self.seal_from(&mut worker, events, write)
+    }
+
+    /// Like [`Self::seal`], with the maps of a worker in another process.
+    ///
+    /// # Errors
+    /// The first error of `maps` or `write`.
+    pub fn seal_from<E>(
+        &self,
+        maps: &mut dyn MapsSource<E>,
         events: Vec<u8>,
         mut write: impl FnMut(Bytes) -> Result<(), E>,
     ) -> Result<Checkpoint, E> {
-        assert!(worker.seqno == self.position.tip.seqno, "both parts of a snapshot are of one block");
-        let (tip, tables) = (&self.position.tip, [&self.position.tables, &worker.state]);
-        let (state, mut size) = (self.state(worker), 0);
+        let Position { tip, tables, .. } = &self.position;
+        let state = self.state(maps.payers());
+        let mut size = 0;
         let write = |part: Bytes| {
             size += part.len() as u64;
             write(part)
@@ -147,13 +163,13 @@ impl Snapshot {
         let mut parts = parts::Writer::begin(&state, &self.keys, self.position.sealer.node_key(), self.salt, write)?;
         parts.write(events)?;
         parts.requests(&self.requests)?;
-        parts.entries(tables.into_iter().flat_map(State::entries))?;
-        parts.finish(&worker.state.manifest())?;
-        let digest = state_digest(&state, &self.requests, &self.position.tables, &worker.state);
+        let maps = parts.entries(tables, maps)?;
+        parts.finish(&maps.manifest)?;
+        let digest = state_digest(&state, &self.requests, tables, maps.digest);
         Ok(Checkpoint { index: tip.index, format: FORMAT, digest, size })
     }
 
-    fn state(&self, worker: &WorkerSnapshot) -> NodeState {
+    fn state(&self, payers: &[ActorId]) -> NodeState {
         let Position { tip, settings, epoch, epochs, age, announced, .. } = &self.position;
         NodeState {
             tip: tip.clone(),
@@ -167,7 +183,7 @@ impl Snapshot {
             key_records: self.key_records.clone(),
             history: self.history.clone(),
             prefix: self.prefix.clone(),
-            payers: worker.payers.clone(),
+            payers: payers.to_vec(),
             requesters: self.requests.actors.clone(),
             announced: *announced,
             grown: self.grown,

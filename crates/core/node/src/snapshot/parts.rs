@@ -16,14 +16,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use synod_crypto::{NetworkKeys, NodeKey, SALT_SIZE, SealingKey, sha256};
-use synod_kv::{Entry, Key, MapName, Payer, State, Stored, Value};
+use synod_kv::{Entry, State, StateBuilder};
 use synod_types::codec::DecodeReason;
-use synod_types::limits::{KEY_BYTES_MAX, MAP_NAME_BYTES_MAX, VALUE_BYTES_MAX};
-use synod_types::{Decode, DecodeError, Decoder, Digest, Encode, Encoder, Seqno, Untrusted};
+use synod_types::{Decode, DecodeError, Decoder, Digest, Encode, Encoder, Untrusted};
 use zeroize::Zeroizing;
 
 use super::header::{Header, PublicState};
-use super::{NodeState, SnapshotRefused};
+use super::{MapsEnd, MapsSink, MapsSource, NodeState, SnapshotRefused};
 use crate::requests::table::{ExecutedRequests, Known, RequestKey, RequestTable};
 
 /// The size at which a part is sealed: small enough to take little memory, and large enough for fast writes.
@@ -94,22 +93,21 @@ impl<E, W: FnMut(Bytes) -> Result<(), E>> Writer<W> {
         self.write(part.finish())
     }
 
-    /// Writes the entries of all maps.
-    pub fn entries<'s>(&mut self, entries: impl Iterator<Item = Entry<'s>>) -> Result<(), E> {
-        let (mut part, mut last) = (begin(ENTRIES), None);
-        for Entry { map, key, version, payer, value } in entries {
-            let is_new = last.replace(map) != Some(map);
-            is_new.then_some(map.as_bytes()).map(Bytes::copy_from_slice).encode(&mut part);
-            part.bytes(key);
-            version.encode(&mut part);
-            payer.0.encode(&mut part);
-            part.bytes(value);
+    /// Writes the entries of governance, then those of the worker.
+    pub fn entries(&mut self, tables: &State, maps: &mut dyn MapsSource<E>) -> Result<MapsEnd, E> {
+        let mut part = begin(ENTRIES);
+        let mut last_map = String::new();
+        let mut write = |entry: Entry<'_>| {
+            entry.encode(&mut last_map, &mut part);
             if part.size() >= PART_BYTES {
                 self.write(std::mem::replace(&mut part, begin(ENTRIES)).finish())?;
-                last = None;
+                last_map.clear();
             }
-        }
-        self.write(part.finish())
+            Ok(())
+        };
+        tables.entries().try_for_each(&mut write)?;
+        let end = maps.for_each(&mut write)?;
+        self.write(part.finish()).map(|()| end)
     }
 
     /// Ends the snapshot with a [manifest](synod_kv::DiskMaps::manifest).
@@ -129,53 +127,41 @@ pub fn read(
     part: &[u8],
     payers: usize,
     requests: &mut RequestTable,
-    (tables, maps): (&mut State, &mut State),
+    tables: &mut StateBuilder,
+    maps: &mut dyn MapsSink,
 ) -> Result<(), DecodeError> {
     let input = &mut Decoder::new(part);
-    let kind = u8::decode(input)?;
-    let mut map = None;
-    while !input.rest().is_empty() {
-        match kind {
-            REQUESTS => {
-                let age = Duration::from_micros(u64::decode(input.reading("requests"))?);
-                let count = input.count(usize::MAX)?;
-                let actors = requests.actors();
-                let executed = (0..count).map(|_| {
-                    let key = RequestKey::decode(input)?;
-                    if key.actor() >= actors {
-                        return Err(input.error(DecodeReason::ValueNotAllowed));
-                    }
-                    Ok((key, Known::decode(input)?))
-                });
-                requests.push(age, executed.collect::<Result<Vec<_>, DecodeError>>()?);
-            }
-            ENTRIES => {
-                let (name, key, stored) = entry(input)?;
-                if stored.payer.0 as usize > payers {
-                    return Err(input.error(DecodeReason::ValueNotAllowed));
+    match u8::decode(input)? {
+        REQUESTS => read_requests(input, requests),
+        ENTRIES => Entry::decode_all(input.rest()).try_for_each(|entry| {
+            match entry? {
+                entry if entry.payer.0 as usize > payers => {
+                    return Err(input.reading("payer").error(DecodeReason::ValueNotAllowed));
                 }
-                map = name.or(map);
-                let map = map.as_ref().ok_or_else(|| input.error(DecodeReason::ValueNotAllowed))?;
-                let state = if map.as_str().starts_with(GOVERNANCE) { &mut *tables } else { &mut *maps };
-                state.insert(map, key, stored);
+                entry if entry.map.starts_with(GOVERNANCE) => tables.insert(entry),
+                entry => maps.insert(entry),
             }
-            _ => return Err(input.error(DecodeReason::ValueNotAllowed)),
-        }
+            Ok(())
+        }),
+        _ => Err(input.error(DecodeReason::ValueNotAllowed)),
     }
-    Ok(())
 }
 
-fn entry(input: &mut Decoder<'_>) -> Result<(Option<MapName>, Key, Stored), DecodeError> {
-    let name = match bool::decode(input.reading("entry"))? {
-        true => {
-            let name = MapName::new(input.text(MAP_NAME_BYTES_MAX)?);
-            Some(name.map_err(|_| input.error(DecodeReason::ValueNotAllowed))?)
-        }
-        false => None,
-    };
-    let key = Key::new(input.bytes(KEY_BYTES_MAX)?);
-    let (version, payer) = (Seqno::decode(input)?, Payer(u32::decode(input)?));
-    Ok((name, key, Stored { version, payer, value: Value::new(input.bytes(VALUE_BYTES_MAX)?) }))
+fn read_requests(input: &mut Decoder<'_>, requests: &mut RequestTable) -> Result<(), DecodeError> {
+    while !input.rest().is_empty() {
+        let age = Duration::from_micros(u64::decode(input.reading("requests"))?);
+        let count = input.count(usize::MAX)?;
+        let actors = requests.actors();
+        let executed = (0..count).map(|_| {
+            let key = RequestKey::decode(input)?;
+            if key.actor() >= actors {
+                return Err(input.error(DecodeReason::ValueNotAllowed));
+            }
+            Ok((key, Known::decode(input)?))
+        });
+        requests.push(age, executed.collect::<Result<Vec<_>, DecodeError>>()?);
+    }
+    Ok(())
 }
 
 /// Ages are differences of ledger times, which are in microseconds.

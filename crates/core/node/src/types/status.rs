@@ -1,7 +1,7 @@
 //! A node's status: its role, its progress, and whether it serves clients.
 
 use synod_governance::entries::Pause;
-use synod_types::{Epoch, NodeId, TxId, View};
+use synod_types::{Digest, Epoch, LogIndex, NodeId, Seqno, TxId, View};
 
 use super::Refusal;
 
@@ -87,4 +87,15 @@ pub enum Availability {
     GovernanceOnly(Refusal),
     /// Members have removed the node. It no longer receives their decisions.
     Removed,
+}
+
+/// A committed entry. It determines the whole history up to it, and so the state.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct CommitPoint {
+    /// Its index.
+    pub index: LogIndex,
+    /// The hash chain over all entries up to it.
+    pub chain: Digest,
+    /// The last transaction up to it.
+    pub seqno: Seqno,
 }

@@ -1,6 +1,7 @@
 //! Which requests a node takes: whether it serves clients at all, and the quotas of each actor.
 
 pub mod serving;
+pub mod worker_turns;
 
 use std::sync::Arc;
 
@@ -9,6 +10,7 @@ use synod_transport::{Permit, Quota};
 use synod_types::{ActorId, limits};
 
 use crate::admission::serving::Serving;
+use crate::admission::worker_turns::TurnsByActor;
 use crate::http::error::Failure;
 use crate::purpose::Purpose;
 
@@ -16,6 +18,8 @@ use crate::purpose::Purpose;
 pub struct Admission {
     /// Whether this node serves clients.
     pub serving: Serving,
+    /// Limits the long jobs at the worker.
+    pub(crate) worker_turns: TurnsByActor,
     /// Quotas of application sessions.
     applications: Quotas,
     /// Quotas of governance sessions.
@@ -28,6 +32,7 @@ impl Default for Admission {
     fn default() -> Self {
         Self {
             serving: Serving::default(),
+            worker_turns: TurnsByActor::default(),
             applications: Quotas::new(BODIES_BYTES_MAX, BODIES_BYTES_PER_ACTOR_MAX),
             governance_sessions: Quotas::new(GOVERNANCE_BODIES_BYTES_MAX, GOVERNANCE_BODIES_BYTES_PER_ACTOR_MAX),
             governance_reads: Quota::new(GOVERNANCE_READS_MAX, GOVERNANCE_READS_PER_ACTOR_MAX),

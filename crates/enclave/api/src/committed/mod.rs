@@ -7,12 +7,11 @@ pub mod governance_tables;
 pub mod views;
 pub mod waits;
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
-use synod_lsm::Latest;
+use synod_jail::WorkerHandle;
 use synod_transport::{Calendar, Lock};
 use synod_types::{Seqno, Time, TxId, View};
-use synod_worker::{Committed, Reader};
 
 use crate::committed::actors::Actors;
 use crate::committed::governance::GovernanceApi;
@@ -22,8 +21,8 @@ use crate::committed::waits::{Expired, Waits};
 
 /// What the network has committed, as far as this node has applied it. Shared between threads.
 pub struct CommittedState {
-    /// Committed snapshots and the adapters' frontends.
-    pub reader: Reader,
+    /// The adapters and their state.
+    pub worker: WorkerHandle,
     /// The actors that may send requests.
     pub(crate) actors: Actors,
     /// The governance tables.
@@ -35,26 +34,30 @@ pub struct CommittedState {
     /// Governance events and the transaction ids of governance transactions.
     pub governance: GovernanceApi,
     /// Requests that wait for a snapshot.
-    pub waits: Waits,
+    pub(crate) waits: Arc<Waits>,
     /// The views of committed transactions, updated for every block before its snapshot is published.
     pub views: Views,
-    /// The files with history, if this node moves any to disk.
-    pub history: OnceLock<Latest>,
 }
 
 impl CommittedState {
     /// Creates the state before the first transaction.
-    pub fn new(reader: Reader, calendar: Calendar, governance: GovernanceApi) -> Self {
+    pub fn new(worker: WorkerHandle, calendar: Calendar, governance: GovernanceApi) -> Self {
+        let waits = Arc::<Waits>::default();
+        let waiting = Arc::clone(&waits);
+        worker.on_published(move |seqno| {
+            if waiting.any_reached(seqno) {
+                waiting.publish(seqno);
+            }
+        });
         Self {
-            reader,
+            worker,
             actors: Actors::default(),
             tables: GovernanceTables::default(),
             calendar,
             certificates: Arc::default(),
             governance,
-            waits: Waits::default(),
+            waits,
             views: Views::new(VIEWS_MAX),
-            history: OnceLock::new(),
         }
     }
 
@@ -64,16 +67,19 @@ impl CommittedState {
         self.calendar.note(time);
     }
 
-    /// The latest committed snapshot, and the id of its last transaction.
-    pub(crate) fn snapshot(&self) -> (Arc<Committed>, TxId) {
-        let latest = self.reader.latest();
-        let txid = self.views.txid(latest.seqno).unwrap_or(TxId::new(View(0), latest.seqno));
-        (latest, txid)
+    /// The id of the last transaction that reads see.
+    pub(crate) fn latest(&self) -> TxId {
+        self.txid(self.latest_seqno())
+    }
+
+    /// The id of a transaction that was published a moment ago.
+    pub(crate) fn txid(&self, seqno: Seqno) -> TxId {
+        self.views.txid(seqno).unwrap_or(TxId::new(View(0), seqno))
     }
 
     /// The last transaction in the latest committed snapshot.
     pub(crate) fn latest_seqno(&self) -> Seqno {
-        self.reader.latest().seqno
+        self.worker.published()
     }
 
     /// Completes when `seqno` is published.

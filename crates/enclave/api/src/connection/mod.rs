@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use tokio::sync::Semaphore;
 
+use crate::admission::worker_turns::WorkerTurns;
 use crate::connection::answers::Answers;
 use crate::connection::writes::{Order, Writes};
 use crate::identity::AuthenticatedClient;
@@ -30,6 +31,8 @@ pub struct Connection {
     pub plans: Arc<Semaphore>,
     /// Limits the reads in the thread pool.
     pub reads: Arc<Semaphore>,
+    /// Limits the jobs of all connections of the actor.
+    pub actor_turns: WorkerTurns,
 }
 
 impl Connection {
@@ -40,6 +43,7 @@ impl Connection {
             answers: Answers::new(client.actor(), Arc::clone(service.admission.backlogs(purpose))),
             plans: Arc::new(Semaphore::new(POOL_PLANS_MAX)),
             reads: Arc::new(Semaphore::new(POOL_READS_MAX)),
+            actor_turns: service.admission.worker_turns.of(client.actor()),
             service,
             client,
             purpose,

@@ -38,7 +38,7 @@ impl GovernanceQuery {
     /// of milliseconds.
     pub fn answer(&self, service: &Service, reader: &ActorId) -> (Reply, TxId) {
         // Read in this order: governance transactions reach the tables before their snapshot is published.
-        let (_, published) = service.committed.snapshot();
+        let published = service.committed.latest();
         let snapshot = service.committed.tables.latest();
         let reply = self.reply(service, &snapshot, reader);
         let reply = reply.unwrap_or_else(|unreadable| governance_refusal(&unreadable.into()));

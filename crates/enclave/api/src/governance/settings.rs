@@ -10,20 +10,12 @@ use synod_attest::VendorRoots;
 use synod_governance::document::{Change, dry_run};
 use synod_governance::statement::{proposal_digest, proposed};
 use synod_governance::{Action, ActionReason, Env, Read, Reason, Refused, SetAdapter, Tables};
+use synod_jail::block_on;
 use synod_node::governance_refusal;
-use synod_worker::{Plan, Reply, Then};
+use synod_worker::Reply;
 
 use crate::committed::governance_tables::GovernanceSnapshot;
 use crate::service::Service;
-
-/// Plans a governance request that may be a proposal: submits it, unless an adapter rejects its settings. May take
-/// some tens of milliseconds.
-pub fn plan(service: &Service, request: Bytes) -> Plan {
-    match refusal(service, &request) {
-        Some(reply) => Plan::Answer(reply),
-        None => Plan::Execute { calls: vec![request], then: Then::Reply },
-    }
-}
 
 /// Dry-runs these actions. Returns the changes, or every reason against them, from governance and adapters. May take
 /// some tens of milliseconds.
@@ -57,8 +49,8 @@ pub fn next_env(service: &Service, snapshot: &GovernanceSnapshot) -> Env {
 }
 
 /// The response to a proposal whose settings an adapter rejects. Proposals that already exist are submitted, and get
-/// the response of the existing one.
-fn refusal(service: &Service, request: &[u8]) -> Option<Reply> {
+/// the response of the existing one. May take some tens of milliseconds.
+pub fn refusal(service: &Service, request: &[u8]) -> Option<Reply> {
     let body = proposed(request).filter(|body| body.actions.iter().any(|action| settings_of(action).is_some()))?;
     let snapshot = service.committed.tables.latest();
     let digest = proposal_digest(&service.committed.governance.network, &body);
@@ -75,12 +67,10 @@ fn refusal(service: &Service, request: &[u8]) -> Option<Reply> {
 fn refused(service: &Service, protocol: u32, actions: &[Action]) -> Vec<ActionReason> {
     let settings = actions.iter().enumerate().filter_map(|(place, action)| Some((place, settings_of(action)?)));
     let reason = |(place, set): (usize, &SetAdapter)| {
-        let why = match service.committed.reader.protocol_needed(set.name.as_str(), &set.settings) {
-            needed if needed > protocol => {
-                format!("they need protocol {needed}: upgrade all nodes, and raise it first with set_protocol")
-            }
-            _ => service.committed.reader.try_settings(set.name.as_str(), &set.settings).err()?.reason,
-        };
+        let worker = &service.committed.worker;
+        let tried =
+            worker.try_settings(worker.find(set.name.as_str())?, Bytes::copy_from_slice(&set.settings), protocol);
+        let why = block_on(tried).unwrap_or_else(|failed| Some(format!("they could not be checked: {failed}")))?;
         Some(ActionReason { action: Some(place), reason: Reason::AdapterRefuses { name: set.name.clone(), why } })
     };
     settings.filter_map(reason).collect()

@@ -18,7 +18,6 @@ use tokio::time::timeout;
 use crate::committed::event_log::{After, Frame, page};
 use crate::committed::governance_tables::GovernanceSnapshot;
 use crate::http::error::Failure;
-use crate::purpose::Purpose;
 use crate::service::Service;
 
 /// One event stream.
@@ -119,7 +118,7 @@ impl Watch {
     async fn missed(&mut self, until: Seqno) -> Option<Vec<Frame>> {
         let (service, at) = (Arc::clone(&self.service), self.at);
         let job = move || find(&service, at, until);
-        self.service.pools.reads(Purpose::Governance).run(self.actor, (), job).await?.ok()
+        self.service.pools.governance.run(self.actor, (), job).await?.ok()
     }
 }
 

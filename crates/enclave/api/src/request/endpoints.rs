@@ -1,4 +1,4 @@
-//! The requests that the node serves itself: attestation, payloads, certificates, queries and governance.
+//! The requests that the node serves itself: attestation, metrics, payloads, certificates, queries and governance.
 
 use std::sync::Arc;
 
@@ -8,19 +8,20 @@ use synod_node::Query;
 use synod_payloads::Refusal as PayloadRefusal;
 use synod_transport::Permit;
 use synod_types::{AdapterId, Digest, Encode};
-use synod_worker::{ContentType, Plan, Reply, Then};
+use synod_worker::{ContentType, Reply};
 
-use super::{Exchange, Failed, not_yet_applied};
+use super::{Exchange, Failed, INLINE_BYTES_MAX, not_yet_applied, panicked, permit, unanswered};
 use crate::committed::waits::Expired;
 use crate::connection::Connection;
 use crate::governance::query::GovernanceQuery;
 use crate::governance::settings;
 use crate::http::error::Failure;
 use crate::http::response::Response;
-use crate::queries;
+use crate::metrics::{self, WorkerFigures};
 use crate::router::PayloadRoute;
 use crate::router::governance::GovRoute;
 use crate::service::Service;
+use crate::{queries, usage};
 
 impl Exchange {
     /// Presents evidence of the code that this node runs.
@@ -31,9 +32,25 @@ impl Exchange {
                 Ok(evidence) => Reply::new(200, ContentType::Binary, evidence.to_bytes().into()),
                 Err(error) => Reply::text(503, format!("the processor does not report: {error}")),
             };
-            (reply, service.committed.snapshot().1)
+            (reply, service.committed.latest())
         };
-        self.read_in(&self.connection.service.pools.reports, self.turn(&self.connection.reads).await, None, read).await
+        self.read_in(&self.connection.service.pools.reports, read).await
+    }
+
+    /// Reads the metrics.
+    pub(super) async fn metrics(&self) -> Result<Response, Failed> {
+        let Connection { service, plans, .. } = &*self.connection;
+        let _turn = self.turn(plans).await;
+        let worker = WorkerFigures::visible_to(service, self.actor).await;
+        Ok(Response { reply: metrics::reply(service, &worker, self.validity.valid_until), txid: None })
+    }
+
+    /// Reads the application state that actors use.
+    pub(super) async fn usage(&self) -> Result<Response, Failed> {
+        let Connection { service, plans, .. } = &*self.connection;
+        let _turn = self.turn(plans).await;
+        let used = usage::visible_to(service, self.actor).await.map_err(|failed| unanswered(failed, None))?;
+        Ok(Response { reply: usage::reply(service, used), txid: None })
     }
 
     /// Reads or stores the content of a payload.
@@ -41,9 +58,10 @@ impl Exchange {
         let (service, actor) = (&self.connection.service, self.actor.id);
         let _body = self.charge_waiting(&body)?;
         self.wait_for_snapshot().await?;
-        let respond = |reply| Ok(Response { reply, txid: Some(service.committed.snapshot().1) });
-        let payloads = service.payloads().ok_or(PayloadRefusal::PayloadsNotSupported);
-        let (record, payloads) = match payloads.and_then(|payloads| Ok((payloads.held(actor, id)?, payloads))) {
+        let respond = |reply| Ok(Response { reply, txid: Some(service.committed.latest()) });
+        let Some(payloads) = service.payloads() else { return respond(PayloadRefusal::PayloadsNotSupported.reply()) };
+        let record = service.committed.worker.payload(actor, id).await.map_err(|failed| unanswered(failed, None))?;
+        let record = match record.ok_or(PayloadRefusal::PayloadNotFound).and_then(|record| payloads.held(record)) {
             Ok(held) => held,
             Err(refusal) => return respond(refusal.reply()),
         };
@@ -52,12 +70,9 @@ impl Exchange {
             PayloadRoute::Read => {
                 let read = move |service: &Service| {
                     let content = payloads.read(id, &record);
-                    (
-                        content.map_or_else(|| PayloadRefusal::ContentMissing.reply(), with),
-                        service.committed.snapshot().1,
-                    )
+                    (content.map_or_else(|| PayloadRefusal::ContentMissing.reply(), with), service.committed.latest())
                 };
-                self.read_in(&service.pools.payloads, self.turn(&self.connection.reads).await, None, read).await
+                self.read_in(&service.pools.payloads, read).await
             }
             PayloadRoute::Write => {
                 let written = payloads.write(actor, id, record, body).await;
@@ -71,7 +86,7 @@ impl Exchange {
         let service = &self.connection.service;
         self.wait_for_snapshot().await?;
         // The certificates are replaced before the snapshot, so they are at least as new as the snapshot.
-        let txid = service.committed.snapshot().1;
+        let txid = service.committed.latest();
         Ok(Response { reply: Reply::text(200, service.committed.certificates.lock().clone()), txid: Some(txid) })
     }
 
@@ -89,7 +104,7 @@ impl Exchange {
             service.committed.reached(committed.seqno).await.map_err(|Expired| not_yet_applied(service))?;
             answer = service.node.query(query, self.kept.clone()).await;
         }
-        Ok(queries::response(service, query, answer?))
+        Ok(queries::response(service, query, answer?).await)
     }
 
     /// Answers a governance request.
@@ -111,22 +126,30 @@ impl Exchange {
             let _permit = permit;
             query.answer(service, &actor.id)
         };
-        self.read_in_pool(None, read).await
+        self.read_in(&service.pools.governance, read).await
     }
 
     /// Submits a request to governance. Adapters check a proposal first.
     async fn submit_to_governance(self, request: Bytes) -> Result<Response, Failed> {
-        let plan = if may_propose(&request) {
-            let (size, permit) = (request.len(), self.charge_waiting(&request)?);
-            let plan = move |service: &Service| {
-                let _permit = permit;
-                settings::plan(service, request)
-            };
-            self.plan_in_pool(size, plan).await?
-        } else {
-            Plan::Execute { calls: vec![request], then: Then::Reply }
+        if may_propose(&request)
+            && let Some(reply) = self.refusal_of_adapters(request.clone()).await?
+        {
+            return Ok(Response { reply, txid: None });
+        }
+        self.answer(AdapterId::GOVERNANCE, self.submit(AdapterId::GOVERNANCE, vec![request]), None).await
+    }
+
+    /// Checks a proposal in the thread pool. Later writes of the connection wait for the result.
+    async fn refusal_of_adapters(&self, request: Bytes) -> Result<Option<Reply>, Failure> {
+        let Connection { service, writes, plans, .. } = &*self.connection;
+        let body = self.charge_waiting(&request)?;
+        let _reservation = writes.reserve(self.number, request.len() <= INLINE_BYTES_MAX);
+        let shared = Arc::clone(service);
+        let check = move || {
+            let _body = body;
+            settings::refusal(&shared, &request)
         };
-        self.execute(AdapterId::GOVERNANCE, plan).await
+        service.pools.governance.run(self.actor.id, permit(plans).await, check).await.ok_or_else(panicked)
     }
 
     /// Charges the body to the actor's quota while it waits for a thread.

@@ -1,22 +1,20 @@
 //! The write path of a request: submits its calls to the node, waits for their commit, and combines the replies.
 
-use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
-use synod_kv::ReadBudget;
+use synod_jail::Finish;
 use synod_node::{Answer, ClientRequest, Refusal, SessionValidity};
+use synod_transport::Call;
 use synod_types::{AdapterId, TxId};
-use synod_worker::{Reply, Then};
+use synod_worker::Reply;
 
-use super::reads::{budget, without_disk};
-use super::{Exchange, Failed, INLINE_BYTES_MAX, no_such_adapter, not_yet_applied};
+use super::{Exchange, Failed, INLINE_BYTES_MAX, not_yet_applied};
 use crate::committed::waits::Expired;
 use crate::connection::Connection;
 use crate::http::error::Failure;
 use crate::http::response::Response;
-use crate::node_link::calls::{Call, Submitted};
-use crate::service::Service;
+use crate::node_link::Submitted;
 
 /// A write that the node is processing.
 pub(super) struct Submission {
@@ -46,10 +44,10 @@ impl Exchange {
         reason = "an async fn would hold its arguments twice, and a thousand writes wait at once"
     )]
     pub(super) fn answer(
-        self,
+        &self,
         adapter: AdapterId,
         mut submission: Submission,
-        then: Then,
+        finish: Option<Finish>,
     ) -> impl Future<Output = Result<Response, Failed>> + Send {
         async move {
             let service = &self.connection.service;
@@ -69,13 +67,13 @@ impl Exchange {
             // Clients may read their own writes: the response waits until reads can see the write.
             let is_readable = service.committed.latest_seqno() >= txid.seqno
                 || Box::pin(service.committed.reached(txid.seqno)).await.is_ok();
-            match then {
-                Then::Reply => {
+            match finish {
+                None => {
                     let reply = replies.pop().ok_or_else(|| Failure::internal("the node returned no reply"))?;
                     Ok(Response { reply, txid: Some(txid) })
                 }
-                Then::Finish(_) if !is_readable => Err(not_yet_applied(service)),
-                Then::Finish(token) => Box::pin(self.finish(adapter, token, replies, txid)).await,
+                Some(_) if !is_readable => Err(not_yet_applied(service)),
+                Some(finish) => Box::pin(self.finish(adapter, finish, replies, txid)).await,
             }
         }
     }
@@ -99,33 +97,15 @@ impl Exchange {
     async fn finish(
         &self,
         adapter: AdapterId,
-        token: Bytes,
+        Finish { token, may_be_quick, effort }: Finish,
         replies: Vec<Reply>,
         txid: TxId,
     ) -> Result<Response, Failed> {
-        let (service, actor) = (&self.connection.service, self.actor);
+        let worker = &self.connection.service.committed.worker;
         let size = token.len() + replies.iter().map(|reply| reply.body.len()).sum::<usize>();
-        let takes_long = service.committed.reader.frontend(adapter).is_some_and(|frontend| frontend.takes_long(&token));
-        let is_quick = replies.len() <= FINISH_INLINE_REPLIES_MAX && size <= INLINE_BYTES_MAX && !takes_long;
-        let shared_token = token.clone();
-        let finish = move |service: &Service, budget: &Arc<ReadBudget>| match service.committed.reader.frontend(adapter)
-        {
-            Some(frontend) => {
-                let state = service.committed.reader.latest().state.with_budget(Arc::clone(budget));
-                frontend.finish(&state, &actor, &token, replies.clone())
-            }
-            None => no_such_adapter(),
-        };
-        if is_quick && let Some(reply) = without_disk(|budget| finish(service, budget)) {
-            return Ok(Response { reply, txid: Some(txid) });
-        }
-        let read = move |service: &Service| (finish(service, &budget()), txid);
-        if !service.committed.reader.frontend(adapter).is_some_and(|frontend| frontend.only_reports(&shared_token)) {
-            return self.read_in_pool(Some(txid), read).await;
-        }
-        // The response to writes is a part of them. It must not wait for the turns of slow reads.
-        let turn = self.turn(&self.connection.plans).await;
-        self.read_in(service.pools.reads(self.connection.purpose), turn, Some(txid), read).await
+        let may_be_quick = may_be_quick && replies.len() <= FINISH_INLINE_REPLIES_MAX && size <= INLINE_BYTES_MAX;
+        let ask = |effort, kept| worker.finish(adapter, self.actor, token.clone(), replies.clone(), effort, kept);
+        self.read_in_worker(may_be_quick, effort, Some(txid), ask).await
     }
 }
 
@@ -133,5 +113,5 @@ impl Exchange {
 /// changed, or a clock was ahead.
 const REAUTHENTICATIONS_MAX: u8 = 3;
 
-/// Up to this many replies are combined on the sessions thread.
+/// Up to this many replies are combined without a thread of the worker's pools.
 const FINISH_INLINE_REPLIES_MAX: usize = 16;

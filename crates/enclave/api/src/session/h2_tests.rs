@@ -57,10 +57,8 @@ async fn reads_beyond_the_allowance_run_in_the_background() {
     let world = World::new();
     let mut client = connect(&world).await;
     assert_eq!(send(&mut client, "GET", "/app/box/thread", b"").await.unwrap().2, "read");
-    let now = std::time::Instant::now();
-    let hour = std::time::Duration::from_secs(3_600);
     // A slow machine may have used up the allowance already, but not for long.
-    world.service.pools.read_time.foreground(now + hour, ACTOR).unwrap().charge(now, hour);
+    world.service.committed.worker.use_up_allowance(ACTOR);
     assert_eq!(send(&mut client, "GET", "/app/box/thread", b"").await.unwrap().2, "background");
 }
 
@@ -245,7 +243,7 @@ async fn cancelled_requests_leave_no_state() {
     for _ in 0..20 {
         send_and_reset(&mut client, "GET", "/app/box/a", &[("synod-at-least", "2.9")]).await;
     }
-    assert_eq!((world.service.node.submissions.len(), world.service.committed.waits.len()), (0, 0));
+    assert_eq!((world.service.node.submissions.count(), world.service.committed.waits.len()), (0, 0));
     world.gate.open();
     assert_eq!(send(&mut client, "GET", "/app/box/slow", b"").await.unwrap().0, 404);
     assert!(world.gate.came() <= POOL_READS_MAX, "{} of {reads} were done", world.gate.came());
@@ -271,5 +269,5 @@ async fn cancelled_requests_keep_their_permit_until_answered() {
         world.commit(request);
     }
     settle().await;
-    assert_eq!(world.service.node.submissions.len(), 0);
+    assert_eq!(world.service.node.submissions.count(), 0);
 }

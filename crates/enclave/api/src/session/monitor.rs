@@ -36,9 +36,10 @@ where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     let reader = ActorFacts { id: monitor.actor, kind: kind(monitor.role) };
+    let worker = metrics::WorkerFigures::visible_to(service, reader).await;
     let reply = |is_get: bool, target: &str| {
         if is_get && matches!(route(Method::Get, target, |_| None), Ok(Route::Metrics)) {
-            return Some(metrics::reply(service, &reader, monitor.valid_until));
+            return Some(metrics::reply(service, &worker, monitor.valid_until));
         }
         service.telemetry.metrics.failures.count();
         let hint = "use the certificate of a member or participant";

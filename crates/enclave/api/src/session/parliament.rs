@@ -98,7 +98,7 @@ impl Parliament {
         let snapshot = service.committed.tables.latest();
         let actor = &self.orgs[org];
         let role = Tables(&snapshot.state).actor(&actor.id).unwrap().map_or(Role::Participant, |actor| actor.role);
-        let txid = TxId::new(View(2), service.committed.reader.latest().seqno.next());
+        let txid = TxId::new(View(2), service.committed.latest_seqno().next());
         let env = Env {
             network: NETWORK,
             seqno: txid.seqno,

@@ -119,7 +119,7 @@ async fn removing_an_actor_ends_its_sessions_and_requests() {
     stream.send_data(Bytes::from_static(b"x"), true).unwrap();
     settle().await;
     let submitted = world.submitted().concat();
-    assert_eq!((submitted.len(), world.service.node.submissions.len()), (2, 2));
+    assert_eq!((submitted.len(), world.service.node.submissions.count()), (2, 2));
     assert!(!h1.is_finished() && !h2.is_finished());
 
     let tables = tables.with(Role::Participant, &other.certificate, Pins::default());
@@ -136,7 +136,7 @@ async fn removing_an_actor_ends_its_sessions_and_requests() {
     assert!(response.await.is_err());
     settle().await;
     submitted.iter().for_each(|request| world.commit(request));
-    assert_eq!(world.service.node.submissions.len(), 0);
+    assert_eq!(world.service.node.submissions.count(), 0);
 }
 
 /// Pending and later requests get the error. The node's own status stays available.

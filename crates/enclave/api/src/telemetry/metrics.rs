@@ -133,6 +133,7 @@ metrics! {
     Counter blocks "synod_blocks_committed_total" "Log entries that were committed.";
     Counter transactions "synod_transactions_committed_total" "Transactions that were committed.";
     Counter reexecuted "synod_transactions_reexecuted_total" "Transactions of other nodes that gave the recorded results when this node executed them again.";
+    Counter worker_restarts "synod_worker_restarts_total" "Times that the worker's process has ended while the node ran.";
     Counter peer_messages_dropped "synod_peer_messages_dropped_total" "Messages to other nodes dropped because too many waited.";
     RoleGauge role "synod_role" "1 for the role of this node, else 0.";
     Gauge has_leader "synod_has_leader" "1 while this node knows the leader of its view, else 0.";

@@ -107,6 +107,11 @@ impl Payloads {
         self.service.pools.payloads.run(actor, (), move || job(&payloads)).await
     }
 
+    /// The record of a payload, if `actor` may read it and this node must store it.
+    async fn held_for(&self, actor: ActorId, id: u64) -> Option<Record> {
+        self.held(self.service.committed.worker.payload(actor, id).await.ok()??).ok()
+    }
+
     /// The listed nodes with their owners.
     fn nodes(&self) -> Vec<(Peer, ActorId)> {
         let nodes = Tables::new(&self.network.nodes.tables()).nodes().expect("the node has read these tables");
@@ -124,8 +129,7 @@ impl Payloads {
 }
 
 impl PayloadStore for Payloads {
-    fn held(&self, actor: ActorId, id: u64) -> Result<Record, Refusal> {
-        let record = synod_payloads::record_for(&self.service.committed.reader.latest().state, actor, id)?;
+    fn held(&self, record: Record) -> Result<Record, Refusal> {
         match self.owner(self.network.own) {
             _ if record.deleted_by().is_some() => Err(Refusal::PayloadDeleted),
             Some(owner) if record.content.holders.contains(&owner) => Ok(record),

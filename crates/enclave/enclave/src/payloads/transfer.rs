@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use synod_api::PayloadStore;
-use synod_payloads::{PAYLOAD_BYTES_MAX, Refusal, held_by};
+use synod_payloads::{PAYLOAD_BYTES_MAX, Refusal};
 use synod_peers::{AcceptedPeer, Peer, read_frame, write_frame};
 use synod_transport::{Registration, Stream};
 use synod_types::Seqno;
@@ -110,16 +110,13 @@ impl Payloads {
         let (id, service) = (u64::from_le_bytes(*id), &self.service);
         // The sender may have learned of the commit first.
         service.committed.reached(Seqno(id)).await.ok()?;
-        let (owner, state) = (self.owner(peer)?, service.committed.reader.latest().state.clone());
+        let owner = self.owner(peer)?;
         if kind == LIST {
-            let list = move |payloads: &Self| {
-                let present = payloads.store.list().ok()?;
-                let ids = held_by(&state, owner).filter(|id| present.contains(id));
-                Some(ids.flat_map(u64::to_le_bytes).take(PAYLOAD_BYTES_MAX).collect())
-            };
-            return self.on_disk(peer.key, list).await?;
+            let present = self.on_disk(peer.key, |payloads| payloads.store.list()).await?.ok()?;
+            let ids = service.committed.worker.held_payloads(owner, &present).await.ok()?;
+            return Some(ids.into_iter().flat_map(u64::to_le_bytes).take(PAYLOAD_BYTES_MAX).collect());
         }
-        let record = self.held(owner, id).ok().filter(|record| record.content.holders.contains(&owner))?;
+        let record = self.held_for(owner, id).await.filter(|record| record.content.holders.contains(&owner))?;
         match kind {
             PUT => self.write_here(peer.key, id, record, request.slice_ref(content)).await.ok().map(|()| Bytes::new()),
             GET => self.on_disk(peer.key, move |payloads| payloads.read(id, &record)).await?,

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use synod_crypto::{NetworkKeys, SealingKey, SessionKeys};
-use synod_lsm::Latest;
+use synod_jail::WorkerHandle;
 use synod_node::{Refusal, open_snapshot};
 use synod_transport::Lock;
 use synod_types::boundary::EntryKind;
@@ -27,7 +27,7 @@ use crate::stored::{RecordSource, StoredSnapshots};
 pub struct CopySource {
     records: RecordSource,
     snapshots: StoredSnapshots,
-    history: OnceLock<Latest>,
+    history: OnceLock<WorkerHandle>,
     /// The entry of a snapshot whose digest is in the committed ledger.
     confirmed: Lock<Option<LogIndex>>,
     /// A committed block, and the chain up to it: that with the digest, the last governance transaction, or a later one.
@@ -53,9 +53,9 @@ impl CopySource {
     }
 
     /// Sets where the older entries of append-only maps are.
-    pub fn set_history(&self, latest: Latest) {
+    pub fn set_history(&self, worker: WorkerHandle) {
         // Called once.
-        let _ = self.history.set(latest);
+        let _ = self.history.set(worker);
     }
 
     /// The digest of the state after entry `index` is in the committed ledger.
@@ -127,9 +127,7 @@ impl KeyProvider {
             |frame: Bytes| sender.blocking_send(Ok(frame)).map_err(|_| io::Error::from(ErrorKind::BrokenPipe));
         let send = |kind: u8, content: &[u8]| send_frame([&[kind], content].concat().into());
         // Now, because a receiver that members remove during the copy gets nothing from afterwards.
-        let Some(history) = self.copy.history.get().map(Latest::get) else {
-            return Err(io::Error::other("this node keeps history in memory"));
-        };
+        let history = self.copy.history.get().ok_or(ErrorKind::Unsupported)?.copy_history()?;
         // Growth would leave copies of the keys in memory.
         let mut exposed = Vec::with_capacity(chain.0.len() + session.len() * SessionKeys::SIZE);
         exposed.extend_from_slice(&chain.0);
@@ -181,8 +179,8 @@ impl KeyProvider {
             frame
         };
         let mut frame = begin();
-        for part in history.copy_parts() {
-            part.map_err(io::Error::other)?.encode(&mut frame);
+        for part in history {
+            part?.encode(&mut frame);
             if frame.size() >= FRAME_BYTES {
                 send_frame(std::mem::replace(&mut frame, begin()).finish().into())?;
             }

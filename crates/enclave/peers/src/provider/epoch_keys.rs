@@ -54,7 +54,7 @@ impl EpochKeys {
     }
 
     /// All keys. Lets the node restore forgotten ones; `None` if too few share holders respond.
-    pub(crate) async fn all(&self) -> Option<Vec<SessionKeys>> {
+    pub async fn all(&self) -> Option<Vec<SessionKeys>> {
         let mut keys = self.keys.subscribe();
         self.manager.event(Event::OldKeysNeeded);
         timeout(SHARES_TIMEOUT, keys.wait_for(Option::is_some)).await.ok()?.ok()?.clone()

@@ -1,4 +1,4 @@
-//! Requests and queries that the node is processing, each with the task that waits for its result.
+//! Requests and queries that the node or its worker is processing, each with the task that waits for its result.
 //!
 //! The entries stay allocated. With a channel and a map entry for each write, the sessions thread took a quarter more
 //! time for a write.
@@ -8,28 +8,12 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
-use synod_node::{Answer, ClientRequest, QueryAnswer, Refusal};
-use synod_transport::Lock;
-
-/// Writes that the node is processing.
-pub type Submissions = Arc<Calls<Submitted>>;
-
-/// Queries that the node is processing.
-pub type Queries = Arc<Calls<Result<QueryAnswer, Refusal>>>;
-
-/// What became of a submitted write.
-#[derive(Debug)]
-pub enum Submitted {
-    /// The node has committed or refused it.
-    Answered(Result<Answer, Refusal>),
-    /// The node did not execute it. The client must reauthenticate first.
-    Reauthenticate(Box<ClientRequest>),
-}
+use crate::lock::Lock;
 
 /// Quota permits that a call keeps until the node has answered, even if the client cancels the request.
 pub type Kept = Option<Arc<dyn Any + Send + Sync>>;
 
-/// Calls to the node.
+/// Calls that wait for their results.
 #[derive(Debug)]
 pub struct Calls<T>(Lock<Entries<T>>);
 
@@ -56,6 +40,8 @@ enum State<T> {
     Done(T),
     /// The request was cancelled before the node answered.
     Cancelled,
+    /// No call uses the entry.
+    Free,
 }
 
 /// One call. Completes with the node's result.
@@ -107,15 +93,21 @@ impl<T> Calls<T> {
                     }
                 }
                 State::Cancelled => drop(entries.close(token)),
-                // The node answers once.
-                State::Done(_) => {}
+                // Only a faulty worker answers twice, or invents a token.
+                State::Done(_) | State::Free => {}
             }
         }
     }
 
-    /// The number of calls that the node has not answered.
-    #[cfg(test)]
-    pub fn len(&self) -> usize {
+    /// Delivers a result to each call that has none.
+    pub fn finish_all(&self, result: impl Fn() -> T) {
+        let token = |(entry, index): (&Entry<T>, u64)| u64::from(entry.turn) << 32 | index;
+        let tokens: Vec<_> = self.0.lock().entries.iter().zip(0..).map(token).collect();
+        self.finish(tokens.into_iter().map(|token| (token, result())));
+    }
+
+    /// The number of calls whose results were not taken.
+    pub fn count(&self) -> usize {
         let entries = self.0.lock();
         entries.entries.len() - entries.free.len()
     }
@@ -132,7 +124,7 @@ impl<T> Entries<T> {
         let entry = self.find(token)?;
         entry.turn = entry.turn.checked_add(1).unwrap_or(1);
         entry.kept = None;
-        let state = std::mem::replace(&mut entry.state, State::Cancelled);
+        let state = std::mem::replace(&mut entry.state, State::Free);
         self.free.push(token as u32);
         Some(state)
     }
@@ -201,8 +193,8 @@ mod tests {
         let token = cancelled.token;
         calls.finish([(answered.token, 1)]);
         drop((answered, cancelled));
-        assert_eq!((calls.len(), Arc::strong_count(&permit)), (1, 2));
+        assert_eq!((calls.count(), Arc::strong_count(&permit)), (1, 2));
         calls.finish([(token, 2)]);
-        assert_eq!((calls.len(), Arc::strong_count(&permit)), (0, 1));
+        assert_eq!((calls.count(), Arc::strong_count(&permit)), (0, 1));
     }
 }

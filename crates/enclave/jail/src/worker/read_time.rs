@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use synod_types::ActorId;
 
-use crate::lock::Lock;
+use synod_transport::Lock;
 
 /// An actor's reads have normal priority for 1/20 of the time. Padding counts, and so does waiting for a core.
 const READ_TIME_PARTS: u32 = 20;

@@ -1,13 +1,26 @@
 //! The link from client sessions to the node: writes and queries go to the manager thread, and their results come back.
 
-pub mod calls;
+use std::sync::Arc;
 
-use synod_node::{ClientRequest, Event as NodeEvent, Query, QueryAnswer, Refusal, Response};
-use synod_transport::{Lock, ManagerPort};
+use synod_node::{Answer, ClientRequest, Event as NodeEvent, Query, QueryAnswer, Refusal, Response};
+use synod_transport::{Calls, Kept, Lock, ManagerPort};
 use synod_types::TxId;
 use tokio::sync::{oneshot, watch};
 
-use crate::node_link::calls::{Kept, Queries, Submissions, Submitted};
+/// Writes that the node is processing.
+pub type Submissions = Arc<Calls<Submitted>>;
+
+/// Queries that the node is processing.
+pub type Queries = Arc<Calls<Result<QueryAnswer, Refusal>>>;
+
+/// What became of a submitted write.
+#[derive(Debug)]
+pub enum Submitted {
+    /// The node has committed or refused it.
+    Answered(Result<Answer, Refusal>),
+    /// The node did not execute it. The client must reauthenticate first.
+    Reauthenticate(Box<ClientRequest>),
+}
 
 /// The calls that the node is processing. Shared between threads.
 pub struct NodeLink {

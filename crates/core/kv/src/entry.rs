@@ -1,0 +1,101 @@
+//! The entries of a state one by one, as snapshots store them.
+//!
+//! ```text
+//! entry = map: text or none, key: bytes, version: u64, payer: u32, value: bytes      without a map: that of the entry before
+//! ```
+
+use synod_types::codec::DecodeReason;
+use synod_types::limits::{KEY_BYTES_MAX, MAP_NAME_BYTES_MAX, VALUE_BYTES_MAX};
+use synod_types::{Decode, DecodeError, Decoder, Encode, Encoder, Seqno};
+
+use crate::name::is_name;
+use crate::{Entry, MapName, Payer, State, Stored};
+
+impl<'s> Entry<'s> {
+    /// Appends the entry to a sequence. `last_map` is empty before the first one, and this updates it.
+    pub fn encode(&self, last_map: &mut String, out: &mut Encoder) {
+        let is_new = last_map != self.map;
+        is_new.encode(out);
+        if is_new {
+            self.map.clone_into(last_map);
+            out.bytes(self.map.as_bytes());
+        }
+        out.bytes(self.key);
+        self.version.encode(out);
+        self.payer.0.encode(out);
+        out.bytes(self.value);
+    }
+
+    /// The entries of a sequence. Ends after the first error.
+    pub fn decode_all(sequence: &'s [u8]) -> impl Iterator<Item = Result<Self, DecodeError>> {
+        let mut input = Decoder::new(sequence);
+        let mut last_map = None;
+        std::iter::from_fn(move || {
+            let entry = (!input.rest().is_empty()).then(|| Self::decode(&mut input, last_map))?;
+            match &entry {
+                Ok(entry) => last_map = Some(entry.map),
+                Err(_) => input = Decoder::new(&[]),
+            }
+            Some(entry)
+        })
+    }
+
+    fn decode(input: &mut Decoder<'s>, last_map: Option<&'s str>) -> Result<Self, DecodeError> {
+        let map = match bool::decode(input.reading("entry"))? {
+            true => Some(input.text(MAP_NAME_BYTES_MAX)?).filter(|name| is_name(name.as_bytes())),
+            false => last_map,
+        };
+        Ok(Self {
+            map: map.ok_or_else(|| input.error(DecodeReason::ValueNotAllowed))?,
+            key: input.bytes(KEY_BYTES_MAX)?,
+            version: Seqno::decode(input)?,
+            payer: Payer(u32::decode(input)?),
+            value: input.bytes(VALUE_BYTES_MAX)?,
+        })
+    }
+}
+
+/// Builds a state from the [entries](State::entries) of another one.
+///
+/// ```
+/// use synod_kv::{Entry, MapName, State, StateBuilder, WriteSet};
+/// use synod_types::{Encoder, Seqno};
+///
+/// let mut writes = WriteSet::default();
+/// writes.put(&MapName::from_static("log.messages"), b"k", b"hello");
+/// let mut state = State::default();
+/// state.apply(&writes, Seqno(7));
+///
+/// let mut sequence = Encoder::default();
+/// let mut last_map = String::new();
+/// state.entries().for_each(|entry| entry.encode(&mut last_map, &mut sequence));
+///
+/// let mut equal = StateBuilder::default();
+/// for entry in Entry::decode_all(&sequence.finish()) {
+///     equal.insert(entry?);
+/// }
+/// assert_eq!(equal.finish().digest(), state.digest());
+/// # Ok::<(), synod_types::DecodeError>(())
+/// ```
+#[derive(Debug, Default)]
+pub struct StateBuilder {
+    state: State,
+    last_map: Option<MapName>,
+}
+
+impl StateBuilder {
+    /// Adds an entry.
+    ///
+    /// # Panics
+    /// If no state can have it. [`Entry::decode_all`] returns no such entry.
+    pub fn insert(&mut self, Entry { map, key, version, payer, value }: Entry<'_>) {
+        self.last_map.take_if(|last| last.as_str() != map);
+        let map = self.last_map.get_or_insert_with(|| MapName::new(map).expect("entries have valid names"));
+        self.state.insert(map, key.into(), Stored { version, payer, value: value.into() });
+    }
+
+    /// The state.
+    pub fn finish(self) -> State {
+        self.state
+    }
+}

@@ -1,0 +1,44 @@
+//! Limits the long jobs that each actor has at the worker.
+//!
+//! The worker can neither skip the job of a cancelled request nor see an actor's quotas. So further jobs wait here, where both is possible.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use synod_transport::Lock;
+use synod_types::ActorId;
+use tokio::sync::Semaphore;
+
+/// The turns of one actor, which all its connections share.
+#[derive(Clone)]
+pub struct WorkerTurns {
+    /// For plans.
+    pub plans: Arc<Semaphore>,
+    /// For responses to writes, which must not wait for slow reads.
+    pub reports: Arc<Semaphore>,
+    /// For reads.
+    pub reads: Arc<Semaphore>,
+}
+
+/// The turns of each actor that has ever connected. Members have admitted each, so they are few.
+#[derive(Default)]
+pub struct TurnsByActor(Lock<HashMap<ActorId, WorkerTurns>>);
+
+impl TurnsByActor {
+    /// The turns of `actor`.
+    pub fn of(&self, actor: ActorId) -> WorkerTurns {
+        let turns = |count| Arc::new(Semaphore::new(count));
+        let new = || WorkerTurns {
+            plans: turns(WORKER_PLANS_MAX),
+            reports: turns(WORKER_READS_MAX),
+            reads: turns(WORKER_READS_MAX),
+        };
+        self.0.lock().entry(actor).or_insert_with(new).clone()
+    }
+}
+
+/// Plans of one actor in the worker's pool: enough to keep sixteen cores busy.
+const WORKER_PLANS_MAX: usize = 256;
+
+/// Long reads of one actor at the worker: twice as many as can run. Their replies may exceed the actor's memory quota.
+const WORKER_READS_MAX: usize = 8;

@@ -1,0 +1,52 @@
+//! The first step of a request to an adapter: its frontend decides whether the request reads or writes.
+
+use std::sync::Arc;
+
+use synod_jail::{Answered, Effort, EncodedRequest, Planned};
+use synod_transport::Kept;
+use synod_types::AdapterId;
+use synod_worker::{Method, Request};
+
+use super::{Exchange, Failed, INLINE_BYTES_MAX, permit, unanswered};
+use crate::connection::Connection;
+use crate::http::response::Response;
+
+impl Exchange {
+    /// Lets the worker plan the request, then reads or writes as planned. Rare steps are boxed, because a thousand writes wait at once.
+    pub(super) fn call_adapter(
+        self,
+        adapter: AdapterId,
+        request: &Request<'_>,
+    ) -> impl Future<Output = Result<Response, Failed>> + Send + use<> {
+        let is_small = request.body.len() <= INLINE_BYTES_MAX;
+        // POST bodies may contain signatures, and verifying one takes as long as a hundred reads.
+        let effort = if is_small && request.method != Method::Post { Effort::Quick } else { Effort::Write };
+        let request = EncodedRequest::new(request);
+        async move {
+            let Connection { service, writes, .. } = &*self.connection;
+            // Later writes of the connection wait for the plan. This request submits its write before any other runs.
+            let reservation = writes.reserve(self.number, is_small);
+            let kept = if effort == Effort::Quick { self.kept.clone() } else { Box::pin(self.plan_turn()).await };
+            let may_read =
+                !self.linearizable && self.at_least <= Some(service.committed.latest_seqno()) && self.may_read();
+            let planned = service.committed.worker.plan(adapter, self.actor, request, effort, may_read, kept).await;
+            drop(reservation);
+            let Answered { value, seqno } = planned.map_err(|failed| unanswered(failed, None))?;
+            match value {
+                Planned::Answer(reply) => Ok(Response { reply, txid: None }),
+                Planned::Replied(reply) => {
+                    service.telemetry.metrics.reads.count();
+                    Ok(Response { reply, txid: Some(service.committed.txid(seqno)) })
+                }
+                Planned::Read { query, may_be_quick } => Box::pin(self.read(adapter, query, may_be_quick)).await,
+                Planned::Execute { calls, finish } => self.answer(adapter, self.submit(adapter, calls), finish).await,
+            }
+        }
+    }
+
+    /// Waits until the connection and its actor may have another plan in the worker's pool. The body counts until the worker has dropped it.
+    async fn plan_turn(&self) -> Kept {
+        let Connection { plans, actor_turns, .. } = &*self.connection;
+        Some(Arc::new((permit(plans).await, permit(&actor_turns.plans).await, self.permit.clone())))
+    }
+}

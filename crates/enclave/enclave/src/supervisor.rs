@@ -1,0 +1,153 @@
+//! Replaces a worker that has ended, while the node goes on with consensus.
+//!
+//! The new worker gets its state the way the first one did: a second [`Start`] checks and opens the newest snapshot and the ledger after
+//! it. That never becomes a node. It must arrive at the running node's own commit, so the host cannot pass off another history.
+
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, channel};
+use std::time::{Duration, Instant};
+use std::{io, thread};
+
+use synod_api::Service;
+use synod_crypto::LedgerKeys;
+use synod_jail::{Attached, Launcher, Loader, PendingReexecution, WorkerHandle};
+use synod_node::{Action, CommitPoint, Config, Event, Refusal, Start};
+use synod_peers::{KeyProvider, StoredLedger};
+use synod_types::boundary::LogRecord;
+use synod_types::{NodeId, Untrusted};
+use tokio::runtime::{Builder, Handle};
+
+use crate::snapshots::{self, SnapshotSettings};
+
+/// All that a new worker takes.
+pub struct Supervisor {
+    pub id: NodeId,
+    pub service: Arc<Service>,
+    pub keys: Arc<KeyProvider>,
+    pub launcher: Launcher,
+    pub genesis: Untrusted<LogRecord>,
+    pub ledger: StoredLedger,
+    pub snapshots: Option<SnapshotSettings>,
+}
+
+impl Supervisor {
+    /// Keeps a worker running until the node stops. `sessions` is the runtime that carries its queries.
+    ///
+    /// # Errors
+    /// If no new worker starts. The node must stop then, so that another one can lead.
+    pub fn run(&self, mut worker: Attached, sessions: &Handle) -> io::Result<()> {
+        while let Some(cause) = worker.supervise() {
+            self.service.telemetry.metrics.worker_restarts.count();
+            tracing::error!(target: LOG_TARGET, cause, "the worker has ended; starting another");
+            let begun = Instant::now();
+            let Some(next) = self.replace(sessions)? else { break };
+            worker = next;
+            tracing::info!(target: LOG_TARGET, ms = begun.elapsed().as_millis(), "the new worker has the state");
+        }
+        Ok(())
+    }
+
+    /// `None` if the node stops meanwhile.
+    fn replace(&self, sessions: &Handle) -> io::Result<Option<Attached>> {
+        let mut attempts = 0;
+        loop {
+            attempts += 1;
+            match self.start_worker(sessions) {
+                Ok(worker) => return Ok(Some(worker)),
+                Err(_) if self.service.committed.worker.is_stopped() => return Ok(None),
+                Err(error) if attempts == WORKER_STARTS_MAX => return Err(error),
+                Err(error) => tracing::warn!(target: LOG_TARGET, %error, "a new worker has not started; trying again"),
+            }
+            thread::sleep(PAUSE_STEP * attempts);
+        }
+    }
+
+    fn start_worker(&self, sessions: &Handle) -> io::Result<Attached> {
+        let handle = &self.service.committed.worker;
+        let session = Builder::new_current_thread().enable_time().build()?.block_on(self.keys.session.all());
+        let session = session.ok_or_else(|| io::Error::other(Refusal::KeysUnavailable))?;
+        let config = Config {
+            id: self.id,
+            node_key: self.keys.own.clone(),
+            keys: LedgerKeys { service: self.keys.service.clone(), session },
+            seed: synod_crypto::random_bytes(),
+            times: None,
+        };
+        let mut start = Start::new(config, self.genesis.clone()).map_err(io::Error::other)?;
+        let mut loader = launch(&self.launcher, handle, self.snapshots.as_ref())?;
+        snapshots::restore(&mut start, &mut loader, &self.ledger.snapshots, self.snapshots.as_ref())?;
+        handle.attach(loader, sessions, |loader, target| self.replay(&mut start, loader, target))
+    }
+
+    /// Passes the ledger up to `target` to the worker. Other nodes may commit a block before it is on this disk, so a later attempt may succeed.
+    fn replay(&self, start: &mut Start, loader: &mut Loader, target: CommitPoint) -> io::Result<()> {
+        let mut pass_on = |start: &mut Start| {
+            while let Some(action) = start.poll_action() {
+                if let Action::Worker(message) = action {
+                    loader.replay(message);
+                }
+            }
+            loader.check()
+        };
+        let mut records = (self.ledger.records)(start.next_index());
+        while start.next_index() <= target.index
+            && let Some(record) = records.next()
+        {
+            start.push(record?).map_err(io::Error::other)?;
+            pass_on(start)?;
+        }
+        start.commit_through(target.index);
+        if start.commit_point() != target {
+            return Err(io::Error::other(format!("the ledger on disk lacks the committed entry {}", target.index)));
+        }
+        pass_on(start)
+    }
+}
+
+/// Starts a worker without state, and tells the operator how well it is confined.
+pub fn launch(launcher: &Launcher, handle: &WorkerHandle, snapshots: Option<&SnapshotSettings>) -> io::Result<Loader> {
+    let loader = Loader::start(launcher, handle.adapters(), snapshots.map(SnapshotSettings::for_worker))?;
+    let worker = loader.pid();
+    let landlock = loader.confinement().landlock;
+    if loader.confinement().seccomp {
+        tracing::info!(target: LOG_TARGET, worker, seccomp = true, landlock, "the worker is jailed");
+    } else {
+        let hint = "use a kernel with seccomp filters, and allow the node the system calls seccomp and landlock_*";
+        tracing::warn!(target: LOG_TARGET, worker, seccomp = false, landlock, hint, "the worker is not jailed");
+    }
+    Ok(loader)
+}
+
+/// Ends the worker of a node that has stopped, after the last responses have passed it.
+pub fn stop(handle: &WorkerHandle) {
+    let (published, wait) = channel::<()>();
+    handle.when_published(move || drop(published));
+    let _ = wait.recv_timeout(LAST_COMMIT_WAIT_MAX);
+    // Responses that combine replies need the worker once more.
+    thread::sleep(LAST_QUERIES_TIME);
+    handle.stop();
+}
+
+/// Has the worker execute blocks again, until the manager has ended.
+pub fn reexecute(inbox: Receiver<PendingReexecution>, service: &Service) {
+    for event in inbox.into_iter().map(PendingReexecution::run) {
+        if let Event::Reexecuted(result) = &event {
+            service.telemetry.metrics.reexecuted.add(result.confirmed);
+        }
+        service.node.manager.event(event);
+    }
+}
+
+/// Attempts to replace a worker before the node stops. With their pauses, they outlast a slow disk or an election.
+const WORKER_STARTS_MAX: u32 = 30;
+
+/// Each pause between two attempts is this much longer than the one before.
+const PAUSE_STEP: Duration = Duration::from_millis(50);
+
+/// How long a stopping node waits for its worker to publish the last commit: longer than the largest call takes.
+const LAST_COMMIT_WAIT_MAX: Duration = Duration::from_secs(3);
+
+const LAST_QUERIES_TIME: Duration = Duration::from_millis(20);
+
+/// The name by which operators filter these messages.
+const LOG_TARGET: &str = "synod_enclave::worker";

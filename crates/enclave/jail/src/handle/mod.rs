@@ -1,0 +1,201 @@
+//! The manager's side: one handle for all workers that a node has in turn.
+
+#[cfg(feature = "testing")]
+mod direct;
+mod files;
+mod handovers;
+mod journal;
+mod link;
+mod loader;
+mod outlet;
+mod process;
+mod published;
+mod queries;
+mod supervision;
+
+use std::io;
+use std::sync::Arc;
+use std::sync::mpsc::Sender;
+
+use synod_node::{CommitPoint, Reexecution};
+use synod_transport::Lock;
+use synod_types::{AdapterId, Encode, Seqno};
+use synod_worker::{Executed, ToWorker};
+
+use self::handovers::FutureChannels;
+pub use self::handovers::{HistoryCopy, PendingReexecution, PendingSnapshot};
+use self::journal::Journal;
+use self::link::Link;
+pub use self::link::QueryFailed;
+pub use self::loader::{HistorySettings, Loader};
+use self::outlet::Outlet;
+pub use self::process::Launcher;
+use self::published::Published;
+pub use self::queries::{Answered, block_on};
+pub use self::supervision::Attached;
+use crate::confinement::Confinement;
+use crate::pipes::{append_frame, recycle};
+use crate::protocol::blocks::{Command, Load};
+
+/// All that a node asks of its adapters and their state. Cheap to clone.
+///
+/// Between two workers, blocks wait and queries fail.
+#[derive(Clone)]
+pub struct WorkerHandle(Arc<Shared>);
+
+struct Shared {
+    adapters: Vec<String>,
+    commands: Lock<Commands>,
+    link: Lock<Arc<Link>>,
+    published: Arc<Published>,
+    on_executed: Box<dyn Fn(Executed) + Send + Sync>,
+    #[cfg(feature = "testing")]
+    direct: std::sync::OnceLock<crate::worker::dispatcher::Dispatcher>,
+}
+
+/// The commands for the current worker, or for the next one.
+struct Commands {
+    journal: Journal,
+    /// The node's last commit. The journal begins there.
+    committed: CommitPoint,
+    /// The state that the worker needs before the commands in `outlet`.
+    base: CommitPoint,
+    outlet: Arc<Outlet>,
+    channels: FutureChannels,
+    /// Kept for its memory.
+    frames: Vec<u8>,
+    /// The number of results so far.
+    results: u64,
+    is_stopped: bool,
+}
+
+/// A step for the worker. The last two use its state after the steps before them.
+pub enum Work {
+    /// A message of the node.
+    Message(ToWorker),
+    /// A snapshot of the committed state. The function passes it to another thread.
+    Snapshot(Box<dyn FnOnce(PendingSnapshot)>),
+    /// Blocks to execute again, and the thread that waits for the results.
+    Reexecution(Reexecution, Sender<PendingReexecution>),
+}
+
+impl WorkerHandle {
+    /// A handle without a worker, for a network with these adapters by ID. `on_executed` gets the checked results, and must not block.
+    pub fn new(adapters: Vec<String>, on_executed: impl Fn(Executed) + Send + Sync + 'static) -> Self {
+        let published = Arc::<Published>::default();
+        let link = Link::new(Arc::default(), Arc::clone(&published));
+        link.close();
+        let commands = Commands {
+            journal: Journal::new(adapters.clone()),
+            committed: CommitPoint::default(),
+            base: CommitPoint::default(),
+            outlet: Arc::default(),
+            channels: Arc::default(),
+            frames: Vec::new(),
+            results: 0,
+            is_stopped: false,
+        };
+        Self(Arc::new(Shared {
+            adapters,
+            commands: Lock::new(commands),
+            link: Lock::new(link),
+            published,
+            on_executed: Box::new(on_executed),
+            #[cfg(feature = "testing")]
+            direct: std::sync::OnceLock::new(),
+        }))
+    }
+
+    /// The names of the network's adapters, by ID.
+    pub fn adapters(&self) -> &[String] {
+        &self.0.adapters
+    }
+
+    /// The adapter with this name in paths.
+    pub fn find(&self, name: &str) -> Option<AdapterId> {
+        let index = self.0.adapters.iter().position(|adapter| adapter == name)?;
+        u8::try_from(index).ok().map(AdapterId)
+    }
+
+    /// The name of an adapter of the network.
+    pub fn name(&self, adapter: AdapterId) -> Option<&str> {
+        self.0.adapters.get(usize::from(adapter.0)).map(String::as_str)
+    }
+
+    /// Whether a worker answers queries.
+    pub fn is_running(&self) -> bool {
+        self.0.link.lock().is_open()
+    }
+
+    /// What confines the current or the last worker.
+    pub fn confinement(&self) -> Confinement {
+        self.0.link.lock().process.confinement
+    }
+
+    /// The last transaction that all later queries see.
+    #[inline]
+    pub fn published(&self) -> Seqno {
+        self.0.published.get()
+    }
+
+    /// Calls `listener` whenever [`Self::published`] has grown. Only the first listener counts.
+    pub fn on_published(&self, listener: impl Fn(Seqno) + Send + Sync + 'static) {
+        self.0.published.listener.get_or_init(|| Box::new(listener));
+    }
+
+    /// Calls `run` once queries see all commits that were sent. It must not block.
+    pub fn when_published(&self, run: impl FnOnce() + Send + 'static) {
+        self.0.published.defer(Box::new(run));
+    }
+
+    /// Sends work to the worker, without blocking. After it, the node's last commit is `committed`.
+    pub fn send(&self, work: Vec<Work>, committed: CommitPoint) {
+        let commands = &mut *self.0.commands.lock();
+        if commands.channels.get().is_none() && commands.outlet.backlog() > BACKLOG_BYTES_MAX {
+            self.rebase(commands);
+        }
+        for work in work {
+            let command = match work {
+                Work::Message(message) => journal::command(message),
+                Work::Snapshot(then) => {
+                    then(PendingSnapshot(Arc::clone(&commands.channels)));
+                    Command::Snapshot
+                }
+                Work::Reexecution(blocks, thread) => {
+                    let base = blocks.base();
+                    // That thread ends only after the manager.
+                    let _ = thread.send(PendingReexecution { channels: Arc::clone(&commands.channels), blocks });
+                    Command::Reexecute(base)
+                }
+            };
+            commands.journal.send(command, &mut commands.frames);
+        }
+        commands.committed = committed;
+        self.0.published.set_committed(committed.seqno);
+        commands.outlet.send(&commands.frames);
+        recycle(&mut commands.frames);
+    }
+
+    /// Begins to read the files with history, for a node that joins. Blocks.
+    ///
+    /// # Errors
+    /// If no worker runs, or it keeps history in memory.
+    pub fn copy_history(&self) -> io::Result<HistoryCopy> {
+        let channels = self.0.commands.lock().channels.get().cloned().flatten();
+        HistoryCopy::begin(channels.ok_or_else(process::lost)?)
+    }
+
+    /// Drops the unsent commands, and begins those for a worker that has the state of the last commit.
+    fn rebase(&self, commands: &mut Commands) {
+        std::mem::take(&mut commands.outlet).close();
+        std::mem::take(&mut commands.channels).get_or_init(|| None);
+        commands.base = commands.committed;
+        let mut frames = Vec::new();
+        append_frame(&mut frames, |out| Load::Run.encode(out));
+        commands.journal.repeat(&mut frames).into_iter().for_each(&self.0.on_executed);
+        commands.outlet.send(&frames);
+    }
+}
+
+/// Bytes of blocks that wait for a starting worker. Beyond this, it gets them from the ledger instead.
+const BACKLOG_BYTES_MAX: usize = 256 << 20;

@@ -1,0 +1,139 @@
+//! Starts and ends the worker's process.
+
+use std::io;
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
+use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::process::{Child, Command, ExitStatus};
+use std::sync::OnceLock;
+
+use synod_transport::Lock;
+
+use crate::confinement::Confinement;
+use crate::pipes::{Descriptors, Pipes};
+use crate::protocol::WORKER_ARGUMENT;
+use crate::protocol::blocks::Hello;
+
+/// Where a node's workers run.
+#[derive(Clone)]
+pub enum Launcher {
+    /// In a jailed process of this program, whose `main` must check [`crate::is_worker_process`]. The kernel kills the worker when the
+    /// thread that has launched it ends.
+    Process,
+    /// In threads of this process, with these adapters. Nothing confines them, and they end only when their pipes close.
+    #[cfg(feature = "testing")]
+    Threads(Vec<synod_worker::AdapterKit>),
+}
+
+/// A worker's process. Dropping this kills it.
+#[derive(Default)]
+pub struct Process {
+    child: Option<Lock<Child>>,
+    pub confinement: Confinement,
+    /// Why the manager has killed it.
+    offence: OnceLock<String>,
+}
+
+/// What a new worker tries, in this order. A filter around the node, such as systemd's, may kill it for the attempt to confine itself.
+const ATTEMPTS: [Confinement; 3] = [
+    Confinement { seccomp: true, landlock: true },
+    Confinement { seccomp: true, landlock: false },
+    Confinement { seccomp: false, landlock: false },
+];
+
+/// The worker's share of the environment. Other variables may contain passphrases.
+const VARIABLES: [&str; 3] = ["SYNOD_LOG", "NO_COLOR", "LD_LIBRARY_PATH"];
+
+impl Launcher {
+    /// Starts a worker with these adapters, and waits until it is confined.
+    pub(super) fn launch(&self, adapters: &[String]) -> io::Result<(Process, Pipes)> {
+        for confinement in ATTEMPTS {
+            let (own, theirs) = Descriptors::create()?;
+            let mut process = self.spawn(theirs)?;
+            let mut pipes = Pipes::from(own);
+            let confinement = if process.child.is_some() { confinement } else { Confinement::default() };
+            match pipes.blocks.ask(&Hello { adapters: adapters.to_vec(), confinement }) {
+                Ok(entered) => {
+                    process.confinement = entered;
+                    return Ok((process, pipes));
+                }
+                Err(_) if process.reap().is_some_and(|status| status.signal() == Some(libc::SIGSYS)) => {}
+                Err(_) => return Err(io::Error::other(format!("it has ended at once: {}", process.end()))),
+            }
+        }
+        Err(io::Error::other("a filter of system calls kills it"))
+    }
+
+    fn spawn(&self, descriptors: Descriptors) -> io::Result<Process> {
+        let mut process = Process::default();
+        match self {
+            Self::Process => {
+                let (own, theirs) = UnixStream::pair()?;
+                descriptors.send(own)?;
+                // The measured file, even if an upgrade has replaced its name. `exec` leaves nothing of this process's memory.
+                let child = Command::new("/proc/self/exe")
+                    .arg0("synod-worker")
+                    .arg(WORKER_ARGUMENT)
+                    .env_clear()
+                    .envs(VARIABLES.iter().filter_map(|name| Some((name, std::env::var_os(name)?))))
+                    .stdin(OwnedFd::from(theirs))
+                    // Ctrl-C must reach only the node, which needs the worker for its last responses.
+                    .process_group(0)
+                    .spawn()?;
+                process.child = Some(Lock::new(child));
+            }
+            #[cfg(feature = "testing")]
+            Self::Threads(kits) => {
+                let kits = kits.clone();
+                std::thread::Builder::new().spawn(move || crate::worker::serve(&kits, descriptors, || ()))?;
+            }
+        }
+        Ok(process)
+    }
+}
+
+impl Process {
+    pub fn id(&self) -> Option<u32> {
+        self.child.as_ref().map(|child| child.lock().id())
+    }
+
+    /// Passes on the result of a conversation, and kills the worker if that has failed: its pipes are then in an unknown state.
+    pub fn guard<T>(&self, result: io::Result<T>) -> io::Result<T> {
+        result.map_err(|error| {
+            if !matches!(error.kind(), io::ErrorKind::UnexpectedEof | io::ErrorKind::BrokenPipe) {
+                self.offence.get_or_init(|| error.to_string());
+            }
+            self.kill();
+            lost()
+        })
+    }
+
+    pub fn kill(&self) {
+        if let Some(child) = &self.child {
+            // It may have ended already.
+            let _ = child.lock().kill();
+        }
+    }
+
+    /// Kills the process and waits for it. Returns the cause of its end, for the log.
+    pub fn end(&self) -> String {
+        let status = self.reap();
+        self.offence.get().cloned().or_else(|| Some(status?.to_string())).unwrap_or_default()
+    }
+
+    fn reap(&self) -> Option<ExitStatus> {
+        self.kill();
+        self.child.as_ref()?.lock().wait().ok()
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        self.reap();
+    }
+}
+
+/// The error of work whose worker has ended.
+pub fn lost() -> io::Error {
+    io::Error::new(io::ErrorKind::BrokenPipe, "the worker has ended")
+}

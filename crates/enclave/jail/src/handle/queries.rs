@@ -1,0 +1,195 @@
+//! The queries of [`WorkerHandle`], each with the check of its answer.
+//!
+//! The caller limits how many plans and reads each actor has at the worker, and passes the permits as `kept`. Each query can fail with
+//! [`QueryFailed`].
+
+use std::collections::BTreeSet;
+use std::pin::pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, Wake, Waker};
+use std::thread::{self, Thread};
+
+use bytes::Bytes;
+use synod_payloads::Record;
+use synod_transport::Kept;
+use synod_types::{ActorId, AdapterId, Decode, Seqno, Time};
+use synod_worker::{ActorFacts, Due, Reply};
+
+use super::WorkerHandle;
+use super::link::QueryFailed;
+use crate::pipes::violation;
+use crate::protocol::queries::{
+    DueCalls, Effort, EncodedRequest, Health, MissingPayloads, Objection, PayloadIds, Planned, Query, Replied, Usage,
+};
+
+/// An answer, and the state in which it holds.
+pub struct Answered<T> {
+    /// The answer.
+    pub value: T,
+    /// The last transaction in that state.
+    pub seqno: Seqno,
+}
+
+type Answer<T> = Result<Answered<T>, QueryFailed>;
+
+impl WorkerHandle {
+    /// Lets the adapter's frontend plan a request. With `may_read`, the answer may be [`Planned::Replied`].
+    pub fn plan(
+        &self,
+        adapter: AdapterId,
+        actor: ActorFacts,
+        request: EncodedRequest,
+        effort: Effort,
+        may_read: bool,
+        kept: Kept,
+    ) -> impl Future<Output = Answer<Planned>> + use<> {
+        self.ask(&Query::Plan { adapter, actor, request, effort, may_read }, kept, move |planned| match planned {
+            Planned::Replied(_) if !may_read => None,
+            Planned::Execute { finish: Some(finish), .. } if finish.effort == Effort::Quick => None,
+            planned => Some(planned),
+        })
+    }
+
+    /// Does the read of a plan. The reply is `None` only if [`Effort::Quick`] was not enough.
+    pub fn read(
+        &self,
+        adapter: AdapterId,
+        actor: ActorFacts,
+        query: Bytes,
+        effort: Effort,
+        kept: Kept,
+    ) -> impl Future<Output = Answer<Option<Reply>>> + use<> {
+        self.ask(&Query::Read { adapter, actor, query, effort }, kept, move |replied| check_reply(replied, effort))
+    }
+
+    /// Combines the replies of a plan's calls. The reply is `None` only if [`Effort::Quick`] was not enough.
+    pub fn finish(
+        &self,
+        adapter: AdapterId,
+        actor: ActorFacts,
+        token: Bytes,
+        replies: Vec<Reply>,
+        effort: Effort,
+        kept: Kept,
+    ) -> impl Future<Output = Answer<Option<Reply>>> + use<> {
+        self.ask(&Query::Finish { adapter, actor, token, replies, effort }, kept, move |replied| {
+            check_reply(replied, effort)
+        })
+    }
+
+    /// The calls that adapters have scheduled. They name any actor, so none may go to governance.
+    pub async fn due(&self, now: Time) -> Result<Vec<(AdapterId, Due)>, QueryFailed> {
+        let check = |DueCalls(calls)| calls.iter().all(|(adapter, _)| self.name(*adapter).is_some()).then_some(calls);
+        self.value(&Query::Due(now), check).await
+    }
+
+    /// The adapter's reason against these settings in a network with this protocol number. May take some tens of milliseconds.
+    pub async fn try_settings(
+        &self,
+        adapter: AdapterId,
+        settings: Bytes,
+        protocol: u32,
+    ) -> Result<Option<String>, QueryFailed> {
+        self.value(&Query::TrySettings { adapter, settings, protocol }, |Objection(reason)| Some(reason)).await
+    }
+
+    /// The state of the actors that `reader` may see, with this `quota` for each.
+    pub async fn usage(&self, reader: ActorFacts, quota: u64) -> Result<Usage, QueryFailed> {
+        // The node adds the names of actors, which the worker does not know.
+        let is_visible = |(id, _): &(ActorId, u64)| reader.kind == synod_worker::ActorKind::Member || *id == reader.id;
+        self.value(&Query::Usage { reader, quota }, |usage: Usage| {
+            usage.largest.iter().all(is_visible).then_some(usage)
+        })
+        .await
+    }
+
+    /// What operators and members must learn of the state.
+    pub async fn health(&self) -> Result<Health, QueryFailed> {
+        self.value(&Query::Health, Some).await
+    }
+
+    /// Whether any payload has a record, even a deleted one.
+    pub async fn has_payloads(&self) -> Result<bool, QueryFailed> {
+        self.value(&Query::HasPayloads, Some).await
+    }
+
+    /// The record of a payload, if `reader` may see it.
+    pub async fn payload(&self, reader: ActorId, id: u64) -> Result<Option<Record>, QueryFailed> {
+        self.value(&Query::Payload { reader, id }, Some).await
+    }
+
+    /// The payloads among `ids` that the nodes of `holder` must store.
+    pub async fn held_payloads(&self, holder: ActorId, ids: &BTreeSet<u64>) -> Result<BTreeSet<u64>, QueryFailed> {
+        let query = Query::HeldPayloads { holder, ids: PayloadIds(ids.clone()) };
+        self.value(&query, |PayloadIds(held)| held.is_subset(ids).then_some(held)).await
+    }
+
+    /// The payloads among `ids` that are deleted.
+    pub async fn deleted_payloads(&self, ids: &BTreeSet<u64>) -> Result<BTreeSet<u64>, QueryFailed> {
+        let query = Query::DeletedPayloads(PayloadIds(ids.clone()));
+        self.value(&query, |PayloadIds(deleted)| deleted.is_subset(ids).then_some(deleted)).await
+    }
+
+    /// The payloads that a node of `holder` must store in addition to `stored`.
+    pub async fn missing_payloads(
+        &self,
+        holder: ActorId,
+        stored: BTreeSet<u64>,
+    ) -> Result<MissingPayloads, QueryFailed> {
+        self.value(&Query::MissingPayloads { holder, stored: PayloadIds(stored) }, Some).await
+    }
+
+    async fn value<A: Decode, T>(&self, query: &Query, check: impl FnOnce(A) -> Option<T>) -> Result<T, QueryFailed> {
+        Ok(self.ask(query, None, check).await?.value)
+    }
+
+    /// Sends a query. Kills the worker if its answer is malformed, is from an outdated state, or fails the `check`.
+    fn ask<A: Decode, T, C: FnOnce(A) -> Option<T>>(
+        &self,
+        query: &Query,
+        kept: Kept,
+        check: C,
+    ) -> impl Future<Output = Answer<T>> + use<A, T, C> {
+        let at_least = self.published();
+        let link = Arc::clone(&self.0.link.lock());
+        let call = link.send(query, kept);
+        #[cfg(feature = "testing")]
+        self.dispatch_directly(&link);
+        async move {
+            let frame = call?.await.ok_or(QueryFailed::Unavailable)?;
+            let answered = match <((u64, Seqno), Option<A>)>::from_shared(&frame) {
+                Err(error) => Err(violation(error)),
+                Ok(((_, seqno), _)) if seqno < at_least => Err(violation("an answer is from an outdated state")),
+                Ok((_, None)) => return Err(QueryFailed::AdapterFailed),
+                Ok(((_, seqno), Some(answer))) => check(answer)
+                    .map(|value| Answered { value, seqno })
+                    .ok_or_else(|| violation("an answer does not fit its query")),
+            };
+            link.process.guard(answered).map_err(|_| QueryFailed::Unavailable)
+        }
+    }
+}
+
+fn check_reply(Replied(reply): Replied, effort: Effort) -> Option<Option<Reply>> {
+    (reply.is_some() || effort == Effort::Quick).then_some(reply)
+}
+
+/// Waits for a query on a thread of a pool. Never call this on the thread of the sessions, which receives the answer.
+pub fn block_on<T>(query: impl Future<Output = T>) -> T {
+    struct Unpark(Thread);
+
+    impl Wake for Unpark {
+        fn wake(self: Arc<Self>) {
+            self.0.unpark();
+        }
+    }
+
+    let waker = Waker::from(Arc::new(Unpark(thread::current())));
+    let mut query = pin!(query);
+    loop {
+        match query.as_mut().poll(&mut Context::from_waker(&waker)) {
+            Poll::Ready(answer) => return answer,
+            Poll::Pending => thread::park(),
+        }
+    }
+}

@@ -1,0 +1,155 @@
+//! The life of one worker: from its loaded state to its end.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+use std::{io, thread};
+
+use synod_node::CommitPoint;
+use tokio::runtime::Handle;
+use tokio::time::{sleep, timeout};
+
+use super::WorkerHandle;
+use super::files::FileServer;
+use super::handovers::SideChannels;
+use super::link::Link;
+use super::loader::Loader;
+use crate::pipes::{Receiver, violation};
+use crate::protocol::blocks::Outcomes;
+
+/// A worker that serves. Some thread must call [`Self::supervise`].
+pub struct Attached {
+    handle: WorkerHandle,
+    results: Receiver,
+    link: Arc<Link>,
+    channels: Arc<SideChannels>,
+    _files: Option<FileServer>,
+}
+
+impl WorkerHandle {
+    /// Sets the commit after which a starting node sends its first work.
+    pub fn begin_after(&self, committed: CommitPoint) {
+        let commands = &mut *self.0.commands.lock();
+        commands.committed = committed;
+        self.0.published.set_committed(committed.seqno);
+        self.rebase(commands);
+    }
+
+    /// Lets a new worker serve. `load` brings it to the state after a commit, and is called again if that has taken so long that the
+    /// waiting blocks were dropped. `runtime` is that of the sessions, with I/O and time.
+    ///
+    /// # Errors
+    /// Those of `load`, or if the worker or the node has ended.
+    pub fn attach(
+        &self,
+        mut loader: Loader,
+        runtime: &Handle,
+        mut load: impl FnMut(&mut Loader, CommitPoint) -> io::Result<()>,
+    ) -> io::Result<Attached> {
+        let commands = loop {
+            let base = self.0.commands.lock().base;
+            load(&mut loader, base)?;
+            loader.flush();
+            loader.check()?;
+            let commands = self.0.commands.lock();
+            if commands.is_stopped {
+                return Err(io::Error::other("the node is stopping"));
+            }
+            if commands.base == base {
+                break commands;
+            }
+        };
+        let Loader { process, blocks, side_channels, queries, answers, files, .. } = loader;
+        let link = Link::new(Arc::clone(&process), Arc::clone(&self.0.published));
+        let outlet = Arc::clone(&commands.outlet);
+        thread::Builder::new().name("commands".into()).spawn(move || process.guard(outlet.run(blocks.sender)))?;
+        let channels = Arc::new(side_channels);
+        commands.channels.get_or_init(|| Some(Arc::clone(&channels)));
+        link.connect(runtime, queries, answers);
+        link.spawn(runtime, self.clone().watch(Arc::clone(&link)));
+        *self.0.link.lock() = Arc::clone(&link);
+        // The worker reads no query before it has loaded everything.
+        self.0.published.advance(commands.base.seqno).expect("the base is committed");
+        Ok(Attached { handle: self.clone(), results: blocks.receiver, link, channels, _files: files })
+    }
+
+    /// Ends the worker for good.
+    pub fn stop(&self) {
+        let mut commands = self.0.commands.lock();
+        commands.is_stopped = true;
+        commands.outlet.close();
+        commands.channels.get_or_init(|| None);
+        drop(commands);
+        let link = Arc::clone(&self.0.link.lock());
+        link.close();
+        link.process.end();
+    }
+
+    /// Whether [`Self::stop`] was called.
+    pub fn is_stopped(&self) -> bool {
+        self.0.commands.lock().is_stopped
+    }
+
+    /// Fails if the worker's executor or its dispatcher hangs. Counts checks instead of time, because the machine may be suspended.
+    async fn watch(self, link: Arc<Link>) -> io::Result<()> {
+        let progress = || {
+            let commands = self.0.commands.lock();
+            let is_busy = commands.journal.is_executing() || self.published() < commands.committed.seqno;
+            is_busy.then(|| (commands.results, self.published()))
+        };
+        let fail_after = |checks: &mut u32| {
+            *checks += 1;
+            if *checks < STALLED_CHECKS_MAX { Ok(()) } else { Err(io::Error::other("it has stopped responding")) }
+        };
+        let mut stalled = 0;
+        while link.is_open() {
+            let mut ping = pin!(self.health());
+            let mut unanswered = 0;
+            while timeout(CHECK_INTERVAL, &mut ping).await.is_err() {
+                fail_after(&mut unanswered)?;
+            }
+            let before = progress();
+            sleep(CHECK_INTERVAL).await;
+            if before.is_some() && progress() == before {
+                fail_after(&mut stalled)?;
+            } else {
+                stalled = 0;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Attached {
+    /// Passes the worker's results to the node, until the worker ends. Returns the cause; `None` if the node has stopped it.
+    pub fn supervise(mut self) -> Option<String> {
+        let received = self.receive_results();
+        let _ = self.link.process.guard(received);
+        self.link.close();
+        let cause = self.link.process.end();
+        self.channels.end_snapshots();
+        let commands = &mut *self.handle.0.commands.lock();
+        if commands.is_stopped {
+            return None;
+        }
+        commands.journal.crashed();
+        self.handle.rebase(commands);
+        Some(cause)
+    }
+
+    fn receive_results(&mut self) -> io::Result<()> {
+        loop {
+            let Outcomes(outcomes) = self.results.receive()?;
+            let mut commands = self.handle.0.commands.lock();
+            let executed = commands.journal.receive(outcomes).map_err(violation)?;
+            commands.results += 1;
+            drop(commands);
+            (self.handle.0.on_executed)(executed);
+        }
+    }
+}
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+
+/// A worker is replaced after this many checks without progress, 5 s apart: twenty times as long as the largest call takes.
+const STALLED_CHECKS_MAX: u32 = 12;

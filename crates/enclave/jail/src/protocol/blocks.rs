@@ -1,0 +1,117 @@
+//! The conversations about blocks.
+//!
+//! ```text
+//! blocks       Hello, Load*, Load::Run, Command*
+//! reexecution  after each Command::Reexecute: the worker says whether it has the state, then Reexecute*, Reexecute::End
+//! ```
+
+use bytes::Bytes;
+use synod_types::codec::field::{List, ListOf, Text};
+use synod_types::limits::BLOCK_TRANSACTIONS_MAX;
+use synod_types::{ActorId, Digest, Seqno, encode_fields, encode_variants};
+use synod_worker::{Apply, BlockEnv, Call, Configure, Execute, Outcome};
+
+use super::storage::REASON;
+use super::{ANY, BYTES};
+use crate::confinement::Confinement;
+
+/// The first message. The answer is the [`Confinement`] that the worker has entered, before it sees any data.
+pub struct Hello {
+    /// The adapters of the network, by ID.
+    pub adapters: Vec<String>,
+    pub confinement: Confinement,
+}
+
+/// Gives a new worker its state.
+pub enum Load {
+    /// Drops all that was loaded.
+    Reset,
+    /// Some [entries](synod_kv::Entry::encode) of a snapshot.
+    Entries(Bytes),
+    /// Ends the entries. The answer is [`Restored`].
+    Restore { seqno: Seqno, payers: Vec<ActorId>, history: Option<History> },
+    /// A step of the ledger after the snapshot.
+    Replay(Command),
+    /// The state is complete: the worker begins to answer queries.
+    Run,
+}
+
+/// What the worker needs for [`synod_lsm::Store::open`].
+pub struct History {
+    pub manifest: Bytes,
+    pub snapshots_kept: u64,
+    pub snapshots_older: u64,
+    pub memtable_bytes: u64,
+    /// For the keys of new files.
+    pub seed: [u8; 32],
+}
+
+pub enum Restored {
+    /// The digest of the state.
+    Done(Digest),
+    /// Why the files with history are not usable.
+    Refused(String),
+}
+
+/// See [`synod_worker::ToWorker`]. The first three are answered with [`Outcomes`].
+pub enum Command {
+    Execute(Execute),
+    Configure(Configure),
+    /// Records settings as refused, without asking their adapter.
+    RefuseSettings(Configure),
+    Apply(Apply),
+    Truncate(Seqno),
+    Commit(Seqno),
+    Keep,
+    /// Sends the committed state on the channel for snapshots.
+    Snapshot,
+    /// Begins a re-execution on the state after this transaction.
+    Reexecute(Seqno),
+}
+
+pub struct Outcomes(pub Vec<Outcome>);
+
+/// See [`synod_worker::Reexecutor`]. The first two are answered with `Result<Outcomes, Inconclusive>`.
+pub enum Reexecute {
+    Execute { env: BlockEnv, calls: Vec<Call> },
+    Configure(Configure),
+    Apply(Apply),
+    End,
+}
+
+encode_fields! {
+    Hello { adapters: ListOf(ANY, Text(ANY)), confinement }
+    History { manifest: BYTES, snapshots_kept, snapshots_older, memtable_bytes, seed }
+    Outcomes as "outcomes" { 0: List(BLOCK_TRANSACTIONS_MAX) }
+}
+
+encode_variants! {
+    Load {
+        0 => Reset,
+        1 => Entries(entries: BYTES),
+        2 => Restore { seqno, payers: List(ANY), history },
+        3 => Replay(command),
+        4 => Run,
+    }
+    Restored {
+        0 => Done(digest),
+        1 => Refused(reason: REASON),
+    }
+    Command {
+        0 => Execute(execute),
+        1 => Configure(configure),
+        2 => RefuseSettings(configure),
+        3 => Apply(apply),
+        4 => Truncate(to),
+        5 => Commit(upto),
+        6 => Keep,
+        7 => Snapshot,
+        8 => Reexecute(base),
+    }
+    Reexecute {
+        0 => Execute { env, calls: List(ANY) },
+        1 => Configure(configure),
+        2 => Apply(apply),
+        3 => End,
+    }
+}

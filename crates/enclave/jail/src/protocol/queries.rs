@@ -1,0 +1,222 @@
+//! Queries: all that sessions ask of adapters and of the committed state. Many are in flight, and answers arrive in any order.
+//!
+//! ```text
+//! query  = token: u64, Query
+//! answer = token: u64, seqno of the committed state: u64, Option<the answer to this kind>     none if the adapter has failed
+//! ```
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use synod_types::codec::field::{FieldCodec, List, ListOf, Optional};
+use synod_types::limits::BLOCK_TRANSACTIONS_MAX;
+use synod_types::{
+    ActorId, AdapterId, Decode, DecodeError, Decoder, Encode, Encoder, Time, encode_fields, encode_variants,
+};
+use synod_worker::{ActorFacts, ContentType, Due, Method, Reply, Request, SettingsRefused};
+
+use super::storage::REASON;
+use super::{ANY, BYTES};
+
+/// The token of answers that only announce a commit.
+pub const NO_QUERY: u64 = 0;
+
+/// Each variant names its answer.
+pub enum Query {
+    /// [`Planned`]. With `may_read`, a quick read follows its plan at once.
+    Plan { adapter: AdapterId, actor: ActorFacts, request: EncodedRequest, effort: Effort, may_read: bool },
+    /// [`Replied`].
+    Read { adapter: AdapterId, actor: ActorFacts, query: Bytes, effort: Effort },
+    /// [`Replied`].
+    Finish { adapter: AdapterId, actor: ActorFacts, token: Bytes, replies: Vec<Reply>, effort: Effort },
+    /// [`DueCalls`].
+    Due(Time),
+    /// [`Objection`].
+    TrySettings { adapter: AdapterId, settings: Bytes, protocol: u32 },
+    /// [`Usage`].
+    Usage { reader: ActorFacts, quota: u64 },
+    /// [`Health`].
+    Health,
+    /// `bool`.
+    HasPayloads,
+    /// `Option<Record>`.
+    Payload { reader: ActorId, id: u64 },
+    /// [`PayloadIds`]: those among `ids`.
+    HeldPayloads { holder: ActorId, ids: PayloadIds },
+    /// [`PayloadIds`]: those among these.
+    DeletedPayloads(PayloadIds),
+    /// [`MissingPayloads`].
+    MissingPayloads { holder: ActorId, stored: PayloadIds },
+}
+
+/// How much a query may take. This selects its thread.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Effort {
+    /// Some microseconds, without the disk or padding, and with a small reply.
+    Quick,
+    /// Any time, with the priority of writes.
+    Write,
+    /// Any time, with a low priority beyond the actor's allowance.
+    Read,
+}
+
+/// A [`Request`] that owns its data.
+pub struct EncodedRequest(Bytes);
+
+impl EncodedRequest {
+    /// Copies a request.
+    pub fn new(request: &Request<'_>) -> Self {
+        let parts = [request.path.as_bytes(), request.query.as_bytes(), request.body];
+        let mut out = Encoder::with_capacity(1 + 8 + parts.iter().map(|part| 4 + part.len()).sum::<usize>());
+        request.method.encode(&mut out);
+        request.now.encode(&mut out);
+        parts.iter().for_each(|part| out.bytes(part));
+        Self(out.finish().into())
+    }
+
+    pub(crate) fn get(&self) -> Result<Request<'_>, DecodeError> {
+        let input = &mut Decoder::new(&self.0);
+        Ok(Request {
+            method: Method::decode(input)?,
+            now: Time::decode(input)?,
+            path: input.text(ANY)?,
+            query: input.text(ANY)?,
+            body: input.bytes(ANY)?,
+        })
+    }
+
+    pub(crate) const fn size(&self) -> usize {
+        self.0.len()
+    }
+}
+
+/// A [`synod_worker::Plan`], with what the frontend says about its next step.
+pub enum Planned {
+    /// The reply, which does not depend on the state.
+    Answer(Reply),
+    /// The reply to a quick read.
+    Replied(Reply),
+    /// A read that is still to do.
+    Read {
+        /// The input of [`synod_worker::Frontend::read`].
+        query: Bytes,
+        /// Whether [`Effort::Quick`] is worth a try.
+        may_be_quick: bool,
+    },
+    /// Calls to execute in this order.
+    Execute {
+        /// Their inputs.
+        calls: Vec<Bytes>,
+        /// Without this step, the response is the reply of the only call.
+        finish: Option<Finish>,
+    },
+}
+
+/// The step that combines the replies of calls.
+pub struct Finish {
+    /// The input of [`synod_worker::Frontend::finish`].
+    pub token: Bytes,
+    /// Whether [`Effort::Quick`] is worth a try.
+    pub may_be_quick: bool,
+    /// The effort otherwise.
+    pub effort: Effort,
+}
+
+/// `None` if [`Effort::Quick`] was not enough.
+pub struct Replied(pub Option<Reply>);
+
+pub struct DueCalls(pub Vec<(AdapterId, Due)>);
+
+/// Why settings should not be proposed.
+pub struct Objection(pub Option<String>);
+
+/// The application state of the actors that a reader may see, in bytes.
+#[derive(Debug, Default)]
+pub struct Usage {
+    /// That of the reader.
+    pub own: u64,
+    /// That of all these actors.
+    pub total: u64,
+    /// How many of them are near their quota.
+    pub near_quota: u64,
+    /// Those with the largest use, descending.
+    pub largest: Vec<(ActorId, u64)>,
+}
+
+/// Actors in a report of state usage, those with the largest use. The response is made on the sessions thread.
+pub const ACTORS_LISTED_MAX: usize = 100;
+
+/// What operators and members must learn of the state.
+#[derive(Debug, Default)]
+pub struct Health {
+    /// The adapters that have refused their latest settings.
+    pub refused: Vec<(AdapterId, SettingsRefused)>,
+    /// Whether a file with history was damaged or unreadable; `None` if history stays in memory.
+    pub is_history_damaged: Option<bool>,
+}
+
+pub struct PayloadIds(pub BTreeSet<u64>);
+
+/// The payloads that a node lacks.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct MissingPayloads {
+    /// Their IDs.
+    pub ids: BTreeSet<u64>,
+    /// The holders of any of them.
+    pub holders: BTreeSet<ActorId>,
+}
+
+/// What a client gets of a reply. The body is not copied.
+struct ForClient;
+
+impl FieldCodec<Reply> for ForClient {
+    fn encode(&self, reply: &Reply, out: &mut Encoder) {
+        reply.status.encode(out);
+        reply.content_type.encode(out);
+        out.bytes(&reply.body);
+    }
+
+    fn decode(&self, input: &mut Decoder<'_>) -> Result<Reply, DecodeError> {
+        Ok(Reply::new(u16::decode(input)?, ContentType::decode(input)?, BYTES.decode(input)?))
+    }
+}
+
+/// Calls in one answer of the worker. The node refuses requests with far fewer, and asks again for scheduled calls.
+pub const ANSWER_CALLS_MAX: usize = BLOCK_TRANSACTIONS_MAX;
+
+encode_fields! {
+    EncodedRequest { 0: BYTES }
+    Finish { token: BYTES, may_be_quick, effort }
+    Replied as "reply" { 0: Optional(ForClient) }
+    DueCalls as "due calls" { 0: List(ANSWER_CALLS_MAX) }
+    Objection as "objection" { 0: Optional(REASON) }
+    Usage as "usage" { own, total, near_quota, largest: List(ACTORS_LISTED_MAX) }
+    Health as "health" { refused: List(u8::MAX.into()), is_history_damaged }
+    PayloadIds as "payloads" { 0: List(ANY) }
+    MissingPayloads as "payloads" { ids: List(ANY), holders: List(ANY) }
+}
+
+encode_variants! { Effort { Quick, Write, Read } }
+
+encode_variants! {
+    Query {
+        0 => Plan { adapter, actor, request, effort, may_read },
+        1 => Read { adapter, actor, query: BYTES, effort },
+        2 => Finish { adapter, actor, token: BYTES, replies: List(ANY), effort },
+        3 => Due(now),
+        4 => TrySettings { adapter, settings: BYTES, protocol },
+        5 => Usage { reader, quota },
+        6 => Health,
+        7 => HasPayloads,
+        8 => Payload { reader, id },
+        9 => HeldPayloads { holder, ids },
+        10 => DeletedPayloads(ids),
+        11 => MissingPayloads { holder, stored },
+    }
+    Planned as "plan" {
+        0 => Answer(reply: ForClient),
+        1 => Replied(reply: ForClient),
+        2 => Read { query: BYTES, may_be_quick },
+        3 => Execute { calls: ListOf(ANSWER_CALLS_MAX, BYTES), finish },
+    }
+}

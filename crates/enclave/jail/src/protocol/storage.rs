@@ -1,0 +1,100 @@
+//! The conversations about snapshots and the files with history.
+//!
+//! ```text
+//! snapshots  after each Command::Snapshot, the worker sends Payers, SnapshotPart::Entries*, SnapshotPart::End;
+//!            the manager says whether the snapshot is on disk
+//! copies     the manager sends `true` to begin and for each next CopyBatch, and `false` to end
+//! files      the worker sends a FileRequest, and gets a FileResponse
+//! ```
+
+use bytes::Bytes;
+use synod_kv::Entry;
+use synod_lsm::CopyPart;
+use synod_types::codec::field::{List, Text};
+use synod_types::{ActorId, Digest, Encoder, encode_fields, encode_variants};
+
+use super::{ANY, BYTES};
+
+pub struct Payers(pub Vec<ActorId>);
+
+pub enum SnapshotPart {
+    Entries(Bytes),
+    End { digest: Digest, manifest: Bytes },
+}
+
+pub enum CopyBatch {
+    Parts(Vec<CopyPart>),
+    End,
+    Unreadable,
+}
+
+/// A method of [`synod_types::boundary::SealedFiles`].
+pub enum FileRequest {
+    List,
+    Append { number: u64, bytes: Bytes },
+    Complete(u64),
+    Read { number: u64, offset: u64, size: u32 },
+    Remove(u64),
+    Discard(u64),
+}
+
+pub enum FileResponse {
+    Done,
+    Numbers(Vec<u64>),
+    Bytes(Bytes),
+    Failed(String),
+}
+
+/// Collects the entries of a state for messages of a moderate size.
+#[derive(Default)]
+pub struct EntryBatch {
+    entries: Encoder,
+    /// The map of the last entry.
+    map: String,
+}
+
+impl EntryBatch {
+    /// Adds an entry. Returns the batch if it is full.
+    pub fn push(&mut self, entry: Entry<'_>) -> Option<Bytes> {
+        entry.encode(&mut self.map, &mut self.entries);
+        (self.entries.size() >= BATCH_BYTES).then(|| self.take())
+    }
+
+    pub fn take(&mut self) -> Bytes {
+        std::mem::take(self).entries.finish().into()
+    }
+}
+
+/// The size at which a batch of entries or leaves is sent, in bytes: it stays in the processor's cache.
+pub const BATCH_BYTES: usize = 256 << 10;
+
+/// A sentence about a failure.
+pub(super) const REASON: Text = Text(64 << 10);
+
+encode_fields! { Payers as "payers" { 0: List(ANY) } }
+
+encode_variants! {
+    SnapshotPart as "part of a snapshot" {
+        0 => Entries(entries: BYTES),
+        1 => End { digest, manifest: BYTES },
+    }
+    CopyBatch as "part of a copy" {
+        0 => Parts(parts: List(BATCH_BYTES)),
+        1 => End,
+        2 => Unreadable,
+    }
+    FileRequest as "request for a file" {
+        0 => List,
+        1 => Append { number, bytes: BYTES },
+        2 => Complete(number),
+        3 => Read { number, offset, size },
+        4 => Remove(number),
+        5 => Discard(number),
+    }
+    FileResponse {
+        0 => Done,
+        1 => Numbers(numbers: List(ANY)),
+        2 => Bytes(bytes: BYTES),
+        3 => Failed(reason: REASON),
+    }
+}

@@ -1,0 +1,196 @@
+//! Computes the answer to each query, on whichever thread the dispatcher has chosen.
+
+use std::cmp::Reverse;
+use std::sync::Arc;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use synod_kv::{ReadBudget, State};
+use synod_lsm::Latest;
+use synod_payloads::{has_records, held_by, record, record_for};
+use synod_types::limits::is_near_state_quota;
+use synod_types::{ActorId, AdapterId, Encode, Encoder};
+use synod_worker::{
+    ActorFacts, ActorKind, AdapterKit, AdapterSettings, Frontend, Plan, Reader, Reply, Request, Then, state_used,
+    state_used_by,
+};
+
+use crate::protocol::queries::{
+    ACTORS_LISTED_MAX, ANSWER_CALLS_MAX, DueCalls, Effort, Finish, Health, MissingPayloads, Objection, PayloadIds,
+    Planned, Query, Replied, Usage,
+};
+
+/// What queries can read.
+pub struct Sources {
+    pub reader: Reader,
+    pub kits: Vec<AdapterKit>,
+    pub history: Option<Latest>,
+}
+
+impl Sources {
+    /// Writes the answer to `query` in this committed state.
+    ///
+    /// # Panics
+    /// If an adapter does.
+    pub fn answer(&self, state: &State, query: Query, out: &mut Encoder) {
+        match query {
+            Query::Plan { adapter, actor, request, may_read, .. } => {
+                let request = request.get().expect("the manager has encoded it");
+                plan(self.frontend(adapter), may_read.then_some(state), &actor, &request).encode(out);
+            }
+            Query::Read { adapter, actor, query, effort } => {
+                Replied(read(state, effort, |state| self.frontend(adapter).read(state, &actor, &query))).encode(out);
+            }
+            Query::Finish { adapter, actor, token, replies, effort } => {
+                let finish = |state: &State| self.frontend(adapter).finish(state, &actor, &token, replies);
+                Replied(read(state, effort, finish)).encode(out);
+            }
+            Query::Due(now) => DueCalls(self.reader.due(now).into_iter().take(ANSWER_CALLS_MAX).collect()).encode(out),
+            Query::TrySettings { adapter, settings, protocol } => {
+                self.objection(adapter, &settings, protocol).encode(out)
+            }
+            Query::Usage { reader, quota } => usage(state, &reader, quota).encode(out),
+            Query::Health => self.health(state).encode(out),
+            Query::HasPayloads => has_records(state).encode(out),
+            Query::Payload { reader, id } => record_for(state, reader, id).ok().encode(out),
+            Query::HeldPayloads { holder, ids } => {
+                PayloadIds(held_by(state, holder).filter(|id| ids.0.contains(id)).collect()).encode(out);
+            }
+            Query::DeletedPayloads(mut ids) => {
+                ids.0.retain(|id| record(state, *id).is_some_and(|record| record.deleted_by().is_some()));
+                ids.encode(out);
+            }
+            Query::MissingPayloads { holder, stored } => missing_payloads(state, holder, &stored).encode(out),
+        }
+    }
+
+    fn frontend(&self, adapter: AdapterId) -> &dyn Frontend {
+        &*self.kits[usize::from(adapter.0)].frontend
+    }
+
+    fn objection(&self, adapter: AdapterId, settings: &[u8], protocol: u32) -> Objection {
+        let name = self.kits[usize::from(adapter.0)].name;
+        Objection(match self.reader.protocol_needed(name, settings) {
+            needed if needed > protocol => {
+                Some(format!("they need protocol {needed}: upgrade all nodes, and raise it first with set_protocol"))
+            }
+            _ => self.reader.try_settings(name, settings).err().map(|refused| refused.reason),
+        })
+    }
+
+    fn health(&self, state: &State) -> Health {
+        let refused = |(kit, id): (&AdapterKit, u8)| Some((AdapterId(id), AdapterSettings::refused(state, kit.name)?));
+        Health {
+            refused: self.kits.iter().zip(0..).filter_map(refused).collect(),
+            is_history_damaged: self.history.as_ref().map(|history| history.get().is_damaged()),
+        }
+    }
+}
+
+/// Plans a request. With a `state`, a quick read follows at once, which saves a round trip.
+fn plan(frontend: &dyn Frontend, state: Option<&State>, actor: &ActorFacts, request: &Request<'_>) -> Planned {
+    let may_be_quick = |input: &[u8]| input.len() <= QUICK_INPUT_BYTES_MAX && !frontend.takes_long(input);
+    match frontend.plan(actor, request) {
+        Plan::Answer(reply) => Planned::Answer(reply),
+        Plan::Read(query) => match (may_be_quick(&query), state) {
+            (true, Some(state)) => read(state, Effort::Quick, |state| frontend.read(state, actor, &query))
+                .map_or(Planned::Read { query, may_be_quick: false }, Planned::Replied),
+            (may_be_quick, _) => Planned::Read { query, may_be_quick },
+        },
+        Plan::Execute { mut calls, then } => {
+            // Still too many for the node, which refuses the request.
+            calls.truncate(ANSWER_CALLS_MAX);
+            let Then::Finish(token) = then else { return Planned::Execute { calls, finish: None } };
+            let effort = if frontend.only_reports(&token) { Effort::Write } else { Effort::Read };
+            Planned::Execute { calls, finish: Some(Finish { may_be_quick: may_be_quick(&token), effort, token }) }
+        }
+    }
+}
+
+/// Runs `read` with the budget of this effort. `None` if it should be quick and is not.
+fn read(state: &State, effort: Effort, read: impl FnOnce(&State) -> Reply) -> Option<Reply> {
+    if effort != Effort::Quick {
+        let budget = ReadBudget::new(READ_STEPS_MAX).with_timer(PoolTimer(Instant::now()));
+        return Some(read(&state.with_budget(Arc::new(budget))));
+    }
+    let state = state.with_budget(Arc::new(ReadBudget::new(QUICK_STEPS_MAX)));
+    Some(read(&state)).filter(|reply| !state.budget().is_spent() && reply.body.len() <= QUICK_REPLY_BYTES_MAX)
+}
+
+/// Participants see only their own use, because they must not learn who else is an actor.
+fn usage(state: &State, reader: &ActorFacts, quota: u64) -> Usage {
+    let own = state_used_by(state, &reader.id);
+    let mut largest: Vec<_> = match reader.kind {
+        ActorKind::Member => state_used(state).into_iter().collect(),
+        ActorKind::Participant => vec![(reader.id, own)],
+    };
+    let total = largest.iter().map(|(_, used)| used).sum();
+    let near_quota = largest.iter().filter(|(_, used)| is_near_state_quota(*used, quota)).count() as u64;
+    largest.sort_by_key(|(_, used)| Reverse(*used));
+    largest.truncate(ACTORS_LISTED_MAX);
+    Usage { own, total, near_quota, largest }
+}
+
+fn missing_payloads(state: &State, holder: ActorId, stored: &PayloadIds) -> MissingPayloads {
+    let mut missing = MissingPayloads::default();
+    for id in held_by(state, holder).filter(|id| !stored.0.contains(id)) {
+        missing.ids.insert(id);
+        missing.holders.extend(record(state, id).into_iter().flat_map(|record| record.content.holders));
+    }
+    missing
+}
+
+/// Pads lookups by blocking their thread of the pool. If the thread went on, the start of the client's next read would
+/// reveal the end of this one.
+#[derive(Debug)]
+struct PoolTimer(Instant);
+
+impl synod_kv::Timer for PoolTimer {
+    fn now(&self) -> Duration {
+        self.0.elapsed()
+    }
+
+    fn sleep(&self, duration: Duration) {
+        thread::sleep(duration);
+    }
+}
+
+/// What a request may read of history: some 3,000 pages from disk, or a million tables in memory. This takes about 0.3 s, for which
+/// other actors may have to wait.
+const READ_STEPS_MAX: u64 = 1_000_000;
+
+/// What a quick read may read of history: some pages in memory, but none from disk.
+const QUICK_STEPS_MAX: u64 = 300;
+
+/// The largest input of a quick read: decoding it takes some microseconds.
+const QUICK_INPUT_BYTES_MAX: usize = 4 << 10;
+
+/// The largest reply of a quick read. All requests of an actor may be at the worker at once, and their replies must fit its memory quota.
+const QUICK_REPLY_BYTES_MAX: usize = 16 << 10;
+
+const _: () = assert!(QUICK_STEPS_MAX < ReadBudget::PADDING_STEPS, "padded lookups run only in a pool");
+const _: () = assert!(ANSWER_CALLS_MAX > synod_types::limits::REQUEST_CALLS_MAX, "a truncated plan is never executed");
+
+#[cfg(test)]
+mod tests {
+    use synod_kv::{Map, Tx};
+    use synod_types::Seqno;
+
+    use super::*;
+
+    #[test]
+    fn participants_see_themselves_and_members_all() {
+        let counters: Map<ActorId, i64> = Map::from_static("worker.used");
+        let mut state = State::default();
+        let mut tx = Tx::new(&state);
+        let [small, large, other] = [1, 2, 3].map(|byte| ActorId([byte; 32]));
+        counters.put(&mut tx, &small, &10);
+        counters.put(&mut tx, &large, &20);
+        let writes = tx.into_write_set();
+        state.apply(&writes, Seqno(1));
+        let shown = |id, kind| usage(&state, &ActorFacts { id, kind }, 0).largest;
+        assert_eq!(shown(small, ActorKind::Participant), [(small, 10)]);
+        assert_eq!(shown(other, ActorKind::Participant), [(other, 0)]);
+        assert_eq!(shown(small, ActorKind::Member), [(large, 20), (small, 10)]);
+    }
+}

@@ -1,0 +1,95 @@
+//! The worker's side: enters the jail, loads the state, and starts its threads.
+
+mod answers;
+pub mod dispatcher;
+mod executor;
+mod files;
+mod history;
+mod read_time;
+mod successors;
+
+use std::os::fd::{AsRawFd, OwnedFd};
+use std::process::ExitCode;
+use std::sync::Arc;
+use std::sync::mpsc::channel;
+use std::{io, thread};
+
+use rustix::process::{Signal, set_parent_process_death_signal};
+use synod_node::adapters_named;
+use synod_worker::{AdapterKit, Reexecutor};
+
+use self::dispatcher::{AnswerPipe, Dispatcher};
+use self::executor::{Executor, Loaded};
+use self::files::ManagerFiles;
+use crate::pipes::{Descriptors, Lane, Pipes, Receiver};
+use crate::protocol::WORKER_ARGUMENT;
+use crate::protocol::blocks::Hello;
+
+/// Whether a node has started this process as its worker. Ask before anything else, and call [`run_worker_process`] if so.
+pub fn is_worker_process() -> bool {
+    std::env::args_os().skip(1).eq([WORKER_ARGUMENT])
+}
+
+/// Serves the node that has started this process, with the program's adapters.
+pub fn run_worker_process(kits: &[AdapterKit]) -> ExitCode {
+    let served = prepare().and_then(|descriptors| serve(kits, descriptors, || std::process::exit(1)));
+    log_failure(served);
+    ExitCode::FAILURE
+}
+
+fn prepare() -> io::Result<Descriptors> {
+    synod_tee::protect_memory()?;
+    set_parent_process_death_signal(Some(Signal::KILL))?;
+    rustix::thread::set_name(c"synod-worker")?;
+    Descriptors::receive(io::stdin()).map_err(|error| io::Error::other(format!("only a node starts a worker: {error}")))
+}
+
+/// Runs until a pipe closes. The worker needs all its threads, so each one calls `exit` when it ends.
+pub fn serve(kits: &[AdapterKit], descriptors: Descriptors, exit: fn()) -> io::Result<()> {
+    let numbers: Vec<_> = descriptors.as_slice().iter().map(OwnedFd::as_raw_fd).collect();
+    let Pipes { mut blocks, snapshots, reexecution, copies, files, queries, answers } = descriptors.into();
+    // This reads the files of the control group.
+    let cores = thread::available_parallelism().map_or(1, usize::from);
+    let hello: Hello = blocks.receive()?;
+    blocks.send(&hello.confinement.enter(&numbers))?;
+
+    let kits = adapters_named(kits, hello.adapters.iter().map(String::as_str)).map_err(io::Error::other)?;
+    let Loaded { worker, history } = executor::load(&mut blocks, &kits, &Arc::new(ManagerFiles::new(files)))?;
+    let latest = history.as_ref().map(|history| history.store.latest());
+    let (to_history, history_inbox) = channel();
+    let flusher = history.as_ref().map(|history| history.flusher(to_history.clone()));
+    if let Some(history) = history {
+        let reader = worker.reader();
+        spawn("history", exit, move || history.run(&history_inbox, &reader))?;
+    }
+
+    let answers = answers.map(|pipe| AnswerPipe::new(io::PipeWriter::from(pipe)));
+    let commits = Arc::clone(&answers[Lane::Commits as usize]);
+    let dispatcher = Dispatcher::start(worker.reader(), &kits, latest.clone(), answers, cores)?;
+    spawn("queries", exit, move || dispatcher.run(Receiver::new(queries)))?;
+    spawn("copies", exit, move || successors::send_copies(copies, latest.as_ref()))?;
+
+    let (to_snapshots, states) = channel();
+    spawn("snapshots", exit, move || successors::send_snapshots(snapshots, states, &to_history))?;
+    let (to_reexecution, bases) = channel();
+    spawn("reexecution", exit, move || successors::reexecute(reexecution, bases, Reexecutor::new(&kits)))?;
+    Executor { worker, flusher, commits, to_snapshots, to_reexecution }.run(blocks)
+}
+
+fn spawn(name: &str, exit: fn(), run: impl FnOnce() -> io::Result<()> + Send + 'static) -> io::Result<()> {
+    let run = move || {
+        // The panic hook has logged a panic.
+        let _ = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| log_failure(run())));
+        exit();
+    };
+    thread::Builder::new().name(name.into()).spawn(run).map(drop)
+}
+
+/// A closed pipe is no failure: the node has ended.
+fn log_failure(result: io::Result<()>) {
+    if let Err(error) = result
+        && !matches!(error.kind(), io::ErrorKind::UnexpectedEof | io::ErrorKind::BrokenPipe)
+    {
+        tracing::error!(target: "synod_enclave::worker", %error, "the worker cannot continue");
+    }
+}

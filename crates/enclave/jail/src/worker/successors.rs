@@ -1,0 +1,99 @@
+//! The threads that work on one version of the state while the executor continues.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, Sender};
+
+use bytes::Bytes;
+use synod_kv::HistoryError;
+use synod_lsm::{CopyPart, Latest};
+use synod_types::limits::BLOCK_BYTES_MAX;
+use synod_worker::{Outcome, Reexecutor, WorkerSnapshot};
+
+use super::history::ToHistory;
+use crate::pipes::Channel;
+use crate::protocol::blocks::{Outcomes, Reexecute};
+use crate::protocol::storage::{BATCH_BYTES, CopyBatch, EntryBatch, Payers, SnapshotPart};
+
+/// Sends each of the `states` to the manager, which seals it.
+pub fn send_snapshots(
+    mut manager: Channel,
+    states: Receiver<WorkerSnapshot>,
+    history: &Sender<ToHistory>,
+) -> io::Result<()> {
+    for WorkerSnapshot { state, payers, .. } in states {
+        manager.send(&Payers(payers))?;
+        let mut batch = EntryBatch::default();
+        for full in state.entries().filter_map(|entry| batch.push(entry)) {
+            manager.send(&SnapshotPart::Entries(full))?;
+        }
+        manager.send(&SnapshotPart::Entries(batch.take()))?;
+        let is_written =
+            manager.ask(&SnapshotPart::End { digest: state.digest(), manifest: state.manifest().into() })?;
+        if let Some(files) = state.disk_maps().filter(|_| is_written) {
+            // That thread ends only after this one.
+            let _ = history.send(ToHistory::SnapshotCompleted(Arc::clone(files)));
+        }
+    }
+    Ok(())
+}
+
+/// Executes blocks again on each of the `bases`.
+pub fn reexecute(
+    mut manager: Channel,
+    bases: Receiver<Option<WorkerSnapshot>>,
+    mut reexecutor: Reexecutor,
+) -> io::Result<()> {
+    for base in bases {
+        manager.send(&base.is_some())?;
+        reexecutor.reset(base.unwrap_or_default());
+        loop {
+            match manager.receive()? {
+                Reexecute::Execute { env, calls } => {
+                    manager.send(&reexecutor.execute(env, &calls).map(within_a_block))?
+                }
+                Reexecute::Configure(configure) => manager.send(&reexecutor.configure(configure).map(Outcomes))?,
+                Reexecute::Apply(apply) => reexecutor.apply(&apply),
+                Reexecute::End => break,
+            }
+        }
+        // An old state keeps memory and files.
+        reexecutor.reset(WorkerSnapshot::default());
+    }
+    Ok(())
+}
+
+/// Drops outcomes that exceed a block. They differ from the recorded ones either way, and a lying leader could make them exceed a frame.
+fn within_a_block(outcomes: Vec<Outcome>) -> Outcomes {
+    let size = |outcome: &Outcome| outcome.write_set.as_ref().map_or(0, Bytes::len) + outcome.reply.body.len();
+    Outcomes(if outcomes.iter().map(size).sum::<usize>() <= BLOCK_BYTES_MAX { outcomes } else { Vec::new() })
+}
+
+/// Sends the files with history for nodes that join, as they are when each copy begins.
+pub fn send_copies(mut manager: Channel, latest: Option<&Latest>) -> io::Result<()> {
+    loop {
+        manager.receive::<bool>()?;
+        let files = latest.map(Latest::get);
+        manager.send(&files.is_some())?;
+        let mut parts = files.iter().flat_map(|files| files.copy_parts());
+        // Each batch is read while the manager sends the one before.
+        while let batch = next_batch(&mut parts)
+            && manager.receive()?
+        {
+            manager.send(&batch)?;
+        }
+    }
+}
+
+fn next_batch(parts: &mut impl Iterator<Item = Result<CopyPart, HistoryError>>) -> CopyBatch {
+    let mut batch = Vec::new();
+    let mut size = 0;
+    while size < BATCH_BYTES
+        && let Some(part) = parts.next()
+    {
+        let Ok(part) = part else { return CopyBatch::Unreadable };
+        size += if let CopyPart::Leaf(leaf) = &part { leaf.size() } else { 1 };
+        batch.push(part);
+    }
+    if batch.is_empty() { CopyBatch::End } else { CopyBatch::Parts(batch) }
+}
