@@ -9,9 +9,9 @@ dir=$1 writes=${2:-10000000} transfers=${3:-2000000}
 
 memory() {
     for pid in $(synod node status --json | grep -o '"pid":[0-9]*' | cut -d: -f2); do
-        printf '%d MB  ' $(($(ps -o rss= -p "$pid") / 1024))
+        ps -o rss= -p "$pid" --ppid "$pid" | awk '{ kib += $1 } END { printf "%d MB  ", kib / 1024 }'
     done
-    echo resident
+    echo resident, with the workers
 }
 
 fill() {

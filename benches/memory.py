@@ -13,18 +13,19 @@ import tempfile
 import time
 
 import chart
+from sandbox import processes_of
 
 EVERY_SECONDS = 2
 
 
 def resident_mb(directory):
-    """The resident memory of each running node."""
+    """The resident memory of each running node with its worker. Pages of the program that both use count twice."""
     found = []
     for pid in sorted(directory.glob("node-*/pid")):
         try:
-            status = pathlib.Path("/proc", pid.read_text().strip(), "status").read_text()
-            found.append(int(status.split("VmRSS:")[1].split()[0]) / 1024)
-        except (OSError, IndexError):
+            statuses = [pathlib.Path(f"/proc/{process}/status").read_text() for process in processes_of(int(pid.read_text()))]
+            found.append(sum(int(status.split("VmRSS:")[1].split()[0]) for status in statuses) / 1024)
+        except (OSError, IndexError, ValueError):
             return []
     return found
 

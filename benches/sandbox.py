@@ -22,6 +22,19 @@ WORKLOADS = {
 }
 
 
+def processes_of(node):
+    """The IDs of a node's process and of its worker. Not every kernel lists the children of a process."""
+    found = [node]
+    for pid in filter(str.isdigit, os.listdir("/proc")):
+        try:
+            parent = pathlib.Path("/proc", pid, "stat").read_bytes().rpartition(b")")[2].split()[1]
+        except OSError:
+            continue  # It has ended meanwhile.
+        if int(parent) == node:
+            found.append(int(pid))
+    return found
+
+
 class Sandbox:
     """Runs until the end of a `with` block."""
 
@@ -44,11 +57,11 @@ class Sandbox:
         self.process.communicate()
 
     def idle_percent(self, seconds):
-        """The CPU time that all nodes use together without load, in percent of one core."""
+        """The CPU time that all nodes and their workers use without load, in percent of one core."""
         time.sleep(3)  # for the work that follows a start
         status = subprocess.run([self.synod, "node", "status", "--json", "--nodes", self.nodes], capture_output=True, check=True)
         # The CPU clock of each process, as clock_getcpuclockid(3) returns it on Linux. /proc counts only hundredths of a second.
-        clocks = [~node["pid"] << 3 | 2 for node in json.loads(status.stdout)["nodes"]]
+        clocks = [~pid << 3 | 2 for node in json.loads(status.stdout)["nodes"] for pid in processes_of(node["pid"])]
         used_ns = lambda: sum(map(time.clock_gettime_ns, clocks))
         before = used_ns()
         time.sleep(seconds)
