@@ -61,7 +61,8 @@ pub use request::{Method, Request};
 pub use response::{ErrorBody, Response};
 pub use service::{KnownKey, NodeKeyReport, ServiceCertificates, ServiceInForce};
 pub use status::{
-    ActorUsage, CertificateExpiring, Growth, NodeProtocol, NodeStatus, Outcome, SettingsRefused, StateUsage, Trend,
+    ActorUsage, CertificateExpiring, Growth, NodeProtocol, NodeStatus, NodeWorker, Outcome, SettingsRefused,
+    StateUsage, Trend,
 };
 pub use synod_crypto::RequestIds;
 pub use tls::tls_config;

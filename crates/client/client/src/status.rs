@@ -63,6 +63,20 @@ impl Default for NodeProtocol {
     }
 }
 
+/// What a node reports about the process that runs its adapters.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct NodeWorker {
+    /// Whether it responds.
+    pub running: bool,
+    /// Whether the kernel filters its system calls. Otherwise it is not jailed.
+    pub seccomp: bool,
+    /// Whether Landlock confines it too.
+    pub landlock: bool,
+    /// How many workers have ended since the node's start.
+    pub restarts: u64,
+}
+
 /// Why an adapter has refused its latest settings.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SettingsRefused {

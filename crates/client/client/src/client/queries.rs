@@ -6,7 +6,7 @@ use synod_types::{NodeId, Seqno, TxId};
 use tokio::time::{Instant, sleep_until};
 
 use super::{Client, PAUSE_FIRST};
-use crate::{ClientError, LinkError, NodeProtocol, NodeStatus, Outcome, Request, Response, StateUsage};
+use crate::{ClientError, LinkError, NodeProtocol, NodeStatus, NodeWorker, Outcome, Request, Response, StateUsage};
 
 impl Client {
     /// The status of each node, in the order of the network file.
@@ -41,6 +41,20 @@ impl Client {
     /// If no node responds.
     pub async fn protocol(&self) -> Result<NodeProtocol, ClientError> {
         Ok(protocol(&self.send(Request::get("/node/status")).await?))
+    }
+
+    /// What one node reports about its worker. `None` for a release whose worker is not a separate process.
+    ///
+    /// # Errors
+    /// If the node does not respond, or refuses.
+    pub async fn worker(&self, node: NodeId) -> Result<Option<NodeWorker>, LinkError> {
+        #[derive(Deserialize)]
+        struct Status {
+            worker: Option<NodeWorker>,
+        }
+        let response = self.send_to(node, &Request::get("/node/status")).await?;
+        status(&response)?;
+        Ok(serde_json::from_slice(&response.body).ok().and_then(|status: Status| status.worker))
     }
 
     /// The application state that the client's actor uses; for a member, that of all actors.

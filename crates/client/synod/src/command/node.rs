@@ -1,12 +1,13 @@
 //! `synod node status`, and the entry point of `synod node run`.
 
 mod protocol;
+mod worker;
 
 use std::process::ExitCode;
 
 use serde::Serialize;
 use synod_client::{
-    CertificateExpiring, Client, Growth, Identity, LinkError, NodeEntry, NodeProtocol, NodeStatus, Request,
+    CertificateExpiring, Client, Growth, Identity, LinkError, NodeEntry, NodeProtocol, NodeStatus, NodeWorker, Request,
     SettingsRefused, StateUsage, Trend, now,
 };
 use synod_crypto::Certificate;
@@ -70,6 +71,7 @@ pub struct NodeLine {
     memory_low: Option<bool>,
     growth: Option<Growth>,
     protocol: Option<NodeProtocol>,
+    worker: Option<NodeWorker>,
     dir: Option<String>,
     /// The reason for a missing status.
     problem: Option<String>,
@@ -93,6 +95,7 @@ impl NodeLine {
             memory_low: answer.map(|status| status.memory_low),
             growth: answer.and_then(|status| status.growth),
             protocol: None,
+            worker: None,
             dir: entry.dir.as_ref().map(|dir| dir.display().to_string()),
             problem: status.as_ref().err().map(ToString::to_string),
             is_refusal: matches!(status, Err(LinkError::Refused { .. })),
@@ -129,6 +132,7 @@ pub async fn status(args: NetworkArgs, json: bool) -> Result<ExitCode, Failure> 
     nodes.certificates.extend(leaf);
     for node in nodes.nodes.iter_mut().filter(|node| node.role.is_some()) {
         node.protocol = client.status_and_protocol(NodeId(node.id)).await.ok().map(|(_, protocol)| protocol);
+        node.worker = client.worker(NodeId(node.id)).await.ok().flatten();
     }
     nodes.state = usage(&client, &nodes).await;
     let has_response = nodes.nodes.iter().any(|node| node.role.is_some());
@@ -159,6 +163,9 @@ pub async fn status(args: NetworkArgs, json: bool) -> Result<ExitCode, Failure> 
     }
     certificate_hints(&nodes.certificates).for_each(|hint| eprintln!("hint: {hint}"));
     for node in &nodes.nodes {
+        if let Some(warning) = node.worker.and_then(|worker| worker::warning(node.id, worker)) {
+            eprintln!("{warning}");
+        }
         if let Some(problem) = &node.problem {
             eprintln!("node {}: {problem}", node.id);
         }

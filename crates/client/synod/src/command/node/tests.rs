@@ -82,11 +82,11 @@ fn the_json_has_exactly_the_documented_fields() {
     let json = |line| serde_json::to_string(&nodes(vec![line])).unwrap();
     assert_eq!(
         json(line(Some("leader"))),
-        r#"{"nodes":[{"id":2,"url":"https://127.0.0.1:7","pid":null,"role":"leader","view":3,"last":"3.9","committed":"3.8","disk_low":true,"memory_low":false,"growth":null,"protocol":null,"dir":null,"problem":null}],"state":null,"certificates":[],"keys":null}"#
+        r#"{"nodes":[{"id":2,"url":"https://127.0.0.1:7","pid":null,"role":"leader","view":3,"last":"3.9","committed":"3.8","disk_low":true,"memory_low":false,"growth":null,"protocol":null,"worker":null,"dir":null,"problem":null}],"state":null,"certificates":[],"keys":null}"#
     );
     assert_eq!(
         json(line(None)),
-        r#"{"nodes":[{"id":2,"url":"https://127.0.0.1:7","pid":null,"role":null,"view":null,"last":null,"committed":null,"disk_low":null,"memory_low":null,"growth":null,"protocol":null,"dir":null,"problem":"the response timed out"}],"state":null,"certificates":[],"keys":null}"#
+        r#"{"nodes":[{"id":2,"url":"https://127.0.0.1:7","pid":null,"role":null,"view":null,"last":null,"committed":null,"disk_low":null,"memory_low":null,"growth":null,"protocol":null,"worker":null,"dir":null,"problem":"the response timed out"}],"state":null,"certificates":[],"keys":null}"#
     );
 }
 

@@ -1,0 +1,37 @@
+//! What `synod node status` says about the workers of nodes.
+
+use synod_client::NodeWorker;
+
+/// The warning for a worker that is down or not jailed.
+pub fn warning(node: u64, worker: NodeWorker) -> Option<String> {
+    let (problem, hint) = if !worker.running {
+        ("is not running", "the node starts another one; its log has the cause")
+    } else if !worker.seccomp {
+        (
+            "is not jailed",
+            "use a kernel with seccomp filters, and allow the node the system calls seccomp and landlock_*",
+        )
+    } else {
+        return None;
+    };
+    Some(format!("warning: the worker of node {node} {problem}\nhint: {hint}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_workers_that_are_down_or_not_jailed_get_a_warning() {
+        for (running, seccomp, expected) in [
+            (true, true, None),
+            (true, false, Some("warning: the worker of node 2 is not jailed")),
+            (false, true, Some("warning: the worker of node 2 is not running")),
+        ] {
+            let worker =
+                serde_json::json!({ "running": running, "seccomp": seccomp, "landlock": false, "restarts": 1 });
+            let warning = warning(2, serde_json::from_value(worker).unwrap());
+            assert_eq!(warning.as_deref().and_then(|text| text.lines().next()), expected);
+        }
+    }
+}
