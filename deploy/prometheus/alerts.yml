@@ -34,6 +34,29 @@ groups:
           summary: "The leader changes often."
           description: "Check the connections between the nodes, and the time that their disks take to sync."
 
+      - alert: SynodWorkerDown
+        expr: synod_worker_up == 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "The worker of the node {{ $labels.instance }} does not respond."
+          description: "The node serves no applications. If it leads, all writes wait: restart it, so that another node leads."
+
+      - alert: SynodWorkerRestarts
+        expr: increase(synod_worker_restarts_total[1h]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "The worker of the node {{ $labels.instance }} has ended within the last hour."
+          description: "The log of the node has the cause. Add memory if the kernel has killed the worker. Report a crash as a vulnerability."
+
+      - alert: SynodWorkerNotJailed
+        expr: synod_worker_jailed == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The worker of the node {{ $labels.instance }} is not jailed."
+          description: "Use a kernel with seccomp filters, allow the system calls seccomp and landlock_*, and restart the node."
+
       - alert: SynodPeerMissing
         expr: synod_peers_connected < synod_nodes - 1
         for: 5m

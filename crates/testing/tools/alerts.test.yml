@@ -20,6 +20,9 @@ tests:
       - { series: 'synod_view{job="synod", instance="a"}', values: '2x400' }
       - { series: 'synod_disk_free_bytes{job="synod", instance="a"}', values: '100000-1x400' }
       - { series: 'synod_actor_expiry_timestamp_seconds{job="synod", instance="a"}', values: '9000000x400' }
+      - { series: 'synod_worker_up{job="synod", instance="a"}', values: '1x400' }
+      - { series: 'synod_worker_jailed{job="synod", instance="a"}', values: '1x400' }
+      - { series: 'synod_worker_restarts_total{job="synod", instance="a"}', values: '2x400' }
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 6h30m
@@ -98,6 +101,21 @@ tests:
           - { labels: '{alertname="SynodStateQuota"}', value: 1 }
           - { labels: '{alertname="SynodActorCertificateExpires"}', value: 1 }
           - { labels: '{alertname="SynodMonitorCertificateExpires"}', value: 1 }
+
+  - name: workers fail
+    interval: 1m
+    input_series:
+      - { series: 'synod_role{job="synod", instance="a", role="leader"}', values: '1x20' }
+      - { series: 'synod_worker_up{job="synod", instance="a"}', values: '0x20' }
+      - { series: 'synod_worker_jailed{job="synod", instance="b"}', values: '0x20' }
+      - { series: 'synod_worker_restarts_total{job="synod", instance="c"}', values: '0x5 1x15' }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="SynodWorkerDown"}', value: 1 }
+          - { labels: '{alertname="SynodWorkerNotJailed"}', value: 1 }
+          - { labels: '{alertname="SynodWorkerRestarts"}', value: 1 }
 
   - name: connections run out
     interval: 1m
