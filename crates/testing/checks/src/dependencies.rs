@@ -43,7 +43,21 @@ const MAY_NAME: &[(&str, &[&str])] = &[
     ("synod-corda", &["synod-types", "synod-crypto", "synod-kv", "synod-worker"]),
     ("synod-tee", &["synod-types", "synod-crypto", "synod-attest"]),
     ("synod-encapsulation", &["synod-types", "synod-crypto"]),
-    ("synod-transport", &["synod-types", "synod-crypto", "synod-kv", "synod-node", "synod-attest", "synod-tee"]),
+    ("synod-transport", &["synod-types", "synod-crypto", "synod-node", "synod-attest", "synod-tee"]),
+    (
+        "synod-jail",
+        &[
+            "synod-types",
+            "synod-crypto",
+            "synod-kv",
+            "synod-lsm",
+            "synod-worker",
+            "synod-node",
+            "synod-payloads",
+            "synod-tee",
+            "synod-transport",
+        ],
+    ),
     (
         "synod-api",
         &[
@@ -51,7 +65,6 @@ const MAY_NAME: &[(&str, &[&str])] = &[
             "synod-crypto",
             "synod-kv",
             "synod-misbehaviour",
-            "synod-lsm",
             "synod-governance",
             "synod-worker",
             "synod-node",
@@ -59,6 +72,7 @@ const MAY_NAME: &[(&str, &[&str])] = &[
             "synod-encapsulation",
             "synod-payloads",
             "synod-transport",
+            "synod-jail",
         ],
     ),
     (
@@ -75,6 +89,7 @@ const MAY_NAME: &[(&str, &[&str])] = &[
             "synod-tee",
             "synod-threshold",
             "synod-transport",
+            "synod-jail",
         ],
     ),
     (
@@ -82,8 +97,6 @@ const MAY_NAME: &[(&str, &[&str])] = &[
         &[
             "synod-types",
             "synod-crypto",
-            "synod-kv",
-            "synod-lsm",
             "synod-ledger",
             "synod-governance",
             "synod-worker",
@@ -91,6 +104,7 @@ const MAY_NAME: &[(&str, &[&str])] = &[
             "synod-tee",
             "synod-payloads",
             "synod-transport",
+            "synod-jail",
             "synod-api",
             "synod-peers",
         ],
@@ -199,7 +213,7 @@ const MAY_NAME: &[(&str, &[&str])] = &[
         ],
     ),
     ("synod-bench", &["synod-types", "synod-crypto", "synod-client"]),
-    ("synod-e2e", &["synod-types", "synod-tools"]),
+    ("synod-e2e", &["synod-types", "synod-kv", "synod-worker", "synod", "synod-tools"]),
     ("synod-pki", &["synod-types", "synod-crypto", "synod-attest", "synod-tools"]),
     ("synod-scripts", &[]),
     ("synod-tools", &[]),

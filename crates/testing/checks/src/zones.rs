@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::dependencies::Workspace;
+use crate::tokens::{self, Token};
 use crate::{repository, sources};
 
 /// The types of the secret keys of nodes, platforms, services and ledgers, and the ways to get them from a node's directory.
@@ -25,6 +26,34 @@ const SECRETS_OF_CLIENTS: &[(&str, &str)] = &[
     ("synod/src/command/recover.rs", "disclosure"),
     ("synod/src/command/share.rs", "NodeKey"),
     ("synod/src/command/share_backup.rs", "NodeKey"),
+];
+
+/// The code of the worker's process.
+const WORKER: &str = "crates/enclave/jail/src/worker";
+
+/// Sequences of tokens that lead to the code of adapters.
+const WAYS_TO_ADAPTERS: &[&str] = &[
+    "Worker ::",
+    "Worker as",
+    "Reader",
+    "Reexecutor",
+    "Dispatcher :: start",
+    "dyn Adapter",
+    "Frontend",
+    "frontend",
+    ". adapter ) (",
+    "AdapterKit {",
+    "check_adapters",
+    "seal ( kits",
+];
+
+/// The files outside [`WORKER`] that run adapters. A running node executes none of them.
+const UNJAILED: &[&str] = &[
+    // `synod network new` executes genesis.
+    "crates/daemon/daemon/src/founder.rs",
+    // Only tests compile these.
+    "crates/enclave/api/src/testing.rs",
+    "crates/enclave/jail/src/handle/direct.rs",
 ];
 
 #[test]
@@ -94,6 +123,36 @@ fn clients_name_secret_keys_only_where_listed() {
     assert!(new.is_empty(), "move this work with keys to crates/daemon: {new:#?}");
     let gone: Vec<_> = listed.difference(&found).collect();
     assert!(gone.is_empty(), "remove these from SECRETS_OF_CLIENTS: {gone:#?}");
+}
+
+#[test]
+fn nodes_run_adapters_only_in_the_worker() {
+    let mut found = Vec::new();
+    for zone in ["crates/daemon", "crates/enclave"] {
+        sources::visit_production_code(zone, |file, tokens| {
+            if !file.starts_with(WORKER) && runs_adapters(tokens) {
+                found.push(file.to_owned());
+            }
+        });
+    }
+    assert_eq!(found, UNJAILED, "ask the worker through WorkerHandle, and use none of {WAYS_TO_ADAPTERS:?}");
+}
+
+#[test]
+fn running_an_adapter_differs_from_naming_it() {
+    for code in ["Worker::new(kits)", "kit.frontend.plan(request)", "(kit.adapter)()", "Reexecutor::new(kits)"] {
+        assert!(runs_adapters(&tokens::of_production_code(code)), "{code}");
+    }
+    for code in ["Action::Worker(message)", "kit.name", "name(call.adapter)", "kits: &[AdapterKit]"] {
+        assert!(!runs_adapters(&tokens::of_production_code(code)), "{code}");
+    }
+}
+
+fn runs_adapters(code: &[Token<'_>]) -> bool {
+    WAYS_TO_ADAPTERS.iter().any(|way| {
+        let way: Vec<_> = way.split(' ').collect();
+        code.windows(way.len()).any(|window| tokens::starts_with(window, &way))
+    })
 }
 
 /// The folders of the crates in each row, from the top. A crate is a single word in backquotes in the second column.
