@@ -8,10 +8,15 @@ use synod_types::codec::DecodeReason;
 use synod_types::limits::{KEY_BYTES_MAX, MAP_NAME_BYTES_MAX, VALUE_BYTES_MAX};
 use synod_types::{Decode, DecodeError, Decoder, Encode, Encoder, Seqno};
 
-use crate::name::is_name;
+use crate::name::{is_append_only, is_name};
 use crate::{Entry, MapName, Payer, State, Stored};
 
 impl<'s> Entry<'s> {
+    /// Whether its map is [append-only](crate::AppendOnly).
+    pub fn is_append_only(&self) -> bool {
+        is_append_only(self.map)
+    }
+
     /// Appends the entry to a sequence. `last_map` is empty before the first one, and this updates it.
     pub fn encode(&self, last_map: &mut String, out: &mut Encoder) {
         let is_new = last_map != self.map;

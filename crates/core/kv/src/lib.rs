@@ -15,6 +15,7 @@
 mod budget;
 mod encoded;
 mod entry;
+mod hasher;
 mod history;
 mod inline;
 mod key;
@@ -32,6 +33,7 @@ mod write_set;
 pub use budget::{ReadBudget, Timer};
 pub use encoded::EncodedWriteSet;
 pub use entry::StateBuilder;
+pub use hasher::StateHasher;
 pub use history::{AppendOnly, DiskMaps, HistoryError, Memtable, entry_key, map_name};
 pub use key::{FixedKey, Key, KeyBuffer, KeyCodec};
 pub use layers::Layers;

@@ -6,10 +6,10 @@ use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
 
 use imbl::OrdMap;
-use synod_crypto::Hasher;
 use synod_types::limits::KEY_BYTES_MAX;
 use synod_types::{Digest, Seqno};
 
+use crate::hasher::StateHasher;
 use crate::history::{self, History};
 use crate::name::{is_append_only, keeps_earlier};
 use crate::payer::{Charges, Payer, settle};
@@ -409,21 +409,14 @@ impl State {
     /// SHA-256 of all maps, keys, versions and values, except those of append-only maps. Independent of the history of the state.
     /// Visits all entries, so it is meant for tests and audits.
     pub fn digest(&self) -> Digest {
-        let mut hash = Hasher::default();
-        let mut sized = |bytes: &[u8]| {
-            hash.update(&(bytes.len() as u64).to_le_bytes());
-            hash.update(bytes);
-        };
+        let mut hasher = StateHasher::default();
         for (name, entries) in &self.maps {
-            sized(name.as_str().as_bytes());
-            sized(&(entries.len() as u64).to_le_bytes());
-            for (key, stored) in entries {
-                sized(key.as_slice());
-                sized(&stored.version.0.to_le_bytes());
-                sized(stored.value.as_slice());
-            }
+            hasher.begin_map(name.as_str(), entries.len() as u64);
+            entries
+                .iter()
+                .for_each(|(key, stored)| hasher.add(key.as_slice(), stored.version, stored.value.as_slice()));
         }
-        hash.finish()
+        hasher.finish()
     }
 
     #[inline]

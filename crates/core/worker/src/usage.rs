@@ -35,8 +35,8 @@ pub fn state_used_by(view: &State, actor: &ActorId) -> u64 {
 }
 
 fn read(view: &impl Lookup, actor: &ActorId) -> i64 {
-    // Only the worker writes to its maps.
-    USED.get(view, actor).expect("a counter is eight bytes").unwrap_or(0)
+    // A malformed counter from a faulty leader must not stop every later one.
+    USED.get(view, actor).ok().flatten().unwrap_or(0)
 }
 
 /// Maps actors to payer numbers in the state. Each node has its own numbers. They are in its snapshots, but not in the

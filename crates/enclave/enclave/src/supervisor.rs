@@ -4,7 +4,7 @@
 //! it. That never becomes a node. It must arrive at the running node's own commit, so the host cannot pass off another history.
 
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, channel};
+use std::sync::mpsc::Receiver;
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
@@ -40,6 +40,8 @@ impl Supervisor {
             self.service.telemetry.metrics.worker_restarts.count();
             tracing::error!(target: LOG_TARGET, cause, "the worker has ended; starting another");
             let begun = Instant::now();
+            // Also bounds the rate of restarts if each worker ends at once.
+            thread::sleep(PAUSE_STEP);
             let Some(next) = self.replace(sessions)? else { break };
             worker = next;
             tracing::info!(target: LOG_TARGET, ms = begun.elapsed().as_millis(), "the new worker has the state");
@@ -83,8 +85,14 @@ impl Supervisor {
     fn replay(&self, start: &mut Start, loader: &mut Loader, target: CommitPoint) -> io::Result<()> {
         let mut pass_on = |start: &mut Start| {
             while let Some(action) = start.poll_action() {
-                if let Action::Worker(message) = action {
-                    loader.replay(message);
+                match action {
+                    Action::Worker(message) => loader.replay(message),
+                    // The last worker may have falsified it.
+                    Action::StateCompared { index, is_equal: false, .. } => {
+                        self.ledger.snapshots.remove(index);
+                        return Err(io::Error::other(format!("the snapshot {index} differs from that of the leader")));
+                    }
+                    _ => {}
                 }
             }
             loader.check()
@@ -120,21 +128,21 @@ pub fn launch(launcher: &Launcher, handle: &WorkerHandle, snapshots: Option<&Sna
 
 /// Ends the worker of a node that has stopped, after the last responses have passed it.
 pub fn stop(handle: &WorkerHandle) {
-    let (published, wait) = channel::<()>();
-    handle.when_published(move || drop(published));
-    let _ = wait.recv_timeout(LAST_COMMIT_WAIT_MAX);
-    // Responses that combine replies need the worker once more.
-    thread::sleep(LAST_QUERIES_TIME);
+    let begun = Instant::now();
+    let mut idle_looks = 0;
+    // Twice in a row: after the last commit, a response may still need a query to combine its replies.
+    while idle_looks < 2 && begun.elapsed() < LAST_COMMIT_WAIT_MAX {
+        thread::sleep(LOOK_INTERVAL);
+        idle_looks = if handle.is_busy() { 0 } else { idle_looks + 1 };
+    }
     handle.stop();
 }
 
 /// Has the worker execute blocks again, until the manager has ended.
 pub fn reexecute(inbox: Receiver<PendingReexecution>, service: &Service) {
-    for event in inbox.into_iter().map(PendingReexecution::run) {
-        if let Event::Reexecuted(result) = &event {
-            service.telemetry.metrics.reexecuted.add(result.confirmed);
-        }
-        service.node.manager.event(event);
+    for result in inbox.into_iter().map(PendingReexecution::run) {
+        service.telemetry.metrics.reexecuted.add(result.confirmed);
+        service.node.manager.event(Event::Reexecuted(result));
     }
 }
 
@@ -144,10 +152,10 @@ const WORKER_STARTS_MAX: u32 = 30;
 /// Each pause between two attempts is this much longer than the one before.
 const PAUSE_STEP: Duration = Duration::from_millis(50);
 
-/// How long a stopping node waits for its worker to publish the last commit: longer than the largest call takes.
-const LAST_COMMIT_WAIT_MAX: Duration = Duration::from_secs(3);
+/// How long a stopping node waits for its worker to answer the last requests. Clients repeat the others elsewhere.
+const LAST_COMMIT_WAIT_MAX: Duration = Duration::from_secs(1);
 
-const LAST_QUERIES_TIME: Duration = Duration::from_millis(20);
+const LOOK_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The name by which operators filter these messages.
 const LOG_TARGET: &str = "synod_enclave::worker";

@@ -71,10 +71,13 @@ fn filter(pipes: &[RawFd]) -> Result<BpfProgram, BackendError> {
             libc::SYS_madvise,
             advice.iter().map(|advice| SeccompRule::new(vec![equals(2, *advice)?])).collect::<Result<_, _>>()?,
         ),
-        (libc::SYS_clone, only_if(vec![masked(0, libc::CLONE_THREAD, libc::CLONE_THREAD)?])?),
+        (libc::SYS_clone, only_if(vec![masked(0, libc::CLONE_THREAD | NEW_NAMESPACES, libc::CLONE_THREAD)?])?),
         (libc::SYS_prctl, only_if(vec![equals(0, libc::PR_SET_NAME)?])?),
-        // `PRIO_PROCESS` of the calling thread.
-        (libc::SYS_setpriority, only_if(vec![equals(0, 0)?, equals(1, 0)?])?),
+        // `PRIO_PROCESS` of the calling thread, and no negative niceness.
+        (
+            libc::SYS_setpriority,
+            only_if(vec![equals(0, 0)?, equals(1, 0)?, condition(2, SeccompCmpOp::Le, i32::MAX)?])?,
+        ),
         // For `abort`.
         (libc::SYS_tgkill, only_if(vec![equals(0, std::process::id().cast_signed())?])?),
     ]);
@@ -83,6 +86,10 @@ fn filter(pipes: &[RawFd]) -> Result<BpfProgram, BackendError> {
     let refusal = SeccompAction::Errno(libc::ENOSYS.cast_unsigned());
     SeccompFilter::new(rules, refusal, SeccompAction::Allow, std::env::consts::ARCH.try_into()?)?.try_into()
 }
+
+/// The namespaces that a new thread of root could ask for.
+const NEW_NAMESPACES: i32 =
+    libc::CLONE_NEWCGROUP | libc::CLONE_NEWIPC | libc::CLONE_NEWNET | libc::CLONE_NEWNS | libc::CLONE_NEWUTS;
 
 /// System calls that change nothing outside the process, whatever their arguments.
 const ALWAYS_ALLOWED: [libc::c_long; 23] = [

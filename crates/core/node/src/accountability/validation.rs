@@ -152,7 +152,7 @@ impl Validation {
     }
 
     /// Notes the result of an execution.
-    pub fn on_reexecuted(&mut self, Reexecuted { purpose, invalid, confirmed }: Reexecuted) {
+    pub fn on_reexecuted(&mut self, Reexecuted { purpose, invalid, confirmed, is_interrupted }: Reexecuted) {
         match purpose {
             Purpose::Confirm { accuser } => {
                 self.is_confirming = false;
@@ -160,6 +160,10 @@ impl Validation {
             }
             Purpose::Sample => {
                 self.is_sampling = false;
+                if is_interrupted {
+                    // Otherwise, a leader could escape the check with a call that crashes the worker.
+                    self.sampled = Digest::default();
+                }
                 if !invalid.is_empty() {
                     self.invalid = invalid.iter().map(|block| EntryRef::of_block(&block.header).chain).collect();
                 }

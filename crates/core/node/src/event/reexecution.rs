@@ -49,6 +49,8 @@ pub(crate) struct Step {
 /// The result of a [`Reexecution`].
 #[derive(Debug)]
 pub struct Reexecuted {
+    /// Whether the worker has ended before the last block. The node then draws its sample again.
+    pub is_interrupted: bool,
     pub(crate) purpose: Purpose,
     /// The number of transactions that gave the recorded results.
     pub confirmed: u64,
@@ -64,24 +66,24 @@ impl Reexecution {
 
     /// Executes the blocks. Send the returned event to the node.
     pub fn run(self, reexecutor: &mut Reexecutor, base: Option<WorkerSnapshot>) -> Event {
-        let Some(base) = base else { return self.skip() };
+        let Some(base) = base else { return Event::Reexecuted(self.skip()) };
         reexecutor.reset(base);
-        let event = self.run_on(reexecutor);
+        let event = Event::Reexecuted(self.run_on(reexecutor));
         // An old state keeps memory and files.
         reexecutor.reset(WorkerSnapshot::default());
         event
     }
 
     /// Like [`Self::run`], with an executor that has the state after [`Self::base`].
-    pub fn run_on(self, executor: &mut dyn BlockExecutor) -> Event {
-        let mut result = Reexecuted { purpose: self.purpose, confirmed: 0, invalid: Vec::new() };
+    pub fn run_on(self, executor: &mut dyn BlockExecutor) -> Reexecuted {
+        let mut result = self.skip();
         self.run_steps(executor, &mut result);
-        Event::Reexecuted(result)
+        result
     }
 
-    /// The event if that state is not available: nothing is confirmed, and no node is accused.
-    pub fn skip(self) -> Event {
-        Event::Reexecuted(Reexecuted { purpose: self.purpose, confirmed: 0, invalid: Vec::new() })
+    /// The result if that state is not available: nothing is confirmed, and no node is accused.
+    pub const fn skip(&self) -> Reexecuted {
+        Reexecuted { purpose: self.purpose, confirmed: 0, invalid: Vec::new(), is_interrupted: false }
     }
 
     fn run_steps(&self, reexecutor: &mut dyn BlockExecutor, result: &mut Reexecuted) {

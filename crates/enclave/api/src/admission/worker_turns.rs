@@ -1,4 +1,4 @@
-//! Limits the long jobs that each actor has at the worker.
+//! Limits the jobs that each actor has at the worker.
 //!
 //! The worker can neither skip the job of a cancelled request nor see an actor's quotas. So further jobs wait here, where both is possible.
 
@@ -12,7 +12,9 @@ use tokio::sync::Semaphore;
 /// The turns of one actor, which all its connections share.
 #[derive(Clone)]
 pub struct WorkerTurns {
-    /// For plans.
+    /// For quick plans and reads, which share one thread with those of all actors.
+    pub quick: Arc<Semaphore>,
+    /// For plans in the pool.
     pub plans: Arc<Semaphore>,
     /// For responses to writes, which must not wait for slow reads.
     pub reports: Arc<Semaphore>,
@@ -29,6 +31,7 @@ impl TurnsByActor {
     pub fn of(&self, actor: ActorId) -> WorkerTurns {
         let turns = |count| Arc::new(Semaphore::new(count));
         let new = || WorkerTurns {
+            quick: turns(WORKER_QUICK_MAX),
             plans: turns(WORKER_PLANS_MAX),
             reports: turns(WORKER_READS_MAX),
             reads: turns(WORKER_READS_MAX),
@@ -36,6 +39,9 @@ impl TurnsByActor {
         self.0.lock().entry(actor).or_insert_with(new).clone()
     }
 }
+
+/// Quick jobs of one actor at the worker. They usually delay those of others by a millisecond.
+const WORKER_QUICK_MAX: usize = 512;
 
 /// Plans of one actor in the worker's pool: enough to keep sixteen cores busy.
 const WORKER_PLANS_MAX: usize = 256;

@@ -26,7 +26,7 @@ impl Exchange {
             let Connection { service, writes, .. } = &*self.connection;
             // Later writes of the connection wait for the plan. This request submits its write before any other runs.
             let reservation = writes.reserve(self.number, is_small);
-            let kept = if effort == Effort::Quick { self.kept.clone() } else { Box::pin(self.plan_turn()).await };
+            let kept = if effort == Effort::Quick { self.quick_turn().await } else { Box::pin(self.plan_turn()).await };
             let may_read =
                 !self.linearizable && self.at_least <= Some(service.committed.latest_seqno()) && self.may_read();
             let planned = service.committed.worker.plan(adapter, self.actor, request, effort, may_read, kept).await;
@@ -42,6 +42,11 @@ impl Exchange {
                 Planned::Execute { calls, finish } => self.answer(adapter, self.submit(adapter, calls), finish).await,
             }
         }
+    }
+
+    /// Waits until the actor may have another quick job at the worker.
+    pub(super) async fn quick_turn(&self) -> Kept {
+        Some(Arc::new(permit(&self.connection.actor_turns.quick).await))
     }
 
     /// Waits until the connection and its actor may have another plan in the worker's pool. The body counts until the worker has dropped it.

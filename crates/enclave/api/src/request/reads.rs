@@ -39,7 +39,7 @@ impl Exchange {
             let Answered { value, seqno } = answer.map_err(|failed| unanswered(failed, committed))?;
             Ok(value.map(|reply| Response { reply, txid: committed.or_else(|| Some(service.committed.txid(seqno))) }))
         };
-        if may_be_quick && let Some(response) = respond(ask(Effort::Quick, self.kept.clone()).await)? {
+        if may_be_quick && let Some(response) = respond(ask(Effort::Quick, self.quick_turn().await).await)? {
             return Ok(response);
         }
         // The response to writes is a part of them. It must not wait for the turns of slow reads.

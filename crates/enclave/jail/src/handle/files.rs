@@ -108,6 +108,8 @@ impl CheckedFiles {
     }
 
     fn append(&self, number: u64, bytes: &[u8]) -> io::Result<()> {
+        // The next worker must find a higher number.
+        u32::try_from(number).map_err(|_| violation("the number of the file is too high"))?;
         let Leftovers { incomplete, discarded } = &mut *self.leftovers.lock();
         if !incomplete.contains_key(&number)
             && (incomplete.len() == INCOMPLETE_FILES_MAX

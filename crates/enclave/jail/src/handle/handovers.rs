@@ -5,15 +5,16 @@ use std::sync::{Arc, OnceLock};
 
 use synod_kv::Entry;
 use synod_lsm::CopyPart;
-use synod_node::{BlockExecutor, Event, MapsEnd, MapsSource, Reexecution};
+use synod_node::{BlockExecutor, MapsEnd, MapsSource, Reexecuted, Reexecution};
 use synod_transport::Lock;
 use synod_types::ActorId;
 use synod_worker::{Apply, BlockEnv, Call, Configure, Inconclusive, Outcome};
 
+use super::entry_check::EntryCheck;
 use super::process::{Process, lost};
 use crate::pipes::{Channel, violation};
 use crate::protocol::blocks::{Outcomes, Reexecute};
-use crate::protocol::storage::{CopyBatch, Payers, SnapshotPart};
+use crate::protocol::storage::{CopyBatch, SnapshotHead, SnapshotPart};
 
 /// The channels of one worker for these conversations.
 pub struct SideChannels {
@@ -56,11 +57,12 @@ impl PendingSnapshot {
         let SideChannels { process, snapshots, .. } = self.0.wait().as_deref().ok_or_else(lost)?;
         let mut channel = snapshots.lock();
         let worker = channel.as_mut().ok_or_else(lost)?;
-        let Payers(payers) = process.guard(worker.receive())?;
-        let mut maps = ReceivedMaps { process, worker, payers, has_ended: false };
+        let SnapshotHead { payers, counts } = process.guard(worker.receive())?;
+        let check = EntryCheck::new(payers.len(), counts);
+        let mut maps = ReceivedMaps { process, worker, payers, check: Some(check) };
         let written = write(&mut maps);
         // If the worker ends now, the snapshot is still what `written` says.
-        if maps.has_ended || maps.for_each(&mut |_| Ok(())).is_ok() {
+        if maps.skip_rest().is_ok() {
             let _ = process.guard(maps.worker.send(&written.is_ok()));
         }
         written
@@ -71,7 +73,16 @@ struct ReceivedMaps<'a> {
     process: &'a Process,
     worker: &'a mut Channel,
     payers: Vec<ActorId>,
-    has_ended: bool,
+    /// `None` after the last part.
+    check: Option<EntryCheck>,
+}
+
+impl ReceivedMaps<'_> {
+    fn skip_rest(&mut self) -> io::Result<()> {
+        while self.check.is_some() && matches!(self.process.step(|| self.worker.receive())?, SnapshotPart::Entries(_)) {
+        }
+        Ok(())
+    }
 }
 
 impl MapsSource<io::Error> for ReceivedMaps<'_> {
@@ -80,28 +91,18 @@ impl MapsSource<io::Error> for ReceivedMaps<'_> {
     }
 
     fn for_each(&mut self, write: &mut dyn FnMut(Entry<'_>) -> io::Result<()>) -> io::Result<MapsEnd> {
-        loop {
-            let batch = match self.process.guard(self.worker.receive())? {
-                SnapshotPart::Entries(batch) => batch,
-                SnapshotPart::End { digest, manifest } => {
-                    self.has_ended = true;
-                    return Ok(MapsEnd { digest, manifest: manifest.into() });
-                }
-            };
-            for entry in Entry::decode_all(&batch) {
-                write(
-                    self.process
-                        .guard(entry.map_err(violation).and_then(|entry| check_entry(entry, self.payers.len())))?,
-                )?;
+        let check = self.check.as_mut().expect("a snapshot is written once");
+        let manifest = loop {
+            match self.process.step(|| self.worker.receive())? {
+                SnapshotPart::Entries(batch) => Entry::decode_all(&batch).try_for_each(|entry| {
+                    write(self.process.guard(entry.map_err(violation).and_then(|entry| check.add(entry)))?)
+                })?,
+                SnapshotPart::End { manifest } => break manifest.into(),
             }
-        }
+        };
+        let digest = self.check.take().expect("borrowed above").finish();
+        Ok(MapsEnd { digest: self.process.guard(digest)?, manifest })
     }
-}
-
-/// The node takes its members and rules from the same snapshot when it starts again.
-fn check_entry(entry: Entry<'_>, payers: usize) -> io::Result<Entry<'_>> {
-    let is_allowed = !entry.map.starts_with("gov.") && entry.payer.0 as usize <= payers;
-    if is_allowed { Ok(entry) } else { Err(violation("a snapshot has an entry of governance, or of an unknown payer")) }
 }
 
 /// Blocks that the worker is about to execute again.
@@ -113,27 +114,33 @@ pub struct PendingReexecution {
 
 impl PendingReexecution {
     /// Returns the result for the node. Waits for a worker that is starting. If the worker ends, no leader is accused.
-    pub fn run(self) -> Event {
-        let Some(channels) = self.channels.wait() else { return self.blocks.skip() };
-        let mut worker = RemoteReexecutor { process: &channels.process, channel: &mut channels.reexecution.lock() };
-        let has_base = worker.process.guard(worker.channel.receive()).unwrap_or(false);
-        let event = if has_base { self.blocks.run_on(&mut worker) } else { self.blocks.skip() };
-        if worker.process.guard(worker.channel.send(&Reexecute::End)).is_err() {
-            tracing::warn!(target: "synod_enclave::worker", "some blocks are not checked, because the worker has ended");
+    pub fn run(self) -> Reexecuted {
+        let mut result = self.blocks.skip();
+        result.is_interrupted = true;
+        let Some(SideChannels { process, reexecution, .. }) = self.channels.wait().as_deref() else { return result };
+        let channel = &mut *reexecution.lock();
+        let Ok(has_base) = process.guard(channel.receive()) else { return result };
+        let mut worker = RemoteReexecutor { process, channel, is_lost: false };
+        if has_base {
+            result = self.blocks.run_on(&mut worker);
         }
-        event
+        result.is_interrupted = worker.is_lost;
+        let _ = process.step(|| channel.send(&Reexecute::End));
+        result
     }
 }
 
 struct RemoteReexecutor<'a> {
     process: &'a Process,
     channel: &'a mut Channel,
+    is_lost: bool,
 }
 
 impl RemoteReexecutor<'_> {
     fn ask(&mut self, step: &Reexecute) -> Result<Vec<Outcome>, Inconclusive> {
-        let answer = self.process.guard(self.channel.ask(step)).unwrap_or(Err(Inconclusive::NotRepeatable));
-        answer.map(|Outcomes(outcomes)| outcomes)
+        let answer = self.process.step(|| self.channel.ask(step));
+        self.is_lost |= answer.is_err();
+        answer.unwrap_or(Err(Inconclusive::NotRepeatable)).map(|Outcomes(outcomes)| outcomes)
     }
 }
 
@@ -148,7 +155,7 @@ impl BlockExecutor for RemoteReexecutor<'_> {
 
     fn apply(&mut self, apply: &Apply) {
         // The next step fails too.
-        let _ = self.process.guard(self.channel.send(&Reexecute::Apply(apply.clone())));
+        let _ = self.process.step(|| self.channel.send(&Reexecute::Apply(apply.clone())));
     }
 }
 
@@ -163,7 +170,7 @@ pub struct HistoryCopy {
 impl HistoryCopy {
     pub(super) fn begin(channels: Arc<SideChannels>) -> io::Result<Self> {
         let mut worker = channels.copies.lock().take().ok_or_else(|| io::Error::other("another copy has not ended"))?;
-        let has_files = channels.process.guard(worker.ask(&true))?;
+        let has_files = channels.process.step(|| worker.ask(&true))?;
         let copy = Self { channels, worker: Some(worker), batch: Vec::new().into_iter() };
         if has_files { Ok(copy) } else { Err(io::Error::other("this node keeps history in memory")) }
     }
@@ -174,7 +181,8 @@ impl Iterator for HistoryCopy {
 
     fn next(&mut self) -> Option<Self::Item> {
         if self.batch.len() == 0 {
-            match self.channels.process.guard(self.worker.as_mut()?.ask(&true)) {
+            let worker = self.worker.as_mut()?;
+            match self.channels.process.step(|| worker.ask(&true)) {
                 Ok(CopyBatch::Parts(parts)) => self.batch = parts.into_iter(),
                 Ok(CopyBatch::End) => {}
                 Ok(CopyBatch::Unreadable) => return Some(Err(io::Error::other(synod_kv::HistoryError::Unreadable))),

@@ -32,6 +32,8 @@ struct Execution {
     is_dropped: bool,
     /// The workers that have ended while they had nothing else to execute.
     crashes: u8,
+    /// Whether there were too many.
+    is_fatal: bool,
 }
 
 /// A result that no correct worker returns.
@@ -51,8 +53,11 @@ pub enum WorkerMisbehaved {
     Inconsistent,
 }
 
-/// After this many ended workers, a request or new settings are refused. One may be a coincidence.
+/// After this many ended workers, a request or new settings are refused. The first may be a coincidence; the next one gets no queries.
 const CRASHES_MAX: u8 = 2;
+
+/// The same if the last one was killed. A request that uses up the memory looks like that, and so does an impatient operator.
+const KILLS_MAX: u8 = 8;
 
 impl Journal {
     pub const fn new(adapters: Vec<String>) -> Self {
@@ -76,7 +81,7 @@ impl Journal {
             Command::Truncate(to) => return self.truncate(*to),
             Command::Keep | Command::Snapshot | Command::Reexecute(_) => return,
         };
-        self.executions.push_back(Execution { env, command, is_dropped: false, crashes: 0 });
+        self.executions.push_back(Execution { env, command, is_dropped: false, crashes: 0, is_fatal: false });
     }
 
     fn truncate(&mut self, to: Seqno) {
@@ -171,7 +176,8 @@ impl Journal {
         let adapter = &self.adapters[usize::from(adapter.0)];
         let mut is_foreign = false;
         let writes = EncodedWriteSet::inspecting_maps(bytes.clone(), |map| {
-            is_foreign |= map != own_map && map.split_once('.').is_none_or(|(owner, _)| owner != adapter);
+            is_foreign |=
+                map != own_map && map.strip_prefix(adapter.as_str()).is_none_or(|rest| !rest.starts_with('.'));
         });
         if is_foreign {
             Err(WorkerMisbehaved::ForeignMap)
@@ -181,7 +187,7 @@ impl Journal {
     }
 
     /// Notes that the worker has ended, perhaps because of the block that it was executing.
-    pub fn crashed(&mut self) {
+    pub fn crashed(&mut self, was_killed: bool) {
         let Some(execution) = self.executions.front_mut().filter(|execution| !execution.is_dropped) else { return };
         match &mut execution.command {
             Command::Execute(execute) if execute.requests.len() > 1 => {
@@ -189,6 +195,10 @@ impl Journal {
                 keep_first_request(execute);
             }
             _ => execution.crashes = execution.crashes.saturating_add(1),
+        }
+        execution.is_fatal = execution.crashes >= if was_killed { KILLS_MAX } else { CRASHES_MAX };
+        if execution.is_fatal {
+            tracing::error!(target: "synod_enclave::worker", "refusing a request or settings that end each worker");
         }
     }
 
@@ -199,7 +209,7 @@ impl Journal {
         }
         let mut results = Vec::new();
         for mut execution in std::mem::take(&mut self.executions) {
-            let is_fatal = execution.crashes >= CRASHES_MAX;
+            let is_fatal = execution.is_fatal;
             match &execution.command {
                 _ if execution.is_dropped => results.push(Executed { env: execution.env, outcomes: Vec::new() }),
                 Command::Execute(execute) if is_fatal => {

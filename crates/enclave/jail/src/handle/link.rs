@@ -25,7 +25,7 @@ pub struct Link {
     pub process: Arc<Process>,
     published: Arc<Published>,
     /// Each ends with the frame of its answer, or with `None` if the worker has ended.
-    calls: Arc<Calls<Option<Bytes>>>,
+    pub calls: Arc<Calls<Option<Bytes>>>,
     /// `None` once the link is closed.
     pub unsent: Lock<Option<Vec<u8>>>,
     more: Notify,

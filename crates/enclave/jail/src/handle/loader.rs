@@ -103,6 +103,14 @@ impl Loader {
         if self.is_lost { Err(io::Error::other(format!("{}: {}", lost(), self.process.end()))) } else { Ok(()) }
     }
 
+    /// Waits until the worker has loaded all that was sent, which ends with `seqno`.
+    pub(super) fn wait_for(&mut self, seqno: Seqno) -> io::Result<()> {
+        self.send(&Load::Report);
+        self.flush();
+        self.is_lost |= self.process.guard(self.blocks.receive()).ok() != Some(seqno);
+        self.check()
+    }
+
     fn send(&mut self, message: &Load) {
         append_frame(&mut self.frames, |out| message.encode(out));
         if self.frames.len() >= READ_BYTES {
@@ -110,7 +118,7 @@ impl Loader {
         }
     }
 
-    pub(super) fn flush(&mut self) {
+    fn flush(&mut self) {
         self.is_lost |= self.process.guard(self.blocks.sender.write_all(&self.frames)).is_err();
         recycle(&mut self.frames);
     }

@@ -2,6 +2,7 @@
 
 #[cfg(feature = "testing")]
 mod direct;
+mod entry_check;
 mod files;
 mod handovers;
 mod journal;
@@ -12,6 +13,9 @@ mod process;
 mod published;
 mod queries;
 mod supervision;
+#[cfg(test)]
+mod tests;
+mod watchdog;
 
 use std::io;
 use std::sync::Arc;
@@ -122,9 +126,10 @@ impl WorkerHandle {
         self.0.adapters.get(usize::from(adapter.0)).map(String::as_str)
     }
 
-    /// Whether a worker answers queries.
-    pub fn is_running(&self) -> bool {
-        self.0.link.lock().is_open()
+    /// Whether a worker runs, and still has to publish a commit or to answer a query.
+    pub fn is_busy(&self) -> bool {
+        let link = self.0.link.lock();
+        link.is_open() && (link.calls.count() > 0 || self.published() < self.0.published.committed())
     }
 
     /// What confines the current or the last worker.

@@ -9,6 +9,7 @@ use std::sync::OnceLock;
 
 use synod_transport::Lock;
 
+use super::watchdog::Watchdog;
 use crate::confinement::Confinement;
 use crate::pipes::{Descriptors, Pipes};
 use crate::protocol::WORKER_ARGUMENT;
@@ -32,12 +33,14 @@ pub struct Process {
     pub confinement: Confinement,
     /// Why the manager has killed it.
     offence: OnceLock<String>,
+    pub watchdog: Watchdog,
 }
 
 /// What a new worker tries, in this order. A filter around the node, such as systemd's, may kill it for the attempt to confine itself.
-const ATTEMPTS: [Confinement; 3] = [
+const ATTEMPTS: [Confinement; 4] = [
     Confinement { seccomp: true, landlock: true },
     Confinement { seccomp: true, landlock: false },
+    Confinement { seccomp: false, landlock: true },
     Confinement { seccomp: false, landlock: false },
 ];
 
@@ -106,6 +109,18 @@ impl Process {
             self.kill();
             lost()
         })
+    }
+
+    /// Takes one step of a conversation under [`Self::guard`] and the watchdog.
+    pub fn step<T>(&self, step: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
+        let _wait = self.watchdog.begin_wait();
+        self.guard(step())
+    }
+
+    /// Whether something else than the manager has killed the process: an operator, or the kernel for lack of memory.
+    pub fn was_killed(&self) -> bool {
+        self.offence.get().is_none()
+            && self.reap().is_some_and(|status| matches!(status.signal(), Some(libc::SIGKILL | libc::SIGTERM)))
     }
 
     pub fn kill(&self) {

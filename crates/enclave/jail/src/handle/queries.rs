@@ -10,7 +10,7 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, Thread};
 
 use bytes::Bytes;
-use synod_payloads::Record;
+use synod_payloads::{PAYLOAD_BYTES_MAX, Record};
 use synod_transport::Kept;
 use synod_types::{ActorId, AdapterId, Decode, Seqno, Time};
 use synod_worker::{ActorFacts, Due, Reply};
@@ -19,7 +19,8 @@ use super::WorkerHandle;
 use super::link::QueryFailed;
 use crate::pipes::violation;
 use crate::protocol::queries::{
-    DueCalls, Effort, EncodedRequest, Health, MissingPayloads, Objection, PayloadIds, Planned, Query, Replied, Usage,
+    DueCalls, Effort, EncodedRequest, Health, MissingPayloads, Objection, PayloadIds, Planned, QUICK_REPLY_BYTES_MAX,
+    Query, Replied, Usage,
 };
 
 /// An answer, and the state in which it holds.
@@ -44,7 +45,7 @@ impl WorkerHandle {
         kept: Kept,
     ) -> impl Future<Output = Answer<Planned>> + use<> {
         self.ask(&Query::Plan { adapter, actor, request, effort, may_read }, kept, move |planned| match planned {
-            Planned::Replied(_) if !may_read => None,
+            Planned::Replied(reply) if !may_read || reply.body.len() > QUICK_REPLY_BYTES_MAX => None,
             Planned::Execute { finish: Some(finish), .. } if finish.effort == Effort::Quick => None,
             planned => Some(planned),
         })
@@ -115,7 +116,9 @@ impl WorkerHandle {
 
     /// The record of a payload, if `reader` may see it.
     pub async fn payload(&self, reader: ActorId, id: u64) -> Result<Option<Record>, QueryFailed> {
-        self.value(&Query::Payload { reader, id }, Some).await
+        let fits = |record: &Record| record.content.size as usize <= PAYLOAD_BYTES_MAX;
+        self.value(&Query::Payload { reader, id }, |record: Option<Record>| record.iter().all(fits).then_some(record))
+            .await
     }
 
     /// The payloads among `ids` that the nodes of `holder` must store.
@@ -139,7 +142,10 @@ impl WorkerHandle {
         self.value(&Query::MissingPayloads { holder, stored: PayloadIds(stored) }, Some).await
     }
 
+    /// Sends a query of the node itself. Unlike a read in the background, none takes long, so the watchdog covers it.
     async fn value<A: Decode, T>(&self, query: &Query, check: impl FnOnce(A) -> Option<T>) -> Result<T, QueryFailed> {
+        let process = Arc::clone(&self.0.link.lock().process);
+        let _wait = process.watchdog.begin_wait();
         Ok(self.ask(query, None, check).await?.value)
     }
 
@@ -171,7 +177,11 @@ impl WorkerHandle {
 }
 
 fn check_reply(Replied(reply): Replied, effort: Effort) -> Option<Option<Reply>> {
-    (reply.is_some() || effort == Effort::Quick).then_some(reply)
+    let fits = match &reply {
+        Some(reply) => effort != Effort::Quick || reply.body.len() <= QUICK_REPLY_BYTES_MAX,
+        None => effort == Effort::Quick,
+    };
+    fits.then_some(reply)
 }
 
 /// Waits for a query on a thread of a pool. Never call this on the thread of the sessions, which receives the answer.

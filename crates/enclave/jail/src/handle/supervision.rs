@@ -1,19 +1,18 @@
 //! The life of one worker: from its loaded state to its end.
 
-use std::pin::pin;
 use std::sync::Arc;
-use std::time::Duration;
 use std::{io, thread};
 
 use synod_node::CommitPoint;
 use tokio::runtime::Handle;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use super::WorkerHandle;
 use super::files::FileServer;
 use super::handovers::SideChannels;
 use super::link::Link;
 use super::loader::Loader;
+use super::watchdog::CHECK_INTERVAL;
 use crate::pipes::{Receiver, violation};
 use crate::protocol::blocks::Outcomes;
 
@@ -23,6 +22,8 @@ pub struct Attached {
     results: Receiver,
     link: Arc<Link>,
     channels: Arc<SideChannels>,
+    /// The state that the worker has loaded, until it gets queries.
+    unopened: Option<CommitPoint>,
     _files: Option<FileServer>,
 }
 
@@ -49,8 +50,7 @@ impl WorkerHandle {
         let commands = loop {
             let base = self.0.commands.lock().base;
             load(&mut loader, base)?;
-            loader.flush();
-            loader.check()?;
+            loader.wait_for(base.seqno)?;
             let commands = self.0.commands.lock();
             if commands.is_stopped {
                 return Err(io::Error::other("the node is stopping"));
@@ -67,10 +67,19 @@ impl WorkerHandle {
         commands.channels.get_or_init(|| Some(Arc::clone(&channels)));
         link.connect(runtime, queries, answers);
         link.spawn(runtime, self.clone().watch(Arc::clone(&link)));
-        *self.0.link.lock() = Arc::clone(&link);
-        // The worker reads no query before it has loaded everything.
-        self.0.published.advance(commands.base.seqno).expect("the base is committed");
-        Ok(Attached { handle: self.clone(), results: blocks.receiver, link, channels, _files: files })
+        let mut worker = Attached {
+            handle: self.clone(),
+            results: blocks.receiver,
+            link,
+            channels,
+            unopened: Some(commands.base),
+            _files: files,
+        };
+        // A waiting block runs before any query. So a crash is then its fault, and a fatal query cannot hold up the ledger.
+        if !commands.journal.is_executing() {
+            worker.open();
+        }
+        Ok(worker)
     }
 
     /// Ends the worker for good.
@@ -78,11 +87,12 @@ impl WorkerHandle {
         let mut commands = self.0.commands.lock();
         commands.is_stopped = true;
         commands.outlet.close();
-        commands.channels.get_or_init(|| None);
+        let channels = commands.channels.get_or_init(|| None).clone();
         drop(commands);
-        let link = Arc::clone(&self.0.link.lock());
-        link.close();
-        link.process.end();
+        self.0.link.lock().close();
+        if let Some(channels) = channels {
+            channels.process.end();
+        }
     }
 
     /// Whether [`Self::stop`] was called.
@@ -90,33 +100,34 @@ impl WorkerHandle {
         self.0.commands.lock().is_stopped
     }
 
-    /// Fails if the worker's executor or its dispatcher hangs. Counts checks instead of time, because the machine may be suspended.
+    /// Fails if the worker hangs.
     async fn watch(self, link: Arc<Link>) -> io::Result<()> {
         let progress = || {
             let commands = self.0.commands.lock();
             let is_busy = commands.journal.is_executing() || self.published() < commands.committed.seqno;
             is_busy.then(|| (commands.results, self.published()))
         };
-        let fail_after = |checks: &mut u32| {
-            *checks += 1;
-            if *checks < STALLED_CHECKS_MAX { Ok(()) } else { Err(io::Error::other("it has stopped responding")) }
+        let watchdog = &link.process.watchdog;
+        let ping = async {
+            while link.is_open() {
+                sleep(CHECK_INTERVAL).await;
+                let _ = self.health().await;
+            }
         };
-        let mut stalled = 0;
-        while link.is_open() {
-            let mut ping = pin!(self.health());
-            let mut unanswered = 0;
-            while timeout(CHECK_INTERVAL, &mut ping).await.is_err() {
-                fail_after(&mut unanswered)?;
+        let check = async {
+            let mut before = None;
+            let mut _executor = None;
+            while !watchdog.check() {
+                if std::mem::replace(&mut before, progress()) != before {
+                    _executor = before.map(|_| watchdog.begin_wait());
+                }
+                sleep(CHECK_INTERVAL).await;
             }
-            let before = progress();
-            sleep(CHECK_INTERVAL).await;
-            if before.is_some() && progress() == before {
-                fail_after(&mut stalled)?;
-            } else {
-                stalled = 0;
-            }
+        };
+        tokio::select! {
+            () = ping => Ok(()),
+            () = check => Err(io::Error::other("it has stopped responding")),
         }
-        Ok(())
     }
 }
 
@@ -132,7 +143,7 @@ impl Attached {
         if commands.is_stopped {
             return None;
         }
-        commands.journal.crashed();
+        commands.journal.crashed(self.link.process.was_killed());
         self.handle.rebase(commands);
         Some(cause)
     }
@@ -144,12 +155,16 @@ impl Attached {
             let executed = commands.journal.receive(outcomes).map_err(violation)?;
             commands.results += 1;
             drop(commands);
+            self.open();
             (self.handle.0.on_executed)(executed);
         }
     }
+
+    /// Lets queries reach this worker.
+    fn open(&mut self) {
+        if let Some(base) = self.unopened.take() {
+            *self.handle.0.link.lock() = Arc::clone(&self.link);
+            self.handle.0.published.advance(base.seqno).expect("the base is committed");
+        }
+    }
 }
-
-const CHECK_INTERVAL: Duration = Duration::from_secs(5);
-
-/// A worker is replaced after this many checks without progress, 5 s apart: twenty times as long as the largest call takes.
-const STALLED_CHECKS_MAX: u32 = 12;

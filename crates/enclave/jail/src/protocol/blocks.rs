@@ -32,6 +32,8 @@ pub enum Load {
     Restore { seqno: Seqno, payers: Vec<ActorId>, history: Option<History> },
     /// A step of the ledger after the snapshot.
     Replay(Command),
+    /// The answer is the last transaction that the worker has loaded.
+    Report,
     /// The state is complete: the worker begins to answer queries.
     Run,
 }
@@ -91,7 +93,8 @@ encode_variants! {
         1 => Entries(entries: BYTES),
         2 => Restore { seqno, payers: List(ANY), history },
         3 => Replay(command),
-        4 => Run,
+        4 => Report,
+        5 => Run,
     }
     Restored {
         0 => Done(digest),

@@ -60,6 +60,9 @@ pub enum Effort {
     Read,
 }
 
+/// The largest reply of a quick read. Hundreds may be on their way before the first one counts towards the memory quota of their actor.
+pub const QUICK_REPLY_BYTES_MAX: usize = 16 << 10;
+
 /// A [`Request`] that owns its data.
 pub struct EncodedRequest(Bytes);
 

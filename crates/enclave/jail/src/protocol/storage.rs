@@ -1,7 +1,7 @@
 //! The conversations about snapshots and the files with history.
 //!
 //! ```text
-//! snapshots  after each Command::Snapshot, the worker sends Payers, SnapshotPart::Entries*, SnapshotPart::End;
+//! snapshots  after each Command::Snapshot, the worker sends SnapshotHead, SnapshotPart::Entries*, SnapshotPart::End;
 //!            the manager says whether the snapshot is on disk
 //! copies     the manager sends `true` to begin and for each next CopyBatch, and `false` to end
 //! files      the worker sends a FileRequest, and gets a FileResponse
@@ -11,15 +11,19 @@ use bytes::Bytes;
 use synod_kv::Entry;
 use synod_lsm::CopyPart;
 use synod_types::codec::field::{List, Text};
-use synod_types::{ActorId, Digest, Encoder, encode_fields, encode_variants};
+use synod_types::{ActorId, Encoder, encode_fields, encode_variants};
 
 use super::{ANY, BYTES};
 
-pub struct Payers(pub Vec<ActorId>);
+pub struct SnapshotHead {
+    pub payers: Vec<ActorId>,
+    /// The number of entries in each map that is not append-only. The digest has it before them.
+    pub counts: Vec<u64>,
+}
 
 pub enum SnapshotPart {
     Entries(Bytes),
-    End { digest: Digest, manifest: Bytes },
+    End { manifest: Bytes },
 }
 
 pub enum CopyBatch {
@@ -71,12 +75,12 @@ pub const BATCH_BYTES: usize = 256 << 10;
 /// A sentence about a failure.
 pub(super) const REASON: Text = Text(64 << 10);
 
-encode_fields! { Payers as "payers" { 0: List(ANY) } }
+encode_fields! { SnapshotHead as "head of a snapshot" { payers: List(ANY), counts: List(ANY) } }
 
 encode_variants! {
     SnapshotPart as "part of a snapshot" {
         0 => Entries(entries: BYTES),
-        1 => End { digest, manifest: BYTES },
+        1 => End { manifest: BYTES },
     }
     CopyBatch as "part of a copy" {
         0 => Parts(parts: List(BATCH_BYTES)),

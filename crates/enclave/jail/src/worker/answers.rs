@@ -17,7 +17,7 @@ use synod_worker::{
 
 use crate::protocol::queries::{
     ACTORS_LISTED_MAX, ANSWER_CALLS_MAX, DueCalls, Effort, Finish, Health, MissingPayloads, Objection, PayloadIds,
-    Planned, Query, Replied, Usage,
+    Planned, QUICK_REPLY_BYTES_MAX, Query, Replied, Usage,
 };
 
 /// What queries can read.
@@ -124,7 +124,7 @@ fn usage(state: &State, reader: &ActorFacts, quota: u64) -> Usage {
         ActorKind::Member => state_used(state).into_iter().collect(),
         ActorKind::Participant => vec![(reader.id, own)],
     };
-    let total = largest.iter().map(|(_, used)| used).sum();
+    let total = largest.iter().map(|(_, used)| *used).fold(0, u64::saturating_add);
     let near_quota = largest.iter().filter(|(_, used)| is_near_state_quota(*used, quota)).count() as u64;
     largest.sort_by_key(|(_, used)| Reverse(*used));
     largest.truncate(ACTORS_LISTED_MAX);
@@ -164,9 +164,6 @@ const QUICK_STEPS_MAX: u64 = 300;
 
 /// The largest input of a quick read: decoding it takes some microseconds.
 const QUICK_INPUT_BYTES_MAX: usize = 4 << 10;
-
-/// The largest reply of a quick read. All requests of an actor may be at the worker at once, and their replies must fit its memory quota.
-const QUICK_REPLY_BYTES_MAX: usize = 16 << 10;
 
 const _: () = assert!(QUICK_STEPS_MAX < ReadBudget::PADDING_STEPS, "padded lookups run only in a pool");
 const _: () = assert!(ANSWER_CALLS_MAX > synod_types::limits::REQUEST_CALLS_MAX, "a truncated plan is never executed");

@@ -52,6 +52,7 @@ pub fn load(manager: &mut Channel, kits: &[AdapterKit], files: &Arc<ManagerFiles
                 }
                 change_state(&mut loaded.worker, command);
             }
+            Load::Report => manager.send(&loaded.worker.tip())?,
             Load::Run => return Ok(loaded),
         }
     }

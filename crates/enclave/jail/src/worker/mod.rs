@@ -4,9 +4,9 @@ mod answers;
 pub mod dispatcher;
 mod executor;
 mod files;
+mod handovers;
 mod history;
 mod read_time;
-mod successors;
 
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::process::ExitCode;
@@ -38,6 +38,8 @@ pub fn run_worker_process(kits: &[AdapterKit]) -> ExitCode {
 }
 
 fn prepare() -> io::Result<Descriptors> {
+    // If memory runs out, the kernel should kill this process and not the one with the keys. The state usually makes it the larger one anyway.
+    let _ = std::fs::write("/proc/self/oom_score_adj", "500");
     synod_tee::protect_memory()?;
     set_parent_process_death_signal(Some(Signal::KILL))?;
     rustix::thread::set_name(c"synod-worker")?;
@@ -67,12 +69,12 @@ pub fn serve(kits: &[AdapterKit], descriptors: Descriptors, exit: fn()) -> io::R
     let commits = Arc::clone(&answers[Lane::Commits as usize]);
     let dispatcher = Dispatcher::start(worker.reader(), &kits, latest.clone(), answers, cores)?;
     spawn("queries", exit, move || dispatcher.run(Receiver::new(queries)))?;
-    spawn("copies", exit, move || successors::send_copies(copies, latest.as_ref()))?;
+    spawn("copies", exit, move || handovers::send_copies(copies, latest.as_ref()))?;
 
     let (to_snapshots, states) = channel();
-    spawn("snapshots", exit, move || successors::send_snapshots(snapshots, states, &to_history))?;
+    spawn("snapshots", exit, move || handovers::send_snapshots(snapshots, states, &to_history))?;
     let (to_reexecution, bases) = channel();
-    spawn("reexecution", exit, move || successors::reexecute(reexecution, bases, Reexecutor::new(&kits)))?;
+    spawn("reexecution", exit, move || handovers::reexecute(reexecution, bases, Reexecutor::new(&kits)))?;
     Executor { worker, flusher, commits, to_snapshots, to_reexecution }.run(blocks)
 }
 

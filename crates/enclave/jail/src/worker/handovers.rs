@@ -13,7 +13,7 @@ use synod_worker::{Outcome, Reexecutor, WorkerSnapshot};
 use super::history::ToHistory;
 use crate::pipes::Channel;
 use crate::protocol::blocks::{Outcomes, Reexecute};
-use crate::protocol::storage::{BATCH_BYTES, CopyBatch, EntryBatch, Payers, SnapshotPart};
+use crate::protocol::storage::{BATCH_BYTES, CopyBatch, EntryBatch, SnapshotHead, SnapshotPart};
 
 /// Sends each of the `states` to the manager, which seals it.
 pub fn send_snapshots(
@@ -22,14 +22,13 @@ pub fn send_snapshots(
     history: &Sender<ToHistory>,
 ) -> io::Result<()> {
     for WorkerSnapshot { state, payers, .. } in states {
-        manager.send(&Payers(payers))?;
+        manager.send(&SnapshotHead { payers, counts: state.maps().map(|map| state.len(map) as u64).collect() })?;
         let mut batch = EntryBatch::default();
         for full in state.entries().filter_map(|entry| batch.push(entry)) {
             manager.send(&SnapshotPart::Entries(full))?;
         }
         manager.send(&SnapshotPart::Entries(batch.take()))?;
-        let is_written =
-            manager.ask(&SnapshotPart::End { digest: state.digest(), manifest: state.manifest().into() })?;
+        let is_written = manager.ask(&SnapshotPart::End { manifest: state.manifest().into() })?;
         if let Some(files) = state.disk_maps().filter(|_| is_written) {
             // That thread ends only after this one.
             let _ = history.send(ToHistory::SnapshotCompleted(Arc::clone(files)));

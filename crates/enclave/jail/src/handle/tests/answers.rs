@@ -1,0 +1,110 @@
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::mpsc::channel;
+use std::task::{Context, Waker};
+
+use synod_types::{ActorId, AdapterId, Decode, Encode, Seqno, Time};
+use synod_worker::Due;
+
+use super::{ACTOR, adapters};
+use crate::handle::link::Link;
+use crate::protocol::queries::{DueCalls, NO_QUERY, PayloadIds, Replied};
+use crate::{Effort, QueryFailed, Usage, WorkerHandle, block_on};
+
+/// A node that has committed transaction 9, and whose worker has published 5.
+fn connected() -> (WorkerHandle, Arc<Link>) {
+    let handle = WorkerHandle::new(adapters(), drop);
+    let link = Link::new(Arc::default(), Arc::clone(&handle.0.published));
+    *handle.0.link.lock() = Arc::clone(&link);
+    handle.0.published.set_committed(Seqno(9));
+    handle.0.published.advance(Seqno(5)).unwrap();
+    (handle, link)
+}
+
+fn take_token(link: &Link) -> u64 {
+    u64::from_bytes(&std::mem::take(link.unsent.lock().as_mut().unwrap())[4..12]).unwrap()
+}
+
+fn deliver(link: &Link, token: u64, seqno: u64, answer: Option<impl Encode>) -> bool {
+    link.deliver(((token, seqno), answer).to_bytes().into()).is_ok()
+}
+
+/// Whether `query` succeeds with this answer from the state after `seqno`.
+fn accepts<T>(
+    link: &Link,
+    query: impl Future<Output = Result<T, QueryFailed>>,
+    seqno: u64,
+    answer: impl Encode,
+) -> bool {
+    let mut query = pin!(query);
+    assert!(query.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
+    assert!(deliver(link, take_token(link), seqno, Some(answer)));
+    block_on(query).is_ok()
+}
+
+#[test]
+fn answers_must_fit_their_queries() {
+    let (handle, link) = connected();
+    for (adapter, expected) in [(AdapterId(1), true), (AdapterId(2), false), (AdapterId::GOVERNANCE, false)] {
+        let due = DueCalls(vec![(adapter, Due { actor: ACTOR.id, call: "vote".into() })]);
+        assert_eq!(accepts(&link, handle.due(Time(0)), 5, due), expected);
+    }
+    for (effort, expected) in [(Effort::Quick, true), (Effort::Read, false)] {
+        assert_eq!(
+            accepts(&link, handle.read(AdapterId(0), ACTOR, "".into(), effort, None), 5, Replied(None)),
+            expected
+        );
+    }
+    for (actor, expected) in [(ACTOR.id, true), (ActorId([2; 32]), false)] {
+        assert_eq!(
+            accepts(&link, handle.usage(ACTOR, 0), 5, Usage { largest: vec![(actor, 1)], ..Usage::default() }),
+            expected
+        );
+    }
+    for (id, expected) in [(7, true), (8, false)] {
+        assert_eq!(accepts(&link, handle.deleted_payloads(&[7].into()), 5, PayloadIds([id].into())), expected);
+    }
+    assert!(!accepts(&link, handle.has_payloads(), 5, 2u8), "malformed");
+    assert!(!accepts(&link, handle.has_payloads(), 4, true), "outdated");
+}
+
+#[test]
+fn responses_wait_for_a_commit_that_the_node_has_made() {
+    let (handle, link) = connected();
+    let (respond, responded) = channel();
+    handle.when_published(move || respond.send(()).unwrap());
+    assert!(!deliver(&link, NO_QUERY, 10, None::<u8>));
+    assert!(deliver(&link, NO_QUERY, 8, None::<u8>) && responded.try_recv().is_err());
+    assert!(deliver(&link, NO_QUERY, 9, None::<u8>) && responded.try_recv().is_ok());
+}
+
+#[test]
+fn a_cancelled_query_keeps_its_permits_until_the_answer() {
+    let (handle, link) = connected();
+    let permit = Arc::new(());
+    drop(handle.read(AdapterId(0), ACTOR, "".into(), Effort::Read, Some(permit.clone())));
+    assert_eq!(Arc::strong_count(&permit), 2);
+    deliver(&link, take_token(&link), 5, None::<u8>);
+    assert_eq!(Arc::strong_count(&permit), 1);
+}
+
+#[test]
+fn an_invented_token_does_not_join_two_queries() {
+    let (handle, link) = connected();
+    let read = || (handle.read(AdapterId(0), ACTOR, "".into(), Effort::Read, None), take_token(&link));
+    let token = read().1;
+    for token in [token, token, token + (1 << 32), u64::MAX] {
+        deliver(&link, token, 5, None::<u8>);
+    }
+    let [first, second] = [read(), read()];
+    assert_ne!(first.1, second.1);
+}
+
+#[test]
+fn queries_fail_once_the_worker_has_ended() {
+    let (handle, link) = connected();
+    let in_flight = handle.read(AdapterId(0), ACTOR, "".into(), Effort::Read, None);
+    link.close();
+    assert_eq!(block_on(in_flight).err(), Some(QueryFailed::Unavailable));
+    assert_eq!(block_on(handle.has_payloads()), Err(QueryFailed::Unavailable));
+}
