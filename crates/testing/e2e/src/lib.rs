@@ -5,7 +5,8 @@
 //! -9`, flipped bytes and invalid input. The tests check the result through the public interfaces: requests, `synod
 //! node status`, `synod ledger verify`.
 //!
-//! The tests run the binary in `SYNOD_BIN`, or build it with cargo in their own profile.
+//! The tests run the binary in `SYNOD_BIN`, or build it with cargo in their own profile. Tests that need a misbehaving
+//! adapter run this crate's program `synod-probe`.
 
 mod binary;
 mod client;
@@ -13,6 +14,7 @@ mod load;
 mod machine;
 mod members;
 mod node;
+mod reach;
 mod sandbox;
 mod status;
 mod volume;
@@ -22,6 +24,7 @@ pub use client::{Client, Identity, Response, Tls};
 pub use load::{Acknowledged, Load};
 pub use members::{decide, free_ports, join_node, join_node_like};
 pub use node::{RunningNode, copy_files};
+pub use reach::try_to_reach;
 pub use sandbox::{Node, Options, Sandbox, Stopped, reserve_machine};
 pub use status::{NodeStatus, leader, status, wait_until, wait_within};
 pub use volume::Volume;

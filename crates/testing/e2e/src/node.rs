@@ -42,6 +42,14 @@ impl RunningNode {
         self.child.id()
     }
 
+    /// The process ID of its latest worker.
+    ///
+    /// # Panics
+    /// If it has not started one yet.
+    pub fn worker_pid(&self) -> u32 {
+        latest_worker(&self.said())
+    }
+
     /// Kills the process.
     ///
     /// # Panics
@@ -83,6 +91,12 @@ impl Drop for RunningNode {
             eprintln!("the new node said:\n{}", self.said());
         }
     }
+}
+
+/// The process ID of the last worker in a node's log.
+pub(crate) fn latest_worker(log: &str) -> u32 {
+    let pid = |line: &str| line.split_once("jailed worker=")?.1.split_once(' ')?.0.parse().ok();
+    log.lines().rev().find_map(pid).unwrap_or_else(|| panic!("the node has started no worker: {log}"))
 }
 
 /// Copies the files of a directory, such as a node's ledger, and creates the target if needed.

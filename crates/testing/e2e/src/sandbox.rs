@@ -14,6 +14,7 @@ use tempfile::TempDir;
 
 use crate::client::{Client, Identity, Tls};
 use crate::machine::Turn;
+use crate::node::latest_worker;
 use crate::{Finished, shell, synod};
 
 /// A running `synod sandbox`. It stops when this is dropped, or when the test's process ends, because its command reads
@@ -31,6 +32,7 @@ pub struct Sandbox {
     pub nodes: Vec<Node>,
     /// The identity in the network file.
     pub identity: Identity,
+    program: PathBuf,
     messages: PathBuf,
     folder: Option<TempDir>,
     _turn: Turn,
@@ -48,6 +50,27 @@ pub struct Node {
 }
 
 impl Node {
+    /// The ID of its process.
+    ///
+    /// # Panics
+    /// If no sandbox runs it.
+    pub fn pid(&self) -> u32 {
+        fs::read_to_string(self.dir.join("pid")).expect("the node runs").trim().parse().expect("it is a number")
+    }
+
+    /// The process ID of its latest worker.
+    ///
+    /// # Panics
+    /// If it has not started one yet.
+    pub fn worker_pid(&self) -> u32 {
+        latest_worker(&self.log())
+    }
+
+    /// Its log.
+    pub fn log(&self) -> String {
+        fs::read_to_string(self.dir.join("log")).unwrap_or_default()
+    }
+
     /// Changes settings in its `node.toml`. They apply from its next start on.
     pub fn configure<const N: usize>(&self, settings: [(&str, toml::Value); N]) {
         let file = self.dir.join("node.toml");
@@ -82,7 +105,7 @@ impl Sandbox {
     /// # Panics
     /// If the sandbox is not ready within `READY_TIME_MAX`.
     pub fn alone() -> Self {
-        Self::begin(Options::default(), Turn::alone(), false)
+        Self::begin(synod(), Options::default(), Turn::alone(), false)
     }
 
     /// Starts a sandbox with more arguments than those every test needs.
@@ -90,7 +113,16 @@ impl Sandbox {
     /// # Panics
     /// If the sandbox is not ready within `READY_TIME_MAX`.
     pub fn with_arguments(arguments: &[&str]) -> Self {
-        Self::with(Options { arguments: arguments.iter().map(Into::into).collect(), dir: None })
+        Self::of_program(synod(), arguments)
+    }
+
+    /// Like [`Self::with_arguments`], with a program that has other adapters.
+    ///
+    /// # Panics
+    /// If the sandbox is not ready within `READY_TIME_MAX`.
+    pub fn of_program(program: &Path, arguments: &[&str]) -> Self {
+        let options = Options { arguments: arguments.iter().map(Into::into).collect(), dir: None };
+        Self::begin(program, options, Turn::shared(), false)
     }
 
     /// Starts a sandbox.
@@ -98,7 +130,7 @@ impl Sandbox {
     /// # Panics
     /// If the sandbox is not ready within `READY_TIME_MAX`.
     pub fn with(options: Options) -> Self {
-        Self::begin(options, Turn::shared(), false)
+        Self::begin(synod(), options, Turn::shared(), false)
     }
 
     /// Starts nodes that [`Self::lie`] can corrupt. No other sandbox runs meanwhile.
@@ -107,7 +139,7 @@ impl Sandbox {
     /// If it does not become ready.
     pub fn with_liars(voters: usize, validators: usize) -> Self {
         let arguments = vec![format!("--nodes={voters}").into(), format!("--validators={validators}").into()];
-        Self::begin(Options { arguments, dir: None }, Turn::alone(), true)
+        Self::begin(synod(), Options { arguments, dir: None }, Turn::alone(), true)
     }
 
     /// Makes a node begin to lie, for example with `equivocate`.
@@ -120,11 +152,11 @@ impl Sandbox {
         crate::wait_until("the node begins to lie", || (!file.exists()).then_some(()));
     }
 
-    fn begin(options: Options, turn: Turn, may_lie: bool) -> Self {
+    fn begin(program: &Path, options: Options, turn: Turn, may_lie: bool) -> Self {
         let folder = options.dir.is_none().then(|| tempfile::tempdir().expect("a temporary folder can be made"));
         let dir = options.dir.unwrap_or_else(|| folder.as_ref().expect("made above").path().join("net"));
         let messages = dir.with_extension("stderr");
-        let mut child = Command::new(synod())
+        let mut child = Command::new(program)
             .args(["sandbox", "--rpc-port", "0", "--exec", HOLD, "--dir"])
             .arg(&dir)
             .args(&options.arguments)
@@ -152,6 +184,7 @@ impl Sandbox {
             network_file,
             nodes,
             identity,
+            program: program.to_owned(),
             messages,
             folder,
             _turn: turn,
@@ -193,7 +226,7 @@ impl Sandbox {
 
     /// Runs `synod` against this network.
     pub fn synod(&self, arguments: &[&str]) -> Finished {
-        let mut command = Command::new(synod());
+        let mut command = Command::new(&self.program);
         command.args(arguments).env("SYNOD_NODES", &self.network_file);
         command.output().expect("the synod binary starts").into()
     }
@@ -211,7 +244,12 @@ impl Sandbox {
         self.hold.take();
         let status = self.child.wait().expect("the sandbox is our child");
         assert!(status.success(), "the sandbox ended with {status}: {}", self.said());
-        Stopped { dir: self.dir.clone(), nodes: self.nodes.clone(), folder: self.folder.take() }
+        Stopped {
+            dir: self.dir.clone(),
+            nodes: self.nodes.clone(),
+            program: self.program.clone(),
+            folder: self.folder.take(),
+        }
     }
 }
 
@@ -232,6 +270,7 @@ pub struct Stopped {
     pub dir: PathBuf,
     /// The nodes.
     pub nodes: Vec<Node>,
+    program: PathBuf,
     folder: Option<TempDir>,
 }
 
@@ -241,7 +280,8 @@ impl Stopped {
     /// # Panics
     /// If the sandbox is not ready in time.
     pub fn resume(mut self) -> Sandbox {
-        let mut sandbox = Sandbox::with(Options { dir: Some(self.dir.clone()), arguments: Vec::new() });
+        let options = Options { dir: Some(self.dir.clone()), arguments: Vec::new() };
+        let mut sandbox = Sandbox::begin(&self.program, options, Turn::shared(), false);
         sandbox.folder = self.folder.take();
         sandbox
     }

@@ -216,8 +216,10 @@ impl BackgroundClient {
     }
 }
 
+/// Includes the workers, because a node survives input that ends its worker.
 fn pids(sandbox: &Sandbox) -> Vec<Option<u32>> {
-    status(sandbox).iter().map(|node| node.pid).collect()
+    let workers = sandbox.nodes.iter().map(|node| Some(node.worker_pid()));
+    status(sandbox).iter().map(|node| node.pid).chain(workers).collect()
 }
 
 /// Sends bytes without TLS and asserts that the node closes, at the latest when nothing more comes.

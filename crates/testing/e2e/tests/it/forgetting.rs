@@ -18,7 +18,7 @@ fn decided(dir: &Path, actions: &str) {
 }
 
 /// Writes a message and ends its epoch, whose keys then last a second. Returns the path of the receipt.
-fn write_old_message(sandbox: &Sandbox) -> String {
+pub fn write_old_message(sandbox: &Sandbox) -> String {
     let txid = sandbox.synod(&["log", "put", "--key", "1", "--message", "written long ago"]).succeeded().stdout;
     let lifetime = "action = 'set_epochs'\nvalue = { length_seconds = 86400, key_lifetime_seconds = 1 }";
     decided(&sandbox.dir, &format!("{lifetime}\n[[action]]\naction = 'begin_epoch'"));
@@ -26,10 +26,12 @@ fn write_old_message(sandbox: &Sandbox) -> String {
 }
 
 fn wait_until_forgotten(node: &RunningNode) {
-    wait_until("the node forgets its old keys", || {
-        let log = node.said();
-        (log.rfind(FORGOT) > log.rfind(RESTORED)).then_some(())
-    });
+    wait_until("the node forgets its old keys", || has_forgotten(&node.said()).then_some(()));
+}
+
+/// Whether the node with this log lacks the keys of old epochs now.
+pub fn has_forgotten(log: &str) -> bool {
+    log.rfind(FORGOT) > log.rfind(RESTORED)
 }
 
 #[test]

@@ -43,3 +43,4 @@ mod stock_tools;
 mod tampering;
 mod unresponsive_nodes;
 mod users_files;
+mod wall;

@@ -26,8 +26,9 @@ fn file(node: &Node, id: u64) -> PathBuf {
     node.dir.join(format!("ledger/payloads/{id}.sealed"))
 }
 
+/// The memory of both processes of a node.
 fn memory(node: &Node) -> Option<Haystack> {
-    Haystack::memory_of(fs::read_to_string(node.dir.join("pid")).unwrap().trim().parse().unwrap())
+    Some(Haystack::memory_of(node.pid())?.and(Haystack::memory_of(node.worker_pid())?))
 }
 
 #[test]

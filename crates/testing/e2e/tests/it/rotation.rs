@@ -74,7 +74,7 @@ fn clients_and_audits_follow_a_service_key_rotation() {
 }
 
 /// Members decide; waits until nodes report another key.
-fn rotate(sandbox: &Sandbox) {
+pub fn rotate(sandbox: &Sandbox) {
     let digest = || service(sandbox, &[]).json()["service_digest"].clone();
     let before = digest();
     let proposal = sandbox.dir.join("rotate.toml");

@@ -185,6 +185,12 @@ impl Haystack {
         Some(Self { joined: bytes.clone(), bytes })
     }
 
+    pub fn and(mut self, other: Self) -> Self {
+        self.bytes.extend(other.bytes);
+        self.joined.extend(other.joined);
+        self
+    }
+
     /// The form in which a marker is there, if it is.
     pub fn form_of(&self, marker: &[u8]) -> Option<&'static str> {
         let form = forms(marker).into_iter().find(|(_, needle)| contains(&self.bytes, needle));

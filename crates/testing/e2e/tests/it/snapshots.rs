@@ -194,12 +194,12 @@ pub fn has_confirmed_state(client: &mut Client) -> bool {
     entry.expect("nodes have this metric") != "0"
 }
 
-fn all_clients(sandbox: &Sandbox) -> Vec<Client> {
+pub fn all_clients(sandbox: &Sandbox) -> Vec<Client> {
     (0..sandbox.nodes.len()).map(|node| sandbox.client(node)).collect()
 }
 
 /// Compares blocks, receipts and logs of several nodes, from the first block to the latest.
-fn compare_history(mut clients: Vec<Client>) {
+pub fn compare_history(mut clients: Vec<Client>) {
     let number = |value: &Value| u64::from_str_radix(&value.as_str().expect("a number")[2..], 16).expect("hexadecimal");
     let head = wait_until("all nodes have the same head", || {
         let mut heads = clients.iter_mut().map(|client| {
@@ -220,7 +220,7 @@ fn compare_history(mut clients: Vec<Client>) {
         assert!(answers.iter().all(|answer| *answer == answers[0]), "{method} {params}");
         answers[0].clone()
     };
-    for block in (0..=head).step_by(head as usize / 20) {
+    for block in (0..=head).step_by((head as usize / 20).max(1)) {
         let at = format!("{block:#x}");
         let full = ask("eth_getBlockByNumber", json!([at, true]));
         ask("eth_getBlockByHash", json!([full["hash"], false]));
@@ -281,7 +281,7 @@ fn log(dir: &Path) -> String {
 }
 
 /// The complete files whose names start with `kind`, oldest first.
-fn sealed(dir: &Path, kind: &str) -> Vec<PathBuf> {
+pub fn sealed(dir: &Path, kind: &str) -> Vec<PathBuf> {
     let entries = fs::read_dir(dir.join("ledger")).expect("a node has a ledger");
     let names = entries.map(|entry| entry.expect("an entry is readable").file_name());
     let names = names.map(|name| name.into_string().expect("names are ASCII"));

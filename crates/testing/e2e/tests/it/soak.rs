@@ -114,7 +114,12 @@ impl Network<'_> {
 
 fn resident_kib(node: &mut RunningNode) -> u64 {
     assert!(!node.has_ended(), "a node has ended without a fault: {}", node.said());
-    let status = fs::read_to_string(format!("/proc/{}/status", node.pid())).expect("Linux reports on the process");
+    wait_until("the node runs", || node.said().find("the node is running"));
+    process_kib(node.pid()) + process_kib(node.worker_pid())
+}
+
+fn process_kib(pid: u32) -> u64 {
+    let status = fs::read_to_string(format!("/proc/{pid}/status")).expect("Linux reports on the process");
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("the process has memory");
     line.trim_end_matches("kB").trim().parse().expect("it is a number")
 }

@@ -1,0 +1,94 @@
+//! What the kernel lets a worker do, and what a node says about it.
+
+use std::net::{TcpListener, UdpSocket};
+use std::os::unix::net::UnixListener;
+use std::{fs, thread};
+
+use seccompiler::{BpfProgram, SeccompAction, SeccompFilter};
+use serde_json::json;
+use synod_e2e::{RunningNode, Sandbox, try_to_reach, wait_until};
+
+use super::{metric, replace_worker, with_probe, worker_status};
+
+/// The adapter tries in each step, in the first worker and in its successor. The same attempts succeed in the test's process.
+#[test]
+fn an_adapter_reaches_no_file_socket_or_process() {
+    let sandbox = with_probe(&["--nodes=1"]);
+    let (node, mut client) = (&sandbox.nodes[0], sandbox.client(0));
+    let (tcp, udp) = (TcpListener::bind("127.0.0.1:0").unwrap(), UdpSocket::bind("127.0.0.1:0").unwrap());
+    let unix = sandbox.dir.join("socket");
+    let _listener = UnixListener::bind(&unix).unwrap();
+    let targets = json!({
+        "dir": node.dir,
+        "pid": node.pid().to_string(),
+        "tcp": tcp.local_addr().unwrap(),
+        "udp": udp.local_addr().unwrap(),
+        "unix": unix,
+    });
+
+    let mut all_refused = json!({});
+    for (attempt, succeeded) in try_to_reach(&targets).as_object().unwrap() {
+        if succeeded == false {
+            assert!(attempt.starts_with("/proc"), "this fails outside the jail too: {attempt}");
+            synod_tools::skip(&format!("only root opens {attempt} of a node"));
+        }
+        all_refused[attempt] = false.into();
+    }
+    fs::remove_file(node.dir.join("planted")).unwrap();
+
+    for _ in 0..2 {
+        assert_eq!(metric(&mut client, "synod_worker_jailed"), 1, "{}", node.log());
+        for step in ["plan", "read", "execute"] {
+            let response = client.post(&format!("/app/probe/{step}"), format!("reach {targets}")).unwrap();
+            assert_eq!(response.json(), all_refused, "{step}: {}", response.text());
+        }
+        replace_worker(&sandbox, 0);
+    }
+    assert!(!node.dir.join("planted").exists());
+}
+
+/// An old kernel returns an error for the calls that confine a process. The filter of a service manager may kill the caller instead.
+#[test]
+fn a_node_says_if_it_cannot_jail_its_worker() {
+    let calls = [libc::SYS_landlock_create_ruleset, libc::SYS_seccomp];
+    for action in [SeccompAction::Errno(libc::ENOSYS.cast_unsigned()), SeccompAction::KillProcess] {
+        for (denied, is_jailed) in [(&calls[..], false), (&calls[..1], true)] {
+            let sandbox = start_under_filter(denied, action.clone());
+            sandbox.put(1, "the node serves");
+            let (log, mut client) = (sandbox.nodes[0].log(), sandbox.client(0));
+            let said = ["the worker is jailed", "the worker is not jailed"].map(|line| log.contains(line));
+            assert_eq!(said, [is_jailed, !is_jailed], "{action:?}: {log}");
+            let status = worker_status(&mut client);
+            assert!(status["seccomp"] == is_jailed && status["landlock"] == false, "{action:?}: {status}");
+            assert_eq!(metric(&mut client, "synod_worker_jailed"), u64::from(is_jailed));
+        }
+    }
+}
+
+#[test]
+fn a_worker_ends_with_its_node() {
+    let stopped = Sandbox::with_arguments(&["--nodes=1"]).stop();
+    for end in [RunningNode::stop, RunningNode::kill] {
+        let mut node = RunningNode::start(&stopped.nodes[0].dir);
+        wait_until("the node runs", || node.said().find("the node is running"));
+        let status = format!("/proc/{}/status", node.worker_pid());
+        // The first process of a container may never reap an orphan.
+        let is_running = || fs::read_to_string(&status).is_ok_and(|status| !status.contains("(zombie)"));
+        assert!(is_running());
+        end(&mut node);
+        wait_until("the worker ends", || (!is_running()).then_some(()));
+    }
+}
+
+/// A filter applies to one thread and its children, so other tests do not get it.
+fn start_under_filter(calls: &[libc::c_long], action: SeccompAction) -> Sandbox {
+    let rules = calls.iter().map(|call| (*call, Vec::new())).collect();
+    let filter = SeccompFilter::new(rules, SeccompAction::Allow, action, std::env::consts::ARCH.try_into().unwrap());
+    let filter = BpfProgram::try_from(filter.unwrap()).unwrap();
+    let program = synod_e2e::synod();
+    let start = move || {
+        seccompiler::apply_filter(&filter).expect("the kernel has seccomp filters");
+        Sandbox::of_program(program, &["--nodes=1"])
+    };
+    thread::spawn(start).join().unwrap()
+}

@@ -1,0 +1,70 @@
+//! The worker's memory holds data, but no key.
+
+use std::fs;
+
+use synod_crypto::{NodeKey, PlatformKey};
+use synod_daemon::node_dir::SLOT_KEY_FILE;
+use synod_daemon::{ledger_files, platform};
+use synod_e2e::{Sandbox, synod};
+use synod_ledger::SealedBlock;
+use synod_node::KeyRecords;
+use synod_tee::{Build, Platform};
+use synod_types::Decode;
+
+use super::{leader_index, replace_worker, with_frequent_snapshots};
+use crate::secrets::Haystack;
+use crate::snapshots::write_until_copies_are_offered;
+
+const MESSAGE: &str = "planted-message-41c7e09b";
+
+/// Searches the workers of the leader and of a follower, and then their successors. The same search finds each key in the manager.
+#[test]
+fn the_memory_of_a_worker_holds_no_key() {
+    let sandbox = with_frequent_snapshots(Sandbox::start());
+    sandbox.put(1, MESSAGE);
+    write_until_copies_are_offered(&sandbox);
+    let leader = leader_index(&sandbox);
+    for node in [leader, (leader + 1) % 3] {
+        let Some(manager) = Haystack::memory_of(sandbox.nodes[node].pid()) else { return };
+        let keys = keys_of(&sandbox, node);
+        for (name, key) in &keys {
+            assert!(manager.form_of(key).is_some(), "the manager has the {name} key");
+        }
+        assert_holds_only_data(sandbox.nodes[node].worker_pid(), &keys);
+        replace_worker(&sandbox, node);
+        sandbox.put(3, "written after a restart");
+        assert_holds_only_data(sandbox.nodes[node].worker_pid(), &keys);
+    }
+}
+
+fn assert_holds_only_data(worker: u32, keys: &[(&str, [u8; 32])]) {
+    let memory = Haystack::memory_of(worker).expect("root reads the worker too");
+    assert!(memory.form_of(MESSAGE.as_bytes()).is_some(), "the worker has the message");
+    for (name, key) in keys {
+        // A line break of PEM, or the allocator's link in freed memory, leaves one half intact.
+        for half in key.chunks(16) {
+            assert_eq!(memory.form_of(half), None, "the worker has the {name} key");
+        }
+    }
+}
+
+/// Unseals the keys of all nodes, and restores the network's keys from their shares in the genesis block.
+fn keys_of(sandbox: &Sandbox, node: usize) -> [(&'static str, [u8; 32]); 5] {
+    let platform_key = PlatformKey::from_pem(&fs::read_to_string(sandbox.dir.join("platform.key")).unwrap()).unwrap();
+    let machine = Platform::new(platform_key.clone(), Vec::new(), Build::of_file(synod()).unwrap());
+    let unsealed = sandbox.nodes.iter().map(|node| platform::unsealed(&node.dir, &machine, SLOT_KEY_FILE).unwrap());
+    let node_keys: Vec<_> = unsealed.map(|pem| NodeKey::from_pem(&pem).unwrap()).collect();
+
+    let genesis = ledger_files::first_record(&sandbox.nodes[node].dir.join("ledger")).unwrap();
+    let genesis = SealedBlock::from_bytes(&genesis.payload).unwrap();
+    let mut records = KeyRecords::default();
+    records.note(&genesis).unwrap();
+    let network = records.restore(genesis.header.network, &node_keys).expect("all shares are enough");
+    [
+        ("platform", *platform_key.expose_scalar()),
+        ("node", *node_keys[node].expose_scalar()),
+        ("service", *network.service.expose_scalar()),
+        ("application", *network.session[0].application.expose_secret()),
+        ("admin", *network.session[0].admin.expose_secret()),
+    ]
+}
