@@ -37,7 +37,10 @@ const GOVERNANCE_THREADS: usize = 1;
 
 /// Plans of one connection in the pool at once. Most take less than a hundred microseconds, and the threads should
 /// not run idle before the session sends more.
-pub const POOL_PLANS_MAX: usize = 16;
+pub const POOL_PLANS_MAX: usize = 32;
+
+/// Brief reads of one connection in the pool at once: enough that they cross to the worker and back in batches.
+pub const POOL_BRIEF_READS_MAX: usize = 32;
 
 /// Reads of one connection in the pool at once: each may take a second and delays others.
 pub const POOL_READS_MAX: usize = 4;

@@ -33,5 +33,7 @@ pub use handle::{
     Answered, Attached, HistoryCopy, HistorySettings, Launcher, Loader, PendingReexecution, PendingSnapshot,
     QueryFailed, Work, WorkerHandle, block_on,
 };
-pub use protocol::queries::{Effort, EncodedRequest, Finish, Health, MissingPayloads, Planned, Usage};
+pub use protocol::queries::{
+    BRIEF_WAIT_MAX, Effort, EncodedRequest, Finish, Health, MissingPayloads, Planned, QUICK_REPLY_BYTES_MAX, Usage,
+};
 pub use worker::{is_worker_process, run_worker_process};

@@ -127,6 +127,8 @@ impl Pool {
         let needs_thread = jobs.waiting.is_below_limit(actor);
         jobs.waiting.push(actor, job);
         if needs_thread && jobs.idle > 0 {
+            // The woken thread needs the lock at once.
+            drop(jobs);
             self.0.more.notify_one();
         }
     }

@@ -18,7 +18,9 @@ pub struct WorkerTurns {
     pub plans: Arc<Semaphore>,
     /// For responses to writes, which must not wait for slow reads.
     pub reports: Arc<Semaphore>,
-    /// For reads.
+    /// For reads that are expected to be brief.
+    pub brief: Arc<Semaphore>,
+    /// For other reads.
     pub reads: Arc<Semaphore>,
 }
 
@@ -34,13 +36,14 @@ impl TurnsByActor {
             quick: turns(WORKER_QUICK_MAX),
             plans: turns(WORKER_PLANS_MAX),
             reports: turns(WORKER_READS_MAX),
+            brief: turns(WORKER_QUICK_MAX),
             reads: turns(WORKER_READS_MAX),
         };
         self.0.lock().entry(actor).or_insert_with(new).clone()
     }
 }
 
-/// Quick jobs of one actor at the worker. They usually delay those of others by a millisecond.
+/// Quick jobs of one actor at the worker, and brief reads. They usually delay those of others by a millisecond.
 const WORKER_QUICK_MAX: usize = 512;
 
 /// Plans of one actor in the worker's pool: enough to keep sixteen cores busy.

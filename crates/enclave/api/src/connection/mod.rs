@@ -4,6 +4,7 @@ pub mod answers;
 pub mod writes;
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use tokio::sync::Semaphore;
 
@@ -11,7 +12,7 @@ use crate::admission::worker_turns::WorkerTurns;
 use crate::connection::answers::Answers;
 use crate::connection::writes::{Order, Writes};
 use crate::identity::AuthenticatedClient;
-use crate::pools::{POOL_PLANS_MAX, POOL_READS_MAX};
+use crate::pools::{POOL_BRIEF_READS_MAX, POOL_PLANS_MAX, POOL_READS_MAX};
 use crate::purpose::Purpose;
 use crate::service::Service;
 
@@ -31,6 +32,10 @@ pub struct Connection {
     pub plans: Arc<Semaphore>,
     /// Limits the reads in the thread pool.
     pub reads: Arc<Semaphore>,
+    /// Limits the brief ones.
+    pub brief_reads: Arc<Semaphore>,
+    /// Whether the last read in the pool was brief and small. Most connections repeat one kind of read.
+    pub was_brief: AtomicBool,
     /// Limits the jobs of all connections of the actor.
     pub actor_turns: WorkerTurns,
 }
@@ -43,6 +48,8 @@ impl Connection {
             answers: Answers::new(client.actor(), Arc::clone(service.admission.backlogs(purpose))),
             plans: Arc::new(Semaphore::new(POOL_PLANS_MAX)),
             reads: Arc::new(Semaphore::new(POOL_READS_MAX)),
+            brief_reads: Arc::new(Semaphore::new(POOL_BRIEF_READS_MAX)),
+            was_brief: AtomicBool::new(false),
             actor_turns: service.admission.worker_turns.of(client.actor()),
             service,
             client,

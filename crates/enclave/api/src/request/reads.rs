@@ -1,9 +1,11 @@
 //! The read path of a request: waits for a recent snapshot, then reads in the worker or in a thread pool.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Instant;
 
 use bytes::Bytes;
-use synod_jail::{Answered, Effort, QueryFailed};
+use synod_jail::{Answered, BRIEF_WAIT_MAX, Effort, QUICK_REPLY_BYTES_MAX, QueryFailed};
 use synod_transport::{Kept, Pool};
 use synod_types::{AdapterId, TxId};
 use synod_worker::Reply;
@@ -34,13 +36,21 @@ impl Exchange {
         committed: Option<TxId>,
         ask: impl Fn(Effort, Kept) -> F,
     ) -> Result<Response, Failed> {
-        let Connection { service, purpose, plans, reads, actor_turns, .. } = &*self.connection;
+        let Connection { service, purpose, plans, reads, actor_turns, was_brief, .. } = &*self.connection;
         let respond = |answer: F::Output| -> Result<_, Failed> {
             let Answered { value, seqno } = answer.map_err(|failed| unanswered(failed, committed))?;
             Ok(value.map(|reply| Response { reply, txid: committed.or_else(|| Some(service.committed.txid(seqno))) }))
         };
         if may_be_quick && let Some(response) = respond(ask(Effort::Quick, self.quick_turn().await).await)? {
             return Ok(response);
+        }
+        if effort == Effort::Read
+            && let Some(turns) = self.brief_turns().await
+        {
+            match respond(ask(Effort::Brief, Some(Arc::clone(&turns) as _)).await)? {
+                Some(response) => return Ok(response),
+                None => was_brief.store(false, Ordering::Relaxed),
+            }
         }
         // The response to writes is a part of them. It must not wait for the turns of slow reads.
         let (own, shared) =
@@ -50,8 +60,26 @@ impl Exchange {
         if service.admission.backlogs(*purpose).is_used_up(self.actor.id) {
             return Err(unread(committed));
         }
-        Ok(respond(ask(effort, Some(Arc::clone(&turns) as _)).await)?
-            .expect("only quick reads may end without a reply"))
+        let asked = Instant::now();
+        let response =
+            respond(ask(effort, Some(Arc::clone(&turns) as _)).await)?.expect("the handle has checked the answer");
+        was_brief.store(
+            asked.elapsed() <= BRIEF_WAIT_MAX / 4 && response.reply.body.len() <= QUICK_REPLY_BYTES_MAX,
+            Ordering::Relaxed,
+        );
+        Ok(response)
+    }
+
+    /// The turns of the connection and its actor for [`Effort::Brief`], if the next read is likely to be so.
+    async fn brief_turns(&self) -> Option<Arc<[OwnedSemaphorePermit; 2]>> {
+        let Connection { service, purpose, brief_reads, was_brief, actor_turns, .. } = &*self.connection;
+        if !was_brief.load(Ordering::Relaxed) {
+            return None;
+        }
+        let turns = [self.turn(brief_reads).await, Arc::clone(&actor_turns.brief).try_acquire_owned().ok()?];
+        let is_allowed =
+            was_brief.load(Ordering::Relaxed) && !service.admission.backlogs(*purpose).is_used_up(self.actor.id);
+        is_allowed.then(|| Arc::new(turns))
     }
 
     /// Waits until this node's latest snapshot is recent enough for the client, and the connection may read.

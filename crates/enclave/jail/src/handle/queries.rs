@@ -46,12 +46,14 @@ impl WorkerHandle {
     ) -> impl Future<Output = Answer<Planned>> + use<> {
         self.ask(&Query::Plan { adapter, actor, request, effort, may_read }, kept, move |planned| match planned {
             Planned::Replied(reply) if !may_read || reply.body.len() > QUICK_REPLY_BYTES_MAX => None,
-            Planned::Execute { finish: Some(finish), .. } if finish.effort == Effort::Quick => None,
+            Planned::Execute { finish: Some(finish), .. } if !matches!(finish.effort, Effort::Write | Effort::Read) => {
+                None
+            }
             planned => Some(planned),
         })
     }
 
-    /// Does the read of a plan. The reply is `None` only if [`Effort::Quick`] was not enough.
+    /// Does the read of a plan. The reply is `None` only with [`Effort::Quick`] or [`Effort::Brief`].
     pub fn read(
         &self,
         adapter: AdapterId,
@@ -63,7 +65,7 @@ impl WorkerHandle {
         self.ask(&Query::Read { adapter, actor, query, effort }, kept, move |replied| check_reply(replied, effort))
     }
 
-    /// Combines the replies of a plan's calls. The reply is `None` only if [`Effort::Quick`] was not enough.
+    /// Combines the replies of a plan's calls. The reply is `None` only with [`Effort::Quick`] or [`Effort::Brief`].
     pub fn finish(
         &self,
         adapter: AdapterId,
@@ -179,7 +181,7 @@ impl WorkerHandle {
 fn check_reply(Replied(reply): Replied, effort: Effort) -> Option<Option<Reply>> {
     let fits = match &reply {
         Some(reply) => effort != Effort::Quick || reply.body.len() <= QUICK_REPLY_BYTES_MAX,
-        None => effort == Effort::Quick,
+        None => matches!(effort, Effort::Quick | Effort::Brief),
     };
     fits.then_some(reply)
 }

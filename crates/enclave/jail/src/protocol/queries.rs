@@ -6,6 +6,7 @@
 //! ```
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use bytes::Bytes;
 use synod_types::codec::field::{FieldCodec, List, ListOf, Optional};
@@ -58,7 +59,12 @@ pub enum Effort {
     Write,
     /// Any time, with a low priority beyond the actor's allowance.
     Read,
+    /// Like `Read`, if the reads before it were brief and small. Otherwise the worker returns it undone, so many may wait there.
+    Brief,
 }
+
+/// How long a brief read may wait in the worker's queue. Longer than that, a slow read is ahead of it.
+pub const BRIEF_WAIT_MAX: Duration = Duration::from_millis(20);
 
 /// The largest reply of a quick read. Hundreds may be on their way before the first one counts towards the memory quota of their actor.
 pub const QUICK_REPLY_BYTES_MAX: usize = 16 << 10;
@@ -125,7 +131,7 @@ pub struct Finish {
     pub effort: Effort,
 }
 
-/// `None` if [`Effort::Quick`] was not enough.
+/// `None` if [`Effort::Quick`] or [`Effort::Brief`] was not enough.
 pub struct Replied(pub Option<Reply>);
 
 pub struct DueCalls(pub Vec<(AdapterId, Due)>);
@@ -199,7 +205,7 @@ encode_fields! {
     MissingPayloads as "payloads" { ids: List(ANY), holders: List(ANY) }
 }
 
-encode_variants! { Effort { Quick, Write, Read } }
+encode_variants! { Effort { Quick, Write, Read, Brief } }
 
 encode_variants! {
     Query {

@@ -6,6 +6,7 @@
 use std::io::{self, Write};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use synod_lsm::Latest;
@@ -17,7 +18,7 @@ use synod_worker::{AdapterKit, Reader};
 use super::answers::Sources;
 use super::read_time::{Foreground, ReadTime};
 use crate::pipes::{FRAME_BYTES_MAX, LANES, Lane, READ_BYTES, Receiver, append_frame, recycle};
-use crate::protocol::queries::{Effort, NO_QUERY, Query};
+use crate::protocol::queries::{BRIEF_WAIT_MAX, Effort, NO_QUERY, QUICK_REPLY_BYTES_MAX, Query, Replied};
 
 pub struct Dispatcher {
     sources: Arc<Sources>,
@@ -28,6 +29,8 @@ pub struct Dispatcher {
     settings: Pool,
     payloads: Pool,
     pub read_time: ReadTime,
+    /// Counts the large answers to brief reads. After each, the manager must check its quotas again.
+    large_answers: Arc<AtomicU64>,
 }
 
 /// Where a query runs.
@@ -58,6 +61,7 @@ impl Dispatcher {
             settings: Pool::start("settings", 1)?,
             payloads: Pool::start("payloads", 1)?,
             read_time: ReadTime::default(),
+            large_answers: Arc::default(),
         })
     }
 
@@ -79,9 +83,15 @@ impl Dispatcher {
         };
         let sources = Arc::clone(&self.sources);
         let pipe = Arc::clone(&self.answers[lane as usize]);
-        pool.spawn(actor, length, move || {
+        let is_brief =
+            matches!(query, Query::Read { effort: Effort::Brief, .. } | Query::Finish { effort: Effort::Brief, .. });
+        let brief = is_brief.then(|| BriefRead::queued(&self.large_answers));
+        pool.spawn(actor, if is_brief { Length::Short } else { length }, move || {
             let began = Instant::now();
-            let frame = answer(&sources, token, query);
+            let frame = match brief {
+                Some(brief) => brief.answer(&sources, token, query),
+                None => answer(&sources, token, query),
+            };
             if let Some(allowance) = allowance {
                 allowance.charge(Instant::now(), began.elapsed());
             }
@@ -110,7 +120,7 @@ impl Dispatcher {
             Query::Read { actor, effort, .. } | Query::Finish { actor, effort, .. } => match effort {
                 Effort::Quick => return None,
                 Effort::Write => to(&self.reads, Lane::Reads, actor.id),
-                Effort::Read => match self.read_time.foreground(Instant::now(), actor.id) {
+                Effort::Read | Effort::Brief => match self.read_time.foreground(Instant::now(), actor.id) {
                     None => to(&self.background, Lane::Background, actor.id),
                     allowance => Assignment { allowance, ..to(&self.reads, Lane::Reads, actor.id) },
                 },
@@ -120,6 +130,38 @@ impl Dispatcher {
                 to(&self.payloads, Lane::Reads, ActorId::default())
             }
         })
+    }
+}
+
+/// The moment at which a read with [`Effort::Brief`] has entered its pool.
+struct BriefRead {
+    queued: Instant,
+    large_answers: Arc<AtomicU64>,
+    large_answers_before: u64,
+}
+
+impl BriefRead {
+    fn queued(large_answers: &Arc<AtomicU64>) -> Self {
+        Self {
+            queued: Instant::now(),
+            large_answers: Arc::clone(large_answers),
+            large_answers_before: large_answers.load(Ordering::Relaxed),
+        }
+    }
+
+    fn answer(self, sources: &Sources, token: u64, query: Query) -> Vec<u8> {
+        if self.queued.elapsed() > BRIEF_WAIT_MAX
+            || self.large_answers.load(Ordering::Relaxed) != self.large_answers_before
+        {
+            let mut undone = Vec::new();
+            append_frame(&mut undone, |out| ((token, sources.reader.latest().seqno), Some(Replied(None))).encode(out));
+            return undone;
+        }
+        let frame = answer(sources, token, query);
+        if frame.len() > QUICK_REPLY_BYTES_MAX {
+            self.large_answers.fetch_add(1, Ordering::Relaxed);
+        }
+        frame
     }
 }
 
@@ -193,3 +235,45 @@ const READ_THREADS: usize = 3;
 
 /// Threads for background reads. On a busy node, one such read may take many seconds, so three actors must still leave a thread.
 const BACKGROUND_THREADS: usize = 7;
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use synod_kv::State;
+    use synod_types::{AdapterId, Decode};
+    use synod_worker::{ActorFacts, ActorKind, Frontend, Plan, Reply, Request, Worker};
+
+    use super::*;
+
+    struct Echo;
+
+    impl Frontend for Echo {
+        fn plan(&self, _: &ActorFacts, _: &Request<'_>) -> Plan {
+            unreachable!("the test only reads")
+        }
+
+        fn read(&self, _: &State, _: &ActorFacts, query: &[u8]) -> Reply {
+            Reply::json(200, query.to_vec())
+        }
+    }
+
+    #[test]
+    fn a_brief_read_returns_undone_behind_a_large_or_slow_one() {
+        let kits = vec![AdapterKit { frontend: Arc::new(Echo), ..synod_payloads::kit() }];
+        let sources = Sources { reader: Worker::new(&kits).reader(), kits, history: None };
+        let is_done = |brief: BriefRead, size| {
+            let actor = ActorFacts { id: ActorId::default(), kind: ActorKind::Participant };
+            let query =
+                Query::Read { adapter: AdapterId(0), actor, query: vec![0; size].into(), effort: Effort::Brief };
+            let (_, replied) =
+                <((u64, Seqno), Option<Replied>)>::from_bytes(&brief.answer(&sources, 1, query)[4..]).unwrap();
+            replied.unwrap().0.is_some()
+        };
+        let large_answers = Arc::default();
+        let queued_at = |queued| BriefRead { queued, ..BriefRead::queued(&large_answers) };
+        let [small, large, behind] = [Instant::now() + Duration::from_hours(1); 3].map(queued_at);
+        assert_eq!([is_done(small, 1), is_done(large, 1 << 20), is_done(behind, 1)], [true, true, false]);
+        assert!(!is_done(queued_at(Instant::now() - 2 * BRIEF_WAIT_MAX), 1));
+    }
+}
