@@ -45,8 +45,10 @@ struct BoxAdapter(Arc<Gate>);
 pub struct Gate {
     state: Mutex<(bool, usize)>,
     changed: Condvar,
-    /// How many reads of any kind were done.
+    /// How many reads were done in a pool.
     pub reads: AtomicUsize,
+    /// How many were tried as quick ones. The worker drops their replies if they are large.
+    pub quick_reads: AtomicUsize,
 }
 
 impl Gate {
@@ -105,7 +107,9 @@ impl Frontend for BoxAdapter {
 
     fn read(&self, state: &State, _: &ActorFacts, query: &[u8]) -> Reply {
         assert!(![&b"panic"[..], b"panic-read"].contains(&query), "as asked");
-        self.0.reads.fetch_add(1, Ordering::SeqCst);
+        let is_quick = state.budget().left() < synod_kv::ReadBudget::PADDING_STEPS;
+        let reads = if is_quick { &self.0.quick_reads } else { &self.0.reads };
+        reads.fetch_add(1, Ordering::SeqCst);
         if query == b"held" {
             self.0.pass();
         }

@@ -140,6 +140,8 @@ async fn reads_pause_while_the_client_does_not_read() {
         }
         client.read_large(400, size).await;
         assert_eq!(reads(), 400);
+        let tried = world.gate.quick_reads.swap(0, std::sync::atomic::Ordering::SeqCst);
+        assert_eq!(tried, text.matches("/box/a ").count(), "one quick attempt for each");
     }
 }
 
@@ -161,7 +163,7 @@ async fn unread_responses_are_charged_to_their_actor() {
     let backlogs = world.service.admission.backlogs(Purpose::Applications);
     let mut client = connect(&world, ACTOR, 1 << 16);
     client.send(&get("a").repeat(400)).await;
-    assert!(backlogs.taken_by(ACTOR) >= ANSWERS_BYTES_MAX);
+    wait_for(|| (backlogs.taken_by(ACTOR) >= ANSWERS_BYTES_MAX).then_some(())).await;
     client.read_large(400, size).await;
     assert_eq!(backlogs.taken_by(ACTOR), 0);
 }
