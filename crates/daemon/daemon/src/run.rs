@@ -119,7 +119,7 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit]) -> Result<(), Failure> {
         Err(error @ EnclaveError::Worker(_)) => {
             return Err(Failure::new(
                 error,
-                "the node must be able to run /proc/self/exe, with memory for the whole state; see its log",
+                "raise the limits on open files, processes and memory; the node must be able to run /proc/self/exe",
             ));
         }
         Err(error @ EnclaveError::LedgerUnreadable(_)) => {

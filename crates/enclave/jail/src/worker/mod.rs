@@ -43,7 +43,8 @@ fn prepare() -> io::Result<Descriptors> {
     synod_tee::protect_memory()?;
     set_parent_process_death_signal(Some(Signal::KILL))?;
     rustix::thread::set_name(c"synod-worker")?;
-    Descriptors::receive(io::stdin()).map_err(|error| io::Error::other(format!("only a node starts a worker: {error}")))
+    Descriptors::receive(io::stdin())
+        .map_err(|_| io::Error::other("it has no pipes: only `synod node run` starts a worker"))
 }
 
 /// Runs until a pipe closes. The worker needs all its threads, so each one calls `exit` when it ends.

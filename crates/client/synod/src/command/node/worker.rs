@@ -5,7 +5,10 @@ use synod_client::NodeWorker;
 /// The warning for a worker that is down or not jailed.
 pub fn warning(node: u64, worker: NodeWorker) -> Option<String> {
     let (problem, hint) = if !worker.running {
-        ("is not running", "the node starts another one; its log has the cause")
+        (
+            "does not respond",
+            "the node replaces it within a minute; if the node leads, restart it so that writes continue",
+        )
     } else if !worker.seccomp {
         (
             "is not jailed",
@@ -26,7 +29,7 @@ mod tests {
         for (running, seccomp, expected) in [
             (true, true, None),
             (true, false, Some("warning: the worker of node 2 is not jailed")),
-            (false, true, Some("warning: the worker of node 2 is not running")),
+            (false, true, Some("warning: the worker of node 2 does not respond")),
         ] {
             let worker =
                 serde_json::json!({ "running": running, "seccomp": seccomp, "landlock": false, "restarts": 1 });
