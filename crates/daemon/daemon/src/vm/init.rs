@@ -23,7 +23,7 @@ use synod_tee::protected_by;
 use zeroize::Zeroizing;
 
 use super::settings::{ENDORSEMENTS, Interface, Settings};
-use super::{PLATFORM_KEY_ITEM, interface};
+use super::{PLATFORM_KEY_ITEM, guest_device, interface};
 use crate::failure::{Failure, Hint, unreadable};
 use crate::file::{Access, write};
 use crate::node_dir::{IN_VM, NODE_CONFIG};
@@ -50,12 +50,11 @@ pub fn init() -> ! {
 fn prepare() -> Result<(), Failure> {
     prepare_kernel().hint("use the kernel of synod image build")?;
     eprintln!("{PREFIX} version {}", env!("CARGO_PKG_VERSION"));
-    for name in MODULES {
-        match load(name) {
-            // Drivers for attestation refuse to load on other processors.
-            Ok(()) | Err(Errno::NODEV) => {}
-            Err(error) => eprintln!("{PREFIX} the module {name} was not loaded: {error}"),
-        }
+    let unloaded: Vec<_> = MODULES.into_iter().filter_map(|name| Some((name, load(name).err()?))).collect();
+    guest_device::check(Path::new("/"), &unloaded)?;
+    // Drivers for attestation and ciphers refuse to load on other processors.
+    for (name, error) in unloaded.iter().filter(|(_, error)| *error != Errno::NODEV) {
+        eprintln!("{PREFIX} the module {name} was not loaded: {error}");
     }
     let settings = Settings::read(Path::new(DISK))?;
     let Interface { address, prefix, gateway, name_server } = settings.interface;
@@ -163,8 +162,12 @@ pub const INIT: &str = "/init";
 pub const MODULE_FOLDER: &str = "/modules";
 
 /// The kernel's modules, each after those that it needs: network, disk, the channel for the platform's key, the
-/// power button, and attestation.
-pub const MODULES: [&str; 11] = [
+/// power button, AES-GCM, and attestation.
+///
+/// `sev-guest` allocates `gcm(aes)` by name, so its module information omits this dependency. The image has only the
+/// implementation with AES-NI. The generic one looks up tables by secret values, so the processor's cache could show the host
+/// the key that protects requests for reports and sealing keys.
+pub const MODULES: [&str; 15] = [
     "failover",
     "net_failover",
     "virtio_net",
@@ -172,6 +175,10 @@ pub const MODULES: [&str; 11] = [
     "qemu_fw_cfg",
     "button",
     "evdev",
+    "gf128mul",
+    "cryptd",
+    "crypto_simd",
+    "aesni-intel",
     "configfs",
     "tsm",
     "sev-guest",
@@ -194,3 +201,15 @@ const MODULE_INIT_COMPRESSED_FILE: i32 = 4;
 const EVENT_SIZE: usize = 24;
 const KEY_EVENT: [u8; 2] = 1_u16.to_ne_bytes();
 const POWER_KEY: [u8; 2] = 116_u16.to_ne_bytes();
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// No emulator notices another order: the driver probes only on SEV-SNP, and only once.
+    #[test]
+    fn the_cipher_is_loaded_before_the_snp_driver() {
+        let position = |name| MODULES.iter().position(|module| *module == name).unwrap();
+        assert!(position("aesni-intel") < position("sev-guest"));
+    }
+}

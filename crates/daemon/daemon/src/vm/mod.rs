@@ -3,6 +3,7 @@
 //! `synod image` builds and boots such machines. [`init()`] starts the same program again as the node, so the node has that program's
 //! adapters.
 
+mod guest_device;
 mod init;
 mod interface;
 mod settings;
