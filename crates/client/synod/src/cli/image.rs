@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
+use synod_types::Digest;
 
 /// The commands for virtual machines.
 #[derive(Debug, Subcommand)]
@@ -44,9 +45,19 @@ pub struct ImageBuildArgs {
     /// image again. By default, the package is downloaded each time.
     #[arg(long, value_name = "FILE")]
     pub kernel: Option<PathBuf>,
-    /// Also compute what an SEV-SNP processor measures with this firmware: the edk2 build AmdSev, which verifies the kernel.
+    /// Also compute what an SEV-SNP processor measures with this firmware. Needs --firmware-sha256.
     #[arg(long, value_name = "FILE")]
     pub firmware: Option<PathBuf>,
+    /// The SHA-256 digest of a firmware build that you have checked.
+    ///
+    /// The firmware must start only the measured kernel: see Confidential VMs in the manual. Builds that are known to be
+    /// unsafe are always refused.
+    #[arg(long, value_name = "DIGEST", requires = "firmware", value_parser = sha256)]
+    pub firmware_sha256: Option<Digest>,
+}
+
+fn sha256(text: &str) -> Result<Digest, String> {
+    Digest::from_hex(text).ok_or_else(|| "a SHA-256 digest is 64 hexadecimal digits".to_owned())
 }
 
 /// The content of a disk.

@@ -11,6 +11,7 @@ use synod_daemon::vm::{INIT, MODULE_FOLDER};
 use synod_tee::Build;
 
 use super::cpio::Archive;
+use super::firmware;
 use super::kernel::Kernel;
 use super::launch::{Firmware, PROCESSOR};
 use crate::cli::ImageBuildArgs;
@@ -62,7 +63,7 @@ pub struct Launch {
 /// Builds an image from this program and Debian's kernel.
 ///
 /// # Errors
-/// If the kernel is not available, or the folder is not writable.
+/// If the firmware is refused, the kernel is not available, or the folder is not writable.
 pub fn build(args: &ImageBuildArgs, json: bool) -> Result<(), Failure> {
     if cfg!(not(target_arch = "x86_64")) {
         return Err(Failure::new("images are for x86-64 only", "build the image on such a machine"));
@@ -78,6 +79,7 @@ pub fn build(args: &ImageBuildArgs, json: bool) -> Result<(), Failure> {
         )
         .into());
     }
+    let firmware = args.firmware.as_deref().map(|path| firmware::read(path, args.firmware_sha256)).transpose()?;
     let working = output::spinner("building the image");
     let kernel = Kernel::read(args.kernel.as_deref())?;
     let initrd = initrd(&kernel)?;
@@ -90,7 +92,7 @@ pub fn build(args: &ImageBuildArgs, json: bool) -> Result<(), Failure> {
         vmlinuz_sha256: digest(&kernel.image),
         initrd_sha256: digest(&initrd),
         command_line: COMMAND_LINE.into(),
-        sev_snp: args.firmware.as_deref().map(|firmware| sev_snp(firmware, &kernel.image, &initrd)).transpose()?,
+        sev_snp: firmware.map(|firmware| sev_snp(&firmware, &kernel.image, &initrd)),
     };
     write(&args.out.join(KERNEL), &kernel.image, Access::Public)?;
     write(&args.out.join(INITRD), &initrd, Access::Public)?;
@@ -101,12 +103,7 @@ pub fn build(args: &ImageBuildArgs, json: bool) -> Result<(), Failure> {
 }
 
 /// Computes the launch digests for usual numbers of virtual processors.
-fn sev_snp(path: &Path, kernel: &[u8], initrd: &[u8]) -> Result<SevSnp, Failure> {
-    let bytes = fs::read(path).map_err(unreadable(path))?;
-    let firmware = Firmware::parse(&bytes).ok_or_else(|| {
-        let hint = "build OvmfPkg/AmdSev/AmdSevX64.dsc of edk2: other builds start any kernel, which proves nothing";
-        Failure::new(format!("{} does not verify the kernel", path.display()), hint)
-    })?;
+fn sev_snp(firmware: &Firmware, kernel: &[u8], initrd: &[u8]) -> SevSnp {
     let sha256 = |content: &[u8]| synod_crypto::sha256(&[content]);
     let digests = [kernel, initrd, format!("{COMMAND_LINE}\0").as_bytes()].map(|content| sha256(content).0);
     let launches = [1, 2, 4, 8, 16, 32, 64].map(|processors| {
@@ -117,7 +114,7 @@ fn sev_snp(path: &Path, kernel: &[u8], initrd: &[u8]) -> Result<SevSnp, Failure>
             code: CodeId::new(Platform::SevSnp, &[&measurement]).to_string(),
         }
     });
-    Ok(SevSnp { firmware_sha256: sha256(&bytes).to_hex(), processor: PROCESSOR, launches: launches.into() })
+    SevSnp { firmware_sha256: firmware.sha256().to_hex(), processor: PROCESSOR, launches: launches.into() }
 }
 
 /// The archive with this program, its libraries and the kernel's modules.
@@ -154,8 +151,9 @@ fn libraries() -> Result<BTreeSet<PathBuf>, Failure> {
 const LOADER: &str = "ld-linux-x86-64.so.2";
 
 /// The kernel's command line. It is measured, and has nothing that differs between nodes. The kernel has no console, because
-/// its error messages show registers and memory. A panic turns the machine off. The host must not be a source of entropy.
-pub const COMMAND_LINE: &str = "console=null panic=-1 random.trust_bootloader=off";
+/// its error messages show registers and memory. For the same reason, it ignores the host's store for the log of a panic
+/// (ACPI ERST). A panic turns the machine off. The host must not be a source of entropy.
+pub const COMMAND_LINE: &str = "console=null erst_disable panic=-1 random.trust_bootloader=off";
 
 /// The files of an image.
 pub const KERNEL: &str = "vmlinuz";

@@ -2,19 +2,20 @@
 //!
 //! The processor extends the digest with each page that QEMU adds: the firmware, the pages that the firmware's metadata
 //! lists, and the registers of each virtual processor. One of the pages contains digests of the kernel, the initial file
-//! system and the command line, and the firmware starts nothing else.
+//! system and the command line. A safe firmware starts nothing else.
 //!
 //! Sources: SEV-SNP Firmware ABI Specification (AMD 56860), sections 8.17 and 8.18; `OvmfSevMetadata.asm` of edk2;
 //! `target/i386/sev.c` of QEMU. The crate `sev` can do the same, but adds some thirty crates.
 
 use aws_lc_rs::digest::{SHA384, digest};
+use synod_types::Digest;
 
 /// A launch digest.
 pub type Launch = [u8; 48];
 
 /// The firmware of a VM.
-pub struct Firmware<'a> {
-    bytes: &'a [u8],
+pub struct Firmware {
+    bytes: Vec<u8>,
     /// The address of the page with the kernel's digests.
     digests_at: u64,
     /// Where processors other than the first one start.
@@ -30,9 +31,9 @@ struct Section {
     kind: u32,
 }
 
-impl<'a> Firmware<'a> {
+impl Firmware {
     /// Reads the tables at the end of an edk2 build.
-    pub fn parse(bytes: &'a [u8]) -> Option<Self> {
+    pub fn parse(bytes: &[u8]) -> Option<Self> {
         // The table ends 32 bytes before the end. Each entry ends with its size and its GUID.
         let table_end = bytes.len().checked_sub(32)?;
         let (size, guid) = entry_end(bytes, table_end)?;
@@ -58,10 +59,15 @@ impl<'a> Firmware<'a> {
             Some(Section { address: address?.into(), size: size?.into(), kind: kind? })
         };
         let sections: Vec<_> = (0..count).map(section).collect::<Option<_>>()?;
-        // Other firmware starts any kernel.
+        // Firmware without this section starts any kernel. Firmware with it may do so too.
         sections.iter().find(|section| section.kind == KERNEL_DIGESTS)?;
         let (digests_at, others_start_at) = (word(DIGESTS)?.into(), word(RESET)?.into());
-        bytes.len().is_multiple_of(PAGE).then_some(Self { bytes, digests_at, others_start_at, sections })
+        bytes.len().is_multiple_of(PAGE).then(|| Self { bytes: bytes.to_vec(), digests_at, others_start_at, sections })
+    }
+
+    /// The SHA-256 digest of the file.
+    pub fn sha256(&self) -> Digest {
+        synod_crypto::sha256(&[&self.bytes])
     }
 
     /// The launch digest of a VM with this many virtual processors of the model EPYC-v4. `digests` are the SHA-256 digests

@@ -4,7 +4,7 @@
 //! operator's machine sees only what the `host` crate handles: ciphertext on the network and on the disk.
 //!
 //! - [`build`] makes the image: Debian's kernel, and an [archive](cpio) with this program as `/init`. It computes what a
-//!   processor will [measure](launch).
+//!   processor will [measure](launch) with a checked [`firmware`].
 //! - [`disk`] makes the disk of one node. It contains the [settings](vm::Settings) and the ledger, and no file system.
 //! - [`run`] boots the node in QEMU.
 //! - [`vm::init`] is the first process of the VM. It starts the node.
@@ -12,6 +12,7 @@
 mod build;
 mod cpio;
 mod disk;
+mod firmware;
 mod kernel;
 mod launch;
 mod run;

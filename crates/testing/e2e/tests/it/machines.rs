@@ -176,6 +176,51 @@ fn a_machine_recovers_a_lost_network() {
     machine.stop();
 }
 
+/// Boots the image under `kernel_probe.c`, which asks the kernel for the cipher as the driver of SEV-SNP does.
+#[test]
+fn the_kernel_has_aes_gcm_and_stores_no_panic_log() {
+    let _alone = reserve_machine();
+    let folder = tempfile::tempdir().expect("a directory can be created");
+    let image = build_image(synod(), &folder.path().join("image"));
+    let output = |command: &mut Command| {
+        Finished::from(command.current_dir(&image).output().expect("the program starts")).succeeded().stdout
+    };
+    let read = |name: &str| fs::read(image.join(name)).expect("the file exists");
+    fs::write(image.join("probe.c"), include_str!("kernel_probe.c")).expect("a file can be written");
+    output(synod_tools::command("cc").args(["probe.c", "-o", "probe"]));
+    let extract = "dpkg-deb --fsys-tarfile \"$0\" | tar -x --transform 's,.*/,,' --no-anchored \"$@\"";
+    let modules = ["af_alg.ko.xz", "algif_aead.ko.xz"];
+    output(Command::new("sh").args(["-c", extract]).arg(kernel_package()).args(modules));
+    let mut initrd = read("initrd");
+    for name in modules.into_iter().chain(["probe"]) {
+        append_file(&mut initrd, name, &read(name));
+    }
+    fs::write(image.join("initrd"), initrd).expect("a file can be written");
+
+    let measurement: serde_json::Value = serde_json::from_slice(&read("measurement.json")).expect("it is JSON");
+    let command_line = format!("{} rdinit=/probe", measurement["command_line"].as_str().expect("a text"));
+    let log = output(
+        Command::new("timeout")
+            .arg(EMULATION_TIME_MAX.as_secs().to_string())
+            .arg(synod_tools::command("qemu-system-x86_64").get_program())
+            .args(["-nodefaults", "-no-reboot", "-display", "none", "-serial", "stdio"])
+            .args(["-accel", "tcg", "-cpu", "EPYC-v4", "-m", "1024"])
+            .args(["-kernel", "vmlinuz", "-initrd", "initrd", "-append", &command_line]),
+    );
+    assert!(log.contains("gcm(aes): missing, then allocated") && !log.contains("was not loaded"), "{log}");
+    assert!(log.contains("(ERST) support is disabled"), "{log}");
+}
+
+/// Appends an executable file to an initial file system, in the format `newc` of cpio.
+fn append_file(initrd: &mut Vec<u8>, name: &str, content: &[u8]) {
+    let fields = [0, 0o100_555, 0, 0, 1, 0, content.len(), 0, 0, 0, 0, name.len() + 1, 0];
+    let header = format!("070701{}{name}\0", fields.map(|field| format!("{field:08x}")).concat());
+    for part in [header.as_bytes(), content] {
+        initrd.extend_from_slice(part);
+        initrd.resize(initrd.len().next_multiple_of(4), 0);
+    }
+}
+
 /// A node that creates its key in its machine, and knows these peers.
 fn new_node(network: &Stopped, peers: &[Node]) -> Node {
     let path = |name: &str| network.dir.join(name).display().to_string();
@@ -206,8 +251,7 @@ fn new_node(network: &Stopped, peers: &[Node]) -> Node {
 
 /// Builds the image of a build of `synod`.
 fn build_image(program: &Path, image: &Path) -> PathBuf {
-    // Later runs of the tests use the same kernel, without a network.
-    let kernel = synod_tools::folder("kernel").join("kernel.deb");
+    let kernel = kernel_package();
     let build = || {
         let mut command = Command::new(program);
         command.args(["image", "build", "--json", "--kernel"]).arg(&kernel).arg("--out").arg(image);
@@ -215,6 +259,11 @@ fn build_image(program: &Path, image: &Path) -> PathBuf {
     };
     assert_eq!(build(), build(), "the same parts give the same image");
     image.to_owned()
+}
+
+/// Where the first image leaves its kernel. Later runs of the tests use the same one, without a network.
+fn kernel_package() -> PathBuf {
+    synod_tools::folder("kernel").join("kernel.deb")
 }
 
 /// A running virtual machine. It loses power when this is dropped.
