@@ -204,7 +204,7 @@ fn the_kernel_has_aes_gcm_and_stores_no_panic_log() {
             .arg(EMULATION_TIME_MAX.as_secs().to_string())
             .arg(synod_tools::command("qemu-system-x86_64").get_program())
             .args(["-nodefaults", "-no-reboot", "-display", "none", "-serial", "stdio"])
-            .args(["-accel", "tcg", "-cpu", "EPYC-v4", "-m", "1024"])
+            .args(["-accel", "tcg", "-cpu", "EPYC", "-m", "1024"])
             .args(["-kernel", "vmlinuz", "-initrd", "initrd", "-append", &command_line]),
     );
     assert!(log.contains("gcm(aes): missing, then allocated") && !log.contains("was not loaded"), "{log}");
