@@ -123,7 +123,12 @@ async fn responses_with_status_204_have_no_body() {
     let world = World::new();
     let mut client = client(&world);
     client.send(&[get("no-content"), get("a")].concat()).await;
-    assert_eq!(client.statuses().await, [204, 404]);
+    // The first reply is large, so it comes from a pool.
+    let mut statuses = Vec::new();
+    while statuses.len() < 2 {
+        statuses.extend(client.statuses().await);
+    }
+    assert_eq!(statuses, [204, 404]);
 }
 
 #[tokio::test]
