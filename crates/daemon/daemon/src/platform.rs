@@ -86,7 +86,7 @@ pub fn public_key(node: &Path) -> Result<VerifyingKey, Failure> {
     Ok(read_key(&key_file(node)?)?.verifying_key().clone())
 }
 
-/// Like [`public_key`], but creates the key if there is none.
+/// Like [`public_key`], but creates a missing key.
 ///
 /// # Errors
 /// If it is unreadable, or cannot be written.

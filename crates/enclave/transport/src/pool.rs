@@ -1,7 +1,7 @@
 //! A thread pool for the jobs of many actors.
 //!
 //! In a pool, actors take turns, and no actor can occupy all threads ([`FairQueue`]). Each connection has only a few jobs
-//! in a pool at once, so that the actor's other connections do not wait long. Jobs of cancelled requests are skipped.
+//! in a pool at once, so that the actor's other connections do not wait long. [`Pool::run`] skips the jobs of cancelled requests.
 //!
 //! A thread delivers the results of consecutive [short](Length::Short) jobs of one actor together. Otherwise, each recovered
 //! signature would cost two switches between threads.

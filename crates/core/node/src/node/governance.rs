@@ -112,7 +112,7 @@ impl Node {
         }
     }
 
-    /// Has the worker apply the next decision; `None` if there is none.
+    /// Has the worker apply the next decision; `None` if no decision waits.
     pub(super) fn configure(&mut self, env: BlockEnv) -> Option<DecidedSettings> {
         let last = self.cx.log.chain.last();
         let decided = last.settings.due(&last.tables)?;
