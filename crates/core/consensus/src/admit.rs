@@ -7,80 +7,18 @@
 
 use bytes::Bytes;
 use raft::StateRole;
-use raft::eraftpb::{Entry, Message, MessageType};
+use raft::eraftpb::Entry;
 use synod_types::boundary::LogRecord;
 use synod_types::ids::NUMBER_MAX;
 use synod_types::limits::PEER_MESSAGE_BYTES_MAX;
 use synod_types::{Configuration, Decode, LogIndex, NodeId, Untrusted, View};
 
+use crate::admitted::{Admitted, NewEntries};
 use crate::format::{PeerMessage, ReadContext, VoteKind, WireEntry};
 use crate::log::{Log, Slot};
 use crate::misbehaviour::PeerMisbehaved;
 use crate::promise::Promise;
 use crate::translate::{engine_entry, to_engine};
-
-/// A valid message. Pass it to `step` in the same event.
-#[derive(Debug)]
-pub struct Admitted {
-    pub(crate) message: Option<Message>,
-    pub(crate) stamp: u64,
-    entries: NewEntries,
-    promise: Promise,
-}
-
-/// The entries that a message adds to the log.
-///
-/// The caller must verify them before `step`, because this node can acknowledge them after it. `after` may lie below
-/// the end of the log if the leader replaces entries. Entries that the log already contains are not included.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct NewEntries {
-    /// The entry before them. Both logs are identical up to here.
-    pub after: LogIndex,
-    /// Contiguous records; empty if the message adds none.
-    pub records: Vec<LogRecord>,
-}
-
-impl Admitted {
-    /// The entries to verify before `step`.
-    pub fn entries(&self) -> &NewEntries {
-        &self.entries
-    }
-
-    /// Drops the entries after `last`. The beginning of a leader's message is a valid message too.
-    pub fn drop_entries_after(&mut self, last: LogIndex) {
-        self.entries.records.retain(|record| record.index <= last);
-        if let Some(message) = &mut self.message {
-            message.mut_entries().retain(|entry| entry.index <= last.0);
-        }
-    }
-
-    /// The sender's view, or the view of a requested vote. `None` if the message has no effect.
-    pub fn view(&self) -> Option<View> {
-        self.message.as_ref().map(|message| View(message.term))
-    }
-
-    /// Whether the sender claims to be the leader or a candidate.
-    pub fn is_from_leader(&self) -> bool {
-        self.message.as_ref().is_some_and(|message| {
-            matches!(
-                message.msg_type,
-                MessageType::MsgAppend
-                    | MessageType::MsgHeartbeat
-                    | MessageType::MsgTimeoutNow
-                    | MessageType::MsgRequestVote
-                    | MessageType::MsgRequestPreVote
-            )
-        })
-    }
-
-    /// The promise that the message makes, if any.
-    ///
-    /// An acknowledgement to an earlier leader promises only the view, because the entries may have been replaced
-    /// since.
-    pub fn promise(&self) -> Promise {
-        self.promise
-    }
-}
 
 /// The state that messages are validated against.
 pub(crate) struct AdmissionContext<'a> {
@@ -127,13 +65,13 @@ impl AdmissionContext<'_> {
         // An unknown leader or candidate may have joined after the end of our log, so any authenticated sender may act
         // as one. Votes, acknowledgements and reads count only from known participants.
         if is_for_members(&message) && !(self.counts_in_quorum && self.configuration.contains(from)) {
-            return Ok(Admitted { message: None, stamp: self.stamp, entries: NewEntries::default(), promise });
+            return Ok(Admitted::without_effect(self.stamp, promise));
         }
-        let (message, entries) = match self.check(from, message)? {
-            Verdict::Pass(message, entries) => (Some(to_engine(from, self.id, message)), entries),
-            Verdict::Drop => (None, NewEntries::default()),
-        };
-        Ok(Admitted { message, stamp: self.stamp, entries, promise })
+        let admitted = Admitted::without_effect(self.stamp, promise);
+        let Verdict::Pass(message, entries) = self.check(from, message)? else { return Ok(admitted) };
+        let (view, is_from_leader) = (message.view().unwrap_or_default(), !is_for_members(&message));
+        let is_from_leader = is_from_leader && !matches!(message, PeerMessage::ReadIndexResponse { .. });
+        Ok(admitted.with_message(to_engine(from, self.id, message), view, is_from_leader, entries))
     }
 
     /// The state that a correct sender had on disk before it sent `message`. Leaders and candidates have synced their

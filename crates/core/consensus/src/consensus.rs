@@ -1,233 +1,66 @@
-//! [`Consensus`]: the interface for the node. `ready.rs` produces the effects.
+//! [`Consensus`]: all that a node asks of an engine.
 
-mod engine;
-mod proposals;
-mod quorums;
-mod status;
-
-use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft::eraftpb::{HardState, MessageType};
-use raft::{RawNode, StateRole};
-use rand_chacha::ChaCha8Rng;
-use rand_chacha::rand_core::{Rng, SeedableRng};
 use synod_types::boundary::LogRecord;
-use synod_types::{Configuration, LogIndex, NodeId, Time, Untrusted, View};
+use synod_types::{ConfigurationChange, LogIndex, NodeId, QuorumRule, Time, Untrusted};
 
-use self::engine::{conf_state, engine_config, silent_logger};
-use self::quorums::FlexibleQuorums;
-use crate::acks::{Acks, drop_answer, drop_included};
-use crate::admit::{AdmissionContext, Admitted};
-use crate::clock::Clock;
-use crate::config::{Config, ConfigError, Ticks};
-use crate::effect::{Effect, Role, Vote};
-use crate::flow::Flow;
+use crate::admitted::Admitted;
+use crate::effect::Effect;
+use crate::errors::{ChangeError, ProposeError, StaleAdmission, TooManyReads, TransferError};
 use crate::log::RecordsRefused;
 use crate::misbehaviour::PeerMisbehaved;
-use crate::reads::Reads;
-use crate::restored::Restored;
-use crate::storage::LogStorage;
-use crate::sync_gate::SyncGate;
-use crate::translate::context_bytes;
+use crate::status::Status;
 
-pub use self::proposals::{ChangeError, NextBlock, ProposeError};
-pub use self::status::PeerProgress;
-
-/// The consensus state of one node. The crate documentation shows how to use it.
-pub struct Consensus {
-    pub(crate) id: NodeId,
-    /// The initial configuration.
-    start: Configuration,
-    /// The current configuration: all changes up to the last committed entry.
-    pub(crate) configuration: Configuration,
-    pub(crate) raw: RawNode<LogStorage>,
-    pub(crate) effects: VecDeque<Effect>,
-    pub(crate) gate: SyncGate,
-    pub(crate) acks: Acks,
-    pub(crate) flow: Flow,
-    pub(crate) reads: Reads,
-    /// The last reported role, so that only changes are reported.
-    pub(crate) reported_role: (Role, View, Option<NodeId>),
-    pub(crate) reported_vote: Vote,
-    /// The number of the last append with a vote, until it is synced.
-    pub(crate) pending_vote: Option<u64>,
-    /// The last view in which vote requests were sent.
-    pub(crate) asked: Option<View>,
-    /// The last commit index that was announced without a block.
-    pub(crate) announced: u64,
-    /// Incremented by each call that may change the result of `admit`.
-    pub(crate) stamp: u64,
-    quorums: FlexibleQuorums,
-    clock: Clock,
-    ticks: Ticks,
-    /// The length of a tick in the [`Config`].
-    configured_tick: Duration,
-    rng: ChaCha8Rng,
-    /// Whether this node starts elections.
-    campaigns: bool,
-    /// The election timeout in ticks, and the role and term for which it was drawn.
-    election_ticks: usize,
-    drawn_for: (StateRole, u64),
-}
-
-/// Why leadership cannot be transferred.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum TransferError {
-    /// This node is not the leader.
-    #[error("this node does not lead")]
-    NotLeader,
-    /// Only another voter can lead.
-    #[error("node {to} is not another voter")]
-    NotAPeer {
-        /// The requested node.
-        to: NodeId,
-    },
-}
-
-/// Too many reads are waiting for confirmation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("too many reads are waiting for confirmation")]
-pub struct TooManyReads;
-
-/// The state has changed between `admit` and `step`, so the message had no effect. Admit it again.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the state has changed since the message was admitted")]
-pub struct StaleAdmission;
-
-impl Consensus {
-    /// Creates a follower from `restored`. It waits for a leader, or for its election timeout.
+/// Replicates one log on one node. The crate's documentation shows the order of calls.
+///
+/// # Contract
+/// The ledger's format, the detection of rollbacks and the proofs of misbehaviour rely on these properties. Raft, Viewstamped
+/// Replication and Multi-Paxos without gaps can have them. An engine without a standing leader cannot.
+///
+/// 1. **Determinism.** The same calls with the same times and [seed](crate::Config::seed) give the same effects.
+/// 2. **One leader for each view.** Views only grow, and a node's vote is on its disk before it counts.
+/// 3. **Log matching.** Index and view identify an entry, and all entries before it. A view begins with one entry of the kind
+///    [`Engine`](crate::EntryKind::Engine). The engine adds no other entry itself, and never changes one.
+/// 4. **Leader completeness.** A node votes only for a log whose last view and index are at least its own.
+/// 5. **Durability.** An entry commits once a quorum of the [rules](Self::set_quorum_rules) has synced it. Acknowledgements and
+///    [`Effect::Committed`] wait for [`Self::persisted`]. A committed entry is never truncated.
+/// 6. **Checked entries.** An entry of a peer is appended only after [`Admitted::entries`] has shown it.
+/// 7. **Any network.** Messages may be lost, repeated and reordered, and no bytes cause a panic. Followers in step get equal bytes, so
+///    that the node can broadcast them.
+///
+/// # Adding an engine
+/// Implement this trait and [`Status`] in this crate. Give its messages a first byte of their own, and teach [`Summary`](crate::Summary)
+/// to read them. `tests/it/cluster` checks the first six properties through the trait: add the engine's constructor there. Then
+/// let [`start`](crate::start) choose it, by a protocol number. Nodes and their simulator know only the trait.
+pub trait Consensus: Status + Send {
+    /// Advances the clock to `now`, and performs all heartbeats, elections and retries that are due.
     ///
-    /// # Errors
-    /// If `config` contradicts itself.
-    pub fn new(config: &Config, restored: Restored, now: Time) -> Result<Self, ConfigError> {
-        let ticks = config.ticks()?;
-        let start = Configuration::of(config.voters.iter().copied());
-        let vote = restored.vote();
-        let Restored { mut log, .. } = restored;
-        log.set_bytes_max(config.retained_bytes_max);
-        log.release(0);
-        let applied = log.applied();
-        let hard_state = HardState {
-            term: vote.view.0,
-            vote: vote.voted_for.map_or(raft::INVALID_ID, |node| node.0),
-            commit: applied,
-            ..HardState::default()
-        };
-        let refused = ConfigError::ConfigurationNotAllowed;
-        let configuration = log.configuration_at(&start, applied).ok_or(refused.clone())?;
-        log.configuration_at(&start, log.last()).ok_or(refused)?;
-        let storage = LogStorage { log, hard_state, configuration: conf_state(&configuration) };
-        let raw = RawNode::new(&engine_config(config.id, ticks, applied), storage, &silent_logger())
-            .expect("Config::ticks has checked the configuration");
+    /// Call this first in each event, so that the event is handled at its own time.
+    fn handle_timeout(&mut self, now: Time);
 
-        let mut rng = seeded(config.seed, config.id);
-        let incarnation = rng.next_u64();
-        let mut consensus = Self {
-            id: config.id,
-            start,
-            configuration,
-            effects: VecDeque::new(),
-            gate: SyncGate::default(),
-            acks: Acks::default(),
-            flow: Flow::default(),
-            reads: Reads::new(config.id, incarnation, ticks.heartbeat),
-            reported_role: (Role::Follower, vote.view, None),
-            reported_vote: vote,
-            pending_vote: None,
-            asked: None,
-            announced: applied,
-            stamp: 0,
-            quorums: FlexibleQuorums::default(),
-            clock: Clock::new(now, config.tick, ticks.election_max),
-            ticks,
-            configured_tick: config.tick,
-            rng,
-            campaigns: true,
-            election_ticks: 0,
-            drawn_for: (StateRole::Leader, 0),
-            raw,
-        };
-        consensus.settle();
-        Ok(consensus)
-    }
+    /// The latest time for the next call of [`Self::handle_timeout`].
+    fn poll_timeout(&self) -> Option<Time>;
+
+    /// Stretches or shrinks all times, so that the minimum election timeout is `timeout`. `None` restores those of the [`Config`](crate::Config).
+    fn set_election_timeout(&mut self, timeout: Option<Duration>);
 
     /// Shortens the first election timeout to one heartbeat and the random part. Call it after a start, once the channels to the
     /// peers are open. The rest of the timeout only tolerates lost heartbeats of a known leader. If there is a leader, its
     /// followers refuse the pre-vote (Raft dissertation, section 9.6).
-    pub fn shorten_first_election_timeout(&mut self) {
-        self.raw.raft.election_elapsed = self.ticks.election_min.saturating_sub(self.ticks.heartbeat);
-    }
-
-    /// Stretches or shrinks all times, so that the minimum election timeout is `timeout`. `None` restores those of the [`Config`].
-    pub fn set_election_timeout(&mut self, timeout: Option<Duration>) {
-        self.clock.set_tick(timeout.map_or(self.configured_tick, |timeout| timeout / self.ticks.election_min as u32));
-    }
-
-    /// Bytes of a message from `peer` are arriving. That counts like a heartbeat or its response, because on a slow link the
-    /// message may take longer than an election timeout. It confirms no read.
-    pub fn note_alive(&mut self, peer: NodeId) {
-        let raft = &mut self.raw.raft;
-        match raft.state {
-            StateRole::Follower if raft.leader_id == peer.0 => raft.election_elapsed = 0,
-            StateRole::Leader => raft.mut_prs().get_mut(peer.0).into_iter().for_each(|it| it.recent_active = true),
-            _ => {}
-        }
-    }
-
-    /// Advances the clock to `now`, and performs all heartbeats, elections and retries that are due.
-    ///
-    /// Call this first in each event, so that the event is handled at its own time.
-    pub fn handle_timeout(&mut self, now: Time) {
-        let ticks = self.clock.advance(now);
-        if ticks == 0 {
-            return;
-        }
-        for _ in 0..ticks {
-            let raft = &mut self.raw.raft;
-            if !self.campaigns && raft.state != StateRole::Leader {
-                // This is long enough to grant votes to others, and too short to request any.
-                let most = self.election_ticks.saturating_sub(2).max(self.ticks.election_min);
-                raft.election_elapsed = raft.election_elapsed.min(most);
-            }
-            self.raw.tick();
-            self.redraw_election_timeout();
-        }
-        if let Some(question) = self.reads.passed(ticks) {
-            self.raw.read_index(context_bytes(Some(question)).to_vec());
-        }
-        self.settle();
-    }
-
-    /// The latest time for the next call of [`Consensus::handle_timeout`].
-    pub fn poll_timeout(&self) -> Option<Time> {
-        let raft = &self.raw.raft;
-        let engine = if raft.state == StateRole::Leader {
-            let heartbeat = raft.heartbeat_timeout().saturating_sub(raft.heartbeat_elapsed());
-            heartbeat.min(raft.election_timeout().saturating_sub(raft.election_elapsed))
-        } else if raft.promotable() && self.campaigns {
-            self.election_ticks.saturating_sub(raft.election_elapsed)
-        } else {
-            // Only the check for an active leader is due, which matters when a candidate requests a vote.
-            self.ticks.election_max
-        };
-        let ticks = self.reads.next_retry().map_or(engine as u64, |retry| retry.min(engine as u64));
-        Some(self.clock.after(ticks.max(1)))
-    }
+    fn shorten_first_election_timeout(&mut self);
 
     /// Decodes and validates a message of `from`. The state does not change: verify [`Admitted::entries`], then call
-    /// [`Consensus::step`].
+    /// [`Self::step`].
     ///
     /// Payloads are slices of `bytes` and keep them in memory.
     ///
     /// # Errors
     /// If no correct peer sends such a message.
-    pub fn admit(&self, from: NodeId, bytes: Untrusted<Bytes>) -> Result<Admitted, PeerMisbehaved> {
-        self.admission_context().admit(from, bytes)
-    }
+    fn admit(&self, from: NodeId, bytes: Untrusted<Bytes>) -> Result<Admitted, PeerMisbehaved>;
 
-    /// Like [`Consensus::admit`], for a sender that is not in the node list, as far as this node knows. Members may
+    /// Like [`Self::admit`], for a sender that is not in the node list, as far as this node knows. Members may
     /// have added it in an entry that only the sender can provide. So it may act as leader or candidate, with
     /// restrictions: it can only append entries that are followed by a signed block, which the caller verifies. It can
     /// commit entries only up to `commit_max`, which the caller knows from another source. It cannot answer reads or
@@ -237,109 +70,31 @@ impl Consensus {
     ///
     /// # Errors
     /// If no correct peer sends such a message.
-    pub fn admit_unlisted(
+    fn admit_unlisted(
         &self,
         from: NodeId,
         bytes: Untrusted<Bytes>,
         counts_in_quorum: bool,
         commit_max: LogIndex,
-    ) -> Result<Admitted, PeerMisbehaved> {
-        AdmissionContext { counts_in_quorum, commit_max: Some(commit_max.0), ..self.admission_context() }
-            .admit(from, bytes)
-    }
+    ) -> Result<Admitted, PeerMisbehaved>;
 
     /// Applies a valid message.
     ///
     /// # Errors
     /// If another call came between `admit` and `step`. The message then has no effect.
-    pub fn step(&mut self, admitted: Admitted) -> Result<(), StaleAdmission> {
-        if admitted.stamp != self.stamp {
-            return Err(StaleAdmission);
-        }
-        if let Some(message) = admitted.message {
-            let is_announcement = self.acks.is_announcement(self.raw.raft.term, &message);
-            let (from, term) = (message.from, message.term);
-            let response = match message.msg_type {
-                MessageType::MsgAppendResponse if !message.reject => Some(Some(message.index)),
-                MessageType::MsgHeartbeatResponse => Some(None),
-                _ => None,
-            };
-            if self.is_held_back(&message) {
-                self.count_vote(message);
-            } else {
-                // The engine returns errors only for dropped proposals and unknown senders, which `admit` excludes.
-                self.raw.step(message).expect("the engine accepts admitted messages");
-            }
-            if is_announcement {
-                drop_answer(&mut self.raw.raft.msgs);
-            }
-            if let Some(accepted) = response.filter(|_| self.role() == Role::Leader && term == self.raw.raft.term) {
-                self.flow.on_response(&mut self.raw.raft, from, accepted);
-            }
-            self.settle();
-        }
-        Ok(())
-    }
+    fn step(&mut self, admitted: Admitted) -> Result<(), StaleAdmission>;
+
+    /// Bytes of a message from `peer` are arriving. That counts like a heartbeat or its response, because on a slow link the
+    /// message may take longer than an election timeout. It confirms no read.
+    fn note_alive(&mut self, peer: NodeId);
+
+    /// The channel to `node` has closed. Messages may be lost, so a leader probes the follower again.
+    fn unreachable(&mut self, node: NodeId);
 
     /// The host has synced [`Append`](crate::Append) `number` and all earlier ones.
     ///
     /// Unknown and repeated numbers have no effect.
-    pub fn persisted(&mut self, number: u64) {
-        let Some((last, mut messages)) = self.gate.synced(number) else { return };
-        self.raw.on_persist_ready(last);
-        self.pending_vote.take_if(|vote| *vote <= last);
-        drop_included(&mut messages);
-        self.send_synced(&messages);
-        self.settle();
-    }
-
-    /// Requests an index for a linearizable read. [`Effect::ReadReady`] returns it with the same `context`. Works on
-    /// every node, and repeats the request until it is confirmed.
-    ///
-    /// # Errors
-    /// If too many reads are waiting.
-    pub fn read_index(&mut self, context: u64) -> Result<(), TooManyReads> {
-        if !self.reads.add(context) {
-            return Err(TooManyReads);
-        }
-        self.settle();
-        Ok(())
-    }
-
-    /// Cancels the read with this `context`.
-    pub fn forget_read(&mut self, context: u64) {
-        self.reads.forget(context);
-    }
-
-    /// Transfers leadership to `to`. The node accepts no proposals until `to` leads or the minimum election timeout has
-    /// passed.
-    ///
-    /// # Errors
-    /// If this node is not the leader, or `to` is not another voter.
-    pub fn transfer_leadership(&mut self, to: NodeId) -> Result<(), TransferError> {
-        if self.role() != Role::Leader {
-            return Err(TransferError::NotLeader);
-        }
-        if to == self.id || !self.configuration.voters.contains(&to) {
-            return Err(TransferError::NotAPeer { to });
-        }
-        self.raw.transfer_leader(to.0);
-        self.settle();
-        Ok(())
-    }
-
-    /// Stops this node from starting elections. It still votes and follows a leader.
-    pub fn stop_campaigning(&mut self) {
-        self.campaigns = false;
-        self.settle();
-    }
-
-    /// The channel to `node` has closed. Messages may be lost, so a leader probes the follower again.
-    pub fn unreachable(&mut self, node: NodeId) {
-        self.acks.unreachable(node);
-        self.raw.report_unreachable(node.0);
-        self.settle();
-    }
+    fn persisted(&mut self, number: u64);
 
     /// Answers [`Effect::NeedRecords`] with records from its `from` on, or none if the read failed. Each such effect
     /// needs an answer, otherwise the follower never catches up.
@@ -349,69 +104,45 @@ impl Consensus {
     ///
     /// # Errors
     /// If the records were not requested, or differ from this log.
-    pub fn records_read(&mut self, from: LogIndex, records: &[LogRecord]) -> Result<(), RecordsRefused> {
-        self.raw.mut_store().log.fetched(from.0, records)?;
-        if self.role() == Role::Leader {
-            self.send_fetched();
-        } else {
-            self.raw.mut_store().log.forget_fetched();
-        }
-        self.settle();
-        Ok(())
-    }
+    fn records_read(&mut self, from: LogIndex, records: &[LogRecord]) -> Result<(), RecordsRefused>;
+
+    /// Requests an index for a linearizable read. [`Effect::ReadReady`] returns it with the same `context`. Works on
+    /// every node, and repeats the request until it is confirmed.
+    ///
+    /// # Errors
+    /// If too many reads are waiting.
+    fn read_index(&mut self, context: u64) -> Result<(), TooManyReads>;
+
+    /// Cancels the read with this `context`.
+    fn forget_read(&mut self, context: u64);
+
+    /// Appends and replicates a block that was sealed for the current [`Status::next_block`].
+    ///
+    /// # Errors
+    /// If this node cannot propose entries, or `record` does not extend the log.
+    fn propose(&mut self, record: &LogRecord) -> Result<(), ProposeError>;
+
+    /// Appends and replicates a configuration change. Each node applies it when it commits there. The record is part of
+    /// [`Effect::Append`], and followers verify it like any other entry.
+    ///
+    /// # Errors
+    /// If this node cannot propose entries, another change is pending, or the configuration does not allow this one.
+    fn change_configuration(&mut self, change: ConfigurationChange) -> Result<LogRecord, ChangeError>;
+
+    /// Sets the rule at the committed entry, and all later ones in the log. Call it after the effects that change these, before the
+    /// next message or sync. A rule that no longer applies only makes quorums larger.
+    fn set_quorum_rules(&mut self, rules: Vec<QuorumRule>);
+
+    /// Transfers leadership to `to`. The node accepts no proposals until `to` leads or the minimum election timeout has
+    /// passed.
+    ///
+    /// # Errors
+    /// If this node is not the leader, or `to` is not another voter.
+    fn transfer_leadership(&mut self, to: NodeId) -> Result<(), TransferError>;
+
+    /// Stops this node from starting elections. It still votes and follows a leader.
+    fn stop_campaigning(&mut self);
 
     /// The next effect.
-    pub fn poll_effect(&mut self) -> Option<Effect> {
-        self.effects.pop_front()
-    }
-
-    fn admission_context(&self) -> AdmissionContext<'_> {
-        let raft = &self.raw.raft;
-        AdmissionContext {
-            id: self.id,
-            start: &self.start,
-            configuration: &self.configuration,
-            role: raft.state,
-            view: self.view(),
-            leader: self.leader(),
-            committed: raft.raft_log.committed,
-            asked: self.asked,
-            incarnation: self.reads.incarnation(),
-            takes_reads: raft.pending_read_count() < PEER_READS_MAX,
-            log: &self.raw.store().log,
-            stamp: self.stamp,
-            counts_in_quorum: true,
-            commit_max: None,
-        }
-    }
-
-    /// The engine draws a random election timeout whenever its role or term changes (`reset`). This replaces it with
-    /// one that derives from the seed, so that runs can be replayed.
-    pub(crate) fn redraw_election_timeout(&mut self) {
-        let raft = &mut self.raw.raft;
-        let drawn_for = (raft.state, raft.term);
-        if !self.campaigns {
-            self.election_ticks = self.ticks.election_max - 1;
-        } else if drawn_for != self.drawn_for {
-            let spread = self.ticks.election_max - self.ticks.election_min;
-            self.election_ticks = self.ticks.election_min + self.rng.next_u32() as usize % spread;
-            self.drawn_for = drawn_for;
-        }
-        raft.set_randomized_election_timeout(self.election_ticks);
-    }
+    fn poll_effect(&mut self) -> Option<Effect>;
 }
-
-/// The engine's "no node" as `None`.
-pub(crate) fn node(id: u64) -> Option<NodeId> {
-    (id != raft::INVALID_ID).then_some(NodeId(id))
-}
-
-fn seeded(seed: u64, id: NodeId) -> ChaCha8Rng {
-    let mut bytes = [0; 32];
-    bytes[..8].copy_from_slice(&seed.to_le_bytes());
-    bytes[8..16].copy_from_slice(&id.0.to_le_bytes());
-    ChaCha8Rng::from_seed(bytes)
-}
-
-/// The most unconfirmed reads of peers at a leader: each node has one read in progress, and may have repeated it.
-const PEER_READS_MAX: usize = 256;

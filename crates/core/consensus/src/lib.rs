@@ -1,6 +1,6 @@
-//! Consensus: a narrow, checked interface to TiKV's `raft`.
+//! Consensus: the trait [`Consensus`], and [`Raft`], which implements it with TiKV's `raft`.
 //!
-//! A [`Consensus`] value replicates one log on one node. It is deterministic: it takes calls and times and returns
+//! An engine replicates one log on one node. It is deterministic: it takes calls and times and returns
 //! [`Effect`]s, and uses no clock, random number generator, socket or file. The entries of the log are sealed blocks
 //! ([`LogRecord`]s), which this crate never decodes, configuration changes, and an empty entry of the engine at each
 //! change of leader.
@@ -19,7 +19,7 @@
 //! A single node, from its genesis block to its first committed block:
 //!
 //! ```
-//! use synod_consensus::{Config, Consensus, Effect, EntryKind, LogRecord, Restored};
+//! use synod_consensus::{Config, Effect, EntryKind, LogRecord, Restored};
 //! use synod_types::{LogIndex, NodeId, Seqno, Time, View};
 //!
 //! let genesis = LogRecord {
@@ -31,7 +31,7 @@
 //!     payload: "genesis".into(),
 //! };
 //! let config = Config::new(NodeId(1), [NodeId(1)], 42);
-//! let mut node = Consensus::new(&config, Restored::new(&genesis)?, Time(0))?;
+//! let mut node = synod_consensus::start(&config, Restored::new(&genesis)?, Time(0))?;
 //!
 //! // Without a leader, the node starts an election at its timeout. As the only voter, it wins.
 //! node.handle_timeout(node.poll_timeout().expect("there is always one"));
@@ -72,10 +72,13 @@
 
 mod acks;
 mod admit;
+mod admitted;
 mod clock;
 mod config;
 mod consensus;
 mod effect;
+mod engine;
+mod errors;
 mod flow;
 mod format;
 mod log;
@@ -85,24 +88,34 @@ mod promise;
 mod reads;
 mod ready;
 mod restored;
+mod status;
 mod storage;
 mod summary;
 mod sync_gate;
 mod translate;
 
-pub use admit::{Admitted, NewEntries};
+pub use admitted::{Admitted, NewEntries};
 pub use config::{Config, ConfigError, RETAINED_BYTES_MAX};
-pub use consensus::{
-    ChangeError, Consensus, NextBlock, PeerProgress, ProposeError, StaleAdmission, TooManyReads, TransferError,
-};
+pub use consensus::Consensus;
 pub use effect::{Append, Effect, Role, Vote};
+pub use engine::Raft;
+pub use errors::{ChangeError, ProposeError, StaleAdmission, TooManyReads, TransferError};
 pub use log::RecordsRefused;
 pub use misbehaviour::PeerMisbehaved;
 pub use prefix::LogPrefix;
 pub use promise::{BrokenPromise, Promise};
 pub use restored::{RestoreError, Restored};
+pub use status::{NextBlock, PeerProgress, Status};
 pub use summary::Summary;
 pub use synod_types::boundary::{EntryKind, LogRecord};
+
+/// Starts the network's engine as a follower with the log in `restored`.
+///
+/// # Errors
+/// If `config` contradicts itself.
+pub fn start(config: &Config, restored: Restored, now: synod_types::Time) -> Result<Box<dyn Consensus>, ConfigError> {
+    Ok(Box::new(Raft::new(config, restored, now)?))
+}
 
 #[cfg(test)]
 mod tests;

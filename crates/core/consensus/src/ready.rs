@@ -10,12 +10,13 @@ use raft::{Ready, StateRole};
 use synod_types::boundary::EntryKind;
 use synod_types::{LogIndex, NodeId, View};
 
-use crate::consensus::{Consensus, node};
 use crate::effect::{Append, Effect, Role, Vote};
+use crate::engine::{Raft, node};
 use crate::format::PeerMessage;
+use crate::status::Status;
 use crate::translate::{context_bytes, from_engine, read_context};
 
-impl Consensus {
+impl Raft {
     /// Processes everything that the engine has ready.
     pub(crate) fn settle(&mut self) {
         self.redraw_election_timeout();

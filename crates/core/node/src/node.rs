@@ -206,7 +206,7 @@ impl Node {
         let last = &self.cx.log.chain.last().tip;
         let (mut role, view, leader) = match &self.cx.engine {
             Engine::Idle | Engine::Resuming { .. } => (Role::Resuming, last.entry_view, None),
-            Engine::Running(consensus) => (role(consensus), consensus.view(), consensus.leader()),
+            Engine::Running(consensus) => (role(&**consensus), consensus.view(), consensus.leader()),
         };
         if self.membership.is_removed() {
             role = Role::Removed;
@@ -452,7 +452,7 @@ impl Node {
     }
 }
 
-fn role(consensus: &Consensus) -> Role {
+fn role(consensus: &dyn Consensus) -> Role {
     match consensus.role() {
         _ if !consensus.configuration().voters.contains(&consensus.id()) => Role::Joining,
         synod_consensus::Role::Follower => Role::Follower,

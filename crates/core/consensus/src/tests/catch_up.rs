@@ -2,13 +2,14 @@
 
 use super::*;
 use crate::{BrokenPromise, RestoreError, Vote};
+use crate::{Consensus, Status};
 
 /// A network of three nodes that keep no applied entries in memory.
 fn forgetful() -> (Network, NodeId, NodeId) {
     let configs = (1..=3).map(|id| Config { retained_bytes_max: 0, ..config(id, 3) });
     let mut network = Network::with(configs);
     let leader = network.elect();
-    let lagging = network.nodes.iter().map(Consensus::id).find(|id| *id != leader).unwrap();
+    let lagging = network.nodes.iter().map(Raft::id).find(|id| *id != leader).unwrap();
     (network, leader, lagging)
 }
 
@@ -82,7 +83,7 @@ fn nodes_restart_from_their_log_and_vote() {
     assert_eq!((restored.committed(), restored.last()), (one.index, (two.index, view)));
     assert_eq!(restored.view(LogIndex(1)), Some(View(1)));
 
-    let again = Consensus::new(&config(others[0].0, 3), restored, network.now).unwrap();
+    let again = Raft::new(&config(others[0].0, 3), restored, network.now).unwrap();
     assert_eq!((again.view(), again.role(), again.committed()), (view, Role::Follower, one.index));
     network.nodes[others[0].0 as usize - 1] = again;
     network.committed[others[0].0 as usize - 1].truncate(one.index.0 as usize);
@@ -120,7 +121,7 @@ fn logs_newer_than_the_vote_restart_without_a_vote() {
     let engine = LogRecord { first_seqno: Seqno(2), count: 0, payload: Bytes::new(), ..engine };
     restored.push(&engine).unwrap();
     restored.set_vote(Vote { view: View(4), voted_for: Some(NodeId(2)) });
-    let node = Consensus::new(&config(1, 3), restored, Time(0)).unwrap();
+    let node = Raft::new(&config(1, 3), restored, Time(0)).unwrap();
     assert_eq!(node.view(), View(5));
     assert_eq!(node.reported_vote, Vote { view: View(5), voted_for: None });
 }

@@ -4,7 +4,8 @@ use synod_types::{Configuration, ConfigurationChange, ConfigurationStep, NodeId,
 
 use super::{Network, config, effects, genesis};
 use crate::ChangeError::{Leader, NotAStep, NotNow, Pending};
-use crate::{Config, ConfigError, Consensus, EntryKind, LogRecord, Restored, Role};
+use crate::{Config, ConfigError, EntryKind, LogRecord, Raft, Restored, Role};
+use crate::{Consensus, Status};
 
 const fn change(step: ConfigurationStep, node: NodeId) -> ConfigurationChange {
     ConfigurationChange { step, node }
@@ -163,7 +164,7 @@ fn configurations_are_restored_from_the_log() {
         let mut restored = Restored::new(&genesis()).unwrap();
         log[1..].iter().for_each(|record| restored.push(record).unwrap());
         restored.committed_up_to(log.last().unwrap().first_seqno.next());
-        Consensus::new(&config(1, 3), restored, network.now)
+        Raft::new(&config(1, 3), restored, network.now)
     };
     assert_eq!(restart(&log).unwrap().configuration(), &Configuration::of([1, 2, 3, 4].map(NodeId)));
 
@@ -180,7 +181,7 @@ fn sole_voters_send_nothing_before_their_vote_is_synced() {
     let mut restored = Restored::new(&genesis()).unwrap();
     network.logs[0][1..].iter().for_each(|record| restored.push(record).unwrap());
     restored.committed_through(network.logs[0].last().unwrap().index);
-    let mut node = Consensus::new(&config(1, 1), restored, network.now).unwrap();
+    let mut node = Raft::new(&config(1, 1), restored, network.now).unwrap();
     while node.role() != Role::Leader {
         node.handle_timeout(node.poll_timeout().unwrap());
     }

@@ -1,6 +1,7 @@
 //! Elections, leadership transfers and idle networks.
 
 use super::*;
+use crate::{Consensus, Status};
 use crate::{ProposeError, TransferError};
 
 #[test]

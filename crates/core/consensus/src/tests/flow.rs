@@ -6,6 +6,7 @@ use bytes::Bytes;
 use synod_types::{NodeId, Untrusted};
 
 use super::{Network, effects};
+use crate::{Consensus, Status};
 use crate::{Effect, Role, Summary};
 
 static MIB: [u8; 1 << 20] = [0; 1 << 20];

@@ -1,6 +1,7 @@
 //! Which messages wait for which disk.
 
 use super::*;
+use crate::{Consensus, Status};
 
 fn sends(effects: &[Effect]) -> Vec<(NodeId, Bytes)> {
     let send = |effect: &Effect| match effect {

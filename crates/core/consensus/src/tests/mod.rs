@@ -1,4 +1,4 @@
-//! Tests of [`Consensus`]: nodes with a manual network, in which the test can hold back each message and each sync.
+//! Tests of [`Raft`]: nodes with a manual network, in which the test can hold back each message and each sync.
 
 mod catch_up;
 mod configuration;
@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 use synod_types::{LogIndex, NodeId, Seqno, Time, Untrusted, View};
 
-use crate::{Append, Config, Consensus, Effect, EntryKind, LogRecord, Promise, Restored, Role};
+use crate::{Append, Config, Consensus, Effect, EntryKind, LogRecord, Promise, Raft, Restored, Role, Status};
 
 pub(crate) fn genesis() -> LogRecord {
     LogRecord {
@@ -31,13 +31,13 @@ pub(crate) fn config(id: u64, count: u64) -> Config {
     Config::new(NodeId(id), (1..=count).map(NodeId), 42)
 }
 
-pub(crate) fn fresh(config: &Config) -> Consensus {
-    Consensus::new(config, Restored::new(&genesis()).unwrap(), Time(0)).unwrap()
+pub(crate) fn fresh(config: &Config) -> Raft {
+    Raft::new(config, Restored::new(&genesis()).unwrap(), Time(0)).unwrap()
 }
 
 /// Nodes with a simulated network and disks.
 pub(crate) struct Network {
-    pub nodes: Vec<Consensus>,
+    pub nodes: Vec<Raft>,
     /// The entries that each node has reported as committed, and its log according to its effects.
     pub committed: Vec<Vec<LogRecord>>,
     pub logs: Vec<Vec<LogRecord>>,
@@ -74,7 +74,7 @@ impl Network {
         }
     }
 
-    pub fn node(&mut self, id: NodeId) -> &mut Consensus {
+    pub fn node(&mut self, id: NodeId) -> &mut Raft {
         &mut self.nodes[id.0 as usize - 1]
     }
 
@@ -130,14 +130,14 @@ impl Network {
 
     /// Advances the time to the next timeout of a connected node, and performs the effects.
     pub fn tick(&mut self) {
-        self.now = self.nodes.iter().filter_map(Consensus::poll_timeout).min().unwrap().max(self.now);
+        self.now = self.nodes.iter().filter_map(Raft::poll_timeout).min().unwrap().max(self.now);
         self.nodes.iter_mut().for_each(|node| node.handle_timeout(self.now));
         self.run();
     }
 
     pub fn pass(&mut self, millis: u64) {
         let end = self.now.after(std::time::Duration::from_millis(millis));
-        while self.nodes.iter().filter_map(Consensus::poll_timeout).min().unwrap() <= end {
+        while self.nodes.iter().filter_map(Raft::poll_timeout).min().unwrap() <= end {
             self.tick();
         }
         self.now = end;
@@ -149,9 +149,9 @@ impl Network {
     pub fn elect(&mut self) -> NodeId {
         for _ in 0..1_000 {
             self.tick();
-            let network = |node: &&Consensus| !self.cut.contains(&node.id());
+            let network = |node: &&Raft| !self.cut.contains(&node.id());
             let leader = self.nodes.iter().filter(network).find(|node| node.role() == Role::Leader);
-            if let Some(leader) = leader.map(Consensus::id)
+            if let Some(leader) = leader.map(Raft::id)
                 && self.nodes.iter().filter(network).all(|node| node.leader() == Some(leader))
             {
                 return leader;
@@ -180,7 +180,7 @@ impl Network {
 }
 
 /// A block with two transactions at the next position of `leader`.
-pub(crate) fn next_block(leader: &Consensus, payload: &'static [u8]) -> LogRecord {
+pub(crate) fn next_block(leader: &Raft, payload: &'static [u8]) -> LogRecord {
     let place = leader.next_block().unwrap();
     LogRecord {
         index: place.index,
@@ -193,7 +193,7 @@ pub(crate) fn next_block(leader: &Consensus, payload: &'static [u8]) -> LogRecor
 }
 
 /// All current effects of `node`.
-pub(crate) fn effects(node: &mut Consensus) -> Vec<Effect> {
+pub(crate) fn effects(node: &mut Raft) -> Vec<Effect> {
     std::iter::from_fn(|| node.poll_effect()).collect()
 }
 
@@ -261,5 +261,5 @@ fn stale_admissions_have_no_effect() {
 #[test]
 fn the_value_can_move_to_another_thread() {
     fn moves<T: Send>() {}
-    moves::<Consensus>();
+    moves::<Raft>();
 }

@@ -4,6 +4,7 @@ use synod_types::{ConfigurationChange, ConfigurationStep, NodeId, QuorumRule};
 
 use super::{Network, config};
 use crate::Role;
+use crate::{Consensus, Status};
 
 fn size(commit_size: usize) -> QuorumRule {
     QuorumRule { commit_size: Some(commit_size), divisions: Vec::new() }

@@ -3,6 +3,7 @@
 use super::*;
 use crate::format::{PeerMessage, ReadContext, VoteKind, WireEntry};
 use crate::misbehaviour::PeerMisbehaved;
+use crate::{Consensus, Status};
 
 const MAX: u64 = 1 << 62;
 

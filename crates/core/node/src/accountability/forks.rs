@@ -149,7 +149,7 @@ impl Accountability {
         if self.forks.peers.is_empty() {
             return;
         }
-        let Some((from, proof)) = self.dead_branch(cx, consensus) else { return };
+        let Some((from, proof)) = self.dead_branch(cx, &**consensus) else { return };
         let (last, view) = (LogIndex(from.0 - 1), proof.evidence.view());
         let unsigned = (1..from.0)
             .rev()
@@ -171,7 +171,7 @@ impl Accountability {
     }
 
     /// The first entry of a branch at the end of this log that no quorum has committed, and the proof against its leader.
-    fn dead_branch(&self, cx: &Context, consensus: &Consensus) -> Option<(LogIndex, Proof)> {
+    fn dead_branch(&self, cx: &Context, consensus: &dyn Consensus) -> Option<(LogIndex, Proof)> {
         let (forks, record) = (&self.forks, &cx.log.vote_record);
         let (voters, (_, view)) = (&consensus.configuration().voters, consensus.last());
         let proof = self.proofs.equivocation_in(view).filter(|_| record.lock.view <= view)?;

@@ -52,7 +52,7 @@ pub enum Engine {
     /// Peers have not confirmed the disk yet. Without an engine the node cannot vote or acknowledge.
     Resuming { resuming: Resuming, restored: Option<Box<(synod_consensus::Config, Restored)>> },
     /// The node participates.
-    Running(Box<Consensus>),
+    Running(Box<dyn Consensus>),
 }
 
 impl Context {

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use synod_consensus::Consensus;
 use synod_governance::protocol::LATEST;
 use synod_types::Time;
 
@@ -25,13 +24,14 @@ impl Node {
         let (config, restored) = *restored.take().expect("a node resumes once");
         let (disk, confirmed) = resuming.confirmed();
         self.promises.unconfirmed_peers = Some(UnconfirmedPeers::new(confirmed, disk));
-        let mut consensus = Consensus::new(&config, restored, now).expect("the configuration was checked at start");
+        let mut consensus =
+            synod_consensus::start(&config, restored, now).expect("the configuration was checked at start");
         consensus.set_quorum_rules(quorums::rules(&self.cx.log.chain));
         consensus.shorten_first_election_timeout();
         if self.membership.is_removed() {
             consensus.stop_campaigning();
         }
-        self.cx.engine = Engine::Running(Box::new(consensus));
+        self.cx.engine = Engine::Running(consensus);
         // A node on another branch accepts no append, so only the repeated announcement shows its log to the peers.
         self.cx.log.synced.announce_by(now.after(REPEAT_DELAY));
         // The next start should not have to apply as much of the ledger as this one.

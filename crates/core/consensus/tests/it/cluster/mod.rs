@@ -1,4 +1,4 @@
-//! Clusters of [`Consensus`] values in simulated time, each determined by a seed.
+//! Clusters in simulated time, each determined by a seed. They know their engine only through the trait `Consensus`.
 //!
 //! The network drops, duplicates, delays and reorders messages, and has partitions, also in one direction. Nodes crash,
 //! lose unsynced data or keep a part of it, pause and restart. These properties are checked at every effect: each view
@@ -20,7 +20,7 @@ fn run(nodes: u64, seed: u64) -> (u64, sim::Tally) {
 }
 
 fn run_with(nodes: (u64, u64), seed: u64, faults: Faults) -> (u64, sim::Tally) {
-    let mut sim = Sim::new(nodes, seed, faults);
+    let mut sim = Sim::new(synod_consensus::start, nodes, seed, faults);
     sim.run_with_faults();
     sim.heal_and_agree();
     (sim.trace(), sim.tally())
@@ -64,6 +64,17 @@ fn single_nodes_elect_themselves_and_survive_crashes() {
     for seed in 20_000..20_020 {
         run(1, seed);
     }
+}
+
+#[test]
+#[should_panic = "not on a majority's disks"]
+fn an_engine_that_commits_alone_is_caught() {
+    let reckless: sim::Engine = |config, restored, now| {
+        let mut engine = synod_consensus::start(config, restored, now)?;
+        engine.set_quorum_rules(vec![synod_types::QuorumRule { commit_size: Some(1), divisions: Vec::new() }]);
+        Ok(engine)
+    };
+    Sim::new(reckless, (3, 3), 0, Faults::drawn(0).none()).run_with_faults();
 }
 
 #[test]

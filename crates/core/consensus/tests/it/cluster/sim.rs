@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
-use synod_consensus::{Consensus, EntryKind, LogRecord, Promise};
+use synod_consensus::{Config, ConfigError, Consensus, EntryKind, LogRecord, Promise, Restored};
 use synod_types::{ConfigurationChange, ConfigurationStep, LogIndex, NodeId, Seqno, Time, Untrusted, View};
 
 use super::checks::{Chain, Promises, fnv};
@@ -18,7 +18,11 @@ use super::faults::Faults;
 
 pub use self::tally::Tally;
 
+/// Starts an engine.
+pub type Engine = fn(&Config, Restored, Time) -> Result<Box<dyn Consensus>, ConfigError>;
+
 pub struct Sim {
+    engine: Engine,
     /// The number of initial voters.
     voters: u64,
     rng: ChaCha8Rng,
@@ -45,7 +49,7 @@ struct Node {
 }
 
 struct Running {
-    consensus: Consensus,
+    consensus: Box<dyn Consensus>,
     chain: Chain,
     /// The promises of other nodes since this node's start.
     promises: BTreeMap<NodeId, Promise>,
@@ -68,7 +72,7 @@ enum Event {
 }
 
 impl Sim {
-    pub fn new((voters, nodes): (u64, u64), seed: u64, faults: Faults) -> Self {
+    pub fn new(engine: Engine, (voters, nodes): (u64, u64), seed: u64, faults: Faults) -> Self {
         let node = |id| Node {
             id: NodeId(id),
             disk: Disk::new(genesis()),
@@ -78,6 +82,7 @@ impl Sim {
             last_sync: Time(0),
         };
         let mut sim = Self {
+            engine,
             voters,
             rng: ChaCha8Rng::seed_from_u64(seed),
             faults,

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
-use synod_consensus::{Config, Consensus, Effect, EntryKind, LogRecord, Restored, Role};
+use synod_consensus::{Config, Consensus, Effect, EntryKind, LogRecord, Raft, Restored, Role, Status};
 use synod_types::{LogIndex, NodeId, Seqno, Time, Untrusted, View};
 
 /// What a script has reached.
@@ -36,7 +36,7 @@ pub fn play(script: &[u8]) -> Reached {
 
 struct Stage<'a> {
     script: Script<'a>,
-    node: Consensus,
+    node: Raft,
     now: Time,
     /// The node's log according to its effects.
     log: Vec<LogRecord>,
@@ -57,7 +57,7 @@ impl<'a> Stage<'a> {
         }
         let genesis = record(1, 1, 1, 1, b"genesis");
         let restored = Restored::new(&genesis).expect("it is a genesis block");
-        let node = Consensus::new(&config, restored, Time(0)).expect("the configuration is sound");
+        let node = Raft::new(&config, restored, Time(0)).expect("the configuration is sound");
         let (unsynced, sent, wanted) = Default::default();
         Self {
             script,

@@ -1,7 +1,7 @@
 //! Performs the effects of a node, and checks each against the disks.
 
 use bytes::Bytes;
-use synod_consensus::{Append, Effect, LogRecord, Role};
+use synod_consensus::{Append, Effect, LogRecord, Role, Summary};
 use synod_types::{NodeId, View};
 
 use super::{Event, Sim, micros};
@@ -80,15 +80,14 @@ impl Sim {
         }
     }
 
-    /// Checks that acknowledgements and votes match the disk. The offsets are those of the format's vectors.
+    /// Checks that acknowledgements and votes match the disk.
     fn check_synced(&mut self, from: NodeId, to: NodeId, bytes: &[u8]) {
-        let number = |at: usize| u64::from_le_bytes(bytes[at..at + 8].try_into().unwrap());
-        let disk = &self.node(from).disk;
-        match bytes[1] {
-            2 => assert!(number(10) <= disk.records.len() as u64, "{from} acknowledges what it has not synced"),
-            5 if bytes[26..] == [1, 1] => self.check_vote(from, View(number(2)), to),
+        let synced = self.node(from).disk.records.len() as u64;
+        match Summary::of(bytes) {
+            Summary::Accepted { index } => assert!(index.0 <= synced, "{from} acknowledges what it has not synced"),
+            Summary::Vote { view } => self.check_vote(from, view, to),
             // A candidate votes for itself first.
-            4 if bytes[42] != 0 => self.check_vote(from, View(number(2)), from),
+            Summary::VoteRequest { view: Some(view), .. } => self.check_vote(from, view, from),
             _ => {}
         }
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use rand_chacha::rand_core::Rng;
-use synod_consensus::{Config, Consensus, Restored};
+use synod_consensus::{Config, Restored};
 use synod_types::NodeId;
 
 use super::super::checks::{Chain, known_committed};
@@ -14,7 +14,7 @@ impl Sim {
         let voters = (1..=self.voters).map(NodeId);
         let mut config = Config::new(node, voters, self.rng.next_u64());
         config.retained_bytes_max = self.faults.retained_bytes_max;
-        let now = self.now;
+        let (now, engine) = (self.now, self.engine);
         let promises: Vec<_> =
             self.running().filter_map(|peer| Some((peer.consensus.id(), *peer.promises.get(&node)?))).collect();
         let this = self.node_mut(node);
@@ -33,7 +33,7 @@ impl Sim {
         this.life += 1;
         this.last_sync = now;
         let chain = Chain::new(this.disk.records.clone(), restored.committed());
-        let consensus = Consensus::new(&config, restored, now).unwrap();
+        let consensus = engine(&config, restored, now).unwrap();
         this.running = Some(Running { consensus, chain, promises: BTreeMap::new(), reads: BTreeMap::new() });
         self.handle_ready(node);
     }

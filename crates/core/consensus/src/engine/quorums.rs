@@ -19,23 +19,23 @@ use raft::eraftpb::{Message, MessageType};
 use synod_types::boundary::LogRecord;
 use synod_types::{ConfigurationStep, NodeId, QuorumRule};
 
-use super::Consensus;
+use super::Raft;
+use crate::status::Status;
 
 /// The rules, and the state of an election under them.
 #[derive(Debug, Default)]
 pub(crate) struct FlexibleQuorums {
     /// The rules from the committed entry to the end of the log. Empty if all are majorities.
-    rules: Vec<QuorumRule>,
+    pub(super) rules: Vec<QuorumRule>,
     /// Whether a block with transactions is known to be committed after the last promotion.
     is_settled: bool,
     /// The granted votes of the current round that the engine has not seen.
     votes: BTreeMap<NodeId, Message>,
 }
 
-impl Consensus {
-    /// Sets the rule at the committed entry, and all later ones in the log. Call it after the effects that change these, before the
-    /// next message or sync. A rule that no longer applies only makes quorums larger.
-    pub fn set_quorum_rules(&mut self, mut rules: Vec<QuorumRule>) {
+impl Raft {
+    /// See [`Consensus::set_quorum_rules`](crate::Consensus::set_quorum_rules).
+    pub(super) fn follow_rules(&mut self, mut rules: Vec<QuorumRule>) {
         if rules.iter().all(QuorumRule::is_majority) {
             rules.clear();
         }
@@ -43,11 +43,6 @@ impl Consensus {
         self.raw.raft.enable_group_commit(!rules.is_empty());
         self.quorums.rules = rules;
         self.settle();
-    }
-
-    /// Whether a leader should seal no transactions yet. The next election would need the vote of a node that is still a learner.
-    pub fn awaits_promotion(&self) -> bool {
-        !self.quorums.rules.is_empty() && self.is_promoting()
     }
 
     /// As leader, commits what the quorums of the rules have stored.
@@ -120,7 +115,7 @@ impl Consensus {
         }
     }
 
-    fn is_promoting(&self) -> bool {
+    pub(super) fn is_promoting(&self) -> bool {
         self.raw.store().log.changes_under_way().any(|change| change.step == ConfigurationStep::Promote)
     }
 

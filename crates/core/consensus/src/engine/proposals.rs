@@ -4,98 +4,17 @@ use raft::StateRole;
 use raft::eraftpb::{ConfChangeSingle, ConfChangeType, ConfChangeV2, Message, MessageType};
 use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::limits::{BLOCK_BYTES_MAX, BLOCK_TRANSACTIONS_MAX};
-use synod_types::{ConfigurationChange, ConfigurationStep, Decode, Encode, LogIndex, NodeId, Seqno, View};
+use synod_types::{ConfigurationChange, ConfigurationStep, Decode, Encode};
 
-use super::Consensus;
-use super::engine::is_same;
+use super::Raft;
+use super::settings::is_same;
+use crate::errors::{ChangeError, ProposeError};
 use crate::log::entry_of;
+use crate::status::{NextBlock, Status};
 
-/// The position of the next block. A block is sealed for one position.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct NextBlock {
-    /// Its index.
-    pub index: LogIndex,
-    /// Its view.
-    pub view: View,
-    /// Its first seqno.
-    pub first_seqno: Seqno,
-}
-
-/// Why a block cannot be proposed.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ProposeError {
-    /// This node is not the leader.
-    #[error("this node does not lead")]
-    NotLeader {
-        /// The leader, if known.
-        leader: Option<NodeId>,
-    },
-    /// A leadership transfer is in progress. Try again after each event: a failed transfer ends after the minimum
-    /// election timeout.
-    #[error("leadership is being transferred to node {to}")]
-    TransferPending {
-        /// The next leader.
-        to: NodeId,
-    },
-    /// The record was sealed for another position.
-    #[error("the record does not extend the log; expected {expected:?}")]
-    NotNext {
-        /// The position of the next block.
-        expected: NextBlock,
-    },
-    /// Followers would reject the block.
-    #[error("a record with {count} transactions in {size} bytes exceeds the limit of a block")]
-    TooLarge {
-        /// The number of transactions.
-        count: u32,
-        /// The size of its payload.
-        size: usize,
-    },
-}
-
-/// Why the configuration cannot be changed.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ChangeError {
-    /// This node cannot propose entries now.
-    #[error(transparent)]
-    NotNow(#[from] ProposeError),
-    /// Another change is pending, or this view has no committed entry yet. Try again after each event.
-    #[error("another configuration change is pending, or this view has no committed entry")]
-    Pending,
-    /// The current configuration does not allow the change.
-    #[error("the configuration does not allow this change: {change}")]
-    NotAStep {
-        /// The change.
-        change: ConfigurationChange,
-    },
-    /// A leader cannot remove itself. It must transfer its leadership first.
-    #[error("a leader cannot remove itself")]
-    Leader,
-}
-
-impl Consensus {
-    /// The position of the next block.
-    ///
-    /// # Errors
-    /// If this node is not the leader, or is transferring its leadership.
-    pub fn next_block(&self) -> Result<NextBlock, ProposeError> {
-        let raft = &self.raw.raft;
-        if raft.state != StateRole::Leader {
-            return Err(ProposeError::NotLeader { leader: self.leader() });
-        }
-        if let Some(to) = raft.lead_transferee {
-            return Err(ProposeError::TransferPending { to: NodeId(to) });
-        }
-        let log = &self.raw.store().log;
-        let first_seqno = log.next_seqno_after(log.last()).expect("the last entry is in the window or before it");
-        Ok(NextBlock { index: LogIndex(log.last() + 1), view: View(raft.term), first_seqno: Seqno(first_seqno) })
-    }
-
-    /// Appends and replicates a block that was sealed for the current [`Consensus::next_block`].
-    ///
-    /// # Errors
-    /// If this node cannot propose entries, or `record` does not extend the log.
-    pub fn propose(&mut self, record: &LogRecord) -> Result<(), ProposeError> {
+impl Raft {
+    /// See [`Consensus::propose`](crate::Consensus::propose).
+    pub(super) fn propose_block(&mut self, record: &LogRecord) -> Result<(), ProposeError> {
         let expected = self.next_block()?;
         let place = NextBlock { index: record.index, view: record.view, first_seqno: record.first_seqno };
         if place != expected || record.kind != EntryKind::Block {
@@ -118,12 +37,8 @@ impl Consensus {
         Ok(())
     }
 
-    /// Appends and replicates a configuration change. Each node applies it when it commits there. The record is part of
-    /// [`Effect::Append`](crate::effect::Effect::Append), and followers verify it like any other entry.
-    ///
-    /// # Errors
-    /// If this node cannot propose entries, another change is pending, or the configuration does not allow this one.
-    pub fn change_configuration(&mut self, change: ConfigurationChange) -> Result<LogRecord, ChangeError> {
+    /// See [`Consensus::change_configuration`](crate::Consensus::change_configuration).
+    pub(super) fn propose_change(&mut self, change: ConfigurationChange) -> Result<LogRecord, ChangeError> {
         let place = self.next_block()?;
         let log = &self.raw.store().log;
         // A leader must first commit an entry of its own view, so that it knows which earlier changes are committed
