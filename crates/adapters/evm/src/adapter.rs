@@ -28,6 +28,7 @@ use crate::refusal::TxRefused;
 use crate::rpc::error::RpcError;
 use crate::rpc::render;
 use crate::settings;
+use crate::speculation::Speculated;
 use crate::trailing::Trailing;
 
 /// The EVM adapter's ordered part.
@@ -79,6 +80,20 @@ impl Adapter for EvmAdapter {
             Err(_) => HttpError::bad_request("the call does not decode").reply(),
         };
         reply.with_gas(self.meter.take())
+    }
+
+    fn complete(&mut self, tx: &mut Tx<'_>, context: &CallContext<'_>, input: &[u8], reply: Reply) -> Option<Reply> {
+        let Ok(Call { instance, action: Action::Transact(signed) }) = Call::from_bytes(input) else { return None };
+        let (chain, speculated) = (self.live_chain(tx, &instance).ok()?, Speculated::from_bytes(&reply.body).ok()?);
+        if context.request_gas >= LIVE_REQUEST_GAS_FULL || !Speculated::are_writes_possible(&chain, tx) {
+            return None;
+        }
+        let complete = |live: &mut LiveBlock, tx: &mut Tx<'_>, _: Runtime<'_>| {
+            live.complete(context, |block| speculated.record(&chain, tx, block, &signed)).ok_or(())
+        };
+        let taken = self.in_live_block(tx, context.block, &instance, &chain, complete).ok()?.ok()?;
+        // Nodes that check the block do all the work again.
+        Some(accepted_reply(&instance, Origin::Live, &taken).with_gas(reply.gas))
     }
 
     fn close(&mut self, tx: &mut Tx<'_>, block: &BlockEnv) {
@@ -194,18 +209,33 @@ impl EvmAdapter {
         submission: Submission<'_>,
     ) -> Result<Reply, RpcError> {
         let chain = self.live_chain(tx, name)?;
-        let open = self.live.remove(name).and_then(|mut live| live.resync(&chain, tx).then_some(live));
+        let take = |live: &mut LiveBlock, tx: &mut Tx<'_>, runtime: Runtime<'_>| {
+            live.take(&chain, tx, runtime, context, name, submission)
+        };
+        Ok(accepted_reply(name, Origin::Live, &self.in_live_block(tx, context.block, name, &chain, take)??))
+    }
+
+    /// Lets `take` add a transaction to the block of the instance `name`, which this opens if necessary.
+    fn in_live_block<E>(
+        &mut self,
+        tx: &mut Tx<'_>,
+        env: &BlockEnv,
+        name: &str,
+        chain: &Chain,
+        take: impl FnOnce(&mut LiveBlock, &mut Tx<'_>, Runtime<'_>) -> Result<AcceptedTransaction, E>,
+    ) -> Result<Result<AcceptedTransaction, E>, StateError> {
+        let open = self.live.remove(name).and_then(|mut live| live.resync(chain, tx).then_some(live));
         let mut live = match open {
             Some(live) => live,
-            None => LiveBlock::open(&chain, tx, self.runtime(), context.block, name)?,
+            None => LiveBlock::open(chain, tx, self.runtime(), env, name)?,
         };
-        let taken = live.take(&chain, tx, self.runtime(), context, name, submission);
+        let taken = take(&mut live, tx, self.runtime());
         // If the block's first transaction was refused, the block was never opened, and the writes of opening are
         // dropped.
-        if taken.is_ok() || live.resync(&chain, tx) {
+        if taken.is_ok() || live.resync(chain, tx) {
             self.live.insert(name.to_owned(), live);
         }
-        Ok(accepted_reply(name, Origin::Live, &taken?))
+        Ok(taken)
     }
 
     /// Closes one of the remaining empty blocks, unless a block is already open. The block is written when the ledger's

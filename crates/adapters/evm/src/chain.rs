@@ -1,8 +1,8 @@
 //! Executes one transaction in an open block, and stores the result.
 
 use alloy_consensus::{Header, Transaction as _, transaction::TxType};
+use alloy_eips::eip2935::HISTORY_STORAGE_ADDRESS;
 use alloy_primitives::{B256, U256, keccak256};
-use revm::context::result::ExecutionResult;
 use revm::context::{BlockEnv, CfgEnv};
 use synod_kv::{Lookup, Tx};
 use synod_types::{ActorId, Seqno};
@@ -93,6 +93,17 @@ pub(crate) struct AcceptedTransaction {
     pub(crate) progress: Progress,
 }
 
+/// A transaction that has run, and which facts of its block it has seen.
+pub(crate) struct Ran {
+    /// As if it were the only one in its block.
+    pub(crate) receipt: Receipt,
+    pub(crate) has_seen_number: bool,
+    pub(crate) has_seen_time: bool,
+    pub(crate) has_seen_randomness: bool,
+    /// Whether it has touched the contract to which the opening of a block writes (EIP-2935).
+    pub(crate) has_seen_history: bool,
+}
+
 impl OpenBlock {
     /// The block with this header, without transactions.
     pub(crate) fn new(instance: &Instance, header: Header, begins: Seqno) -> Self {
@@ -125,6 +136,19 @@ impl Chain {
         transaction: &SignedTransaction,
         private_to: Option<ActorId>,
     ) -> Result<AcceptedTransaction, TxRefused> {
+        let ran = self.run(tx, runtime, block, transaction, private_to)?;
+        self.record(tx, block, transaction, &placed(ran.receipt, block))
+    }
+
+    /// The first half of [`Self::take`]: it writes accounts, storage and code, but nothing about the block.
+    pub(crate) fn run(
+        &self,
+        tx: &mut Tx<'_>,
+        runtime: Runtime<'_>,
+        block: &OpenBlock,
+        transaction: &SignedTransaction,
+        private_to: Option<ActorId>,
+    ) -> Result<Ran, TxRefused> {
         let SignedTransaction { sender, raw } = transaction;
         let envelope = signed::decode(raw)?;
         let hash = keccak256(raw);
@@ -145,12 +169,20 @@ impl Chain {
         })?;
         settle(tx, &self.maps, &outcome.state, runtime.meter);
         let parties = private_to.map(|submitter| Parties::of(submitter, *sender, &envelope));
-        self.record(
-            tx,
-            block,
-            transaction,
-            &Receipt { gas_cap, ..receipt(block, hash, parties, outcome.result, marks) },
-        )
+        let randomness = block.env.prevrandao.filter(|_| marks.has_seen_randomness);
+        Ok(Ran {
+            has_seen_number: marks.has_seen_number,
+            has_seen_time: marks.has_seen_time,
+            has_seen_randomness: marks.has_seen_randomness,
+            has_seen_history: outcome.state.contains_key(&HISTORY_STORAGE_ADDRESS),
+            receipt: Receipt {
+                parties,
+                randomness,
+                gas_cap,
+                guarded: marks.guarded,
+                ..Receipt::new(hash, outcome.result)
+            },
+        })
     }
 
     /// Whether the transaction with this hash is in `block`.
@@ -233,29 +265,14 @@ pub(crate) fn gas_cap(view: &impl Lookup, instance: &Instance, asked: u64) -> Op
     (is_excess && settings::caps_gas(view)).then_some(gas_limit)
 }
 
-/// The receipt of the next transaction of `block`.
-fn receipt(
-    block: &OpenBlock,
-    hash: B256,
-    parties: Option<Parties>,
-    result: ExecutionResult,
-    marks: Marks<'_>,
-) -> Receipt {
-    let receipt = Receipt::new(hash, result);
+/// `receipt` as that of the next transaction of `block`.
+pub(crate) fn placed(receipt: Receipt, block: &OpenBlock) -> Receipt {
     // A receipt must not reveal the gas and the number of logs of hidden transactions before it.
-    let (gas_before, first_log) = match parties {
+    let (gas_before, first_log) = match receipt.parties {
         Some(_) => (0, u64::from(block.progress.transactions) * LOG_INDEXES_PER_TRANSACTION),
         None => (block.progress.gas_used, block.progress.logs),
     };
-    Receipt {
-        parties,
-        seqno: Some(block.seqno),
-        randomness: block.env.prevrandao.filter(|_| marks.has_seen_randomness),
-        guarded: marks.guarded,
-        cumulative_gas_used: gas_before + receipt.gas_used,
-        first_log,
-        ..receipt
-    }
+    Receipt { seqno: Some(block.seqno), cumulative_gas_used: gas_before + receipt.gas_used, first_log, ..receipt }
 }
 
 /// The price that a transaction paid for each unit of gas.

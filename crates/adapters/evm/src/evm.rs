@@ -7,13 +7,15 @@ use std::cell::RefCell;
 
 use alloy_consensus::Header;
 use alloy_primitives::{Bytes, U256};
-use revm::bytecode::opcode::{CALLER, CREATE, CREATE2, DIFFICULTY, KECCAK256, LOG0, ORIGIN};
+use revm::bytecode::opcode::{
+    BLOCKHASH, CALLER, CREATE, CREATE2, DIFFICULTY, KECCAK256, LOG0, NUMBER, ORIGIN, TIMESTAMP,
+};
 use revm::context::JournalTr as _;
 use revm::context::result::{EVMError, ExecutionResult, ResultAndState};
 use revm::context::{BlockEnv, CfgEnv, Context, Evm, FrameStack, LocalContext, TxEnv};
 use revm::handler::instructions::EthInstructions;
 use revm::handler::{EthFrame, ExecuteEvm, SystemCallEvm};
-use revm::interpreter::instructions::{block_info, contract, system, tx_info};
+use revm::interpreter::instructions::{block_info, contract, host, system, tx_info};
 use revm::interpreter::interpreter::EthInterpreter;
 use revm::interpreter::{Instruction, InstructionResult};
 use revm::primitives::hardfork::SpecId;
@@ -169,6 +171,9 @@ fn instructions<'m, D: Database<Error = StateError>>(fork: SpecId) -> Instructio
     instructions.insert_instruction(CALLER, Instruction::new(caller), BASE_GAS);
     instructions.insert_instruction(ORIGIN, Instruction::new(origin), BASE_GAS);
     instructions.insert_instruction(DIFFICULTY, Instruction::new(prevrandao), BASE_GAS);
+    instructions.insert_instruction(NUMBER, Instruction::new(number), BASE_GAS);
+    instructions.insert_instruction(BLOCKHASH, Instruction::new(blockhash), BLOCKHASH_GAS);
+    instructions.insert_instruction(TIMESTAMP, Instruction::new(timestamp), BASE_GAS);
     if !fork.is_enabled_in(SpecId::SHANGHAI) {
         instructions.insert_instruction(CREATE, Instruction::new(create::<false, _>), 0);
         instructions.insert_instruction(CREATE2, Instruction::new(create::<true, _>), 0);
@@ -191,8 +196,25 @@ fn prevrandao<D: Database>(context: Step<'_, '_, D>) -> Result<(), InstructionRe
     block_info::difficulty(context)
 }
 
-/// The price of CALLER, ORIGIN and PREVRANDAO (yellow paper, appendix G).
+fn number<D: Database>(context: Step<'_, '_, D>) -> Result<(), InstructionResult> {
+    context.host.chain.has_seen_number = true;
+    block_info::block_number(context)
+}
+
+fn blockhash<D: Database>(context: Step<'_, '_, D>) -> Result<(), InstructionResult> {
+    context.host.chain.has_seen_number = true;
+    host::blockhash(context)
+}
+
+fn timestamp<D: Database>(context: Step<'_, '_, D>) -> Result<(), InstructionResult> {
+    context.host.chain.has_seen_time = true;
+    block_info::timestamp(context)
+}
+
+/// The price of CALLER, ORIGIN, PREVRANDAO, NUMBER and TIMESTAMP (yellow paper, appendix G).
 const BASE_GAS: u16 = 2;
+/// That of BLOCKHASH.
+const BLOCKHASH_GAS: u16 = 20;
 
 /// KECCAK256, which takes ten times as long as other instructions for the same gas: it counts by its time, and a run that
 /// exceeds its permutations is out of gas.

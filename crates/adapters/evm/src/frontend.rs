@@ -4,7 +4,9 @@ use bytes::Bytes;
 use serde_json::{Value, json};
 use synod_kv::{Lookup, State};
 use synod_types::{Decode, Encode, Time};
-use synod_worker::{ActorFacts, ContentType, Due, Frontend, Method, Plan, Reply, Request, Then};
+use synod_worker::{
+    ActorFacts, ContentType, Due, Frontend, Method, Plan, Reply, Request, Speculation, SpeculationContext, Then,
+};
 
 use crate::access::Credential;
 use crate::access::audit::AUDIT_BODY_BYTES_MAX;
@@ -19,6 +21,7 @@ use crate::maps::INSTANCES;
 use crate::meter::Meter;
 use crate::query::Query;
 use crate::rpc::{self, batch::Batch, render};
+use crate::speculation;
 use crate::store;
 use crate::trailing;
 
@@ -42,6 +45,14 @@ impl Frontend for EvmFrontend {
                 .unwrap_or_else(|error| error.reply()),
             _ => HttpError::bad_request("the query does not decode").reply(),
         }
+    }
+
+    fn may_speculate(&self, input: &[u8], gas_min: u64) -> bool {
+        speculation::may_speculate(input, gas_min)
+    }
+
+    fn speculate(&self, state: &State, context: &SpeculationContext, input: &[u8]) -> Option<Speculation> {
+        speculation::speculate(&self.codes, state, context, input)
     }
 
     fn due(&self, state: &State, _: Time) -> Vec<Due> {

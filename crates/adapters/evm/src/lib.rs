@@ -58,6 +58,7 @@ mod rpc;
 mod settings;
 mod settle;
 mod signed;
+mod speculation;
 mod state_trie;
 mod store;
 mod trailing;

@@ -92,9 +92,24 @@ impl LiveBlock {
                 chain.take(tx, runtime, &self.block, transaction, chain.instance.is_confidential().then_some(actor))?
             }
         };
+        Ok(self.advance(taken, actor))
+    }
+
+    /// Like [`Self::take`], for a transaction that has run already, and that `record` adds to the block.
+    pub(crate) fn complete(
+        &mut self,
+        context: &CallContext<'_>,
+        record: impl FnOnce(&OpenBlock) -> Option<AcceptedTransaction>,
+    ) -> Option<AcceptedTransaction> {
+        self.block.seqno = context.seqno;
+        let taken = record(&self.block)?;
+        Some(self.advance(taken, context.actor.id))
+    }
+
+    const fn advance(&mut self, taken: AcceptedTransaction, actor: ActorId) -> AcceptedTransaction {
         self.before = (self.block.progress, self.actor);
         (self.block.progress, self.actor) = (taken.progress, actor);
-        Ok(taken)
+        taken
     }
 
     /// Reverts the latest transaction if the worker dropped it because of its size. Returns whether the block still

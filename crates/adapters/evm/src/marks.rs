@@ -20,6 +20,10 @@ pub(crate) struct Marks<'m> {
     pub(crate) has_seen_zero_sender: bool,
     /// Whether a contract has executed PREVRANDAO.
     pub(crate) has_seen_randomness: bool,
+    /// Whether one has executed NUMBER or BLOCKHASH.
+    pub(crate) has_seen_number: bool,
+    /// Whether one has executed TIMESTAMP.
+    pub(crate) has_seen_time: bool,
     /// The contracts that have emitted a [guarded](crate::access::guarded) log. Only confidential runs note them.
     pub(crate) guarded: BTreeSet<Address>,
     /// Whether the code with this hash guards its logs, so that a run searches each code once.
@@ -34,6 +38,8 @@ impl<'m> Marks<'m> {
             permutations_left: permutations_max,
             has_seen_zero_sender: false,
             has_seen_randomness: false,
+            has_seen_number: false,
+            has_seen_time: false,
             guarded: BTreeSet::new(),
             searched: BTreeMap::new(),
         }

@@ -1,12 +1,14 @@
 //! The log's frontend.
 
 use bytes::Bytes;
-use synod_kv::State;
+use synod_kv::{State, Tx};
 use synod_types::ActorId;
-use synod_worker::{ActorFacts, ContentType, Frontend, Method, Plan, Reply, Request, Then};
+use synod_worker::{
+    ActorFacts, ContentType, Frontend, Method, Plan, Reply, Request, Speculation, SpeculationContext, Then,
+};
 
 use crate::call::LogCall;
-use crate::{MESSAGE_BYTES_MAX, MESSAGES, Refusal, private};
+use crate::{MESSAGE_BYTES_MAX, MESSAGES, Refusal, private, write};
 
 /// The stateless part.
 pub struct LogFrontend;
@@ -14,6 +16,17 @@ pub struct LogFrontend;
 impl Frontend for LogFrontend {
     fn plan(&self, actor: &ActorFacts, request: &Request<'_>) -> Plan {
         plan(actor.id, request).unwrap_or_else(|refusal| Plan::Answer(refusal.reply()))
+    }
+
+    /// The log's calls use no gas.
+    fn may_speculate(&self, input: &[u8], gas_min: u64) -> bool {
+        gas_min == 0 && !matches!(LogCall::decode(input), Some(LogCall::Random { .. }))
+    }
+
+    fn speculate(&self, state: &State, context: &SpeculationContext, input: &[u8]) -> Option<Speculation> {
+        let mut tx = Tx::recording(state);
+        let reply = Some(write(&mut tx, context.actor, LogCall::decode(input))).filter(|reply| reply.writes)?;
+        Speculation::new(tx, reply)
     }
 
     /// A query is a key, followed by the author if the message is private.

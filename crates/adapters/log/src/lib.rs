@@ -86,29 +86,35 @@ impl Adapter for Log {
     }
 
     fn execute(&mut self, tx: &mut Tx<'_>, context: &CallContext<'_>, input: &[u8]) -> Reply {
-        let actor = context.actor.id;
-        let written = || Reply::new(200, ContentType::Binary, Bytes::new()).with_writes();
-        match LogCall::decode(input) {
-            Some(LogCall::Put { key, message }) => {
-                MESSAGES.put(tx, &key, &Value::new(message));
-                written().with_claims(claims(key, message))
-            }
-            Some(LogCall::Random { key }) => {
-                let drawn = draw(context);
-                MESSAGES.put(tx, &key, &Value::new(&drawn.0));
-                Reply::text(200, drawn.to_hex()).with_writes().with_claims(claims(key, &drawn.0))
-            }
-            Some(LogCall::PutPrivate { key, readers, message }) => match private::put(tx, actor, key, readers, message)
-            {
-                Ok(()) => written().private().with_claims(private_claims(actor, key, message)),
-                Err(refusal) => refusal.reply(),
-            },
-            Some(LogCall::SetGroup { name, actors }) => match private::set_group(tx, actor, name, actors) {
-                Ok(()) => written().private(),
-                Err(refusal) => refusal.reply(),
-            },
-            None => Refusal::CallMalformed.reply(),
+        let call = LogCall::decode(input);
+        let Some(LogCall::Random { key }) = call else { return write(tx, context.actor.id, call) };
+        let drawn = draw(context);
+        MESSAGES.put(tx, &key, &Value::new(&drawn.0));
+        Reply::text(200, drawn.to_hex()).with_writes().with_claims(claims(key, &drawn.0))
+    }
+
+    fn complete(&mut self, _: &mut Tx<'_>, _: &CallContext<'_>, input: &[u8], reply: Reply) -> Option<Reply> {
+        (reply.gas == 0 && !matches!(LogCall::decode(input)?, LogCall::Random { .. })).then_some(reply)
+    }
+}
+
+/// Executes a call that needs nothing of its block, as a follower can too. Refuses all others.
+fn write(tx: &mut Tx<'_>, actor: ActorId, call: Option<LogCall<'_>>) -> Reply {
+    let written = || Reply::new(200, ContentType::Binary, Bytes::new()).with_writes();
+    match call {
+        Some(LogCall::Put { key, message }) => {
+            MESSAGES.put(tx, &key, &Value::new(message));
+            written().with_claims(claims(key, message))
         }
+        Some(LogCall::PutPrivate { key, readers, message }) => match private::put(tx, actor, key, readers, message) {
+            Ok(()) => written().private().with_claims(private_claims(actor, key, message)),
+            Err(refusal) => refusal.reply(),
+        },
+        Some(LogCall::SetGroup { name, actors }) => match private::set_group(tx, actor, name, actors) {
+            Ok(()) => written().private(),
+            Err(refusal) => refusal.reply(),
+        },
+        Some(LogCall::Random { .. }) | None => Refusal::CallMalformed.reply(),
     }
 }
 

@@ -303,3 +303,50 @@ mod private {
         }
     }
 }
+
+#[test]
+fn speculations_give_the_results_of_execution_and_wrong_ones_are_ignored() {
+    use synod_types::Encode;
+    use synod_worker::{Speculation, SpeculationContext, Speculations};
+
+    let requests = [
+        (Method::Put, "1", &b"a"[..]),
+        (Method::Post, "2/random", b""),
+        (Method::Put, "private/3", b"b"),
+        (Method::Put, "groups/g", b"?"),
+    ];
+    let inputs = requests.map(|(method, path, body)| match plan(&worker(), method, path, body) {
+        Plan::Execute { mut calls, .. } => calls.remove(0),
+        other => unreachable!("{other:?}"),
+    });
+    let (kit, state) = (synod_log::kit(), synod_kv::State::default());
+    let speculate =
+        |gas_min| SpeculationContext::new(ACTOR.id, Time(0), gas_min).speculate(&*kit.frontend, &state, &inputs);
+    assert!(speculate(1).is_empty());
+
+    let serial = block(&mut worker(), [0; 32], &requests);
+    let completed = |speculations| {
+        let calls = inputs.iter().map(|input| Call { adapter: LOG, actor: ACTOR, input: input.clone() }).collect();
+        let mut leader = worker();
+        let executed =
+            leader.handle(ToWorker::Complete(Execute::one(serial.env, calls), Speculations(speculations))).unwrap();
+        let parts =
+            |it: &Executed| it.outcomes.iter().map(|it| (it.write_set.clone(), it.reply.clone())).collect::<Vec<_>>();
+        assert_eq!(parts(&executed), parts(&serial));
+        leader.take_completed()
+    };
+    assert_eq!(completed(speculate(0)), [0, 2]);
+    assert_eq!(completed(vec![speculate(0).remove(0); 2]), [0], "a follower cannot choose a random message");
+
+    let changes: [fn(&mut Speculation); 4] = [
+        |it| it.writes.put(&synod_kv::MapName::from_static("gov.nodes"), b"k", b"v"),
+        |it| it.writes = WriteSet::default(),
+        |it| it.reply.writes = false,
+        |it| it.reply.gas = 1,
+    ];
+    for change in changes {
+        let mut speculation = Speculation::from_bytes(&speculate(0)[0]).unwrap();
+        change(&mut speculation);
+        assert_eq!(completed(vec![speculation.to_bytes().into(), "junk".into()]), [0; 0]);
+    }
+}

@@ -1,6 +1,6 @@
 //! SHA-256 and SHA-512 (FIPS 180-4), HMAC (RFC 2104) and HKDF (RFC 5869).
 
-use aws_lc_rs::{digest, hkdf, hmac};
+use aws_lc_rs::{constant_time, digest, hkdf, hmac};
 use synod_types::Digest;
 
 /// The SHA-256 digest of the concatenation of `parts`.
@@ -85,6 +85,16 @@ impl HmacKey {
     /// The authentication code of `message`.
     pub fn authenticate(&self, message: &[u8]) -> Digest {
         digest_of(hmac::sign(&self.0, message).as_ref())
+    }
+
+    /// The first half of that code (RFC 2104, section 5).
+    pub fn tag(&self, message: &[u8]) -> [u8; 16] {
+        *self.authenticate(message).0.first_chunk().expect("a code has 32 bytes")
+    }
+
+    /// Whether `tag` is that of `message`. Takes constant time.
+    pub fn is_tag(&self, message: &[u8], tag: &[u8; 16]) -> bool {
+        constant_time::verify_slices_are_equal(&self.tag(message), tag).is_ok()
     }
 }
 

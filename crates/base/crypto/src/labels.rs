@@ -27,6 +27,8 @@ pub const SEAL_COPY: &str = "synod seal copy v1";
 pub const SEAL_PLATFORM: &str = "synod seal platform v1";
 /// The key that seals encapsulated requests and their responses, from the secret of one exchange. No context.
 pub const SEAL_EXCHANGE: &str = "synod seal exchange v1";
+/// The key with which two nodes authenticate messages that others relay, from ECDH between their keys. Context: the network.
+pub const RELAY_KEY: &str = "synod relay key v1";
 /// The key for commit evidence. No context.
 pub const EVIDENCE: &str = "synod commit evidence v1";
 /// The check value of the application key. No context.
@@ -60,6 +62,8 @@ pub const SIGN_ACKNOWLEDGEMENT: &str = "synod acknowledgement v1";
 pub const SIGN_VOTE: &str = "synod vote statement v1";
 /// The prefix of a node's signed finding that another node has signed an invalid block.
 pub const SIGN_FINDING: &str = "synod finding v1";
+/// The prefix of the results that a follower has computed for a request.
+pub const SIGN_SPECULATION: &str = "synod speculation v1";
 /// The prefix of the service's signature that assigns the key in a proof of misbehaviour to a node.
 pub const SIGN_CULPRIT: &str = "synod key of a culprit v1";
 /// The prefix of the evidence that a node signs to renew its lease.

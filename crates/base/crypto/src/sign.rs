@@ -3,12 +3,14 @@
 use std::fmt;
 use std::marker::PhantomData;
 
+use aws_lc_rs::agreement::{ECDH_P256, PrivateKey, UnparsedPublicKey, agree};
 use aws_lc_rs::encoding::{AsBigEndian, EcPrivateKeyBin};
 use aws_lc_rs::rand::SystemRandom;
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair};
+use synod_types::Digest;
 use zeroize::Zeroizing;
 
-use crate::digest::derive;
+use crate::digest::{HmacKey, derive, sha256};
 use crate::labels;
 use crate::pem;
 use crate::verify::{Signature, VerifyingKey, labelled};
@@ -168,6 +170,20 @@ impl<P: Purpose> SigningKey<P> {
     }
 }
 
+impl NodeKey {
+    /// The key that this node shares with `peer` in `network`, and with no third node.
+    pub fn relay_key(&self, peer: &VerifyingKey, network: Digest) -> HmacKey {
+        let own =
+            PrivateKey::from_private_key(&ECDH_P256, &*self.expose_scalar()).expect("the scalar is that of a key");
+        let key = |shared: &[u8]| {
+            // Hashing makes the coordinate uniform.
+            let uniform = Zeroizing::new(sha256(&[shared]).0);
+            Ok(HmacKey::new(&*Zeroizing::new(derive(&*uniform, labels::RELAY_KEY, &[&network.0]))))
+        };
+        agree(&own, UnparsedPublicKey::new(&ECDH_P256, peer.point()), (), key).expect("a verifying key is on the curve")
+    }
+}
+
 const PKCS8_TAG: &str = "PRIVATE KEY";
 
 impl<P: Purpose> fmt::Debug for SigningKey<P> {
@@ -204,6 +220,17 @@ mod tests {
             flipped.0[at] ^= 1;
             assert!(public.verify_labelled(labels::SIGN_HEADER, b"message", &flipped).is_err());
         }
+    }
+
+    #[test]
+    fn a_relay_key_belongs_to_two_nodes_and_one_network() {
+        let [a, b, c] = [1, 2, 3].map(|seed| NodeKey::from_seed(&[seed; 32]));
+        let key = |own: &NodeKey, peer: &NodeKey, network| own.relay_key(peer.verifying_key(), Digest([network; 32]));
+        let tag = key(&a, &b, 1).tag(b"message");
+        assert!(key(&b, &a, 1).is_tag(b"message", &tag));
+        assert!(!key(&b, &a, 1).is_tag(b"massage", &tag));
+        assert!(!key(&b, &a, 2).is_tag(b"message", &tag));
+        assert!(!key(&c, &a, 1).is_tag(b"message", &tag));
     }
 
     #[test]

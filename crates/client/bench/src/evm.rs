@@ -1,4 +1,4 @@
-//! `bench transfer` and `bench erc20`: signed transactions from a thousand accounts.
+//! `bench transfer`, `erc20` and `compute`: signed transactions from a thousand accounts.
 //!
 //! All cores sign the transactions before the measurement starts. Each sender has at most one request in flight, so
 //! that nonces stay in order; each connection has its own senders.
@@ -25,6 +25,8 @@ pub(crate) enum Kind {
     Transfer,
     /// Transfers of tokens of this contract.
     Erc20(Address),
+    /// Calls of a million gas. Each changes a word of its sender, or with `conflict`, the same word as all others.
+    Compute { contract: Address, conflict: bool },
 }
 
 /// The chain, and the next nonce of each sender.
@@ -49,17 +51,23 @@ impl Chain {
     /// # Errors
     /// If a transaction fails.
     pub(crate) async fn deploy_token(&mut self, client: &Client) -> Result<Address, RpcError> {
-        let code = hex::decode(TOKEN_CODE.trim()).expect("the file holds what the compiler wrote");
-        let receipt = self.send_first(client, TxKind::Create, code).await?;
-        let address = receipt["contractAddress"].as_str().and_then(|text| text.parse::<Address>().ok());
-        let token = address.ok_or_else(|| {
-            RpcError::Unexpected("the receipt of the token's deployment contains no contract address".into())
-        })?;
+        let token = self.deploy(client, TOKEN_CODE).await?;
         let addresses: Vec<_> = self.senders.iter().map(|(account, _)| account.address).collect();
         for part in addresses.chunks(FUND_PER_TRANSACTION) {
             self.send_first(client, token.into(), fund_input(part)).await?;
         }
         Ok(token)
+    }
+
+    /// Creates a contract with `code`, in hexadecimal.
+    ///
+    /// # Errors
+    /// If the transaction fails.
+    pub(crate) async fn deploy(&mut self, client: &Client, code: &str) -> Result<Address, RpcError> {
+        let code = hex::decode(code.trim()).expect("the code is part of this program");
+        let receipt = self.send_first(client, TxKind::Create, code).await?;
+        let address = receipt["contractAddress"].as_str().and_then(|text| text.parse().ok());
+        address.ok_or_else(|| RpcError::Unexpected("the receipt of a deployment contains no contract address".into()))
     }
 
     /// Sends a transaction of the first sender and returns its receipt.
@@ -71,7 +79,7 @@ impl Chain {
         rpc::call(client, "eth_sendRawTransaction", json!([hex::encode_prefixed(raw)])).await?;
         let receipt = rpc::call(client, "eth_getTransactionReceipt", json!([hash])).await?;
         if receipt["status"] != "0x1" {
-            return Err(RpcError::Unexpected(format!("setting up the bench's token failed: receipt {receipt}")));
+            return Err(RpcError::Unexpected(format!("setting up the bench's contract failed: receipt {receipt}")));
         }
         Ok(receipt)
     }
@@ -106,6 +114,10 @@ impl Chain {
             Kind::Transfer => TxEip1559 { value: U256::ONE, ..self.transaction(receiver.into(), TRANSFER_GAS) },
             Kind::Erc20(token) => {
                 TxEip1559 { input: transfer_input(receiver).into(), ..self.transaction(token.into(), ERC20_GAS) }
+            }
+            Kind::Compute { contract, conflict } => {
+                let slot = if conflict { B256::ZERO } else { account.address.into_word() };
+                TxEip1559 { input: slot.into(), ..self.transaction(contract.into(), COMPUTE_GAS) }
             }
         };
         let queue = (0..count).map(|number| {
@@ -310,6 +322,18 @@ fn share(count: u64, place: u64, places: u64) -> u64 {
 
 /// The token's code as solc 0.8.28 made it of BenchToken.sol and OpenZeppelin 5.7.0 (optimizer 200 runs, Shanghai).
 const TOKEN_CODE: &str = include_str!("BenchToken.hex");
+
+/// A contract that replaces the word in the slot of its input with 5 x + 7, 21,000 times over. That takes a million gas.
+pub(crate) const COMPUTE_CODE: &str = concat!(
+    "601d80600b6000396000f3", // returns the rest as the contract's code
+    "6000358054615208",       // the slot, its word, and the count
+    "5b90600502600701",       // one step
+    "906001900380600857",     // counts down, and repeats
+    "50905500",               // stores the word
+);
+
+/// The gas limit of a call of that contract.
+const COMPUTE_GAS: u64 = 1_100_000;
 
 /// The initial balance of each sender: more than it can spend.
 pub(crate) const FUNDS: u64 = 1_000_000_000;

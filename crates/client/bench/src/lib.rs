@@ -136,6 +136,19 @@ pub async fn erc20(network: Network, load: &Load) -> Result<Report, BenchError> 
     evm(&client, load, &chain, Kind::Erc20(token)).await
 }
 
+/// Deploys a contract, and sends it calls of a million gas. With `conflict`, they all change the same word; otherwise, each sender
+/// has its own.
+///
+/// # Errors
+/// As [`transfer`].
+pub async fn compute(network: Network, load: &Load, conflict: bool) -> Result<Report, BenchError> {
+    let client = client(network)?;
+    client.prefer_leader().await;
+    let mut chain = Chain::inspect(&client, accounts::senders()).await?;
+    let contract = chain.deploy(&client, evm::COMPUTE_CODE).await?;
+    evm(&client, load, &chain, Kind::Compute { contract, conflict }).await
+}
+
 /// Deploys an ERC-20 token, and reads a balance with `eth_call`. On a confidential network, the caller first logs in
 /// with a message that contains `login_statement`.
 ///
@@ -182,6 +195,7 @@ async fn evm(client: &Client, load: &Load, chain: &Chain, kind: Kind) -> Result<
     Ok(run.report(match kind {
         Kind::Transfer => "transfer",
         Kind::Erc20(_) => "erc20",
+        Kind::Compute { .. } => "compute",
     }))
 }
 

@@ -128,6 +128,7 @@ impl<'c> Sections<'c> {
             ("A node that signs an invalid block", consequences.invalid_block.name().into()),
             ("Blocks", format!("close after {} calls or {delay:?}", format::grouped(rules.block_calls_max))),
             ("Quorums", constitution.quorums.as_ref().map_or("majorities".into(), inline)),
+            ("Speculation", constitution.speculation_gas_min.map_or("off".into(), |gas| format!("from {gas} gas"))),
             ("Election timeout", format!("{} ms", constitution.election_timeout_ms.unwrap_or(ELECTION_TIMEOUT_MS))),
             ("Governance in the ledger's files", admin.into()),
         ];

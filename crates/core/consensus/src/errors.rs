@@ -1,8 +1,17 @@
 //! Why an engine refuses a call.
 
-use synod_types::{ConfigurationChange, NodeId};
+use synod_types::{ConfigurationChange, LogIndex, NodeId, Seqno, View};
 
-use crate::status::NextBlock;
+/// The position of the next block. A block is sealed for one position.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct NextBlock {
+    /// Its index.
+    pub index: LogIndex,
+    /// Its view.
+    pub view: View,
+    /// Its first seqno.
+    pub first_seqno: Seqno,
+}
 
 /// Why a block cannot be proposed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

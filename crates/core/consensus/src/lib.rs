@@ -99,13 +99,13 @@ pub use config::{Config, ConfigError, RETAINED_BYTES_MAX};
 pub use consensus::Consensus;
 pub use effect::{Append, Effect, Role, Vote};
 pub use engine::Raft;
-pub use errors::{ChangeError, ProposeError, StaleAdmission, TooManyReads, TransferError};
+pub use errors::{ChangeError, NextBlock, ProposeError, StaleAdmission, TooManyReads, TransferError};
 pub use log::RecordsRefused;
 pub use misbehaviour::PeerMisbehaved;
 pub use prefix::LogPrefix;
 pub use promise::{BrokenPromise, Promise};
 pub use restored::{RestoreError, Restored};
-pub use status::{NextBlock, PeerProgress, Status};
+pub use status::{PeerProgress, Status};
 pub use summary::Summary;
 pub use synod_types::boundary::{EntryKind, LogRecord};
 

@@ -6,7 +6,7 @@ use synod_types::boundary::LogRecord;
 use synod_types::{Configuration, ConfigurationChange, LogIndex, NodeId, Seqno, View};
 
 use crate::effect::Role;
-use crate::errors::ProposeError;
+use crate::errors::{NextBlock, ProposeError};
 use crate::prefix::LogPrefix;
 
 /// What a node can read about its role, its log and its peers.
@@ -73,17 +73,6 @@ pub trait Status {
 
     /// Whether a leader should seal no transactions yet. The next election would need the vote of a node that is still a learner.
     fn awaits_promotion(&self) -> bool;
-}
-
-/// The position of the next block. A block is sealed for one position.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct NextBlock {
-    /// Its index.
-    pub index: LogIndex,
-    /// Its view.
-    pub view: View,
-    /// Its first seqno.
-    pub first_seqno: Seqno,
 }
 
 /// The replication progress of a peer, as the leader knows it.

@@ -8,10 +8,10 @@ use synod_types::{ActorId, Digest, NodeId, Seqno, Time};
 
 use crate::actions::reason::Reason;
 use crate::actions::{
-    Action, ActionKind, AddActor, ApproveCode, DenyCode, PolicyKey, Roster, SetAnyTeeRule, SetAutoVote, SetBlocks,
-    SetConsequences, SetElectionTimeout, SetEpochs, SetLease, SetOperatorKey, SetPolicy, SetProposalExpiry,
-    SetProposers, SetProtocol, SetQuorums, SetReleaseRule, SetRestart, SetSample, SetShareKey, SetShareThreshold,
-    SetStateQuota, check_node, violation,
+    Action, ActionKind, AddActor, ApproveCode, DenyCode, LearnerRole, PolicyKey, Roster, SetAnyTeeRule, SetAutoVote,
+    SetBlocks, SetConsequences, SetElectionTimeout, SetEpochs, SetLease, SetOperatorKey, SetPolicy, SetProposalExpiry,
+    SetProposers, SetProtocol, SetQuorums, SetReleaseRule, SetRestart, SetRole, SetSample, SetShareKey,
+    SetShareThreshold, SetSpeculation, SetStateQuota, check_node, violation,
 };
 use crate::check::check;
 use crate::context::Env;
@@ -20,7 +20,7 @@ use crate::entries::{
     Measurement, NetworkEntry, NodeEntry, Platform, Proposers, QuorumSettings, ReleaseRule, Restart, Role, Rules,
     ServiceEntry, Tee, TeeRule,
 };
-use crate::format::bounded::Name;
+use crate::format::bounded::{List, Name};
 use crate::limits::ADAPTERS_MAX;
 use crate::policy::Policy;
 use crate::protocol;
@@ -82,6 +82,10 @@ pub struct Constitution {
     pub election_timeout_ms: Option<u32>,
     /// Which voters must have stored a transaction.
     pub quorums: Option<QuorumSettings>,
+    /// The least gas of a call whose result a follower may compute.
+    pub speculation_gas_min: Option<u64>,
+    /// The nodes with the role [`Validator`](crate::NodeRole::Validator) that execute no block again.
+    pub replicas: BTreeSet<NodeId>,
     /// The keys with which actors can open their shares of the network's keys without a node.
     pub share_keys: BTreeMap<ActorId, PublicKeyDer>,
     /// The auditors, who may read parts of the ledger.
@@ -160,6 +164,8 @@ impl Constitution {
             sample_percent: None,
             election_timeout_ms: None,
             quorums: None,
+            speculation_gas_min: None,
+            replicas: BTreeSet::new(),
             consequences: None,
             share_keys: BTreeMap::new(),
             auditors: Vec::new(),
@@ -254,6 +260,8 @@ impl Constitution {
         constitution.sample_percent = SAMPLE_PERCENT.get(state, &())?;
         constitution.election_timeout_ms = Tables(state).election_timeout_ms()?;
         constitution.quorums = tables.quorums()?.map(|quorums| quorums.only_of(&constitution.nodes));
+        constitution.speculation_gas_min = tables.speculation_gas_min()?;
+        constitution.replicas = tables.replicas()?;
         constitution.consequences = CONSEQUENCES.get(state, &())?;
         constitution.share_keys = SHARE_KEYS.range(state, ..).collect::<Read<_>>()?;
         constitution.auditors = tables.auditors()?.into_values().collect();
@@ -298,6 +306,15 @@ impl Constitution {
             .map(|node| node.owner)
             .filter(|owner| seen.insert(*owner))
             .collect()
+    }
+
+    /// The role of a listed node, as documents name it: `voter`, `validator` or `replica`.
+    pub fn role_name(&self, slot: &NodeId) -> &'static str {
+        match self.nodes.get(slot).is_none_or(|node| node.role.is_voter()) {
+            true => "voter",
+            false if self.replicas.contains(slot) => "replica",
+            false => "validator",
+        }
     }
 
     /// The id of the actor of this name.
@@ -386,6 +403,10 @@ impl Constitution {
             let action = SetOperatorKey { node: *node, public_key: Some(key.clone()) };
             genesis.act(Location::Node(*node), &Action::SetOperatorKey(action))?;
         }
+        for node in &self.replicas {
+            let action = SetRole { nodes: List::new(vec![*node]).expect("one fits"), role: LearnerRole::Replica };
+            genesis.act(Location::Node(*node), &Action::SetRole(action))?;
+        }
         Ok(())
     }
 
@@ -433,6 +454,7 @@ impl Constitution {
             self.share_threshold.map(|holders| Action::SetShareThreshold(SetShareThreshold { holders: Some(holders) })),
             self.restart.map(|value| Action::SetRestart(SetRestart { value: Some(value) })),
             self.sample_percent.map(|percent| Action::SetSample(SetSample { percent: Some(percent) })),
+            self.speculation_gas_min.map(|gas| Action::SetSpeculation(SetSpeculation { gas_min: Some(gas) })),
             self.consequences.map(|value| Action::SetConsequences(SetConsequences { value: Some(value) })),
         ];
         actions.iter().flatten().try_for_each(|action| genesis.act(Location::Whole, action))?;

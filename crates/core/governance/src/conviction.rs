@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 
 use synod_crypto::VerifyingKey;
-use synod_misbehaviour::{Offence, Proof, ProofRefused};
+use synod_misbehaviour::{Offence, Proof, ProofRefused, Verified};
 use synod_types::{ActorId, Decode, NodeId, Quorums};
 
 use crate::actions::{Action, RemoveNode, request_rotation};
@@ -17,6 +17,7 @@ use crate::context::Work;
 use crate::entries::{Consequence, Conviction, EncodedProof, NodeEntry, voters};
 use crate::event::Event;
 use crate::proposals::propose::propose_for;
+use crate::protocol::SHARED_WORK;
 use crate::refused::Refused;
 use crate::tables::{CONVICTIONS, Mark, NODES, ProposalId, ROTATION_DUE, Read, Tables};
 
@@ -37,6 +38,12 @@ impl Tables<'_> {
         let (key, own) = (proof.key.digest(), self.keys_since_vote(proof.node)?);
         let is_same_node = |convicted| convicted == key || own.contains(&convicted) && own.contains(&key);
         Ok(conviction.is_some_and(|it| is_same_node(it.key) && it.view >= proof.evidence.view().0))
+    }
+
+    /// Whether `node` was convicted of `offence` since members last voted on its key.
+    pub fn is_culprit(&self, node: NodeId, offence: Offence) -> Read<bool> {
+        let Some(conviction) = self.conviction(node, offence)? else { return Ok(false) };
+        Ok(self.keys_since_vote(node)?.contains(&conviction.key))
     }
 
     /// The culprit's entry, if it is still listed with the key in `proof`, or has renewed that key without a vote.
@@ -138,7 +145,13 @@ fn check(work: &Work<'_>, proof: &Proof) -> Result<NodeEntry, Refused> {
     if tables.is_convicted(proof)? {
         return Err(Refused::AlreadyConvicted { node });
     }
-    proof.verify_evidence().map_err(|why| Refused::Proof { why })?;
+    let verified = proof.verify_evidence().map_err(|why| Refused::Proof { why })?;
+    // Older nodes could not decode it.
+    if matches!(verified, Verified::SignedBlock(invalid) if invalid.computation.is_some())
+        && tables.protocol()? < SHARED_WORK
+    {
+        return Err(Refused::Proof { why: ProofRefused::Malformed });
+    }
     if tables.is_conclusive(proof)? { Ok(entry) } else { Err(Refused::TooFewFindings { node }) }
 }
 

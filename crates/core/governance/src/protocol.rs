@@ -17,5 +17,8 @@ pub const CLOUDS: u32 = 3;
 /// The election timeout and the quorums. Nodes that both know this protocol also use lanes on their link, which changes nothing that is stored.
 pub const WIDE_AREA: u32 = 4;
 
+/// Followers take work off the leader: they relay its messages, and execute calls ahead of it. Also replicas.
+pub const SHARED_WORK: u32 = 5;
+
 /// The highest protocol that this program knows. New networks begin with it.
-pub const LATEST: u32 = WIDE_AREA;
+pub const LATEST: u32 = SHARED_WORK;

@@ -3,7 +3,7 @@
 //! Only the results of [`crate::execute()`] and [`crate::Constitution::genesis_writes`] change them. Missing entries
 //! have their documented defaults.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use synod_kv::{Entries, EntryRefused, KeyCodec, Lookup, Map, State};
 use synod_types::{ActorId, Digest, NodeId, QuorumRule, Seqno, Time};
@@ -69,6 +69,9 @@ pub(crate) const ELECTION_TIMEOUT: Map<(), u32> = Map::from_static("gov.election
 pub(crate) const QUORUMS: Map<(), QuorumSettings> = Map::from_static("gov.quorums");
 /// The seqno of the last change of [`QUORUMS`], which may have removed the entry.
 pub(crate) const QUORUMS_SET_AT: Map<(), u64> = Map::from_static("gov.quorums_set_at");
+pub(crate) const SPECULATION_GAS_MIN: Map<(), u64> = Map::from_static("gov.speculation_gas_min");
+/// Entries of removed nodes stay, and have no effect.
+pub(crate) const REPLICAS: Map<NodeId, Mark> = Map::from_static("gov.replicas");
 pub(crate) const CONSEQUENCES: Map<(), Consequences> = Map::from_static("gov.consequences");
 /// By node and kind of offence.
 pub(crate) const CONVICTIONS: Map<(NodeId, u8), Conviction> = Map::from_static("gov.convictions");
@@ -308,6 +311,17 @@ impl<'s> Tables<'s> {
     /// The election timeout in milliseconds; `None` for [the default](crate::limits::ELECTION_TIMEOUT_MS).
     pub fn election_timeout_ms(&self) -> Read<Option<u32>> {
         ELECTION_TIMEOUT.get(self.0, &())
+    }
+
+    /// The least gas of a call whose result a follower may compute; `None` if only the leader executes.
+    pub fn speculation_gas_min(&self) -> Read<Option<u64>> {
+        SPECULATION_GAS_MIN.get(self.0, &())
+    }
+
+    /// The listed nodes that neither vote nor execute blocks again.
+    pub fn replicas(&self) -> Read<BTreeSet<NodeId>> {
+        let marked = REPLICAS.range(self.0, ..).map(|entry| Ok(entry?.0));
+        marked.filter(|node| node.as_ref().map_or(true, |node| NODES.has(self.0, node))).collect()
     }
 
     /// The quorums that members have chosen; `None` for majorities.

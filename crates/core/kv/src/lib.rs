@@ -44,5 +44,6 @@ pub use range::{Bounds, Order, Range};
 pub use state::{ENTRY_BYTES, Entry, Lookup, State, Stored};
 pub use table::{Merged, Table, TableBuilder};
 pub use tx::Tx;
+pub use tx::read_set::ReadSet;
 pub use value::{Value, ValueCodec};
 pub use write_set::WriteSet;

@@ -1,9 +1,13 @@
 //! Transactions: they see their own writes, which are collected but not applied.
 
+pub mod read_set;
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
 use synod_types::redacted_debug;
 
 use crate::range::{self, Bounds, Range};
-use crate::{Key, Lookup, MapName, Order, State, Value, WriteSet};
+use crate::{Key, Lookup, MapName, Order, ReadSet, State, Value, WriteSet};
 
 /// A writable view of a [`State`]. The state itself does not change.
 ///
@@ -23,6 +27,8 @@ pub struct Tx<'s> {
     base: &'s State,
     writes: WriteSet,
     wrote: bool,
+    /// If the transaction records its reads: those so far, or `None` after one that it cannot record.
+    reads: Option<Box<Mutex<Option<ReadSet>>>>,
 }
 
 impl<'s> Tx<'s> {
@@ -33,7 +39,28 @@ impl<'s> Tx<'s> {
 
     /// A transaction on `base` that continues with existing writes.
     pub const fn resume(base: &'s State, writes: WriteSet) -> Self {
-        Self { base, writes, wrote: false }
+        Self { base, writes, wrote: false, reads: None }
+    }
+
+    /// Like [`Self::new`], for a transaction that records its [reads](Self::reads).
+    pub fn recording(base: &'s State) -> Self {
+        Self { reads: Some(Box::new(Mutex::new(Some(ReadSet::default())))), ..Self::new(base) }
+    }
+
+    /// What a [recording](Self::recording) transaction has read of its base. `None` if it has read more than single keys: a range,
+    /// an append-only map, or anything else through [`Lookup::state`].
+    pub fn reads(&self) -> Option<ReadSet> {
+        self.recorded()?.clone()
+    }
+
+    fn recorded(&self) -> Option<MutexGuard<'_, Option<ReadSet>>> {
+        self.reads.as_ref().map(|reads| reads.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    fn give_up_recording(&self) {
+        if let Some(mut reads) = self.recorded() {
+            *reads = None;
+        }
     }
 
     /// Writes `value` at `key`.
@@ -67,15 +94,23 @@ impl<'s> Tx<'s> {
 impl Lookup for Tx<'_> {
     #[inline]
     fn get(&self, map: &MapName, key: &[u8]) -> Option<&Value> {
-        self.writes.get(map, key).unwrap_or_else(|| self.base.get(map, key))
+        self.writes.get(map, key).unwrap_or_else(|| {
+            let value = self.base.get(map, key);
+            if let Some(Some(reads)) = self.recorded().as_deref_mut() {
+                reads.note(map, key, value);
+            }
+            value
+        })
     }
 
     fn scan(&self, map: &MapName, bounds: Bounds<'_>, order: Order) -> Range<'_> {
+        self.give_up_recording();
         let Some(bounds) = range::checked(&bounds) else { return Range::new(order, None, None) };
         Range::new(order, self.base.base_range(map, bounds), self.writes.between(map, bounds))
     }
 
     fn state(&self) -> &State {
+        self.give_up_recording();
         self.base
     }
 

@@ -1,18 +1,21 @@
 //! The content of the sealed parts.
 //!
 //! ```text
-//! application part   format u8, seed 32 B, requests, setup (bytes or none); in format 2 also a checkpoint
+//! application part   format u8, seed 32 B, requests, setup (bytes or none); in format 2 also a checkpoint;
+//!                    in format 3 a checkpoint or none, and speculated requests
+//! speculated request place u32, node u64, its key 65 B, signature 64 B, a speculation or no bytes for each call
 //! request            adapter u8, actor 32 B, actor's kind u8, request id 16 B, calls
 //! call               input, write set (or none), claims (32 B or none), reply
 //! administrative     format u8, write set, detail
 //! ```
 
 use bytes::Bytes;
+use synod_crypto::{PUBLIC_KEY_SIZE, Signature};
 use synod_types::codec::DecodeReason;
-use synod_types::codec::field::{FieldCodec, List, Optional, SharedBlob};
+use synod_types::codec::field::{FieldCodec, List, ListOf, Optional, SharedBlob};
 use synod_types::{
-    ActorId, AdapterId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, LogIndex, RequestId, encode_fields,
-    limits,
+    ActorId, AdapterId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, LogIndex, NodeId, RequestId,
+    encode_fields, limits,
 };
 
 use crate::claims::governance_claims;
@@ -30,6 +33,23 @@ pub struct Content {
     pub setup: Option<Bytes>,
     /// What the leader announces about an earlier state.
     pub checkpoint: Option<Checkpoint>,
+    /// The requests with results that followers have computed, ascending.
+    pub speculated: Vec<Speculated>,
+}
+
+/// What a follower has computed for a request. If a result is wrong, this shows that the leader has only used it.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Speculated {
+    /// The place of the request in its block.
+    pub request: u32,
+    /// The follower.
+    pub node: NodeId,
+    /// Its key in the node list, as a point.
+    pub key: [u8; PUBLIC_KEY_SIZE],
+    /// Its signature over the request and the speculations.
+    pub signature: Signature,
+    /// The encoded speculation for each call, or no bytes.
+    pub speculations: Vec<Bytes>,
 }
 
 /// The state of a node after an entry of the log. All nodes compute the same digest.
@@ -94,37 +114,66 @@ const CONTENT_FORMAT: u8 = 1;
 /// The format of blocks with a checkpoint.
 const CHECKPOINT_FORMAT: u8 = 2;
 
+/// The format of blocks with speculated requests, from protocol 5 on.
+const SPECULATED_FORMAT: u8 = 3;
+
 impl Content {
     /// The calls that wrote, in order: the transactions of an application block.
     pub fn writing_calls(&self) -> impl Iterator<Item = &CallRecord> {
         self.requests.iter().flat_map(|request| &request.calls).filter(|call| call.write_set.is_some())
+    }
+
+    /// The earliest format that can express it.
+    const fn format(&self) -> u8 {
+        match (self.speculated.is_empty(), &self.checkpoint) {
+            (true, None) => CONTENT_FORMAT,
+            (true, Some(_)) => CHECKPOINT_FORMAT,
+            (false, _) => SPECULATED_FORMAT,
+        }
+    }
+
+    /// Whether each of [`Self::speculated`] belongs to another request, and has an entry for each of its calls.
+    fn has_speculated_requests(&self) -> bool {
+        let calls = |speculated: &Speculated| self.requests.get(speculated.request as usize).map(|it| it.calls.len());
+        self.speculated.is_sorted_by(|a, b| a.request < b.request)
+            && self.speculated.iter().all(|speculated| calls(speculated) == Some(speculated.speculations.len()))
     }
 }
 
 impl Decode for Content {
     fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
         let at = input.reading("application part").clone();
-        let has_checkpoint = match u8::decode(input)? {
-            CONTENT_FORMAT => false,
-            CHECKPOINT_FORMAT => true,
-            _ => return Err(at.error(DecodeReason::ValueNotAllowed)),
-        };
+        let format = u8::decode(input)?;
+        if !(CONTENT_FORMAT..=SPECULATED_FORMAT).contains(&format) {
+            return Err(at.error(DecodeReason::ValueNotAllowed));
+        }
         let seed = input.array()?;
-        let requests = input.reading("requests of a block").list(limits::BLOCK_TRANSACTIONS_MAX)?;
+        let requests: Vec<_> = input.reading("requests of a block").list(limits::BLOCK_TRANSACTIONS_MAX)?;
         let setup = Optional(BYTES).decode(input)?;
-        let checkpoint = has_checkpoint.then(|| Checkpoint::decode(input.reading("checkpoint"))).transpose()?;
-        Ok(Self { seed, requests, setup, checkpoint })
+        let (checkpoint, speculated) = match format {
+            CONTENT_FORMAT => (None, Vec::new()),
+            CHECKPOINT_FORMAT => (Some(Checkpoint::decode(input.reading("checkpoint"))?), Vec::new()),
+            _ => (Option::decode(input.reading("checkpoint"))?, input.reading("speculated").list(requests.len())?),
+        };
+        let content = Self { seed, requests, setup, checkpoint, speculated };
+        if content.format() == format && content.has_speculated_requests() {
+            Ok(content)
+        } else {
+            Err(at.error(DecodeReason::ValueNotAllowed))
+        }
     }
 }
 
 impl Encode for Content {
     fn encode(&self, out: &mut Encoder) {
-        let format = if self.checkpoint.is_some() { CHECKPOINT_FORMAT } else { CONTENT_FORMAT };
-        format.encode(out);
+        self.format().encode(out);
         out.raw(&self.seed);
         out.list(&self.requests);
         self.setup.encode(out);
-        if let Some(checkpoint) = &self.checkpoint {
+        if self.format() == SPECULATED_FORMAT {
+            self.checkpoint.encode(out);
+            out.list(&self.speculated);
+        } else if let Some(checkpoint) = &self.checkpoint {
             checkpoint.encode(out);
         }
     }
@@ -133,6 +182,7 @@ impl Encode for Content {
 encode_fields! {
     ActorRecord { id, kind }
     Checkpoint { index, format, digest, size }
+    Speculated { request, node, key: Point, signature, speculations: ListOf(limits::REQUEST_CALLS_MAX, BYTES) }
 }
 
 encode_fields! {
@@ -166,6 +216,19 @@ pub fn leaves(kind: BlockKind, content: Option<&Content>, admin: Option<&AdminRe
             let claims = governance_claims(public);
             admin.map(|writes| Leaf::new(None, Some(writes), Some(claims))).into_iter().collect()
         }
+    }
+}
+
+/// The codec of a key that is parsed only if a result is wrong.
+struct Point;
+
+impl FieldCodec<[u8; PUBLIC_KEY_SIZE]> for Point {
+    fn encode(&self, point: &[u8; PUBLIC_KEY_SIZE], out: &mut Encoder) {
+        out.raw(point);
+    }
+
+    fn decode(&self, input: &mut Decoder<'_>) -> Result<[u8; PUBLIC_KEY_SIZE], DecodeError> {
+        input.array()
     }
 }
 
@@ -230,10 +293,56 @@ mod tests {
         assert_eq!(hex(&admin.to_bytes()), "01020000007773".to_owned() + "0100000064");
     }
 
+    fn speculated() -> Content {
+        let (key, signature) = ([0x4b; PUBLIC_KEY_SIZE], Signature([0x51; 64]));
+        let speculations = vec![Bytes::from_static(b"sp"), Bytes::new()];
+        Content {
+            speculated: vec![Speculated { request: 0, node: NodeId(6), key, signature, speculations }],
+            ..content()
+        }
+    }
+
+    #[test]
+    fn speculated_requests_match_their_vector() {
+        let as_in_format_1 = hex(&content().to_bytes()[1..]);
+        let expected = [
+            "03",
+            &as_in_format_1,
+            "00",
+            "01000000",
+            "00000000",
+            "0600000000000000",
+            &"4b".repeat(65),
+            &"51".repeat(64),
+            "02000000",
+            "020000007370",
+            "00000000",
+        ];
+        assert_eq!(hex(&speculated().to_bytes()), expected.concat());
+    }
+
+    #[test]
+    fn speculations_belong_to_the_calls_of_one_request() {
+        let changes: [fn(&mut Content); 3] = [
+            |content| content.speculated[0].request = 1,
+            |content| content.speculated[0].speculations.truncate(1),
+            |content| {
+                content.requests.push(content.requests[0].clone());
+                content.speculated.push(content.speculated[0].clone());
+            },
+        ];
+        for change in changes {
+            let mut content = speculated();
+            change(&mut content);
+            assert!(Content::from_bytes(&content.to_bytes()).is_err());
+        }
+    }
+
     #[test]
     fn parts_read_back_and_every_truncation_is_refused() {
         let setup = Content { setup: Some(Bytes::from_static(b"setup")), ..Content::default() };
-        for content in [content(), setup, Content { checkpoint: Some(CHECKPOINT), ..content() }] {
+        let with_checkpoint = |content| Content { checkpoint: Some(CHECKPOINT), ..content };
+        for content in [content(), setup, with_checkpoint(content()), speculated(), with_checkpoint(speculated())] {
             let bytes = Bytes::from(content.to_bytes());
             assert_eq!(Content::from_shared(&bytes), Ok(content));
             for end in 0..bytes.len() {
@@ -252,7 +361,7 @@ mod tests {
     fn unknown_formats_and_trailing_bytes_are_refused() {
         let whole = content().to_bytes();
         let mut other = whole.clone();
-        other[0] = 3;
+        other[0] = 4;
         assert_eq!(
             Content::from_shared(&Bytes::from(other)).map_err(|refused| refused.to_string()),
             Err("value not allowed at byte 0 while reading application part".into())

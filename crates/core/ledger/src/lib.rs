@@ -42,7 +42,7 @@ pub use block::SealedBlock;
 pub use chain::{CHAIN_START, block_entry_digest, chain_next, configuration_entry_digest, engine_entry_digest};
 pub use check::{BlockRefused, check, check_alone, check_parts};
 pub use claims::{NO_CLAIMS, adapter_claims, governance_claims};
-pub use content::{ActorRecord, AdminRecord, CallRecord, Checkpoint, Content, RequestRecord};
+pub use content::{ActorRecord, AdminRecord, CallRecord, Checkpoint, Content, RequestRecord, Speculated};
 pub use deferred::DeferredChecks;
 pub use epoch::EpochPublic;
 pub use genesis::{GenesisPublic, NodeKeys, check_genesis};

@@ -2,9 +2,10 @@
 
 use synod_types::{ByteCount, redacted_debug};
 
-use crate::content::{ActorRecord, AdminRecord, CallRecord, Content, RequestRecord};
+use crate::content::{ActorRecord, AdminRecord, CallRecord, Content, RequestRecord, Speculated};
 
 redacted_debug! {
+    Speculated { request, node }
     ActorRecord { kind }
     AdminRecord { write_set: ByteCount::of, detail: ByteCount::of }
     CallRecord { input: ByteCount::of, write_set: ByteCount::of_each, reply: ByteCount::of }
@@ -36,7 +37,13 @@ mod tests {
             calls: vec![call],
         };
         let opened = Opened {
-            content: Some(Content { seed: marker, requests: vec![request], setup: Some(content()), checkpoint: None }),
+            content: Some(Content {
+                seed: marker,
+                requests: vec![request],
+                setup: Some(content()),
+                checkpoint: None,
+                speculated: Vec::new(),
+            }),
             admin: Some(AdminRecord { write_set: content(), detail: content() }),
             leaves: Vec::new(),
         };

@@ -9,7 +9,7 @@ use synod_types::codec::DecodeReason;
 use synod_types::limits::NODES_MAX;
 use synod_types::{Decode, DecodeError, Decoder, Encode, Encoder, NodeId, View, encode_fields, encode_variants};
 
-use crate::{Acknowledgement, Signed, VoteStatement};
+use crate::{Acknowledgement, Computation, Signed, VoteStatement};
 
 /// The kinds of misbehaviour that can be proven.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -19,7 +19,7 @@ pub enum Offence {
     Equivocation = 0,
     /// A node has voted as if it lacked an entry that it had acknowledged.
     Denial = 1,
-    /// A leader has recorded a write set or a reply that the call does not give.
+    /// A leader has recorded, or a follower has computed, a write set or a reply that the call does not give.
     WrongExecution = 2,
     /// A leader has recorded a governance transaction that the tables do not allow.
     WrongGovernance = 3,
@@ -46,7 +46,7 @@ impl Offence {
         match self {
             Self::Equivocation => "signed two different blocks for the same place in the ledger",
             Self::Denial => "denied in a vote an entry that it had acknowledged",
-            Self::WrongExecution => "signed a block with results that its calls do not give",
+            Self::WrongExecution => "signed results that their calls do not give",
             Self::WrongGovernance => "signed a governance transaction that the constitution does not allow",
             Self::WrongAdmission => "admitted a node against the rules for what nodes run",
         }
@@ -94,13 +94,15 @@ pub enum Evidence {
     InvalidBlock(Box<InvalidBlock>),
 }
 
-/// A block, and the nodes that found a block of its leader invalid.
+/// A block, and the nodes that found the culprit at fault for a block of its view.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InvalidBlock {
     /// What is wrong. Never a contradiction.
     pub offence: Offence,
     /// The block.
     pub signed: SignedHeader,
+    /// If the culprit is a follower: its statement about a request in the block.
+    pub computation: Option<Signed<Computation>>,
     /// The whole block, sealed, because a rejected block is in no ledger. Empty if it is left out.
     pub attached: Bytes,
     /// Signatures of [`crate::Proof::finding`] by node. They may be invalid.
@@ -115,7 +117,7 @@ impl InvalidBlock {
     pub fn new(offence: Offence, block: &SealedBlock) -> Self {
         let attached = Some(block.to_bytes()).filter(|bytes| bytes.len() <= ATTACHED_BLOCK_BYTES_MAX);
         let attached = attached.unwrap_or_default().into();
-        Self { offence, signed: SignedHeader::of(block), attached, findings: BTreeMap::new() }
+        Self { offence, signed: SignedHeader::of(block), computation: None, attached, findings: BTreeMap::new() }
     }
 }
 
@@ -139,9 +141,17 @@ impl Evidence {
     }
 }
 
+/// Takes the place of the offence in the evidence against a follower, from protocol 5 on.
+const COMPUTED: u8 = 5;
+
 impl Encode for Evidence {
     fn encode(&self, out: &mut Encoder) {
-        self.offence().encode(out);
+        match self {
+            Self::InvalidBlock(invalid) if let Some(computation) = &invalid.computation => {
+                (COMPUTED, *computation).encode(out)
+            }
+            _ => self.offence().encode(out),
+        }
         match self {
             Self::Equivocation(blocks) => blocks.iter().for_each(|block| block.encode(out)),
             Self::Denial(statements) => {
@@ -163,7 +173,11 @@ impl Encode for Evidence {
 
 impl Decode for Evidence {
     fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        Ok(match Offence::decode(input.reading("evidence"))? {
+        let (offence, computation) = match input.reading("evidence").rest().first() {
+            Some(&COMPUTED) => (Offence::WrongExecution, Some(<(u8, _)>::decode(input)?.1)),
+            _ => (Offence::decode(input)?, None),
+        };
+        Ok(match offence {
             Offence::Equivocation => Self::Equivocation(Box::new([Decode::decode(input)?, Decode::decode(input)?])),
             Offence::Denial => Self::Denial(Box::new((Decode::decode(input)?, Decode::decode(input)?))),
             offence => {
@@ -177,7 +191,7 @@ impl Decode for Evidence {
                     }
                     findings.insert(node, Signature::decode(input)?);
                 }
-                Self::InvalidBlock(Box::new(InvalidBlock { offence, signed, attached, findings }))
+                Self::InvalidBlock(Box::new(InvalidBlock { offence, signed, computation, attached, findings }))
             }
         })
     }

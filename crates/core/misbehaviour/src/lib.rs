@@ -24,4 +24,4 @@ mod tests;
 
 pub use evidence::{ATTACHED_BLOCK_BYTES_MAX, Evidence, InvalidBlock, Offence, SignedHeader};
 pub use proof::{PROOF_BYTES_MAX, Proof, ProofRefused, Verified};
-pub use statement::{Acknowledgement, EntryRef, Finding, Signed, Statement, VoteStatement};
+pub use statement::{Acknowledgement, Computation, EntryRef, Finding, Signed, Statement, VoteStatement};

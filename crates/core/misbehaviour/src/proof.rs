@@ -30,7 +30,8 @@ pub struct Proof {
 pub enum Verified<'p> {
     /// The culprit has contradicted itself.
     Contradiction,
-    /// The node has signed this block. Only another execution shows whether the block is invalid.
+    /// The node has signed this block, or results that the block is said to contain. Only another execution shows whether the
+    /// node has made the block invalid.
     SignedBlock(&'p InvalidBlock),
 }
 
@@ -82,10 +83,13 @@ impl Proof {
             (header.network, header.signer) == (self.network, self.node) && header.is_signed(&self.key, signature)
         };
         let (contradicts, is_signed) = match &self.evidence {
-            Evidence::InvalidBlock(invalid) if signed_block(&invalid.signed) => {
-                return Ok(Verified::SignedBlock(invalid));
+            Evidence::InvalidBlock(invalid) => {
+                let is_signed = match &invalid.computation {
+                    Some(computation) => computation.is_by(self.network, &self.key),
+                    None => signed_block(&invalid.signed),
+                };
+                return if is_signed { Ok(Verified::SignedBlock(invalid)) } else { Err(ProofRefused::NotSigned) };
             }
-            Evidence::InvalidBlock(_) => return Err(ProofRefused::NotSigned),
             Evidence::Equivocation(blocks) => (blocks[0].contradicts(&blocks[1]), blocks.iter().all(signed_block)),
             Evidence::Denial(statements) => {
                 let (acknowledged, vote) = &**statements;

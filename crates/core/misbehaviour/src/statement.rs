@@ -1,8 +1,11 @@
 //! The statements that nodes sign about their logs, and about the blocks of others.
 
-use synod_crypto::{NodeKey, Signature, VerifyingKey, labels};
+use bytes::Bytes;
+use synod_crypto::{NodeKey, Signature, VerifyingKey, labels, sha256};
 use synod_ledger::{BlockHeader, Tip, chain_next};
-use synod_types::{Decode, DecodeError, Decoder, Digest, Encode, Encoder, LogIndex, Seqno, View, encode_fields};
+use synod_types::{
+    ActorId, AdapterId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, LogIndex, Seqno, View, encode_fields,
+};
 
 use crate::Offence;
 
@@ -73,7 +76,7 @@ impl VoteStatement {
     }
 }
 
-/// "I have checked a block that the node with this key signed in this view, and it is invalid."
+/// "I have checked a block of this view, and the node with this key has made it invalid."
 ///
 /// It names no block: each node may check other ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -86,7 +89,28 @@ pub struct Finding {
     pub offence: Offence,
 }
 
+/// "If the reads of these speculations hold, the calls of this request give their results."
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Computation {
+    /// The digest of the request and the speculations.
+    pub digest: Digest,
+}
+
+impl Computation {
+    /// The statement about a request, with each call and its encoded speculation.
+    pub fn of<'c>(adapter: AdapterId, actor: ActorId, calls: impl Iterator<Item = (&'c Bytes, &'c Bytes)>) -> Self {
+        let mut out = Encoder::default();
+        (adapter, actor).encode(&mut out);
+        for (input, speculation) in calls {
+            out.bytes(input);
+            out.bytes(speculation);
+        }
+        Self { digest: sha256(&[&out.finish()]) }
+    }
+}
+
 encode_fields! {
+    Computation { digest }
     EntryRef { view, index, seqno, root, chain }
     Acknowledgement as "acknowledgement" { view, entry }
     VoteStatement as "vote statement" { view, last, dropped }
@@ -115,6 +139,10 @@ impl Statement for Acknowledgement {
 
 impl Statement for VoteStatement {
     const LABEL: &'static str = labels::SIGN_VOTE;
+}
+
+impl Statement for Computation {
+    const LABEL: &'static str = labels::SIGN_SPECULATION;
 }
 
 impl Statement for Finding {

@@ -66,8 +66,13 @@ fn denial(vote: VoteStatement) -> Proof {
 
 fn invalid_block(witnesses: &[(u64, u64)]) -> Proof {
     let signed = signed(header(), CULPRIT);
-    let mut invalid =
-        InvalidBlock { offence: Offence::WrongExecution, signed, attached: "block".into(), findings: [].into() };
+    let mut invalid = InvalidBlock {
+        computation: None,
+        offence: Offence::WrongExecution,
+        signed,
+        attached: "block".into(),
+        findings: [].into(),
+    };
     let finding = accuse(Evidence::InvalidBlock(Box::new(invalid.clone()))).finding();
     let sign = |(node, signer): &(u64, u64)| (NodeId(*node), finding.signature(NETWORK, &key(NodeId(*signer))));
     invalid.findings = witnesses.iter().map(sign).collect();
@@ -118,6 +123,19 @@ fn findings_count_only_from_other_nodes_with_their_keys() {
     assert!(matches!(proof.verify(service().verifying_key()), Ok(Verified::SignedBlock(_))));
     assert_eq!(proof.witnesses(|node| Some(key(node).verifying_key().clone())), [NodeId(1), NodeId(4)]);
     assert_eq!(proof.digest(), invalid_block(&[]).digest());
+}
+
+#[test]
+fn a_follower_is_accused_by_its_own_statement_only() {
+    let with_computation = |signer| {
+        let Evidence::InvalidBlock(mut invalid) = invalid_block(&[]).evidence else { unreachable!() };
+        invalid.computation = Some(Signed::new(Computation { digest: Digest([5; 32]) }, NETWORK, &key(signer)));
+        accuse(Evidence::InvalidBlock(invalid))
+    };
+    let proof = with_computation(CULPRIT);
+    assert_eq!(check(&proof), Ok(()));
+    assert_eq!(Proof::from_bytes(&proof.to_bytes()), Ok(proof));
+    assert_eq!(check(&with_computation(NodeId(3))), Err(ProofRefused::NotSigned));
 }
 
 #[test]

@@ -12,7 +12,7 @@ use synod_kv::State;
 use synod_ledger::Checkpoint;
 use synod_link::Lane;
 use synod_types::boundary::{Append, FreeSpace, LedgerRange, LogRecord, ReadFailed, Ticket};
-use synod_types::{Digest, Epoch, LogIndex, NodeId, Time, TxId, Untrusted};
+use synod_types::{ActorId, Digest, Epoch, LogIndex, NodeId, Time, TxId, Untrusted};
 use synod_worker::{Executed, ToWorker};
 
 use crate::event::opening::{Found, Opening};
@@ -61,8 +61,8 @@ pub enum Event {
         /// The query.
         query: Query,
     },
-    /// The worker executed a block.
-    Executed(Executed),
+    /// The worker executed a block, and has [completed](synod_worker::Worker::take_completed) the calls at these places.
+    Executed(Executed, Vec<u32>),
     /// An [`Action::Append`] and all earlier ones are on disk.
     Persisted(Ticket),
     /// The answer to an [`Action::ReadLedger`].
@@ -155,6 +155,8 @@ pub enum Action {
     },
     /// The node continues from a snapshot. This stands for all earlier reports.
     Restored(Box<RestoredHistory>),
+    /// The leader has not used most speculations of a request of this actor. Speculate less for it.
+    Conflict(ActorId),
     /// Send responses to clients.
     Respond(Vec<Response>),
     /// Authenticate the clients of these requests again, with tables that contain all committed transactions, then

@@ -3,6 +3,7 @@
 //! A write passes [`clients`], then [`leader`] or [`governance`], then [`follower`] on the other nodes, and [`commit`] on all.
 //! Only this module and its children can reach the fields of a node.
 
+mod broadcast;
 mod clients;
 mod commit;
 mod follower;
@@ -15,7 +16,9 @@ mod peers;
 mod records;
 pub mod recover;
 mod restore;
+mod speculation;
 pub mod start;
+mod tree;
 
 use std::time::Duration;
 
@@ -27,7 +30,7 @@ use synod_types::boundary::{FreeSpace, LogRecord, ReadFailed, Ticket};
 use synod_types::{LogIndex, NodeId, Time, Untrusted, View};
 
 use crate::accountability::validation::Validation;
-use crate::accountability::{Accountability, Duty, statements};
+use crate::accountability::{Accountability, Duty};
 use crate::clocks::HostClocks;
 use crate::context::{Context, Engine};
 use crate::continuity::Continuity;
@@ -38,6 +41,7 @@ use crate::log::quorums;
 use crate::membership::ignored_leader::IgnoredLeader;
 use crate::membership::unlisted_peers::UnlistedPeers;
 use crate::membership::{self, Membership, protocol};
+use crate::node::broadcast::Outgoing;
 use crate::node::leader::Leader;
 use crate::probe::Probe;
 use crate::reads::Reads;
@@ -76,6 +80,8 @@ pub struct Node {
     probe: Box<dyn Probe>,
     /// When to look for expired requests.
     expiry_at: Option<Time>,
+    /// When a leader has last checked its relays and proxies.
+    routes_reviewed_at: Time,
     /// The deadline and the reason of a shutdown that waits for a leadership transfer.
     stopping: Option<(Time, StopReason)>,
     stopped: bool,
@@ -143,10 +149,10 @@ impl Node {
             Event::PeerClosed(peer) => self.on_peer_closed(peer),
             Event::PeerMessage { from, bytes } => self.on_peer_message(now, from, bytes),
             Event::Requests(requests) => requests.into_iter().for_each(|request| {
-                self.admit(now, Origin::Client(request.token), request);
+                self.admit(now, Origin::Client(request.token), request, None);
             }),
             Event::Query { token, query } => self.on_query(now, token, query),
-            Event::Executed(executed) => self.on_executed(executed),
+            Event::Executed(executed, completed) => self.on_executed(executed, &completed),
             Event::Persisted(ticket) => self.on_persisted(now, ticket),
             Event::LedgerRead { ticket, records } => self.on_ledger_read(now, ticket, records),
             Event::Opened { ticket, found } => self.reads.on_opened(&mut self.cx, &mut self.requests, ticket, found),
@@ -213,8 +219,8 @@ impl Node {
         } else if role == Role::Follower && self.availability() == Availability::Joining {
             // As far as this node knows, the node list does not contain its key.
             role = Role::Joining;
-        } else if role == Role::Joining && membership::is_validating(&self.cx) {
-            role = Role::Validator;
+        } else if role == Role::Joining && membership::is_settled_learner(&self.cx) {
+            role = if self.cx.governance.is_validator(self.cx.id) { Role::Validator } else { Role::Replica };
         }
         let epoch = last.epoch;
         let (last, committed) = (self.cx.log.chain.last().txid(), self.cx.log.history.committed());
@@ -328,7 +334,7 @@ impl Node {
     /// Makes a governance request in the name of this node's owner, unless an earlier one is open.
     fn request_one_of(&mut self, now: Time, due: &[Request]) {
         if let Some(request) = self.accountability.next_request(&mut self.cx, due) {
-            self.admit(now, Origin::Client(request.token), request);
+            self.admit(now, Origin::Client(request.token), request, None);
         }
     }
 
@@ -341,6 +347,8 @@ impl Node {
         self.resume_if_confirmed(now);
         self.drain_effects(now);
         self.follow_election_timeout();
+        self.review_routes(now);
+        self.drain_effects(now);
 
         // Each of these steps waits for those before it: an epoch begins only when removed nodes have left, a pause needs the
         // keys of that epoch, and no request may precede the pause. Requests also come last because they occupy the worker,
@@ -384,10 +392,15 @@ impl Node {
 
     /// Handles the effects of the engine until none is left.
     fn drain_effects(&mut self, now: Time) {
-        let mut may_change_quorums = false;
+        let (mut may_change_quorums, mut outgoing) = (false, Outgoing::default());
         loop {
             let Engine::Running(consensus) = &mut self.cx.engine else { return };
-            let Some(effect) = consensus.poll_effect() else {
+            let effect = consensus.poll_effect();
+            if !matches!(effect, Some(Effect::Send { .. })) {
+                self.send_outgoing(&mut outgoing);
+            }
+            let Some(effect) = effect else {
+                let Engine::Running(consensus) = &mut self.cx.engine else { return };
                 if !std::mem::take(&mut may_change_quorums) {
                     return;
                 }
@@ -395,7 +408,7 @@ impl Node {
                 continue;
             };
             match effect {
-                Effect::Send { to, bytes } => statements::send_consensus(&mut self.cx, to, bytes),
+                Effect::Send { to, bytes } => outgoing.push(to, bytes),
                 Effect::Truncated { from } => {
                     may_change_quorums = true;
                     self.on_truncated(from);

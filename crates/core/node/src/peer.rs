@@ -3,12 +3,13 @@
 //! Consensus messages are opaque here. [`synod_consensus`] checks them.
 
 pub mod batch;
+pub mod relayed;
 
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use synod_consensus::{Promise, Summary};
-use synod_crypto::{SALT_SIZE, SessionKeys};
+use synod_crypto::{SALT_SIZE, SessionKeys, Signature};
 use synod_governance::entries::Lease;
 use synod_ledger::Tip;
 use synod_link::Lane;
@@ -17,12 +18,13 @@ use synod_threshold::SealedShare;
 use synod_types::codec::DecodeReason;
 use synod_types::codec::field::{Blob, FieldCodec, ListOf};
 use synod_types::{
-    Decode, DecodeError, Decoder, Digest, Encode, Encoder, LogIndex, NodeId, Seqno, Time, TxId, View, encode_fields,
-    limits,
+    ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, LogIndex, NodeId, Seqno, Time, TxId, View,
+    encode_fields, limits,
 };
-use synod_worker::Reply;
+use synod_worker::{Reply, SPECULATION_BYTES_MAX};
 
 use crate::peer::batch::FORWARDED_MAX;
+use crate::peer::relayed::Relayed;
 use crate::types::{Answer, ClientRequest, Refusal, Response, SessionValidity};
 
 /// A message from one node to another.
@@ -34,6 +36,10 @@ pub enum PeerMessage {
     Forward(Vec<ClientRequest>),
     /// Like [`PeerMessage::Forward`], with [light](crate::requests::priority) writes. From protocol 4 on.
     ForwardLight(Vec<ClientRequest>),
+    /// A forwarded write with speculations. From protocol 5 on.
+    ForwardSpeculated(Box<SpeculatedRequest>),
+    /// The leader has not used most speculations of a request of this actor. From protocol 5 on.
+    Conflict(ActorId),
     /// Responses to forwarded writes.
     ForwardReply(Vec<Response>),
     /// A restarted node asks what the peer remembers of it.
@@ -79,6 +85,8 @@ pub enum PeerMessage {
     Challenge(Box<Lease>),
     /// The time of the sender's system clock: see [`crate::clocks`].
     HostTime(Time),
+    /// A message of another node, or for other nodes. From protocol 5 on.
+    Relayed(Relayed),
 }
 
 /// A message of the engine, with what [`crate::accountability::statements`] checks.
@@ -97,6 +105,23 @@ impl ConsensusMessage {
     pub const fn bare(bytes: Bytes) -> Self {
         Self { chain: None, vote: None, bytes }
     }
+}
+
+/// A request with speculations.
+#[derive(Clone, PartialEq, Eq)]
+pub struct SpeculatedRequest {
+    /// Whether it is [light](crate::requests::priority).
+    pub is_light: bool,
+    /// The request, whose own encoding has no speculations.
+    pub request: ClientRequest,
+    /// They travel here.
+    pub speculations: Vec<Bytes>,
+    /// The follower's signature of the [`Computation`](synod_misbehaviour::Computation).
+    pub signature: Signature,
+}
+
+encode_fields! {
+    SpeculatedRequest { is_light, request, speculations: ListOf(limits::REQUEST_CALLS_MAX, Blob(SPECULATION_BYTES_MAX)), signature }
 }
 
 /// A signed acknowledgement.
@@ -131,6 +156,11 @@ impl Encode for PeerMessage {
                 2u8.encode(out);
                 out.list(responses);
             }
+            Self::ForwardSpeculated(request) => {
+                19u8.encode(out);
+                request.encode(out);
+            }
+            Self::Conflict(actor) => (20u8, *actor).encode(out),
             Self::Resume => 3u8.encode(out),
             Self::Remembered { promise, known_nodes } => {
                 match known_nodes.commit_size {
@@ -188,6 +218,10 @@ impl Encode for PeerMessage {
                 15u8.encode(out);
                 time.encode(out);
             }
+            Self::Relayed(relayed) => {
+                18u8.encode(out);
+                relayed.encode(out);
+            }
             Self::Proof(proof) => {
                 13u8.encode(out);
                 proof.encode(out);
@@ -205,8 +239,25 @@ impl PeerMessage {
             // A response follows the block that it reports, so that the client can read its write at once.
             Self::Forward(_) | Self::ForwardReply(_) => Lane::Bulk,
             Self::ForwardLight(_) => Lane::Light,
+            Self::ForwardSpeculated(request) if request.is_light => Lane::Light,
+            Self::ForwardSpeculated(_) => Lane::Bulk,
+            Self::Relayed(relayed) => relayed.lane,
             _ => Lane::Control,
         }
+    }
+
+    /// Whether other nodes may pass the message on. They can read, drop and repeat it, so it must contain no keys.
+    pub const fn may_be_relayed(&self) -> bool {
+        matches!(
+            self,
+            Self::Consensus(_)
+                | Self::Forward(_)
+                | Self::ForwardLight(_)
+                | Self::ForwardSpeculated(_)
+                | Self::Conflict(_)
+                | Self::ForwardReply(_)
+                | Self::Challenge(_)
+        )
     }
 
     /// Decodes a message. A consensus message stays a slice of `bytes`.
@@ -257,6 +308,9 @@ impl PeerMessage {
             14 => Self::Challenge(Box::new(Decode::decode(&mut input)?)),
             15 => Self::HostTime(Time::decode(&mut input)?),
             16 => Self::ForwardLight(input.reading("forwarded requests").list(FORWARDED_MAX)?),
+            18 => return Relayed::decode(&mut input, bytes).map(Self::Relayed),
+            19 => Self::ForwardSpeculated(Box::new(Decode::decode(&mut input)?)),
+            20 => Self::Conflict(ActorId::decode(&mut input)?),
             _ => return Err(input.error(DecodeReason::ValueNotAllowed)),
         };
         input.finish()?;
@@ -276,17 +330,18 @@ encode_fields! {
         request_id,
         adapter,
         calls: ListOf(limits::REQUEST_CALLS_MAX, Blob(limits::PEER_MESSAGE_BYTES_MAX)),
+        speculations: NotSent,
     }
 }
 
-/// A number that stays on its node. Peers decode 0.
+/// A field that is left out. Peers decode its default.
 struct NotSent;
 
-impl FieldCodec<u64> for NotSent {
-    fn encode(&self, _: &u64, _: &mut Encoder) {}
+impl<T: Default> FieldCodec<T> for NotSent {
+    fn encode(&self, _: &T, _: &mut Encoder) {}
 
-    fn decode(&self, _: &mut Decoder<'_>) -> Result<u64, DecodeError> {
-        Ok(0)
+    fn decode(&self, _: &mut Decoder<'_>) -> Result<T, DecodeError> {
+        Ok(T::default())
     }
 }
 
@@ -368,6 +423,7 @@ impl Prefix {
 mod tests {
     use synod_types::{ActorId, AdapterId, Epoch, NodeId, RequestId, View};
 
+    use super::relayed::Hop;
     use super::*;
 
     fn messages() -> Vec<PeerMessage> {
@@ -379,6 +435,7 @@ mod tests {
             request_id: RequestId([2; 16]),
             adapter: AdapterId(1),
             calls: vec![Bytes::from_static(b"a"), Bytes::new()],
+            speculations: Vec::new(),
         };
         let answer = Answer { txid: "2.14".parse().unwrap(), replies: vec![Reply::text(200, "done").with_writes()] };
         let (entry, key) = (synod_misbehaviour::EntryRef::default(), synod_crypto::NodeKey::from_seed(&[1; 32]));
@@ -392,7 +449,23 @@ mod tests {
                 vote: Some(Box::new(vote)),
                 bytes: Bytes::from_static(b"engine"),
             }),
-            PeerMessage::Forward(vec![request]),
+            PeerMessage::Relayed(Relayed {
+                origin: NodeId(1),
+                lane: Lane::Bulk,
+                hops: vec![
+                    Hop { node: NodeId(2), below: 1, tag: None },
+                    Hop { node: NodeId(3), below: 0, tag: Some([6; 16]) },
+                ],
+                message: Bytes::from_static(b"message"),
+            }),
+            PeerMessage::Forward(vec![request.clone()]),
+            PeerMessage::ForwardSpeculated(Box::new(SpeculatedRequest {
+                is_light: true,
+                request,
+                speculations: vec![Bytes::from_static(b"result"), Bytes::new()],
+                signature: Signature([5; 64]),
+            })),
+            PeerMessage::Conflict(ActorId([1; 32])),
             PeerMessage::ForwardReply(vec![
                 Response { token: 7, result: Ok(answer) },
                 Response { token: 8, result: Err(Refusal::TooManyPending) },
@@ -431,7 +504,8 @@ mod tests {
 
     #[test]
     fn a_cut_or_lengthened_message_is_refused() {
-        for message in messages().into_iter().skip(1) {
+        // The first two end with another message, of any size.
+        for message in messages().into_iter().skip(2) {
             let whole = message.to_bytes();
             for size in 0..whole.len() {
                 assert!(PeerMessage::from_bytes(&whole[..size].to_vec().into()).is_err(), "{message:?} cut to {size}");

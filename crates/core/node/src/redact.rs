@@ -66,6 +66,7 @@ impl fmt::Debug for Action {
                 f.debug_struct("StateCompared").field("index", index).field("is_equal", is_equal).finish()
             }
             Self::Worker(message) => f.debug_tuple("Worker").field(message).finish(),
+            Self::Conflict(_) => f.write_str("Conflict"),
             Self::Respond(responses) => f.debug_tuple("Respond").field(responses).finish(),
             Self::Reauthenticate(requests) => f.debug_tuple("Reauthenticate").field(requests).finish(),
             Self::Answer { token, result } => {
@@ -106,6 +107,11 @@ impl fmt::Debug for PeerMessage {
             Self::Forward(requests) => f.debug_tuple("Forward").field(requests).finish(),
             Self::ForwardLight(requests) => f.debug_tuple("ForwardLight").field(requests).finish(),
             Self::ForwardReply(responses) => f.debug_tuple("ForwardReply").field(responses).finish(),
+            Self::Relayed(relayed) => f.debug_tuple("Relayed").field(&relayed.origin).finish(),
+            Self::ForwardSpeculated(speculated) => {
+                f.debug_tuple("ForwardSpeculated").field(&speculated.request).finish()
+            }
+            Self::Conflict(_) => f.write_str("Conflict"),
             Self::Resume => f.write_str("Resume"),
             Self::Remembered { promise, known_nodes } => {
                 f.debug_tuple("Remembered").field(promise).field(known_nodes).finish()
@@ -178,6 +184,7 @@ mod tests {
             request_id: RequestId(*marker.first_chunk().unwrap()),
             adapter: AdapterId(0),
             calls: vec![content()],
+            speculations: Vec::new(),
         };
         let response = Response {
             token: 1,

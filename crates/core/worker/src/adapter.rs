@@ -5,6 +5,8 @@
 //! gets the reply of the only call, or the combined reply from [`Frontend::finish`]. Reads need no ordering:
 //! [`Frontend::read`] uses a committed snapshot on the node that received the request.
 
+mod speculation;
+
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -13,6 +15,8 @@ use synod_types::codec::DecodeReason;
 use synod_types::{
     ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, Seqno, Time, View, encode_variants, limits,
 };
+
+pub use self::speculation::{Speculation, SpeculationContext};
 
 /// The ordered part of a ledger protocol. One value lives in each node's worker.
 ///
@@ -72,6 +76,20 @@ pub trait Adapter: Send {
     /// Executes a call. Its writes through `tx` are kept if [`Reply::writes`] is set.
     fn execute(&mut self, tx: &mut Tx<'_>, context: &CallContext<'_>, input: &[u8]) -> Reply;
 
+    /// Finishes a call in place of [`Adapter::execute`]. The reads of its [speculation](Frontend::speculate) hold, and `tx` has the
+    /// writes. Add what depends on the block or the seqno. With `None`, the worker drops `tx` and executes the call.
+    ///
+    /// The result must be that of [`Adapter::execute`], to the byte. A broken follower can forge each call that this accepts.
+    fn complete(
+        &mut self,
+        _tx: &mut Tx<'_>,
+        _context: &CallContext<'_>,
+        _input: &[u8],
+        _reply: Reply,
+    ) -> Option<Reply> {
+        None
+    }
+
     /// Ends a block in which at least one call of this adapter wrote. The writes become part of the adapter's last
     /// transaction.
     fn close(&mut self, _tx: &mut Tx<'_>, _block: &BlockEnv) {}
@@ -93,6 +111,20 @@ pub trait Frontend: Send + Sync {
 
     /// Answers the query of a [`Plan::Read`] on a committed snapshot.
     fn read(&self, state: &State, actor: &ActorFacts, query: &[u8]) -> Reply;
+
+    /// Whether [`Frontend::speculate`] is worth a try for this call, if only results with at least `gas_min` are used. Must be quick.
+    fn may_speculate(&self, _input: &[u8], _gas_min: u64) -> bool {
+        false
+    }
+
+    /// Executes a call on a follower's committed snapshot, in a [recording](Tx::recording) transaction. `None` leaves the call to the
+    /// leader, as any refusal should.
+    ///
+    /// The result may depend only on the input, the actor, the recorded reads, and what [`Adapter::complete`] checks. Otherwise honest
+    /// followers get accused.
+    fn speculate(&self, _state: &State, _context: &SpeculationContext, _input: &[u8]) -> Option<Speculation> {
+        None
+    }
 
     /// Calls that the adapter schedules itself, based on a committed snapshot. The leader asks several times a
     /// second, on the thread that serves the sessions, and orders the calls like those of requests. A call may be

@@ -8,11 +8,11 @@ use std::collections::BTreeMap;
 
 use synod_kv::{EncodedWriteSet, State, Tx, WriteSet};
 use synod_types::limits::{BLOCK_BYTES_MAX, REQUEST_BODY_BYTES_MAX};
-use synod_types::{ActorId, Seqno};
+use synod_types::{ActorId, Decode, Seqno};
 
 use crate::failure::{AdapterFailed, guard};
 use crate::usage::Usage;
-use crate::{Adapter, AdapterKit, BlockEnv, Call, CallContext, Executed, Outcome, Reply};
+use crate::{Adapter, AdapterKit, BlockEnv, Call, CallContext, Executed, Outcome, Reply, Speculation, Speculations};
 
 /// The maximum size of a call's writes and reply together, in bytes: the largest value and its overhead.
 pub const CALL_BYTES_MAX: usize = 10 << 20;
@@ -78,6 +78,9 @@ pub struct Block<'w> {
     next: Seqno,
     used: Used,
     usage: Usage<'w>,
+    speculations: &'w Speculations,
+    /// The places of the transactions that were completed.
+    completed: Vec<u32>,
 }
 
 /// The resources that calls have used.
@@ -106,9 +109,32 @@ struct Done {
 }
 
 impl<'w> Block<'w> {
-    pub fn new(env: BlockEnv, usage: Usage<'w>, tip: &'w mut State, slots: &'w mut [Slot]) -> Self {
+    pub fn new(
+        env: BlockEnv,
+        speculations: &'w Speculations,
+        usage: Usage<'w>,
+        tip: &'w mut State,
+        slots: &'w mut [Slot],
+    ) -> Self {
         let opened = slots.iter().map(|_| None).collect();
-        Self { env, tip, slots, opened, done: Vec::new(), next: env.first_seqno, used: Used::default(), usage }
+        let (done, completed) = (Vec::new(), Vec::new());
+        Self {
+            env,
+            tip,
+            slots,
+            opened,
+            done,
+            next: env.first_seqno,
+            used: Used::default(),
+            usage,
+            speculations,
+            completed,
+        }
+    }
+
+    /// Removes the places of the transactions whose speculations were used.
+    pub fn take_completed(&mut self) -> Vec<u32> {
+        std::mem::take(&mut self.completed)
     }
 
     /// Whether further requests have to wait for the next block.
@@ -143,10 +169,21 @@ impl<'w> Block<'w> {
         }
         let opened = self.opened[place].as_mut().expect("it was just opened");
 
-        let mut tx = Tx::resume(self.tip, opened.pending.clone());
+        let begin = || Tx::resume(self.tip, opened.pending.clone());
+        let speculation = self.speculations.0.get(self.done.len()).filter(|encoded| !encoded.is_empty());
+        let mut is_completed = false;
         let context = CallContext { block: &self.env, seqno: self.next, actor: &call.actor, request_gas };
         let (reply, writes) = guard(|| {
-            let reply = slot.adapter.execute(&mut tx, &context, &call.input);
+            let (adapter, mut tx) = (&mut *slot.adapter, begin());
+            let completed = speculation.and_then(|encoded| {
+                let reply = complete((slot.name, adapter), &mut tx, &context, &call.input, encoded);
+                if reply.is_none() {
+                    tx = begin();
+                }
+                reply
+            });
+            is_completed = completed.is_some();
+            let reply = completed.unwrap_or_else(|| adapter.execute(&mut tx, &context, &call.input));
             let writes = (reply.writes && tx.has_written()).then(|| tx.into_write_set());
             writes.iter().for_each(|writes| assert_own(slot.name, writes));
             (reply, writes.as_ref().map(EncodedWriteSet::from))
@@ -169,6 +206,7 @@ impl<'w> Block<'w> {
         self.used.bytes += call.input.len() + size + CALL_BYTES_FRAME;
         let writes = writes.map(|writes| {
             opened.pending = WriteSet::default();
+            self.completed.extend(u32::try_from(self.done.len()).ok().filter(|_| is_completed));
             opened.last_writing = Some((self.done.len(), call.actor.id));
             *opened.written.entry(call.actor.id).or_default() += written;
             self.usage.apply(self.tip, &call.actor.id, &writes, self.next);
@@ -222,6 +260,29 @@ impl Done {
     }
 }
 
+/// Completes a call with the encoded speculation of another node. `None` if the call must be executed, without `tx`.
+fn complete(
+    (name, adapter): (&str, &mut dyn Adapter),
+    tx: &mut Tx<'_>,
+    context: &CallContext<'_>,
+    input: &[u8],
+    encoded: &[u8],
+) -> Option<Reply> {
+    let Speculation { reads, writes, reply } = Speculation::from_bytes(encoded).ok()?;
+    // Only a transaction leaves a record that others can check.
+    let is_checkable = reply.writes && !writes.is_empty();
+    if !(is_checkable && reply.gas <= CALL_GAS_MAX && is_own(name, &writes) && reads.holds(tx)) {
+        return None;
+    }
+    for (map, key, value) in writes.iter() {
+        match value {
+            Some(value) => tx.put(map, key.clone(), value.clone()),
+            None => tx.remove(map, key.clone()),
+        }
+    }
+    adapter.complete(tx, context, input, reply)
+}
+
 /// Adds the writes of a closing block to those of its last transaction.
 fn merge(writes: &mut EncodedWriteSet, later: WriteSet) {
     let mut merged = WriteSet::from(&*writes);
@@ -245,10 +306,12 @@ pub fn failed(calls: usize) -> impl Iterator<Item = Outcome> {
 
 /// Asserts that an adapter wrote only to its own maps.
 pub fn assert_own(adapter: &str, writes: &WriteSet) {
-    for map in writes.maps() {
-        let own = map.as_str().strip_prefix(adapter).is_some_and(|rest| rest.starts_with('.'));
-        assert!(own, "adapter {adapter} wrote to {map}, which does not start with its name and a dot");
-    }
+    assert!(is_own(adapter, writes), "adapter {adapter} wrote to a map that does not start with its name and a dot");
+}
+
+/// Whether all `writes` go to the maps of `adapter`.
+fn is_own(adapter: &str, writes: &WriteSet) -> bool {
+    writes.maps().all(|map| map.as_str().strip_prefix(adapter).is_some_and(|rest| rest.starts_with('.')))
 }
 
 const ADAPTER_FAILED: &str = r#"{"error":{"code":"AdapterFailed","message":"the adapter failed, and the request had no effect","hint":"report this to the adapter's developers; a retry will not help"}}"#;

@@ -18,18 +18,19 @@ mod redact;
 mod reexecutor;
 mod settings;
 mod snapshot;
+mod speculation;
 mod usage;
 mod wire;
 mod worker;
 
 pub use adapter::{
     ActorFacts, ActorKind, Adapter, AdapterKit, BlockEnv, CallContext, ContentType, Due, Frontend, Method, Plan, Reply,
-    Request, SetupError, Then,
+    Request, SetupError, Speculation, SpeculationContext, Then,
 };
 pub use block::{
     BLOCK_BYTES_FULL, BLOCK_GAS_FULL, CALL_BYTES_MAX, CALL_GAS, CALL_GAS_MAX, REQUEST_BYTES_MAX, REQUEST_GAS_FULL,
 };
-pub use message::{Apply, Call, Execute, Executed, Outcome, ToWorker};
+pub use message::{Apply, Call, Execute, Executed, Outcome, Speculations, ToWorker};
 pub use migrated::mark_migrated;
 pub use names::ActorNames;
 pub use reader::{Committed, Reader};
@@ -37,5 +38,6 @@ pub use readers::{Group, Readers, may_read};
 pub use reexecutor::{Inconclusive, Reexecutor};
 pub use settings::{AdapterSettings, Configure, DecidedSettings, SettingsRefused};
 pub use snapshot::WorkerSnapshot;
+pub use speculation::SPECULATION_BYTES_MAX;
 pub use usage::{state_used, state_used_by};
 pub use worker::{KEPT_STATES_MAX, Worker};

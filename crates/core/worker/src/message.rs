@@ -31,7 +31,13 @@ pub enum ToWorker {
     },
     /// Keeps the committed state for [`crate::Worker::snapshot_at`]. The worker keeps the last [`crate::KEPT_STATES_MAX`] ones.
     Keep,
+    /// Like [`ToWorker::Execute`], with what followers have computed for some calls.
+    Complete(Execute, Speculations),
 }
+
+/// Encoded [speculations](crate::Speculation), by the place of their call. Calls with empty bytes, or beyond the end, have none.
+#[derive(Clone, Default)]
+pub struct Speculations(pub Vec<Bytes>);
 
 /// Requests to execute on the tip, in order, as one block.
 /// Once the block is full ([`crate::BLOCK_GAS_FULL`], [`crate::BLOCK_BYTES_FULL`]), the worker starts no further

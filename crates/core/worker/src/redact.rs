@@ -8,7 +8,7 @@ use synod_types::{ByteCount, redacted_debug};
 
 use crate::{
     ActorFacts, AdapterSettings, Apply, BlockEnv, Call, DecidedSettings, Due, Outcome, Plan, Reply, Request,
-    SettingsRefused, Then, WorkerSnapshot,
+    SettingsRefused, SpeculationContext, Speculations, Then, WorkerSnapshot,
 };
 
 impl fmt::Debug for Plan {
@@ -44,6 +44,8 @@ redacted_debug! {
     Reply { status, content_type, body: ByteCount::of, writes }
     Request<'_> { method, path: ByteCount::of, query: ByteCount::of, body: ByteCount::of }
     SettingsRefused { decided_at, reason: ByteCount::of }
+    Speculations {}
+    SpeculationContext { now, gas_min }
     WorkerSnapshot { seqno }
 }
 

@@ -9,7 +9,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use synod_kv::{DiskMaps, HistoryError, Key, MapName, ReadBudget, Value};
 use synod_types::{Seqno, TxId};
 
-use crate::{AdapterKit, Apply, BlockEnv, Call, Configure, Outcome, ToWorker, Worker, WorkerSnapshot, migrated};
+use crate::{
+    AdapterKit, Apply, BlockEnv, Call, Configure, Outcome, Speculations, ToWorker, Worker, WorkerSnapshot, migrated,
+};
 
 /// A worker with its own copy of a state. Executions do not change that state: only [`Reexecutor::apply`] does.
 pub struct Reexecutor {
@@ -62,13 +64,31 @@ impl Reexecutor {
     /// # Panics
     /// If the block does not follow the state.
     pub fn execute(&mut self, env: BlockEnv, calls: &[Call]) -> Result<Vec<Outcome>, Inconclusive> {
+        self.complete(env, calls, &Speculations::default())
+    }
+
+    /// Like [`Self::execute`], but uses `speculations` as a leader does.
+    ///
+    /// # Errors
+    /// If the outcomes may differ from those of a correct leader.
+    ///
+    /// # Panics
+    /// If the block does not follow the state.
+    pub fn complete(
+        &mut self,
+        env: BlockEnv,
+        calls: &[Call],
+        speculations: &Speculations,
+    ) -> Result<Vec<Outcome>, Inconclusive> {
         if self.is_migrated(TxId::new(env.view, env.first_seqno)) {
             return Err(Inconclusive::NotRepeatable);
         }
         match self.worker.are_repeatable(calls) {
             None => Ok(Vec::new()),
             Some(false) => Err(Inconclusive::NotRepeatable),
-            Some(true) => self.without_effect(|worker| worker.execute_unlimited(env, calls).unwrap_or_default()),
+            Some(true) => {
+                self.without_effect(|worker| worker.execute_unlimited(env, calls, speculations).unwrap_or_default())
+            }
         }
     }
 

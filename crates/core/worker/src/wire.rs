@@ -5,6 +5,7 @@ use synod_types::{ActorId, Decode, DecodeError, Decoder, Encode, Encoder, Seqno,
 
 use crate::{
     ActorFacts, ActorKind, Apply, BlockEnv, Call, Configure, Due, Execute, Inconclusive, Method, Outcome, Reply,
+    SpeculationContext, Speculations,
 };
 
 /// The size of the whole message is the only limit.
@@ -24,6 +25,8 @@ encode_fields! {
     Due { actor, call: SharedBlob(ANY) }
     Execute { env, calls: List(ANY), requests: ListOf(ANY, Count), state_quota }
     Outcome as "outcome" { write_set: Optional(SharedBlob(ANY)), claims, reply: WithGas }
+    Speculations { 0: ListOf(ANY, SharedBlob(ANY)) }
+    SpeculationContext { actor, now, gas_min }
 }
 
 impl Encode for Apply {
@@ -58,8 +61,8 @@ impl FieldCodec<usize> for Count {
     }
 }
 
-/// The ledger's encoding of a reply has no gas.
-struct WithGas;
+/// The ledger's encoding of a reply has no gas. A [`Speculation`](crate::Speculation) is stored with this one.
+pub struct WithGas;
 
 impl FieldCodec<Reply> for WithGas {
     fn encode(&self, reply: &Reply, out: &mut Encoder) {

@@ -11,7 +11,7 @@ use crate::failure::{AdapterFailed, guard};
 use crate::usage::{Payers, Usage};
 use crate::{
     AdapterKit, AdapterSettings, Apply, BlockEnv, Call, Committed, Configure, Execute, Executed, Outcome, Reader,
-    SetupError, ToWorker, WorkerSnapshot, settings,
+    SetupError, Speculations, ToWorker, WorkerSnapshot, settings,
 };
 
 /// Holds the adapters and their maps.
@@ -26,6 +26,7 @@ pub struct Worker {
     payers: Payers,
     /// Earlier committed states, oldest first.
     kept: VecDeque<(Seqno, State)>,
+    completed: Vec<u32>,
 }
 
 /// How many earlier states a worker keeps. The newest one may be only a moment old.
@@ -43,6 +44,7 @@ impl Worker {
             reader: Reader::new(adapters),
             payers: Payers::default(),
             kept: VecDeque::new(),
+            completed: Vec::new(),
         }
     }
 
@@ -66,14 +68,19 @@ impl Worker {
         Ok(genesis)
     }
 
-    /// Handles a message. Only [`ToWorker::Execute`] and [`ToWorker::Configure`] have a response.
+    /// Handles a message. Only [`ToWorker::Execute`], [`ToWorker::Complete`] and [`ToWorker::Configure`] have a response.
     ///
     /// # Panics
     /// If the message is invalid. A panic of an adapter only fails a request.
     pub fn handle(&mut self, message: ToWorker) -> Option<Executed> {
         match message {
             ToWorker::Restore(snapshot) => self.restore(snapshot),
-            ToWorker::Execute(execute) => return Some(self.execute(&execute)),
+            ToWorker::Execute(execute) => return Some(self.execute(&execute, &Speculations::default())),
+            ToWorker::Complete(execute, speculations) => {
+                // No node could check a block with an unrepeatable call.
+                let checkable = Some(speculations).filter(|_| self.are_repeatable(&execute.calls) == Some(true));
+                return Some(self.execute(&execute, &checkable.unwrap_or_default()));
+            }
             ToWorker::Configure(configure) => return Some(self.configure(&configure, settings::try_settings)),
             ToWorker::Apply(apply) => self.apply(&apply),
             ToWorker::Truncate { to } => self.layers.truncate(to),
@@ -81,6 +88,11 @@ impl Worker {
             ToWorker::Keep => self.keep(),
         }
         None
+    }
+
+    /// After a response: removes the places of the transactions in it whose speculations were used, ascending.
+    pub fn take_completed(&mut self) -> Vec<u32> {
+        std::mem::take(&mut self.completed)
     }
 
     /// A reader for other threads.
@@ -105,11 +117,11 @@ impl Worker {
 
     /// Executes requests. If an adapter fails, starts again without the failing request, so that other requests are not
     /// affected. The first attempt was not visible outside the worker.
-    fn execute(&mut self, execute: &Execute) -> Executed {
+    fn execute(&mut self, execute: &Execute, speculations: &Speculations) -> Executed {
         self.assert_next(execute.env.first_seqno);
         let (mut count, mut refused) = (execute.requests.len(), 0);
         loop {
-            let place = match self.attempt(execute, count) {
+            let place = match self.attempt(execute, speculations, count) {
                 Ok(mut executed) => {
                     // With a new adapter, the earlier requests may use more gas and fill the block. The failing request
                     // then waits as well.
@@ -135,16 +147,18 @@ impl Worker {
     fn attempt(
         &mut self,
         Execute { env, calls, requests, state_quota }: &Execute,
+        speculations: &Speculations,
         count: usize,
     ) -> Result<Executed, Failed> {
-        let mut block =
-            Block::new(*env, Usage::new(*state_quota, &mut self.payers), self.layers.tip_mut(), &mut self.slots);
+        let usage = Usage::new(*state_quota, &mut self.payers);
+        let mut block = Block::new(*env, speculations, usage, self.layers.tip_mut(), &mut self.slots);
         let (mut calls, mut begun) = (&calls[..], 0);
         while begun < count && !block.is_full() {
             let (request, rest) = calls.split_at(requests[begun]);
             block.request(request).map_err(|AdapterFailed| Failed::Request(begun))?;
             (calls, begun) = (rest, begun + 1);
         }
+        self.completed = block.take_completed();
         let (executed, last) = block.close().map_err(|AdapterFailed| Failed::Closing { requests: begun })?;
         if let Some(last) = last {
             self.layers.push(last);
@@ -230,9 +244,15 @@ impl Worker {
     }
 
     /// Executes all `calls` on the tip, without budgets and quotas, and adds no layer. `None` if an adapter fails.
-    pub(crate) fn execute_unlimited(&mut self, env: BlockEnv, calls: &[Call]) -> Option<Vec<Outcome>> {
+    pub(crate) fn execute_unlimited(
+        &mut self,
+        env: BlockEnv,
+        calls: &[Call],
+        speculations: &Speculations,
+    ) -> Option<Vec<Outcome>> {
         self.assert_next(env.first_seqno);
-        let mut block = Block::new(env, Usage::new(u64::MAX, &mut self.payers), self.layers.tip_mut(), &mut self.slots);
+        let usage = Usage::new(u64::MAX, &mut self.payers);
+        let mut block = Block::new(env, speculations, usage, self.layers.tip_mut(), &mut self.slots);
         let executed = calls.chunks(1).try_for_each(|call| block.request(call)).and_then(|()| block.close());
         if executed.is_err() {
             self.slots.iter_mut().for_each(Slot::renew);

@@ -58,7 +58,7 @@ pub fn reply(service: &Service, worker: &WorkerFigures, valid_until: Time) -> Re
         ),
         gauge("synod_clock_timestamp_seconds", "This node's time.", service.committed.calendar.now().seconds()),
         gauge("synod_nodes", "Nodes in the node list.", nodes.len() as u64),
-        gauge("synod_voters", "Nodes in the node list that are no validators.", voters as u64),
+        gauge("synod_voters", "Nodes in the node list that vote.", voters as u64),
         gauge(
             "synod_election_quorum",
             "The voters that it takes to elect a leader.",

@@ -1,6 +1,7 @@
 //! The link from client sessions to the node: writes and queries go to the manager thread, and their results come back.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use synod_node::{Answer, ClientRequest, Event as NodeEvent, Query, QueryAnswer, Refusal, Response};
 use synod_transport::{Calls, Kept, Lock, ManagerPort};
@@ -32,6 +33,8 @@ pub struct NodeLink {
     queries: Queries,
     read_indexes: Lock<ReadIndexes>,
     leads: watch::Sender<bool>,
+    /// [`u64::MAX`] for none.
+    speculation_gas_min: AtomicU64,
 }
 
 /// Linearizable reads share read-index queries. One query is in flight at a time. Later reads wait for the next one,
@@ -54,6 +57,7 @@ impl NodeLink {
             queries: Queries::default(),
             read_indexes: Lock::default(),
             leads: watch::Sender::new(false),
+            speculation_gas_min: AtomicU64::new(u64::MAX),
         }
     }
 
@@ -77,6 +81,16 @@ impl NodeLink {
     /// Sets whether this node is the leader.
     pub fn set_leads(&self, leads: bool) {
         self.leads.send_if_modified(|led| std::mem::replace(led, leads) != leads);
+    }
+
+    /// Sets [`synod_node::Node::speculation_gas_min`].
+    pub fn set_speculation_gas_min(&self, gas: Option<u64>) {
+        self.speculation_gas_min.store(gas.unwrap_or(u64::MAX), Ordering::Relaxed);
+    }
+
+    /// The least gas of the calls on which sessions speculate, if they do.
+    pub(crate) fn speculation_gas_min(&self) -> Option<u64> {
+        Some(self.speculation_gas_min.load(Ordering::Relaxed)).filter(|gas| *gas != u64::MAX)
     }
 
     /// Queries the node.

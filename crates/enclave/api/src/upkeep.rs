@@ -44,6 +44,7 @@ fn request((adapter, Due { actor, call }): (AdapterId, Due), ids: &mut RequestId
         request_id: ids.next_id(),
         adapter,
         calls: vec![call],
+        speculations: Vec::new(),
     }
 }
 

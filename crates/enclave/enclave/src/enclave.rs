@@ -342,7 +342,8 @@ fn resume(
     let adapters = start.governance_tables().adapters().to_vec();
     adapters_named(&setup.adapters, adapters.iter().map(String::as_str))?;
     let results = manager.clone();
-    let handle = WorkerHandle::new(adapters, move |executed| results.event(Event::Executed(executed)));
+    let handle =
+        WorkerHandle::new(adapters, move |executed, completed| results.event(Event::Executed(executed, completed)));
     let mut worker =
         supervisor::launch(&setup.launcher, &handle, setup.snapshots.as_ref()).map_err(EnclaveError::Worker)?;
     keys.copy.set_history(handle.clone());

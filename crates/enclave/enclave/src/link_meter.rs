@@ -19,8 +19,8 @@ impl LinkMeter {
         Self { at: Instant::now(), sent_bytes: BTreeMap::new() }
     }
 
-    /// Updates `shown`, if that is due.
-    pub fn measure(&mut self, node: &Node, peers: &Peers, shown: &Links) {
+    /// Updates `shown` and tells `node` the round trips, if that is due.
+    pub fn measure(&mut self, node: &mut Node, peers: &Peers, shown: &Links) {
         let passed = self.at.elapsed();
         if passed < MEASURE_EVERY {
             return;
@@ -34,7 +34,11 @@ impl LinkMeter {
             let sent_bytes_per_second = (since.unwrap_or(figures.sent_bytes) as f64 / passed.as_secs_f64()) as u64;
             Some(Link { peer, round_trip: figures.round_trip, sent_bytes_per_second, lag_entries })
         };
-        shown.set(node.lags().filter_map(link).collect());
+        let links: Vec<_> = node.lags().filter_map(link).collect();
+        for (peer, round_trip) in links.iter().filter_map(|link| Some((link.peer, link.round_trip?))) {
+            node.note_round_trip(peer, round_trip);
+        }
+        shown.set(links);
     }
 }
 

@@ -77,7 +77,7 @@ impl Manager {
                 self.node.add_entropy(synod_crypto::random_bytes());
                 reseeded = Instant::now();
             }
-            link_meter.measure(&self.node, &self.peers, &self.service.telemetry.links);
+            link_meter.measure(&mut self.node, &self.peers, &self.service.telemetry.links);
             let mut requests = Vec::new();
             let mut others = Vec::new();
             let rest = std::iter::from_fn(|| inbox.try_recv().ok()).take(MESSAGES_AT_ONCE);
@@ -141,7 +141,10 @@ impl Manager {
         };
         match &event {
             Event::Persisted(ticket) => observe_ended(&mut timings.syncing, *ticket, &metrics.sync),
-            Event::Executed(_) => timings.executed(|time| metrics.execute.observe(time)),
+            Event::Executed(_, completed) => {
+                timings.executed(|time| metrics.execute.observe(time));
+                metrics.completed.add(completed.len() as u64);
+            }
             Event::FreeSpace(space) => {
                 metrics.disk_low.set(space.disk_low.into());
                 metrics.memory_low.set(space.memory_low.into());
@@ -178,7 +181,7 @@ impl Manager {
                 Action::Report(report) => self.tell_operator(report),
                 Action::Worker(message) => {
                     let calls = match &message {
-                        ToWorker::Execute(execute) => Some(execute.calls.len()),
+                        ToWorker::Execute(execute) | ToWorker::Complete(execute, _) => Some(execute.calls.len()),
                         ToWorker::Configure(_) => Some(0),
                         _ => None,
                     };
@@ -192,6 +195,7 @@ impl Manager {
                 Action::Restored(_) => unreachable!("a running node continues from its own state"),
                 Action::Respond(more) if responses.is_empty() => responses = more,
                 Action::Respond(more) => responses.extend(more),
+                Action::Conflict(actor) => self.service.admission.worker_turns.note_conflict(&actor),
                 Action::Reauthenticate(requests) => self.to_sessions(ToSessions::Reauthenticate(requests)),
                 Action::Answer { token, result } => self.to_sessions(ToSessions::Answer { token, result }),
                 Action::Committed { txid, .. } => {
@@ -260,6 +264,7 @@ impl Manager {
         let (status, metrics) = (self.node.status(), &self.service.telemetry.metrics);
         let is_leader = status.role == Role::Leader;
         self.service.node.set_leads(is_leader);
+        self.service.node.set_speculation_gas_min(self.node.speculation_gas_min());
         metrics.set_status(&status);
         // A follower forwards requests and executes none.
         timings.keep_waiting(if is_leader { self.node.waiting_calls() as u64 } else { 0 });
@@ -430,6 +435,7 @@ mod tests {
             request_id,
             adapter,
             calls: vec![Bytes::new()],
+            speculations: Vec::new(),
         };
         vec![request; count]
     }

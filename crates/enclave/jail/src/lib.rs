@@ -35,5 +35,6 @@ pub use handle::{
 };
 pub use protocol::queries::{
     BRIEF_WAIT_MAX, Effort, EncodedRequest, Finish, Health, MissingPayloads, Planned, QUICK_REPLY_BYTES_MAX, Usage,
+    Wants,
 };
 pub use worker::{is_worker_process, run_worker_process};

@@ -31,7 +31,7 @@ const LEADER_PAUSE: u64 = 100_000;
 const CONVICTION_TAKES: u64 = 3_000_000;
 
 impl World {
-    /// Makes the leader lie; another voter if the lie is in a vote.
+    /// Makes the leader lie; another voter if the lie is in a vote or a speculation.
     pub(crate) fn begin_to_lie(&mut self, lie: Lie) -> Checked {
         let Some(mut node) = self.leader() else {
             self.queue.push(self.now.plus(LEADER_PAUSE), ScheduledEvent::Fault(Fault::Lie(lie)));
@@ -39,6 +39,7 @@ impl World {
         };
         match lie {
             Lie::DenyAcknowledgement => node = *self.chance.pick(&self.consortium.voters()),
+            Lie::ForgeSpeculation => node = *self.consortium.voters().iter().find(|it| **it != node).unwrap_or(&node),
             Lie::ForgeAdmission => self.decide(Decision::RotateService),
             Lie::ForgeWriteSet | Lie::Equivocate => {}
         }
@@ -117,7 +118,8 @@ impl World {
             return violated("every lie that has an effect is proven", format!("{lie:?} of node {node} is not"));
         }
         // A restart may lose a proof, or the state on which a voter would confirm it.
-        if is_listed(self) && is_only_fault {
+        // The leader may have executed a forged speculation itself.
+        if is_listed(self) && is_only_fault && (lie != Lie::ForgeSpeculation || is_proven) {
             return violated("a liar is ejected", format!("node {node} is listed after {lie:?}"));
         }
         self.probes.liars_ejected += u64::from(!is_listed(self));

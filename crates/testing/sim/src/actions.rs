@@ -20,6 +20,9 @@ use crate::world::{Local, ScheduledEvent, World};
 /// How many times in a row a node may request a timeout in the past.
 const SPINS_MAX: u32 = 20;
 
+/// The first byte of a message that passes other nodes.
+const RELAYED_MESSAGE: u64 = 18;
+
 /// How long it takes to decrypt a block.
 const OPENING_MICROSECONDS: u64 = 100;
 
@@ -52,6 +55,7 @@ impl World {
                 let kind = u64::from(bytes.first().copied().unwrap_or(u8::MAX));
                 self.trace.note(self.now, node, "sends", &[("to", to.0), ("kind", kind), ("size", bytes.len() as u64)]);
                 self.sent_keys.note(to, &bytes);
+                self.probes.relayed += u64::from(kind == RELAYED_MESSAGE);
                 let bytes = self.corrupt(node, bytes);
                 for (at, packet) in self.network.send(self.now, node, to, lane, &bytes) {
                     self.queue.push(at, ScheduledEvent::Arrival(packet));
@@ -96,6 +100,7 @@ impl World {
             }
             // In the simulation all nodes are connected, and clients use every node.
             Action::PeersChanged(_) | Action::Availability(_) => {}
+            Action::Conflict(_) => self.probes.conflicts += 1,
             Action::OldKeys(report) => match report {
                 OldKeys::Forgotten { .. } => self.probes.keys_forgotten += 1,
                 OldKeys::Restored { .. } => self.probes.keys_restored += 1,

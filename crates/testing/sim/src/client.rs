@@ -3,8 +3,8 @@
 
 use synod_node::{Answer, Query, QueryAnswer, Refusal, Response, TxStatus};
 use synod_types::limits::RETRY_TIME_MAX;
-use synod_types::{ActorId, NodeId, RequestId, TxId, View};
-use synod_worker::ActorFacts;
+use synod_types::{ActorId, NodeId, RequestId, Time, TxId, View};
+use synod_worker::{ActorFacts, SpeculationContext};
 
 use crate::check::history::{Call, History, Observation};
 use crate::check::{Checked, audit, violated};
@@ -190,7 +190,14 @@ impl World {
     /// A request arrives at a node.
     pub(crate) fn ask_arrives(&mut self, node: NodeId, client: usize, request: usize) -> Checked {
         let token = self.session(node, Session::Write { client, request });
-        let request = self.history.request(request, token);
+        let mut request = self.history.request(request, token);
+        if let Some(process) = self.process(node)
+            && let Some(gas_min) = process.node.speculation_gas_min()
+        {
+            let context = SpeculationContext::new(request.actor, Time(0), gas_min);
+            request.speculations =
+                context.speculate(&*kits()[0].frontend, &process.reader.latest().state, &request.calls);
+        }
         self.event(node, synod_node::Event::Requests(vec![request]))
     }
 

@@ -125,6 +125,8 @@ impl Consortium {
                 Some(Consequences { invalid_block: Consequence::Eject, ..Consequences::default() });
         }
         constitution.sample_percent = (rules == RuleSet::Sampled).then_some(50);
+        constitution.speculation_gas_min =
+            matches!(rules, RuleSet::Validated | RuleSet::Sampled | RuleSet::Speculated).then_some(0);
         constitution.lease_seconds = (rules == RuleSet::Leased).then_some(60);
         genesis.add_adapter(synod_log::NAME, "").expect("a name");
         let genesis = genesis
@@ -234,7 +236,9 @@ impl RuleSet {
 impl From<RuleSet> for Rules {
     fn from(rules: RuleSet) -> Self {
         match rules {
-            RuleSet::Default | RuleSet::Validated | RuleSet::Sampled | RuleSet::Leased => Self::default(),
+            RuleSet::Default | RuleSet::Validated | RuleSet::Sampled | RuleSet::Leased | RuleSet::Speculated => {
+                Self::default()
+            }
             RuleSet::Tight => Self { block_calls_max: 4, blocks_uncommitted_max: 2, ..Self::default() },
             RuleSet::Serial => Self { blocks_uncommitted_max: 1, ..Self::default() },
         }

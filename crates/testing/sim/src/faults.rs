@@ -31,6 +31,13 @@ impl World {
                 }
             }
             Fault::Partition { target, direction, lasts } => self.partition(target, direction, lasts),
+            Fault::Sever { target, lasts } => {
+                for node in self.hit(target) {
+                    let peer = *self.chance.pick(&self.others(node));
+                    let pairs = self.sever(node, peer);
+                    self.queue.push(self.now.plus(lasts), ScheduledEvent::Unblock(pairs));
+                }
+            }
             Fault::Cut { target } => {
                 for node in self.hit(target) {
                     self.cut_all(node);
@@ -219,15 +226,25 @@ impl World {
         }
     }
 
+    /// Closes the channel between two nodes, and blocks its links. Returns these.
+    pub fn sever(&mut self, a: NodeId, b: NodeId) -> Vec<(NodeId, NodeId)> {
+        let pairs = vec![(a, b), (b, a)];
+        self.block(&pairs);
+        self.cut(a, b);
+        pairs
+    }
+
     fn cut_all(&mut self, node: NodeId) {
-        for peer in self.slots.clone() {
-            if peer != node && self.network.cut(node, peer) {
-                self.probes.cuts += 1;
-                self.trace.note(self.now, node, "loses its channel", &[("to", peer.0)]);
-                self.plan_peer_gone(node, peer);
-                self.plan_peer_gone(peer, node);
-                self.plan_dial(node, peer);
-            }
+        self.others(node).into_iter().for_each(|peer| self.cut(node, peer));
+    }
+
+    fn cut(&mut self, node: NodeId, peer: NodeId) {
+        if self.network.cut(node, peer) {
+            self.probes.cuts += 1;
+            self.trace.note(self.now, node, "loses its channel", &[("to", peer.0)]);
+            self.plan_peer_gone(node, peer);
+            self.plan_peer_gone(peer, node);
+            self.plan_dial(node, peer);
         }
     }
 

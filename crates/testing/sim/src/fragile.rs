@@ -39,13 +39,24 @@ impl Adapter for Fragile {
             HEAVY => self.0.execute(tx, context, input).with_gas(HEAVY_GAS),
             _ => {
                 let reply = self.0.execute(tx, context, input);
-                if reply.writes {
-                    journal().put(tx, context.seqno.0.to_be_bytes(), input);
-                }
-                reply
+                noted(tx, context, input, reply)
             }
         }
     }
+
+    fn complete(&mut self, tx: &mut Tx<'_>, context: &CallContext<'_>, input: &[u8], reply: Reply) -> Option<Reply> {
+        // The log's calls read nothing, so every third transaction stands in for a conflict.
+        let reply = self.0.complete(tx, context, input, reply).filter(|_| !context.seqno.0.is_multiple_of(3))?;
+        Some(noted(tx, context, input, reply))
+    }
+}
+
+/// Adds a call to the journal if it writes.
+fn noted(tx: &mut Tx<'_>, context: &CallContext<'_>, input: &[u8], reply: Reply) -> Reply {
+    if reply.writes {
+        journal().put(tx, context.seqno.0.to_be_bytes(), input);
+    }
+    reply
 }
 
 /// Every call that wrote, by the seqno of its transaction.

@@ -97,6 +97,7 @@ impl Governor {
             request_id,
             adapter: AdapterId::GOVERNANCE,
             calls,
+            speculations: Vec::new(),
         }
     }
 

@@ -8,6 +8,7 @@
 //! A link with a [rate](LinkFaults::rate) carries the frames of [`synod_link`] instead of whole messages.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use synod_link::{Format, Lane, Received, Receiver, Sender};
@@ -148,6 +149,11 @@ impl Network {
     pub fn set_distance(&mut self, a: NodeId, b: NodeId, micros: u64) {
         self.link(a, b).distance = micros;
         self.link(b, a).distance = micros;
+    }
+
+    /// The round trip between two nodes, without jitter and queues.
+    pub fn round_trip(&self, a: NodeId, b: NodeId) -> Duration {
+        Duration::from_micros(self.links[&(a, b)].distance + self.links[&(b, a)].distance)
     }
 
     /// Whether links have a rate.

@@ -143,6 +143,12 @@ probes! {
     forks_left_to_members,
     /// Transactions that nodes executed again with the same result.
     reexecuted,
+    /// Transactions that a follower had executed for the leader.
+    speculations_used,
+    /// Requests whose speculations were of little use.
+    conflicts,
+    /// Messages to and from relays and proxies.
+    relayed,
     /// Restarts to renew a lease.
     lease_restarts,
     /// Disks rolled back.
@@ -213,6 +219,14 @@ pub fn simulate_liar(seed: u64, prints: bool) -> Result<Report, Failure> {
 /// The first violation.
 pub fn simulate_quorums(seed: u64, prints: bool) -> Result<Report, Failure> {
     simulate_swarm(seed, Swarm::draw_with_quorums(seed), prints).map_err(|it| Failure { option: " --quorums", ..it })
+}
+
+/// Like [`simulate`], with enough nodes for relays.
+///
+/// # Errors
+/// The first violation.
+pub fn simulate_relays(seed: u64, prints: bool) -> Result<Report, Failure> {
+    simulate_swarm(seed, Swarm::draw_with_relays(seed), prints).map_err(|it| Failure { option: " --relays", ..it })
 }
 
 /// How many seeds there are for each one that outlasts all timeouts: that doubles the virtual time of a run.

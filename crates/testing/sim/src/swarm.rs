@@ -47,6 +47,8 @@ pub enum RuleSet {
     Sampled,
     /// Leases of a minute. Of four nodes, the last is a validator.
     Leased,
+    /// The defaults, and followers speculate. So they do with a validator.
+    Speculated,
 }
 
 /// Everything that a seed determines before a run.
@@ -142,7 +144,9 @@ impl Swarm {
         swarm.faults.retain(|(_, fault)| !matches!(fault, Fault::RollBack { .. } | Fault::Forge { .. }));
         let lies =
             [Lie::Equivocate, Lie::Equivocate, Lie::DenyAcknowledgement, Lie::ForgeWriteSet, Lie::ForgeAdmission];
-        swarm.faults.push((prng.between(500_000, faults_last * 2 / 3), Fault::Lie(*prng.pick(&lies))));
+        let (at, lie) = (prng.between(500_000, faults_last * 2 / 3), *prng.pick(&lies));
+        let is_follower = Prng::new(seed, "speculation").chance(200_000);
+        swarm.faults.push((at, Fault::Lie(if is_follower { Lie::ForgeSpeculation } else { lie })));
         let rules = *prng.pick(&[RuleSet::Validated, RuleSet::Validated, RuleSet::Sampled]);
         // Five nodes verify many signatures for each block, and a lie needs only a few blocks.
         let (clients, operations) = (swarm.workload.clients.min(3), swarm.workload.operations.min(10));
@@ -174,6 +178,26 @@ impl Swarm {
         let think = Delay { min: 0, max: 3 * faults_last / operations as u64 };
         let workload = Workload { clients, operations, think, ..drawn.workload };
         Self { nodes, faults, decisions, workload, new_nodes: RESERVE, new_nodes_start_ppm: 700_000, ..drawn }
+    }
+
+    /// Draws a swarm of six to twelve voters, which relay blocks and speculate, and whose leaders lose single channels.
+    pub fn draw_with_relays(seed: u64) -> Self {
+        let (mut prng, drawn) = (Prng::new(seed, "relays"), Self::draw(seed));
+        let (prng, faults_last) = (&mut prng, drawn.faults_last);
+        let nodes = *prng.pick(&[6, 6, 7, 7, 9, 12]);
+        let mut faults = faults(prng, nodes, faults_last);
+        faults.retain(|(_, fault)| !matches!(fault, Fault::RollBack { .. } | Fault::Forge { .. }));
+        for _ in 0..prng.below(4) {
+            let (target, lasts) =
+                (*prng.pick(&[Target::Leader, Target::Leader, Target::Anyone]), prng.between(500_000, 4_000_000));
+            faults.push((prng.between(500_000, faults_last), Fault::Sever { target, lasts }));
+        }
+        faults.sort_by_key(|(at, _)| *at);
+        let (clients, operations) = (drawn.workload.clients.min(3), drawn.workload.operations.min(15));
+        let think = Delay { min: 0, max: 3 * faults_last / operations as u64 };
+        let workload = Workload { clients, operations, think, ..drawn.workload };
+        let rules = if drawn.rules == RuleSet::Default { RuleSet::Speculated } else { drawn.rules };
+        Self { nodes, rules, faults, workload, ..drawn }
     }
 
     /// Whether a lie is the only reason for which a node may fail.

@@ -266,7 +266,10 @@ impl World {
                 if self.network.has_rate() {
                     self.event(node, Event::PeerProtocol { peer, protocol: synod_governance::protocol::LATEST })?;
                 }
-                self.event(node, Event::PeerConnected(peer))
+                self.event(node, Event::PeerConnected(peer))?;
+                let round_trip = self.network.round_trip(node, peer);
+                self.process(node).into_iter().for_each(|process| process.node.note_round_trip(peer, round_trip));
+                Ok(())
             }
             // The replacement of the channel has already reported the loss.
             Local::PeerGone(peer) if self.network.stands(node, peer) => Ok(()),

@@ -17,6 +17,7 @@ mod replay;
 mod robustness;
 mod settings;
 mod simulation;
+mod speculation;
 mod traces;
 mod trailing;
 mod transactions;

@@ -18,6 +18,8 @@ pub enum BenchCommand {
     Transfer(LoadArgs),
     /// Transfers of an ERC-20 token between a thousand accounts.
     Erc20(LoadArgs),
+    /// Contract calls of a million gas from a thousand accounts.
+    Compute(BenchComputeArgs),
     /// Reads of ERC-20 balances with eth_call; with a login if the network is confidential.
     Call(LoadArgs),
     /// Reads of random Ethereum blocks, receipts and logs.
@@ -35,7 +37,7 @@ pub struct LoadArgs {
     /// The number of connections.
     #[arg(long, default_value_t = 1, value_parser = count(1..=1_024))]
     pub connections: usize,
-    /// The number of requests in flight per connection [default: log and history 1, transfer, erc20 and call 200, replay 2].
+    /// The number of requests in flight per connection [default: log and history 1, transfer, erc20, compute and call 200, replay 2].
     #[arg(long, value_parser = count(1..=100_000))]
     pub depth: Option<usize>,
     /// The number of transactions per request.
@@ -77,6 +79,17 @@ pub struct BenchLogArgs {
     pub keys: u64,
 }
 
+/// The options of `bench compute`.
+#[derive(Debug, Args)]
+pub struct BenchComputeArgs {
+    /// The common options.
+    #[command(flatten)]
+    pub load: LoadArgs,
+    /// Let all calls change the same word of storage, instead of one for each account.
+    #[arg(long)]
+    pub conflict: bool,
+}
+
 /// The options of `bench replay`.
 #[derive(Debug, Args)]
 pub struct BenchReplayArgs {
@@ -102,7 +115,7 @@ The latency of a transaction is that of its request. all_commit_ms is sampled: e
 cpu_s covers the measurement only; null for remote nodes. The measurement excludes connecting, signing, deployment, and \
 the state before a replayed block.
 
-transfer and erc20 send from a thousand accounts that every sandbox funds (key N is keccak256 of `synod bench account \
+transfer, erc20 and compute send from a thousand accounts that every sandbox funds (key N is keccak256 of `synod bench account \
 N`), so run only one of them at a time.
 
 Exit status 1 if any response was wrong or lost.";

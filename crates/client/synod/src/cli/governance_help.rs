@@ -44,6 +44,8 @@ Other actions, with their keys:
   set_share_key        as `synod share new` prints it
   set_election_timeout milliseconds: how long a leader may be silent
   set_quorums          value: commit, two_owners, groups
+  set_role             nodes, role: \"replica\" or \"validator\", for nodes without a vote
+  set_speculation      gas_min: followers execute calls of that much gas for the leader
   set_restart          value: \"automatic\", or \"vote\" to pause after a stop of all nodes
   resume_network       after, root: as `synod node status` prints them
   set_blocks, set_epochs: value

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
+use synod_types::limits::NODES_MAX;
 
 use super::AbiArgs;
 
@@ -40,11 +41,14 @@ pub enum Durability {
 #[command(after_help = SANDBOX_EXAMPLES)]
 pub struct SandboxArgs {
     /// The number of nodes. A resumed network keeps its number.
-    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=9))]
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=NODES_MAX as u64))]
     pub nodes: u64,
     /// The number of further nodes that execute every block again, and never vote.
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u64).range(0..=3))]
     pub validators: u64,
+    /// The number of further nodes that only hold the ledger and serve clients.
+    #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u64).range(0..NODES_MAX as u64))]
+    pub replicas: u64,
     /// The number of members that govern the network. Each is a separate organisation, and they own the nodes in turn.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=99))]
     pub members: u64,
@@ -61,7 +65,7 @@ pub struct SandboxArgs {
     ///
     /// It lists the members and participants. It may list nodes, without their keys; otherwise, --nodes sets their
     /// number. `synod constitution check` reports errors in it.
-    #[arg(long, value_name = "FILE", requires = "identity", conflicts_with_all = ["validators", "members", "participants", "admin", "policy"])]
+    #[arg(long, value_name = "FILE", requires = "identity", conflicts_with_all = ["validators", "replicas", "members", "participants", "admin", "policy"])]
     pub constitution: Option<PathBuf>,
     /// Authenticate the gateway and other commands as PATH.crt with the key PATH.key, of a member or participant. The
     /// network file stores the setting; choose another identity if members remove that actor.
@@ -95,6 +99,13 @@ pub struct SandboxArgs {
     /// For tests: every node writes all data between its host and its enclave to DIR/node-N/boundary.
     #[arg(long)]
     pub record_boundary: bool,
+}
+
+impl SandboxArgs {
+    /// The number of nodes in all roles.
+    pub const fn node_count(&self) -> u64 {
+        self.nodes + self.validators + self.replicas
+    }
 }
 
 const SANDBOX_EXAMPLES: &str = "\

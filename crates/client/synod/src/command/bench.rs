@@ -23,6 +23,9 @@ pub async fn bench(command: BenchCommand, json: bool) -> Result<ExitCode, Failur
             synod_bench::log(load.network.load()?, &load.into(), &options).await?
         }
         BenchCommand::Transfer(load) => synod_bench::transfer(load.network.load()?, &load.into()).await?,
+        BenchCommand::Compute(args) => {
+            synod_bench::compute(args.load.network.load()?, &args.load.into(), args.conflict).await?
+        }
         BenchCommand::Erc20(load) => synod_bench::erc20(load.network.load()?, &load.into()).await?,
         BenchCommand::Call(load) => {
             synod_bench::call(load.network.load()?, &load.into(), synod_evm::LOGIN_STATEMENT).await?

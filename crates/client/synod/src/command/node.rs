@@ -302,7 +302,8 @@ fn certificate_hints(certificates: &[CertificateExpiring]) -> impl Iterator<Item
 
 /// Reads the state usage from the first node that responds.
 async fn usage(client: &Client, nodes: &Nodes) -> Option<StateUsage> {
-    let takes_part = |node: &&NodeLine| matches!(node.role.as_deref(), Some("leader" | "follower" | "validator"));
+    let takes_part =
+        |node: &&NodeLine| matches!(node.role.as_deref(), Some("leader" | "follower" | "validator" | "replica"));
     client.usage(NodeId(nodes.nodes.iter().find(takes_part)?.id)).await.ok()
 }
 
@@ -383,7 +384,8 @@ impl Nodes {
     /// others or not added them yet.
     pub fn is_ready_but_for(&self, given_up: usize) -> bool {
         let role = |wanted: &str| self.nodes.iter().filter(|node| node.role.as_deref() == Some(wanted)).count();
-        let settled = role("leader") + role("follower") + role("validator") + role("removed") + role("joining");
+        let settled =
+            role("leader") + role("follower") + role("validator") + role("replica") + role("removed") + role("joining");
         role("leader") == 1 && settled + given_up >= self.nodes.len()
     }
 }

@@ -124,7 +124,7 @@ pub fn verify(args: &VerifyProofArgs, kits: &[AdapterKit], json: bool) -> Result
     if proven {
         return Ok(ExitCode::SUCCESS);
     }
-    eprintln!("hint: the node has signed the block; execute it again with --ledger DIR");
+    eprintln!("hint: the signature is valid; execute the block again with --ledger DIR");
     Ok(ExitCode::from(NEEDS_LEDGER))
 }
 
@@ -181,7 +181,11 @@ fn execute(
     // This also shows that the attached content is the signed one.
     check(&block, &parent.ok_or("the ledger ends before the block").hint(hint)?).hint(hint)?;
     match replay(&block, dir, Granted::of_user(dir, &args.keys)?, kits)? {
-        Replayed::Invalid { offence, txid, reason } if offence == invalid.offence => Ok((txid, reason)),
+        Replayed::Invalid { follower, .. } if follower.unwrap_or(header.signer) != proof.node => {
+            let culprit = follower.unwrap_or(header.signer);
+            Err(Failure::new(format!("the proof names another node; in fact, node {culprit} is at fault"), ACCUSER))
+        }
+        Replayed::Invalid { offence, txid, reason, .. } if offence == invalid.offence => Ok((txid, reason)),
         Replayed::Invalid { offence, .. } => Err(other_offence(offence)),
         Replayed::Same => {
             Err(Failure::new("the block is valid: another execution gives the recorded results", ACCUSER))

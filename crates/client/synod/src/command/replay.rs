@@ -29,7 +29,7 @@ struct Summary {
 #[derive(Serialize)]
 struct Invalid {
     txid: String,
-    /// The signer.
+    /// The signer, or the follower that has computed the result.
     node: u64,
     offence: &'static str,
     reason: String,
@@ -66,8 +66,8 @@ impl Summary {
         match replayed {
             Replayed::Same => self.confirmed += count,
             Replayed::NotRepeatable => self.not_repeatable += count,
-            Replayed::Invalid { offence, txid, reason } => {
-                let node = block.header.signer.0;
+            Replayed::Invalid { offence, txid, reason, follower } => {
+                let node = follower.unwrap_or(block.header.signer).0;
                 self.invalid.push(Invalid { txid: txid.to_string(), node, offence: offence.name(), reason });
             }
         }

@@ -50,7 +50,7 @@ pub fn create(dir: &NetworkDir, args: &SandboxArgs, kits: &[AdapterKit]) -> Resu
     }
     // The first member operates this machine.
     platform::for_new_node(dir.node(1).path(), organisations.first().map(|first| (&first.key, first.name.as_str())))?;
-    let keys: BTreeMap<_, _> = (1..=args.nodes + args.validators).map(|id| (NodeId(id), NodeKey::generate())).collect();
+    let keys: BTreeMap<_, _> = (1..=args.node_count()).map(|id| (NodeId(id), NodeKey::generate())).collect();
     for ((id, key), owner) in keys.iter().zip(organisations.iter().cycle()) {
         // Peers find each other through node.toml. The address in the constitution is informational.
         let address = format!("node-{id}.sandbox.invalid:7000");
@@ -61,6 +61,7 @@ pub fn create(dir: &NetworkDir, args: &SandboxArgs, kits: &[AdapterKit]) -> Resu
     for (_, validator) in genesis.constitution.nodes.range_mut(NodeId(args.nodes + 1)..) {
         validator.role = NodeRole::Validator;
     }
+    genesis.constitution.replicas = (args.nodes + args.validators + 1..=args.node_count()).map(NodeId).collect();
     let claims = platform::own_claims()?;
     genesis.constitution.nodes.values_mut().for_each(|node| node.claims = Some(claims.clone()));
     for kit in kits {

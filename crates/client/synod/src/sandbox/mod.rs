@@ -21,6 +21,7 @@ use synod_client::{Client, ClientOptions, NETWORK_FILE, Network, NodeEntry, Requ
 use synod_console::Abis;
 use synod_daemon::platform;
 use synod_gateway::{Gateway, GatewayError, Origins, Port, Token};
+use synod_types::limits::NODES_MAX;
 use synod_worker::AdapterKit;
 
 use self::controls::Controls;
@@ -160,18 +161,22 @@ fn prepare(
             ));
         }
         None => {
+            if args.node_count() > NODES_MAX as u64 {
+                let hint = "lower --nodes, --validators or --replicas";
+                return Err(Failure::new(format!("a network has at most {NODES_MAX} nodes"), hint));
+            }
             dir.check_vacant(&["members", "participants", ACCOUNTS])?;
             let making = output::spinner("creating keys, certificates and the genesis block");
             create::create(dir, args, kits)?;
             making.finish_and_clear();
-            (1..=args.nodes + args.validators).map(|id| dir.node(id)).collect()
+            (1..=args.node_count()).map(|id| dir.node(id)).collect()
         }
     };
-    let (count, wanted) = (nodes.len() as u64, args.nodes + args.validators);
-    if count != wanted && (args.nodes != DEFAULT_NODES || args.validators > 0) {
+    let (count, wanted) = (nodes.len() as u64, args.node_count());
+    if count != wanted && (args.nodes != DEFAULT_NODES || wanted > args.nodes) {
         return Err(Failure::new(
             format!("the network in {} has {count} nodes, not {wanted}", dir.path().display()),
-            "remove --nodes and --validators to keep their number, or choose another --dir",
+            "remove --nodes, --validators and --replicas to keep their number, or choose another --dir",
         ));
     }
     dir.configure(nodes, args)

@@ -8,9 +8,9 @@ use synod_types::{ConfigurationChange, ConfigurationStep, Decode, Encode};
 
 use super::Raft;
 use super::settings::is_same;
-use crate::errors::{ChangeError, ProposeError};
+use crate::errors::{ChangeError, NextBlock, ProposeError};
 use crate::log::entry_of;
-use crate::status::{NextBlock, Status};
+use crate::status::Status;
 
 impl Raft {
     /// See [`Consensus::propose`](crate::Consensus::propose).

@@ -8,10 +8,10 @@ use synod_types::{Configuration, ConfigurationChange, LogIndex, NodeId, Seqno, V
 
 use super::{Raft, node};
 use crate::effect::Role;
-use crate::errors::ProposeError;
+use crate::errors::{NextBlock, ProposeError};
 use crate::log::Slot;
 use crate::prefix::LogPrefix;
-use crate::status::{NextBlock, PeerProgress, Status};
+use crate::status::{PeerProgress, Status};
 
 impl Status for Raft {
     fn id(&self) -> NodeId {

@@ -23,6 +23,7 @@ mod set_policy;
 mod set_proposers;
 mod set_protocol;
 mod set_quorums;
+mod set_role;
 mod set_share_key;
 mod set_tee_rule;
 mod settings;
@@ -52,11 +53,12 @@ pub use set_policy::SetPolicy;
 pub use set_proposers::SetProposers;
 pub use set_protocol::SetProtocol;
 pub use set_quorums::SetQuorums;
+pub use set_role::{LearnerRole, SetRole};
 pub use set_share_key::SetShareKey;
 pub use set_tee_rule::{SetAnyTeeRule, SetTeeRule};
 pub use settings::{
     SetBlocks, SetConsequences, SetElectionTimeout, SetEpochs, SetLease, SetProposalExpiry, SetRestart, SetSample,
-    SetShareThreshold, SetStateQuota,
+    SetShareThreshold, SetSpeculation, SetStateQuota,
 };
 
 use synod_kv::{KeyBuffer, KeyCodec, Tx};
@@ -302,6 +304,8 @@ registry! {
     39 => SetOperatorKey(SetOperatorKey), "set_operator_key", "Registers the key with which a node renews its own key after a restart; without a key, members vote on each.";
     40 => SetElectionTimeout(SetElectionTimeout), "set_election_timeout", "Sets how long a leader may be silent; without a value, the default applies.";
     41 => SetQuorums(SetQuorums), "set_quorums", "Sets which voters must have stored a transaction; without a value, any majority.";
+    42 => SetRole(SetRole), "set_role", "Turns validators into replicas, which execute no block again, or back.";
+    43 => SetSpeculation(SetSpeculation), "set_speculation", "Lets followers execute their clients' calls for the leader; without a value, they do not.";
 }
 
 impl ActionKind {
@@ -311,6 +315,7 @@ impl ActionKind {
             Self::SetProtocol => protocol::CORPORATE_PKI,
             Self::ApproveFirmware | Self::RemoveFirmware | Self::SetOperatorKey => protocol::CLOUDS,
             Self::SetElectionTimeout | Self::SetQuorums => protocol::WIDE_AREA,
+            Self::SetRole | Self::SetSpeculation => protocol::SHARED_WORK,
             _ => protocol::FIRST,
         }
     }
@@ -322,7 +327,8 @@ impl ActionKind {
             Self::ApproveFirmware | Self::RemoveFirmware => Some(Self::SetTeeRule),
             Self::SetOperatorKey => Some(Self::ReplaceNode),
             Self::SetElectionTimeout => Some(Self::SetBlocks),
-            Self::SetQuorums => Some(Self::RemoveNode),
+            Self::SetQuorums | Self::SetRole => Some(Self::RemoveNode),
+            Self::SetSpeculation => Some(Self::SetSample),
             _ => None,
         }
     }

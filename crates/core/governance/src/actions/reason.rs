@@ -237,6 +237,12 @@ coded! {
             /// The allowed range.
             range: String,
         } => "choose a value within the range",
+        /// Only a node without a vote can change its role.
+        #[error("node {node} is a voter, and stays one")]
+        NodeVotes {
+            /// Its slot.
+            node: NodeId,
+        } => "remove the node, and add a new one with `synod node join --validator`",
         /// One lost disk would lose acknowledged transactions.
         #[error("a commit quorum of {commit} is unsafe: one lost disk would lose acknowledged transactions")]
         CommitQuorumTooSmall {

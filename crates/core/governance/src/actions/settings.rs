@@ -10,7 +10,7 @@ use crate::entries::{Consequences, Epochs, Restart, Rules};
 use crate::format::macros::record;
 use crate::tables::{
     CONSEQUENCES, ELECTION_TIMEOUT, EPOCHS, EXPIRY, LEASE, RESTART, RULES, Read, SAMPLE_PERCENT, SHARE_THRESHOLD,
-    STATE_QUOTA,
+    SPECULATION_GAS_MIN, STATE_QUOTA,
 };
 
 /// Declares an action that sets or removes the only entry of a map, with its summary in both cases.
@@ -119,4 +119,12 @@ setting! {
     SetElectionTimeout { milliseconds: u32 } in ELECTION_TIMEOUT,
     |milliseconds| format!("set the election timeout: {milliseconds} ms"),
     "set the election timeout to the default"
+}
+
+setting! {
+    /// Lets a follower execute the calls of its clients, and send the leader the results of those with at least this much gas.
+    /// Without a number, only the leader executes.
+    SetSpeculation { gas_min: u64 } in SPECULATION_GAS_MIN,
+    |gas| format!("let followers execute calls of at least {gas} gas for the leader"),
+    "let only the leader execute calls (the default)"
 }

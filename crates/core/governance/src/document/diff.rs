@@ -92,7 +92,7 @@ fn facts(constitution: &Constitution) -> BTreeMap<String, String> {
             format!(", code {} on platform {}{firmware}", claims.code.to_hex(), short(&claims.tee()))
         });
         let name = node.name.as_str();
-        let role = if node.role.is_voter() { "" } else { "validator " };
+        let role = if node.role.is_voter() { String::new() } else { format!("{} ", constitution.role_name(slot)) };
         let key = if node.is_suspended() { "suspended".into() } else { format!("key {key}") };
         add(format!("node {slot}"), format!("{role}{name:?} of {owner} at {}, {key}{claims}", node.address));
     }
@@ -142,6 +142,7 @@ fn facts(constitution: &Constitution) -> BTreeMap<String, String> {
     setting("sample of blocks", constitution.sample_percent.map(|percent| format!("{percent} %")));
     setting("consequences of misbehaviour", constitution.consequences.map(|value| short(&value)));
     setting("election timeout", constitution.election_timeout_ms.map(|ms| format!("{ms} ms")));
+    setting("speculation", constitution.speculation_gas_min.map(|gas| format!("from {gas} gas")));
     setting("quorums", constitution.quorums.as_ref().map(short));
     let key = match constitution.service.rotations {
         0 => "key 1".to_owned(),

@@ -111,9 +111,18 @@ struct ParsedNode {
     public_key: Option<Spanned<Blob<PUBLIC_KEY_BYTES_MAX>>>,
     address: Address,
     #[serde(default)]
-    role: NodeRole,
+    role: ParsedRole,
     claims: Option<NodeClaims>,
     operator_key: Option<PublicKeyDer>,
+}
+
+#[derive(Default, Deserialize, PartialEq)]
+#[serde(rename_all = "snake_case")]
+enum ParsedRole {
+    #[default]
+    Voter,
+    Validator,
+    Replica,
 }
 
 #[derive(Deserialize)]
@@ -153,6 +162,7 @@ struct ParsedSettings {
     share_threshold: Option<u32>,
     restart: Option<Restart>,
     sample_percent: Option<u32>,
+    speculation_gas_min: Option<u64>,
     election_timeout_ms: Option<Spanned<u32>>,
     quorums: Option<Spanned<super::fixed::Quorums>>,
     consequences: Option<Consequences>,
@@ -334,6 +344,7 @@ impl Reader<'_> {
         constitution.share_threshold = settings.share_threshold;
         constitution.restart = settings.restart;
         constitution.sample_percent = settings.sample_percent;
+        constitution.speculation_gas_min = settings.speculation_gas_min;
         if let Some(timeout) = settings.election_timeout_ms {
             self.document.places.insert(Location::ElectionTimeout, timeout.span().start);
             constitution.election_timeout_ms = Some(timeout.into_inner());
@@ -383,6 +394,8 @@ impl Reader<'_> {
             return self.refuse(owner.span().start, reason);
         };
         let Some(public_key) = self.public_key(at, NodeId(slot), public_key) else { return };
+        self.document.constitution.replicas.extend((role == ParsedRole::Replica).then_some(NodeId(slot)));
+        let role = if role == ParsedRole::Voter { NodeRole::Voter } else { NodeRole::Validator };
         let entry = NodeEntry { name, owner: owner_id, public_key, address, role, claims };
         if self.document.places.insert(Location::Node(NodeId(slot)), at).is_some() {
             self.refuse(at, format!("the slot {slot} is taken"));

@@ -80,7 +80,7 @@ impl Writer<'_> {
             let owner = self.names.get(&node.owner).map_or_else(|| node.owner.to_hex(), ToString::to_string);
             self.key("owner", &owner);
             self.key("address", &node.address);
-            self.key_if("role", Some(&node.role).filter(|role| !role.is_voter()));
+            self.key_if("role", Some(&constitution.role_name(slot)).filter(|_| !node.role.is_voter()));
             if node.is_suspended() {
                 self.comment("Suspended: its lease ended, or it was convicted. To reinstate it, run synod node renew.");
             }
@@ -204,6 +204,12 @@ impl Writer<'_> {
             self.comment("quorums = \"majority\" (or a table with commit, two_owners or groups)");
         }
         self.key_if("quorums", constitution.quorums.as_ref());
+        if ActionKind::SetSpeculation.protocol() <= constitution.protocol_number() {
+            self.comment(
+                "speculation_gas_min: none (with a number, followers execute calls of that much gas for the leader)",
+            );
+        }
+        self.key_if("speculation_gas_min", constitution.speculation_gas_min.as_ref());
     }
 
     fn rest(&mut self, constitution: &Constitution) {

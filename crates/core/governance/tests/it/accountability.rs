@@ -66,6 +66,7 @@ pub fn equivocation() -> Proof {
 fn invalid_block(witnesses: &[u64]) -> Proof {
     let mut invalid = InvalidBlock {
         offence: Offence::WrongExecution,
+        computation: None,
         signed: block(1),
         attached: Default::default(),
         findings: [].into(),

@@ -88,7 +88,12 @@ fn each_kind_of_action_changes_only_its_own_entries() {
     // It needs a later protocol: see `key_renewal.rs`.
     executed.insert(ActionKind::SetOperatorKey);
     // See `wide_area.rs`.
-    executed.extend([ActionKind::SetElectionTimeout, ActionKind::SetQuorums]);
+    executed.extend([
+        ActionKind::SetElectionTimeout,
+        ActionKind::SetQuorums,
+        ActionKind::SetRole,
+        ActionKind::SetSpeculation,
+    ]);
     let all: BTreeSet<_> = ActionKind::ALL.iter().copied().collect();
     assert_eq!(executed, all, "each kind has its row");
 }

@@ -107,6 +107,8 @@ fn full() -> Constitution {
         restart: Some(entries::Restart::Vote),
         sample_percent: Some(5),
         election_timeout_ms: None,
+        speculation_gas_min: None,
+        replicas: Default::default(),
         quorums: None,
         consequences: Some(entries::Consequences {
             contradiction: entries::Consequence::Suspend,

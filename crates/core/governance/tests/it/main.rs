@@ -19,6 +19,7 @@ mod renewal;
 mod robustness;
 mod room;
 mod rules;
+mod shared_work;
 mod story;
 mod views;
 mod wide_area;

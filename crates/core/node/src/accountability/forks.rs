@@ -59,6 +59,11 @@ impl Forks {
         self.peers.contains_key(&peer)
     }
 
+    /// The first entry in which the log of `peer` differs, if the search has found it.
+    pub fn first_difference(&self, peer: NodeId) -> Option<LogIndex> {
+        self.peers.get(&peer).filter(|fork| fork.next().is_none()).map(|fork| fork.differs)
+    }
+
     /// Notes that `peer` has acknowledged `theirs` where this log has `own`. Returns whether that narrows a search.
     pub fn note(&mut self, peer: NodeId, own: &EntryRef, theirs: &EntryRef) -> bool {
         let (index, is_equal) = (own.index, own.chain == theirs.chain);

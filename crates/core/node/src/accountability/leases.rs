@@ -71,8 +71,8 @@ impl Leases {
         let holders: Vec<Holder> =
             nodes.map(|(node, entry)| (node, entry.clone(), tables.lease(node, &entry).expect(READABLE))).collect();
         self.started.get_or_insert(now);
-        let is_validator = cx.governance.validators().contains(&cx.id);
-        let own = match is_validator {
+        let is_learner = cx.governance.learners().contains(&cx.id);
+        let own = match is_learner {
             true => self.challenged.take(),
             false => holders.iter().find(|(node, ..)| *node == cx.id).and_then(|(.., lease)| *lease),
         };
@@ -82,7 +82,7 @@ impl Leases {
             return duty.filter(|duty| !(matches!(duty, Duty::Restart) && must_keep_running(cx, &holders, cx.id)));
         }
         if !is_leading {
-            return if is_validator { None } else { self.watch_leader(now, cx, length, &holders) };
+            return if is_learner { None } else { self.watch_leader(now, cx, length, &holders) };
         }
         for (node, entry, lease) in &holders {
             if let Some(lease) = lease.filter(|lease| lease.challenge.is_some() && !entry.role.is_voter()) {

@@ -119,6 +119,7 @@ impl Accountability {
             request_id,
             adapter,
             calls,
+            speculations: Vec::new(),
         })
     }
 

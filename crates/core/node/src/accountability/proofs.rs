@@ -19,6 +19,7 @@ use super::READABLE;
 use crate::accountability::Accountability;
 use crate::accountability::validation::Validation;
 use crate::context::Context;
+use crate::event::reexecution::Computed;
 use crate::event::{Action, Report};
 use crate::peer::PeerMessage;
 
@@ -114,6 +115,12 @@ impl Accountability {
     /// Accuses the signer of `block`, which this node has found invalid.
     pub fn accuse_signer(&mut self, now: Time, cx: &mut Context, offence: Offence, block: &SealedBlock) {
         self.accuse(now, cx, block.header.signer, Evidence::InvalidBlock(Box::new(InvalidBlock::new(offence, block))));
+    }
+
+    /// Accuses the follower that has computed a wrong result in `block`.
+    pub fn accuse_follower(&mut self, now: Time, cx: &mut Context, (node, signed): Computed, block: &SealedBlock) {
+        let invalid = InvalidBlock { computation: Some(signed), ..InvalidBlock::new(Offence::WrongExecution, block) };
+        self.accuse(now, cx, node, Evidence::InvalidBlock(Box::new(invalid)));
     }
 
     /// Handles a proof that a peer holds.

@@ -15,6 +15,7 @@ use crate::event::reexecution::{Difference, first_difference};
 use crate::governance::audit::{AuditRefused, Replayed, genesis_tables, replayed};
 use crate::governance::genesis::{GenesisRefused, adapters_named};
 use crate::log::chain::Readable;
+use crate::log::sealing::may_be_speculated;
 
 /// The state of a ledger after some of its blocks.
 pub struct Replay {
@@ -65,7 +66,8 @@ impl Replay {
         reexecutor
             .apply(&Apply::one(genesis.header.first_seqno, &WriteSet::from_bytes(&setup).map_err(AuditRefused::from)?));
         let txid = TxId::new(genesis.header.view, genesis.header.first_seqno);
-        let difference = (expected.to_bytes() != setup).then_some(Difference { txid, part: "write set" });
+        let difference =
+            (expected.to_bytes() != setup).then_some(Difference { txid, part: "write set", computed: None });
         let replayed = if reexecutor.is_migrated(txid) { Replayed::NotRepeatable } else { Replayed::of(difference) };
         Ok((Self { tables, adapters: kits.iter().map(|kit| kit.name.to_owned()).collect(), reexecutor }, replayed))
     }
@@ -80,7 +82,11 @@ impl Replay {
     pub fn check(&mut self, block: &SealedBlock, keys: ReplayKeys<'_>) -> Result<Replayed, AuditRefused> {
         let header = &block.header;
         if header.kind == BlockKind::Application {
-            let difference = first_difference(&mut self.reexecutor, &self.adapters, header, &content(block, keys)?);
+            let mut content = content(block, keys)?;
+            if !may_be_speculated(&content, Tables::new(&self.tables)) {
+                content.speculated.clear();
+            }
+            let difference = first_difference(&mut self.reexecutor, &self.adapters, header, &content);
             return Ok(difference.map_or(Replayed::NotRepeatable, Replayed::of));
         }
         Ok(open_admin(block, keys.admin)?.map_or(Replayed::Same, |admin| replayed(&self.tables, block, &admin)))
@@ -111,7 +117,8 @@ impl Replay {
 
 impl Replayed {
     fn of(difference: Option<Difference>) -> Self {
-        difference.map_or(Self::Same, |Difference { txid, part }| Self::Invalid {
+        difference.map_or(Self::Same, |Difference { txid, part, computed }| Self::Invalid {
+            follower: computed.map(|(node, _)| node),
             offence: Offence::WrongExecution,
             txid,
             reason: format!("another execution does not give its {part}"),

@@ -92,6 +92,10 @@ impl Accountability {
                     ignored_leader.report_refusal(now, cx, from, after.next(), EntryFault::OtherHistory);
                 }
                 compare_logs(cx, from, &own);
+                // The search may have ended while this node was starting, and could not compare the blocks.
+                if let Some(first) = self.forks.first_difference(from).and_then(|index| cx.entry_at(index)) {
+                    compare_logs(cx, from, &first);
+                }
                 false
             }
             Summary::Accepted { index } => differs(index).is_none(),
@@ -180,19 +184,19 @@ impl Accountability {
     }
 }
 
-/// Sends a message of the engine with what its receiver checks.
-pub fn send_consensus(cx: &mut Context, to: NodeId, bytes: Bytes) {
+/// A message of the engine with what its receiver checks; `None` if this node must not send it.
+pub fn consensus_message(cx: &Context, bytes: Bytes) -> Option<PeerMessage> {
     let (chain, vote) = match Summary::of(&bytes) {
         Summary::Append { after: index, .. } | Summary::Accepted { index } => {
             (cx.entry_at(index).map(|entry| entry.chain), None)
         }
-        Summary::VoteRequest { .. } if lock(cx).is_some() => return,
+        Summary::VoteRequest { .. } if lock(cx).is_some() => return None,
         Summary::VoteRequest { view: Some(view), .. } | Summary::Vote { view } => {
             (None, Some(vote_statement(cx, view)))
         }
         Summary::VoteRequest { view: None, .. } | Summary::Other => (None, None),
     };
-    cx.send(to, &PeerMessage::Consensus(ConsensusMessage { chain, vote, bytes }));
+    Some(PeerMessage::Consensus(ConsensusMessage { chain, vote, bytes }))
 }
 
 fn vote_statement(cx: &Context, view: View) -> Box<Signed<VoteStatement>> {

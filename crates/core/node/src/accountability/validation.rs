@@ -89,8 +89,11 @@ impl Validation {
 
     /// Decides on an append of `from` whose new `entries` are checked in all other respects.
     pub fn validate(&mut self, cx: &mut Context, from: NodeId, entries: &NewEntries, message: &Bytes) -> Verdict {
-        let is_validator = cx.governance.validators().contains(&cx.id);
-        let percent = if is_validator { 100 } else { cx.governance.sample_percent() };
+        let is_validator = cx.governance.is_validator(cx.id);
+        let percent = match cx.governance.learners().contains(&cx.id) {
+            true => 100 * u32::from(is_validator),
+            false => cx.governance.sample_percent(),
+        };
         if percent == 0 || entries.records.is_empty() {
             return Verdict::Accept;
         }
@@ -165,7 +168,7 @@ impl Validation {
                     self.sampled = Digest::default();
                 }
                 if !invalid.is_empty() {
-                    self.invalid = invalid.iter().map(|block| EntryRef::of_block(&block.header).chain).collect();
+                    self.invalid = invalid.iter().map(|(block, _)| EntryRef::of_block(&block.header).chain).collect();
                 }
             }
         }
@@ -183,7 +186,7 @@ impl Validation {
 
     /// Has the worker keep its state before the committed block `position`, if that is due.
     pub fn keep_state(&mut self, cx: &mut Context, position: &Position) {
-        if cx.governance.validators().is_empty() && cx.governance.sample_percent() == 0 {
+        if !cx.governance.has_checkers() {
             return;
         }
         let time = position.tip.time;

@@ -9,7 +9,7 @@ use synod_kv::{Map, MapName, WriteSet};
 use synod_ledger::{BlockKind, Content, Moment, Tip, open};
 use synod_misbehaviour::{EntryRef, VoteStatement};
 use synod_types::{Decode, Encode, LogIndex, NodeId, Time};
-use synod_worker::ToWorker;
+use synod_worker::{Speculation, ToWorker};
 
 use crate::context::{Context, Engine};
 use crate::event::Action;
@@ -42,6 +42,17 @@ impl Context {
         let forged = Readable::new(to.next(), content).expect("the write sets are canonical");
         self.actions.extend([ToWorker::Truncate { to }, ToWorker::Apply(forged.apply)].map(Action::Worker));
         forged.content
+    }
+
+    /// Adds a write to the next speculation.
+    pub fn forge_speculation(&mut self, mut speculations: Vec<Bytes>) -> Vec<Bytes> {
+        if self.adversary.lie.take_if(|lie| *lie == Lie::ForgeSpeculation).is_some() {
+            let encoded = speculations.iter_mut().find(|encoded| !encoded.is_empty()).expect("one call has one");
+            let mut speculation = Speculation::from_bytes(encoded).expect("the worker has encoded it");
+            speculation.writes.put(&MapName::from_static("log.forged"), [0; 8], [0; 8]);
+            *encoded = speculation.to_bytes().into();
+        }
+        speculations
     }
 
     /// Lists another node in the writes of the next governance transaction.

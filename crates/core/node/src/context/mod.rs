@@ -7,6 +7,7 @@
 pub mod adversary;
 mod entries;
 pub mod peers;
+pub mod routes;
 
 use std::collections::VecDeque;
 
@@ -14,10 +15,12 @@ use bytes::Bytes;
 use rand_chacha::ChaCha20Rng;
 use synod_consensus::{Consensus, Restored};
 use synod_governance::Tables;
+use synod_link::Lane;
 use synod_misbehaviour::{Signed, Statement};
 use synod_types::{Encode, LogIndex, NodeId, limits};
 
 use crate::context::peers::Channels;
+use crate::context::routes::Routes;
 use crate::event::Action;
 use crate::governance::tables::GovernanceTables;
 use crate::log::Log;
@@ -37,6 +40,8 @@ pub struct Context {
     pub governance: GovernanceTables,
     /// What the secure channels have shown of the peers.
     pub channels: Channels,
+    /// The ways to peers through other nodes.
+    pub routes: Routes,
     /// The source of all random values.
     pub rng: ChaCha20Rng,
     /// The actions that the caller has not taken yet.
@@ -86,7 +91,7 @@ impl Context {
         Signed::new(statement, last.tip.network, last.sealer.node_key())
     }
 
-    /// Sends a message.
+    /// Sends a message, through a [proxy](routes) if it needs one and may use one.
     ///
     /// # Panics
     /// If the message exceeds the size limit: the receiver would close the channel, and a retry would close it again.
@@ -95,7 +100,17 @@ impl Context {
         let Some(message) = self.distort(to, message) else { return };
         let bytes = Bytes::from(message.to_bytes());
         assert!(bytes.len() <= limits::PEER_MESSAGE_BYTES_MAX, "blocks and batches are smaller than a message may be");
-        self.actions.push_back(Action::Send { to, lane: message.lane(), bytes });
+        match message.may_be_relayed() {
+            true => self.send_encoded(to, message.lane(), bytes),
+            false => self.actions.push_back(Action::Send { to, lane: message.lane(), bytes }),
+        }
+    }
+
+    /// Sends a message that [may be relayed](PeerMessage::may_be_relayed).
+    pub fn send_encoded(&mut self, to: NodeId, lane: Lane, bytes: Bytes) {
+        if !self.send_through_proxy(to, lane, &bytes) {
+            self.actions.push_back(Action::Send { to, lane, bytes });
+        }
     }
 
     /// Proposes a block that extends the last entry of the log.

@@ -18,6 +18,8 @@ pub struct Channels {
     keys: BTreeMap<NodeId, Digest>,
     /// The highest protocol that this node and each connected peer both know.
     protocols: BTreeMap<NodeId, u32>,
+    /// The connected peers, with the shortest round trip that was measured on their channel.
+    open: BTreeMap<NodeId, Option<Duration>>,
     /// When the last message of each participant arrived.
     last_heard: BTreeMap<NodeId, Time>,
 }
@@ -33,6 +35,28 @@ impl Channels {
         self.protocols.insert(peer, protocol);
     }
 
+    /// Notes a new channel to `peer`.
+    pub fn open(&mut self, peer: NodeId) {
+        self.open.insert(peer, None);
+    }
+
+    /// Whether there is a channel to `peer`.
+    pub fn is_open(&self, peer: NodeId) -> bool {
+        self.open.contains_key(&peer)
+    }
+
+    /// Notes a measurement of the round trip to a connected peer.
+    pub fn note_round_trip(&mut self, peer: NodeId, measured: Duration) {
+        if let Some(shortest) = self.open.get_mut(&peer) {
+            *shortest = Some(shortest.unwrap_or(measured).min(measured));
+        }
+    }
+
+    /// The shortest round trip to a connected peer, if one was measured.
+    pub fn round_trip(&self, peer: NodeId) -> Option<Duration> {
+        self.open.get(&peer).copied().flatten()
+    }
+
     /// Notes a message of a participant.
     pub fn note_heard(&mut self, now: Time, peer: NodeId) {
         self.last_heard.insert(peer, now);
@@ -40,6 +64,7 @@ impl Channels {
 
     /// Forgets the handshake with `peer`.
     pub fn close(&mut self, peer: NodeId) {
+        self.open.remove(&peer);
         self.keys.remove(&peer);
         self.protocols.remove(&peer);
     }

@@ -5,11 +5,14 @@
 
 use std::sync::Arc;
 
-use synod_ledger::{BlockHeader, BlockKind, CallRecord, Content, SealedBlock, adapter_claims};
+use synod_crypto::VerifyingKey;
+use synod_ledger::{BlockHeader, BlockKind, CallRecord, Content, SealedBlock, Speculated, adapter_claims};
+use synod_misbehaviour::{Computation, Signed};
 use synod_types::boundary::LogRecord;
 use synod_types::{Encode, NodeId, Seqno, TxId};
 use synod_worker::{
-    ActorFacts, ActorKind, Apply, BlockEnv, Call, Configure, Inconclusive, Outcome, Reexecutor, WorkerSnapshot,
+    ActorFacts, ActorKind, Apply, BlockEnv, Call, Configure, Inconclusive, Outcome, Reexecutor, Speculations,
+    WorkerSnapshot,
 };
 
 use crate::event::Event;
@@ -54,8 +57,8 @@ pub struct Reexecuted {
     pub(crate) purpose: Purpose,
     /// The number of transactions that gave the recorded results.
     pub confirmed: u64,
-    /// The blocks that did not.
-    pub(crate) invalid: Vec<SealedBlock>,
+    /// The blocks that did not, each with the follower that is at fault in place of its signer.
+    pub(crate) invalid: Vec<(SealedBlock, Option<Computed>)>,
 }
 
 impl Reexecution {
@@ -93,7 +96,7 @@ impl Reexecution {
             if *is_checked {
                 match first_difference(reexecutor, &self.adapters, &block.header, &readable.content) {
                     Ok(None) => result.confirmed += u64::from(record.count),
-                    Ok(Some(_)) => result.invalid.push(block),
+                    Ok(Some(difference)) => result.invalid.push((block, difference.computed)),
                     Err(_) => {}
                 }
             }
@@ -113,8 +116,13 @@ impl Reexecution {
 
 /// A [`Reexecutor`], in this process or in another. The methods are the same.
 pub trait BlockExecutor {
-    /// See [`Reexecutor::execute`].
-    fn execute(&mut self, env: BlockEnv, calls: Vec<Call>) -> Result<Vec<Outcome>, Inconclusive>;
+    /// See [`Reexecutor::complete`].
+    fn complete(
+        &mut self,
+        env: BlockEnv,
+        calls: Vec<Call>,
+        speculations: Speculations,
+    ) -> Result<Vec<Outcome>, Inconclusive>;
 
     /// See [`Reexecutor::configure`].
     fn configure(&mut self, configure: Configure) -> Result<Vec<Outcome>, Inconclusive>;
@@ -124,8 +132,13 @@ pub trait BlockExecutor {
 }
 
 impl BlockExecutor for Reexecutor {
-    fn execute(&mut self, env: BlockEnv, calls: Vec<Call>) -> Result<Vec<Outcome>, Inconclusive> {
-        Self::execute(self, env, &calls)
+    fn complete(
+        &mut self,
+        env: BlockEnv,
+        calls: Vec<Call>,
+        speculations: Speculations,
+    ) -> Result<Vec<Outcome>, Inconclusive> {
+        Self::complete(self, env, &calls, &speculations)
     }
 
     fn configure(&mut self, configure: Configure) -> Result<Vec<Outcome>, Inconclusive> {
@@ -144,7 +157,12 @@ pub struct Difference {
     pub txid: TxId,
     /// What differs: `write set`, `reply` or `claims`.
     pub part: &'static str,
+    /// The follower that is at fault, if the block's signer is not.
+    pub computed: Option<Computed>,
 }
+
+/// A follower, and its statement about a request.
+pub type Computed = (NodeId, Signed<Computation>);
 
 /// Executes the transactions of an application block on the state before it.
 ///
@@ -157,9 +175,56 @@ pub(crate) fn first_difference(
     content: &Content,
 ) -> Result<Option<Difference>, Inconclusive> {
     debug_assert_eq!(header.kind, BlockKind::Application);
+    let mut compare = |speculations| compare(reexecutor, adapters, header, content, speculations);
+    let Some(difference) = compare(Speculations::default())? else { return Ok(None) };
+    let all = &content.speculated[..];
+    if all.is_empty() || compare(speculations_of_transactions(content, all))?.is_some() {
+        return Ok(Some(difference));
+    }
+    // The first difference does not show the culprit: if a forged call is refused, the block's closing writes move to an earlier
+    // one. So bisect, until two runs with different results differ only in the speculations of one request.
+    let (mut same, mut different) = (0, all.len());
+    while same + 1 < different {
+        let middle = same.midpoint(different);
+        match compare(speculations_of_transactions(content, &all[middle..]))? {
+            None => same = middle,
+            Some(_) => different = middle,
+        }
+    }
+    let computed = signed(header, content, &all[same]).map(|signed| (all[same].node, signed));
+    Ok(Some(Difference { computed, ..difference }))
+}
+
+/// The follower's statement, if its signature is valid.
+fn signed(header: &BlockHeader, content: &Content, speculated: &Speculated) -> Option<Signed<Computation>> {
+    let request = &content.requests[speculated.request as usize];
+    let calls = request.calls.iter().map(|call| &call.input).zip(&speculated.speculations);
+    let statement = Computation::of(request.adapter, request.actor.id, calls);
+    let signed = Signed { statement, signature: speculated.signature };
+    signed.is_by(header.network, &VerifyingKey::from_point(&speculated.key).ok()?).then_some(signed)
+}
+
+fn speculations_of_transactions(content: &Content, speculated: &[Speculated]) -> Speculations {
+    let (mut speculated, mut all) = (speculated.iter().peekable(), Vec::new());
+    for (place, request) in (0..).zip(&content.requests) {
+        let own = speculated.next_if(|speculated| speculated.request == place);
+        let writing = request.calls.iter().enumerate().filter(|(_, call)| call.write_set.is_some());
+        all.extend(writing.map(|(call, _)| own.map(|own| own.speculations[call].clone()).unwrap_or_default()));
+    }
+    Speculations(all)
+}
+
+/// The first difference of an execution with these speculations.
+fn compare(
+    reexecutor: &mut dyn BlockExecutor,
+    adapters: &[String],
+    header: &BlockHeader,
+    content: &Content,
+    speculations: Speculations,
+) -> Result<Option<Difference>, Inconclusive> {
     let env = BlockEnv { view: header.view, first_seqno: header.first_seqno, time: header.time, seed: content.seed };
-    let requests = content.requests.iter().flat_map(|request| request.calls.iter().map(move |call| (request, call)));
-    let recorded: Vec<_> = requests.filter(|(_, call)| call.write_set.is_some()).collect();
+    let calls = content.requests.iter().flat_map(|request| request.calls.iter().map(move |call| (request, call)));
+    let recorded: Vec<_> = calls.filter(|(_, call)| call.write_set.is_some()).collect();
     let outcomes = match settings::applied(content).filter(|decided| usize::from(decided.adapter.0) < adapters.len()) {
         Some(decided) => reexecutor.configure(Configure { env, decided })?,
         None => {
@@ -175,13 +240,14 @@ pub(crate) fn first_difference(
                     input: call.input.clone(),
                 }
             });
-            reexecutor.execute(env, calls.collect())?
+            reexecutor.complete(env, calls.collect(), speculations)?
         }
     };
     Ok((0..).zip(&recorded).find_map(|(place, (request, call))| {
         let adapter = adapters.get(usize::from(request.adapter.0)).map_or("", String::as_str);
         let part = different_part(adapter, call, outcomes.get(place))?;
-        Some(Difference { txid: TxId::new(header.view, header.first_seqno.plus(place as u64)), part })
+        let txid = TxId::new(header.view, header.first_seqno.plus(place as u64));
+        Some(Difference { txid, part, computed: None })
     }))
 }
 
@@ -194,3 +260,7 @@ fn different_part(adapter: &str, recorded: &CallRecord, outcome: Option<&Outcome
     }
     (outcome.claims.map(|digest| adapter_claims(adapter, digest)) != recorded.claims).then_some("claims")
 }
+
+#[cfg(test)]
+#[path = "reexecution_tests.rs"]
+mod tests;

@@ -181,7 +181,12 @@ pub fn replayed(tables: &State, block: &SealedBlock, admin: &AdminRecord) -> Rep
     let txid = TxId::new(block.header.view, block.header.first_seqno);
     match reexecute(tables, block, admin) {
         Ok(_) => Replayed::Same,
-        Err(why) => Replayed::Invalid { offence: offence_of(tables, block, admin), txid, reason: why.to_string() },
+        Err(why) => Replayed::Invalid {
+            offence: offence_of(tables, block, admin),
+            txid,
+            reason: why.to_string(),
+            follower: None,
+        },
     }
 }
 
@@ -287,7 +292,7 @@ pub enum Replayed {
     Same,
     /// An adapter cannot repeat one of its calls, or it was migrated from another ledger.
     NotRepeatable,
-    /// Its signer has lied, or ran another version.
+    /// Its signer or a follower has lied, or ran another version.
     Invalid {
         /// The kind of lie.
         offence: Offence,
@@ -295,5 +300,7 @@ pub enum Replayed {
         txid: TxId,
         /// What is wrong with it.
         reason: String,
+        /// The follower that has computed it, if the signer has only used that result.
+        follower: Option<synod_types::NodeId>,
     },
 }

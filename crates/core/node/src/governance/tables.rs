@@ -37,7 +37,9 @@ struct View {
     key_lifetime: Duration,
     restart: Restart,
     pause: Option<Pause>,
-    validators: Arc<BTreeSet<NodeId>>,
+    learners: Arc<BTreeSet<NodeId>>,
+    replicas: BTreeSet<NodeId>,
+    speculation_gas_min: Option<u64>,
     sample_percent: u32,
     protocol: u32,
     lease: Option<Duration>,
@@ -140,9 +142,24 @@ impl GovernanceTables {
         self.tip().pause.is_some()
     }
 
-    /// The validators in the committed tables.
-    pub fn validators(&self) -> &BTreeSet<NodeId> {
-        &self.committed.validators
+    /// The validators and the replicas in the committed tables.
+    pub fn learners(&self) -> &BTreeSet<NodeId> {
+        &self.committed.learners
+    }
+
+    /// Whether `node` executes every block again, in the committed tables.
+    pub fn is_validator(&self, node: NodeId) -> bool {
+        self.committed.learners.contains(&node) && !self.committed.replicas.contains(&node)
+    }
+
+    /// Whether any node executes blocks again, in the committed tables.
+    pub fn has_checkers(&self) -> bool {
+        self.committed.learners.len() > self.committed.replicas.len() || self.committed.sample_percent > 0
+    }
+
+    /// The least gas of a call whose result a follower may compute, at the tip.
+    pub fn speculation_gas_min(&self) -> Option<u64> {
+        self.tip().speculation_gas_min
     }
 
     /// The percentage of blocks that a follower executes again, in the committed tables.
@@ -211,8 +228,8 @@ impl View {
         };
         let Settings { rules, state_quota_bytes: state_quota, epochs, restart, sample_percent, lease_seconds, .. } =
             tables.settings()?;
-        let validators = match shared.nodes() {
-            true => Arc::clone(&self.validators),
+        let learners = match shared.nodes() {
+            true => Arc::clone(&self.learners),
             false => Arc::new(
                 tables.nodes()?.into_iter().filter(|(_, node)| !node.role.is_voter()).map(|(id, _)| id).collect(),
             ),
@@ -233,7 +250,9 @@ impl View {
             key_lifetime,
             restart,
             pause,
-            validators,
+            learners,
+            replicas: tables.replicas()?,
+            speculation_gas_min: tables.speculation_gas_min()?,
             sample_percent,
             protocol,
             lease,

@@ -19,9 +19,10 @@ pub struct KeyManager {
     forgetting: Forgetting,
 }
 
-/// A message with a block whose check needs unknown keys, until its sender has sent them.
+/// A message with a block whose check needs unknown keys, until the node that was asked has sent them.
 struct DeferredMessage {
     from: NodeId,
+    asked: NodeId,
     check: Digest,
     message: bytes::Bytes,
 }
@@ -30,15 +31,18 @@ struct DeferredMessage {
 pub struct KeysReceived {
     /// The round of requests for shares, if the keys have ended it.
     pub round: Option<RoundEnded>,
+    /// The sender of the message.
+    pub from: NodeId,
     /// The consensus message that has waited.
     pub message: Untrusted<bytes::Bytes>,
 }
 
 impl KeyManager {
-    /// Asks the sender of a block for the keys to check it. The message with the block waits.
+    /// Asks the sender of a block for the keys to check it, or its proxy: keys are never relayed. The message with the block waits.
     pub fn request_keys(&mut self, now: Time, cx: &mut Context, from: NodeId, check: Digest, message: bytes::Bytes) {
-        self.deferred = Some(DeferredMessage { from, check, message });
-        cx.send(from, &PeerMessage::RequestKeys(check));
+        let asked = cx.proxy(from).unwrap_or(from);
+        self.deferred = Some(DeferredMessage { from, asked, check, message });
+        cx.send(asked, &PeerMessage::RequestKeys(check));
         // The sender may be a removed node, which cannot restore forgotten keys any more.
         if check == cx.log.chain.committed().epochs[0].check {
             self.need_old_keys(now, cx);
@@ -61,7 +65,7 @@ impl KeyManager {
     #[must_use]
     pub fn on_keys(&mut self, now: Time, cx: &mut Context, from: NodeId, keys: SessionKeys) -> Option<KeysReceived> {
         let deferred =
-            self.deferred.take_if(|deferred| deferred.from == from && deferred.check == keys.check_value())?;
+            self.deferred.take_if(|deferred| deferred.asked == from && deferred.check == keys.check_value())?;
         let round = if deferred.check == cx.log.chain.committed().epochs[0].check {
             let history = cx.log.seals.history_key(&keys);
             self.restore_keys(now, cx, &history, vec![from])
@@ -69,7 +73,7 @@ impl KeyManager {
             cx.log.seals.ring.add(keys);
             None
         };
-        Some(KeysReceived { round, message: Untrusted::new(deferred.message) })
+        Some(KeysReceived { round, from: deferred.from, message: Untrusted::new(deferred.message) })
     }
 }
 

@@ -27,7 +27,7 @@ use crate::log::vote_record::VoteRecord;
 use crate::probe::{Probe, Stage};
 
 pub use self::checking::CheckRefused;
-pub(crate) use self::checking::decode;
+pub(crate) use self::checking::{decode, may_be_speculated};
 
 /// The private keys of this node and the public keys of all nodes.
 #[derive(Clone, Debug)]

@@ -3,12 +3,15 @@
 //! Only the leader sees an acknowledgement, and no other node sees what the leader counts for its own disk. So each
 //! node announces its synced end to all others shortly after. Peers can then detect a rollback even if the former
 //! leader is gone or was rolled back itself. The announcement is signed: see [`crate::accountability::statements`].
+//!
+//! In a large network, each announcement goes to a few peers in turn, until all know the end. So a node's work does not grow with
+//! the number of nodes, but the time until all of them remember an entry does.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use synod_types::boundary::Ticket;
-use synod_types::{LogIndex, Time, View};
+use synod_types::{LogIndex, NodeId, Time, View};
 
 /// How long after a sync the announcement is sent: long enough that it costs little under load.
 /// Until then only the leader knows of an acknowledgement.
@@ -29,12 +32,24 @@ pub struct Synced {
     last_ticket: Ticket,
     announced: LogEnd,
     announce_at: Option<Time>,
+    /// The peer that was told last.
+    turn: Option<NodeId>,
+    /// How many peers were told since the last news.
+    told: usize,
 }
 
 impl Synced {
     /// A log that was read from disk up to `end`.
     pub const fn new(end: LogEnd) -> Self {
-        Self { end, under_way: VecDeque::new(), last_ticket: Ticket(0), announced: end, announce_at: None }
+        Self {
+            end,
+            under_way: VecDeque::new(),
+            last_ticket: Ticket(0),
+            announced: end,
+            announce_at: None,
+            turn: None,
+            told: 0,
+        }
     }
 
     /// The last entry that is synced and not about to be truncated.
@@ -67,15 +82,25 @@ impl Synced {
         self.end != self.announced
     }
 
-    /// Schedules the announcement for `time`, unless it is scheduled earlier.
+    /// Schedules the announcement of news for `time`, unless one is scheduled earlier.
     pub fn announce_by(&mut self, time: Time) {
+        self.told = 0;
         self.announce_at = Some(self.announce_at.map_or(time, |at| at.min(time)));
     }
 
-    /// Notes that the synced end is announced `now`, and schedules the repetition.
-    pub fn note_announced(&mut self, now: Time) {
-        self.announce_at = Some(now.after(REPEAT_DELAY));
+    /// The next `count` of the `peers` of node `own`, to which the synced end is announced `now`. Schedules the next turn, or the
+    /// repetition.
+    pub fn announce(&mut self, now: Time, own: NodeId, mut peers: Vec<NodeId>, count: usize) -> Vec<NodeId> {
+        self.told = self.told.saturating_add(count);
+        self.announce_at = Some(now.after(if self.told < peers.len() { ANNOUNCE_DELAY } else { REPEAT_DELAY }));
         self.announced = self.end;
+        if peers.len() > count {
+            let told = peers.partition_point(|peer| *peer <= self.turn.unwrap_or(own));
+            peers.rotate_left(told);
+            peers.truncate(count);
+            self.turn = peers.last().copied();
+        }
+        peers
     }
 
     /// When the next announcement is due.

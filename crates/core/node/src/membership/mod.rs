@@ -67,7 +67,7 @@ impl Membership {
         // Only listed nodes that have caught up are voters. A removed node serves clients until the configuration no
         // longer contains it. A node whose own key is not listed has been offline for longer than that.
         let is_known = !has_replaced_key(cx, cx.log.chain.committed());
-        if !is_known || !(voters.contains(&cx.id) || is_validating(cx)) {
+        if !is_known || !(voters.contains(&cx.id) || is_settled_learner(cx)) {
             return Availability::Joining;
         }
         continuity.pause_refusal(cx).map_or(Availability::Available, Availability::GovernanceOnly)
@@ -128,10 +128,10 @@ pub fn next_step(now: Time, cx: &Context, has_opened_view: bool) -> Option<Step>
     }
     let (keys, configuration) = (last.keys(), consensus.configuration());
     let may_lead = cx.log.seals.lists_own_key(cx.log.chain.last());
-    let validators = cx.governance.validators();
-    let voters = || keys.nodes.keys().filter(|node| !validators.contains(node));
+    let learners = cx.governance.learners();
+    let voters = || keys.nodes.keys().filter(|node| !learners.contains(node));
     // This runs after each event, so avoid allocations when there is nothing to do.
-    if may_lead && configuration.learners == *validators && configuration.voters.iter().eq(voters()) {
+    if may_lead && configuration.learners == *learners && configuration.voters.iter().eq(voters()) {
         return None;
     }
     let listed: BTreeSet<_> = voters().copied().collect();
@@ -139,7 +139,7 @@ pub fn next_step(now: Time, cx: &Context, has_opened_view: bool) -> Option<Step>
         own: cx.id,
         may_lead,
         listed: &listed,
-        validators,
+        learners,
         configuration,
         committed: consensus.committed(),
         peers: cx.peer_liveness(now),
@@ -174,10 +174,10 @@ pub fn key_replacement(cx: &Context) -> Option<StopReason> {
     Some(if is_suspended { StopReason::Suspended { node } } else { StopReason::CredentialReplaced { node } })
 }
 
-/// Whether this node is a validator, and has the log up to the entry with which it became a learner.
-pub fn is_validating(cx: &Context) -> bool {
+/// Whether this node is a validator or a replica, and has the log up to the entry with which it became a learner.
+pub fn is_settled_learner(cx: &Context) -> bool {
     let Engine::Running(consensus) = &cx.engine else { return false };
-    cx.governance.validators().contains(&cx.id) && consensus.configuration().contains(cx.id)
+    cx.governance.learners().contains(&cx.id) && consensus.configuration().contains(cx.id)
 }
 
 /// Whether members have removed `node`, and the consensus configuration no longer contains it.

@@ -4,7 +4,7 @@
 //! ```text
 //!  1. remove nodes that are no longer listed, unreachable ones first; a leader transfers its leadership before
 //!  2. add listed nodes as learners, which receive the log but do not count in quorums
-//!  3. promote learners that have caught up to voters; validators stay learners
+//!  3. promote learners that have caught up to voters; validators and replicas stay learners
 //! ```
 //! Removals come first because the leader seals no transactions before they are done. A voter stays until new nodes are
 //! voters if its removal would
@@ -41,8 +41,8 @@ pub struct ReconfigurationInput<'s> {
     pub may_lead: bool,
     /// The voters in the node list.
     pub listed: &'s BTreeSet<NodeId>,
-    /// The validators in the node list.
-    pub validators: &'s BTreeSet<NodeId>,
+    /// The validators and the replicas in the node list.
+    pub learners: &'s BTreeSet<NodeId>,
     /// The consensus configuration.
     pub configuration: &'s Configuration,
     /// The last committed entry.
@@ -55,20 +55,20 @@ impl ReconfigurationInput<'_> {
     /// The next step towards the list.
     pub fn next_step(&self) -> Option<Step> {
         let (listed, configuration) = (self.listed, self.configuration);
-        if configuration.learners == *self.validators && configuration.voters == *listed && self.may_lead {
+        if configuration.learners == *self.learners && configuration.voters == *listed && self.may_lead {
             return None;
         }
         let change = |step, node| Some(Step::Change(ConfigurationChange { step, node }));
         let leaving = configuration
             .members()
-            .filter(|node| !listed.contains(node) && !self.validators.contains(node) && *node != self.own);
+            .filter(|node| !listed.contains(node) && !self.learners.contains(node) && *node != self.own);
         if let Some(node) = leaving.filter(|node| self.can_remove(*node)).min_by_key(|node| self.of(*node)) {
             return change(ConfigurationStep::Remove, node);
         }
         if !self.may_lead && configuration.voters.intersection(listed).any(|node| self.is_reachable(*node)) {
             return Some(Step::TransferLeadership);
         }
-        if let Some(node) = listed.union(self.validators).find(|node| !configuration.contains(**node)) {
+        if let Some(node) = listed.union(self.learners).find(|node| !configuration.contains(**node)) {
             return change(ConfigurationStep::AddLearner, *node);
         }
         let learner = configuration.learners.intersection(listed).find(|node| self.has_caught_up(**node))?;
@@ -127,7 +127,7 @@ mod tests {
         let peers = configuration.members().map(|node| (node, presence(node))).collect();
         let (own, committed, configuration) = (NodeId(own), LogIndex(100), &configuration);
         let may_lead = listed.contains(&own);
-        ReconfigurationInput { own, may_lead, listed: &listed, validators: &[].into(), configuration, committed, peers }
+        ReconfigurationInput { own, may_lead, listed: &listed, learners: &[].into(), configuration, committed, peers }
             .next_step()
     }
 

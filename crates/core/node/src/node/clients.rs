@@ -6,18 +6,23 @@ use synod_types::{NodeId, Seqno, Time, TxId, View};
 use crate::context::Engine;
 use crate::event::Action;
 use crate::key_manager::forgetting::RoundEnded;
-use crate::node::Node;
+use crate::node::{Node, speculation};
 use crate::peer::PeerMessage;
 use crate::peer::batch::{Item, batches};
 use crate::requests::Responses;
-use crate::requests::inbox::{Lane, Origin, REQUEST_TIMEOUT, Waiting};
+use crate::requests::inbox::{Lane, Origin, REQUEST_TIMEOUT, SignedBy, Waiting};
 use crate::requests::priority::Priority;
 use crate::requests::table::RequestKey;
 use crate::types::{ClientRequest, Query, QueryAnswer, Refusal, Response, TxStatus};
 
 impl Node {
+    /// The least gas of the calls on which this node's sessions should speculate; `None` if it leads, or members allow none.
+    pub fn speculation_gas_min(&self) -> Option<u64> {
+        self.cx.governance.speculation_gas_min().filter(|_| !self.leader.is_leading())
+    }
+
     /// Admits a request or refuses it immediately.
-    pub(super) fn admit(&mut self, now: Time, origin: Origin, request: ClientRequest) {
+    pub(super) fn admit(&mut self, now: Time, origin: Origin, request: ClientRequest, signed: Option<Box<SignedBy>>) {
         let refused = if self.stopping.is_some() {
             Some(Refusal::Stopping)
         } else if self.membership.is_removed() {
@@ -29,7 +34,7 @@ impl Node {
             // A request that exceeds a message exceeds a block too.
             Some(Refusal::TooLarge)
         } else {
-            self.requests.inbox.admit(now, origin, request).err()
+            self.requests.inbox.admit(now, origin, request, signed).err()
         };
         if let Some(refusal) = refused {
             self.requests.answer(origin, Err(refusal));
@@ -45,13 +50,16 @@ impl Node {
         requests: Vec<ClientRequest>,
     ) {
         for request in requests {
-            self.admit(now, Origin::Peer(from, request.token, priority), request);
+            self.admit(now, Origin::Peer(from, request.token, priority), request, None);
         }
     }
 
     /// Forwards the requests of this node's clients to the leader. Requests of other nodes' clients are refused with
     /// `NoLeader`.
     pub(super) fn forward(&mut self, now: Time, leader: NodeId, view: View) {
+        if self.cx.proxy(leader).is_some() {
+            return self.forward_one_message(now, leader, view);
+        }
         let knows_light = self.cx.channels.protocol(leader).is_some_and(|protocol| protocol >= WIDE_AREA);
         // Governance requests go first, in messages of their own.
         for lane in self.requests.inbox.take_to_forward() {
@@ -64,9 +72,39 @@ impl Node {
                 let requests = if knows_light && waiting.priority == Priority::Light { &mut light } else { &mut heavy };
                 requests.push(self.requests.inbox.forwarded(now, (leader, view), waiting));
             }
-            for message in batches(light).map(PeerMessage::ForwardLight).chain(batches(heavy).map(PeerMessage::Forward))
-            {
-                self.cx.send(leader, &message);
+            self.send_requests(leader, Priority::Light, light);
+            self.send_requests(leader, Priority::Heavy, heavy);
+        }
+    }
+
+    /// Forwards through a proxy. This node would not learn of a loss behind that, so only one message is on its way: no later
+    /// request can overtake a lost one.
+    fn forward_one_message(&mut self, now: Time, leader: NodeId, view: View) {
+        if self.requests.inbox.has_forwarded() {
+            return;
+        }
+        let taken = self.requests.inbox.take_to_forward().into_iter().flatten();
+        let (mut own, others): (Vec<_>, Vec<_>) = taken.partition(|it| matches!(it.origin, Origin::Client(_)));
+        others.into_iter().for_each(|waiting| self.requests.respond(waiting, Err(Refusal::NoLeader)));
+        let Some(count) = batches(own.iter().map(|it| &it.request).collect()).next().map(|it| it.len()) else { return };
+        self.requests.inbox.put_back(own.drain(count..));
+        let requests = own.into_iter().map(|waiting| self.requests.inbox.forwarded(now, (leader, view), waiting));
+        self.cx.send(leader, &PeerMessage::Forward(requests.collect()));
+        self.requests.inbox.retry_together();
+    }
+
+    /// Sends `requests` in order. Each with speculations has a message of its own.
+    fn send_requests(&mut self, leader: NodeId, priority: Priority, requests: Vec<ClientRequest>) {
+        let plain = if priority == Priority::Light { PeerMessage::ForwardLight } else { PeerMessage::Forward };
+        let is_allowed = self.cx.governance.speculation_gas_min().is_some();
+        let is_plain = |request: &ClientRequest| request.speculations.is_empty() || !is_allowed;
+        let mut requests = requests.into_iter().peekable();
+        while requests.peek().is_some() {
+            for batch in batches(std::iter::from_fn(|| requests.next_if(is_plain)).collect()) {
+                self.cx.send(leader, &plain(batch));
+            }
+            if let Some(request) = requests.next() {
+                speculation::forward(&mut self.cx, leader, priority, request);
             }
         }
     }

@@ -167,10 +167,13 @@ impl Node {
         Ok(None)
     }
 
-    /// Accuses the signers of invalid blocks, and continues with the appends that have waited.
+    /// Accuses the nodes that have made blocks invalid, and continues with the appends that have waited.
     pub(super) fn on_reexecuted(&mut self, now: Time, result: Reexecuted) {
-        for block in &result.invalid {
-            self.accountability.accuse_signer(now, &mut self.cx, Offence::WrongExecution, block);
+        for (block, computed) in &result.invalid {
+            match *computed {
+                Some(computed) => self.accountability.accuse_follower(now, &mut self.cx, computed, block),
+                None => self.accountability.accuse_signer(now, &mut self.cx, Offence::WrongExecution, block),
+            }
         }
         self.validation.on_reexecuted(result);
         while let Some((from, message)) = self.validation.next_append() {

@@ -6,25 +6,27 @@
 //!
 //! [`Rules`]: synod_governance::Rules
 
+mod results;
+
 use std::collections::HashMap;
 
+use bytes::Bytes;
 use rand_chacha::rand_core::Rng;
-use synod_ledger::Content;
+use synod_ledger::Speculated;
 use synod_types::{AdapterId, NodeId, Time, TxId, View};
-use synod_worker::{ActorFacts, BlockEnv, Call, DecidedSettings, Execute, Executed, Outcome, ToWorker};
+use synod_worker::{ActorFacts, BlockEnv, Call, DecidedSettings, Execute, Speculations, ToWorker};
 
 use crate::context::Engine;
 use crate::event::Action;
 use crate::log::quorums;
-use crate::node::Node;
-use crate::node::layers::{Done, Layer, Layers, Reader};
+use crate::node::layers::{Done, Layer, Layers};
 use crate::node::pacing::Pacing;
-use crate::node::records::request_record;
-use crate::probe::Stage;
+use crate::node::tree::Tree;
+use crate::node::{Node, speculation};
 use crate::requests::digest::RequestDigest;
 use crate::requests::inbox::{GOVERNANCE_RUN_MAX, Lane, REQUEST_TIMEOUT, Waiting};
 use crate::requests::table::{Known, RequestKey};
-use crate::types::{Answer, Refusal, answer_of};
+use crate::types::{Refusal, answer_of};
 
 /// The blocks at the worker, and the state of a leader.
 #[derive(Default)]
@@ -48,6 +50,11 @@ impl Leader {
         self.term.as_mut().map(|term| &mut term.pacing)
     }
 
+    /// The broadcast tree of the current view, if this node leads it.
+    pub fn tree(&mut self) -> Option<&mut Tree> {
+        self.term.as_mut().map(|term| &mut term.tree)
+    }
+
     /// Whether this node leads, and its worker executes no block.
     pub fn is_idle(&self) -> bool {
         self.term.as_ref().is_some_and(|term| term.executing.is_none())
@@ -63,6 +70,7 @@ struct Leadership {
     /// How many requests still get a block of their own, because their common block was too large.
     alone: usize,
     pacing: Pacing,
+    tree: Tree,
 }
 
 /// A block at the worker.
@@ -89,6 +97,8 @@ struct Batched {
     waiting: Waiting,
     /// Retries that arrived during the execution.
     retries: Vec<Waiting>,
+    /// What a follower has computed for it.
+    speculated: Option<Speculated>,
 }
 
 impl Node {
@@ -181,7 +191,8 @@ impl Node {
         self.cx.rng.fill_bytes(&mut salt);
         let block = self.cx.log.seals.seal_view_start(self.cx.log.chain.last(), self.cx.log.moment(view, now), salt);
         self.cx.propose(block);
-        self.leader.term = Some(Leadership { view, executing: None, alone: 0, pacing: Pacing::new() });
+        self.leader.term =
+            Some(Leadership { view, executing: None, alone: 0, pacing: Pacing::new(), tree: Tree::default() });
     }
 
     /// Stops leading. Drops the block at the worker, which is not proposed yet, and requeues its requests.
@@ -247,7 +258,7 @@ impl Node {
             return;
         }
 
-        let (mut calls, mut requests) = (Vec::new(), Vec::new());
+        let (mut calls, mut requests, mut speculations) = (Vec::new(), Vec::new(), Vec::new());
         let mut bytes = 0;
         let (calls_max, bytes_max) = self.block_limits();
         if self.is_governance_next() {
@@ -260,6 +271,10 @@ impl Node {
             let Some(batched) = self.order(waiting, &mut executing) else { continue };
             let request = &batched.waiting.request;
             let (adapter, actor) = (request.adapter, batched.actor);
+            if let Some(speculated) = &batched.speculated {
+                speculations.resize(calls.len(), Bytes::new());
+                speculations.extend_from_slice(&speculated.speculations);
+            }
             calls.extend(request.calls.iter().map(|input| Call { adapter, actor, input: input.clone() }));
             requests.push(request.calls.len());
             executing.places.insert(batched.key, executing.requests.len());
@@ -268,8 +283,11 @@ impl Node {
         if calls.is_empty() {
             return;
         }
-        let state_quota = self.cx.governance.state_quota();
-        self.cx.actions.push_back(Action::Worker(ToWorker::Execute(Execute { env, calls, requests, state_quota })));
+        let execute = Execute { env, calls, requests, state_quota: self.cx.governance.state_quota() };
+        self.cx.actions.push_back(Action::Worker(match speculations.is_empty() {
+            true => ToWorker::Execute(execute),
+            false => ToWorker::Complete(execute, Speculations(speculations)),
+        }));
         self.leader.term.as_mut().expect("only a leader executes").executing = Some(executing);
     }
 
@@ -316,133 +334,15 @@ impl Node {
             (None, None) if executing.uses_reserve && !self.requests.disk_space.may_use_reserve(&waiting.request) => {
                 self.refuse(waiting, Refusal::DiskSpaceLow);
             }
-            (None, None) => return Some(Batched { key, asked, actor, waiting, retries: Vec::new() }),
+            (None, None) => {
+                let speculated = speculation::record(&self.cx, &waiting);
+                return Some(Batched { key, asked, actor, waiting, retries: Vec::new(), speculated });
+            }
             (Some(first), _) if first.asked == asked => first.retries.push(waiting),
             (None, Some(first)) if first.asked == asked => self.replay_response(waiting, key, first.seqno),
             _ => self.refuse(waiting, Refusal::RequestIdReused),
         }
         None
-    }
-
-    /// Handles the worker's result: seals and proposes the block.
-    pub(super) fn on_executed(&mut self, executed: Executed) {
-        if self.leader.stale_executions > 0 {
-            self.leader.stale_executions -= 1;
-            return;
-        }
-        let leadership = self.leader.term.as_mut().expect("a block executes for a leader, or is stale");
-        let mut executing = leadership.executing.take().expect("the worker returns only requested results");
-        assert_eq!(executed.env, executing.env, "the worker answers in order");
-        // Requests that the worker did not start wait for the next block.
-        let waiting = executing.requests.split_off(begun(&executing.requests, executed.outcomes.len()));
-        self.put_back(waiting);
-        self.charge(&executing.requests, &executed.outcomes);
-        if executed.count() == 0 {
-            self.answer_readers(executing, executed.outcomes);
-            return;
-        }
-        let Engine::Running(consensus) = &self.cx.engine else { unreachable!("a leader's engine runs") };
-        if consensus.transferring_to().is_some() || !self.cx.may_seal_transactions() {
-            // The engine accepts no proposals until the transfer has ended.
-            self.drop_block(executing);
-            return;
-        }
-        match &executing.settings {
-            Some(decided) => self.propose_settings(decided, executed),
-            None => self.propose_executed(executing, executed),
-        }
-    }
-
-    /// Charges actors for the gas that their requests have used.
-    fn charge(&mut self, requests: &[Batched], outcomes: &[Outcome]) {
-        let mut gas = outcomes.iter().map(|outcome| outcome.reply.gas);
-        for Batched { waiting: Waiting { request, .. }, .. } in requests {
-            let gas = gas.by_ref().take(request.calls.len()).fold(0, u64::saturating_add);
-            if gas > 0 {
-                self.requests.inbox.charge(&request.actor, gas);
-            }
-        }
-    }
-
-    /// Answers the requests of a read-only block after the state that they saw is committed.
-    fn answer_readers(&mut self, executing: Executing, outcomes: Vec<Outcome>) {
-        let mut outcomes = outcomes.into_iter();
-        for batched in executing.requests {
-            let count = batched.waiting.request.calls.len();
-            let replies: Vec<_> = outcomes.by_ref().take(count).map(|outcome| outcome.reply).collect();
-            let answer = Answer { txid: executing.base, replies };
-            for waiting in std::iter::once(batched.waiting).chain(batched.retries) {
-                self.respond_after_commit(waiting, Ok(answer.clone()));
-            }
-        }
-    }
-
-    /// Sends `result` after the last layer is committed.
-    pub(super) fn respond_after_commit(&mut self, waiting: Waiting, result: Result<Answer, Refusal>) {
-        match self.leader.layers.last_mut() {
-            Some(layer) => layer.readers.push((waiting, result)),
-            None => self.requests.respond(waiting, result),
-        }
-    }
-
-    /// Splits a block that is too large to seal: its requests run again, one per block. A single request that is too
-    /// large is refused.
-    fn split_block(&mut self, done: Vec<Done>, readers: Vec<Reader>, base: TxId) {
-        self.cx.actions.push_back(Action::Worker(ToWorker::Truncate { to: base.seqno }));
-        let is_one = done.len() + readers.len() == 1;
-        let waiting =
-            done.into_iter().flat_map(|done| done.waiting).chain(readers.into_iter().map(|(waiting, _)| waiting));
-        let waiting: Vec<_> = waiting.collect();
-        if is_one {
-            waiting.into_iter().for_each(|waiting| self.requests.respond(waiting, Err(Refusal::TooLarge)));
-        } else {
-            self.leader.term.as_mut().expect("only a leader seals").alone = waiting.len();
-            self.requests.inbox.put_back(waiting.into_iter());
-        }
-    }
-
-    fn propose_executed(&mut self, executing: Executing, executed: Executed) {
-        self.probe.passed(Stage::Executed);
-        let view = executing.env.view;
-        let mut rest = executed.outcomes.into_iter();
-        let mut seqno = executing.base.seqno;
-        let mut records = Vec::with_capacity(executing.requests.len());
-        let mut known = Vec::with_capacity(executing.requests.len());
-        let mut done = Vec::with_capacity(executing.requests.len());
-        let mut readers = Vec::new();
-        let request_bytes = executing.requests.iter().map(|batched| batched.waiting.request.size()).sum();
-        for batched in executing.requests {
-            let request = &batched.waiting.request;
-            let outcomes = &rest.as_slice()[..request.calls.len()];
-            let writes = outcomes.iter().filter(|outcome| outcome.write_set.is_some()).count() as u64;
-            // The request was ordered, so the network has this adapter.
-            let adapter = &self.cx.governance.adapters()[usize::from(request.adapter.0)];
-            let record = (writes > 0).then(|| request_record(request, adapter, batched.actor, outcomes));
-            seqno = seqno.plus(writes);
-            let txid = if seqno == executing.base.seqno { executing.base } else { TxId::new(view, seqno) };
-            let outcomes = rest.by_ref().take(request.calls.len());
-            let answer = Answer { txid, replies: outcomes.map(|outcome| outcome.reply).collect() };
-            let waiting = std::iter::once(batched.waiting).chain(batched.retries);
-            if let Some(record) = record {
-                records.push(record);
-                known.push((batched.key, Known { seqno: txid.seqno, asked: batched.asked }));
-                done.push(Done { key: batched.key, answer: Ok(answer), waiting: waiting.collect() });
-            } else {
-                readers.extend(waiting.map(|waiting| (waiting, Ok(answer.clone()))));
-            }
-        }
-        let checkpoint = self.snapshots.newer_than(self.cx.log.chain.last().announced);
-        let content = Content { seed: executing.env.seed, requests: records, setup: None, checkpoint };
-        #[cfg(feature = "adversary")]
-        let content = self.cx.forge_write_set(content);
-        let moment = self.cx.log.moment(view, executing.env.time);
-        let Ok(block) = self.cx.log.seals.seal(self.cx.log.chain.last(), moment, &content, &mut *self.probe) else {
-            return self.split_block(done, readers, executing.base);
-        };
-        self.leader.pacing().expect("only a leader seals").sealed(block.record.payload.len(), request_bytes);
-        self.requests.table.push(block.age, known);
-        let index = self.cx.propose(block);
-        self.leader.layers.push(Layer { index, upto: TxId::new(view, seqno), requests: done, readers });
     }
 
     /// Whether a quorum needs a node that is low on disk space or memory.
@@ -465,15 +365,6 @@ impl Node {
         };
         continues(&reachable) && !continues(&Vec::from_iter(reachable.into_iter().filter(|node| !low.contains(node))))
     }
-}
-
-/// The number of requests that have started after this many calls.
-fn begun(requests: &[Batched], calls: usize) -> usize {
-    let ends = requests.iter().scan(0, |end, batched| {
-        *end += batched.waiting.request.calls.len();
-        Some(*end)
-    });
-    ends.take_while(|end| *end <= calls).count()
 }
 
 /// The most bytes of requests in a block, unless a single request is larger. With write sets and replies of similar

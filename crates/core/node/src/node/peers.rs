@@ -7,10 +7,12 @@ use synod_types::boundary::{FreeSpace, LogRecord};
 use synod_types::{LogIndex, NodeId, Time, Untrusted};
 
 use crate::context::Engine;
+use crate::event::Action;
 use crate::key_manager::{KeysReceived, forgetting};
 use crate::log::synced::ANNOUNCE_DELAY;
 use crate::membership;
-use crate::node::Node;
+use crate::node::{Node, speculation};
+use crate::peer::relayed::FANOUT;
 use crate::peer::{KnownNodes, PeerMessage};
 use crate::requests::priority::Priority;
 use crate::resume::LocalState;
@@ -28,6 +30,8 @@ impl Node {
     }
 
     pub(super) fn on_peer_connected(&mut self, peer: NodeId) {
+        self.cx.channels.open(peer);
+        self.cx.routes.forget_proxy(peer);
         self.requests.inbox.recall_from(peer);
         if membership::notify_if_removed(&mut self.cx, peer) {
             return;
@@ -46,6 +50,7 @@ impl Node {
 
     pub(super) fn on_peer_closed(&mut self, peer: NodeId) {
         self.cx.channels.close(peer);
+        self.routes_reviewed_at = Time(0);
         if let Engine::Running(consensus) = &mut self.cx.engine
             && consensus.configuration().contains(peer)
         {
@@ -76,25 +81,40 @@ impl Node {
 
     /// Drops messages that cannot be decoded: the channel authenticates the sender, not the content.
     pub(super) fn on_peer_message(&mut self, now: Time, from: NodeId, bytes: Untrusted<Bytes>) {
-        let Ok(message) = bytes.check(|bytes| PeerMessage::from_bytes(&bytes)) else { return };
+        if let Ok(message) = bytes.check(|bytes| PeerMessage::from_bytes(&bytes)) {
+            self.dispatch(now, from, message);
+        }
+    }
+
+    /// Handles a message that `from` has written.
+    pub(super) fn dispatch(&mut self, now: Time, from: NodeId, message: PeerMessage) {
         if membership::notify_if_removed(&mut self.cx, from) || self.accountability.ignores(&self.cx, from) {
             return;
         }
         match message {
             // An unlisted peer, or one with an unlisted key, may have joined since and may lead, so its consensus
             // messages count. It must not forward requests or remove this node, and its log end is not remembered.
-            PeerMessage::Forward(_) | PeerMessage::ForwardLight(_) | PeerMessage::Removed
+            PeerMessage::Forward(_)
+            | PeerMessage::ForwardLight(_)
+            | PeerMessage::ForwardSpeculated(_)
+            | PeerMessage::Removed
                 if !self.cx.log.is_listed(from) => {}
             PeerMessage::Forward(_)
             | PeerMessage::ForwardLight(_)
+            | PeerMessage::ForwardSpeculated(_)
             | PeerMessage::Removed
             | PeerMessage::Synced { .. }
                 if self.cx.has_unlisted_key(from) => {}
             PeerMessage::Consensus(message) => self.receive_consensus(now, from, message),
             PeerMessage::Forward(requests) => self.admit_forwarded(now, from, Priority::Heavy, requests),
             PeerMessage::ForwardLight(requests) => self.admit_forwarded(now, from, Priority::Light, requests),
+            PeerMessage::ForwardSpeculated(speculated) => {
+                let (origin, request, signed) = speculation::verify(&mut self.cx, from, *speculated);
+                self.admit(now, origin, request, signed);
+            }
             // Requests go only to listed leaders, so responses must come from one.
-            PeerMessage::ForwardReply(_) if self.listed_leader() != Some(from) => {}
+            PeerMessage::ForwardReply(_) | PeerMessage::Conflict(_) if self.listed_leader() != Some(from) => {}
+            PeerMessage::Conflict(actor) => self.cx.actions.push_back(Action::Conflict(actor)),
             PeerMessage::ForwardReply(responses) => {
                 responses.into_iter().for_each(|response| self.on_forward_reply(from, response));
             }
@@ -113,10 +133,11 @@ impl Node {
                     self.continuity.on_continuous_peer(now, &mut self.cx, prefix);
                 }
             }
+            PeerMessage::Relayed(relayed) => self.on_relayed(now, from, relayed),
             PeerMessage::Removed => self.leave(),
             PeerMessage::RequestKeys(check) => self.keys.on_request_keys(now, &mut self.cx, from, check),
             PeerMessage::Keys(keys) => {
-                if let Some(KeysReceived { round, message }) = self.keys.on_keys(now, &mut self.cx, from, keys) {
+                if let Some(KeysReceived { round, from, message }) = self.keys.on_keys(now, &mut self.cx, from, keys) {
                     self.end_round(round);
                     self.on_consensus_message(now, from, message);
                 }
@@ -184,11 +205,13 @@ impl Node {
         }
     }
 
-    /// Announces the synced end to all peers.
+    /// Announces the synced end to the peers whose turn it is.
     pub(super) fn announce_synced(&mut self, now: Time) {
-        self.cx.log.synced.note_announced(now);
+        let count = if self.cx.has_relays() { FANOUT } else { usize::MAX };
+        let (id, peers) = (self.cx.id, self.cx.peers());
+        let peers = self.cx.log.synced.announce(now, id, peers, count);
         let (unconfirmed, confirmed): (Vec<_>, Vec<_>) =
-            self.cx.peers().into_iter().partition(|peer| self.promises.is_unconfirmed(*peer));
+            peers.into_iter().partition(|peer| self.promises.is_unconfirmed(*peer));
         self.announce_to(&confirmed);
         for peer in unconfirmed {
             if !self.cx.is_unlisted(peer) {

@@ -48,6 +48,7 @@ mod tests {
             request_id: RequestId([2; 16]),
             adapter: AdapterId(0),
             calls: vec!["call".into()],
+            speculations: Vec::new(),
         };
         let digest = Digest([3; 32]);
         let outcomes = [Outcome { write_set: Some("".into()), claims: Some(digest), reply: Reply::text(200, "") }];

@@ -24,6 +24,7 @@ use crate::accountability::Accountability;
 use crate::accountability::validation::Validation;
 use crate::clocks::HostClocks;
 use crate::context::peers::Channels;
+use crate::context::routes::Routes;
 use crate::context::{Context, Engine};
 use crate::continuity::Continuity;
 use crate::event::Action;
@@ -214,6 +215,7 @@ impl Start {
             log,
             governance: governance_tables,
             channels: Channels::default(),
+            routes: Routes::default(),
             rng: ChaCha20Rng::from_seed(config.seed),
             actions: VecDeque::new(),
             #[cfg(feature = "adversary")]
@@ -236,6 +238,7 @@ impl Start {
             keys: KeyManager::default(),
             probe: Box::new(NoProbe),
             expiry_at: None,
+            routes_reviewed_at: Time(0),
             stopping: None,
             stopped: false,
         };
@@ -246,7 +249,7 @@ impl Start {
         let (txid, time) = (node.cx.log.history.committed(), position.tip.time);
         node.cx.actions.push_back(Action::Committed { txid, time });
         let disk = Disk::new((position.tip.index, position.tip.entry_view));
-        let voters = public.keys.nodes.keys().copied().filter(|id| !node.cx.governance.validators().contains(id));
+        let voters = public.keys.nodes.keys().copied().filter(|id| !node.cx.governance.learners().contains(id));
         let mut consensus = synod_consensus::Config::new(id, voters, 0);
         if let Some(times) = config.times {
             consensus.election_timeout = times.election_timeout;

@@ -39,7 +39,13 @@ pub trait Item {
 
 impl Item for ClientRequest {
     fn bytes_at_most(&self) -> usize {
-        sum(self.calls.iter().map(bytes::Bytes::len))
+        sum(self.calls.iter().chain(&self.speculations).map(bytes::Bytes::len))
+    }
+}
+
+impl<T: Item> Item for &T {
+    fn bytes_at_most(&self) -> usize {
+        T::bytes_at_most(self)
     }
 }
 
@@ -87,7 +93,16 @@ mod tests {
         let calls = calls.iter().map(|size| Bytes::from(vec![7; *size])).collect();
         let (actor, request_id) = (ActorId([1; 32]), RequestId([2; 16]));
         let validity = SessionValidity { seqno: Seqno(u64::MAX), valid_until: Time(u64::MAX) };
-        ClientRequest { token, connection: 0, actor, validity, request_id, adapter: AdapterId(3), calls }
+        ClientRequest {
+            token,
+            connection: 0,
+            actor,
+            validity,
+            request_id,
+            adapter: AdapterId(3),
+            calls,
+            speculations: Vec::new(),
+        }
     }
 
     fn response(token: u64, replies: &[usize]) -> Response {

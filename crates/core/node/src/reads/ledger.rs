@@ -255,9 +255,10 @@ mod tests {
             request_id: RequestId::default(),
             adapter: AdapterId::GOVERNANCE,
             calls: vec![Bytes::new()],
+            speculations: Vec::new(),
         };
         let mut inbox = Inbox::default();
-        inbox.admit(Time(0), Origin::Client(0), request).unwrap();
+        inbox.admit(Time(0), Origin::Client(0), request, None).unwrap();
         let waiting = Box::new(inbox.pop_governance().unwrap());
         ClientRead { purpose: Purpose::Retry(waiting), ..read(0) }
     }

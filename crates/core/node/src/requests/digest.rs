@@ -61,6 +61,7 @@ mod tests {
             request_id,
             adapter: AdapterId(adapter),
             calls,
+            speculations: Vec::new(),
         }
     }
 

@@ -83,6 +83,7 @@ mod tests {
             request_id: RequestId::default(),
             adapter,
             calls: Vec::new(),
+            speculations: Vec::new(),
         };
         let mut space = DiskSpace::default();
         assert!(!space.may_use_reserve(&request(1, AdapterId(0))));

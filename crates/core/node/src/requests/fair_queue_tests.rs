@@ -17,11 +17,12 @@ fn request(actor: u8, token: u64, size: usize) -> ClientRequest {
         request_id: RequestId([0; 16]),
         adapter: AdapterId(0),
         calls: vec![Bytes::from(vec![0; size])],
+        speculations: Vec::new(),
     }
 }
 
 fn admit(inbox: &mut Inbox, actor: u8, token: u64, size: usize) -> Result<(), Refusal> {
-    inbox.admit(Time(0), Origin::Client(token), request(actor, token, size))
+    inbox.admit(Time(0), Origin::Client(token), request(actor, token, size), None)
 }
 
 /// The next `count` requests.
@@ -152,7 +153,9 @@ fn forwarded_bytes_are_limited_per_actor() {
 }
 
 fn admit_on(inbox: &mut Inbox, connection: u64, token: u64, size: usize) {
-    inbox.admit(Time(0), Origin::Client(token), ClientRequest { connection, ..request(MODEST, token, size) }).unwrap();
+    inbox
+        .admit(Time(0), Origin::Client(token), ClientRequest { connection, ..request(MODEST, token, size) }, None)
+        .unwrap();
 }
 
 fn tokens(taken: &[Waiting]) -> Vec<u64> {

@@ -19,6 +19,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::time::Duration;
 
+use synod_crypto::{PUBLIC_KEY_SIZE, Signature};
 use synod_governance::Request;
 use synod_governance::limits::{ACTORS_MAX, CRL_BYTES_MAX, STATEMENT_BYTES_MAX};
 use synod_types::{ActorId, AdapterId, NodeId, Time, View, limits};
@@ -154,9 +155,14 @@ pub struct Waiting {
     pub priority: Priority,
     /// Its position among all requests that this node has admitted.
     pub arrival: u64,
+    /// For a request of another node: its verified signature of the speculations, with its key.
+    pub signed: Option<Box<SignedBy>>,
     /// The number of a forwarded request.
     number: Option<u64>,
 }
+
+/// A signature, and the key that has made it.
+pub type SignedBy = (Signature, [u8; PUBLIC_KEY_SIZE]);
 
 impl Waiting {
     /// Marks the request as in doubt after a copy was abandoned.
@@ -227,7 +233,13 @@ impl Inbox {
     /// # Errors
     /// [`Refusal::TooManyPending`] if a quota is exhausted, [`Refusal::CallCountNotAllowed`] if the request has no call
     /// or too many, [`Refusal::TooLarge`] if it exceeds the size limit of its kind.
-    pub fn admit(&mut self, now: Time, origin: Origin, request: ClientRequest) -> Result<(), Refusal> {
+    pub fn admit(
+        &mut self,
+        now: Time,
+        origin: Origin,
+        request: ClientRequest,
+        signed: Option<Box<SignedBy>>,
+    ) -> Result<(), Refusal> {
         if request.calls.is_empty() || request.calls.len() > limits::REQUEST_CALLS_MAX {
             return Err(Refusal::CallCountNotAllowed);
         }
@@ -246,7 +258,7 @@ impl Inbox {
         };
         self.arrivals += 1;
         let (deadline, arrival) = (now.after(REQUEST_TIMEOUT), self.arrivals);
-        let waiting = Waiting { request, origin, deadline, in_doubt: false, priority, arrival, number: None };
+        let waiting = Waiting { request, origin, deadline, in_doubt: false, priority, arrival, signed, number: None };
         match Lane::of(&waiting.request) {
             Lane::Governance => self.governance.push_back(waiting),
             Lane::Applications => self.applications.push(waiting),
@@ -403,6 +415,17 @@ impl Inbox {
         let waiting = known.then(|| self.forwarded.remove(&number).expect("found above").waiting)?;
         self.forwarded_bytes -= waiting.request.size();
         Some(waiting)
+    }
+
+    /// Whether a forwarded request waits for its response.
+    pub fn has_forwarded(&self) -> bool {
+        !self.forwarded.is_empty()
+    }
+
+    /// Gives all forwarded requests the latest time of a retry, so that they are requeued together.
+    pub fn retry_together(&mut self) {
+        let latest = self.forwarded.values().map(|forwarded| forwarded.again_at).max().unwrap_or_default();
+        self.forwarded.values_mut().for_each(|forwarded| forwarded.again_at = latest);
     }
 
     /// Requeues requests that were forwarded to another node than `leader`, or had no response for too long.

@@ -14,11 +14,12 @@ fn request(token: u64, size: usize) -> ClientRequest {
         request_id: RequestId([0; 16]),
         adapter: AdapterId(0),
         calls: vec![Bytes::from(vec![0; size])],
+        speculations: Vec::new(),
     }
 }
 
 fn admit(inbox: &mut Inbox, token: u64, size: usize) -> Result<(), Refusal> {
-    inbox.admit(Time(0), Origin::Client(token), request(token, size))
+    inbox.admit(Time(0), Origin::Client(token), request(token, size), None)
 }
 
 fn pop(inbox: &mut Inbox) -> Waiting {
@@ -29,7 +30,7 @@ fn pop(inbox: &mut Inbox) -> Waiting {
 fn a_request_without_a_call_or_with_too_many_is_refused() {
     for count in [0, limits::REQUEST_CALLS_MAX + 1] {
         let calls = vec![Bytes::new(); count];
-        let result = Inbox::default().admit(Time(0), Origin::Client(1), ClientRequest { calls, ..request(1, 0) });
+        let result = Inbox::default().admit(Time(0), Origin::Client(1), ClientRequest { calls, ..request(1, 0) }, None);
         assert_eq!(result, Err(Refusal::CallCountNotAllowed), "{count}");
     }
 }
@@ -79,7 +80,7 @@ fn forwarded_copies_keep_their_request_number() {
 fn duplicate_forwarded_requests_are_dropped_until_answered() {
     let mut inbox = Inbox::default();
     let copy = |inbox: &mut Inbox, node: u64, number: u64| {
-        inbox.admit(Time(0), Origin::Peer(NodeId(node), number, Priority::Heavy), request(number, 1)).unwrap();
+        inbox.admit(Time(0), Origin::Peer(NodeId(node), number, Priority::Heavy), request(number, 1), None).unwrap();
         inbox.queued_calls()
     };
     assert_eq!(copy(&mut inbox, 2, 7), 1);
@@ -103,7 +104,7 @@ fn requests_expire_at_their_deadline_everywhere() {
 /// A governance request of actor `actor`.
 fn ask_governance(inbox: &mut Inbox, actor: u8, size: usize) -> Result<(), Refusal> {
     let (actor, adapter) = (ActorId([actor; 32]), AdapterId::GOVERNANCE);
-    inbox.admit(Time(0), Origin::Client(0), ClientRequest { actor, adapter, ..request(0, size) })
+    inbox.admit(Time(0), Origin::Client(0), ClientRequest { actor, adapter, ..request(0, size) }, None)
 }
 
 #[test]
@@ -147,7 +148,7 @@ fn revoke(inbox: &mut Inbox, actor: u16, size: usize) -> Result<(), Refusal> {
     call[0] = 5;
     let (actor, adapter) = (ActorId(id), AdapterId::GOVERNANCE);
     let request = ClientRequest { actor, adapter, calls: vec![Bytes::from(call)], ..request(0, 0) };
-    inbox.admit(Time(0), Origin::Client(0), request)
+    inbox.admit(Time(0), Origin::Client(0), request, None)
 }
 
 #[test]

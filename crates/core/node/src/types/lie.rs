@@ -9,6 +9,8 @@ pub enum Lie {
     ForgeAdmission,
     /// As leader, shows one follower other blocks than the rest.
     Equivocate,
+    /// As follower, adds a write to one speculation.
+    ForgeSpeculation,
     /// States in its votes that its log is empty.
     DenyAcknowledgement,
 }
@@ -19,6 +21,7 @@ impl Lie {
         Some(match name {
             "forge-write-set" => Self::ForgeWriteSet,
             "forge-admission" => Self::ForgeAdmission,
+            "forge-speculation" => Self::ForgeSpeculation,
             "equivocate" => Self::Equivocate,
             "deny-acknowledgement" => Self::DenyAcknowledgement,
             _ => return None,

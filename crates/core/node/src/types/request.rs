@@ -22,12 +22,14 @@ pub struct ClientRequest {
     pub adapter: AdapterId,
     /// The calls that [`synod_worker::Frontend::plan`] created from the request, at least one.
     pub calls: Vec<Bytes>,
+    /// Nothing, or for each call what [`synod_worker::SpeculationContext::speculate`] has computed on the client's node.
+    pub speculations: Vec<Bytes>,
 }
 
 impl ClientRequest {
     /// The size of the request in memory, in bytes.
     pub(crate) fn size(&self) -> usize {
-        self.calls.iter().map(Bytes::len).sum()
+        self.calls.iter().chain(&self.speculations).map(Bytes::len).sum()
     }
 }
 

@@ -52,6 +52,8 @@ pub enum Role {
     Follower,
     /// Follows a leader without a vote, and executes every block again.
     Validator,
+    /// Follows a leader without a vote, and only applies its results.
+    Replica,
     /// Requests votes.
     Candidate,
     /// Orders and executes requests.
@@ -68,6 +70,7 @@ impl Role {
             Self::Joining => "joining",
             Self::Follower => "follower",
             Self::Validator => "validator",
+            Self::Replica => "replica",
             Self::Candidate => "candidate",
             Self::Leader => "leader",
             Self::Removed => "removed",

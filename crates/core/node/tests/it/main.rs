@@ -24,6 +24,7 @@ mod quota;
 mod reads;
 mod recover;
 mod refused;
+mod relayed;
 mod restarts;
 mod rotation;
 mod session_validity;

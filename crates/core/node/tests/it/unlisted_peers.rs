@@ -25,7 +25,7 @@ fn consensus(kind: u8, numbers: &[u64], rest: &[u8]) -> Vec<u8> {
     out.finish()
 }
 
-fn heartbeat(view: View, commit: usize) -> Vec<u8> {
+pub fn heartbeat(view: View, commit: usize) -> Vec<u8> {
     consensus(6, &[view.0, commit as u64], &[0])
 }
 

@@ -1,5 +1,6 @@
 //! Which requests a node takes: whether it serves clients at all, and the quotas of each actor.
 
+pub mod backoff;
 pub mod serving;
 pub mod worker_turns;
 
@@ -19,7 +20,7 @@ pub struct Admission {
     /// Whether this node serves clients.
     pub serving: Serving,
     /// Limits the long jobs at the worker.
-    pub(crate) worker_turns: TurnsByActor,
+    pub worker_turns: TurnsByActor,
     /// Quotas of application sessions.
     applications: Quotas,
     /// Quotas of governance sessions.

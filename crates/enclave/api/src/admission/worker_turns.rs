@@ -9,6 +9,8 @@ use synod_transport::Lock;
 use synod_types::ActorId;
 use tokio::sync::Semaphore;
 
+use crate::admission::backoff::Backoff;
+
 /// The turns of one actor, which all its connections share.
 #[derive(Clone)]
 pub struct WorkerTurns {
@@ -22,6 +24,8 @@ pub struct WorkerTurns {
     pub brief: Arc<Semaphore>,
     /// For other reads.
     pub reads: Arc<Semaphore>,
+    /// For speculations, which then take a turn for plans.
+    pub speculations: Arc<Lock<Backoff>>,
 }
 
 /// The turns of each actor that has ever connected. Members have admitted each, so they are few.
@@ -38,8 +42,16 @@ impl TurnsByActor {
             reports: turns(WORKER_READS_MAX),
             brief: turns(WORKER_QUICK_MAX),
             reads: turns(WORKER_READS_MAX),
+            speculations: Arc::default(),
         };
         self.0.lock().entry(actor).or_insert_with(new).clone()
+    }
+
+    /// Notes that the leader has not used a speculation for `actor`.
+    pub fn note_conflict(&self, actor: &ActorId) {
+        if let Some(turns) = self.0.lock().get(actor) {
+            turns.speculations.lock().failed();
+        }
     }
 }
 

@@ -144,7 +144,7 @@ impl Exchange {
         {
             return Ok(Response { reply, txid: None });
         }
-        self.answer(AdapterId::GOVERNANCE, self.submit(AdapterId::GOVERNANCE, vec![request]), None).await
+        self.answer(AdapterId::GOVERNANCE, self.submit(AdapterId::GOVERNANCE, vec![request], Vec::new()), None).await
     }
 
     /// Checks a proposal in the thread pool. Later writes of the connection wait for the result.

@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use synod_jail::{Answered, Effort, EncodedRequest, Planned};
+use bytes::Bytes;
+use synod_jail::{Answered, Effort, EncodedRequest, Planned, Wants};
 use synod_transport::Kept;
 use synod_types::AdapterId;
-use synod_worker::{Method, Request};
+use synod_worker::{Method, Request, SpeculationContext};
 
 use super::{Exchange, Failed, INLINE_BYTES_MAX, permit, unanswered};
 use crate::connection::Connection;
@@ -29,7 +30,8 @@ impl Exchange {
             let kept = if effort == Effort::Quick { self.quick_turn().await } else { Box::pin(self.plan_turn()).await };
             let may_read =
                 !self.linearizable && self.at_least <= Some(service.committed.latest_seqno()) && self.may_read();
-            let planned = service.committed.worker.plan(adapter, self.actor, request, effort, may_read, kept).await;
+            let wants = Wants { may_read, speculation_gas_min: service.node.speculation_gas_min() };
+            let planned = service.committed.worker.plan(adapter, self.actor, request, effort, wants, kept).await;
             drop(reservation);
             let Answered { value, seqno } = planned.map_err(|failed| unanswered(failed, None))?;
             match value {
@@ -39,9 +41,34 @@ impl Exchange {
                     Ok(Response { reply, txid: Some(service.committed.txid(seqno)) })
                 }
                 Planned::Read { query, may_be_quick } => Box::pin(self.read(adapter, query, may_be_quick)).await,
-                Planned::Execute { calls, finish } => self.answer(adapter, self.submit(adapter, calls), finish).await,
+                Planned::Execute { calls, finish, may_speculate } => {
+                    let speculations = match wants.speculation_gas_min.filter(|_| may_speculate) {
+                        Some(gas_min) => Box::pin(self.speculate(adapter, &calls, gas_min)).await,
+                        None => Vec::new(),
+                    };
+                    self.answer(adapter, self.submit(adapter, calls, speculations), finish).await
+                }
             }
         }
+    }
+
+    /// Executes `calls` ahead of the leader, unless that has been of little use for this actor. Later writes of the connection wait.
+    async fn speculate(&self, adapter: AdapterId, calls: &[Bytes], gas_min: u64) -> Vec<Bytes> {
+        let Connection { service, writes, actor_turns, .. } = &*self.connection;
+        if !actor_turns.speculations.lock().attempts() {
+            return Vec::new();
+        }
+        let _place = writes.reserve(self.number, false);
+        let kept = self.plan_turn().await;
+        let context = SpeculationContext::new(self.actor.id, service.committed.calendar.now(), gas_min);
+        // If the worker fails, the leader executes the calls.
+        let answer = service.committed.worker.speculate(adapter, context, calls.to_vec(), kept).await;
+        let speculations = answer.map(|answered| answered.value).unwrap_or_default();
+        if speculations.is_empty() {
+            actor_turns.speculations.lock().failed();
+        }
+        service.telemetry.metrics.speculated.add(speculations.iter().filter(|it| !it.is_empty()).count() as u64);
+        speculations
     }
 
     /// Waits until the actor may have another quick job at the worker.

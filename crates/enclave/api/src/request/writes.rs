@@ -24,11 +24,19 @@ pub(super) struct Submission {
 
 impl Exchange {
     /// Submits a write to the node, which executes it when its turn comes.
-    pub(super) fn submit(&self, adapter: AdapterId, calls: Vec<Bytes>) -> Submission {
+    pub(super) fn submit(&self, adapter: AdapterId, calls: Vec<Bytes>, speculations: Vec<Bytes>) -> Submission {
         self.connection.service.telemetry.metrics.writes.count();
         let (actor, validity, request_id) = (self.actor.id, self.validity, self.request_id);
-        let request =
-            ClientRequest { token: 0, connection: self.connection.id, actor, validity, request_id, adapter, calls };
+        let request = ClientRequest {
+            token: 0,
+            connection: self.connection.id,
+            actor,
+            validity,
+            request_id,
+            adapter,
+            calls,
+            speculations,
+        };
         Submission { result: self.send(request), at: Instant::now() }
     }
 

@@ -26,8 +26,16 @@ pub fn counter(name: &str, help: &str, value: u64) -> String {
 pub struct RoleGauge(Gauge);
 
 impl RoleGauge {
-    const ALL: [Role; 7] =
-        [Role::Resuming, Role::Joining, Role::Follower, Role::Validator, Role::Candidate, Role::Leader, Role::Removed];
+    const ALL: [Role; 8] = [
+        Role::Resuming,
+        Role::Joining,
+        Role::Follower,
+        Role::Validator,
+        Role::Replica,
+        Role::Candidate,
+        Role::Leader,
+        Role::Removed,
+    ];
 
     fn write(&self, name: &str, help: &str, out: &mut String) {
         let _ = writeln!(out, "# HELP {name} {help}\n# TYPE {name} gauge");
@@ -137,6 +145,8 @@ metrics! {
     Counter failures "synod_failures_total" "Requests answered with an error of the node, not of an adapter.";
     Counter blocks "synod_blocks_committed_total" "Log entries that were committed.";
     Counter transactions "synod_transactions_committed_total" "Transactions that were committed.";
+    Counter speculated "synod_speculations_total" "Calls that this node has executed as a follower, for the leader.";
+    Counter completed "synod_speculations_used_total" "Transactions that this node did not execute as leader, because a follower had.";
     Counter reexecuted "synod_transactions_reexecuted_total" "Transactions of other nodes that gave the recorded results when this node executed them again.";
     Counter worker_restarts "synod_worker_restarts_total" "Times that the worker's process has ended while the node ran.";
     Counter peer_messages_dropped "synod_peer_messages_dropped_total" "Messages to other nodes dropped because too many waited.";

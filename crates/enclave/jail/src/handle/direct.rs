@@ -18,7 +18,7 @@ impl WorkerHandle {
     /// # Errors
     /// If a thread cannot be started.
     pub fn direct(reader: Reader, kits: &[AdapterKit]) -> io::Result<Self> {
-        let handle = Self::new(kits.iter().map(|kit| kit.name.to_owned()).collect(), drop);
+        let handle = Self::new(kits.iter().map(|kit| kit.name.to_owned()).collect(), |_, _| ());
         let link = Link::new(Arc::default(), Arc::clone(&handle.0.published));
         let answers = std::array::from_fn(|_| AnswerPipe::new(Delivery(Arc::clone(&link))));
         let dispatcher = Dispatcher::start(reader, kits, None, answers, 2)?;

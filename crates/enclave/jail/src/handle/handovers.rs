@@ -8,7 +8,7 @@ use synod_lsm::CopyPart;
 use synod_node::{BlockExecutor, MapsEnd, MapsSource, Reexecuted, Reexecution};
 use synod_transport::Lock;
 use synod_types::ActorId;
-use synod_worker::{Apply, BlockEnv, Call, Configure, Inconclusive, Outcome};
+use synod_worker::{Apply, BlockEnv, Call, Configure, Inconclusive, Outcome, Speculations};
 
 use super::entry_check::EntryCheck;
 use super::process::{Process, lost};
@@ -145,8 +145,13 @@ impl RemoteReexecutor<'_> {
 }
 
 impl BlockExecutor for RemoteReexecutor<'_> {
-    fn execute(&mut self, env: BlockEnv, calls: Vec<Call>) -> Result<Vec<Outcome>, Inconclusive> {
-        self.ask(&Reexecute::Execute { env, calls })
+    fn complete(
+        &mut self,
+        env: BlockEnv,
+        calls: Vec<Call>,
+        speculations: Speculations,
+    ) -> Result<Vec<Outcome>, Inconclusive> {
+        self.ask(&Reexecute::Execute { env, calls, speculations })
     }
 
     fn configure(&mut self, configure: Configure) -> Result<Vec<Outcome>, Inconclusive> {

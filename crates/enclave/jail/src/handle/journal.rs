@@ -10,7 +10,9 @@ use std::collections::VecDeque;
 
 use synod_kv::EncodedWriteSet;
 use synod_types::{ActorId, AdapterId, Encode, Seqno};
-use synod_worker::{Apply, BlockEnv, CALL_BYTES_MAX, Execute, Executed, Outcome, REQUEST_BYTES_MAX, ToWorker};
+use synod_worker::{
+    Apply, BlockEnv, CALL_BYTES_MAX, Execute, Executed, Outcome, REQUEST_BYTES_MAX, Speculations, ToWorker,
+};
 
 use crate::pipes::append_frame;
 use crate::protocol::blocks::Command;
@@ -66,7 +68,7 @@ impl Journal {
 
     /// Notes a command, and appends its frame.
     pub fn send(&mut self, mut command: Command, frames: &mut Vec<u8>) {
-        if let Command::Execute(execute) = &mut command
+        if let Command::Execute(execute, _) = &mut command
             && self.suspects > 0
         {
             self.suspects -= 1;
@@ -74,7 +76,7 @@ impl Journal {
         }
         append_frame(frames, |out| command.encode(out));
         let env = match &command {
-            Command::Execute(execute) => execute.env,
+            Command::Execute(execute, _) => execute.env,
             Command::Configure(configure) | Command::RefuseSettings(configure) => configure.env,
             Command::Apply(apply) => return self.layers.push_back(apply.clone()),
             Command::Commit(upto) => return self.layers.retain(|layer| layer.first_seqno > *upto),
@@ -99,7 +101,7 @@ impl Journal {
         let Execution { env, command, is_dropped, .. } =
             self.executions.front().ok_or(WorkerMisbehaved::Unsolicited)?;
         let write_sets = match command {
-            Command::Execute(execute) => self.check_calls(execute, &outcomes)?,
+            Command::Execute(execute, _) => self.check_calls(execute, &outcomes)?,
             Command::Configure(configure) | Command::RefuseSettings(configure) => {
                 let [outcome] = &outcomes[..] else { return Err(WorkerMisbehaved::WrongCount) };
                 let writes = self.check_settings(configure.decided.adapter, outcome)?;
@@ -190,7 +192,7 @@ impl Journal {
     pub fn crashed(&mut self, was_killed: bool) {
         let Some(execution) = self.executions.front_mut().filter(|execution| !execution.is_dropped) else { return };
         match &mut execution.command {
-            Command::Execute(execute) if execute.requests.len() > 1 => {
+            Command::Execute(execute, _) if execute.requests.len() > 1 => {
                 self.suspects = execute.requests.len() - 1;
                 keep_first_request(execute);
             }
@@ -212,7 +214,7 @@ impl Journal {
             let is_fatal = execution.is_fatal;
             match &execution.command {
                 _ if execution.is_dropped => results.push(Executed { env: execution.env, outcomes: Vec::new() }),
-                Command::Execute(execute) if is_fatal => {
+                Command::Execute(execute, _) if is_fatal => {
                     results.push(Executed::failed(execution.env, execute.calls.len()))
                 }
                 command => {
@@ -239,7 +241,8 @@ fn keep_first_request(execute: &mut Execute) {
 /// The command for a message of the node.
 pub fn command(message: ToWorker) -> Command {
     match message {
-        ToWorker::Execute(execute) => Command::Execute(execute),
+        ToWorker::Execute(execute) => Command::Execute(execute, Speculations::default()),
+        ToWorker::Complete(execute, speculations) => Command::Execute(execute, speculations),
         ToWorker::Configure(configure) => Command::Configure(configure),
         ToWorker::Apply(apply) => Command::Apply(apply),
         ToWorker::Truncate { to } => Command::Truncate(to),

@@ -52,7 +52,7 @@ struct Shared {
     commands: Lock<Commands>,
     link: Lock<Arc<Link>>,
     published: Arc<Published>,
-    on_executed: Box<dyn Fn(Executed) + Send + Sync>,
+    on_executed: Box<dyn Fn(Executed, Vec<u32>) + Send + Sync>,
     #[cfg(feature = "testing")]
     direct: std::sync::OnceLock<crate::worker::dispatcher::Dispatcher>,
 }
@@ -84,8 +84,9 @@ pub enum Work {
 }
 
 impl WorkerHandle {
-    /// A handle without a worker, for a network with these adapters by ID. `on_executed` gets the checked results, and must not block.
-    pub fn new(adapters: Vec<String>, on_executed: impl Fn(Executed) + Send + Sync + 'static) -> Self {
+    /// A handle without a worker, for a network with these adapters by ID. `on_executed` gets the checked results, each with the
+    /// places of its [completed](synod_worker::Worker::take_completed) calls, and must not block.
+    pub fn new(adapters: Vec<String>, on_executed: impl Fn(Executed, Vec<u32>) + Send + Sync + 'static) -> Self {
         let published = Arc::<Published>::default();
         let link = Link::new(Arc::default(), Arc::clone(&published));
         link.close();
@@ -197,7 +198,7 @@ impl WorkerHandle {
         commands.base = commands.committed;
         let mut frames = Vec::new();
         append_frame(&mut frames, |out| Load::Run.encode(out));
-        commands.journal.repeat(&mut frames).into_iter().for_each(&self.0.on_executed);
+        commands.journal.repeat(&mut frames).into_iter().for_each(|result| (self.0.on_executed)(result, Vec::new()));
         commands.outlet.send(&frames);
     }
 }

@@ -13,14 +13,14 @@ use bytes::Bytes;
 use synod_payloads::{PAYLOAD_BYTES_MAX, Record};
 use synod_transport::Kept;
 use synod_types::{ActorId, AdapterId, Decode, Seqno, Time};
-use synod_worker::{ActorFacts, Due, Reply};
+use synod_worker::{ActorFacts, Due, Reply, SPECULATION_BYTES_MAX, SpeculationContext, Speculations};
 
 use super::WorkerHandle;
 use super::link::QueryFailed;
 use crate::pipes::violation;
 use crate::protocol::queries::{
     DueCalls, Effort, EncodedRequest, Health, MissingPayloads, Objection, PayloadIds, Planned, QUICK_REPLY_BYTES_MAX,
-    Query, Replied, Usage,
+    Query, Replied, Usage, Wants,
 };
 
 /// An answer, and the state in which it holds.
@@ -34,22 +34,37 @@ pub struct Answered<T> {
 type Answer<T> = Result<Answered<T>, QueryFailed>;
 
 impl WorkerHandle {
-    /// Lets the adapter's frontend plan a request. With `may_read`, the answer may be [`Planned::Replied`].
+    /// Lets the adapter's frontend plan a request. With [`Wants::may_read`], the answer may be [`Planned::Replied`].
     pub fn plan(
         &self,
         adapter: AdapterId,
         actor: ActorFacts,
         request: EncodedRequest,
         effort: Effort,
-        may_read: bool,
+        wants: Wants,
         kept: Kept,
     ) -> impl Future<Output = Answer<Planned>> + use<> {
-        self.ask(&Query::Plan { adapter, actor, request, effort, may_read }, kept, move |planned| match planned {
-            Planned::Replied(reply) if !may_read || reply.body.len() > QUICK_REPLY_BYTES_MAX => None,
+        self.ask(&Query::Plan { adapter, actor, request, effort, wants }, kept, move |planned| match planned {
+            Planned::Replied(reply) if !wants.may_read || reply.body.len() > QUICK_REPLY_BYTES_MAX => None,
             Planned::Execute { finish: Some(finish), .. } if !matches!(finish.effort, Effort::Write | Effort::Read) => {
                 None
             }
             planned => Some(planned),
+        })
+    }
+
+    /// The [speculations](SpeculationContext::speculate) for `calls`, on the committed state.
+    pub fn speculate(
+        &self,
+        adapter: AdapterId,
+        context: SpeculationContext,
+        calls: Vec<Bytes>,
+        kept: Kept,
+    ) -> impl Future<Output = Answer<Vec<Bytes>>> + use<> {
+        let count = calls.len();
+        self.ask(&Query::Speculate { adapter, context, calls }, kept, move |Speculations(all)| {
+            let fits = all.iter().map(Bytes::len).sum::<usize>() <= SPECULATION_BYTES_MAX;
+            (fits && (all.is_empty() || all.len() == count)).then_some(all)
         })
     }
 

@@ -14,7 +14,7 @@ use super::link::Link;
 use super::loader::Loader;
 use super::watchdog::CHECK_INTERVAL;
 use crate::pipes::{Receiver, violation};
-use crate::protocol::blocks::Outcomes;
+use crate::protocol::blocks::{Completed, Outcomes};
 
 /// A worker that serves. Some thread must call [`Self::supervise`].
 pub struct Attached {
@@ -150,13 +150,13 @@ impl Attached {
 
     fn receive_results(&mut self) -> io::Result<()> {
         loop {
-            let Outcomes(outcomes) = self.results.receive()?;
+            let (Outcomes(outcomes), Completed(completed)) = self.results.receive()?;
             let mut commands = self.handle.0.commands.lock();
             let executed = commands.journal.receive(outcomes).map_err(violation)?;
             commands.results += 1;
             drop(commands);
             self.open();
-            (self.handle.0.on_executed)(executed);
+            (self.handle.0.on_executed)(executed, completed);
         }
     }
 

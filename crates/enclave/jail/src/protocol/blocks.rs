@@ -9,7 +9,7 @@ use bytes::Bytes;
 use synod_types::codec::field::{List, ListOf, Text};
 use synod_types::limits::BLOCK_TRANSACTIONS_MAX;
 use synod_types::{ActorId, Digest, Seqno, encode_fields, encode_variants};
-use synod_worker::{Apply, BlockEnv, Call, Configure, Execute, Outcome};
+use synod_worker::{Apply, BlockEnv, Call, Configure, Execute, Outcome, Speculations};
 
 use super::storage::REASON;
 use super::{ANY, BYTES};
@@ -55,9 +55,9 @@ pub enum Restored {
     Refused(String),
 }
 
-/// See [`synod_worker::ToWorker`]. The first three are answered with [`Outcomes`].
+/// See [`synod_worker::ToWorker`]. The first three are answered with [`Outcomes`] and [`Completed`].
 pub enum Command {
-    Execute(Execute),
+    Execute(Execute, Speculations),
     Configure(Configure),
     /// Records settings as refused, without asking their adapter.
     RefuseSettings(Configure),
@@ -73,9 +73,12 @@ pub enum Command {
 
 pub struct Outcomes(pub Vec<Outcome>);
 
+/// See [`synod_worker::Worker::take_completed`].
+pub struct Completed(pub Vec<u32>);
+
 /// See [`synod_worker::Reexecutor`]. The first two are answered with `Result<Outcomes, Inconclusive>`.
 pub enum Reexecute {
-    Execute { env: BlockEnv, calls: Vec<Call> },
+    Execute { env: BlockEnv, calls: Vec<Call>, speculations: Speculations },
     Configure(Configure),
     Apply(Apply),
     End,
@@ -84,6 +87,7 @@ pub enum Reexecute {
 encode_fields! {
     Hello { adapters: ListOf(ANY, Text(ANY)), confinement }
     History { manifest: BYTES, snapshots_kept, snapshots_older, memtable_bytes, seed }
+    Completed as "completed" { 0: List(BLOCK_TRANSACTIONS_MAX) }
     Outcomes as "outcomes" { 0: List(BLOCK_TRANSACTIONS_MAX) }
 }
 
@@ -101,7 +105,7 @@ encode_variants! {
         1 => Refused(reason: REASON),
     }
     Command {
-        0 => Execute(execute),
+        0 => Execute(execute, speculations),
         1 => Configure(configure),
         2 => RefuseSettings(configure),
         3 => Apply(apply),
@@ -112,7 +116,7 @@ encode_variants! {
         8 => Reexecute(base),
     }
     Reexecute {
-        0 => Execute { env, calls: List(ANY) },
+        0 => Execute { env, calls: List(ANY), speculations },
         1 => Configure(configure),
         2 => Apply(apply),
         3 => End,

@@ -14,7 +14,7 @@ use synod_types::limits::BLOCK_TRANSACTIONS_MAX;
 use synod_types::{
     ActorId, AdapterId, Decode, DecodeError, Decoder, Encode, Encoder, Time, encode_fields, encode_variants,
 };
-use synod_worker::{ActorFacts, ContentType, Due, Method, Reply, Request, SettingsRefused};
+use synod_worker::{ActorFacts, ContentType, Due, Method, Reply, Request, SettingsRefused, SpeculationContext};
 
 use super::storage::REASON;
 use super::{ANY, BYTES};
@@ -24,8 +24,10 @@ pub const NO_QUERY: u64 = 0;
 
 /// Each variant names its answer.
 pub enum Query {
-    /// [`Planned`]. With `may_read`, a quick read follows its plan at once.
-    Plan { adapter: AdapterId, actor: ActorFacts, request: EncodedRequest, effort: Effort, may_read: bool },
+    /// [`Planned`].
+    Plan { adapter: AdapterId, actor: ActorFacts, request: EncodedRequest, effort: Effort, wants: Wants },
+    /// [`Speculations`](synod_worker::Speculations).
+    Speculate { adapter: AdapterId, context: SpeculationContext, calls: Vec<Bytes> },
     /// [`Replied`].
     Read { adapter: AdapterId, actor: ActorFacts, query: Bytes, effort: Effort },
     /// [`Replied`].
@@ -48,6 +50,15 @@ pub enum Query {
     DeletedPayloads(PayloadIds),
     /// [`MissingPayloads`].
     MissingPayloads { holder: ActorId, stored: PayloadIds },
+}
+
+/// What the worker may add to a plan.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Wants {
+    /// Whether a quick read follows its plan at once.
+    pub may_read: bool,
+    /// If the node speculates: the least gas of the calls on which it does.
+    pub speculation_gas_min: Option<u64>,
 }
 
 /// How much a query may take. This selects its thread.
@@ -118,6 +129,8 @@ pub enum Planned {
         calls: Vec<Bytes>,
         /// Without this step, the response is the reply of the only call.
         finish: Option<Finish>,
+        /// Whether speculation is worth a try for one of the calls.
+        may_speculate: bool,
     },
 }
 
@@ -195,6 +208,7 @@ pub const ANSWER_CALLS_MAX: usize = BLOCK_TRANSACTIONS_MAX;
 
 encode_fields! {
     EncodedRequest { 0: BYTES }
+    Wants { may_read, speculation_gas_min }
     Finish { token: BYTES, may_be_quick, effort }
     Replied as "reply" { 0: Optional(ForClient) }
     DueCalls as "due calls" { 0: List(ANSWER_CALLS_MAX) }
@@ -209,7 +223,7 @@ encode_variants! { Effort { Quick, Write, Read, Brief } }
 
 encode_variants! {
     Query {
-        0 => Plan { adapter, actor, request, effort, may_read },
+        0 => Plan { adapter, actor, request, effort, wants },
         1 => Read { adapter, actor, query: BYTES, effort },
         2 => Finish { adapter, actor, token: BYTES, replies: List(ANY), effort },
         3 => Due(now),
@@ -221,11 +235,12 @@ encode_variants! {
         9 => HeldPayloads { holder, ids },
         10 => DeletedPayloads(ids),
         11 => MissingPayloads { holder, stored },
+        12 => Speculate { adapter, context, calls: ListOf(ANY, BYTES) },
     }
     Planned as "plan" {
         0 => Answer(reply: ForClient),
         1 => Replied(reply: ForClient),
         2 => Read { query: BYTES, may_be_quick },
-        3 => Execute { calls: ListOf(ANSWER_CALLS_MAX, BYTES), finish },
+        3 => Execute { calls: ListOf(ANSWER_CALLS_MAX, BYTES), finish, may_speculate },
     }
 }

@@ -11,13 +11,13 @@ use synod_payloads::{has_records, held_by, record, record_for};
 use synod_types::limits::is_near_state_quota;
 use synod_types::{ActorId, AdapterId, Encode, Encoder};
 use synod_worker::{
-    ActorFacts, ActorKind, AdapterKit, AdapterSettings, Frontend, Plan, Reader, Reply, Request, Then, state_used,
-    state_used_by,
+    ActorFacts, ActorKind, AdapterKit, AdapterSettings, Frontend, Plan, Reader, Reply, Request, Speculations, Then,
+    state_used, state_used_by,
 };
 
 use crate::protocol::queries::{
     ACTORS_LISTED_MAX, ANSWER_CALLS_MAX, DueCalls, Effort, Finish, Health, MissingPayloads, Objection, PayloadIds,
-    Planned, QUICK_REPLY_BYTES_MAX, Query, Replied, Usage,
+    Planned, QUICK_REPLY_BYTES_MAX, Query, Replied, Usage, Wants,
 };
 
 /// What queries can read.
@@ -34,9 +34,12 @@ impl Sources {
     /// If an adapter does.
     pub fn answer(&self, state: &State, query: Query, out: &mut Encoder) {
         match query {
-            Query::Plan { adapter, actor, request, may_read, .. } => {
+            Query::Plan { adapter, actor, request, wants, .. } => {
                 let request = request.get().expect("the manager has encoded it");
-                plan(self.frontend(adapter), may_read.then_some(state), &actor, &request).encode(out);
+                plan(self.frontend(adapter), state, wants, &actor, &request).encode(out);
+            }
+            Query::Speculate { adapter, context, calls } => {
+                Speculations(context.speculate(self.frontend(adapter), state, &calls)).encode(out);
             }
             Query::Read { adapter, actor, query, effort } => {
                 Replied(read(state, effort, |state| self.frontend(adapter).read(state, &actor, &query))).encode(out);
@@ -87,22 +90,25 @@ impl Sources {
     }
 }
 
-/// Plans a request. With a `state`, a quick read follows at once, which saves a round trip.
-fn plan(frontend: &dyn Frontend, state: Option<&State>, actor: &ActorFacts, request: &Request<'_>) -> Planned {
+/// Plans a request. A quick read may follow at once, which saves a round trip.
+fn plan(frontend: &dyn Frontend, state: &State, wants: Wants, actor: &ActorFacts, request: &Request<'_>) -> Planned {
     let may_be_quick = |input: &[u8]| input.len() <= QUICK_INPUT_BYTES_MAX && !frontend.takes_long(input);
     match frontend.plan(actor, request) {
         Plan::Answer(reply) => Planned::Answer(reply),
-        Plan::Read(query) => match (may_be_quick(&query), state) {
-            (true, Some(state)) => read(state, Effort::Quick, |state| frontend.read(state, actor, &query))
+        Plan::Read(query) => match (may_be_quick(&query), wants.may_read) {
+            (true, true) => read(state, Effort::Quick, |state| frontend.read(state, actor, &query))
                 .map_or(Planned::Read { query, may_be_quick: false }, Planned::Replied),
             (may_be_quick, _) => Planned::Read { query, may_be_quick },
         },
         Plan::Execute { mut calls, then } => {
             // Still too many for the node, which refuses the request.
             calls.truncate(ANSWER_CALLS_MAX);
-            let Then::Finish(token) = then else { return Planned::Execute { calls, finish: None } };
+            let is_worth_a_try = |gas_min| calls.iter().any(|call| frontend.may_speculate(call, gas_min));
+            let may_speculate = wants.speculation_gas_min.is_some_and(is_worth_a_try);
+            let Then::Finish(token) = then else { return Planned::Execute { calls, finish: None, may_speculate } };
             let effort = if frontend.only_reports(&token) { Effort::Write } else { Effort::Read };
-            Planned::Execute { calls, finish: Some(Finish { may_be_quick: may_be_quick(&token), effort, token }) }
+            let finish = Some(Finish { may_be_quick: may_be_quick(&token), effort, token });
+            Planned::Execute { calls, finish, may_speculate }
         }
     }
 }

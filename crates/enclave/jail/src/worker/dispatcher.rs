@@ -117,6 +117,7 @@ impl Dispatcher {
             Query::Plan { actor, request, .. } => {
                 Assignment { length: Length::of_plan(request.size()), ..to(&self.plans, Lane::Plans, actor.id) }
             }
+            Query::Speculate { context, .. } => to(&self.plans, Lane::Plans, context.actor),
             Query::Read { actor, effort, .. } | Query::Finish { actor, effort, .. } => match effort {
                 Effort::Quick => return None,
                 Effort::Write => to(&self.reads, Lane::Reads, actor.id),

@@ -12,7 +12,7 @@ use super::dispatcher::AnswerPipe;
 use super::files::ManagerFiles;
 use super::history::{Flusher, HistoryStore};
 use crate::pipes::{Channel, append_frame, recycle, violation};
-use crate::protocol::blocks::{Command, Load, Outcomes, Restored};
+use crate::protocol::blocks::{Command, Completed, Load, Outcomes, Restored};
 
 /// A worker with the committed state.
 pub struct Loaded {
@@ -83,7 +83,8 @@ impl Executor {
         let mut frame = Vec::new();
         loop {
             if let Some(Executed { outcomes, .. }) = self.handle(manager.receive()?) {
-                append_frame(&mut frame, |out| Outcomes(outcomes).encode(out));
+                let completed = Completed(self.worker.take_completed());
+                append_frame(&mut frame, |out| (Outcomes(outcomes), completed).encode(out));
                 manager.sender.write_all(&frame)?;
                 recycle(&mut frame);
             }
@@ -110,7 +111,7 @@ impl Executor {
 
 fn change_state(worker: &mut Worker, command: Command) -> Option<Executed> {
     match command {
-        Command::Execute(execute) => worker.handle(ToWorker::Execute(execute)),
+        Command::Execute(execute, speculations) => worker.handle(ToWorker::Complete(execute, speculations)),
         Command::Configure(configure) => worker.handle(ToWorker::Configure(configure)),
         Command::RefuseSettings(configure) => Some(worker.refuse_settings(&configure)),
         Command::Apply(apply) => worker.handle(ToWorker::Apply(apply)),

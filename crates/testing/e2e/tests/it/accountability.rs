@@ -125,7 +125,7 @@ fn a_follower_that_denies_its_acknowledgement_is_ejected() {
 fn a_forger_is_ejected_and_its_transaction_stays() {
     let ejected = Ejected::after(Sandbox::with_liars(4, 1), "forge-write-set", "wrong_execution", true, |_| {});
     assert_eq!(ejected.verify(&[]).status, 3);
-    ejected.assert_proves(&["--ledger", ejected.ledger()], "signed a block with results");
+    ejected.assert_proves(&["--ledger", ejected.ledger()], "signed results that");
     let forged = ejected.verify(&["--ledger", ejected.ledger(), "--json"]).json()["transaction"].clone();
     let replayed = ejected.sandbox.synod(&["ledger", "replay", ejected.ledger(), "--json"]);
     let invalid = replayed.json()["invalid"].clone();
@@ -133,6 +133,24 @@ fn a_forger_is_ejected_and_its_transaction_stays() {
         (replayed.status, &invalid[0]["txid"], &invalid[0]["node"], &invalid[1]),
         (1, &forged, &json!(ejected.liar), &Value::Null)
     );
+}
+
+#[test]
+fn a_follower_with_a_wrong_result_is_ejected_in_place_of_the_leader() {
+    let sandbox = Sandbox::with_liars(4, 1);
+    set(&sandbox, "action = 'set_speculation'\ngas_min = 0");
+    let write = |sandbox: &Sandbox| {
+        let liar = leader(sandbox).id as usize % 4;
+        let (mut client, proofs) = (sandbox.client(liar), || sandbox.synod(&["node", "proofs", "--json"]).json());
+        // The liar may be ejected before it responds.
+        wait_until("the lie is noticed", || {
+            proofs()["proofs"].get(0).map(drop).or_else(|| client.put("/app/log/1000000", "a").ok().and(None))
+        });
+    };
+    let ejected = Ejected::after(sandbox, "forge-speculation", "wrong_execution", false, write);
+    ejected.assert_proves(&["--ledger", ejected.ledger()], "signed results that");
+    let invalid = ejected.sandbox.synod(&["ledger", "replay", ejected.ledger(), "--json"]).json()["invalid"].clone();
+    assert_eq!((&invalid[0]["node"], &invalid[1]), (&json!(ejected.liar), &Value::Null));
 }
 
 #[test]

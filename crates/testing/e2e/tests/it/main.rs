@@ -39,6 +39,7 @@ mod refused;
 mod rotation;
 mod secrets;
 mod share_keys;
+mod shared_work;
 mod slow_reports;
 mod snapshots;
 mod soak;

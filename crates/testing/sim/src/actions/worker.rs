@@ -17,7 +17,9 @@ impl World {
         if let ToWorker::Commit { upto } = message {
             self.commit(node, upto)?;
         }
-        if let (ToWorker::Execute(execute), Some(process)) = (&message, self.process(node)) {
+        if let (ToWorker::Execute(execute) | ToWorker::Complete(execute, _), Some(process)) =
+            (&message, self.process(node))
+        {
             process.executes = Some(execute.env);
             self.truth.draws(node, execute.env.seed)?;
         }
@@ -86,7 +88,10 @@ impl World {
             let after = self.swarm.worker.draw(&mut self.chance);
             self.plan(after, node, Local::WorkerTurn);
         }
-        executed.map_or(Ok(()), |executed| self.event(node, Event::Executed(executed)))
+        let (Some(executed), Some(process)) = (executed, self.process(node)) else { return Ok(()) };
+        let completed = process.worker.take_completed();
+        self.probes.speculations_used += completed.len() as u64;
+        self.event(node, Event::Executed(executed, completed))
     }
 
     fn work(&mut self, node: NodeId, message: ToWorker) -> Checked<Option<Executed>> {

@@ -115,6 +115,7 @@ impl History {
             request_id,
             adapter: AdapterId(0),
             calls,
+            speculations: Vec::new(),
         }
     }
 

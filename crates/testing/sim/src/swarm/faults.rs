@@ -8,6 +8,13 @@ use crate::prng::Prng;
 /// A fault at some time.
 #[derive(Clone, Copy, Debug)]
 pub enum Fault {
+    /// A node has no channel to one other node.
+    Sever {
+        /// The node.
+        target: Target,
+        /// For how long, in microseconds.
+        lasts: u64,
+    },
     /// Nodes crash together and restart later.
     Crash {
         /// The affected nodes.

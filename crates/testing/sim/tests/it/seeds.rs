@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use synod_node::Times;
 use synod_sim::swarm::{Decision, Delay, DiskFaults, Fault, Target, Workload};
-use synod_sim::{Failure, Probes, Report, Swarm, simulate, simulate_liar, simulate_quorums, simulate_swarm};
+use synod_sim::{
+    Failure, Probes, Report, Swarm, simulate, simulate_liar, simulate_quorums, simulate_relays, simulate_swarm,
+};
 
 /// The range of seeds, from `SYNOD_SIM_SEED` and `SYNOD_SIM_SEEDS`.
 fn seeds() -> std::ops::Range<u64> {
@@ -54,7 +56,7 @@ fn two_thousand_seeds_pass_and_reach_every_fault() {
     let count = seeds.end - seeds.start;
     let tenth = seeds.start..seeds.start + count / 10;
     let mut total = run(seeds, simulate).unwrap_or_else(|failure| panic!("{failure}"));
-    for simulate in [simulate_liar, simulate_quorums] {
+    for simulate in [simulate_liar, simulate_quorums, simulate_relays] {
         total.add(&run(tenth.clone(), simulate).unwrap_or_else(|failure| panic!("{failure}")));
     }
     if count >= 1_000 {

@@ -9,10 +9,11 @@ pub mod wallet;
 
 use bytes::Bytes;
 use serde_json::{Value, json};
+use synod_kv::State;
 use synod_types::{ActorId, AdapterId, Seqno, Time, View};
 use synod_worker::{
     ActorFacts, ActorKind, Apply, BlockEnv, Call, Configure, DecidedSettings, Execute, Executed, Method, Plan, Reply,
-    Request, Then, ToWorker, Worker,
+    Request, SpeculationContext, Speculations, Then, ToWorker, Worker, WorkerSnapshot,
 };
 
 /// The adapter under test is the only one.
@@ -29,10 +30,12 @@ pub struct Network {
     pub state_quota: u64,
     /// The last execution, for tests of write sets.
     pub executed: Option<Executed>,
+    /// The places of its transactions that a follower could have computed on the state before the block.
+    pub completed: Vec<u32>,
 }
 
 /// Executes the block again as a validator does. A difference would let a participant have an honest leader convicted.
-fn assert_repeatable(before: synod_worker::WorkerSnapshot, calls: Vec<Call>, executed: &Executed) {
+fn assert_repeatable(before: WorkerSnapshot, calls: Vec<Call>, executed: &Executed) {
     use synod_types::Encode;
     let (calls, recorded): (Vec<_>, Vec<_>) =
         calls.into_iter().zip(&executed.outcomes).filter(|(_, outcome)| outcome.write_set.is_some()).unzip();
@@ -42,6 +45,32 @@ fn assert_repeatable(before: synod_worker::WorkerSnapshot, calls: Vec<Call>, exe
     let Ok(again) = validator.execute(executed.env, &calls) else { return };
     let parts = |outcome: &synod_worker::Outcome| (outcome.write_set.clone(), outcome.claims, outcome.reply.to_bytes());
     assert!(again.iter().map(parts).eq(recorded.into_iter().map(parts)), "another execution gives other results");
+}
+
+/// Executes the block again with what a follower computes on `stale` at the time `now`, and returns the places where that was used. A
+/// difference would get an honest follower convicted.
+pub fn completed_with(
+    before: WorkerSnapshot,
+    (stale, now): (&State, Time),
+    execute: &Execute,
+    executed: &Executed,
+) -> Vec<u32> {
+    use synod_types::Encode;
+    let kit = synod_evm::kit();
+    let speculate = |call: &Call| {
+        let context = SpeculationContext::new(call.actor.id, now, 0);
+        context.speculate(&*kit.frontend, stale, std::slice::from_ref(&call.input)).pop().unwrap_or_default()
+    };
+    let speculations = Speculations(execute.calls.iter().map(speculate).collect());
+    if speculations.0.iter().all(Bytes::is_empty) {
+        return Vec::new();
+    }
+    let mut leader = Worker::new(std::slice::from_ref(&kit));
+    leader.handle(ToWorker::Restore(before));
+    let again = leader.handle(ToWorker::Complete(execute.clone(), speculations)).unwrap();
+    let parts = |outcome: &synod_worker::Outcome| (outcome.write_set.clone(), outcome.claims, outcome.reply.to_bytes());
+    assert!(again.outcomes.iter().map(parts).eq(executed.outcomes.iter().map(parts)), "speculation changes a result");
+    leader.take_completed()
 }
 
 /// Networks of tests are transparent, unless their settings name a policy.
@@ -67,7 +96,15 @@ impl Network {
         worker.handle(ToWorker::Apply(Apply::one(Seqno(1), &genesis)));
         worker.handle(ToWorker::Commit { upto: Seqno(1) });
         let actor = ActorFacts { id: ActorId([7; 32]), kind: ActorKind::Participant };
-        Self { worker, time: Time(1_700_000_000_000_000), actor, seed: [9; 32], state_quota: u64::MAX, executed: None }
+        Self {
+            worker,
+            time: Time(1_700_000_000_000_000),
+            actor,
+            seed: [9; 32],
+            state_quota: u64::MAX,
+            executed: None,
+            completed: Vec::new(),
+        }
     }
 
     /// A network that accepts imports and has no live instance.
@@ -115,8 +152,11 @@ impl Network {
         let env = BlockEnv { view: View(1), first_seqno: self.worker.tip().next(), time: self.time, seed: self.seed };
         let before = self.worker.snapshot_at(self.worker.tip());
         let execute = Execute { state_quota: self.state_quota, ..Execute::one(env, calls.clone()) };
-        let executed = self.worker.handle(ToWorker::Execute(execute)).unwrap();
-        before.into_iter().for_each(|before| assert_repeatable(before, calls.clone(), &executed));
+        let executed = self.worker.handle(ToWorker::Execute(execute.clone())).unwrap();
+        if let Some(before) = before {
+            self.completed = completed_with(before.clone(), (&before.state, self.time), &execute, &executed);
+            assert_repeatable(before, calls, &executed);
+        }
         let replies = executed.outcomes.iter().map(|outcome| outcome.reply.clone()).collect();
         self.executed = Some(executed);
         replies

@@ -1,10 +1,11 @@
 //! Checks and opens the entries that a node receives from a leader or reads from its disk.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use synod_governance::Tables;
 use synod_ledger::{
-    BlockKind, BlockRefused, EpochPublic, GovernancePublic, OpenRefused, SealedBlock, check, check_alone, open,
+    BlockKind, BlockRefused, Content, EpochPublic, GovernancePublic, OpenRefused, SealedBlock, check, check_alone, open,
 };
 use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::{ConfigurationChange, ConfigurationStep, Decode, DecodeError, Digest, Encode, Epoch};
@@ -40,6 +41,9 @@ pub enum CheckRefused {
     /// The block applies settings that members did not decide, or that the adapter already has.
     #[error("the block applies settings that are not the next decided ones")]
     SettingsNotDue,
+    /// The block has results of followers although members allow none, or names a key that is not in the node list.
+    #[error("the block has results of a node that may compute none")]
+    SpeculationNotAllowed,
     /// The block announces another service key than the derived one.
     #[error("the block announces an unexpected service key")]
     ServiceDiffers,
@@ -153,6 +157,9 @@ impl Seals {
             (Some(content), _) if !is_as_decided(&content, &parent.settings, &parent.tables) => {
                 return Err(CheckRefused::SettingsNotDue);
             }
+            (Some(content), _) if !may_be_speculated(&content, Tables::new(&parent.tables)) => {
+                return Err(CheckRefused::SpeculationNotAllowed);
+            }
             (Some(content), _) => (content, None),
             (None, Some(admin)) => {
                 let (audited, tables) = reexecute(&parent.tables, block, &admin)?;
@@ -192,6 +199,15 @@ impl Seals {
             }
         }
     }
+}
+
+/// Whether `tables` allow the speculated requests of `content`. Their signatures matter only if a result is wrong.
+pub(crate) fn may_be_speculated(content: &Content, tables: Tables<'_>) -> bool {
+    let signers: BTreeSet<_> = content.speculated.iter().map(|speculated| (speculated.node, &speculated.key)).collect();
+    // The point is the end of a SubjectPublicKeyInfo.
+    let is_listed =
+        |(node, key): (_, &[u8; _])| matches!(tables.node(node), Ok(Some(it)) if it.public_key.ends_with(key));
+    signers.is_empty() || matches!(tables.speculation_gas_min(), Ok(Some(_))) && signers.into_iter().all(is_listed)
 }
 
 /// Decodes the block of a record and checks the record against its header.

@@ -111,6 +111,7 @@ impl World {
             request_id: RequestId([8; 16]),
             adapter: AdapterId::GOVERNANCE,
             calls: vec![self.proposal.clone()],
+            speculations: Vec::new(),
         };
         let facts = ActorFacts { id: self.member, kind: ActorKind::Member };
         let outcome = carry_out(&self.parent.tables, &env, facts, &request).unwrap();

@@ -42,7 +42,7 @@ impl Cluster {
                 Action::Open(opening) => self.events.push_back((id, opening.run())),
                 Action::Worker(message) => {
                     if let Some(executed) = machine.worker.handle(message) {
-                        self.events.push_back((id, Event::Executed(executed)));
+                        self.events.push_back((id, Event::Executed(executed, Vec::new())));
                     }
                 }
                 Action::Snapshot(snapshot) => {
@@ -56,8 +56,10 @@ impl Cluster {
                 Action::Report(Report::EntryRefused { fault, .. }) => self.refused_entries.push((id, fault)),
                 // A leader that was rolled back signs its blocks a second time.
                 Action::Report(_) => {}
-                Action::Reexecute(_) | Action::Attest(_) | Action::RemoveSnapshots { .. } => {
-                    unreachable!("these networks have no validator, renewed lease or fork: the simulation has")
+                Action::Conflict(_) | Action::Reexecute(_) | Action::Attest(_) | Action::RemoveSnapshots { .. } => {
+                    unreachable!(
+                        "these networks have no validator, speculation, renewed lease or fork: the simulation has"
+                    )
                 }
                 Action::StateCompared { is_equal: true, .. } => {}
                 Action::StateCompared { .. } => {

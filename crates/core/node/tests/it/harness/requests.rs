@@ -13,7 +13,16 @@ impl Cluster {
     pub(super) fn write_of(&self, token: u64, call: Bytes) -> ClientRequest {
         let request_id = RequestId(u128::from(token).to_le_bytes());
         let (actor, adapter) = (self.member, AdapterId(0));
-        ClientRequest { token, connection: 0, actor, validity: self.validity, request_id, adapter, calls: vec![call] }
+        ClientRequest {
+            token,
+            connection: 0,
+            actor,
+            validity: self.validity,
+            request_id,
+            adapter,
+            calls: vec![call],
+            speculations: Vec::new(),
+        }
     }
 
     pub(super) fn send(&mut self, node: NodeId, request: ClientRequest) {

@@ -13,7 +13,7 @@ use crate::{Effort, QueryFailed, Usage, WorkerHandle, block_on};
 
 /// A node that has committed transaction 9, and whose worker has published 5.
 fn connected() -> (WorkerHandle, Arc<Link>) {
-    let handle = WorkerHandle::new(adapters(), drop);
+    let handle = WorkerHandle::new(adapters(), |_, _| ());
     let link = Link::new(Arc::default(), Arc::clone(&handle.0.published));
     *handle.0.link.lock() = Arc::clone(&link);
     handle.0.published.set_committed(Seqno(9));

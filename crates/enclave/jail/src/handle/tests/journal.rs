@@ -14,7 +14,10 @@ fn env(first: u64) -> BlockEnv {
 /// Requests to `log`, with so many calls each.
 fn execute(first: u64, requests: &[usize]) -> Command {
     let calls = vec![Call { adapter: AdapterId(0), actor: ACTOR, input: Bytes::new() }; requests.iter().sum()];
-    Command::Execute(Execute { env: env(first), calls, requests: requests.to_vec(), state_quota: 0 })
+    Command::Execute(
+        Execute { env: env(first), calls, requests: requests.to_vec(), state_quota: 0 },
+        Default::default(),
+    )
 }
 
 fn configure() -> Command {
@@ -49,7 +52,7 @@ fn shown(mut frames: Bytes) -> Vec<String> {
     let next =
         || frames.try_get_u32_le().ok().map(|size| Command::from_bytes(&frames.split_to(size as usize)).unwrap());
     let show = |command| match command {
-        Command::Execute(execute) => format!("execute {} {:?}", execute.env.first_seqno, execute.requests),
+        Command::Execute(execute, _) => format!("execute {} {:?}", execute.env.first_seqno, execute.requests),
         Command::Apply(apply) => format!("apply {} x{}", apply.first_seqno, apply.write_sets.len()),
         Command::Configure(_) => "configure".into(),
         Command::RefuseSettings(_) => "refuse".into(),

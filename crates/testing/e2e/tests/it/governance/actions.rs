@@ -146,7 +146,8 @@ fn cloud_rows() -> [Row; 3] {
 }
 
 /// The actions that are tested with the features that they control.
-const WITH_OWN_TESTS: [&str; 9] = [
+const WITH_OWN_TESTS: [&str; 10] = [
+    "set_role",
     "begin_epoch",
     "resume_network",
     "rotate_service_identity",
@@ -179,6 +180,14 @@ fn rows(add_node: &str, eve: &str) -> Vec<Row> {
                 "action = 'set_quorums'",
             ],
             ["quorums = { commit = 2 }", "{ name = \"us\", nodes = [3] }"],
+        ),
+        row(
+            [
+                "action = 'set_speculation'\ngas_min = 0",
+                "action = 'set_speculation'\ngas_min = 200000",
+                "action = 'set_speculation'",
+            ],
+            ["speculation_gas_min = 0", "speculation_gas_min = 200000"],
         ),
         row(
             [

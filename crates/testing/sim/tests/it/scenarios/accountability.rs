@@ -139,3 +139,27 @@ fn a_validator_that_lags_behind_renews_its_lease() {
     world.run_for(30 * SECOND);
     assert!(!is_suspended(&world, validator));
 }
+
+#[test]
+fn a_wrong_speculation_convicts_the_follower_and_not_the_leader() {
+    let mut world = calm_with_rules(5, RuleSet::Validated);
+    let leader = world.await_leader();
+    let liar = world.lie(Lie::ForgeSpeculation);
+    write(&mut world, liar);
+    assert_eq!(world.probes().speculations_used, 1);
+    world.run_to("the follower is ejected", |world| !world.listed().contains(&liar));
+    assert_eq!((world.leader(), world.listed().len()), (Some(leader), 4));
+    world.end_well();
+}
+
+#[test]
+fn a_leader_cannot_blame_its_forgery_on_a_speculation() {
+    let mut world = calm_with_rules(5, RuleSet::Validated);
+    world.await_leader();
+    let leader = world.lie(Lie::ForgeWriteSet);
+    let follower = world.others(leader)[0];
+    write(&mut world, follower);
+    assert_eq!(world.probes().speculations_used, 1);
+    world.run_to("the leader is ejected", |world| !world.listed().contains(&leader));
+    world.end_well();
+}

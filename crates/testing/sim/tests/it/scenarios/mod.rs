@@ -7,6 +7,7 @@ mod hostile;
 mod leaders;
 mod membership;
 mod partitioned;
+mod relays;
 mod requests;
 mod roll_backs;
 mod rotation;

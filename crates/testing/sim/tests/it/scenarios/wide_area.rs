@@ -78,9 +78,10 @@ fn thirty_one_distant_nodes_commit_and_replace_their_leader() {
     let mut world = wide(31, 200, 100);
     let leader = world.await_leader();
     world.run_for(SECOND);
-    let round_trips = |world: &mut World, node| (small_write(world, node) + 100_000) / 200_000;
+    // A quorum of 16 needs one relay.
+    let hops = |world: &mut World, node| (small_write(world, node) + 50_000) / 100_000;
     let follower = world.others(leader)[0];
-    assert_eq!([leader, follower].map(|node| round_trips(&mut world, node)), [1, 2]);
+    assert_eq!([leader, follower].map(|node| hops(&mut world, node)), [3, 5]);
     world.kill(leader);
     let next = world.await_successor(leader);
     small_write(&mut world, next);

@@ -49,6 +49,7 @@ async fn linearizable_reads_share_a_later_read_index() {
         request_id: Default::default(),
         adapter: synod_types::AdapterId(0),
         calls: vec![Bytes::from_static(b"a=1")],
+        speculations: Vec::new(),
     };
     let (_, last) = world.execute(&request);
     world.publish(last);

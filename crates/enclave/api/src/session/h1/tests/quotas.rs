@@ -129,6 +129,7 @@ async fn reads_pause_while_the_client_does_not_read() {
                 request_id: Default::default(),
                 adapter: synod_types::AdapterId(0),
                 calls: vec![Bytes::from_static(b"b=1")],
+                speculations: Vec::new(),
             };
             let (_, last) = world.execute(&request);
             world.publish(last);

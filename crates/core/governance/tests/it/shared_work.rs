@@ -1,0 +1,67 @@
+//! The rules that the protocol `SHARED_WORK` adds.
+
+use synod_governance::document::{Document, diff, to_toml};
+use synod_governance::protocol::{SHARED_WORK, WIDE_AREA};
+use synod_governance::*;
+use synod_types::{Decode, Encode, NodeId};
+
+use crate::attestation::refusals;
+use crate::world::{Org, World, constitution, node};
+
+fn role(nodes: &str, role: &str) -> Action {
+    toml::from_str(&format!("action = 'set_role'\nnodes = [{nodes}]\nrole = '{role}'")).unwrap()
+}
+
+fn speculation(gas_min: Option<u64>) -> Action {
+    Action::SetSpeculation(SetSpeculation { gas_min })
+}
+
+/// Nodes 1 to 3 vote; 4 and 5 are validators.
+fn network(protocol: u32) -> (World, Org) {
+    let alpha = Org::new("Alpha");
+    let mut constitution = Constitution { protocol: Some(protocol), ..constitution(&[&alpha]) };
+    for slot in 1..=5 {
+        let role = if slot <= 3 { NodeRole::Voter } else { NodeRole::Validator };
+        constitution.nodes.insert(NodeId(slot), NodeEntry { role, ..node(&format!("vn{slot}"), alpha.id()) });
+    }
+    (World::of(&constitution), alpha)
+}
+
+fn shown(world: &World) -> Constitution {
+    Constitution::from_state(&world.state).unwrap().unwrap()
+}
+
+#[test]
+fn roles_and_speculation_need_their_protocol() {
+    let (mut world, alpha) = network(WIDE_AREA);
+    for action in [role("4", "replica"), speculation(Some(0))] {
+        assert_eq!(refusals(world.propose(&alpha, vec![action])), ["KindNeedsProtocol"]);
+    }
+}
+
+#[test]
+fn only_nodes_without_a_vote_become_replicas() {
+    let (mut world, alpha) = network(SHARED_WORK);
+    for (nodes, reason) in [("3, 4", "NodeVotes"), ("9", "NoSuchNode"), ("", "NothingChanges")] {
+        assert_eq!(refusals(world.propose(&alpha, vec![role(nodes, "replica")])), [reason]);
+    }
+    let before = shown(&world);
+    world.decide(&[&alpha], vec![role("4, 5", "replica"), speculation(Some(7))]);
+    let after = shown(&world);
+    assert_eq!((after.replicas.len(), after.speculation_gas_min, diff(&before, &after).len()), (2, Some(7), 3));
+    let read = Document::parse(&to_toml(&after)).unwrap().constitution().clone();
+    assert_eq!((read.replicas, read.speculation_gas_min), (after.replicas, Some(7)));
+
+    world.decide(&[&alpha], vec![role("4", "validator"), Action::RemoveNode(RemoveNode { node: NodeId(5) })]);
+    assert_eq!((shown(&world).role_name(&NodeId(4)), shown(&world).replicas.len()), ("validator", 0));
+}
+
+#[test]
+fn the_encodings_of_roles_and_speculation_are_unchanged() {
+    let replica = [42, 1, 0, 0, 0, 4, 0, 0, 0, 0, 0, 0, 0, 1];
+    for (action, bytes) in
+        [(role("4", "replica"), &replica[..]), (speculation(Some(7)), &[43, 1, 7, 0, 0, 0, 0, 0, 0, 0])]
+    {
+        assert_eq!((action.to_bytes(), Action::from_bytes(bytes)), (bytes.to_vec(), Ok(action)));
+    }
+}

@@ -1,0 +1,124 @@
+//! Messages that travel through other nodes: down a broadcast tree, or around a missing channel.
+//!
+//! A leader that has no channel to a follower tries one *proxy* after the other with its heartbeats. The follower responds the same
+//! way, and both then use that proxy until they have a channel again.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use synod_crypto::{HmacKey, sha256};
+use synod_governance::protocol::SHARED_WORK;
+use synod_link::Lane;
+use synod_types::limits::PEER_MESSAGE_BYTES_MAX;
+use synod_types::{Digest, Encode, NodeId};
+
+use crate::context::{Context, Engine};
+use crate::event::Action;
+use crate::peer::PeerMessage;
+use crate::peer::relayed::{Hop, Relayed, branches};
+
+/// What a node needs for relayed messages.
+#[derive(Default)]
+pub struct Routes {
+    /// The key that this node shares with each peer, and the digest of the peer's key.
+    keys: BTreeMap<NodeId, (Digest, HmacKey)>,
+    /// For peers without a channel: the node through which their messages arrive.
+    proxies: BTreeMap<NodeId, NodeId>,
+    /// How many proxies were tried for each such peer.
+    tried: BTreeMap<NodeId, usize>,
+}
+
+impl Routes {
+    /// Stops using the proxy of `peer`. A leader then looks for another one.
+    pub fn forget_proxy(&mut self, peer: NodeId) {
+        self.proxies.remove(&peer);
+    }
+}
+
+impl Context {
+    /// Whether all nodes know relayed messages.
+    pub fn has_relays(&self) -> bool {
+        self.governance.protocol() >= SHARED_WORK
+    }
+
+    /// The node that passes messages on to `peer`, if that has no channel to this node.
+    pub fn proxy(&self, peer: NodeId) -> Option<NodeId> {
+        let proxy = self.routes.proxies.get(&peer).copied();
+        proxy.filter(|proxy| !self.channels.is_open(peer) && self.may_be_proxy(*proxy))
+    }
+
+    /// A proxy reads requests and responses, so a node that members are removing must not be one.
+    fn may_be_proxy(&self, node: NodeId) -> bool {
+        let Some(listed) = self.log.chain.last().tip.signers.keys().node(node) else { return false };
+        self.channels.is_open(node) && self.channels.key(node).is_none_or(|key| *key == listed.digest())
+    }
+
+    /// Notes that a message of `peer` has arrived through `proxy`. Returns whether that is a new way to `peer`.
+    pub fn note_proxy(&mut self, peer: NodeId, proxy: NodeId) -> bool {
+        // If both ends followed each other, they could alternate between two proxies for ever.
+        let is_decided = self.channels.is_open(peer) || self.leads() && self.proxy(peer).is_some();
+        !is_decided && self.routes.proxies.insert(peer, proxy) != Some(proxy)
+    }
+
+    /// Sends a message through a proxy, if `to` needs one. Returns whether it has.
+    pub(super) fn send_through_proxy(&mut self, to: NodeId, lane: Lane, message: &Bytes) -> bool {
+        if self.channels.is_open(to) || message.len() + Relayed::OVERHEAD_BYTES > PEER_MESSAGE_BYTES_MAX {
+            return false;
+        }
+        let Some(proxy) = self.proxy(to).or_else(|| self.next_proxy(to, lane)) else { return false };
+        let tag = self.tag(to, sha256(&[message]));
+        let hops = [Hop { node: proxy, below: 1, tag: None }, Hop { node: to, below: 0, tag }];
+        self.relay(self.id, lane, &hops, message);
+        true
+    }
+
+    /// The proxy that a leader tries with its next small message for `peer`.
+    fn next_proxy(&mut self, peer: NodeId, lane: Lane) -> Option<NodeId> {
+        if lane != Lane::Control || !self.leads() || !self.has_relays() {
+            return None;
+        }
+        let open: Vec<_> = self.peers().into_iter().filter(|node| self.may_be_proxy(*node)).collect();
+        let tried = self.routes.tried.entry(peer).or_default();
+        *tried += 1;
+        Some(open[tried.checked_rem(open.len())?])
+    }
+
+    /// Sends a message of `origin` to the first node of each tree in `hops`.
+    pub fn relay(&mut self, origin: NodeId, lane: Lane, hops: &[Hop], message: &Bytes) {
+        for hops in branches(hops) {
+            let relayed = PeerMessage::Relayed(Relayed { origin, lane, hops: hops.to_vec(), message: message.clone() });
+            self.actions.push_back(Action::Send { to: hops[0].node, lane, bytes: relayed.to_bytes().into() });
+        }
+    }
+
+    /// Authenticates this node's message with that digest for `to`; `None` if `to` is not listed.
+    pub fn tag(&mut self, to: NodeId, message: Digest) -> Option<[u8; 16]> {
+        let tagged = tagged(self.id, to, message);
+        Some(self.relay_key(to)?.tag(&tagged))
+    }
+
+    /// Whether `origin` has made `tag` for this node and this message.
+    pub fn is_tagged(&mut self, origin: NodeId, message: &[u8], tag: &[u8; 16]) -> bool {
+        let tagged = tagged(origin, self.id, sha256(&[message]));
+        origin != self.id && self.relay_key(origin).is_some_and(|key| key.is_tag(&tagged, tag))
+    }
+
+    fn relay_key(&mut self, peer: NodeId) -> Option<&HmacKey> {
+        let last = self.log.chain.last();
+        let listed = [last, self.log.chain.committed()].into_iter().find_map(|at| at.tip.signers.keys().node(peer))?;
+        if self.routes.keys.get(&peer).is_none_or(|(of, _)| *of != listed.digest()) {
+            let key = last.sealer.node_key().relay_key(listed, last.tip.network);
+            self.routes.keys.insert(peer, (listed.digest(), key));
+        }
+        self.routes.keys.get(&peer).map(|(_, key)| key)
+    }
+
+    fn leads(&self) -> bool {
+        matches!(&self.engine, Engine::Running(consensus) if consensus.leader() == Some(self.id))
+    }
+}
+
+/// Both ends have the same key, so a tag covers the direction.
+fn tagged(from: NodeId, to: NodeId, message: Digest) -> Vec<u8> {
+    ((from, to), message).to_bytes()
+}

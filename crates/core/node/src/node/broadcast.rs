@@ -1,0 +1,114 @@
+//! Sends the engine's messages, as leader down the [tree](super::tree), and passes on those of other nodes.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use synod_consensus::PeerProgress;
+use synod_crypto::sha256;
+use synod_governance::protocol::SHARED_WORK;
+use synod_link::Lane;
+use synod_types::{Encode, NodeId, Time};
+
+use crate::accountability::statements;
+use crate::context::Engine;
+use crate::node::Node;
+use crate::node::tree::{Follower, Progress};
+use crate::peer::PeerMessage;
+use crate::peer::relayed::{FANOUT, Relayed};
+
+/// Messages of the engine in order, each with its receivers.
+#[derive(Default)]
+pub struct Outgoing(Vec<(Bytes, Vec<NodeId>)>);
+
+impl Outgoing {
+    /// Adds a message. It shares the copy of an equal one, unless it would overtake another for `to`.
+    pub fn push(&mut self, to: NodeId, bytes: Bytes) {
+        let is_equal = |other: &Bytes| std::ptr::eq(&**other, &*bytes) || *other == bytes;
+        let mut later = self.0.iter_mut().rev().take_while(|(_, receivers)| !receivers.contains(&to));
+        match later.find(|(other, _)| is_equal(other)) {
+            Some((_, receivers)) => receivers.push(to),
+            None => self.0.push((bytes, vec![to])),
+        }
+    }
+}
+
+impl Node {
+    /// Notes the round trip that a channel has measured. A leader prefers near nodes as relays.
+    pub fn note_round_trip(&mut self, peer: NodeId, round_trip: Duration) {
+        self.cx.channels.note_round_trip(peer, round_trip);
+    }
+
+    /// Sends and removes the messages.
+    pub(super) fn send_outgoing(&mut self, outgoing: &mut Outgoing) {
+        for (bytes, mut to) in outgoing.0.drain(..) {
+            let Some(message) = statements::consensus_message(&self.cx, bytes) else { continue };
+            #[cfg(feature = "adversary")]
+            if self.cx.adversary.lie.is_some() {
+                to.iter().for_each(|to| self.cx.send(*to, &message));
+                continue;
+            }
+            let (lane, bytes) = (message.lane(), Bytes::from(message.to_bytes()));
+            if let Some(tree) = self.leader.tree().filter(|_| lane == Lane::Bulk) {
+                let mut digest = None;
+                let hops = tree.route(&mut to, |to| self.cx.tag(to, *digest.get_or_insert_with(|| sha256(&[&bytes]))));
+                self.cx.relay(self.cx.id, lane, &hops, &bytes);
+            }
+            to.into_iter().for_each(|to| self.cx.send_encoded(to, lane, bytes.clone()));
+        }
+    }
+
+    /// Passes on a message that has arrived from `relay`, and handles it if it is for this node too.
+    pub(super) fn on_relayed(&mut self, now: Time, relay: NodeId, Relayed { origin, lane, hops, message }: Relayed) {
+        let Some((own, below)) = hops.split_first().filter(|(own, _)| own.node == self.cx.id) else { return };
+        if self.cx.is_unlisted(relay) || self.accountability.ignores(&self.cx, relay) {
+            return;
+        }
+        self.cx.relay(origin, lane, below, &message);
+        if !own.tag.is_some_and(|tag| self.cx.is_tagged(origin, &message, &tag)) {
+            return;
+        }
+        let Some(message) = PeerMessage::from_bytes(&message).ok().filter(PeerMessage::may_be_relayed) else { return };
+        // Only appends travel down a tree. A former proxy must not repeat anything else.
+        let is_append = matches!(message, PeerMessage::Consensus(_)) && message.lane() == Lane::Bulk;
+        if self.cx.channels.is_open(origin) && !is_append {
+            return;
+        }
+        if self.cx.note_proxy(origin, relay) {
+            self.requests.inbox.recall_from(origin);
+        }
+        self.dispatch(now, origin, message);
+    }
+
+    /// As leader, replaces the proxies and relays that have failed.
+    pub(super) fn review_routes(&mut self, now: Time) {
+        let Engine::Running(consensus) = &mut self.cx.engine else { return };
+        if !self.leader.is_leading() || now < self.routes_reviewed_at.after(ROUTES_REVIEW_INTERVAL) {
+            return;
+        }
+        self.routes_reviewed_at = now;
+        let (peers, (patience, _)) = (consensus.peers(), consensus.election_timeout());
+        let channels = &self.cx.channels;
+        let is_heard = |node| channels.heard_within(now, node, patience);
+        peers.iter().filter(|peer| !is_heard(peer.node)).for_each(|peer| self.cx.routes.forget_proxy(peer.node));
+
+        let needs_tree = peers.len() > FANOUT && self.cx.governance.protocol() >= SHARED_WORK;
+        let listed = self.cx.log.chain.last().tip.signers.keys();
+        let follower = |PeerProgress { node, matched, .. }| {
+            let is_present = needs_tree && listed.node(node).is_some() && channels.is_open(node) && is_heard(node);
+            let round_trip = channels.round_trip(node).unwrap_or(patience);
+            (
+                node,
+                Follower { matched, is_present, votes: consensus.configuration().voters.contains(&node), round_trip },
+            )
+        };
+        let followers = peers.into_iter().map(follower).collect();
+        let uncommitted_bytes = self.cx.log.chain.uncommitted().map(|position| position.record.payload.len()).sum();
+        let log = Progress { last: consensus.last().0, committed: consensus.committed(), uncommitted_bytes, patience };
+        for node in self.leader.tree().into_iter().flat_map(|tree| tree.review(now, &followers, log)) {
+            consensus.unreachable(node);
+        }
+    }
+}
+
+/// How often a leader checks its routes, if events arrive: short compared to an election timeout.
+const ROUTES_REVIEW_INTERVAL: Duration = Duration::from_millis(50);

@@ -1,0 +1,161 @@
+//! What a leader does with the results of its worker: it seals and proposes a block, or only responds.
+
+use synod_ledger::{Content, Speculated};
+use synod_types::TxId;
+use synod_worker::{Executed, Outcome, ToWorker};
+
+use super::{Batched, Executing};
+use crate::context::Engine;
+use crate::event::Action;
+use crate::node::layers::{Done, Layer, Reader};
+use crate::node::records::request_record;
+use crate::node::{Node, speculation};
+use crate::probe::Stage;
+use crate::requests::inbox::Waiting;
+use crate::requests::table::Known;
+use crate::types::{Answer, Refusal};
+
+impl Node {
+    /// Handles the worker's result: seals and proposes the block.
+    pub(in crate::node) fn on_executed(&mut self, executed: Executed, completed: &[u32]) {
+        if self.leader.stale_executions > 0 {
+            self.leader.stale_executions -= 1;
+            return;
+        }
+        let leadership = self.leader.term.as_mut().expect("a block executes for a leader, or is stale");
+        let mut executing = leadership.executing.take().expect("the worker returns only requested results");
+        assert_eq!(executed.env, executing.env, "the worker answers in order");
+        // Requests that the worker did not start wait for the next block.
+        let waiting = executing.requests.split_off(begun(&executing.requests, executed.outcomes.len()));
+        self.put_back(waiting);
+        self.charge(&executing.requests, &executed.outcomes);
+        self.keep_completed(&mut executing.requests, completed);
+        if executed.count() == 0 {
+            self.answer_readers(executing, executed.outcomes);
+            return;
+        }
+        let Engine::Running(consensus) = &self.cx.engine else { unreachable!("a leader's engine runs") };
+        if consensus.transferring_to().is_some() || !self.cx.may_seal_transactions() {
+            // The engine accepts no proposals until the transfer has ended.
+            self.drop_block(executing);
+            return;
+        }
+        match &executing.settings {
+            Some(decided) => self.propose_settings(decided, executed),
+            None => self.propose_executed(executing, executed),
+        }
+    }
+
+    /// Charges actors for the gas that their requests have used.
+    fn charge(&mut self, requests: &[Batched], outcomes: &[Outcome]) {
+        let mut gas = outcomes.iter().map(|outcome| outcome.reply.gas);
+        for Batched { waiting: Waiting { request, .. }, .. } in requests {
+            let gas = gas.by_ref().take(request.calls.len()).fold(0, u64::saturating_add);
+            if gas > 0 {
+                self.requests.inbox.charge(&request.actor, gas);
+            }
+        }
+    }
+
+    /// Keeps the speculations only of requests with a call at one of the `completed` places.
+    fn keep_completed(&mut self, requests: &mut [Batched], completed: &[u32]) {
+        let (mut end, mut completed) = (0, completed.iter().peekable());
+        for Batched { waiting: Waiting { request, .. }, speculated, .. } in requests {
+            end += request.calls.len();
+            let count = std::iter::from_fn(|| completed.next_if(|place| (**place as usize) < end)).count();
+            *speculated =
+                speculated.take().and_then(|speculated| speculation::judge(&mut self.cx, request, speculated, count));
+        }
+    }
+
+    /// Answers the requests of a read-only block after the state that they saw is committed.
+    fn answer_readers(&mut self, executing: Executing, outcomes: Vec<Outcome>) {
+        let mut outcomes = outcomes.into_iter();
+        for batched in executing.requests {
+            let count = batched.waiting.request.calls.len();
+            let replies: Vec<_> = outcomes.by_ref().take(count).map(|outcome| outcome.reply).collect();
+            let answer = Answer { txid: executing.base, replies };
+            for waiting in std::iter::once(batched.waiting).chain(batched.retries) {
+                self.respond_after_commit(waiting, Ok(answer.clone()));
+            }
+        }
+    }
+
+    /// Sends `result` after the last layer is committed.
+    pub(in crate::node) fn respond_after_commit(&mut self, waiting: Waiting, result: Result<Answer, Refusal>) {
+        match self.leader.layers.last_mut() {
+            Some(layer) => layer.readers.push((waiting, result)),
+            None => self.requests.respond(waiting, result),
+        }
+    }
+
+    /// Splits a block that is too large to seal: its requests run again, one per block. A single request that is too
+    /// large is refused.
+    fn split_block(&mut self, done: Vec<Done>, readers: Vec<Reader>, base: TxId) {
+        self.cx.actions.push_back(Action::Worker(ToWorker::Truncate { to: base.seqno }));
+        let is_one = done.len() + readers.len() == 1;
+        let waiting =
+            done.into_iter().flat_map(|done| done.waiting).chain(readers.into_iter().map(|(waiting, _)| waiting));
+        let waiting: Vec<_> = waiting.collect();
+        if is_one {
+            waiting.into_iter().for_each(|waiting| self.requests.respond(waiting, Err(Refusal::TooLarge)));
+        } else {
+            self.leader.term.as_mut().expect("only a leader seals").alone = waiting.len();
+            self.requests.inbox.put_back(waiting.into_iter());
+        }
+    }
+
+    fn propose_executed(&mut self, executing: Executing, executed: Executed) {
+        self.probe.passed(Stage::Executed);
+        let view = executing.env.view;
+        let mut rest = executed.outcomes.into_iter();
+        let mut seqno = executing.base.seqno;
+        let mut records = Vec::with_capacity(executing.requests.len());
+        let mut known = Vec::with_capacity(executing.requests.len());
+        let mut done = Vec::with_capacity(executing.requests.len());
+        let (mut readers, mut speculated) = (Vec::new(), Vec::new());
+        let request_bytes = executing.requests.iter().map(|batched| batched.waiting.request.size()).sum();
+        for batched in executing.requests {
+            let request = &batched.waiting.request;
+            let outcomes = &rest.as_slice()[..request.calls.len()];
+            let writes = outcomes.iter().filter(|outcome| outcome.write_set.is_some()).count() as u64;
+            // The request was ordered, so the network has this adapter.
+            let adapter = &self.cx.governance.adapters()[usize::from(request.adapter.0)];
+            let record = (writes > 0).then(|| request_record(request, adapter, batched.actor, outcomes));
+            seqno = seqno.plus(writes);
+            let txid = if seqno == executing.base.seqno { executing.base } else { TxId::new(view, seqno) };
+            let outcomes = rest.by_ref().take(request.calls.len());
+            let answer = Answer { txid, replies: outcomes.map(|outcome| outcome.reply).collect() };
+            let waiting = std::iter::once(batched.waiting).chain(batched.retries);
+            if let Some(record) = record {
+                speculated.extend(batched.speculated.map(|it| Speculated { request: records.len() as u32, ..it }));
+                records.push(record);
+                known.push((batched.key, Known { seqno: txid.seqno, asked: batched.asked }));
+                done.push(Done { key: batched.key, answer: Ok(answer), waiting: waiting.collect() });
+            } else {
+                readers.extend(waiting.map(|waiting| (waiting, Ok(answer.clone()))));
+            }
+        }
+        let checkpoint = self.snapshots.newer_than(self.cx.log.chain.last().announced);
+        let content = Content { seed: executing.env.seed, requests: records, setup: None, checkpoint, speculated };
+        #[cfg(feature = "adversary")]
+        let content = self.cx.forge_write_set(content);
+        let moment = self.cx.log.moment(view, executing.env.time);
+        let Ok(block) = self.cx.log.seals.seal(self.cx.log.chain.last(), moment, &content, &mut *self.probe) else {
+            return self.split_block(done, readers, executing.base);
+        };
+        self.leader.pacing().expect("only a leader seals").sealed(block.record.payload.len(), request_bytes);
+        self.requests.table.push(block.age, known);
+        let index = self.cx.propose(block);
+        self.leader.layers.push(Layer { index, upto: TxId::new(view, seqno), requests: done, readers });
+    }
+}
+
+/// The number of requests that have started after this many calls.
+fn begun(requests: &[Batched], calls: usize) -> usize {
+    let ends = requests.iter().scan(0, |end, batched| {
+        *end += batched.waiting.request.calls.len();
+        Some(*end)
+    });
+    ends.take_while(|end| *end <= calls).count()
+}
