@@ -49,7 +49,7 @@ def compare(title: str, rounds: int, networks: tuple[Sandbox, Sandbox], run: Cal
 
 def kill_a_relay(network: Sandbox) -> None:
     """Prints how many copies the leader sends, and the longest write of a node whose relay may be killed."""
-    load = [network.synod, "bench", "log", "--depth", "100", "--size", "4000", "--rate", "200", "--duration", "6", "--json", "--nodes", network.nodes]
+    load = [network.synod, "bench", "log", "--depth", "100", "--size", "16000", "--rate", "20", "--duration", "6", "--json", "--nodes", network.nodes]
     with subprocess.Popen(load, stdout=subprocess.DEVNULL):
         time.sleep(4)
         links = sorted(leader(network)["links"], key=lambda link: -link["sent_bytes_per_second"])
@@ -76,6 +76,7 @@ def relays(rounds: int, program: str) -> None:
         time.sleep(3)
         for title, workload in (
             ("log, 1,000 in flight", "log --depth 1000 --duration 3"),
+            ("log, 5,000 a second", "log --depth 1000 --rate 5000 --duration 3"),
             ("erc20", "erc20 --transactions 5000 --depth 1000"),
             ("log, one in flight", "log --depth 1 --duration 2"),
         ):

@@ -1,6 +1,7 @@
 //! Which requests a node takes: whether it serves clients at all, and the quotas of each actor.
 
 pub mod backoff;
+pub mod burst;
 pub mod serving;
 pub mod worker_turns;
 

@@ -10,6 +10,7 @@ use synod_types::ActorId;
 use tokio::sync::Semaphore;
 
 use crate::admission::backoff::Backoff;
+use crate::admission::burst::Burst;
 
 /// The turns of one actor, which all its connections share.
 #[derive(Clone)]
@@ -26,6 +27,8 @@ pub struct WorkerTurns {
     pub reads: Arc<Semaphore>,
     /// For speculations, which then take a turn for plans.
     pub speculations: Arc<Lock<Backoff>>,
+    /// For their results.
+    pub burst: Arc<Burst>,
 }
 
 /// The turns of each actor that has ever connected. Members have admitted each, so they are few.
@@ -43,6 +46,7 @@ impl TurnsByActor {
             brief: turns(WORKER_QUICK_MAX),
             reads: turns(WORKER_READS_MAX),
             speculations: Arc::default(),
+            burst: Arc::default(),
         };
         self.0.lock().entry(actor).or_insert_with(new).clone()
     }

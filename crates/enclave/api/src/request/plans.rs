@@ -1,6 +1,7 @@
 //! The first step of a request to an adapter: its frontend decides whether the request reads or writes.
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use bytes::Bytes;
 use synod_jail::{Answered, Effort, EncodedRequest, Planned, Wants};
@@ -58,7 +59,7 @@ impl Exchange {
         if !actor_turns.speculations.lock().attempts() {
             return Vec::new();
         }
-        let _place = writes.reserve(self.number, false);
+        let (_place, running) = (writes.reserve(self.number, false), actor_turns.burst.begin());
         let kept = self.plan_turn().await;
         let context = SpeculationContext::new(self.actor.id, service.committed.calendar.now(), gas_min);
         // If the worker fails, the leader executes the calls.
@@ -68,6 +69,7 @@ impl Exchange {
             actor_turns.speculations.lock().failed();
         }
         service.telemetry.metrics.speculated.add(speculations.iter().filter(|it| !it.is_empty()).count() as u64);
+        _ = running.finish(Instant::now()).await;
         speculations
     }
 
