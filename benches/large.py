@@ -92,7 +92,7 @@ def speculation(rounds: int, program: str) -> None:
         proposal = synod(speculating, "proposal", "submit", str(folder / "proposal.toml"), *members[0])["proposal"]
         for member in members:
             synod(speculating, "ballot", "submit", str(proposal), "accept", *member)
-        for title, options in (("disjoint", []), ("in conflict", ["--conflict"])):
+        for title, options in (("disjoint", []), ("disjoint, batches of 10", ["--batch", "10", "--depth", "20"]), ("in conflict", ["--conflict"])):
 
             def run(network: Sandbox, options: list[str] = options) -> dict[str, float]:
                 follower = str(leader(network)["id"] % 3 + 1)

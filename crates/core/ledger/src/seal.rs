@@ -12,7 +12,7 @@ use synod_types::{Digest, Encode, Encoder, LogIndex, NodeId, Seqno, Time, TxId, 
 
 use crate::block::SealedBlock;
 use crate::chain::CHAIN_START;
-use crate::content::{AdminRecord, CallRecord, Content, RequestRecord, leaves};
+use crate::content::{AdminRecord, CallRecord, Content, RequestRecord, Speculated, leaves};
 use crate::epoch::EpochPublic;
 use crate::genesis::{GenesisPublic, NodeKeys};
 use crate::governance::GovernancePublic;
@@ -434,13 +434,19 @@ fn content_size(content: &Content) -> usize {
     };
     let request = |request: &RequestRecord| REQUEST_OVERHEAD + request.calls.iter().map(call).sum::<usize>();
     let setup = content.setup.as_ref().map_or(0, Bytes::len);
-    PART_OVERHEAD + setup + content.requests.iter().map(request).sum::<usize>()
+    let speculated =
+        |it: &Speculated| SPECULATED_OVERHEAD + it.speculations.iter().map(|it| 4 + it.len()).sum::<usize>();
+    PART_OVERHEAD
+        + setup
+        + content.requests.iter().map(request).chain(content.speculated.iter().map(speculated)).sum::<usize>()
 }
 
 /// An upper bound of a call's overhead: three lengths, two tags, claims.
 const CALL_OVERHEAD: usize = 48;
 /// An upper bound of a request's overhead: adapter, actor, request id, count.
 const REQUEST_OVERHEAD: usize = 56;
+/// An upper bound of a speculated request's overhead: place, node, key, signature, count.
+const SPECULATED_OVERHEAD: usize = 152;
 /// An upper bound of a part's overhead: format, seed, counts, the authentication tag.
 const PART_OVERHEAD: usize = 64;
 /// An upper bound for header, lengths, signatures, a checkpoint, and the public part with every node's key.
@@ -452,4 +458,17 @@ const BLOCK_OVERHEAD_MAX: usize = 8 << 10;
 pub struct BlockTooLarge {
     /// The approximate size in bytes.
     pub size: usize,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn speculations_count_towards_the_size_of_a_block() {
+        let speculations = vec![Bytes::from(vec![0; 1_000]); 10];
+        let speculated = Speculated { request: 0, node: NodeId(1), key: [0; _], signature: UNSIGNED, speculations };
+        let content = Content { speculated: vec![speculated; 100], ..Content::default() };
+        assert!(content.to_bytes().len() <= content_size(&content));
+    }
 }
