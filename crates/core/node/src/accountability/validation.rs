@@ -167,8 +167,11 @@ impl Validation {
                     // Otherwise, a leader could escape the check with a call that crashes the worker.
                     self.sampled = Digest::default();
                 }
-                if !invalid.is_empty() {
-                    self.invalid = invalid.iter().map(|(block, _)| EntryRef::of_block(&block.header).chain).collect();
+                // A leader that has only used a wrong speculation stays, and cannot take its block back. To reject that block would
+                // stop the network.
+                let of_leader = || invalid.iter().filter(|(_, follower)| follower.is_none());
+                if of_leader().next().is_some() {
+                    self.invalid = of_leader().map(|(block, _)| EntryRef::of_block(&block.header).chain).collect();
                 }
             }
         }
