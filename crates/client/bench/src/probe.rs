@@ -50,9 +50,13 @@ impl Prober {
         });
     }
 
-    /// Waits for the pending probes.
+    /// Waits for the pending probes, but not for a node that hangs.
     pub(crate) async fn finish(&self) {
+        let began = Instant::now();
         while self.in_flight.get() > 0 {
+            if began.elapsed() >= LAST_PROBES_WAIT {
+                return eprintln!("a node has not confirmed the last transactions; see synod node status");
+            }
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
     }
@@ -93,6 +97,9 @@ const PROBE_PATH: &str = "/app/log/18446744073709551615";
 
 /// Often enough for percentiles, and rare enough to add little load.
 const SAMPLE_EVERY: Duration = Duration::from_millis(10);
+
+/// How long a lagging node may delay the report.
+const LAST_PROBES_WAIT: Duration = Duration::from_secs(10);
 
 /// The maximum number of pending probes, because lagging nodes delay theirs.
 const IN_FLIGHT_MAX: usize = 64;

@@ -55,7 +55,7 @@ impl From<LoadArgs> for Load {
 impl From<BenchError> for Failure {
     fn from(error: BenchError) -> Self {
         let hint = match &error {
-            BenchError::Client(error) => error.hint(),
+            BenchError::Client(error) | BenchError::Evm(synod_bench::RpcError::Client(error)) => error.hint(),
             BenchError::UnknownNode(_) => "choose one of the nodes in synod node status",
             BenchError::InvalidDuration(_) => "--duration must be a number of seconds above zero",
             BenchError::InvalidRate(_) => "--rate is a number above zero, in transactions per second",

@@ -175,7 +175,10 @@ fn prepare(
     let (count, wanted) = (nodes.len() as u64, args.node_count());
     if count != wanted && (args.nodes != DEFAULT_NODES || wanted > args.nodes) {
         return Err(Failure::new(
-            format!("the network in {} has {count} nodes, not {wanted}", dir.path().display()),
+            format!(
+                "the network in {} has {count} nodes, not {wanted} with validators and replicas",
+                dir.path().display()
+            ),
             "remove --nodes, --validators and --replicas to keep their number, or choose another --dir",
         ));
     }

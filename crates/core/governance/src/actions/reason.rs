@@ -243,6 +243,12 @@ coded! {
             /// Its slot.
             node: NodeId,
         } => "remove the node, and add a new one with `synod node join --validator`",
+        /// Probably, another node was meant.
+        #[error("node {node} is listed twice")]
+        NodeRepeats {
+            /// Its slot.
+            node: NodeId,
+        } => "list each node once",
         /// One lost disk would lose acknowledged transactions.
         #[error("a commit quorum of {commit} is unsafe: one lost disk would lose acknowledged transactions")]
         CommitQuorumTooSmall {

@@ -34,8 +34,11 @@ tagged! {
 
 impl ActionHandler for SetRole {
     fn check(&self, context: &ActionContext<'_>, reasons: &mut Vec<Reason>) -> Read<()> {
-        for &node in self.nodes.iter() {
+        for (place, &node) in self.nodes.iter().enumerate() {
             match context.tables.node(node)? {
+                _ if self.nodes.iter().take(place).any(|earlier| *earlier == node) => {
+                    reasons.push(Reason::NodeRepeats { node })
+                }
                 None => reasons.push(Reason::NoSuchNode { node }),
                 Some(entry) if entry.role.is_voter() => reasons.push(Reason::NodeVotes { node }),
                 Some(_) => {}

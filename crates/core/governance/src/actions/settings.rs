@@ -125,6 +125,6 @@ setting! {
     /// Lets a follower execute the calls of its clients, and send the leader the results of those with at least this much gas.
     /// Without a number, only the leader executes.
     SetSpeculation { gas_min: u64 } in SPECULATION_GAS_MIN,
-    |gas| format!("let followers execute calls of at least {gas} gas for the leader"),
+    |gas| format!("let followers execute calls of at least {gas} gas for the leader. One broken follower can then forge results, which only a validator or a replay reveals"),
     "let only the leader execute calls (the default)"
 }

@@ -72,7 +72,7 @@ impl Writer<'_> {
     }
 
     fn nodes(&mut self, constitution: &Constitution) {
-        self.heading("The nodes. Slots are never reused. With role = \"validator\", a node checks every block and does not vote.");
+        self.heading("The nodes. Slots are never reused. With role = \"validator\", a node checks every block and does not vote. A \"replica\" does neither.");
         for (slot, node) in &constitution.nodes {
             self.section("[node]");
             self.key("slot", &slot.0);

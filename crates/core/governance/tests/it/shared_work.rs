@@ -42,7 +42,8 @@ fn roles_and_speculation_need_their_protocol() {
 #[test]
 fn only_nodes_without_a_vote_become_replicas() {
     let (mut world, alpha) = network(SHARED_WORK);
-    for (nodes, reason) in [("3, 4", "NodeVotes"), ("9", "NoSuchNode"), ("", "NothingChanges")] {
+    for (nodes, reason) in [("3, 4", "NodeVotes"), ("9", "NoSuchNode"), ("4, 4", "NodeRepeats"), ("", "NothingChanges")]
+    {
         assert_eq!(refusals(world.propose(&alpha, vec![role(nodes, "replica")])), [reason]);
     }
     let before = shown(&world);
