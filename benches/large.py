@@ -7,24 +7,15 @@ speculation  calls of a million gas that are sent to a follower, with and withou
 
 import json
 import os
-import pathlib
 import signal
 import statistics
 import subprocess
 import sys
 import time
 from collections.abc import Callable
-from typing import Any
 
+from members import Json, decide, synod
 from sandbox import Sandbox
-
-Json = dict[str, Any]
-
-
-def synod(network: Sandbox, *arguments: str) -> Json:
-    command = [network.synod, *arguments, "--json", "--nodes", network.nodes]
-    result: Json = json.loads(subprocess.run(command, capture_output=True, check=True).stdout)
-    return result
 
 
 def leader(network: Sandbox) -> Json:
@@ -86,12 +77,7 @@ def relays(rounds: int, program: str) -> None:
 
 def speculation(rounds: int, program: str) -> None:
     with Sandbox(program) as plain, Sandbox(program) as speculating:
-        folder = pathlib.Path(speculating.nodes).parent
-        (folder / "proposal.toml").write_text('[[action]]\naction = "set_speculation"\ngas_min = 200000\n')
-        members = [["--identity", str(folder / f"members/member-{number}")] for number in (1, 2)]
-        proposal = synod(speculating, "proposal", "submit", str(folder / "proposal.toml"), *members[0])["proposal"]
-        for member in members:
-            synod(speculating, "ballot", "submit", str(proposal), "accept", *member)
+        decide(speculating, 'action = "set_speculation"\ngas_min = 200000')
         for title, options in (("disjoint", []), ("disjoint, batches of 10", ["--batch", "10", "--depth", "20"]), ("in conflict", ["--conflict"])):
 
             def run(network: Sandbox, options: list[str] = options) -> dict[str, float]:

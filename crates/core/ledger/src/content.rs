@@ -2,12 +2,14 @@
 //!
 //! ```text
 //! application part   format u8, seed 32 B, requests, setup (bytes or none); in format 2 also a checkpoint;
-//!                    in format 3 a checkpoint or none, and speculated requests
+//!                    in format 3 packed requests, and at the end a checkpoint or none, and speculated requests
 //! speculated request place u32, node u64, its key 65 B, signature 64 B, a speculation or no bytes for each call
 //! request            adapter u8, actor 32 B, actor's kind u8, request id 16 B, calls
 //! call               input, write set (or none), claims (32 B or none), reply
 //! administrative     format u8, write set, detail
 //! ```
+
+mod packed;
 
 use bytes::Bytes;
 use synod_crypto::{PUBLIC_KEY_SIZE, Signature};
@@ -35,6 +37,8 @@ pub struct Content {
     pub checkpoint: Option<Checkpoint>,
     /// The requests with results that followers have computed, ascending.
     pub speculated: Vec<Speculated>,
+    /// Whether the requests are stored in fewer bytes. With speculated ones, they always are.
+    pub is_packed: bool,
 }
 
 /// What a follower has computed for a request. If a result is wrong, this shows that the leader has only used it.
@@ -114,8 +118,8 @@ const CONTENT_FORMAT: u8 = 1;
 /// The format of blocks with a checkpoint.
 const CHECKPOINT_FORMAT: u8 = 2;
 
-/// The format of blocks with speculated requests, from protocol 5 on.
-const SPECULATED_FORMAT: u8 = 3;
+/// The format of all application blocks from protocol 5 on.
+const PACKED_FORMAT: u8 = 3;
 
 impl Content {
     /// The calls that wrote, in order: the transactions of an application block.
@@ -125,10 +129,10 @@ impl Content {
 
     /// The earliest format that can express it.
     const fn format(&self) -> u8 {
-        match (self.speculated.is_empty(), &self.checkpoint) {
+        match (!self.is_packed && self.speculated.is_empty(), &self.checkpoint) {
             (true, None) => CONTENT_FORMAT,
             (true, Some(_)) => CHECKPOINT_FORMAT,
-            (false, _) => SPECULATED_FORMAT,
+            (false, _) => PACKED_FORMAT,
         }
     }
 
@@ -144,23 +148,20 @@ impl Decode for Content {
     fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
         let at = input.reading("application part").clone();
         let format = u8::decode(input)?;
-        if !(CONTENT_FORMAT..=SPECULATED_FORMAT).contains(&format) {
+        if !(CONTENT_FORMAT..=PACKED_FORMAT).contains(&format) {
             return Err(at.error(DecodeReason::ValueNotAllowed));
         }
         let seed = input.array()?;
-        let requests: Vec<_> = input.reading("requests of a block").list(limits::BLOCK_TRANSACTIONS_MAX)?;
+        let (is_packed, input) = (format == PACKED_FORMAT, input.reading("requests of a block"));
+        let requests = if is_packed { packed::unpack(input)? } else { input.list(limits::BLOCK_TRANSACTIONS_MAX)? };
         let setup = Optional(BYTES).decode(input)?;
         let (checkpoint, speculated) = match format {
             CONTENT_FORMAT => (None, Vec::new()),
             CHECKPOINT_FORMAT => (Some(Checkpoint::decode(input.reading("checkpoint"))?), Vec::new()),
             _ => (Option::decode(input.reading("checkpoint"))?, input.reading("speculated").list(requests.len())?),
         };
-        let content = Self { seed, requests, setup, checkpoint, speculated };
-        if content.format() == format && content.has_speculated_requests() {
-            Ok(content)
-        } else {
-            Err(at.error(DecodeReason::ValueNotAllowed))
-        }
+        let content = Self { seed, requests, setup, checkpoint, speculated, is_packed };
+        if content.has_speculated_requests() { Ok(content) } else { Err(at.error(DecodeReason::ValueNotAllowed)) }
     }
 }
 
@@ -168,9 +169,14 @@ impl Encode for Content {
     fn encode(&self, out: &mut Encoder) {
         self.format().encode(out);
         out.raw(&self.seed);
-        out.list(&self.requests);
+        let is_packed = self.format() == PACKED_FORMAT;
+        if is_packed {
+            packed::pack(&self.requests, out)
+        } else {
+            out.list(&self.requests)
+        }
         self.setup.encode(out);
-        if self.format() == SPECULATED_FORMAT {
+        if is_packed {
             self.checkpoint.encode(out);
             out.list(&self.speculated);
         } else if let Some(checkpoint) = &self.checkpoint {
@@ -298,16 +304,20 @@ mod tests {
         let speculations = vec![Bytes::from_static(b"sp"), Bytes::new()];
         Content {
             speculated: vec![Speculated { request: 0, node: NodeId(6), key, signature, speculations }],
+            is_packed: true,
             ..content()
         }
     }
 
     #[test]
     fn speculated_requests_match_their_vector() {
-        let as_in_format_1 = hex(&content().to_bytes()[1..]);
+        let mut requests = Encoder::default();
+        packed::pack(&content().requests, &mut requests);
         let expected = [
             "03",
-            &as_in_format_1,
+            &"5e".repeat(32),
+            &hex(&requests.finish()),
+            "00",
             "00",
             "01000000",
             "00000000",

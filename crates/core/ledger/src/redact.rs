@@ -43,6 +43,7 @@ mod tests {
                 setup: Some(content()),
                 checkpoint: None,
                 speculated: Vec::new(),
+                is_packed: false,
             }),
             admin: Some(AdminRecord { write_set: content(), detail: content() }),
             leaves: Vec::new(),

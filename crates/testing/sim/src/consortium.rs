@@ -101,7 +101,7 @@ impl Consortium {
             .chain(others.iter().map(|other| other.facts(ActorKind::Participant)))
             .collect();
         let mut genesis = Genesis::new(&format!("{MARKER} network"), EPOCH).expect("a name");
-        genesis.constitution.protocol = Some(synod_governance::protocol::LATEST);
+        genesis.constitution.protocol = Some(synod_governance::protocol::LATEST - u32::from(rules == RuleSet::Earlier));
         genesis.constitution.rules = Some(rules.into());
         genesis.constitution.epochs = rules.epochs();
         let roles = members.iter().map(|actor| (Role::Member, actor));
@@ -236,9 +236,12 @@ impl RuleSet {
 impl From<RuleSet> for Rules {
     fn from(rules: RuleSet) -> Self {
         match rules {
-            RuleSet::Default | RuleSet::Validated | RuleSet::Sampled | RuleSet::Leased | RuleSet::Speculated => {
-                Self::default()
-            }
+            RuleSet::Default
+            | RuleSet::Validated
+            | RuleSet::Sampled
+            | RuleSet::Leased
+            | RuleSet::Speculated
+            | RuleSet::Earlier => Self::default(),
             RuleSet::Tight => Self { block_calls_max: 4, blocks_uncommitted_max: 2, ..Self::default() },
             RuleSet::Serial => Self { blocks_uncommitted_max: 1, ..Self::default() },
         }

@@ -6,10 +6,11 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use bytes::Bytes;
 use synod_governance::bounded::{Blob, List, Name, Note};
 use synod_governance::entries::{Address, CertificateDer, Pause, QuorumSettings, Restart};
+use synod_governance::protocol::LATEST;
 use synod_governance::statement::{Body, prepare, proposal_digest};
 use synod_governance::{
     Action, AddActor, BallotBody, Choice, NodeRole, Pins, ProposalBody, RemoveActor, RemoveNode, Request,
-    ResumeNetwork, RotateServiceIdentity, SetQuorums, SetRestart, SetShareThreshold, Tables,
+    ResumeNetwork, RotateServiceIdentity, SetProtocol, SetQuorums, SetRestart, SetShareThreshold, Tables,
 };
 use synod_kv::State;
 use synod_node::{Answer, ClientRequest, Refusal};
@@ -253,6 +254,7 @@ impl World {
                 let replaces = self.actions_of(Decision::ReplaceNode { target });
                 self.actions_of(Decision::RotateService).into_iter().chain(replaces).collect()
             }
+            Decision::RaiseProtocol => vec![Action::SetProtocol(SetProtocol { number: LATEST })],
             Decision::VoteAfterStops if settings.restart == Restart::Vote => Vec::new(),
             Decision::VoteAfterStops => vec![Action::SetRestart(SetRestart { value: Some(Restart::Vote) })],
             Decision::SetShareThreshold { holders } => {
@@ -338,6 +340,8 @@ impl World {
     /// A node responds to the members.
     pub(crate) fn governed(&mut self, node: NodeId, id: RequestId, result: &Result<Answer, Refusal>) -> Checked {
         let seen = |what: String| format!("node {node} answers the members' request {id}: {what}");
+        let is_refused_as =
+            |answer: &Answer, code| answer.replies.iter().all(|it| String::from_utf8_lossy(&it.body).contains(code));
         match result {
             Ok(answer) if answer.replies.iter().any(|reply| reply.writes) => {
                 if self.truth.view_of(answer.txid.seqno) != Some(answer.txid.view) {
@@ -356,9 +360,8 @@ impl World {
             // The request is valid, and no leader refuses it with outdated tables. So it was executed before, or must
             // wait until more nodes are reachable.
             Ok(answer) if answer.replies.iter().all(|reply| matches!(reply.status, 409 | 503)) => {}
-            // Another pause has replaced the one that the proposal names.
-            Ok(answer)
-                if answer.replies.iter().all(|reply| String::from_utf8_lossy(&reply.body).contains("OtherPause")) => {}
+            // Another pause has replaced the one that the proposal names. Or a node is down, and cannot report its protocol.
+            Ok(answer) if is_refused_as(answer, "OtherPause") || is_refused_as(answer, "ProtocolUnknown") => {}
             Ok(answer) => {
                 let text = answer.replies.iter().map(|reply| String::from_utf8_lossy(&reply.body).into_owned());
                 return violated("valid decisions are accepted", seen(text.collect()));

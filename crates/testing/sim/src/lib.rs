@@ -47,6 +47,9 @@ pub mod trace;
 pub mod world;
 
 pub use recovery::RECOVERY_MAX;
-pub use report::{Failure, Probes, Report, simulate, simulate_liar, simulate_quorums, simulate_relays, simulate_swarm};
+pub use report::{
+    Failure, Probes, Report, simulate, simulate_liar, simulate_quorums, simulate_relays, simulate_swarm,
+    simulate_upgrade,
+};
 pub use swarm::Swarm;
 pub use world::World;

@@ -3,7 +3,9 @@
 use std::io::Write;
 use std::process::ExitCode;
 
-use synod_sim::{Failure, Probes, Report, simulate, simulate_liar, simulate_quorums, simulate_relays};
+use synod_sim::{
+    Failure, Probes, Report, simulate, simulate_liar, simulate_quorums, simulate_relays, simulate_upgrade,
+};
 
 /// Prints a line. Ignores a closed pipe.
 macro_rules! say {
@@ -25,7 +27,7 @@ const FAILURES_MAX: u64 = 10;
 
 fn main() -> ExitCode {
     let Some(options) = parse(std::env::args().skip(1)) else {
-        eprintln!("usage: synod-sim [--seed N] [--count N] [--liars | --quorums | --relays] [--log]");
+        eprintln!("usage: synod-sim [--seed N] [--count N] [--liars | --quorums | --relays | --upgrade] [--log]");
         return ExitCode::from(2);
     };
     let mut total = Probes::default();
@@ -63,6 +65,7 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Option<Options> {
             "--liars" => options.run = simulate_liar,
             "--quorums" => options.run = simulate_quorums,
             "--relays" => options.run = simulate_relays,
+            "--upgrade" => options.run = simulate_upgrade,
             _ => return None,
         }
     }

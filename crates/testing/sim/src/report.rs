@@ -229,6 +229,14 @@ pub fn simulate_relays(seed: u64, prints: bool) -> Result<Report, Failure> {
     simulate_swarm(seed, Swarm::draw_with_relays(seed), prints).map_err(|it| Failure { option: " --relays", ..it })
 }
 
+/// Like [`simulate`], for a network whose members raise the protocol number.
+///
+/// # Errors
+/// If a claim is violated.
+pub fn simulate_upgrade(seed: u64, prints: bool) -> Result<Report, Failure> {
+    simulate_swarm(seed, Swarm::draw_with_upgrade(seed), prints).map_err(|it| Failure { option: " --upgrade", ..it })
+}
+
 /// How many seeds there are for each one that outlasts all timeouts: that doubles the virtual time of a run.
 const TIMEOUTS_OUTLASTED_EVERY: u64 = 4;
 

@@ -49,6 +49,8 @@ pub enum RuleSet {
     Leased,
     /// The defaults, and followers speculate. So they do with a validator.
     Speculated,
+    /// The defaults, with the protocol before the latest one.
+    Earlier,
 }
 
 /// Everything that a seed determines before a run.
@@ -198,6 +200,16 @@ impl Swarm {
         let workload = Workload { clients, operations, think, ..drawn.workload };
         let rules = if drawn.rules == RuleSet::Default { RuleSet::Speculated } else { drawn.rules };
         Self { nodes, rules, faults, workload, ..drawn }
+    }
+
+    /// Draws a swarm whose members raise the protocol number at some time during the faults.
+    pub fn draw_with_upgrade(seed: u64) -> Self {
+        let mut swarm = Self::draw(seed);
+        // Such a node stays down, and all nodes must report their protocol.
+        swarm.faults.retain(|(_, fault)| !matches!(fault, Fault::RollBack { .. } | Fault::Forge { .. }));
+        swarm.decisions.push((Prng::new(seed, "upgrade").below(swarm.faults_last), Decision::RaiseProtocol));
+        swarm.decisions.sort_by_key(|(at, _)| *at);
+        Self { rules: RuleSet::Earlier, ..swarm }
     }
 
     /// Whether a lie is the only reason for which a node may fail.

@@ -263,7 +263,7 @@ impl World {
             Local::PeerUp(peer) => {
                 let key = self.consortium.node_key(peer).verifying_key().digest();
                 self.event(node, Event::PeerAuthenticated { peer, key })?;
-                if self.network.has_rate() {
+                if self.network.has_rate() || self.swarm.rules == crate::swarm::RuleSet::Earlier {
                     self.event(node, Event::PeerProtocol { peer, protocol: synod_governance::protocol::LATEST })?;
                 }
                 self.event(node, Event::PeerConnected(peer))?;

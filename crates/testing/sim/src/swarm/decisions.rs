@@ -43,6 +43,8 @@ pub enum Decision {
         /// Whether a commit needs two organisations.
         two_owners: bool,
     },
+    /// Raise the protocol number to the latest one.
+    RaiseProtocol,
     /// Remove a participant, or add it again.
     ToggleParticipant {
         /// The participant.

@@ -8,6 +8,7 @@ use synod_node::Times;
 use synod_sim::swarm::{Decision, Delay, DiskFaults, Fault, Target, Workload};
 use synod_sim::{
     Failure, Probes, Report, Swarm, simulate, simulate_liar, simulate_quorums, simulate_relays, simulate_swarm,
+    simulate_upgrade,
 };
 
 /// The range of seeds, from `SYNOD_SIM_SEED` and `SYNOD_SIM_SEEDS`.
@@ -56,7 +57,7 @@ fn two_thousand_seeds_pass_and_reach_every_fault() {
     let count = seeds.end - seeds.start;
     let tenth = seeds.start..seeds.start + count / 10;
     let mut total = run(seeds, simulate).unwrap_or_else(|failure| panic!("{failure}"));
-    for simulate in [simulate_liar, simulate_quorums, simulate_relays] {
+    for simulate in [simulate_liar, simulate_quorums, simulate_relays, simulate_upgrade] {
         total.add(&run(tenth.clone(), simulate).unwrap_or_else(|failure| panic!("{failure}")));
     }
     if count >= 1_000 {
@@ -92,6 +93,15 @@ fn a_node_that_accepts_no_append_keeps_announcing_its_log() {
 fn a_node_that_finds_two_blocks_of_its_own_shows_the_hidden_one() {
     let report = repeat_with_liar(23_011_033);
     assert_eq!((report.probes.lies_proven, report.probes.liars_ejected), (1, 1));
+}
+
+/// In these runs, voters find a wrong speculation in their samples. Its block is in the log of the only node that can be elected.
+#[test]
+fn a_wrong_speculation_does_not_stop_voters_that_sample() {
+    for seed in [252, 296, 516] {
+        let report = simulate_liar(seed, false).unwrap_or_else(|failure| panic!("{failure}"));
+        assert_eq!(report.probes.liars_ejected, 1);
+    }
 }
 
 #[test]

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use synod_governance::Tables;
+use synod_governance::protocol::SHARED_WORK;
 use synod_ledger::{
     BlockKind, BlockRefused, Content, EpochPublic, GovernancePublic, OpenRefused, SealedBlock, check, check_alone, open,
 };
@@ -44,6 +45,9 @@ pub enum CheckRefused {
     /// The block has results of followers although members allow none, or names a key that is not in the node list.
     #[error("the block has results of a node that may compute none")]
     SpeculationNotAllowed,
+    /// Some nodes may not be able to read the block.
+    #[error("the block has a format that members have not decided on")]
+    FormatNotDecided,
     /// The block announces another service key than the derived one.
     #[error("the block announces an unexpected service key")]
     ServiceDiffers,
@@ -156,6 +160,11 @@ impl Seals {
         let (content, governance) = match (opened.content, opened.admin) {
             (Some(content), _) if !is_as_decided(&content, &parent.settings, &parent.tables) => {
                 return Err(CheckRefused::SettingsNotDue);
+            }
+            (Some(content), _)
+                if content.is_packed && !Tables::new(&parent.tables).protocol().is_ok_and(|it| it >= SHARED_WORK) =>
+            {
+                return Err(CheckRefused::FormatNotDecided);
             }
             (Some(content), _) if !may_be_speculated(&content, Tables::new(&parent.tables)) => {
                 return Err(CheckRefused::SpeculationNotAllowed);

@@ -1,5 +1,6 @@
 //! What a leader does with the results of its worker: it seals and proposes a block, or only responds.
 
+use synod_governance::protocol::SHARED_WORK;
 use synod_ledger::{Content, Speculated};
 use synod_types::TxId;
 use synod_worker::{Executed, Outcome, ToWorker};
@@ -137,7 +138,8 @@ impl Node {
             }
         }
         let checkpoint = self.snapshots.newer_than(self.cx.log.chain.last().announced);
-        let content = Content { seed: executing.env.seed, requests: records, setup: None, checkpoint, speculated };
+        let (seed, is_packed) = (executing.env.seed, self.cx.governance.protocol() >= SHARED_WORK);
+        let content = Content { seed, requests: records, setup: None, checkpoint, speculated, is_packed };
         #[cfg(feature = "adversary")]
         let content = self.cx.forge_write_set(content);
         let moment = self.cx.log.moment(view, executing.env.time);

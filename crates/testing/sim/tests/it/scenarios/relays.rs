@@ -1,4 +1,4 @@
-//! Broadcast trees and proxies. The simulator's blocks contain each message three times.
+//! Broadcast trees and proxies. The simulator's blocks contain each message twice.
 
 use synod_sim::World;
 use synod_sim::scenario::{calm, calm_with_new_nodes, wide};

@@ -1,4 +1,4 @@
-//! Links with delay and little bandwidth. The simulator's blocks contain each message three times.
+//! Links with delay and little bandwidth. The simulator's blocks contain each message twice.
 
 use synod_sim::World;
 use synod_sim::scenario::wide;
@@ -55,7 +55,7 @@ fn one_huge_write_causes_no_election_and_no_copies() {
         world.await_answer(request);
         world.run_for(3 * SECOND);
         let sent = [(follower, leader), (leader, follower)].map(|(from, to)| world.sent_bytes(from, to) >> 19);
-        assert_eq!((views(&world), sent), (before, [2, 6]), "{round_trip_ms} ms, in halves of a MiB");
+        assert_eq!((views(&world), sent), (before, [2, 4]), "{round_trip_ms} ms, in halves of a MiB");
         world.end_well();
     }
 }
