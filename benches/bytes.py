@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Prints the bytes that a transaction takes in a ledger with full blocks, and what they are for: bytes.py SYNOD
 
-The parts have the sizes that an auditor sees. The rest is leaves, claims, request IDs and framing, less what is stored only once.
+The parts have the sizes that an auditor sees. The rest is leaves, claims, request IDs and sizes, less what is
+stored only once.
 """
 
 import collections
@@ -17,7 +18,9 @@ from sandbox import Sandbox
 def account(program: str, workload: str) -> None:
     with Sandbox(program, "--nodes", "1") as network:
         folder = pathlib.Path(network.nodes).parent
-        subprocess.run([program, "identity", "new", "--name", "Eve", "--out", folder / "eve"], capture_output=True, check=True)
+        subprocess.run(
+            [program, "identity", "new", "--name", "Eve", "--out", folder / "eve"], capture_output=True, check=True
+        )
         decide(network, 'action = "grant_auditor"\nname = "Eve"\ncertificate_file = "eve.crt"\npart = "application"')
 
         def size() -> int:

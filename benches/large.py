@@ -19,17 +19,23 @@ from sandbox import Sandbox
 
 
 def leader(network: Sandbox) -> Json:
-    return next(node for node in synod(network, "node", "status")["nodes"] if node["role"] == "leader")
+    nodes: list[Json] = synod(network, "node", "status")["nodes"]
+    return next(node for node in nodes if node["role"] == "leader")
 
 
 def bench(network: Sandbox, *arguments: str) -> dict[str, float]:
     """Transactions a second, and the leader's CPU time for each in µs."""
     place = leader(network)["id"] - 1
     result = synod(network, "bench", *arguments)
-    return {"per_s": result["committed_per_s"], "leader_cpu_us": result["cpu_s"]["nodes"][place] / result["transactions"] * 1e6}
+    return {
+        "per_s": result["committed_per_s"],
+        "leader_cpu_us": result["cpu_s"]["nodes"][place] / result["transactions"] * 1e6,
+    }
 
 
-def compare(title: str, rounds: int, networks: tuple[Sandbox, Sandbox], run: Callable[[Sandbox], dict[str, float]]) -> None:
+def compare(
+    title: str, rounds: int, networks: tuple[Sandbox, Sandbox], run: Callable[[Sandbox], dict[str, float]]
+) -> None:
     """Prints the medians of both networks, and the median ratio of the second to the first in the same round."""
     results = [[run(network) for network in networks] for _ in range(rounds)]
     for name in results[0][0]:
@@ -40,12 +46,14 @@ def compare(title: str, rounds: int, networks: tuple[Sandbox, Sandbox], run: Cal
 
 def kill_a_relay(network: Sandbox) -> None:
     """Prints how many copies the leader sends, and the longest write of a node whose relay may be killed."""
-    load = [network.synod, "bench", "log", "--depth", "100", "--size", "16000", "--rate", "20", "--duration", "6", "--json", "--nodes", network.nodes]
+    workload = "bench log --depth 100 --size 16000 --rate 20 --duration 6 --json"
+    load = [network.synod, *workload.split(), "--nodes", network.nodes]
     with subprocess.Popen(load, stdout=subprocess.DEVNULL):
         time.sleep(4)
         links = sorted(leader(network)["links"], key=lambda link: -link["sent_bytes_per_second"])
     rates = [link["sent_bytes_per_second"] for link in links]
-    print(f"links of the leader that carry blocks: {sum(rate > rates[0] / 2 for rate in rates)}; all bytes: {sum(rates) / rates[0]:.2f} copies")
+    busy = sum(rate > rates[0] / 2 for rate in rates)
+    print(f"links of the leader that carry blocks: {busy}; all bytes: {sum(rates) / rates[0]:.2f} copies")
 
     nodes = {node["id"]: node for node in synod(network, "node", "status")["nodes"]}
     relay = nodes[links[0]["peer"]]
@@ -59,7 +67,8 @@ def kill_a_relay(network: Sandbox) -> None:
             if end:
                 os.kill(relay["pid"], end)
             result = json.loads(writes.communicate()[0])
-        print(f"writes at node {child}, {name}: at most {result['quorum_commit_ms']['max']:.0f} ms, {result['errors']} errors")
+        longest = result["quorum_commit_ms"]["max"]
+        print(f"writes at node {child}, {name}: at most {longest:.0f} ms, {result['errors']} errors")
 
 
 def relays(rounds: int, program: str) -> None:
@@ -78,7 +87,11 @@ def relays(rounds: int, program: str) -> None:
 def speculation(rounds: int, program: str) -> None:
     with Sandbox(program) as plain, Sandbox(program) as speculating:
         decide(speculating, 'action = "set_speculation"\ngas_min = 200000')
-        for title, options in (("disjoint", []), ("disjoint, batches of 10", ["--batch", "10", "--depth", "20"]), ("in conflict", ["--conflict"])):
+        for title, options in (
+            ("disjoint", []),
+            ("disjoint, batches of 10", ["--batch", "10", "--depth", "20"]),
+            ("in conflict", ["--conflict"]),
+        ):
 
             def run(network: Sandbox, options: list[str] = options) -> dict[str, float]:
                 follower = str(leader(network)["id"] % 3 + 1)
