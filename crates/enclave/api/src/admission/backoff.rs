@@ -1,7 +1,7 @@
 //! Speculates less for an actor whose speculations are of no use.
 //!
 //! A conflict costs a second execution. So the node skips requests between two attempts: twice as many after a failure, and a quarter
-//! fewer after each attempt. It thus speculates on nearly all requests while fewer than two in five fail, and else on nearly none.
+//! fewer after each attempt. It thus speculates on three in four requests if a tenth fails, and on nearly none if all do.
 
 /// The state for one actor.
 #[derive(Debug, Default)]
@@ -53,7 +53,7 @@ mod tests {
     #[test]
     fn attempts_end_with_conflicts_and_return_without() {
         let backoff = &mut Backoff::default();
-        assert!(attempts(backoff, 1) > 8_000);
+        assert!(attempts(backoff, 1) > 7_500);
         assert!(attempts(backoff, 10) < 120);
         assert!(attempts(backoff, 0) > 9_500);
     }

@@ -270,7 +270,9 @@ fn nodes_renew_their_leases_or_are_suspended() {
         sandbox.client(0).put("/app/log/7", "after the lease").ok().filter(|response| response.status == 200)
     });
     sandbox.shell(&format!("kill -CONT {pid}")).succeeded();
-    wait_until("the others refuse the node", || log(2).contains("node identity not accepted").then_some(()));
+    // If its lease was about to end, the block that suspends it was still delivered.
+    let is_out = |log: String| log.contains("node identity not accepted") || log.contains("node 3 is suspended");
+    wait_until("the node is refused, or stops", || is_out(log(2)).then_some(()));
     let ledger = sandbox.synod(&["ledger", "verify", "--json", sandbox.nodes[2].dir.to_str().unwrap()]).json();
     let txid = |text: Option<&str>| text.unwrap().parse::<synod_types::TxId>().unwrap();
     assert!(txid(ledger["last_signed"].as_str()) < txid(written.header("synod-txid")), "{ledger}");
