@@ -1,4 +1,6 @@
 //! Writes constitution documents.
+//!
+//! Clients compare the documents of nodes with different versions. So the text under a released protocol never changes, not even a comment.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -72,7 +74,7 @@ impl Writer<'_> {
     }
 
     fn nodes(&mut self, constitution: &Constitution) {
-        self.heading("The nodes. Slots are never reused. With role = \"validator\", a node checks every block and does not vote. A \"replica\" does neither.");
+        self.heading("The nodes. Slots are never reused. With role = \"validator\", a node checks every block and does not vote.");
         for (slot, node) in &constitution.nodes {
             self.section("[node]");
             self.key("slot", &slot.0);
