@@ -78,7 +78,8 @@ impl Worker {
             ToWorker::Execute(execute) => return Some(self.execute(&execute, &Speculations::default())),
             ToWorker::Complete(execute, speculations) => {
                 // No node could check a block with an unrepeatable call.
-                let checkable = Some(speculations).filter(|_| self.are_repeatable(&execute.calls) == Some(true));
+                let checkable = Some(speculations)
+                    .filter(|it| !it.0.is_empty() && self.are_repeatable(&execute.calls) == Some(true));
                 return Some(self.execute(&execute, &checkable.unwrap_or_default()));
             }
             ToWorker::Configure(configure) => return Some(self.configure(&configure, settings::try_settings)),
