@@ -53,7 +53,7 @@ pub trait Status {
     /// The entry at `index`, if it is still in memory: see [`Config::retained_bytes_max`](crate::config::Config::retained_bytes_max).
     fn record(&self, index: LogIndex) -> Option<LogRecord>;
 
-    /// The last entry that has at most this index and this view; 0 if there is none.
+    /// The last entry that has at most this index and this view, or else 0.
     fn last_up_to(&self, index: LogIndex, view: View) -> LogIndex;
 
     /// The log up to the committed entry `last`, for a snapshot. `next_seqno` follows it.

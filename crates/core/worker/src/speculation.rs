@@ -28,7 +28,7 @@ impl Speculation {
 }
 
 impl SpeculationContext {
-    /// The encoded speculation for each of the `calls`, which is empty where there is none. No list if there is none at all.
+    /// For each of the `calls`, its encoded speculation or no bytes. The list is empty if no call has a speculation.
     pub fn speculate(&self, frontend: &dyn Frontend, state: &State, calls: &[Bytes]) -> Vec<Bytes> {
         let (mut gas, mut room) = (0u64, SPECULATION_BYTES_MAX);
         let mut speculate = |call: &Bytes| {
