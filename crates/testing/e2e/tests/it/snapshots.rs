@@ -65,12 +65,17 @@ fn old_files_of_the_ledger_move_to_an_archive() {
         let links = ledger().filter(|file| file.path().is_symlink());
         links.filter_map(|link| parse_file_name(link.file_name().to_str()?)).min()
     };
+    let mut client = sandbox.client(0);
+    let mut write = || {
+        let answer = client.put("/app/log/1", "x".repeat(64_000)).expect("the node answers");
+        txids.push(answer.header("synod-txid").expect("a write has an ID").to_owned());
+    };
+    // Two files take a thousand writes, so the timeout begins only after them.
+    while ledger().filter(|file| file.file_name().to_str().and_then(parse_file_name).is_some()).count() < 3 {
+        write();
+    }
     let archived_from = wait_until("a file is archived", || {
-        let mut client = sandbox.client(0);
-        for key in 0..200 {
-            let answer = client.put(&format!("/app/log/{key}"), "x".repeat(64_000)).expect("the node answers");
-            txids.push(answer.header("synod-txid").expect("a write has an ID").to_owned());
-        }
+        (0..20).for_each(|_| write());
         first_archived()
     });
     let verify = |continues: bool| {
