@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use serde_json::json;
-use synod_kv::{Lookup, Tx};
+use synod_kv::{Lookup, Tx, WriteSet};
 use synod_types::{ActorId, Decode};
-use synod_worker::{Adapter, BlockEnv, CallContext, ContentType, Reply, SetupError};
+use synod_worker::{Abridged, AbridgedCall, Adapter, BlockEnv, CallContext, ContentType, Reply, SetupError};
 
+use crate::abridged::{self, Transacted};
 use crate::access::audit;
 use crate::access::login::Login;
 use crate::call::{Action, Call};
@@ -94,6 +95,25 @@ impl Adapter for EvmAdapter {
         let taken = self.in_live_block(tx, context.block, &instance, &chain, complete).ok()?.ok()?;
         // Nodes that check the block do all the work again.
         Some(accepted_reply(&instance, Origin::Live, &taken).with_gas(reply.gas))
+    }
+
+    fn abridge(&self, input: &[u8], writes: &WriteSet, reply: &mut Reply) -> Option<Abridged> {
+        let transacted = Transacted::of(input)?;
+        // The token of the request has the hash.
+        (reply.claims, reply.body) = (None, Bytes::new());
+        transacted.abridge(&self.chains.get(&transacted.instance)?.1.maps, writes)
+    }
+
+    fn expand(&self, tx: &mut Tx<'_>, call: &AbridgedCall<'_>, note: &[u8]) -> Option<()> {
+        Transacted::of(call.input)?.expand(tx, call, note)
+    }
+
+    fn abridge_closing(&self, writes: &WriteSet) -> Option<Abridged> {
+        abridged::abridge_closing(writes)
+    }
+
+    fn expand_closing(&self, tx: &mut Tx<'_>, note: &[u8]) -> Option<()> {
+        abridged::expand_closing(tx, note)
     }
 
     fn close(&mut self, tx: &mut Tx<'_>, block: &BlockEnv) {

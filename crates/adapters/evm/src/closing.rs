@@ -40,9 +40,6 @@ impl Chain {
         }
         header.withdrawals_root = extras.withdrawals.as_deref().map(ordered_trie_root);
 
-        if !contents.hashes.is_empty() {
-            self.maps.contents.put(tx, number.to_be_bytes(), contents.hashes);
-        }
         let block = Block::new((header, begins), extras, progress.transactions, contents.size);
         index.write(tx, &self.maps, number);
         self.put_head(tx, &block);
@@ -72,10 +69,9 @@ impl Chain {
     ) -> Result<Contents, StateError> {
         let store = self.store(tx, runtime);
         let mut bloom = Bloom::ZERO;
-        let (mut hashes, mut transactions, mut receipts) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut transactions, mut receipts) = (Vec::new(), Vec::new());
         for (place, receipt) in (0..).zip(store.receipts(number, count)) {
             let receipt = receipt?;
-            hashes.extend_from_slice(receipt.hash.as_slice());
             index.add(place, &receipt);
             // All actors read this header and its hash, so it covers only public transactions.
             if receipt.parties.is_some() {
@@ -94,7 +90,6 @@ impl Chain {
         runtime.meter.spend_each(bytes, meter::BYTE_GAS);
         Ok(Contents {
             bloom,
-            hashes,
             transactions_root: ordered_trie_root_encoded(&transactions),
             receipts_root: ordered_trie_root_encoded(&receipts),
             size,
@@ -104,8 +99,6 @@ impl Chain {
 
 struct Contents {
     bloom: Bloom,
-    /// The hashes of the transactions, one after the other.
-    hashes: Vec<u8>,
     transactions_root: B256,
     receipts_root: B256,
     /// What the transactions take in the block's encoding, in bytes.

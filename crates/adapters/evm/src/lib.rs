@@ -17,6 +17,7 @@
 //! code. Deviations: live headers have no state root, blocks may share a second, and limits on gas and code are the
 //! network's policy.
 
+mod abridged;
 mod access;
 mod account;
 mod adapter;

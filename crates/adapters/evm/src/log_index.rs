@@ -38,17 +38,21 @@ impl Item {
     }
 }
 
-/// Collects the entries of one block.
+/// Collects the entries of one block, and the hashes of its transactions.
 #[derive(Debug, Default)]
-pub(crate) struct BlockIndex(BTreeMap<Item, Vec<u32>>);
+pub(crate) struct BlockIndex {
+    places: BTreeMap<Item, Vec<u32>>,
+    hashes: Vec<u8>,
+}
 
 impl BlockIndex {
     /// Adds the logs of the transaction at place `index`; places come in ascending order.
     pub(crate) fn add(&mut self, index: u32, receipt: &Receipt) {
+        self.hashes.extend_from_slice(receipt.hash.as_slice());
         for log in &receipt.logs {
             let topics = log.topics().iter().zip(0..).map(|(topic, place)| Item::Topic(place, *topic));
             for item in topics.chain([Item::Address(log.address)]) {
-                let places = self.0.entry(item).or_default();
+                let places = self.places.entry(item).or_default();
                 if places.last() != Some(&index) {
                     places.push(index);
                 }
@@ -58,7 +62,10 @@ impl BlockIndex {
 
     /// Writes the entries of block `number`.
     pub(crate) fn write(self, tx: &mut Tx<'_>, maps: &Maps, number: u64) {
-        for (item, places) in self.0 {
+        if !self.hashes.is_empty() {
+            maps.contents.put(tx, number.to_be_bytes(), self.hashes);
+        }
+        for (item, places) in self.places {
             let mut value = Vec::with_capacity(places.len());
             let mut before = 0;
             for place in places {
@@ -224,6 +231,7 @@ mod tests {
         let written = tx.into_write_set();
         let entries: Vec<_> = written
             .iter()
+            .filter(|(map, ..)| *map == maps.logs.name())
             .map(|(_, key, value)| (hex::encode(key), hex::encode(value.expect("entries are not removed"))))
             .collect();
         let number = "0000000000000005";

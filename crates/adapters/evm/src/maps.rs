@@ -6,7 +6,7 @@ use std::cell::RefCell;
 use synod_kv::{AppendOnly, MapName};
 use synod_types::Digest;
 
-use crate::instance::Instance;
+use crate::instance::{Instance, is_name};
 #[cfg(doc)]
 use crate::store::Store;
 
@@ -16,6 +16,8 @@ use crate::store::Store;
 pub(crate) struct Maps {
     /// See [`Self::of_group`].
     prefix: Option<Digest>,
+    /// Whether the names are those of an import.
+    pub(crate) is_imported: bool,
     /// Address to [`crate::account::Account`].
     pub(crate) accounts: MapName,
     /// Address and slot to the word, without leading zeros; a slot that holds zero is absent.
@@ -48,24 +50,32 @@ pub(crate) struct Maps {
 impl Maps {
     /// The maps of the instance with this name, which [`crate::instance::is_name`] accepted.
     pub(crate) fn of(name: &str, instance: &Instance) -> Self {
-        thread_local! {
-            /// The instance of this thread's last request. Making the names takes a twentieth of an `eth_call`.
-            static LAST: RefCell<Option<(&'static str, String, Maps)>> = const { RefCell::new(None) };
-        }
-        let space = if instance.is_live_at(0) { "evm" } else { "evm.import" };
-        let maps = LAST.with_borrow_mut(|last| {
-            last.take_if(|last| (last.0, &*last.1) != (space, name));
-            last.get_or_insert_with(|| (space, name.into(), Self::named(space, name))).2.clone()
-        });
+        let maps = Self::in_space(!instance.is_live_at(0), name).expect("the name was accepted");
         Self { has_full_words: instance.is_confidential(), ..maps }
     }
 
-    fn named(space: &str, name: &str) -> Self {
+    /// Only the names of an instance's maps. `None` if no instance can have this name.
+    pub(crate) fn in_space(is_imported: bool, name: &str) -> Option<Self> {
+        thread_local! {
+            /// The instance of this thread's last request. Making the names takes a twentieth of an `eth_call`.
+            static LAST: RefCell<Option<(String, Maps)>> = const { RefCell::new(None) };
+        }
+        is_name(name).then(|| {
+            LAST.with_borrow_mut(|last| {
+                last.take_if(|(known, maps)| (maps.is_imported, known.as_str()) != (is_imported, name));
+                last.get_or_insert_with(|| (name.into(), Self::named(is_imported, name))).1.clone()
+            })
+        })
+    }
+
+    fn named(is_imported: bool, name: &str) -> Self {
+        let space = if is_imported { "evm.import" } else { "evm" };
         let map = |thing: &str| {
             MapName::new(&format!("{space}.{name}.{thing}")).expect("instance names have at most 32 allowed characters")
         };
         Self {
             prefix: None,
+            is_imported,
             accounts: map("accounts_"),
             storage: map("storage_"),
             has_full_words: false,

@@ -53,7 +53,7 @@ const HAS_RANDOMNESS: u8 = 8;
 const HAS_GAS_CAP: u8 = 16;
 
 /// Marks a guarded log, in the byte with the number of its topics.
-const GUARDED: u8 = 0x80;
+pub(crate) const GUARDED: u8 = 0x80;
 
 impl Receipt {
     /// The receipt of the transaction `hash`, as if it were the only one in its block.

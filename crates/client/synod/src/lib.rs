@@ -108,7 +108,7 @@ fn run(command: Command, kits: &[AdapterKit], json: bool) -> Result<ExitCode, Fa
         Command::Release(command) => command::release::release(&command, json)?,
         Command::Identity(command) => command::identity::identity(&command, json)?,
         Command::Backup(args) => command::backup::backup(&args, json)?,
-        Command::Audit(command) => command::decrypt::audit(&command, json)?,
+        Command::Audit(command) => command::decrypt::audit(&command, kits, json)?,
         Command::Share(command) => command::share::share(&command, json)?,
         Command::Recover(command) => command::recover::recover(&command, kits, json)?,
         Command::Migrate(args) => command::migrate::migrate(&args, kits, json)?,

@@ -46,6 +46,9 @@ pub trait Consensus: Status + Send {
     /// Stretches or shrinks all times, so that the minimum election timeout is `timeout`. `None` restores those of the [`Config`](crate::Config).
     fn set_election_timeout(&mut self, timeout: Option<Duration>);
 
+    /// Lets a leader wait this long before it announces a commit with a message of its own. A block may carry it meanwhile.
+    fn set_announcement_delay(&mut self, delay: Duration);
+
     /// Shortens the first election timeout to one heartbeat and the random part. Call it after a start, once the channels to the
     /// peers are open. The rest of the timeout only tolerates lost heartbeats of a known leader. If there is a leader, its
     /// followers refuse the pre-vote (Raft dissertation, section 9.6).

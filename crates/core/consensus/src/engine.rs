@@ -58,6 +58,11 @@ pub struct Raft {
     pub(crate) asked: Option<View>,
     /// The last commit index that was announced without a block.
     pub(crate) announced: u64,
+    pub(crate) announcement_delay: Duration,
+    /// When the current commit index must be announced.
+    pub(crate) announce_at: Option<Time>,
+    /// The time of the current event.
+    pub(crate) now: Time,
     /// Incremented by each call that may change the result of `admit`.
     pub(crate) stamp: u64,
     quorums: FlexibleQuorums,
@@ -115,6 +120,9 @@ impl Raft {
             pending_vote: None,
             asked: None,
             announced: applied,
+            announcement_delay: Duration::ZERO,
+            announce_at: None,
+            now,
             stamp: 0,
             quorums: FlexibleQuorums::default(),
             clock: Clock::new(now, config.tick, ticks.election_max),
@@ -169,7 +177,8 @@ impl Raft {
 impl Consensus for Raft {
     fn handle_timeout(&mut self, now: Time) {
         let ticks = self.clock.advance(now);
-        if ticks == 0 {
+        self.now = now;
+        if ticks == 0 && self.announce_at.is_none_or(|at| now < at) {
             return;
         }
         for _ in 0..ticks {
@@ -200,11 +209,15 @@ impl Consensus for Raft {
             self.ticks.election_max
         };
         let ticks = self.reads.next_retry().map_or(engine as u64, |retry| retry.min(engine as u64));
-        Some(self.clock.after(ticks.max(1)))
+        self.announce_at.into_iter().chain([self.clock.after(ticks.max(1))]).min()
     }
 
     fn set_election_timeout(&mut self, timeout: Option<Duration>) {
         self.clock.set_tick(timeout.map_or(self.configured_tick, |timeout| timeout / self.ticks.election_min as u32));
+    }
+
+    fn set_announcement_delay(&mut self, delay: Duration) {
+        self.announcement_delay = delay;
     }
 
     fn shorten_first_election_timeout(&mut self) {

@@ -50,7 +50,9 @@ impl Raft {
         let raft = &mut self.raw.raft;
         let committed = raft.raft_log.committed;
         let all = committed == raft.raft_log.last_index();
-        if raft.state == StateRole::Leader && all && committed > self.announced {
+        let is_news = raft.state == StateRole::Leader && all && committed > self.announced;
+        self.announce_at = is_news.then(|| self.announce_at.unwrap_or(self.now.after(self.announcement_delay)));
+        if self.announce_at.take_if(|at| *at <= self.now).is_some() {
             self.announced = committed;
             raft.bcast_append();
         }

@@ -67,6 +67,13 @@ impl EncodedWriteSet {
         &self.0
     }
 
+    /// The first result of `test` for the name of a written map.
+    pub fn find_map_name<'a, T>(&'a self, test: impl Fn(&'a str) -> Option<T>) -> Option<T> {
+        let mut found = None;
+        self.for_each_map(|name, _| found = found.take().or_else(|| test(name)));
+        found
+    }
+
     /// Passes each written map to `read`, with an iterator over its entries: keys with their new value, or `None`
     /// for removed keys.
     pub(crate) fn for_each_map<'a>(&'a self, mut read: impl FnMut(&'a str, &mut Entries<'_, '_, 'a>)) {

@@ -119,6 +119,11 @@ impl AppendOnly {
         Self(name)
     }
 
+    /// The name.
+    pub const fn name(&self) -> &MapName {
+        &self.0
+    }
+
     /// Writes `value` at `key`.
     pub fn put(&self, tx: &mut Tx<'_>, key: impl Into<Key>, value: impl Into<Value>) {
         tx.put(&self.0, key, value);

@@ -63,9 +63,17 @@ impl WriteSet {
 
     /// Adds the writes of a later transaction, which take precedence.
     pub fn merge(&mut self, later: Self) {
-        for (map, mut entries) in later.maps {
-            self.maps.entry(map).or_default().append(&mut entries);
+        for (map, entries) in later.maps {
+            match self.maps.entry(map) {
+                btree_map::Entry::Vacant(place) => drop(place.insert(entries)),
+                btree_map::Entry::Occupied(earlier) => earlier.into_mut().extend(entries),
+            }
         }
+    }
+
+    /// Takes out the writes to `map`.
+    pub fn clear_map(&mut self, map: &MapName) -> Self {
+        Self { maps: self.maps.remove_entry(map).into_iter().collect() }
     }
 
     /// The size of the encoding, in bytes.

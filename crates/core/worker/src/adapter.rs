@@ -5,17 +5,19 @@
 //! gets the reply of the only call, or the combined reply from [`Frontend::finish`]. Reads need no ordering:
 //! [`Frontend::read`] uses a committed snapshot on the node that received the request.
 
+mod abridged;
 mod speculation;
 
 use std::sync::Arc;
 
 use bytes::Bytes;
-use synod_kv::{State, Tx};
+use synod_kv::{State, Tx, WriteSet};
 use synod_types::codec::DecodeReason;
 use synod_types::{
     ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, Seqno, Time, View, encode_variants, limits,
 };
 
+pub use self::abridged::{Abridged, AbridgedCall};
 pub use self::speculation::{Speculation, SpeculationContext};
 
 /// The ordered part of a ledger protocol. One value lives in each node's worker.
@@ -93,6 +95,30 @@ pub trait Adapter: Send {
     /// Ends a block in which at least one call of this adapter wrote. The writes become part of the adapter's last
     /// transaction.
     fn close(&mut self, _tx: &mut Tx<'_>, _block: &BlockEnv) {}
+
+    /// Shortens what the ledger stores of a call that wrote, from protocol 5 on. The result leaves out `writes` that [`Adapter::expand`] can
+    /// restore. From `reply`, this may remove the claims, and what [`Frontend::finish`] knows anyway.
+    ///
+    /// The host sees the size of a block, so the size of a note must not confirm a guess of a secret.
+    fn abridge(&self, _input: &[u8], _writes: &WriteSet, _reply: &mut Reply) -> Option<Abridged> {
+        None
+    }
+
+    /// Writes what [`Adapter::abridge`] has left out; `None` if `note` is malformed. Each node runs this, and so does each later release on
+    /// old blocks. The result may depend only on `call` and `note`, and must never change.
+    fn expand(&self, _tx: &mut Tx<'_>, _call: &AbridgedCall<'_>, _note: &[u8]) -> Option<()> {
+        None
+    }
+
+    /// Like [`Adapter::abridge`], for the writes of [`Adapter::close`].
+    fn abridge_closing(&self, _writes: &WriteSet) -> Option<Abridged> {
+        None
+    }
+
+    /// Like [`Adapter::expand`], for [`Adapter::abridge_closing`]. It may read what the calls of its block have written, and nothing older.
+    fn expand_closing(&self, _tx: &mut Tx<'_>, _note: &[u8]) -> Option<()> {
+        None
+    }
 
     /// Whether another node gets the same writes and reply if it executes this call again. That node executes only the calls
     /// of the block that wrote. So the result must depend only on the state, the input, the actor, the seqno and the

@@ -6,13 +6,16 @@
 
 use std::collections::BTreeMap;
 
-use synod_kv::{EncodedWriteSet, State, Tx, WriteSet};
+use synod_kv::{EncodedWriteSet, MapName, State, Tx, WriteSet};
 use synod_types::limits::{BLOCK_BYTES_MAX, REQUEST_BODY_BYTES_MAX};
-use synod_types::{ActorId, Decode, Seqno};
+use synod_types::{ActorId, Decode, Digest, Seqno};
 
+use crate::abridged::{abridge_call, abridge_closing, notes_of};
 use crate::failure::{AdapterFailed, guard};
 use crate::usage::Usage;
-use crate::{Adapter, AdapterKit, BlockEnv, Call, CallContext, Executed, Outcome, Reply, Speculation, Speculations};
+use crate::{
+    AbridgedCall, Adapter, AdapterKit, BlockEnv, Call, CallContext, Executed, Outcome, Reply, Speculation, Speculations,
+};
 
 /// The maximum size of a call's writes and reply together, in bytes: the largest value and its overhead.
 pub const CALL_BYTES_MAX: usize = 10 << 20;
@@ -53,12 +56,14 @@ const CALL_BYTES_FRAME: usize = 512;
 pub struct Slot {
     pub name: &'static str,
     pub adapter: Box<dyn Adapter>,
+    /// The map for its [notes](crate::abridged).
+    pub notes: Option<MapName>,
     make: fn() -> Box<dyn Adapter>,
 }
 
 impl Slot {
     pub fn new(kit: &AdapterKit) -> Self {
-        Self { name: kit.name, adapter: (kit.adapter)(), make: kit.adapter }
+        Self { name: kit.name, adapter: (kit.adapter)(), notes: notes_of(kit.name), make: kit.adapter }
     }
 
     /// Replaces an adapter that failed. All persistent data is in the maps.
@@ -78,7 +83,8 @@ pub struct Block<'w> {
     next: Seqno,
     used: Used,
     usage: Usage<'w>,
-    speculations: &'w Speculations,
+    /// `None` if the block is not packed.
+    packed: Option<&'w Speculations>,
     /// The places of the transactions that were completed.
     completed: Vec<u32>,
 }
@@ -105,31 +111,22 @@ struct Opened {
 struct Done {
     /// Encoded at once, because the tree of a [`WriteSet`] takes some kilobytes.
     writes: Option<(Seqno, EncodedWriteSet)>,
+    /// Those of the reply, before it was abridged.
+    claims: Option<Digest>,
     reply: Reply,
 }
 
 impl<'w> Block<'w> {
     pub fn new(
         env: BlockEnv,
-        speculations: &'w Speculations,
+        packed: Option<&'w Speculations>,
         usage: Usage<'w>,
         tip: &'w mut State,
         slots: &'w mut [Slot],
     ) -> Self {
         let opened = slots.iter().map(|_| None).collect();
         let (done, completed) = (Vec::new(), Vec::new());
-        Self {
-            env,
-            tip,
-            slots,
-            opened,
-            done,
-            next: env.first_seqno,
-            used: Used::default(),
-            usage,
-            speculations,
-            completed,
-        }
+        Self { env, tip, slots, opened, done, next: env.first_seqno, used: Used::default(), usage, packed, completed }
     }
 
     /// Removes the places of the transactions whose speculations were used.
@@ -170,10 +167,10 @@ impl<'w> Block<'w> {
         let opened = self.opened[place].as_mut().expect("it was just opened");
 
         let begin = || Tx::resume(self.tip, opened.pending.clone());
-        let speculation = self.speculations.0.get(self.done.len()).filter(|encoded| !encoded.is_empty());
+        let speculation = self.packed.and_then(|all| all.0.get(self.done.len())).filter(|encoded| !encoded.is_empty());
         let mut is_completed = false;
         let context = CallContext { block: &self.env, seqno: self.next, actor: &call.actor, request_gas };
-        let (reply, writes) = guard(|| {
+        let (mut reply, writes) = guard(|| {
             let (adapter, mut tx) = (&mut *slot.adapter, begin());
             let completed = speculation.and_then(|encoded| {
                 let reply = complete((slot.name, adapter), &mut tx, &context, &call.input, encoded);
@@ -186,10 +183,10 @@ impl<'w> Block<'w> {
             let reply = completed.unwrap_or_else(|| adapter.execute(&mut tx, &context, &call.input));
             let writes = (reply.writes && tx.has_written()).then(|| tx.into_write_set());
             writes.iter().for_each(|writes| assert_own(slot.name, writes));
-            (reply, writes.as_ref().map(EncodedWriteSet::from))
+            (reply, writes.map(|writes| (EncodedWriteSet::from(&writes), writes)))
         })?;
 
-        let written = writes.as_ref().map_or(0, |writes| writes.bytes().len());
+        let written = writes.as_ref().map_or(0, |(encoded, _)| encoded.bytes().len());
         let size = written + reply.body.len();
         self.used.gas =
             self.used.gas.saturating_add(reply.gas).saturating_add(CALL_GAS + (call.input.len() + size) as u64);
@@ -197,24 +194,28 @@ impl<'w> Block<'w> {
             self.refuse(Reply::json(413, CALL_TOO_LARGE).with_gas(reply.gas));
             return Ok(());
         }
-        if let Some(writes) = &writes
+        if let Some((writes, _)) = &writes
             && let Err(refusal) = self.usage.check(self.tip, &call.actor.id, writes)
         {
             self.refuse(refusal.with_gas(reply.gas));
             return Ok(());
         }
         self.used.bytes += call.input.len() + size + CALL_BYTES_FRAME;
-        let writes = writes.map(|writes| {
-            opened.pending = WriteSet::default();
-            self.completed.extend(u32::try_from(self.done.len()).ok().filter(|_| is_completed));
-            opened.last_writing = Some((self.done.len(), call.actor.id));
-            *opened.written.entry(call.actor.id).or_default() += written;
-            self.usage.apply(self.tip, &call.actor.id, &writes, self.next);
-            let seqno = self.next;
-            self.next = seqno.next();
-            (seqno, writes)
-        });
-        self.done.push(Done { writes, reply });
+        let Some((encoded, writes)) = writes else {
+            self.refuse(reply);
+            return Ok(());
+        };
+        let (seqno, claims) = (self.next, reply.claims);
+        let known = AbridgedCall { seqno, actor: call.actor.id, input: &call.input };
+        let abridged = guard(|| self.packed.and_then(|_| abridge_call(slot, self.tip, known, &writes, &mut reply)))?;
+        opened.pending = WriteSet::default();
+        self.completed.extend(u32::try_from(self.done.len()).ok().filter(|_| is_completed));
+        opened.last_writing = Some((self.done.len(), call.actor.id));
+        *opened.written.entry(call.actor.id).or_default() += written;
+        self.usage.apply(self.tip, &call.actor.id, &encoded, seqno);
+        self.next = seqno.next();
+        let stored = abridged.as_ref().map_or(encoded, EncodedWriteSet::from);
+        self.done.push(Done { writes: Some((seqno, stored)), claims, reply });
         Ok(())
     }
 
@@ -226,15 +227,15 @@ impl<'w> Block<'w> {
         for (slot, opened) in self.slots.iter_mut().zip(&self.opened) {
             let Some(Opened { last_writing: Some((place, actor)), written, .. }) = opened else { continue };
             let (seqno, writes) = self.done[*place].writes.as_mut().expect("last_writing names a call that wrote");
-            let closing = guard(|| {
+            let (abridged, closing) = guard(|| {
                 let mut tx = Tx::new(self.tip);
                 slot.adapter.close(&mut tx, &self.env);
                 let closing = tx.into_write_set();
                 assert_own(slot.name, &closing);
-                closing
+                (self.packed.and_then(|_| abridge_closing(slot, self.tip, &closing)), closing)
             })?;
             self.usage.close(self.tip, (actor, *seqno), &closing, written);
-            merge(writes, closing);
+            merge(writes, abridged.unwrap_or(closing));
         }
         if let Some((seqno, writes)) = self.done.iter_mut().rev().find_map(|done| done.writes.as_mut()) {
             let counters = self.usage.writes(self.tip);
@@ -246,17 +247,16 @@ impl<'w> Block<'w> {
         Ok((Executed { env: self.env, outcomes: self.done.into_iter().map(Done::outcome).collect() }, last))
     }
 
+    /// Ends a call without writes. Only transactions have receipts, and therefore claims.
     fn refuse(&mut self, reply: Reply) {
-        self.done.push(Done { writes: None, reply });
+        self.done.push(Done { writes: None, claims: None, reply });
     }
 }
 
 impl Done {
     fn outcome(self) -> Outcome {
         let write_set = self.writes.map(|(_, writes)| writes.bytes().clone());
-        // Only transactions have receipts, and therefore claims.
-        let claims = self.reply.claims.filter(|_| write_set.is_some());
-        Outcome { write_set, claims, reply: self.reply }
+        Outcome { write_set, claims: self.claims, reply: self.reply }
     }
 }
 
@@ -310,7 +310,7 @@ pub fn assert_own(adapter: &str, writes: &WriteSet) {
 }
 
 /// Whether all `writes` go to the maps of `adapter`.
-fn is_own(adapter: &str, writes: &WriteSet) -> bool {
+pub fn is_own(adapter: &str, writes: &WriteSet) -> bool {
     writes.maps().all(|map| map.as_str().strip_prefix(adapter).is_some_and(|rest| rest.starts_with('.')))
 }
 

@@ -6,6 +6,7 @@
 //! A ledger protocol consists of an [`Adapter`] (ordered execution) and a [`Frontend`] (stateless work before ordering,
 //! and reads of committed snapshots).
 
+mod abridged;
 mod adapter;
 mod block;
 mod failure;
@@ -23,9 +24,10 @@ mod usage;
 mod wire;
 mod worker;
 
+pub use abridged::ABRIDGED_PREFIX;
 pub use adapter::{
-    ActorFacts, ActorKind, Adapter, AdapterKit, BlockEnv, CallContext, ContentType, Due, Frontend, Method, Plan, Reply,
-    Request, SetupError, Speculation, SpeculationContext, Then,
+    Abridged, AbridgedCall, ActorFacts, ActorKind, Adapter, AdapterKit, BlockEnv, CallContext, ContentType, Due,
+    Frontend, Method, Plan, Reply, Request, SetupError, Speculation, SpeculationContext, Then,
 };
 pub use block::{
     BLOCK_BYTES_FULL, BLOCK_GAS_FULL, CALL_BYTES_MAX, CALL_GAS, CALL_GAS_MAX, REQUEST_BYTES_MAX, REQUEST_GAS_FULL,

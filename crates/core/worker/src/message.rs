@@ -31,8 +31,9 @@ pub enum ToWorker {
     },
     /// Keeps the committed state for [`crate::Worker::snapshot_at`]. The worker keeps the last [`crate::KEPT_STATES_MAX`] ones.
     Keep,
-    /// Like [`ToWorker::Execute`], with what followers have computed for some calls.
-    Complete(Execute, Speculations),
+    /// Like [`ToWorker::Execute`], for a packed block: with what followers have computed for some calls, and with
+    /// [abridged](crate::Adapter::abridge) results.
+    ExecutePacked(Execute, Speculations),
 }
 
 /// Encoded [speculations](crate::Speculation), by the place of their call. Calls with empty bytes, or beyond the end, have none.

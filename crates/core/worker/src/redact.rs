@@ -7,8 +7,8 @@ use std::fmt;
 use synod_types::{ByteCount, redacted_debug};
 
 use crate::{
-    ActorFacts, AdapterSettings, Apply, BlockEnv, Call, DecidedSettings, Due, Outcome, Plan, Reply, Request,
-    SettingsRefused, SpeculationContext, Speculations, Then, WorkerSnapshot,
+    Abridged, AbridgedCall, ActorFacts, AdapterSettings, Apply, BlockEnv, Call, DecidedSettings, Due, Outcome, Plan,
+    Reply, Request, SettingsRefused, SpeculationContext, Speculations, Then, WorkerSnapshot,
 };
 
 impl fmt::Debug for Plan {
@@ -33,6 +33,8 @@ impl fmt::Debug for Then {
 }
 
 redacted_debug! {
+    Abridged { kept, note: ByteCount::of }
+    AbridgedCall<'_> { seqno, input: ByteCount::of }
     ActorFacts { kind }
     AdapterSettings { in_force: ByteCount::of, decided_at, refused }
     Apply { first_seqno, write_sets: <[_]>::len }

@@ -64,21 +64,21 @@ impl Reexecutor {
     /// # Panics
     /// If the block does not follow the state.
     pub fn execute(&mut self, env: BlockEnv, calls: &[Call]) -> Result<Vec<Outcome>, Inconclusive> {
-        self.complete(env, calls, &Speculations::default())
+        self.execute_as(env, calls, None)
     }
 
-    /// Like [`Self::execute`], but uses `speculations` as a leader does.
+    /// Like [`Self::execute`], but for a block that may be `packed`, with these speculations.
     ///
     /// # Errors
     /// If the outcomes may differ from those of a correct leader.
     ///
     /// # Panics
     /// If the block does not follow the state.
-    pub fn complete(
+    pub fn execute_as(
         &mut self,
         env: BlockEnv,
         calls: &[Call],
-        speculations: &Speculations,
+        packed: Option<&Speculations>,
     ) -> Result<Vec<Outcome>, Inconclusive> {
         if self.is_migrated(TxId::new(env.view, env.first_seqno)) {
             return Err(Inconclusive::NotRepeatable);
@@ -87,7 +87,7 @@ impl Reexecutor {
             None => Ok(Vec::new()),
             Some(false) => Err(Inconclusive::NotRepeatable),
             Some(true) => {
-                self.without_effect(|worker| worker.execute_unlimited(env, calls, speculations).unwrap_or_default())
+                self.without_effect(|worker| worker.execute_unlimited(env, calls, packed).unwrap_or_default())
             }
         }
     }

@@ -15,7 +15,7 @@ use synod_types::{ActorId, Seqno};
 use crate::Reply;
 
 /// The state usage of each actor in bytes. May be negative in ledgers older than these counters.
-const USED: Map<ActorId, i64> = Map::from_static("worker.used");
+pub const USED: Map<ActorId, i64> = Map::from_static("worker.used");
 
 /// The maximum growth of the state per byte of an encoded write set: an entry has an overhead of 9 bytes there, and of
 /// [`ENTRY_BYTES`] in the state.

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use synod_kv::{DiskMaps, Layers, State, Tx, WriteSet};
+use synod_kv::{DiskMaps, EncodedWriteSet, Layers, State, Tx, WriteSet};
 use synod_types::{AdapterId, Seqno};
 
 use crate::block::{Block, Slot, failed};
@@ -11,7 +11,7 @@ use crate::failure::{AdapterFailed, guard};
 use crate::usage::{Payers, Usage};
 use crate::{
     AdapterKit, AdapterSettings, Apply, BlockEnv, Call, Committed, Configure, Execute, Executed, Outcome, Reader,
-    SetupError, Speculations, ToWorker, WorkerSnapshot, settings,
+    SetupError, Speculations, ToWorker, WorkerSnapshot, abridged, settings,
 };
 
 /// Holds the adapters and their maps.
@@ -68,19 +68,19 @@ impl Worker {
         Ok(genesis)
     }
 
-    /// Handles a message. Only [`ToWorker::Execute`], [`ToWorker::Complete`] and [`ToWorker::Configure`] have a response.
+    /// Handles a message. Only [`ToWorker::Execute`], [`ToWorker::ExecutePacked`] and [`ToWorker::Configure`] have a response.
     ///
     /// # Panics
     /// If the message is invalid. A panic of an adapter only fails a request.
     pub fn handle(&mut self, message: ToWorker) -> Option<Executed> {
         match message {
             ToWorker::Restore(snapshot) => self.restore(snapshot),
-            ToWorker::Execute(execute) => return Some(self.execute(&execute, &Speculations::default())),
-            ToWorker::Complete(execute, speculations) => {
+            ToWorker::Execute(execute) => return Some(self.execute(&execute, None)),
+            ToWorker::ExecutePacked(execute, speculations) => {
                 // No node could check a block with an unrepeatable call.
                 let checkable = Some(speculations)
                     .filter(|it| !it.0.is_empty() && self.are_repeatable(&execute.calls) == Some(true));
-                return Some(self.execute(&execute, &checkable.unwrap_or_default()));
+                return Some(self.execute(&execute, Some(&checkable.unwrap_or_default())));
             }
             ToWorker::Configure(configure) => return Some(self.configure(&configure, settings::try_settings)),
             ToWorker::Apply(apply) => self.apply(&apply),
@@ -118,11 +118,11 @@ impl Worker {
 
     /// Executes requests. If an adapter fails, starts again without the failing request, so that other requests are not
     /// affected. The first attempt was not visible outside the worker.
-    fn execute(&mut self, execute: &Execute, speculations: &Speculations) -> Executed {
+    fn execute(&mut self, execute: &Execute, packed: Option<&Speculations>) -> Executed {
         self.assert_next(execute.env.first_seqno);
         let (mut count, mut refused) = (execute.requests.len(), 0);
         loop {
-            let place = match self.attempt(execute, speculations, count) {
+            let place = match self.attempt(execute, packed, count) {
                 Ok(mut executed) => {
                     // With a new adapter, the earlier requests may use more gas and fill the block. The failing request
                     // then waits as well.
@@ -148,11 +148,11 @@ impl Worker {
     fn attempt(
         &mut self,
         Execute { env, calls, requests, state_quota }: &Execute,
-        speculations: &Speculations,
+        packed: Option<&Speculations>,
         count: usize,
     ) -> Result<Executed, Failed> {
         let usage = Usage::new(*state_quota, &mut self.payers);
-        let mut block = Block::new(*env, speculations, usage, self.layers.tip_mut(), &mut self.slots);
+        let mut block = Block::new(*env, packed, usage, self.layers.tip_mut(), &mut self.slots);
         let (mut calls, mut begun) = (&calls[..], 0);
         while begun < count && !block.is_full() {
             let (request, rest) = calls.split_at(requests[begun]);
@@ -197,8 +197,10 @@ impl Worker {
         assert!(!write_sets.is_empty(), "a block to apply holds a transaction");
         let mut last = *first_seqno;
         for (seqno, (actor, writes)) in (first_seqno.0..).map(Seqno).zip(write_sets.iter()) {
+            let expanded = abridged::expand(&self.slots, self.layers.tip(), (seqno, *actor), writes);
+            let expanded = expanded.as_ref().map(EncodedWriteSet::from);
             // The counters are part of the writes, but a later leader needs the payers, too.
-            self.layers.tip_mut().apply_for(self.payers.number(actor), writes, seqno);
+            self.layers.tip_mut().apply_for(self.payers.number(actor), expanded.as_ref().unwrap_or(writes), seqno);
             last = seqno;
         }
         self.layers.push(last);
@@ -249,11 +251,11 @@ impl Worker {
         &mut self,
         env: BlockEnv,
         calls: &[Call],
-        speculations: &Speculations,
+        packed: Option<&Speculations>,
     ) -> Option<Vec<Outcome>> {
         self.assert_next(env.first_seqno);
         let usage = Usage::new(u64::MAX, &mut self.payers);
-        let mut block = Block::new(env, speculations, usage, self.layers.tip_mut(), &mut self.slots);
+        let mut block = Block::new(env, packed, usage, self.layers.tip_mut(), &mut self.slots);
         let executed = calls.chunks(1).try_for_each(|call| block.request(call)).and_then(|()| block.close());
         if executed.is_err() {
             self.slots.iter_mut().for_each(Slot::renew);

@@ -181,7 +181,7 @@ impl Manager {
                 Action::Report(report) => self.tell_operator(report),
                 Action::Worker(message) => {
                     let calls = match &message {
-                        ToWorker::Execute(execute) | ToWorker::Complete(execute, _) => Some(execute.calls.len()),
+                        ToWorker::Execute(execute) | ToWorker::ExecutePacked(execute, _) => Some(execute.calls.len()),
                         ToWorker::Configure(_) => Some(0),
                         _ => None,
                     };

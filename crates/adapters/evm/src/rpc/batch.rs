@@ -2,7 +2,7 @@
 
 use synod_types::codec::field::{List, Optional, Text};
 use synod_types::limits::{REQUEST_BODY_BYTES_MAX, REQUEST_CALLS_MAX};
-use synod_types::{Time, encode_fields, encode_variants};
+use synod_types::{Digest, Time, encode_fields, encode_variants};
 
 use crate::access::Credential;
 use crate::instance::NAME_SIZE_MAX;
@@ -32,8 +32,10 @@ pub(crate) struct Item {
 pub(crate) enum Work {
     /// The next call's reply.
     Call,
-    /// The receipt of the transaction that the next call's reply names.
-    CallReceipt,
+    /// This hash, if the next call takes its transaction.
+    CallHash(Digest),
+    /// The receipt of the transaction with this hash, if the next call takes it.
+    CallReceipt(Digest),
     /// A read of a committed snapshot.
     Read {
         /// The method.
@@ -52,8 +54,8 @@ impl Batch {
             Work::Read { method, params } if QUICK_AT_HEAD.contains(&method.as_str()) => !is_at_head(params.as_deref()),
             Work::Read { method, .. } => !QUICK.contains(&method.as_str()),
             // A receipt may hold megabytes of logs.
-            Work::CallReceipt => true,
-            Work::Call | Work::Answer(_) => false,
+            Work::CallReceipt(_) => true,
+            Work::Call | Work::CallHash(_) | Work::Answer(_) => false,
         };
         self.items.len() > QUICK_ITEMS_MAX || self.items.iter().any(is_long)
     }
@@ -106,13 +108,14 @@ encode_variants! {
         0 => Call,
         1 => Read { method: Text(REQUEST_BODY_BYTES_MAX), params: Optional(Text(REQUEST_BODY_BYTES_MAX)) },
         2 => Answer(member: Text(REQUEST_BODY_BYTES_MAX)),
-        3 => CallReceipt,
+        3 => CallReceipt(hash),
+        4 => CallHash(hash),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use synod_types::{Decode, Digest, Encode};
+    use synod_types::{Decode, Encode};
 
     use super::*;
 
@@ -131,7 +134,7 @@ mod tests {
         {
             assert!(takes_long(vec![read(method)]), "{method}");
         }
-        assert!(takes_long(vec![Work::CallReceipt]));
+        assert!(takes_long(vec![Work::CallReceipt(Digest([1; 32]))]));
         for (params, is_long) in [
             (r#"["0x00","latest"]"#, false),
             (r#"["0x00", "pending" ] "#, false),
@@ -152,14 +155,14 @@ mod tests {
             Batch { instance: "main".into(), credential: Credential::None, is_single: false, now: Time(0), items }
                 .has_reads()
         };
-        assert!(!has_reads(&[Work::Call, Work::CallReceipt]));
+        assert!(!has_reads(&[Work::Call, Work::CallReceipt(Digest([1; 32]))]));
         assert!(has_reads(&[Work::Call, Work::Read { method: "eth_chainId".into(), params: None }]));
     }
 
     #[test]
     fn batches_round_trip() {
         let read = Work::Read { method: "eth_call".into(), params: Some("[]".into()) };
-        let works = [Work::Call, Work::CallReceipt, read, Work::Answer("\"result\":1".into())];
+        let works = [Work::Call, Work::CallReceipt(Digest([1; 32])), read, Work::Answer("\"result\":1".into())];
         let items = works.map(|work| Item { id: Some("\"a\"".into()), work });
         let batch = Batch {
             instance: "main".into(),

@@ -72,7 +72,7 @@ pub(crate) fn finish(
     for item in &batch.items {
         // Notifications have no response, so their reads can be skipped.
         let Some(id) = &item.id else {
-            if matches!(item.work, Work::Call | Work::CallReceipt) {
+            if matches!(item.work, Work::Call | Work::CallHash(_) | Work::CallReceipt(_)) {
                 replies.next();
             }
             continue;
@@ -100,9 +100,14 @@ fn member(reader: &Reader<'_>, item: &Item, replies: &mut impl Iterator<Item = R
             Some(reply) => return call_member(&reply),
             None => Err(not_executed()),
         },
-        Work::CallReceipt => match replies.next() {
+        Work::CallHash(hash) => match replies.next() {
+            Some(reply) if is_taken(&reply) => return hash_member(&hash.0),
+            Some(reply) => return call_member(&reply),
+            None => Err(not_executed()),
+        },
+        Work::CallReceipt(hash) => match replies.next() {
             // The other requests of the batch may have used up what it may read.
-            Some(reply) if is_taken(&reply) => receipt(reader, &reply.body)
+            Some(reply) if is_taken(&reply) => receipt(reader, hash.0.into())
                 .map_err(|_| RpcError::limit("response too large: the transaction is committed, ask for its receipt")),
             Some(reply) => return call_member(&reply),
             None => Err(not_executed()),
@@ -119,14 +124,13 @@ fn not_executed() -> RpcError {
     RpcError::server("the call was not executed, send it again")
 }
 
-/// Whether a call's reply is the hash of a transaction that was taken.
+/// Whether a call's reply says that its transaction was taken.
 fn is_taken(reply: &Reply) -> bool {
     reply.status == 200 && reply.content_type == ContentType::Binary
 }
 
 /// The receipt of the transaction with this hash, which is committed.
-fn receipt(reader: &Reader<'_>, hash: &[u8]) -> Result<String, RpcError> {
-    let hash = B256::try_from(hash).map_err(|_| RpcError::server("the call returned no hash"))?;
+fn receipt(reader: &Reader<'_>, hash: B256) -> Result<String, RpcError> {
     // The submitter needs no login, so an expired one does not keep the receipt from it.
     let visible = Visible { reader, viewer: Viewer::new(reader.instance, reader.actor.id) };
     write(reader, |json| methods::get_receipt(&visible, hash, json))
@@ -161,10 +165,14 @@ fn write(reader: &Reader<'_>, result: impl FnOnce(&mut Json) -> Result<(), RpcEr
 /// the worker, which has its own HTTP status.
 fn call_member(reply: &Reply) -> String {
     match (reply.status, reply.content_type) {
-        (200, ContentType::Binary) => format!("\"result\":\"{}\"", digits::encode_prefixed(&reply.body)),
+        (200, ContentType::Binary) => hash_member(&reply.body),
         (200, _) => String::from_utf8_lossy(&reply.body).into_owned(),
         (status, _) => refused_by_worker(status).member(),
     }
+}
+
+fn hash_member(hash: &[u8]) -> String {
+    ["\"result\":\"0x", &digits::encode(hash), "\""].concat()
 }
 
 fn refused_by_worker(status: u16) -> RpcError {

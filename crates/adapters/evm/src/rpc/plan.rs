@@ -1,9 +1,9 @@
 //! Plans a JSON-RPC body: all work that needs no state, mainly signature recovery.
 
-use alloy_primitives::Address;
+use alloy_primitives::{Address, keccak256};
 use bytes::Bytes;
 use serde_json::value::RawValue;
-use synod_types::{ActorId, Encode};
+use synod_types::{ActorId, Digest, Encode};
 use synod_worker::{Plan, Then};
 
 use super::batch::{Batch, Item, Work};
@@ -53,7 +53,11 @@ fn plan_request(actor: ActorId, credential: &Credential, json: &RawValue) -> Pla
     let params = params.map(RawValue::get);
     match plan_call(actor, credential, &method, params) {
         Ok(Some(action)) => {
-            let work = if method == SEND_SYNC { Work::CallReceipt } else { Work::Call };
+            let work = match &action {
+                Action::Transact(signed) if method == SEND_SYNC => Work::CallReceipt(Digest(keccak256(&signed.raw).0)),
+                Action::Transact(signed) => Work::CallHash(Digest(keccak256(&signed.raw).0)),
+                _ => Work::Call,
+            };
             (Item { id, work }, Some(action))
         }
         Ok(None) => {

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "these are tests")]
 
+mod abridged;
 mod bounds;
 mod common;
 mod confidential;

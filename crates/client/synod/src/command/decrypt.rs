@@ -19,6 +19,7 @@ use synod_ledger::{CallRecord, RequestRecord, SealedBlock, open_admin, open_appl
 use synod_node::{GrantedKeys, KeyRecords, RecoveryRecord, open_grant};
 use synod_threshold::{PrivateKey, SealedSessionShares};
 use synod_types::{ActorId, Decode, Encode, Epoch, TxId};
+use synod_worker::{AdapterKit, Apply};
 
 use super::audit::request_name;
 use super::ledger::{walk, walk_blocks};
@@ -32,9 +33,9 @@ use crate::runtime::wait_for;
 ///
 /// # Errors
 /// If a file is unusable, or the keys are wrong.
-pub fn audit(command: &AuditCommand, json: bool) -> Result<(), Failure> {
+pub fn audit(command: &AuditCommand, kits: &[AdapterKit], json: bool) -> Result<(), Failure> {
     match command {
-        AuditCommand::Decrypt(args) => decrypt(args, json),
+        AuditCommand::Decrypt(args) => decrypt(args, kits, json),
         AuditCommand::Share(args) => share(args),
     }
 }
@@ -190,7 +191,7 @@ fn share(args: &AuditShareArgs) -> Result<(), Failure> {
     Ok(())
 }
 
-fn decrypt(args: &AuditDecryptArgs, json: bool) -> Result<(), Failure> {
+fn decrypt(args: &AuditDecryptArgs, kits: &[AdapterKit], json: bool) -> Result<(), Failure> {
     let key = synod_files::p256_key(&args.key);
     let granted = Granted::find(&args.dir, &key.hint(AUDITOR_KEY)?, &args.shares)?;
     let (mut count, mut sealed) = (0_u64, BTreeSet::new());
@@ -200,7 +201,7 @@ fn decrypt(args: &AuditDecryptArgs, json: bool) -> Result<(), Failure> {
             sealed.insert(block.header.epoch);
             return Ok(());
         };
-        for transaction in transactions(block, keys)? {
+        for transaction in transactions(block, keys, kits)? {
             count += 1;
             match json {
                 true => output::json(&transaction.as_json(block))?,
@@ -237,25 +238,14 @@ struct Transaction {
 }
 
 /// The transactions of a block, as far as these keys open them.
-fn transactions(block: &SealedBlock, keys: &GrantedKeys) -> Result<Vec<Transaction>, Failure> {
+fn transactions(block: &SealedBlock, keys: &GrantedKeys, kits: &[AdapterKit]) -> Result<Vec<Transaction>, Failure> {
     let hint = "the leader sealed this block wrongly: compare the ledgers of several nodes";
     let content = keys.application.as_ref().map(|key| open_application(block, key)).transpose().hint(hint)?.flatten();
     let admin = match &keys.admin {
         None => None,
         key => open_admin(block, key.as_ref()).hint(hint)?,
     };
-    let mut found = Vec::new();
-    let mut add = |actor, request, call: CallRecord, writes: &[u8]| -> Result<(), Failure> {
-        let txid = TxId::new(block.header.view, block.header.first_seqno.plus(found.len() as u64));
-        found.push(Transaction {
-            txid,
-            actor,
-            request,
-            call,
-            writes: WriteSet::from_bytes(writes).hint(SAME_VERSION)?,
-        });
-        Ok(())
-    };
+    let txid = |place| TxId::new(block.header.view, block.header.first_seqno.plus(place));
     if let Some(admin) = admin {
         let record = match admin.detail.is_empty() {
             true => None,
@@ -263,17 +253,23 @@ fn transactions(block: &SealedBlock, keys: &GrantedKeys) -> Result<Vec<Transacti
         };
         let call = record.as_ref().and_then(|record| record.calls.first()).cloned().unwrap_or_default();
         let request = Request::from_bytes(&call.input).map_or("genesis", |request| request_name(&request));
-        add(record.map(|record| record.actor.id), Some(request), call, &admin.write_set)?;
-        return Ok(found);
+        let (actor, writes) = (record.map(|record| record.actor.id), WriteSet::from_bytes(&admin.write_set));
+        let writes = writes.hint(SAME_VERSION)?;
+        return Ok(vec![Transaction { txid: txid(0), actor, request: Some(request), call, writes }]);
     }
-    for request in content.into_iter().flat_map(|content| content.requests) {
-        for call in request.calls {
-            if let Some(writes) = call.write_set.clone() {
-                add(Some(request.actor.id), None, call, &writes)?;
-            }
-        }
-    }
-    Ok(found)
+    let requests = content.into_iter().flat_map(|content| content.requests);
+    let calls = requests.flat_map(|request| request.calls.into_iter().map(move |call| (request.actor.id, call)));
+    let calls: Vec<_> = calls.filter(|(_, call)| call.write_set.is_some()).collect();
+    let stored = calls.iter().filter_map(|(actor, call)| Some((*actor, call.write_set.as_ref()?)));
+    let writes = Apply::from_encoded(block.header.first_seqno, stored).hint(SAME_VERSION)?.expanded(kits);
+    let transaction = |(place, ((actor, call), writes))| Transaction {
+        txid: txid(place),
+        actor: Some(actor),
+        request: None,
+        call,
+        writes,
+    };
+    Ok((0..).zip(calls.into_iter().zip(writes)).map(transaction).collect())
 }
 
 impl Transaction {

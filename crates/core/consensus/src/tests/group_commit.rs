@@ -166,6 +166,24 @@ fn truncations_name_the_first_replaced_entry() {
 }
 
 #[test]
+fn a_delayed_announcement_is_sent_only_if_no_block_carries_the_commit() {
+    let (mut network, leader, others) = Network::elected(3);
+    network.node(leader).set_announcement_delay(std::time::Duration::from_millis(1));
+    let commit = |network: &mut Network| {
+        let block = network.propose(leader, b"block");
+        network.run();
+        assert_eq!(network.node(leader).committed(), block.index);
+        block.index
+    };
+    let first = commit(&mut network);
+    assert!(network.node(others[0]).committed() < first);
+    let second = commit(&mut network);
+    assert_eq!(network.node(others[0]).committed(), first);
+    network.pass(1);
+    assert_eq!(network.node(others[0]).committed(), second);
+}
+
+#[test]
 fn the_last_commit_is_announced_without_a_new_block() {
     let (mut network, leader, others) = Network::elected(3);
     // The messages of the first and the second of two blocks in flight.

@@ -116,12 +116,12 @@ impl Reexecution {
 
 /// A [`Reexecutor`], in this process or in another. The methods are the same.
 pub trait BlockExecutor {
-    /// See [`Reexecutor::complete`].
-    fn complete(
+    /// See [`Reexecutor::execute_as`].
+    fn execute(
         &mut self,
         env: BlockEnv,
         calls: Vec<Call>,
-        speculations: Speculations,
+        packed: Option<Speculations>,
     ) -> Result<Vec<Outcome>, Inconclusive>;
 
     /// See [`Reexecutor::configure`].
@@ -132,13 +132,13 @@ pub trait BlockExecutor {
 }
 
 impl BlockExecutor for Reexecutor {
-    fn complete(
+    fn execute(
         &mut self,
         env: BlockEnv,
         calls: Vec<Call>,
-        speculations: Speculations,
+        packed: Option<Speculations>,
     ) -> Result<Vec<Outcome>, Inconclusive> {
-        Self::complete(self, env, &calls, &speculations)
+        self.execute_as(env, &calls, packed.as_ref())
     }
 
     fn configure(&mut self, configure: Configure) -> Result<Vec<Outcome>, Inconclusive> {
@@ -240,7 +240,7 @@ fn compare(
                     input: call.input.clone(),
                 }
             });
-            reexecutor.complete(env, calls.collect(), speculations)?
+            reexecutor.execute(env, calls.collect(), content.is_packed.then_some(speculations))?
         }
     };
     Ok((0..).zip(&recorded).find_map(|(place, (request, call))| {

@@ -62,7 +62,7 @@ fn block(requests: &[(Bytes, Option<Bytes>)]) -> Content {
     let env = BlockEnv { view: header.view, first_seqno: header.first_seqno, time: header.time, seed: [0; 32] };
     let calls: Vec<_> =
         requests.iter().map(|(input, _)| Call { adapter: LOG, actor: ACTOR, input: input.clone() }).collect();
-    let outcomes = Reexecutor::new(&[kit]).complete(env, &calls, &Speculations(speculations)).unwrap();
+    let outcomes = Reexecutor::new(&[kit]).execute_as(env, &calls, Some(&Speculations(speculations))).unwrap();
     let record = |(call, outcome): (Call, Outcome)| RequestRecord {
         adapter: LOG,
         actor: ActorRecord { id: ACTOR.id, kind: ACTOR.kind as u8 },
@@ -74,7 +74,8 @@ fn block(requests: &[(Bytes, Option<Bytes>)]) -> Content {
             reply: outcome.reply.to_bytes().into(),
         }],
     };
-    Content { requests: calls.into_iter().zip(outcomes).map(record).collect(), speculated, ..Content::default() }
+    let requests = calls.into_iter().zip(outcomes).map(record).collect();
+    Content { requests, speculated, is_packed: true, ..Content::default() }
 }
 
 fn culprit(content: &Content) -> Option<u64> {

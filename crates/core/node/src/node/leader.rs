@@ -12,6 +12,7 @@ use std::collections::HashMap;
 
 use bytes::Bytes;
 use rand_chacha::rand_core::Rng;
+use synod_governance::protocol::SHARED_WORK;
 use synod_ledger::Speculated;
 use synod_types::{AdapterId, NodeId, Time, TxId, View};
 use synod_worker::{ActorFacts, BlockEnv, Call, DecidedSettings, Execute, Speculations, ToWorker};
@@ -69,6 +70,8 @@ struct Leadership {
     executing: Option<Executing>,
     /// How many requests still get a block of their own, because their common block was too large.
     alone: usize,
+    /// The time of the last block with a request that a follower has forwarded.
+    forwarded_at: Time,
     pacing: Pacing,
     tree: Tree,
 }
@@ -82,6 +85,8 @@ struct Executing {
     requests: Vec<Batched>,
     /// Settings for an adapter. Such a block contains no requests.
     settings: Option<DecidedSettings>,
+    /// Whether the block has the format of protocol 5.
+    is_packed: bool,
     /// Whether the block uses the reserve of disk space.
     uses_reserve: bool,
     /// The position of each request in `requests`. A retry joins its first attempt there.
@@ -191,8 +196,14 @@ impl Node {
         self.cx.rng.fill_bytes(&mut salt);
         let block = self.cx.log.seals.seal_view_start(self.cx.log.chain.last(), self.cx.log.moment(view, now), salt);
         self.cx.propose(block);
-        self.leader.term =
-            Some(Leadership { view, executing: None, alone: 0, pacing: Pacing::new(), tree: Tree::default() });
+        self.leader.term = Some(Leadership {
+            view,
+            executing: None,
+            alone: 0,
+            forwarded_at: Time(0),
+            pacing: Pacing::new(),
+            tree: Tree::default(),
+        });
     }
 
     /// Stops leading. Drops the block at the worker, which is not proposed yet, and requeues its requests.
@@ -251,8 +262,9 @@ impl Node {
         if !uses_reserve {
             self.requests.disk_space.is_sufficient();
         }
+        let is_packed = self.cx.governance.protocol() >= SHARED_WORK;
         let mut executing =
-            Executing { env, base, requests: Vec::new(), settings, uses_reserve, places: HashMap::new() };
+            Executing { env, base, requests: Vec::new(), settings, is_packed, uses_reserve, places: HashMap::new() };
         if executing.settings.is_some() {
             self.leader.term.as_mut().expect("only a leader executes").executing = Some(executing);
             return;
@@ -284,9 +296,9 @@ impl Node {
             return;
         }
         let execute = Execute { env, calls, requests, state_quota: self.cx.governance.state_quota() };
-        self.cx.actions.push_back(Action::Worker(match speculations.is_empty() {
-            true => ToWorker::Execute(execute),
-            false => ToWorker::Complete(execute, Speculations(speculations)),
+        self.cx.actions.push_back(Action::Worker(match is_packed {
+            false => ToWorker::Execute(execute),
+            true => ToWorker::ExecutePacked(execute, Speculations(speculations)),
         }));
         self.leader.term.as_mut().expect("only a leader executes").executing = Some(executing);
     }

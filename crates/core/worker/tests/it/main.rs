@@ -1,5 +1,6 @@
 //! The worker's messages, with a scripted adapter.
 
+mod abridged;
 mod blocks;
 mod common;
 mod messages;

@@ -145,13 +145,13 @@ impl RemoteReexecutor<'_> {
 }
 
 impl BlockExecutor for RemoteReexecutor<'_> {
-    fn complete(
+    fn execute(
         &mut self,
         env: BlockEnv,
         calls: Vec<Call>,
-        speculations: Speculations,
+        packed: Option<Speculations>,
     ) -> Result<Vec<Outcome>, Inconclusive> {
-        self.ask(&Reexecute::Execute { env, calls, speculations })
+        self.ask(&Reexecute::Execute { env, calls, packed })
     }
 
     fn configure(&mut self, configure: Configure) -> Result<Vec<Outcome>, Inconclusive> {

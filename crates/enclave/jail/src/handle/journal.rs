@@ -11,7 +11,7 @@ use std::collections::VecDeque;
 use synod_kv::EncodedWriteSet;
 use synod_types::{ActorId, AdapterId, Encode, Seqno};
 use synod_worker::{
-    Apply, BlockEnv, CALL_BYTES_MAX, Execute, Executed, Outcome, REQUEST_BYTES_MAX, Speculations, ToWorker,
+    ABRIDGED_PREFIX, Apply, BlockEnv, CALL_BYTES_MAX, Execute, Executed, Outcome, REQUEST_BYTES_MAX, ToWorker,
 };
 
 use crate::pipes::append_frame;
@@ -163,7 +163,7 @@ impl Journal {
         if fits { Ok(writes) } else { Err(WorkerMisbehaved::TooLarge) }
     }
 
-    /// The writes may touch the maps of `adapter`, and one of the worker's own.
+    /// The writes may touch the maps and the notes of `adapter`, and one of the worker's own.
     fn check_writes(
         &self,
         adapter: AdapterId,
@@ -171,15 +171,21 @@ impl Journal {
         outcome: &Outcome,
     ) -> Result<Option<EncodedWriteSet>, WorkerMisbehaved> {
         let Outcome { write_set, claims, reply } = outcome;
-        if *claims != reply.claims.filter(|_| write_set.is_some()) || write_set.is_some() && !reply.writes {
+        let is_consistent = match write_set {
+            // An abridged reply has no claims.
+            Some(_) => reply.writes && (reply.claims.is_none() || reply.claims == *claims),
+            None => claims.is_none(),
+        };
+        if !is_consistent {
             return Err(WorkerMisbehaved::Inconsistent);
         }
         let Some(bytes) = write_set else { return Ok(None) };
         let adapter = &self.adapters[usize::from(adapter.0)];
         let mut is_foreign = false;
         let writes = EncodedWriteSet::inspecting_maps(bytes.clone(), |map| {
-            is_foreign |=
-                map != own_map && map.strip_prefix(adapter.as_str()).is_none_or(|rest| !rest.starts_with('.'));
+            is_foreign |= map != own_map
+                && map.strip_prefix(ABRIDGED_PREFIX) != Some(adapter)
+                && map.strip_prefix(adapter.as_str()).is_none_or(|rest| !rest.starts_with('.'));
         });
         if is_foreign {
             Err(WorkerMisbehaved::ForeignMap)
@@ -241,8 +247,8 @@ fn keep_first_request(execute: &mut Execute) {
 /// The command for a message of the node.
 pub fn command(message: ToWorker) -> Command {
     match message {
-        ToWorker::Execute(execute) => Command::Execute(execute, Speculations::default()),
-        ToWorker::Complete(execute, speculations) => Command::Execute(execute, speculations),
+        ToWorker::Execute(execute) => Command::Execute(execute, None),
+        ToWorker::ExecutePacked(execute, speculations) => Command::Execute(execute, Some(speculations)),
         ToWorker::Configure(configure) => Command::Configure(configure),
         ToWorker::Apply(apply) => Command::Apply(apply),
         ToWorker::Truncate { to } => Command::Truncate(to),

@@ -57,7 +57,8 @@ pub enum Restored {
 
 /// See [`synod_worker::ToWorker`]. The first three are answered with [`Outcomes`] and [`Completed`].
 pub enum Command {
-    Execute(Execute, Speculations),
+    /// With speculations, even with none, the block is packed.
+    Execute(Execute, Option<Speculations>),
     Configure(Configure),
     /// Records settings as refused, without asking their adapter.
     RefuseSettings(Configure),
@@ -78,7 +79,7 @@ pub struct Completed(pub Vec<u32>);
 
 /// See [`synod_worker::Reexecutor`]. The first two are answered with `Result<Outcomes, Inconclusive>`.
 pub enum Reexecute {
-    Execute { env: BlockEnv, calls: Vec<Call>, speculations: Speculations },
+    Execute { env: BlockEnv, calls: Vec<Call>, packed: Option<Speculations> },
     Configure(Configure),
     Apply(Apply),
     End,
@@ -116,7 +117,7 @@ encode_variants! {
         8 => Reexecute(base),
     }
     Reexecute {
-        0 => Execute { env, calls: List(ANY), speculations },
+        0 => Execute { env, calls: List(ANY), packed },
         1 => Configure(configure),
         2 => Apply(apply),
         3 => End,

@@ -17,7 +17,7 @@ impl World {
         if let ToWorker::Commit { upto } = message {
             self.commit(node, upto)?;
         }
-        if let (ToWorker::Execute(execute) | ToWorker::Complete(execute, _), Some(process)) =
+        if let (ToWorker::Execute(execute) | ToWorker::ExecutePacked(execute, _), Some(process)) =
             (&message, self.process(node))
         {
             process.executes = Some(execute.env);

@@ -47,7 +47,7 @@ fn assert_repeatable(before: WorkerSnapshot, calls: Vec<Call>, executed: &Execut
     assert!(again.iter().map(parts).eq(recorded.into_iter().map(parts)), "another execution gives other results");
 }
 
-/// Executes the block again with what a follower computes on `stale` at the time `now`, and returns the places where that was used. A
+/// Executes the block again, packed and with what a follower computes on `stale` at the time `now`, and returns the places where that was used. A
 /// difference would get an honest follower convicted.
 pub fn completed_with(
     before: WorkerSnapshot,
@@ -61,16 +61,38 @@ pub fn completed_with(
         let context = SpeculationContext::new(call.actor.id, now, 0);
         context.speculate(&*kit.frontend, stale, std::slice::from_ref(&call.input)).pop().unwrap_or_default()
     };
-    let speculations = Speculations(execute.calls.iter().map(speculate).collect());
-    if speculations.0.iter().all(Bytes::is_empty) {
-        return Vec::new();
+    let (again, completed) = execute_packed(before, execute, execute.calls.iter().map(speculate).collect());
+    let apply = applied(&again, |place| execute.calls[place].actor.id);
+    for (_, stored) in apply.write_sets.iter() {
+        let has = |part| stored.find_map_name(|name| name.contains(part).then_some(())).is_some();
+        // A note for thousands of empty logs is no shorter.
+        let is_exempt = has("evm.groups.") || stored.bytes().len() > 100_000;
+        assert!(is_exempt || !has("._transactions"), "a transaction is not abridged");
     }
-    let mut leader = Worker::new(std::slice::from_ref(&kit));
+    let whole = executed.outcomes.iter().filter_map(|outcome| outcome.write_set.clone());
+    let expanded = apply.expanded(&[kit]).into_iter().map(|writes| writes.to_bytes());
+    assert!(expanded.eq(whole), "speculating or abridging changes the writes");
+    for (again, first) in again.outcomes.iter().zip(&executed.outcomes) {
+        let body = if again.reply.body.is_empty() { &first.reply.body } else { &again.reply.body };
+        let reply = Reply { body: body.clone(), claims: first.reply.claims, ..again.reply.clone() };
+        assert_eq!((again.claims, reply.to_bytes()), (first.claims, first.reply.to_bytes()));
+    }
+    completed
+}
+
+/// The result of a packed block, and the places of the speculations that it has used.
+pub fn execute_packed(before: WorkerSnapshot, execute: &Execute, speculations: Vec<Bytes>) -> (Executed, Vec<u32>) {
+    let mut leader = Worker::new(&[synod_evm::kit()]);
     leader.handle(ToWorker::Restore(before));
-    let again = leader.handle(ToWorker::Complete(execute.clone(), speculations)).unwrap();
-    let parts = |outcome: &synod_worker::Outcome| (outcome.write_set.clone(), outcome.claims, outcome.reply.to_bytes());
-    assert!(again.outcomes.iter().map(parts).eq(executed.outcomes.iter().map(parts)), "speculation changes a result");
-    leader.take_completed()
+    let executed = leader.handle(ToWorker::ExecutePacked(execute.clone(), Speculations(speculations))).unwrap();
+    (executed, leader.take_completed())
+}
+
+/// The block for a follower. `actor` returns that of the call at a place.
+pub fn applied(executed: &Executed, actor: impl Fn(usize) -> ActorId) -> Apply {
+    let writes = executed.outcomes.iter().enumerate();
+    let writes = writes.filter_map(|(place, outcome)| Some((actor(place), outcome.write_set.as_ref()?)));
+    Apply::from_encoded(executed.env.first_seqno, writes).unwrap()
 }
 
 /// Networks of tests are transparent, unless their settings name a policy.

@@ -1,6 +1,7 @@
 //! What a leader does with the results of its worker: it seals and proposes a block, or only responds.
 
-use synod_governance::protocol::SHARED_WORK;
+use std::time::Duration;
+
 use synod_ledger::{Content, Speculated};
 use synod_types::TxId;
 use synod_worker::{Executed, Outcome, ToWorker};
@@ -12,7 +13,7 @@ use crate::node::layers::{Done, Layer, Reader};
 use crate::node::records::request_record;
 use crate::node::{Node, speculation};
 use crate::probe::Stage;
-use crate::requests::inbox::Waiting;
+use crate::requests::inbox::{Origin, Waiting};
 use crate::requests::table::Known;
 use crate::types::{Answer, Refusal};
 
@@ -106,8 +107,19 @@ impl Node {
         }
     }
 
+    /// Followers learn of commits at once while their own clients write, because these wait for that.
+    fn choose_announcement_delay(&mut self, executing: &Executing) {
+        let (Some(term), Engine::Running(consensus)) = (&mut self.leader.term, &mut self.cx.engine) else { return };
+        if executing.requests.iter().any(|batched| matches!(batched.waiting.origin, Origin::Peer(..))) {
+            term.forwarded_at = executing.env.time;
+        }
+        let is_awaited = executing.env.time.since(term.forwarded_at) < FORWARDING_PAUSE_MAX;
+        consensus.set_announcement_delay(if is_awaited { Duration::ZERO } else { ANNOUNCEMENT_DELAY });
+    }
+
     fn propose_executed(&mut self, executing: Executing, executed: Executed) {
         self.probe.passed(Stage::Executed);
+        self.choose_announcement_delay(&executing);
         let view = executing.env.view;
         let mut rest = executed.outcomes.into_iter();
         let mut seqno = executing.base.seqno;
@@ -138,7 +150,7 @@ impl Node {
             }
         }
         let checkpoint = self.snapshots.newer_than(self.cx.log.chain.last().announced);
-        let (seed, is_packed) = (executing.env.seed, self.cx.governance.protocol() >= SHARED_WORK);
+        let (seed, is_packed) = (executing.env.seed, executing.is_packed);
         let content = Content { seed, requests: records, setup: None, checkpoint, speculated, is_packed };
         #[cfg(feature = "adversary")]
         let content = self.cx.forge_write_set(content);
@@ -161,3 +173,10 @@ fn begun(requests: &[Batched], calls: usize) -> usize {
     });
     ends.take_while(|end| *end <= calls).count()
 }
+
+/// How long a leader waits for a block that carries a commit to its followers. A client nearby sends its next write sooner, and an
+/// announcement would wake five threads of each follower meanwhile.
+const ANNOUNCEMENT_DELAY: Duration = Duration::from_millis(1);
+
+/// After this time without a forwarded request, a leader assumes that the clients of its followers do not write.
+const FORWARDING_PAUSE_MAX: Duration = Duration::from_secs(1);
