@@ -1,10 +1,12 @@
 #!/usr/bin/env python3
 """Compares builds in turn: compare.py ROUNDS WORKLOAD,... SYNOD...
 
-The workloads are log, one, many, erc20, call and mainnet. Prints medians, and the median ratio to the first build in the same round.
+The workloads are log, one, many, large, erc20, batches, call, mainnet and mainnet-long.
+Prints medians, and the median ratio to the first build in the same round.
 """
 
 import contextlib
+import math
 import statistics
 import sys
 
@@ -24,6 +26,6 @@ for workload in workloads:
                 results[sandbox].append(sandbox.bench(*WORKLOADS[workload]))
     for sandbox, own in results.items():
         def column(name):
-            ratio = statistics.median(ours[name] / theirs[name] for ours, theirs in zip(own, results[sandboxes[0]]))
+            ratio = statistics.median(ours[name] / (theirs[name] or math.nan) for ours, theirs in zip(own, results[sandboxes[0]]))
             return f"{name} {statistics.median(ours[name] for ours in own):9.2f} x{ratio:.2f}"
-        print(f"{workload:8}", *map(column, ["per_s", "p50_ms", "cpu_us"]), sandbox.synod, sep="  ", flush=True)
+        print(f"{workload:12}", *map(column, ["per_s", "p50_ms", "leader_us", "follower_us", "bytes"]), sandbox.synod, sep="  ", flush=True)

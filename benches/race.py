@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""Measures Synod beside PostgreSQL and anvil, and draws its curves: race.py SYNOD DIRECTORY_FOR_PICTURES
+"""Measures Synod beside PostgreSQL, etcd and anvil, and draws its curves: race.py SYNOD DIRECTORY_FOR_PICTURES
 
 Prints the results as JSON, from which table.py writes the manual's tables.
-Takes five minutes. Needs Debian's postgresql-15, and what ./test.sh installs.
+Takes five minutes. Needs Debian's postgresql-15, what etcd.py needs, and what ./test.sh installs.
 """
 
 import json
@@ -16,6 +16,7 @@ import time
 import urllib.request
 
 import chart
+import etcd
 from sandbox import MAINNET, WORKLOADS, Sandbox
 
 HERE = pathlib.Path(__file__).resolve().parent
@@ -30,14 +31,19 @@ def median_of(rounds, sandbox, arguments):
     return {name: round(statistics.median(result[name] for result in results), 2) for name in results[0]}
 
 
-def beside_postgres():
-    """Synod runs before and after PostgreSQL, whose lines are: mode, clients, transactions a second, mean latency."""
+def postgres_rates():
+    """The lines of the script are: mode, clients, transactions a second, mean latency."""
+    return [float(line.split()[-2]) for line in output(HERE / "postgres.sh", "3").splitlines() if line.startswith("ANY 1")]
+
+
+def beside_database(name, rates):
+    """Synod runs before and after the other, whose first rate is that with one write in flight."""
     with Sandbox(synod) as sandbox:
         measure = lambda: [median_of(3, sandbox, WORKLOADS[name])["per_s"] for name in ("one", "log")]
-        before, lines, after = measure(), output(HERE / "postgres.sh", "3").splitlines(), measure()
-    theirs = [float(line.split()[-2]) for line in lines if line.startswith("ANY 1")]
+        before, theirs, after = measure(), rates(), measure()
+    print(name, theirs, "beside", before, after, file=sys.stderr)
     one, peak = map(statistics.mean, zip(before, after))
-    return {"postgres_one": round(one / theirs[0], 2), "postgres_peak": round(peak / max(theirs), 2)}
+    return {f"{name}_one": round(one / theirs[0], 2), f"{name}_peak": round(peak / max(theirs), 2)}
 
 
 def beside_anvil():
@@ -100,11 +106,11 @@ report = {"machine": machine(), "build": pathlib.Path(synod).resolve().parent.na
 with Sandbox(synod) as sandbox:
     report["idle_percent"] = round(sandbox.idle_percent(20), 2)
 table = report["workloads"]
-for name in (name for name in WORKLOADS if name != "mainnet" or MAINNET):
+for name in ["log", "one", "many", "erc20", "call"] + ["mainnet"] * bool(MAINNET):
     with Sandbox(synod, "--policy", "confidential" if name == "call" else "transparent") as sandbox:
         table[name] = median_of(5, sandbox, WORKLOADS[name])
     print(name, table[name], file=sys.stderr)
-report["ratios"] = beside_postgres() | beside_anvil()
+report["ratios"] = beside_database("postgres", postgres_rates) | beside_database("etcd", lambda: list(etcd.rates(3).values())) | beside_anvil()
 latency_curve(table["log"]["per_s"])
 nodes_curve()
 print(json.dumps(report, indent=2))

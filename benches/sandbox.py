@@ -19,6 +19,10 @@ WORKLOADS = {
     "erc20": "erc20 --transactions 10000".split(),
     "call": "call --duration 1".split(),
     "mainnet": ["replay", *MAINNET, "--batch", "100"],
+    # These fill their blocks, or take longer.
+    "batches": "erc20 --transactions 30000 --batch 100 --depth 20".split(),
+    "large": "log --size 65536 --keys 100 --depth 50 --transactions 1000".split(),
+    "mainnet-long": ["replay", *MAINNET * 11, "--batch", "100"],
 }
 
 
@@ -67,10 +71,20 @@ class Sandbox:
         time.sleep(seconds)
         return (used_ns() - before) / 1e7 / seconds
 
+    def ledger_bytes(self):
+        return sum(file.stat().st_size for file in pathlib.Path(self.nodes).parent.glob("node-1/ledger/*.chunk"))
+
     def bench(self, *arguments):
-        """Transactions a second, the median and the p99 to a quorum in ms, and the CPU of all nodes for each in µs."""
+        """Transactions a second, and the median and the p99 to a quorum in ms. For each transaction: the CPU of all nodes, of the leader and of a
+        follower in µs, and the bytes in a ledger."""
+        stored = self.ledger_bytes()
         done = subprocess.run([self.synod, "bench", *arguments, "--json", "--nodes", self.nodes], capture_output=True, check=True)
         result = json.loads(done.stdout)
         assert result["errors"] == 0, result
-        cpu = sum(result["cpu_s"]["nodes"]) / result["transactions"] * 1e6
-        return {"per_s": result["committed_per_s"], "p50_ms": result["quorum_commit_ms"]["p50"], "p99_ms": result["quorum_commit_ms"]["p99"], "cpu_us": cpu}
+        # The leader is the busiest node.
+        *followers, leader = cpu = sorted(seconds / result["transactions"] * 1e6 for seconds in result["cpu_s"]["nodes"])
+        return {
+            "per_s": result["committed_per_s"], "p50_ms": result["quorum_commit_ms"]["p50"], "p99_ms": result["quorum_commit_ms"]["p99"],
+            "cpu_us": sum(cpu), "leader_us": leader, "follower_us": sum(followers) / max(len(followers), 1),
+            "bytes": (self.ledger_bytes() - stored) / result["transactions"],
+        }

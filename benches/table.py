@@ -25,6 +25,8 @@ WORKLOADS = {
 RATIOS = {
     "postgres_one": "PostgreSQL, one write in flight",
     "postgres_peak": "PostgreSQL, each at its peak",
+    "etcd_one": "etcd, one write in flight",
+    "etcd_peak": "etcd, each at its peak",
     "anvil": "anvil, ERC-20 transfers in JSON-RPC batches of 100",
 }
 
