@@ -2,7 +2,7 @@
 """Prints the bytes that a transaction takes in a ledger with full blocks, and what they are for: bytes.py SYNOD
 
 The parts have the sizes that an auditor sees. The rest is leaves, claims, request IDs and sizes, less what is
-stored only once.
+stored only once or derived.
 """
 
 import collections
@@ -46,5 +46,6 @@ def account(program: str, workload: str) -> None:
 if len(sys.argv) != 2:
     sys.exit(__doc__)
 account(sys.argv[1], "erc20 --transactions 20000 --depth 2000")
+account(sys.argv[1], "erc20 --transactions 20000 --depth 20 --batch 100")
 account(sys.argv[1], "log --transactions 50000 --depth 2000 --size 100")
 account(sys.argv[1], "log --transactions 500 --depth 100 --size 65536")

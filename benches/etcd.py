@@ -29,7 +29,17 @@ def free_urls(count: int) -> list[str]:
 
 def leader(urls: list[str]) -> tuple[str, int]:
     """The URL of the leader, and its number of writes."""
-    command = ["etcdctl", "--insecure-transport=false", "--insecure-skip-tls-verify", "--endpoints", ",".join(urls), "endpoint", "status", "-w", "json"]
+    command = [
+        "etcdctl",
+        "--insecure-transport=false",
+        "--insecure-skip-tls-verify",
+        "--endpoints",
+        ",".join(urls),
+        "endpoint",
+        "status",
+        "-w",
+        "json",
+    ]
     for _ in range(20):
         for node in json.loads(subprocess.run(command, capture_output=True, check=False).stdout or "[]") or []:
             header = node["Status"]["header"]
@@ -48,14 +58,18 @@ def rates(seconds: int) -> dict[str, float]:
             options = f"""--name {name} --data-dir {name} --initial-cluster {cluster} --auto-tls --peer-auto-tls
                 --listen-client-urls {client} --advertise-client-urls {client}
                 --listen-peer-urls {peer} --initial-advertise-peer-urls {peer}"""
-            node = stack.enter_context(subprocess.Popen(["etcd", *options.split()], cwd=folder, stderr=subprocess.DEVNULL))
+            node = stack.enter_context(
+                subprocess.Popen(["etcd", *options.split()], cwd=folder, stderr=subprocess.DEVNULL)
+            )
             stack.callback(node.kill)
         body = pathlib.Path(folder, "request")
         body.write_bytes(REQUEST)
         found = {}
         for connections, depth in CLIENTS:
             url, before = leader(clients)
-            options = f"-c {connections} -m {depth} -D {seconds} -d {body} -H content-type:application/grpc -H te:trailers"
+            options = (
+                f"-c {connections} -m {depth} -D {seconds} -d {body} -H content-type:application/grpc -H te:trailers"
+            )
             subprocess.run(["h2load", *options.split(), f"{url}/etcdserverpb.KV/Put"], capture_output=True, check=True)
             # A refused gRPC request also has the status 200, so etcd's revision counts the writes.
             found[f"{connections}x{depth}"] = (leader(clients)[1] - before) / seconds

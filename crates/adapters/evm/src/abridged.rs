@@ -13,8 +13,10 @@
 //! ```
 //! Numbers are varints, and lists follow their count. Ledgers contain this format, so it must not change.
 //!
-//! The host sees the size of a block. So nothing refers to a part of the input that a sender can choose freely: that would confirm guesses of a
-//! secret. On a confidential instance, no word is known, and data keeps its zeros.
+//! The host sees the size of a block. So no word refers to the data of the call: a sender could place guesses of a secret there. On a confidential
+//! instance, no address or word is known, each slot has its address, and data keeps its zeros. Its notes then show no more than its writes would.
+
+use std::collections::BTreeSet;
 
 use alloy_consensus::Transaction as _;
 use alloy_eips::eip2718::Decodable2718;
@@ -26,6 +28,7 @@ use synod_worker::{Abridged, AbridgedCall};
 use crate::access::Parties;
 use crate::block::Position;
 use crate::call::{Action, Call, SignedTransaction};
+use crate::claims::Origin;
 use crate::log_index::BlockIndex;
 use crate::maps::Maps;
 use crate::receipt::{GUARDED, Receipt};
@@ -33,7 +36,7 @@ use crate::signed::Envelope;
 use crate::store;
 use crate::varint::{self, Fields};
 
-/// The flags of a call.
+/// The flags of a call. A later format sets a higher one.
 const SUCCESS: u8 = 1;
 const CONFIDENTIAL: u8 = 2;
 const HAS_RANDOMNESS: u8 = 4;
@@ -54,6 +57,7 @@ const APPROVAL: B256 = b256!("8c5be1e5ebec7d5bd14f71427d1e84f3dd0314c0f7b2291e5b
 /// The call of a transaction on the state of an instance.
 pub(crate) struct Transacted {
     pub(crate) instance: String,
+    pub(crate) origin: Origin,
     signed: SignedTransaction,
     envelope: Envelope,
 }
@@ -64,8 +68,12 @@ impl Transacted {
     /// `None` for other calls.
     pub(crate) fn of(input: &[u8]) -> Option<Self> {
         let Call { instance, action } = Call::from_bytes(input).ok()?;
-        let (Action::Transact(signed) | Action::Import(signed)) = action else { return None };
-        Some(Self { instance, envelope: Envelope::decode_2718_exact(&signed.raw).ok()?, signed })
+        let (origin, signed) = match action {
+            Action::Transact(signed) => (Origin::Live, signed),
+            Action::Import(signed) => (Origin::Imported, signed),
+            _ => return None,
+        };
+        Some(Self { instance, origin, envelope: Envelope::decode_2718_exact(&signed.raw).ok()?, signed })
     }
 
     /// The short form of its `writes` to `maps`.
@@ -105,7 +113,10 @@ impl Transacted {
             known.put_address(note, address);
             put_value(note, *value);
         });
-        let contracts: Vec<_> = slots.chunk_by(|(one, _), (other, _)| one[..ADDRESS] == other[..ADDRESS]).collect();
+        let shares_address = |(one, _): &Entry<'_>, (other, _): &Entry<'_>| {
+            known.addresses.is_some() && one[..ADDRESS] == other[..ADDRESS]
+        };
+        let contracts: Vec<_> = slots.chunk_by(shares_address).collect();
         put_list(&mut note, &contracts, |note, slots| {
             known.put_address(note, &slots[0].0[..ADDRESS]);
             put_list(note, slots, |note, (key, value)| {
@@ -116,10 +127,10 @@ impl Transacted {
         Some(Abridged { kept, note })
     }
 
-    /// Writes what [`Self::abridge`] has left out. `None` if the note is malformed.
-    pub(crate) fn expand(&self, tx: &mut Tx<'_>, call: &AbridgedCall<'_>, note: &[u8]) -> Option<()> {
+    /// Writes what [`Self::abridge`] has left out. Returns the hash and whether it has succeeded; `None` if the note is malformed.
+    pub(crate) fn expand(&self, tx: &mut Tx<'_>, call: &AbridgedCall<'_>, note: &[u8]) -> Option<(B256, bool)> {
         let note = &mut Fields::new(note, "note");
-        let flags = note.byte().ok()?;
+        let flags = note.byte().ok().filter(|flags| *flags < 2 * IMPORTED)?;
         let has = |flag| flags & flag != 0;
         let (maps, known) = (Maps::in_space(has(IMPORTED), &self.instance)?, self.known(has(CONFIDENTIAL)));
         let position = Position { block: note.number().ok()?, index: note.number().ok()?.try_into().ok()? }.key();
@@ -154,26 +165,28 @@ impl Transacted {
         maps.transactions.put(tx, position, store::transaction_encode(&self.signed));
         maps.positions.put(tx, receipt.hash.as_slice(), position);
         maps.receipts.put(tx, position, receipt.encode());
-        note.rest().is_empty().then_some(())
+        note.rest().is_empty().then_some((receipt.hash, receipt.success))
     }
 
     fn known(&self, is_confidential: bool) -> Known {
         let sender = self.signed.sender;
-        let words = (!is_confidential).then(|| [sender.into_word(), TRANSFER, APPROVAL]);
-        Known { addresses: [sender, self.envelope.to().unwrap_or(sender)], words }
+        let is_plain = !is_confidential;
+        Known {
+            addresses: is_plain.then(|| [sender, self.envelope.to().unwrap_or(sender)]),
+            words: is_plain.then(|| [sender.into_word(), TRANSFER, APPROVAL]),
+        }
     }
 }
 
-/// What a note names with one byte.
+/// What a note names with one byte. Nothing, on a confidential instance.
 struct Known {
-    addresses: [Address; 2],
-    /// `None` on a confidential instance.
+    addresses: Option<[Address; 2]>,
     words: Option<[B256; 3]>,
 }
 
 impl Known {
     fn put_address(&self, note: &mut Vec<u8>, address: &[u8]) {
-        match self.addresses.iter().position(|known| known.as_slice() == address) {
+        match self.addresses.iter().flatten().position(|known| known.as_slice() == address) {
             Some(place) => note.push(place as u8),
             None => note.extend([OTHER_ADDRESS].iter().chain(address)),
         }
@@ -182,7 +195,7 @@ impl Known {
     fn address(&self, note: &mut Fields<'_>) -> Option<Address> {
         match note.byte().ok()? {
             OTHER_ADDRESS => note.array().ok().map(Address::new),
-            place => self.addresses.get(usize::from(place)).copied(),
+            place => self.addresses.as_ref()?.get(usize::from(place)).copied(),
         }
     }
 
@@ -248,11 +261,11 @@ pub(crate) fn abridge_closing(writes: &WriteSet) -> Option<Abridged> {
     Some(Abridged { kept, note })
 }
 
-/// Writes what [`abridge_closing`] has left out. The receipts of a live block are in the same block of the ledger, and so in memory.
+/// Writes what [`abridge_closing`] has left out. The receipts of a live block are in the same block of the ledger.
 pub(crate) fn expand_closing(tx: &mut Tx<'_>, note: &[u8]) -> Option<()> {
-    let note = &mut Fields::new(note, "note");
+    let (note, mut closed) = (&mut Fields::new(note, "note"), BTreeSet::new());
     while !note.rest().is_empty() {
-        let name = str::from_utf8(sized(note)?).ok()?.strip_prefix("evm.")?;
+        let name = str::from_utf8(sized(note)?).ok()?.strip_prefix("evm.").filter(|name| closed.insert(*name))?;
         let imported = name.strip_prefix("import.");
         let maps = Maps::in_space(imported.is_some(), imported.unwrap_or(name))?;
         let (block, mut contents) = (note.number().ok()?, BlockIndex::default());

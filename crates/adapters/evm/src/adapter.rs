@@ -104,8 +104,12 @@ impl Adapter for EvmAdapter {
         transacted.abridge(&self.chains.get(&transacted.instance)?.1.maps, writes)
     }
 
-    fn expand(&self, tx: &mut Tx<'_>, call: &AbridgedCall<'_>, note: &[u8]) -> Option<()> {
-        Transacted::of(call.input)?.expand(tx, call, note)
+    fn expand(&self, tx: &mut Tx<'_>, call: &AbridgedCall<'_>, note: &[u8], reply: &mut Reply) -> Option<()> {
+        let transacted = Transacted::of(call.input)?;
+        let (hash, success) = transacted.expand(tx, call, note)?;
+        reply.claims = Some(claims(&transacted.instance, transacted.origin, hash, success));
+        reply.body = Bytes::copy_from_slice(hash.as_slice());
+        Some(())
     }
 
     fn abridge_closing(&self, writes: &WriteSet) -> Option<Abridged> {

@@ -26,9 +26,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use synod_crypto::sha256;
-use synod_kv::{Map, Tx, Value, WriteSet};
+use synod_kv::{Map, Tx, Value};
 use synod_types::{ActorId, Digest};
-use synod_worker::{Abridged, Adapter, AdapterKit, CallContext, ContentType, Reply, SetupError};
+use synod_worker::{Adapter, AdapterKit, CallContext, ContentType, Reply, SetupError};
 
 use crate::call::LogCall;
 use crate::frontend::LogFrontend;
@@ -95,12 +95,6 @@ impl Adapter for Log {
 
     fn complete(&mut self, _: &mut Tx<'_>, _: &CallContext<'_>, input: &[u8], reply: Reply) -> Option<Reply> {
         (reply.gas == 0 && !matches!(LogCall::decode(input)?, LogCall::Random { .. })).then_some(reply)
-    }
-
-    fn abridge(&self, _: &[u8], _: &WriteSet, reply: &mut Reply) -> Option<Abridged> {
-        // A block has them beside the reply.
-        reply.claims = None;
-        None
     }
 }
 

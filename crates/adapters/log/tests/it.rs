@@ -331,9 +331,8 @@ fn speculations_give_the_results_of_execution_and_wrong_ones_are_ignored() {
         let executed = leader
             .handle(ToWorker::ExecutePacked(Execute::one(serial.env, calls), Speculations(speculations)))
             .unwrap();
-        let parts = |it: &Executed| {
-            it.outcomes.iter().map(|it| (it.write_set.clone(), it.claims, it.reply.body.clone())).collect::<Vec<_>>()
-        };
+        let parts =
+            |it: &Executed| it.outcomes.iter().map(|it| (it.write_set.clone(), it.reply.clone())).collect::<Vec<_>>();
         assert_eq!(parts(&executed), parts(&serial));
         leader.take_completed()
     };

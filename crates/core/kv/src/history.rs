@@ -85,10 +85,13 @@ pub struct History {
     /// Full memtables that are not in `disk`, oldest first.
     pub(crate) full: Arc<Vec<Memtable>>,
     recent: Memtable,
-    /// The entries of the current block, by [`entry_key`].
-    open: BTreeMap<Vec<u8>, Value>,
+    /// The entries of the current block, by map.
+    open: BTreeMap<String, OpenEntries>,
     pub(crate) budget: Arc<ReadBudget>,
 }
+
+/// Keys without the name of their map need no allocation, and differ early.
+type OpenEntries = BTreeMap<KeyBuffer, Value>;
 
 /// Entries of append-only maps in memory. Cheap to clone.
 ///
@@ -145,7 +148,7 @@ impl AppendOnly {
     /// The value at `key`, if it is in memory. Entries of the current block always are.
     pub fn recent(&self, view: &impl Lookup, key: &[u8]) -> Option<Value> {
         let written = view.writes().and_then(|writes| writes.get(&self.0, key)).flatten();
-        written.cloned().or_else(|| view.state().history.recent(&entry_key(self.0.as_str(), key)))
+        written.cloned().or_else(|| view.state().history.recent(self.0.as_str(), key))
     }
 
     /// The first entry with a key from `from` to `to`, inclusive.
@@ -176,12 +179,16 @@ impl History {
         memtables.flat_map(|memtable| memtable.tables.iter()).map(|(_, table)| &**table).rev()
     }
 
-    fn recent(&self, key: &[u8]) -> Option<Value> {
+    fn recent(&self, map: &str, key: &[u8]) -> Option<Value> {
+        if let Some(value) = self.open.get(map).and_then(|entries| entries.get(key)) {
+            return Some(value.clone());
+        }
+        let key = &entry_key(map, key);
         let in_table = |table: &Table| {
             let place = table.find(key);
             (place < table.count() && table.is_key(place, key)).then(|| Value::new(table.value(place)))
         };
-        self.open.get(key).cloned().or_else(|| self.tables().find_map(in_table))
+        self.tables().find_map(in_table)
     }
 
     /// Spends what a search of the tables in memory takes.
@@ -214,26 +221,39 @@ impl History {
                 (to, first) = (table.key(place), Some(Value::new(table.value(place))));
             }
         }
-        if let Some((key, value)) = self.open.range(from..=to.clone()).next() {
-            (to, first) = (key.clone(), Some(value.clone()));
+        let bounds = (Bound::Included(&from[prefix..]), Bound::Included(&to[prefix..]));
+        if let Some((key, value)) = self.open.get(map.as_str()).and_then(|open| open.range::<[u8], _>(bounds).next()) {
+            return Ok(Some((Key::new(key), value.clone())));
         }
         Ok(first.map(|value| (Key::new(&to[prefix..]), value)))
     }
 
     /// Adds the written entries. Removals have no effect.
     pub(crate) fn append(&mut self, map: &str, entries: &mut Entries<'_, '_, '_>) {
-        for (key, value) in entries {
-            if let Some(value) = value {
-                self.insert(map, key, value.into());
-            }
+        self.open_entries(map)
+            .extend(entries.filter_map(|(key, value)| Some((KeyBuffer::from_slice(key), value?.into()))));
+    }
+
+    pub(crate) fn only_open(&self) -> Self {
+        Self { open: self.open.clone(), ..Self::default() }
+    }
+
+    fn open_entries(&mut self, map: &str) -> &mut OpenEntries {
+        if !self.open.contains_key(map) {
+            self.open.insert(map.into(), OpenEntries::new());
         }
+        self.open.get_mut(map).expect("inserted above")
     }
 
     /// Keeps the value of `key` that the transaction `version` has replaced; `None` if there was none.
     pub(crate) fn replaced(&mut self, name: &MapName, key: &[u8], before: Option<&Value>, version: Seqno) {
-        let value = before.map_or_else(|| Value::new(&[]), |value| Value::new(&[&[1], value.as_slice()].concat()));
+        let mut value = KeyBuffer::new();
+        if let Some(before) = before {
+            value.push(1);
+            value.extend_from_slice(before.as_slice());
+        }
         // A transaction may write a key twice. Only the first value was there before it.
-        self.open.entry(entry_key(name.as_str(), &earlier_key(key, version))).or_insert(value);
+        self.open_entries(name.as_str()).entry(earlier_key(key, version)).or_insert_with(|| Value::new(&value));
     }
 
     /// The value of `key` before the transaction `before`, if it was replaced since; `Some(None)` if there was none.
@@ -277,16 +297,21 @@ impl History {
     }
 
     pub(crate) fn insert(&mut self, map: &str, key: &[u8], value: Value) {
-        self.open.insert(entry_key(map, key), value);
+        self.open_entries(map).insert(KeyBuffer::from_slice(key), value);
     }
 
     /// Ends a block, so that its entries are cheap to clone.
     pub(crate) fn end_block(&mut self) {
-        if !self.open.is_empty() {
-            let entries = self.open.iter().map(|(key, value)| (&key[..], value.as_slice()));
-            self.recent.add(Table::of(entries.clone(), Table::size_of(entries)));
-            self.open.clear();
+        if self.open_in_order().next().is_some() {
+            let entries = self.open_in_order().map(|(map, key, value)| ([map.as_bytes(), &[0], key], value));
+            self.recent.add(Table::of_parts(entries));
         }
+        self.open.clear();
+    }
+
+    /// Names end with a zero byte in an [`entry_key`], so this is also the order of those.
+    fn open_in_order(&self) -> impl Iterator<Item = (&str, &[u8], &[u8])> + Clone {
+        self.open.iter().flat_map(|(map, open)| open.iter().map(|(key, value)| (&**map, &key[..], value.as_slice())))
     }
 
     /// Drops the memtables that are in `disk`. Begins a new one after the last transaction `upto` if the recent one takes
@@ -305,11 +330,11 @@ impl History {
     /// The names of maps, the keys and the values in memory, oldest first.
     pub(crate) fn entries(&self) -> impl Iterator<Item = (&str, &[u8], &[u8])> {
         let tables = self.tables().rev().flat_map(Table::entries).map(|Ok(entry)| entry);
-        let open = self.open.iter().map(|(key, value)| (&key[..], value.as_slice()));
-        tables.chain(open).map(|(key, value)| {
+        let tables = tables.map(|(key, value)| {
             let name = map_name(key);
             (std::str::from_utf8(name).expect("names are ASCII"), &key[name.len() + 1..], value)
-        })
+        });
+        tables.chain(self.open_in_order())
     }
 }
 

@@ -274,6 +274,12 @@ impl State {
         state
     }
 
+    /// A state with only the entries that the current block has added to append-only maps. Unlike older ones, all nodes have these in memory.
+    #[must_use]
+    pub fn appended_in_block(&self) -> Self {
+        Self { maps: Maps::default(), history: self.history.only_open() }
+    }
+
     /// The budget for reads of append-only maps.
     pub fn budget(&self) -> &ReadBudget {
         &self.history.budget

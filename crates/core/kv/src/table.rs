@@ -160,7 +160,7 @@ impl TableBuilder {
         let starts = std::iter::once(0).chain(self.ends.iter().map(|(_, end)| *end));
         let entries = starts
             .zip(&self.ends)
-            .map(|(start, &(key_end, end))| (&self.content[start + shared..key_end], &self.content[key_end..end]));
+            .map(|(start, &(key_end, end))| ([&self.content[start + shared..key_end]], &self.content[key_end..end]));
         encode(&self.content[..shared], entries, self.content.len() + 12 * self.ends.len() + shared + 8)
     }
 }
@@ -169,24 +169,33 @@ impl Table {
     /// A table without a prefix, for memory. `size_max` is the size of a table with at least these entries, so that they are
     /// copied only once.
     pub(crate) fn of<'e>(entries: impl Iterator<Item = (&'e [u8], &'e [u8])>, size_max: usize) -> Self {
-        let mut table = encode(&[], entries, size_max);
+        let mut table = encode(&[], entries.map(|(key, value)| ([key], value)), size_max);
         table.shrink_to_fit();
         Self(table)
     }
 
-    /// The size of a table without a prefix that has these entries.
-    pub(crate) fn size_of<'e>(entries: impl Iterator<Item = (&'e [u8], &'e [u8])>) -> usize {
-        8 + entries.map(|(key, value)| 12 + key.len() + value.len()).sum::<usize>()
+    /// A table without a prefix, from keys in parts.
+    pub(crate) fn of_parts<'e, const N: usize>(entries: impl Iterator<Item = Parted<'e, N>> + Clone) -> Self {
+        let size = 8 + entries.clone().map(|(key, value)| 12 + size_of_parts(&key) + value.len()).sum::<usize>();
+        Self(encode(&[], entries, size))
     }
 }
 
+/// The parts of a key, and a value.
+type Parted<'e, const N: usize> = ([&'e [u8]; N], &'e [u8]);
+
+fn size_of_parts(parts: &[&[u8]]) -> usize {
+    parts.iter().map(|part| part.len()).sum()
+}
+
 /// Encodes a table in a buffer of this capacity. The keys of `entries` lack the prefix.
-fn encode<'e>(prefix: &[u8], entries: impl Iterator<Item = (&'e [u8], &'e [u8])>, capacity: usize) -> Vec<u8> {
+fn encode<'e, const N: usize>(prefix: &[u8], entries: impl Iterator<Item = Parted<'e, N>>, capacity: usize) -> Vec<u8> {
     let (mut table, mut offsets) = (Vec::with_capacity(capacity), Vec::with_capacity(entries.size_hint().0));
     put(&mut table, prefix);
     for (key, value) in entries {
         offsets.push(size(table.len()));
-        put(&mut table, key);
+        table.extend_from_slice(&size(size_of_parts(&key)));
+        key.iter().for_each(|part| table.extend_from_slice(part));
         put(&mut table, value);
     }
     table.extend_from_slice(offsets.as_flattened());
@@ -313,7 +322,8 @@ mod tests {
             prop_assert_eq!(Some(&first), entries.keys().next());
             let slices = entries.iter().map(|(key, value)| (&key[..], &value[..]));
             let in_memory = Table::of(slices.clone(), 0);
-            prop_assert_eq!(in_memory.size(), Table::size_of(slices));
+            let in_parts = Table::of_parts(slices.map(|(key, value)| (<[_; 2]>::from(key.split_at(key.len() / 2)), value)));
+            prop_assert_eq!(in_memory.as_bytes(), in_parts.as_bytes());
             for table in [Table::new(bytes), in_memory] {
                 let read: Vec<_> = (0..table.count()).map(|at| (table.key(at), table.value(at).to_vec())).collect();
                 prop_assert!(read.iter().map(|(key, value)| (key, value)).eq(&entries));

@@ -72,7 +72,7 @@ impl WriteSet {
     }
 
     /// Takes out the writes to `map`.
-    pub fn clear_map(&mut self, map: &MapName) -> Self {
+    pub fn take_map(&mut self, map: &MapName) -> Self {
         Self { maps: self.maps.remove_entry(map).into_iter().collect() }
     }
 

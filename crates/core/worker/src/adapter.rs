@@ -97,16 +97,20 @@ pub trait Adapter: Send {
     fn close(&mut self, _tx: &mut Tx<'_>, _block: &BlockEnv) {}
 
     /// Shortens what the ledger stores of a call that wrote, from protocol 5 on. The result leaves out `writes` that [`Adapter::expand`] can
-    /// restore. From `reply`, this may remove the claims, and what [`Frontend::finish`] knows anyway.
+    /// restore. With a result, this may also remove from `reply` the claims, and what [`Frontend::finish`] knows anyway.
+    ///
+    /// Validators compare notes, so they must be as repeatable as [`Adapter::execute`], in every later release. An adapter that already has
+    /// blocks may begin to abridge only with new settings, once all nodes can expand.
     ///
     /// The host sees the size of a block, so the size of a note must not confirm a guess of a secret.
     fn abridge(&self, _input: &[u8], _writes: &WriteSet, _reply: &mut Reply) -> Option<Abridged> {
         None
     }
 
-    /// Writes what [`Adapter::abridge`] has left out; `None` if `note` is malformed. Each node runs this, and so does each later release on
-    /// old blocks. The result may depend only on `call` and `note`, and must never change.
-    fn expand(&self, _tx: &mut Tx<'_>, _call: &AbridgedCall<'_>, _note: &[u8]) -> Option<()> {
+    /// Adds to an empty `tx` and to `reply` what [`Adapter::abridge`] has left out. `None` if `note` is malformed.
+    ///
+    /// Each node runs this, and so does each later release on old blocks. The result may depend only on the arguments, and must never change.
+    fn expand(&self, _tx: &mut Tx<'_>, _call: &AbridgedCall<'_>, _note: &[u8], _reply: &mut Reply) -> Option<()> {
         None
     }
 
@@ -115,7 +119,8 @@ pub trait Adapter: Send {
         None
     }
 
-    /// Like [`Adapter::expand`], for [`Adapter::abridge_closing`]. It may read what the calls of its block have written, and nothing older.
+    /// Like [`Adapter::expand`], for [`Adapter::abridge_closing`]. It may read what its block has added to append-only maps, and must take
+    /// time in proportion to that.
     fn expand_closing(&self, _tx: &mut Tx<'_>, _note: &[u8]) -> Option<()> {
         None
     }

@@ -6,16 +6,15 @@
 
 use std::collections::BTreeMap;
 
-use synod_kv::{EncodedWriteSet, MapName, State, Tx, WriteSet};
+use synod_kv::{EncodedWriteSet, State, Tx, WriteSet};
 use synod_types::limits::{BLOCK_BYTES_MAX, REQUEST_BODY_BYTES_MAX};
 use synod_types::{ActorId, Decode, Digest, Seqno};
 
-use crate::abridged::{abridge_call, abridge_closing, notes_of};
+use crate::abridged::{abridge_call, abridge_closing};
 use crate::failure::{AdapterFailed, guard};
+use crate::slot::{Slot, assert_own, is_own};
 use crate::usage::Usage;
-use crate::{
-    AbridgedCall, Adapter, AdapterKit, BlockEnv, Call, CallContext, Executed, Outcome, Reply, Speculation, Speculations,
-};
+use crate::{AbridgedCall, Adapter, BlockEnv, Call, CallContext, Executed, Outcome, Reply, Speculation, Speculations};
 
 /// The maximum size of a call's writes and reply together, in bytes: the largest value and its overhead.
 pub const CALL_BYTES_MAX: usize = 10 << 20;
@@ -51,26 +50,6 @@ pub const CALL_GAS_MAX: u64 = 2_500_000_000;
 
 /// The maximum overhead of a call in a block, in bytes: ids, lengths, its leaf.
 const CALL_BYTES_FRAME: usize = 512;
-
-/// An adapter of the worker.
-pub struct Slot {
-    pub name: &'static str,
-    pub adapter: Box<dyn Adapter>,
-    /// The map for its [notes](crate::abridged).
-    pub notes: Option<MapName>,
-    make: fn() -> Box<dyn Adapter>,
-}
-
-impl Slot {
-    pub fn new(kit: &AdapterKit) -> Self {
-        Self { name: kit.name, adapter: (kit.adapter)(), notes: notes_of(kit.name), make: kit.adapter }
-    }
-
-    /// Replaces an adapter that failed. All persistent data is in the maps.
-    pub fn renew(&mut self) {
-        self.adapter = (self.make)();
-    }
-}
 
 /// A block during its execution on the tip.
 pub struct Block<'w> {
@@ -170,7 +149,7 @@ impl<'w> Block<'w> {
         let speculation = self.packed.and_then(|all| all.0.get(self.done.len())).filter(|encoded| !encoded.is_empty());
         let mut is_completed = false;
         let context = CallContext { block: &self.env, seqno: self.next, actor: &call.actor, request_gas };
-        let (mut reply, writes) = guard(|| {
+        let (reply, writes) = guard(|| {
             let (adapter, mut tx) = (&mut *slot.adapter, begin());
             let completed = speculation.and_then(|encoded| {
                 let reply = complete((slot.name, adapter), &mut tx, &context, &call.input, encoded);
@@ -207,14 +186,14 @@ impl<'w> Block<'w> {
         };
         let (seqno, claims) = (self.next, reply.claims);
         let known = AbridgedCall { seqno, actor: call.actor.id, input: &call.input };
-        let abridged = guard(|| self.packed.and_then(|_| abridge_call(slot, self.tip, known, &writes, &mut reply)))?;
+        let abridged = guard(|| self.packed.and_then(|_| abridge_call(slot, known, &writes, &reply)))?;
         opened.pending = WriteSet::default();
         self.completed.extend(u32::try_from(self.done.len()).ok().filter(|_| is_completed));
         opened.last_writing = Some((self.done.len(), call.actor.id));
         *opened.written.entry(call.actor.id).or_default() += written;
         self.usage.apply(self.tip, &call.actor.id, &encoded, seqno);
         self.next = seqno.next();
-        let stored = abridged.as_ref().map_or(encoded, EncodedWriteSet::from);
+        let (stored, reply) = abridged.map_or((encoded, reply), |(writes, reply)| ((&writes).into(), reply));
         self.done.push(Done { writes: Some((seqno, stored)), claims, reply });
         Ok(())
     }
@@ -302,16 +281,6 @@ pub fn failed(calls: usize) -> impl Iterator<Item = Outcome> {
         let gas = if place == 0 { BLOCK_GAS_FULL } else { 0 };
         Outcome { write_set: None, claims: None, reply: Reply::json(500, ADAPTER_FAILED).with_gas(gas) }
     })
-}
-
-/// Asserts that an adapter wrote only to its own maps.
-pub fn assert_own(adapter: &str, writes: &WriteSet) {
-    assert!(is_own(adapter, writes), "adapter {adapter} wrote to a map that does not start with its name and a dot");
-}
-
-/// Whether all `writes` go to the maps of `adapter`.
-pub fn is_own(adapter: &str, writes: &WriteSet) -> bool {
-    writes.maps().all(|map| map.as_str().strip_prefix(adapter).is_some_and(|rest| rest.starts_with('.')))
 }
 
 const ADAPTER_FAILED: &str = r#"{"error":{"code":"AdapterFailed","message":"the adapter failed, and the request had no effect","hint":"report this to the adapter's developers; a retry will not help"}}"#;

@@ -9,6 +9,7 @@
 mod abridged;
 mod adapter;
 mod block;
+mod expansion;
 mod failure;
 mod message;
 mod migrated;
@@ -18,13 +19,13 @@ mod readers;
 mod redact;
 mod reexecutor;
 mod settings;
+mod slot;
 mod snapshot;
 mod speculation;
 mod usage;
 mod wire;
 mod worker;
 
-pub use abridged::ABRIDGED_PREFIX;
 pub use adapter::{
     Abridged, AbridgedCall, ActorFacts, ActorKind, Adapter, AdapterKit, BlockEnv, CallContext, ContentType, Due,
     Frontend, Method, Plan, Reply, Request, SetupError, Speculation, SpeculationContext, Then,
@@ -39,6 +40,7 @@ pub use reader::{Committed, Reader};
 pub use readers::{Group, Readers, may_read};
 pub use reexecutor::{Inconclusive, Reexecutor};
 pub use settings::{AdapterSettings, Configure, DecidedSettings, SettingsRefused};
+pub use slot::ABRIDGED_PREFIX;
 pub use snapshot::WorkerSnapshot;
 pub use speculation::SPECULATION_BYTES_MAX;
 pub use usage::{state_used, state_used_by};

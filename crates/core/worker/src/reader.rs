@@ -5,8 +5,8 @@ use std::sync::{Arc, PoisonError, RwLock};
 use synod_kv::State;
 use synod_types::{AdapterId, Seqno, Time};
 
-use crate::block::Slot;
 use crate::settings::{review, try_settings};
+use crate::slot::Slot;
 use crate::{AdapterKit, AdapterSettings, Due, Frontend, SettingsRefused, SetupError};
 
 /// An immutable snapshot of the committed state.

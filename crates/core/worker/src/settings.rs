@@ -9,8 +9,9 @@ use bytes::Bytes;
 use synod_kv::{EntryRefused, Lookup, Map, State, Tx, WriteSet};
 use synod_types::{AdapterId, Decode, DecodeError, Decoder, Encode, Encoder, Seqno, limits};
 
-use crate::block::{CALL_BYTES_MAX, Slot, assert_own};
+use crate::block::CALL_BYTES_MAX;
 use crate::failure::{AdapterFailed, guard};
+use crate::slot::{Slot, assert_own};
 use crate::{BlockEnv, Outcome, Reply, SetupError};
 
 /// New settings for an adapter, executed as a block with one transaction.

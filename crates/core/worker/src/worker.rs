@@ -3,15 +3,17 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use synod_kv::{DiskMaps, EncodedWriteSet, Layers, State, Tx, WriteSet};
+use synod_kv::{DiskMaps, Layers, State, Tx, WriteSet};
 use synod_types::{AdapterId, Seqno};
 
-use crate::block::{Block, Slot, failed};
+use crate::block::{Block, failed};
+use crate::expansion::Expansion;
 use crate::failure::{AdapterFailed, guard};
+use crate::slot::Slot;
 use crate::usage::{Payers, Usage};
 use crate::{
     AdapterKit, AdapterSettings, Apply, BlockEnv, Call, Committed, Configure, Execute, Executed, Outcome, Reader,
-    SetupError, Speculations, ToWorker, WorkerSnapshot, abridged, settings,
+    SetupError, Speculations, ToWorker, WorkerSnapshot, settings,
 };
 
 /// Holds the adapters and their maps.
@@ -195,10 +197,9 @@ impl Worker {
     fn apply(&mut self, Apply { first_seqno, write_sets }: &Apply) {
         self.assert_next(*first_seqno);
         assert!(!write_sets.is_empty(), "a block to apply holds a transaction");
-        let mut last = *first_seqno;
+        let (mut last, mut expansion) = (*first_seqno, Expansion::new(&self.slots));
         for (seqno, (actor, writes)) in (first_seqno.0..).map(Seqno).zip(write_sets.iter()) {
-            let expanded = abridged::expand(&self.slots, self.layers.tip(), (seqno, *actor), writes);
-            let expanded = expanded.as_ref().map(EncodedWriteSet::from);
+            let expanded = expansion.next(self.layers.tip(), (seqno, *actor), writes, None);
             // The counters are part of the writes, but a later leader needs the payers, too.
             self.layers.tip_mut().apply_for(self.payers.number(actor), expanded.as_ref().unwrap_or(writes), seqno);
             last = seqno;

@@ -95,6 +95,22 @@ fn on_a_confidential_instance_the_size_of_a_note_shows_no_amount() {
     assert_eq!(size(1), size(70_000));
 }
 
+/// An older block is in the memory of some nodes only, and each repetition would index a whole block again.
+#[test]
+fn a_closing_note_names_only_its_own_block_and_only_once() {
+    let (network, before, packed) = transfers("transparent", &TWO);
+    let own = note(&packed, 1, 2);
+    for (first, last) in [(None, b"\x08evm.main\x01\x01".to_vec()), (None, own.repeat(2)), (Some(Vec::new()), own)] {
+        let mut forged = packed.clone();
+        for (place, note) in first.into_iter().map(|note| (0, note)).chain([(1, last)]) {
+            let mut writes = stored(&packed, place);
+            writes.put(&NOTES, [2], note);
+            forged.outcomes[place].write_set = Some(writes.to_bytes().into());
+        }
+        assert!(follow(before.clone(), applied(&forged, |_| network.actor.id)).has(&NOTES, &[2]));
+    }
+}
+
 #[test]
 fn a_malformed_note_is_stored_as_it_is() {
     let (network, before, packed) = transfers("transparent", &TWO[..1]);

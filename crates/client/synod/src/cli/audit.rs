@@ -12,7 +12,7 @@ pub enum AuditCommand {
     ///
     /// Verifies the ledger first. Needs no running node. With --json, prints one object for each transaction: {"txid", "time",
     /// "epoch", "actor", "input", "reply", "writes": [{"map", "key", "value": null if removed}]}, bytes in hexadecimal digits; for
-    /// governance also "request". Exit status 1 if no epoch is granted.
+    /// governance also "request", and otherwise "write_set", the digest in the receipt. Exit status 1 if no epoch is granted.
     Decrypt(AuditDecryptArgs),
     /// Give an auditor your organisation's share of the keys of one epoch, without a vote or a running node.
     ///

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use synod_crypto::{NodeKey, SessionKeys, VerifyingKey};
+use synod_crypto::{NodeKey, SessionKeys, VerifyingKey, sha256};
 use synod_daemon::disclosure;
 use synod_daemon::file::{Access, write_new};
 use synod_daemon::node_dir::{NODE_CONFIG, read_certificate};
@@ -19,7 +19,7 @@ use synod_ledger::{CallRecord, RequestRecord, SealedBlock, open_admin, open_appl
 use synod_node::{GrantedKeys, KeyRecords, RecoveryRecord, open_grant};
 use synod_threshold::{PrivateKey, SealedSessionShares};
 use synod_types::{ActorId, Decode, Encode, Epoch, TxId};
-use synod_worker::{AdapterKit, Apply};
+use synod_worker::{AdapterKit, Apply, Reply};
 
 use super::audit::request_name;
 use super::ledger::{walk, walk_blocks};
@@ -259,9 +259,19 @@ fn transactions(block: &SealedBlock, keys: &GrantedKeys, kits: &[AdapterKit]) ->
     }
     let requests = content.into_iter().flat_map(|content| content.requests);
     let calls = requests.flat_map(|request| request.calls.into_iter().map(move |call| (request.actor.id, call)));
-    let calls: Vec<_> = calls.filter(|(_, call)| call.write_set.is_some()).collect();
+    let mut calls: Vec<_> = calls.filter(|(_, call)| call.write_set.is_some()).collect();
     let stored = calls.iter().filter_map(|(actor, call)| Some((*actor, call.write_set.as_ref()?)));
-    let writes = Apply::from_encoded(block.header.first_seqno, stored).hint(SAME_VERSION)?.expanded(kits);
+    let apply = Apply::from_encoded(block.header.first_seqno, stored).hint(SAME_VERSION)?;
+    let mut replies = Vec::new();
+    if apply.is_abridged() {
+        replies = calls
+            .iter()
+            .map(|(_, call)| Reply::from_bytes(&call.reply))
+            .collect::<Result<_, _>>()
+            .hint(SAME_VERSION)?;
+    }
+    let writes = apply.expanded(kits, &mut replies);
+    calls.iter_mut().zip(replies).for_each(|((_, call), reply)| call.reply = reply.to_bytes().into());
     let transaction = |(place, ((actor, call), writes))| Transaction {
         txid: txid(place),
         actor: Some(actor),
@@ -287,6 +297,7 @@ impl Transaction {
             "input": hex(&self.call.input),
             "reply": hex(&self.call.reply),
             "writes": writes.collect::<Vec<_>>(),
+            "write_set": self.call.write_set.as_deref().filter(|_| self.request.is_none()).map(|stored| sha256(&[stored]).to_hex()),
         })
     }
 

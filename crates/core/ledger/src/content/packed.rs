@@ -103,7 +103,7 @@ impl<'a> ParsedWriteSet<'a> {
                     Some(value) if value.len() >= FROM_INPUT_BYTES_MIN && input.ends_with(value) => {
                         put_number(out, FROM_INPUT);
                         put_number(out, value.len());
-                        // Only once, so that the size of a block still tells how much memory it takes.
+                        // Only once, so that values take at most twice their bytes in the block.
                         input = &[];
                     }
                     Some(value) => {

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use synod_kv::{Lookup, MapName, Tx, WriteSet};
+use synod_types::limits::{BLOCK_BYTES_MAX, KEY_BYTES_MAX};
 use synod_types::{Decode, Seqno};
 use synod_worker::{
     Abridged, AbridgedCall, Adapter, AdapterKit, Apply, Call, CallContext, Execute, Reply, SetupError, Speculations,
@@ -34,11 +35,16 @@ impl Adapter for Repeating {
         Some(Abridged { kept: WriteSet::default(), note: input.to_vec() })
     }
 
-    fn expand(&self, tx: &mut Tx<'_>, call: &AbridgedCall<'_>, note: &[u8]) -> Option<()> {
+    fn expand(&self, tx: &mut Tx<'_>, call: &AbridgedCall<'_>, note: &[u8], reply: &mut Reply) -> Option<()> {
         tx.put(&DATA, b"k", call.input.repeat(if note == b"lossy" { 99 } else { 100 }));
         assert_ne!(note, b"panic");
-        if note == b"foreign" {
-            tx.put(&MapName::from_static("b.data"), b"k", b"v");
+        match note {
+            b"foreign" => tx.put(&MapName::from_static("b.data"), b"k", b"v"),
+            // A map that keeps earlier values has shorter keys.
+            b"invalid" => tx.put(&MapName::from_static("a.data_"), [0; KEY_BYTES_MAX], b"v"),
+            b"large" => tx.put(&DATA, call.seqno.0.to_be_bytes(), vec![0; BLOCK_BYTES_MAX / 4]),
+            b"reply" => reply.status = 201,
+            _ => {}
         }
         (note != b"malformed").then_some(())
     }
@@ -50,7 +56,9 @@ fn worker() -> Worker {
 
 #[test]
 fn a_leader_keeps_the_writes_that_its_note_does_not_restore() {
-    for (input, is_abridged) in [("good", true), ("lossy", false), ("foreign", false), ("malformed", false)] {
+    for (input, is_abridged) in
+        [("good", true), ("lossy", false), ("foreign", false), ("malformed", false), ("reply", false)]
+    {
         let execute = Execute::one(env(1), vec![Call { adapter: A, actor: ACTOR, input: Bytes::from(input) }]);
         let (mut leader, mut follower) = (worker(), worker());
         let executed = leader.handle(ToWorker::ExecutePacked(execute, Speculations::default())).unwrap();
@@ -63,11 +71,21 @@ fn a_leader_keeps_the_writes_that_its_note_does_not_restore() {
 
 #[test]
 fn a_follower_stores_a_forged_note_as_it_is() {
-    for note in ["panic", "foreign", "malformed"] {
+    for note in ["panic", "foreign", "invalid", "malformed"] {
         let (mut writes, mut follower) = (WriteSet::default(), worker());
         [[0], [1]].into_iter().for_each(|key| writes.put(&NOTES, key, note.as_bytes()));
         follower.handle(ToWorker::Apply(Apply::one(Seqno(1), &writes)));
         let state = follower.layers().tip();
         assert!(state.has(&NOTES, &[1]) && state.maps().count() == 1, "{note}");
     }
+}
+
+#[test]
+fn notes_expand_to_little_more_than_a_block() {
+    let (mut writes, mut follower) = (WriteSet::default(), worker());
+    [[0], [1]].into_iter().for_each(|key| writes.put(&NOTES, key, b"large"));
+    let apply = Apply { first_seqno: Seqno(1), write_sets: vec![(ACTOR.id, (&writes).into()); 100].into() };
+    assert!(apply.is_abridged());
+    follower.handle(ToWorker::Apply(apply));
+    assert_eq!(follower.layers().tip().len(&DATA), 1 + 4);
 }

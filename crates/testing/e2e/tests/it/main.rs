@@ -16,6 +16,7 @@ mod documents;
 mod execution_apis;
 mod faults;
 mod forgetting;
+mod format_switch;
 mod gateway;
 mod governance;
 mod governance_load;

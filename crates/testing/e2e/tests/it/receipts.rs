@@ -98,7 +98,7 @@ fn entry(dir: &Path, root: &Value) -> Option<Value> {
 }
 
 /// Verifies with the Python package `ccf` that `message` was written at key 7.
-fn independent(file: &str, service: &str, message: &str) -> Finished {
+pub fn independent(file: &str, service: &str, message: &str) -> Finished {
     let python = synod_tools::python();
     let folder = python.ancestors().nth(3).expect("venv/bin/python lies in the tools' folder");
     let mut command = Command::new(python);

@@ -69,14 +69,14 @@ pub fn completed_with(
         let is_exempt = has("evm.groups.") || stored.bytes().len() > 100_000;
         assert!(is_exempt || !has("._transactions"), "a transaction is not abridged");
     }
-    let whole = executed.outcomes.iter().filter_map(|outcome| outcome.write_set.clone());
-    let expanded = apply.expanded(&[kit]).into_iter().map(|writes| writes.to_bytes());
-    assert!(expanded.eq(whole), "speculating or abridging changes the writes");
-    for (again, first) in again.outcomes.iter().zip(&executed.outcomes) {
-        let body = if again.reply.body.is_empty() { &first.reply.body } else { &again.reply.body };
-        let reply = Reply { body: body.clone(), claims: first.reply.claims, ..again.reply.clone() };
-        assert_eq!((again.claims, reply.to_bytes()), (first.claims, first.reply.to_bytes()));
-    }
+    let writing = |it: &Executed| Vec::from_iter(it.outcomes.iter().filter(|it| it.write_set.is_some()).cloned());
+    let (whole, short) = (writing(executed), writing(&again));
+    let mut replies: Vec<_> = short.iter().map(|outcome| outcome.reply.clone()).collect();
+    let expanded = apply.expanded(&[kit], &mut replies);
+    let restored = expanded.iter().zip(replies).zip(short);
+    let restored = restored.map(|((writes, reply), it)| (Some(writes.to_bytes().into()), it.claims, reply.to_bytes()));
+    let whole = whole.into_iter().map(|it| (it.write_set, it.claims, it.reply.to_bytes()));
+    assert!(restored.eq(whole), "speculating or abridging changes a result");
     completed
 }
 

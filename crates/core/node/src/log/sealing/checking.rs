@@ -185,6 +185,10 @@ impl Seals {
         if readable.apply.write_sets.len() != block.header.count as usize {
             return Err(CheckRefused::WithoutContent);
         }
+        // Nodes of earlier releases would store the notes.
+        if !readable.content.is_packed && readable.apply.is_abridged() {
+            return Err(CheckRefused::FormatNotDecided);
+        }
         let position = position.with_content(&readable.content);
         let position = Position { content: Some(Arc::new(readable)), ..position };
         Ok(match governance {

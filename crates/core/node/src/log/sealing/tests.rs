@@ -53,3 +53,11 @@ fn checking_rejects_blocks_that_cannot_be_decrypted_or_decoded() {
     let (checker, parent, record) = block_under(session_keys(1), b"no write set".to_vec());
     assert!(matches!(checker.check(&record, &parent), Err(CheckRefused::WriteSet(_))));
 }
+
+#[test]
+fn only_packed_blocks_have_abridged_writes() {
+    let mut writes = synod_kv::WriteSet::default();
+    writes.put(&synod_kv::MapName::from_static("worker.abridged.evm"), [1], b"note");
+    let (checker, parent, record) = block_under(session_keys(1), writes.to_bytes());
+    assert!(matches!(checker.check(&record, &parent), Err(CheckRefused::FormatNotDecided)));
+}

@@ -1,0 +1,39 @@
+//! The adapters of a worker, and the maps that belong to each.
+
+use synod_kv::{MapName, WriteSet};
+
+use crate::{Adapter, AdapterKit};
+
+/// The names of the maps with notes begin with this, and end with the name of an adapter.
+pub const ABRIDGED_PREFIX: &str = "worker.abridged.";
+
+/// An adapter of the worker.
+pub struct Slot {
+    pub name: &'static str,
+    pub adapter: Box<dyn Adapter>,
+    /// The map for its [notes](crate::abridged); `None` if its name is too long.
+    pub notes: Option<MapName>,
+    make: fn() -> Box<dyn Adapter>,
+}
+
+impl Slot {
+    pub fn new(kit: &AdapterKit) -> Self {
+        let notes = MapName::new(&[ABRIDGED_PREFIX, kit.name].concat()).ok();
+        Self { name: kit.name, adapter: (kit.adapter)(), notes, make: kit.adapter }
+    }
+
+    /// Replaces an adapter that failed. All persistent data is in the maps.
+    pub fn renew(&mut self) {
+        self.adapter = (self.make)();
+    }
+}
+
+/// Asserts that an adapter wrote only to its own maps.
+pub fn assert_own(adapter: &str, writes: &WriteSet) {
+    assert!(is_own(adapter, writes), "adapter {adapter} wrote to a map that does not start with its name and a dot");
+}
+
+/// Whether all `writes` go to the maps of `adapter`.
+pub fn is_own(adapter: &str, writes: &WriteSet) -> bool {
+    writes.maps().all(|map| map.as_str().strip_prefix(adapter).is_some_and(|rest| rest.starts_with('.')))
+}

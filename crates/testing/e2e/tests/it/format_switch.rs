@@ -1,0 +1,96 @@
+//! A network raises its protocol under load, and so changes the format of its blocks.
+
+use std::fs;
+use std::os::unix::fs::symlink;
+use std::thread;
+
+use serde_json::{Value, json};
+use synod_e2e::{Load, Options, RunningNode, Sandbox, decide, free_ports, shell, wait_until};
+
+use crate::receipts::independent;
+use crate::snapshots::{all_clients, compare_history};
+
+#[test]
+fn receipts_audits_replay_backup_and_recovery_span_the_switch() {
+    // Only its constitution and its members are needed.
+    let template = Sandbox::with_arguments(&["--validators", "1"]);
+    let constitution = template.synod(&["constitution", "show"]).succeeded().stdout;
+    let template = template.stop();
+    let folder = template.dir.parent().unwrap();
+    let lines = constitution.lines().filter(|line| !line.starts_with("public_key") && !line.starts_with("claims"));
+    let lines: Vec<_> = lines.map(|line| if line.starts_with("protocol =") { "protocol = 4" } else { line }).collect();
+    fs::write(folder.join("old.toml"), lines.join("\n")).unwrap();
+    let (file, identity) = (folder.join("old.toml"), template.dir.join("members/member-1"));
+    let arguments = vec!["--constitution".into(), file.into(), "--identity".into(), identity.into()];
+    let sandbox = Sandbox::with(Options { dir: Some(folder.join("switching")), arguments });
+    symlink(template.dir.join("members"), sandbox.dir.join("members")).unwrap();
+
+    let size = || fs::metadata(sandbox.nodes[0].dir.join("ledger/ledger_00000000000000000001.chunk")).unwrap().len();
+    let transfers = || {
+        let before = size();
+        sandbox.synod(&["bench", "erc20", "--transactions", "1000", "--batch", "100"]).succeeded();
+        size() - before
+    };
+    let (unpacked, before) = (transfers(), sandbox.put(7, "before"));
+    let proposal = folder.join("raise.toml");
+    fs::write(&proposal, "[[action]]\naction = 'set_protocol'\nnumber = 5").unwrap();
+    let run = |line: &str| shell(line, folder, &[]).succeeded();
+    let load = Load::start(&sandbox, 2);
+    thread::scope(|scope| {
+        scope.spawn(|| sandbox.shell("synod bench transfer --rate 200 --duration 2").succeeded());
+        wait_until("writes are acknowledged", || (load.count() >= 50).then_some(()));
+        decide(&sandbox.dir, &proposal);
+    });
+    load.stop();
+    let (packed, after) = (transfers(), sandbox.put(7, "after"));
+    assert!(2 * packed < unpacked, "{packed} of {unpacked} bytes");
+    compare_history(all_clients(&sandbox));
+    assert_eq!(sandbox.synod(&["node", "proofs", "--json"]).json(), json!({"proofs": []}));
+
+    let path = |name: &str| folder.join(name).display().to_string();
+    for (txid, message) in [(&before, "before"), (&after, "after")] {
+        sandbox.synod(&["receipt", "get", txid, "--out", &path(message)]).succeeded();
+        independent(&path(message), &path("switching/service.crt"), message).succeeded();
+    }
+    run("synod identity new --name Eve --out eve");
+    fs::write(
+        &proposal,
+        "[[action]]\naction = 'grant_auditor'\nname = 'Eve'\ncertificate_file = 'eve.crt'\npart = 'both'",
+    )
+    .unwrap();
+    decide(&sandbox.dir, &proposal);
+    sandbox.synod(&["backup", &path("copy")]).succeeded();
+    let head = json!({"jsonrpc": "2.0", "id": 1, "method": "eth_getLogs", "params": [{"fromBlock": "earliest"}]});
+    let logs = sandbox.client(0).post("/app/evm/main", head.to_string()).unwrap().json();
+    assert!(logs["result"].as_array().unwrap().len() >= 2_000);
+    let identity = sandbox.identity.clone();
+    let _stopped = sandbox.stop();
+
+    run("synod ledger verify copy && synod ledger audit copy --key switching/auditor/admin.key");
+    let replayed = run("synod ledger replay --json copy --key eve.key").json();
+    assert_eq!(replayed["confirmed"], replayed["transactions"]);
+    let decrypted = run("synod audit decrypt --json copy --key eve.key").stdout;
+    let transactions = decrypted.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
+    let has_receipt = |it: &Value| it["writes"].as_array().unwrap().iter().any(|it| it["map"] == "evm.main._receipts");
+    assert!(transactions.filter(has_receipt).count() > 2_000 && !decrypted.contains("worker.abridged"));
+
+    let [client, peer] = free_ports().map(|port| format!("127.0.0.1:{port}"));
+    run(&format!(
+        "set -e; members=switching/members
+        synod node vouch --dir rescue --issuer $members/member-1
+        synod node init --dir rescue --name rescue --owner $members/member-1.crt --address {client} --client-address {client} \
+            --peer-address {peer} >rescue.toml
+        synod recover plan --ledger copy --node rescue.toml --out plan.json
+        for n in 1 2; do
+            synod recover approve plan.json --ledger copy --identity $members/member-$n \
+                --share-key $members/member-$n.share --out $n.json
+        done
+        synod recover finish plan.json --ledger copy --dir rescue 1.json 2.json"
+    ));
+    let _rescue = RunningNode::start(&folder.join("rescue"));
+    wait_until("the recovered node has the same logs", || {
+        let answer =
+            synod_e2e::Client::connect(&client, &identity).ok()?.post("/app/evm/main", head.to_string()).ok()?;
+        (answer.status == 200 && answer.json() == logs).then_some(())
+    });
+}
