@@ -26,5 +26,5 @@ pub use members::{decide, free_ports, join_node, join_node_like};
 pub use node::{RunningNode, copy_files};
 pub use reach::try_to_reach;
 pub use sandbox::{Node, Options, Sandbox, Stopped, reserve_machine};
-pub use status::{NodeStatus, leader, status, wait_until, wait_within};
+pub use status::{NodeStatus, leader, status, wait_until, wait_within, write_until};
 pub use volume::Volume;

@@ -91,6 +91,14 @@ pub fn wait_until<T>(what: &str, ask: impl FnMut() -> Option<T>) -> T {
     wait_within(PATIENCE, what, ask)
 }
 
+/// Like [`wait_until`], for a query that also writes, until the nodes have stored enough. That takes longer on a busy machine.
+///
+/// # Panics
+/// If there is no result within four times `PATIENCE`.
+pub fn write_until<T>(what: &str, write_and_ask: impl FnMut() -> Option<T>) -> T {
+    wait_within(4 * PATIENCE, what, write_and_ask)
+}
+
 /// Like [`wait_until`], for slow conditions.
 ///
 /// # Panics

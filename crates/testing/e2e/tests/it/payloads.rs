@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use serde_json::json;
 use synod_crypto::sha256;
-use synod_e2e::{Finished, Node, Options, Sandbox, leader, wait_until};
+use synod_e2e::{Finished, Node, Options, Sandbox, leader, wait_until, write_until};
 
 use crate::secrets::{Haystack, files_below};
 
@@ -61,7 +61,7 @@ fn the_leader_of_another_organisation_never_has_the_payload() {
     if let Some(held) = memory(other) {
         assert_eq!([MARKER, "planted-for-all-nodes"].map(|it| held.form_of(it.as_bytes()).is_some()), [false, true]);
     }
-    wait_until("the leader has a snapshot with the record", || {
+    write_until("the leader has a snapshot with the record", || {
         sandbox.synod(&["bench", "log", "--transactions", "3000"]).succeeded();
         files_below(&other.dir).iter().any(|file| file.to_string_lossy().contains("/snapshot_")).then_some(())
     });

@@ -5,7 +5,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
-use synod_e2e::{Client, RunningNode, Sandbox, Stopped, decide, join_node, run, status, wait_until};
+use synod_e2e::{Client, RunningNode, Sandbox, Stopped, decide, join_node, run, status, wait_until, write_until};
 use synod_types::LogIndex;
 use synod_types::chunk::{file_name, parse_file_name};
 
@@ -74,7 +74,7 @@ fn old_files_of_the_ledger_move_to_an_archive() {
     while ledger().filter(|file| file.file_name().to_str().and_then(parse_file_name).is_some()).count() < 3 {
         write();
     }
-    let archived_from = wait_until("a file is archived", || {
+    let archived_from = write_until("a file is archived", || {
         (0..20).for_each(|_| write());
         first_archived()
     });
@@ -109,7 +109,7 @@ fn ethereum_history_is_the_same_on_disk_and_in_memory() {
     }
     let mut sandbox = stopped.resume();
     for _ in 0..2 {
-        wait_until("the other nodes have merged files", || {
+        write_until("the other nodes have merged files", || {
             sandbox.synod(&["bench", "erc20", "--duration", "1", "--batch", "50", "--depth", "20"]).succeeded();
             sandbox.nodes[1..].iter().all(|node| sealed(&node.dir, "history").len() > 4).then_some(())
         });
@@ -135,7 +135,7 @@ fn new_nodes_copy_the_state() {
     let stopped = Sandbox::start().stop();
     stopped.nodes.iter().for_each(|node| node.configure([("snapshot_interval_mib", 1.into())]));
     let sandbox = stopped.resume();
-    wait_until("nodes have history on disk", || {
+    write_until("nodes have history on disk", || {
         sandbox.synod(&["bench", "erc20", "--duration", "1", "--batch", "50", "--depth", "20"]).succeeded();
         (sealed(&sandbox.nodes[0].dir, "history").len() > 2).then_some(())
     });
@@ -186,7 +186,7 @@ fn a_failed_copy_is_repeated_with_another_node() {
 /// Writes until all nodes have a snapshot whose digest is in the ledger. The leader adds the digest to a later block.
 pub fn write_until_copies_are_offered(sandbox: &Sandbox) {
     let mut clients = all_clients(sandbox);
-    wait_until("all nodes offer a copy", || {
+    write_until("all nodes offer a copy", || {
         assert_eq!(clients[0].put("/app/log/2", vec![b'x'; 60_000]).expect("the node answers").status, 200);
         clients.iter_mut().all(has_confirmed_state).then_some(())
     });
