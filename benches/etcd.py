@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Prints the writes a second of three etcd nodes, by the number of writes in flight: etcd.py [SECONDS]
 
-Clients and peers use TLS, and each write is synced. The client is h2load, which sends gRPC requests with far less CPU time than etcd's own.
+Clients and peers use TLS, and each write is synced. The client is h2load, which takes little of the cores.
 Needs Debian's etcd-server, etcd-client and nghttp2-client.
 """
 
