@@ -46,7 +46,7 @@ pub(crate) enum SignedRefused {
 }
 
 /// The largest transaction, in bytes: the largest init code that a network may allow, and as much again. A
-/// block holds it twice, as the call and as what the call writes.
+/// block may hold it twice, as the call and as what the call writes.
 pub(crate) const TRANSACTION_BYTES_MAX: usize = 2 << 20;
 
 /// Which signatures are accepted.
