@@ -21,6 +21,7 @@ WORKLOADS = {
     "mainnet": ["replay", *MAINNET, "--batch", "100"],
     # These fill their blocks, or take longer.
     "batches": "erc20 --transactions 30000 --batch 100 --depth 20".split(),
+    "confidential": "erc20 --transactions 30000 --batch 100 --depth 20".split(),
     "large": "log --size 65536 --keys 100 --depth 50 --transactions 1000".split(),
     "mainnet-long": ["replay", *MAINNET * 11, "--batch", "100"],
 }
