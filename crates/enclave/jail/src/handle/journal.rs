@@ -171,23 +171,23 @@ impl Journal {
         outcome: &Outcome,
     ) -> Result<Option<EncodedWriteSet>, WorkerMisbehaved> {
         let Outcome { write_set, claims, reply } = outcome;
-        let is_consistent = match write_set {
-            // An abridged reply has no claims.
-            Some(_) => reply.writes && (reply.claims.is_none() || reply.claims == *claims),
-            None => claims.is_none(),
+        let has_same_claims = *claims == reply.claims.filter(|_| write_set.is_some());
+        let Some(bytes) = write_set else {
+            return if has_same_claims { Ok(None) } else { Err(WorkerMisbehaved::Inconsistent) };
         };
-        if !is_consistent {
-            return Err(WorkerMisbehaved::Inconsistent);
-        }
-        let Some(bytes) = write_set else { return Ok(None) };
         let adapter = &self.adapters[usize::from(adapter.0)];
-        let mut is_foreign = false;
+        let (mut is_foreign, mut is_abridged) = (false, false);
         let writes = EncodedWriteSet::inspecting_maps(bytes.clone(), |map| {
-            is_foreign |= map != own_map
-                && map.strip_prefix(ABRIDGED_PREFIX) != Some(adapter)
-                && map.strip_prefix(adapter.as_str()).is_none_or(|rest| !rest.starts_with('.'));
+            let is_notes = map.strip_prefix(ABRIDGED_PREFIX) == Some(adapter);
+            let is_adapters = map.strip_prefix(adapter.as_str()).is_some_and(|rest| rest.starts_with('.'));
+            is_abridged |= is_notes;
+            is_foreign |= !(is_notes || is_adapters || map == own_map);
         });
-        if is_foreign {
+        // Only an abridged reply may lack its claims.
+        let has_claims = has_same_claims || is_abridged && reply.claims.is_none();
+        if !(reply.writes && has_claims) {
+            Err(WorkerMisbehaved::Inconsistent)
+        } else if is_foreign {
             Err(WorkerMisbehaved::ForeignMap)
         } else {
             writes.map(Some).map_err(|_| WorkerMisbehaved::MalformedWrites)

@@ -89,6 +89,7 @@ fn results_that_no_correct_worker_returns_are_refused() {
             Some(Inconsistent),
         ),
         (execute(2, &[1]), vec![Outcome { claims: Some(Digest::default()), ..writes("worker.abridged.log") }], None),
+        (execute(2, &[1]), vec![Outcome { claims: Some(Digest::default()), ..good() }], Some(Inconsistent)),
         (execute(2, &[1]), vec![writes("worker.abridged.evm")], Some(ForeignMap)),
         (execute(2, &[1]), vec![Outcome { reply: Reply::text(400, ""), ..good() }], Some(Inconsistent)),
         (execute(2, &[1]), vec![huge()], Some(TooLarge)),
