@@ -45,6 +45,8 @@ join() {
     trap "kill $!" EXIT
     until grep -q '^ *4 .*follower' <(synod node status --nodes "$dir/four.json" 2>/dev/null); do sleep 0.5; done
     echo "the fourth node follows after $SECONDS s"
+    until grep -q 'the ledger is complete' "$dir/node-4.log"; do sleep 0.5; done
+    echo "it has the whole ledger after $SECONDS s"
     wait $load
 }
 

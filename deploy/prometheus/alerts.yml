@@ -134,6 +134,14 @@ groups:
           summary: "The node {{ $labels.instance }} cannot read some of its history."
           description: "Check its disk and its log. Then restart it while all other nodes run. If it has removed a damaged file, it writes its history again."
 
+      - alert: SynodLedgerIncomplete
+        expr: synod_ledger_missing_records > 0 and changes(synod_ledger_missing_records[15m]) == 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The new node {{ $labels.instance }} gets no older records."
+          description: "Its log names the cause. It needs disk space, and a running peer with the whole ledger."
+
       - alert: SynodDiskLow
         expr: synod_disk_low == 1
         for: 1m

@@ -179,6 +179,19 @@ tests:
         exp_samples:
           - { labels: '{alertname="SynodHistoryDamaged"}', value: 1 }
 
+  - name: a new node gets no older records
+    interval: 1m
+    input_series:
+      - { series: 'synod_role{job="synod", instance="a", role="leader"}', values: '1x40' }
+      - { series: 'synod_ledger_missing_records{job="synod", instance="a"}', values: '0x40' }
+      - { series: 'synod_ledger_missing_records{job="synod", instance="b"}', values: '900x40' }
+      - { series: 'synod_ledger_missing_records{job="synod", instance="c"}', values: '900-10x40' }
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - { labels: '{alertname="SynodLedgerIncomplete", instance="b"}', value: 1 }
+
   - name: clocks differ
     interval: 1m
     input_series:

@@ -44,6 +44,9 @@ pub struct NodeStatus {
     /// Its links to the nodes to which it is connected.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub links: Vec<NodeLink>,
+    /// The older records that the node has still to fetch, after it has joined from a snapshot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub missing_records: Option<u64>,
 }
 
 /// What a node has measured on its link to another node.

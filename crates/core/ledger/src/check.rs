@@ -1,5 +1,7 @@
 //! Validates blocks: followers before they acknowledge, and the verifier for every block in a file.
 
+use std::sync::Arc;
+
 use synod_crypto::sha256;
 use synod_types::{ConfigurationChange, Decode, DecodeError, Epoch, LogIndex, NodeId, Seqno, Time, View, limits};
 
@@ -25,6 +27,29 @@ pub fn check(block: &SealedBlock, tip: &Tip) -> Result<Tip, BlockRefused> {
         return Err(BlockRefused::ShapeNotAllowed { kind: block.header.kind });
     }
     Ok(tip.after(block, public.as_ref()))
+}
+
+/// Like [`check`] for a later block. Only application blocks and the engine's entries may lie between: they change no signers.
+pub(crate) fn check_later(block: &SealedBlock, tip: &Tip) -> Result<Tip, BlockRefused> {
+    let header = &block.header;
+    if header.index <= tip.index {
+        return Err(BlockRefused::IndexOutOfOrder { expected: tip.index.next(), found: header.index });
+    }
+    if header.first_seqno <= tip.seqno {
+        return Err(BlockRefused::SeqnoOutOfOrder { expected: tip.seqno.next(), found: header.first_seqno });
+    }
+    let mut parent = Tip {
+        index: LogIndex(header.index.0 - 1),
+        entry_view: header.view.max(tip.entry_view),
+        chain: header.chain,
+        seqno: Seqno(header.first_seqno.0 - 1),
+        root: header.parent_root,
+        ..tip.clone()
+    };
+    if parent.seqno > tip.seqno {
+        (parent.tx_view, parent.signers) = (tip.open_view, Arc::new(tip.signers.without_retiring()));
+    }
+    check(block, &parent)
 }
 
 /// Like [`check`] for an application block, whose tip follows from its header. The caller must still pass the block to

@@ -18,7 +18,7 @@ use synod_types::{
 };
 
 use crate::block::SealedBlock;
-use crate::check::{BlockRefused, check, check_position};
+use crate::check::{BlockRefused, check, check_later, check_position};
 use crate::deferred::DeferredChecks;
 use crate::genesis::{GenesisPublic, check_genesis};
 use crate::header::BlockKind;
@@ -244,6 +244,17 @@ impl Verifier {
             // The cause may be a changed header in an earlier block.
             Err(failure) => deferred.run().and(Err(failure)),
         }
+    }
+
+    /// Continues with a later block, and returns it with the new tip. The caller leaves out only application blocks and the engine's entries,
+    /// which stay unverified.
+    ///
+    /// # Errors
+    /// If the block is not later, or the signers so far have not signed it.
+    pub fn skip_to(&mut self, record: &LogRecord) -> Result<(SealedBlock, &Tip), FailureReason> {
+        let (state, block) = (self.state.as_mut().ok_or(FailureReason::NoGenesis)?, block_of(record)?);
+        state.add_block(&block, check_later(&block, &state.tip).map_err(FailureReason::Refused)?);
+        Ok((block, &state.tip))
     }
 
     fn scan(

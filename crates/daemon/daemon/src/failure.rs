@@ -27,6 +27,11 @@ impl Failure {
         Self { exit, ..self }
     }
 
+    /// The error.
+    pub(crate) fn error(&self) -> &(dyn Error + 'static) {
+        &*self.error
+    }
+
     /// The error and its causes, without the hint.
     pub(crate) fn message(&self) -> String {
         self.messages().join(": ")

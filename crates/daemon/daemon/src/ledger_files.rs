@@ -26,10 +26,16 @@ pub fn ledger_dir(dir: &Path) -> PathBuf {
 /// The chunk files of `dir`, or of the ledger in it, in order, with their sizes.
 ///
 /// # Errors
-/// If there are none, or the directory is unreadable.
+/// If there are none, some are not fetched yet, or the directory is unreadable.
 pub fn files(dir: &Path) -> Result<Vec<(PathBuf, u64)>, Failure> {
     let hint = "use a node's directory or its ledger directory";
     let dir = ledger_dir(dir);
+    if synod_host::has_gap(&dir) {
+        return Err(Failure::new(
+            format!("{} lacks older records, which its node fetches after it has joined", dir.display()),
+            "let the node run until synod node status no longer reports missing records, or use the ledger of another node",
+        ));
+    }
     let entries = fs::read_dir(&dir).map_err(cannot_read(&dir, hint))?;
     let mut files = Vec::new();
     for entry in entries {

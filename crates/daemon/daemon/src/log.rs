@@ -28,6 +28,8 @@ pub const NEXT_KEY: &str = "synod::command::renew";
 pub const PROVISION: &str = "synod::provision";
 /// The requests for the network's keys.
 pub const KEY_REQUESTS: &str = "synod::provision::requests";
+/// The records that a node fetches after it has joined from a snapshot.
+pub const OLDER_RECORDS: &str = "synod::provision::older_records";
 /// The approvals of a recovery.
 pub const APPROVALS: &str = "synod::provision::approvals";
 /// The checks of the processor's endorsements.

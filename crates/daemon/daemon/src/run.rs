@@ -20,7 +20,7 @@ use tokio::time::sleep;
 use crate::admission::{create_keys_at_start, replace_unreadable_key};
 use crate::failure::{DISK_FAILED, Failure, Hint, REFUSED, cannot_read, unwritable};
 use crate::node_dir::{DISK, NEXT_SLOT_KEY_FILE, NodeDir, OPERATOR_KEY};
-use crate::provision::{self, NEXT_KEY, SlotKey};
+use crate::provision::{self, Fetcher, NEXT_KEY, SlotKey, is_caused_by_gap};
 use crate::setup::{Orders, Routes};
 use crate::{log, platform, vm};
 
@@ -78,8 +78,12 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit]) -> Result<(), Failure> {
     let slot = SlotKey::read_current(dir, &platform)?;
     let routes = is_unattended.then(|| Routes::new(dir, slot.key.verifying_key().actor_id(), &host, order_port));
     let Supervision { starting, is_asked_to_stop } = Supervision::start(options, &host, slot, routes.transpose()?)?;
-    let Some(keys) = orders.unlock(&mut host, until_true(is_asked_to_stop.clone()))? else {
-        return Ok(());
+    let fetch_first = |host: &Host| fetch_and_start_again(Fetcher::of(dir, &platform, host), &is_asked_to_stop);
+    let keys = match orders.unlock(&mut host, until_true(is_asked_to_stop.clone())) {
+        Ok(Some(keys)) => keys,
+        Ok(None) => return Ok(()),
+        Err(failure) if is_caused_by_gap(failure.error()) => return fetch_first(&host),
+        Err(failure) => return Err(failure),
     };
     // The addresses of other nodes may have been added.
     let config = load()?;
@@ -91,7 +95,7 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit]) -> Result<(), Failure> {
     let vote = host.vote().hint("check the disk of the ledger's directory")?;
     let to_host = host.port();
     let setup = Setup {
-        platform,
+        platform: Arc::clone(&platform),
         slot_certificate: String::from_utf8_lossy(&read(dir, "slot.crt")?).into_owned(),
         slot_key: read(dir, "slot.key")?,
         keys,
@@ -123,6 +127,7 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit]) -> Result<(), Failure> {
         Err(error) if error.restart() == Restart::Refused => {
             return Err(host_failure(&host.refuse(error.to_string())));
         }
+        Err(error) if is_caused_by_gap(&error) => return fetch_first(&host),
         Err(EnclaveError::KeySealed { name, source }) => return Err(platform::refused(name, &source)),
         Err(error @ EnclaveError::Worker(_)) => {
             return Err(Failure::new(
@@ -137,6 +142,13 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit]) -> Result<(), Failure> {
         Err(error) if dir.join(NEXT_SLOT_KEY_FILE.0).exists() => return Err(Failure::new(error, NEXT_KEY)),
         Err(error) => return Err(Failure::new(error, COMPARE)),
     };
+    if let Some(fetcher) = Fetcher::of(dir, &platform, &host) {
+        let port = enclave.port();
+        port.report_missing_records(fetcher.size());
+        // It ends with the process.
+        let fetch = move || fetcher.run(|missing| port.report_missing_records(missing), std::future::pending());
+        thread::Builder::new().name("older records".into()).spawn(fetch).hint(THREADS)?;
+    }
     drop(starting);
     let _pid = PidFile::write(dir)?;
     tracing::info!(target: log::RUN, node = %enclave.id(), pid = std::process::id(), %clients, %peers, "the node is running");
@@ -161,6 +173,16 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit]) -> Result<(), Failure> {
     Err(Failure::new(format!("the node stopped: {reason}"), hint))
 }
 
+/// For a node whose ledger has a gap, and that has no usable snapshot after it.
+fn fetch_and_start_again(fetcher: Option<Fetcher>, is_asked_to_stop: &watch::Receiver<bool>) -> Result<(), Failure> {
+    tracing::info!(target: log::RUN, "the node has no usable snapshot, so it needs the whole ledger before it starts");
+    // Without one, the gap is that of an unchecked copy, which the next start removes.
+    fetcher.map_or(Ok(()), |fetcher| fetcher.run(drop, until_true(is_asked_to_stop.clone()))).hint(THREADS)?;
+    if *is_asked_to_stop.borrow() { Ok(()) } else { Err(start_again()) }
+}
+
+const THREADS: &str = "raise the process's limits on open files and threads";
+
 /// Replaces this process with a new start of the same program, which keeps its ID and its supervisor. Returns only if that fails.
 fn start_again() -> Failure {
     // After an upgrade, the file is another version, which cannot read the node's key.
@@ -178,14 +200,13 @@ struct Supervision {
 
 impl Supervision {
     fn start(options: &RunOptions, host: &Host, slot: SlotKey, routes: Option<Arc<Routes>>) -> Result<Self, Failure> {
-        let hint = "raise the process's limits on open files and threads";
         // If the certificate does not fit, a later step reports that.
         let node = StartingNode::new(&slot.certificate, &slot.key).ok();
-        let runtime = Builder::new_current_thread().enable_all().build().hint(hint)?;
+        let runtime = Builder::new_current_thread().enable_all().build().hint(THREADS)?;
         let (starting, started) = oneshot::channel();
         if let Some(node) = node {
             let _context = runtime.enter();
-            let acceptor = host.acceptor(Listener::Client).hint(hint)?;
+            let acceptor = host.acceptor(Listener::Client).hint(THREADS)?;
             runtime.spawn(async move {
                 tokio::select! {
                     biased;
@@ -199,7 +220,7 @@ impl Supervision {
             runtime.block_on(stop(supervised));
             ask.send_replace(true);
         };
-        thread::Builder::new().name("supervision".into()).spawn(listen).hint(hint)?;
+        thread::Builder::new().name("supervision".into()).spawn(listen).hint(THREADS)?;
         Ok(Self { starting, is_asked_to_stop })
     }
 }
@@ -274,7 +295,7 @@ fn host_hint(error: &HostError) -> &'static str {
         },
         HostError::ConfigUnreadable { .. } => "set --dir to a node's directory, as created by synod sandbox",
         HostError::ConfigNotValid { .. } => "correct that line",
-        HostError::SetupFailed { .. } => "raise the process's limits on open files and threads",
+        HostError::SetupFailed { .. } => THREADS,
         HostError::SlotRefused { .. } => {
             "keep the directory; if you have its latest ledger with the file `vote`, restore that and remove the file \
              `refused`; otherwise, also if you have only a backup, add a new node and remove this one"

@@ -28,7 +28,9 @@ pub async fn response(service: &Service, query: Query, answer: QueryAnswer) -> R
         QueryAnswer::TransactionAt(txid) => transaction(Some(txid), TxStatus::Committed),
         QueryAnswer::Receipt(receipt) => Response { reply: Reply::new(200, ContentType::Binary, receipt), txid },
         QueryAnswer::Archived(upto) => {
-            let message = format!("transactions up to {upto} are archived, and this node cannot read the archive");
+            let message = format!(
+                "transactions up to {upto} are in an archive that this node cannot read, or it has not fetched them yet"
+            );
             let hint = "retry at another node, or ask the operator for the archive";
             Response { reply: Failure::new(410, "Archived", message, hint).reply(), txid: None }
         }
@@ -81,6 +83,9 @@ async fn status_reply(service: &Service, status: &Status) -> Reply {
     // The following fields appear only if an operator or member has to act.
     if let Some(pause) = status.pause {
         shown["pause"] = serde_json::json!(pause);
+    }
+    if let missing @ 1.. = service.telemetry.metrics.records_missing.get() {
+        shown["missing_records"] = missing.into();
     }
     let refused = |(adapter, refused): (AdapterId, SettingsRefused)| {
         let decided = service.committed.governance.txid_of(refused.decided_at).map(|txid| txid.to_string());

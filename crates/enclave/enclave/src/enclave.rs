@@ -143,6 +143,11 @@ pub struct EnclavePort {
 redacted_debug! { EnclavePort {} }
 
 impl EnclavePort {
+    /// Tells operators how many older records the node has still to fetch.
+    pub fn report_missing_records(&self, count: u64) {
+        self.sessions.service.telemetry.metrics.records_missing.set(count);
+    }
+
     /// Routes a message to the manager or to the sessions.
     pub fn send(&self, message: ToEnclave) {
         match message {
@@ -306,7 +311,7 @@ fn resume(
     clock: &Clock,
     copied: &mut Option<LogIndex>,
 ) -> Result<Resumed, EnclaveError> {
-    let StoredLedger { records, snapshots } = setup.ledger.clone();
+    let StoredLedger { records, snapshots, .. } = setup.ledger.clone();
     let genesis =
         records(LogIndex(1)).next().ok_or(EnclaveError::NoGenesis)?.map_err(EnclaveError::LedgerUnreadable)?;
     let (public, tip) = genesis.clone().check(|record| read_genesis(&record).ok_or(EnclaveError::NoGenesis))?;
@@ -333,7 +338,7 @@ fn resume(
         session: EpochKeys::new(setup.keys.session.iter().take(1).cloned().collect(), manager.clone()),
         peers: setup.peers,
         own: node_key.clone(),
-        copy: CopySource::new(Arc::clone(&records), snapshots.clone()),
+        copy: CopySource::new(setup.ledger.clone()),
     };
     let first = Arc::new(ServiceIdentity::new(setup.keys.service.clone()));
     let config = Config { id, node_key, keys: setup.keys, seed: synod_crypto::random_bytes(), times: setup.times };

@@ -58,8 +58,8 @@ pub use snapshots::SnapshotSettings;
 pub use synod_api::{StartingConnection, StartingNode};
 pub use synod_jail::{Launcher, is_worker_process, run_worker_process};
 pub use synod_peers::{
-    Answer, ContinueError, CopyTarget, LockedError, LockedNode, MissingShares, PeerAddresses, Provision,
-    ProvisionError, RENEWAL_PAUSE, RecordSource, RenewalAnswer, SlotUnknown, Stored, StoredLedger, StoredSnapshots,
-    request_renewal, seal_auditor_shares, seal_shares,
+    Answer, ContinueError, CopyTarget, LockedError, LockedNode, MissingShares, OlderRecords, Outline, PeerAddresses,
+    Provision, ProvisionError, RENEWAL_PAUSE, RecordSource, RenewalAnswer, SlotUnknown, Stored, StoredLedger,
+    StoredSnapshots, request_renewal, seal_auditor_shares, seal_shares,
 };
 pub use synod_transport::TlsSetupError;

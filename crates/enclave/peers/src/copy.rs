@@ -1,11 +1,12 @@
 //! Copies the ledger and a snapshot to a node that joins, so that it need not execute the whole ledger.
 //!
 //! ```text
-//!  new node  ── TLS as for the keys, then [`ASK_FOR_COPY`]  ──▶  any node
+//!  new node  ── TLS as for the keys, then [`Asked`]  ──▶  any node
 //!            ◀── frames: a kind, then content ──
 //!  KEYS      the chain over the ledger, and the session keys of all epochs, sealed for this connection
 //!  STATE     a part of the snapshot
-//!  RECORDS   a chunk file with the next records of the ledger, from the second one on; the last one is a block
+//!  OUTLINE   records, each after its size: the blocks up to that of the snapshot, without those of applications before it
+//!  RECORDS   a chunk file with the next records of the ledger, after the genesis block or the outline; the last one is a block
 //!  HISTORY   parts of the files with older entries of append-only maps: see [`synod_lsm::CopyPart`]
 //!  END       without content
 //!  BUSY      instead of all others: another node copies
@@ -18,15 +19,45 @@
 //! The records come from the disk of the sender, whose host may add some that were never committed. The chain shows this. Until it is checked,
 //! the vote record names none of them as committed.
 //!
-//! **After a crash** during a copy, the verified records stay. The node applies them when it starts, and gets the rest from the leader.
+//! **With an outline**, the node verifies the same signers and executes the same governance requests, and fetches the blocks between them while it
+//! runs. The outline has no chain, so a sender can omit a block. But only a former node can make use of that, with its key and the service's, and
+//! it could as well sign another ledger from its last block on.
+//!
+//! **After a crash** during a copy, the verified records stay. The node applies them when it starts, and gets the rest from the leader. Records
+//! after an outline stay only once the sender is checked.
 
 use std::error::Error;
 use std::time::Duration;
 
+use bytes::Bytes;
+use synod_ledger::SealedBlock;
+use synod_types::boundary::{EntryKind, LogRecord};
+use synod_types::chunk::{FileHeader, append_record};
+use synod_types::limits::BLOCK_BYTES_MAX;
+use synod_types::{Decode, Digest, LogIndex, encode_variants};
+
 use crate::provisioning::ProvisionError;
 
-/// The request for a copy, in place of a recovery record.
-pub const ASK_FOR_COPY: &[u8] = &[1];
+/// A request, in place of a recovery record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Asked {
+    /// A copy with the whole ledger. Release 0.1.0 knows only this.
+    Whole,
+    /// A copy with an outline, if the ledger before the snapshot is large.
+    Outlined {
+        /// A ledger of at most this size comes whole.
+        whole_bytes: u64,
+    },
+    /// Only frames of records.
+    Records {
+        /// The first record.
+        from: LogIndex,
+        /// The last one, a committed block.
+        to: LogIndex,
+    },
+}
+
+encode_variants! { Asked as "request for a copy" { 1 => Whole, 2 => Outlined { whole_bytes }, 3 => Records { from, to } } }
 
 pub const KEYS: u8 = 0;
 pub const STATE: u8 = 1;
@@ -34,6 +65,50 @@ pub const RECORDS: u8 = 2;
 pub const HISTORY: u8 = 3;
 pub const END: u8 = 4;
 pub const BUSY: u8 = 5;
+pub const OUTLINE: u8 = 6;
+
+/// Collects records in frames of the kind [`RECORDS`].
+pub struct RecordFrames {
+    network: Digest,
+    frame: Vec<u8>,
+    /// The size up to the last block: no signature covers later entries.
+    signed: usize,
+}
+
+impl RecordFrames {
+    pub const fn new(network: Digest) -> Self {
+        Self { network, frame: Vec::new(), signed: 0 }
+    }
+
+    /// Adds the next record, and returns the frame if it is full.
+    pub fn push(&mut self, record: &LogRecord) -> Option<Bytes> {
+        if self.frame.is_empty() {
+            self.frame.reserve(2 * FRAME_BYTES);
+            self.frame.push(RECORDS);
+            self.frame.extend(FileHeader { network: self.network, first_index: record.index }.to_bytes());
+        }
+        append_record(record, &mut self.frame);
+        if record.kind == EntryKind::Block {
+            self.signed = self.frame.len();
+        }
+        if self.signed >= FRAME_BYTES { self.finish() } else { None }
+    }
+
+    /// The frame up to its last block, if it has one.
+    pub fn finish(&mut self) -> Option<Bytes> {
+        let mut frame = std::mem::take(&mut self.frame);
+        frame.truncate(std::mem::take(&mut self.signed));
+        (!frame.is_empty()).then(|| frame.into())
+    }
+}
+
+/// The network of a genesis block, and a chunk file with only that block.
+pub fn genesis_file(genesis: &LogRecord) -> Result<(Digest, Bytes), ProvisionError> {
+    let network = SealedBlock::from_shared(&genesis.payload)?.header.network;
+    let mut file = FileHeader { network, first_index: genesis.index }.to_bytes().to_vec();
+    append_record(genesis, &mut file);
+    Ok((network, file.into()))
+}
 
 pub fn invalid(reason: impl Into<Box<dyn Error + Send + Sync>>) -> ProvisionError {
     ProvisionError::Copy(reason.into())
@@ -41,6 +116,9 @@ pub fn invalid(reason: impl Into<Box<dyn Error + Send + Sync>>) -> ProvisionErro
 
 /// The size at which a frame is sent: each is written to disk and synced.
 pub const FRAME_BYTES: usize = 8 << 20;
+
+/// The largest frame: almost complete, with another block.
+pub const FRAME_BYTES_MAX: usize = FRAME_BYTES + BLOCK_BYTES_MAX + (1 << 20);
 
 /// How long a copy may stand still. The other side may write a frame to a slow disk first. There is no minimum speed.
 pub const SILENCE_MAX: Duration = Duration::from_secs(60);

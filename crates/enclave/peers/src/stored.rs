@@ -12,9 +12,17 @@ use synod_types::{LogIndex, Untrusted};
 pub struct StoredLedger {
     /// The ledger.
     pub records: RecordSource,
+    /// Its outline; `None` if the host cannot find it quickly.
+    pub outline: Option<OutlineSource>,
     /// The snapshots.
     pub snapshots: StoredSnapshots,
 }
+
+/// Reads the outline before an index, unless the ledger up to there has at most this many bytes.
+pub type OutlineSource = Arc<dyn Fn(LogIndex, u64) -> io::Result<Option<Outline>> + Send + Sync>;
+
+/// The blocks after the genesis block that are not of applications, in parts that take little time each.
+pub type Outline = Box<dyn Iterator<Item = io::Result<Vec<Untrusted<LogRecord>>>>>;
 
 /// Reads the records from an index on, in order. Also while the node writes others.
 pub type RecordSource = Arc<dyn Fn(LogIndex) -> Stored<LogRecord> + Send + Sync>;
@@ -32,7 +40,7 @@ impl StoredLedger {
             let records = read().skip_while(move |record| record.as_ref().is_ok_and(|record| record.index < from));
             Box::new(records.map(|record| record.map(Untrusted::new))) as Stored<LogRecord>
         };
-        Self { records: Arc::new(records), snapshots: StoredSnapshots::default() }
+        Self { records: Arc::new(records), outline: None, snapshots: StoredSnapshots::default() }
     }
 }
 

@@ -19,6 +19,7 @@ use synod_types::LogIndex;
 use synod_types::boundary::SealedFiles;
 use synod_types::chunk::parse_file_name;
 
+use crate::ledger::has_gap;
 use crate::sync::{self, Fsync};
 
 /// Moves the old files of one ledger.
@@ -51,6 +52,10 @@ impl Archiver {
 
     /// Moves files that the node does not need to start, except for the newest `kept` bytes.
     fn move_files(&self) -> io::Result<()> {
+        // Archived files must be the oldest ones.
+        if has_gap(&self.ledger) {
+            return Ok(());
+        }
         let id = |path: &Path| fs::metadata(path).map(|metadata| (metadata.dev(), metadata.ino()));
         if id(&self.archive)? == id(&self.ledger)? {
             return Err(io::Error::other("it is the directory of the ledger"));

@@ -58,6 +58,10 @@ pub struct NodeConfig {
     /// The number of snapshots to keep. If the newest one is damaged, the node starts from the one before.
     #[serde(default = "snapshots_kept_default")]
     pub snapshots_kept: usize,
+    /// The size of the largest ledger that a new node copies before it starts, in MiB; by default 256. Of a larger one, it fetches the
+    /// records before its snapshot while it runs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub whole_copy_mib: Option<u64>,
     /// A directory to which the node moves old files of the ledger. [`NodeConfig::load`] resolves it like `directory`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archive: Option<PathBuf>,
@@ -101,6 +105,9 @@ const fn snapshots_kept_default() -> usize {
     2
 }
 
+/// A new node copies this in a few seconds, so a gap in its ledger would gain little.
+pub(crate) const WHOLE_COPY_MIB_DEFAULT: u64 = 256;
+
 /// Some hours of a busy network: what auditors and lagging nodes usually need.
 pub(crate) const fn unarchived_mib_default() -> u64 {
     16 << 10
@@ -140,6 +147,7 @@ impl NodeConfig {
             memory_reserve_mib: None,
             snapshot_interval_mib: snapshot_interval_mib_default(),
             snapshots_kept: snapshots_kept_default(),
+            whole_copy_mib: None,
             archive: None,
             unarchived_mib: unarchived_mib_default(),
             connections_max: connections_max_default(),

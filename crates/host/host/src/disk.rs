@@ -61,7 +61,10 @@ pub fn run(
             appends.clear();
         }
         match other {
-            Some(Job::Read(ticket, range)) => reads.begin(&ledger, ticket, range),
+            Some(Job::Read(ticket, range)) => {
+                ledger.close_gap();
+                reads.begin(&ledger, ticket, range);
+            }
             Some(Job::Stop) => return Ok(()),
             Some(Job::Append(_)) | None => {}
         }

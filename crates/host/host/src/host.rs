@@ -18,11 +18,12 @@ use tokio::time::{Instant, sleep, sleep_until};
 use crate::acceptor::Acceptor;
 use crate::archive::Archiver;
 use crate::capacity::Capacity;
+use crate::config::WHOLE_COPY_MIB_DEFAULT;
 use crate::connection_limits::ConnectionLimits;
 use crate::disk::{self, Job};
 use crate::disk_space::SpaceMonitor;
 use crate::ledger::device::is_device;
-use crate::ledger::{Ledger, RecordReader, Records};
+use crate::ledger::{Gap, Ledger, RecordReader, Records};
 use crate::ledger_reads::LedgerReads;
 use crate::lock::Lock;
 use crate::network::{Network, Sink};
@@ -195,11 +196,12 @@ impl Host {
     }
 
     /// Like [`Self::write`] for a copy from another node. Records are on disk when the next call returns, or [`Self::sync`].
+    /// The first one may leave a [gap](Self::gap), if [`Self::whole_copy_bytes`] allows it.
     ///
     /// # Errors
     /// If the disk fails, or they do not continue the ledger.
     pub fn write_behind(&mut self, append: &Append) -> Result<(), HostError> {
-        Ok(self.ledger.write_behind(append)?)
+        Ok(self.ledger.write_copy(append)?)
     }
 
     /// Syncs the records of [`Self::write_behind`].
@@ -208,6 +210,17 @@ impl Host {
     /// If the disk fails.
     pub fn sync(&mut self) -> Result<(), HostError> {
         Ok(self.ledger.sync()?)
+    }
+
+    /// The records that the ledger lacks, because the node has joined from a snapshot.
+    pub fn gap(&self) -> Option<Gap> {
+        self.ledger.gap().cloned()
+    }
+
+    /// The size of the largest ledger that a new node copies before it starts; `None` if it copies any.
+    pub fn whole_copy_bytes(&self) -> Option<u64> {
+        let mib = self.config.whole_copy_mib.unwrap_or(WHOLE_COPY_MIB_DEFAULT);
+        self.ledger.allows_gap().then(|| mib.saturating_mul(1 << 20))
     }
 
     /// The snapshots on disk.

@@ -40,7 +40,9 @@ impl LedgerReads {
 
     /// Answers a read, or passes it to another thread.
     pub fn begin(&mut self, ledger: &Ledger, ticket: Ticket, range: LedgerRange) {
-        if let Some(read) = ledger.in_archive(range) {
+        if let Some(upto) = ledger.in_gap(range) {
+            (self.results.sink)(ToEnclave::LedgerRead { ticket, records: Err(ReadFailed::Archived(upto)) });
+        } else if let Some(read) = ledger.in_archive(range) {
             self.archive.begin(ticket, read);
         } else if let Some(read) = ledger.unindexed(range) {
             self.unindexed.send((ticket, read)).expect("the thread ends only after this sender");

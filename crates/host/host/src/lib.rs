@@ -56,5 +56,6 @@ pub use error::{HostError, explained};
 pub use host::{Host, HostPort, terminated};
 pub use ledger::device::LEDGER_START;
 pub use ledger::{
-    LedgerError, RecordReader, Records, begin_ledger, copy_ledger, extend_ledger, is_vacant, move_ledger, write_ledger,
+    Gap, GapWriter, LedgerError, RecordReader, Records, begin_ledger, copy_ledger, extend_ledger, has_gap, is_vacant,
+    move_ledger, write_ledger,
 };

@@ -30,6 +30,15 @@ pub fn replace(directory: &Path, vote: &[u8], fsync: Fsync) -> Result<(), Ledger
     sync::directory(directory, fsync)
 }
 
+/// Removes the vote of a node that has never run. The caller syncs the directory.
+pub fn remove(directory: &Path) -> Result<(), LedgerError> {
+    let path = directory.join(NAME);
+    match fs::remove_file(&path) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(doing("remove", &path)(error)),
+        _ => Ok(()),
+    }
+}
+
 /// Syncs the existing vote file. The caller syncs the directory.
 pub fn sync(directory: &Path, fsync: Fsync) -> Result<(), LedgerError> {
     let path = directory.join(NAME);

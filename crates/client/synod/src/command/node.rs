@@ -76,6 +76,8 @@ pub struct NodeLine {
     worker: Option<NodeWorker>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     links: Vec<NodeLink>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    missing_records: Option<u64>,
     dir: Option<String>,
     /// The reason for a missing status.
     problem: Option<String>,
@@ -101,6 +103,7 @@ impl NodeLine {
             protocol: None,
             worker: None,
             links: answer.map(|status| status.links.clone()).unwrap_or_default(),
+            missing_records: answer.and_then(|status| status.missing_records),
             dir: entry.dir.as_ref().map(|dir| dir.display().to_string()),
             problem: status.as_ref().err().map(ToString::to_string),
             is_refusal: matches!(status, Err(LinkError::Refused { .. })),
@@ -176,6 +179,13 @@ pub async fn status(args: NetworkArgs, json: bool) -> Result<ExitCode, Failure> 
     for node in &nodes.nodes {
         if let Some(warning) = node.worker.and_then(|worker| worker::warning(node.id, worker)) {
             eprintln!("{warning}");
+        }
+        if let Some(missing) = node.missing_records {
+            eprintln!(
+                "warning: node {} has still to fetch {missing} older records of the ledger\n\
+                 hint: until then, keep a node with the whole ledger running, and do not upgrade this one",
+                node.id
+            );
         }
         if let Some(problem) = &node.problem {
             eprintln!("node {}: {problem}", node.id);

@@ -4,6 +4,7 @@
 //! gets the genesis block.
 
 pub mod approvals;
+mod older_records;
 mod renewal;
 mod requests;
 mod slot_key;
@@ -16,8 +17,8 @@ use synod_crypto::LedgerKeys;
 use synod_crypto::rotated::reissued;
 use synod_crypto::slot::issued_slot;
 use synod_crypto::x509::{Validity, service_certificate};
-use synod_enclave::{Answer, Provision, ProvisionError, Stored, StoredLedger, StoredSnapshots};
-use synod_host::Host;
+use synod_enclave::{Answer, Outline, Provision, ProvisionError, RecordSource, Stored, StoredLedger, StoredSnapshots};
+use synod_host::{Host, RecordReader};
 use synod_tee::Platform;
 use synod_types::LogIndex;
 use synod_types::boundary::Listener;
@@ -31,6 +32,7 @@ use crate::file::{Access, write};
 use crate::node_dir::{NEXT_SLOT_CERTIFICATE, NEXT_SLOT_KEY_FILE, NodeDir, PROPOSAL, SERVICE_CERTIFICATE};
 use crate::{ledger_files, log, platform, vm};
 
+pub use self::older_records::{Fetcher, is_caused_by_gap};
 pub use self::slot_key::SlotKey;
 
 /// Gets the keys of the network for the node in this directory. Waits until members accept the node, and until enough other
@@ -73,11 +75,22 @@ pub fn unlock(
 /// What the node finds on its disk when it starts.
 pub fn stored_ledger(host: &Host) -> StoredLedger {
     let reader = host.record_reader();
-    let records = move |from: LogIndex| match reader.starting_at(from) {
+    let outline = move |before, bytes_min| {
+        let parts = reader.outline(before, bytes_min).map_err(io::Error::other)?;
+        Ok(parts.map(|parts| Box::new(parts.map(|part| part.map_err(io::Error::other))) as Outline))
+    };
+    StoredLedger {
+        records: record_source(host.record_reader()),
+        outline: Some(Arc::new(outline)),
+        snapshots: StoredSnapshots::new(host.snapshots()),
+    }
+}
+
+fn record_source(reader: RecordReader) -> RecordSource {
+    Arc::new(move |from: LogIndex| match reader.starting_at(from) {
         Ok(records) => Box::new(records.map(|record| record.map_err(io::Error::other))) as Stored<_>,
         Err(error) => Box::new(std::iter::once(Err(io::Error::other(error)))),
-    };
-    StoredLedger { records: Arc::new(records), snapshots: StoredSnapshots::new(host.snapshots()) }
+    })
 }
 
 /// Writes the accepted key and the certificates to the node's directory. It may be repeated.

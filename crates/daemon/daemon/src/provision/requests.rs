@@ -138,8 +138,11 @@ impl<'a> KeyRequests<'a> {
         }
         // Only peers that the operator has configured: a removed node could send a ledger with a false end.
         let mut peers = self.config.peers.clone();
-        for (peer, address) in peers.remove_entry(&first).into_iter().chain(peers) {
-            match self.copy_from(&address, slot, provision, host).await? {
+        let peers: Vec<_> = peers.remove_entry(&first).into_iter().chain(peers).collect();
+        // Nodes of release 0.1.0 send only whole ledgers.
+        let limits = host.whole_copy_bytes().map(Some).into_iter().chain([None]);
+        for (whole_bytes, (peer, address)) in limits.flat_map(|limit| peers.iter().map(move |peer| (limit, peer))) {
+            match self.copy_from(address, whole_bytes, slot, provision, host).await? {
                 Ok(()) => return Ok(!host.is_new()),
                 Err(error) => {
                     tracing::warn!(target: log::KEY_REQUESTS, %peer, %error, "cannot copy the state of this node")
@@ -158,6 +161,7 @@ impl<'a> KeyRequests<'a> {
     async fn copy_from(
         &self,
         address: &str,
+        whole_bytes: Option<u64>,
         slot: usize,
         provision: &Provision,
         host: &mut Host,
@@ -168,7 +172,7 @@ impl<'a> KeyRequests<'a> {
             written = host.write_behind(&append);
             written.as_ref().map_err(|error| io::Error::other(error.to_string())).copied()
         };
-        let target = CopyTarget { snapshots, history, append: &mut append };
+        let target = CopyTarget { snapshots, history, whole_bytes, append: &mut append };
         let copying = async {
             let io = dial(address).await?;
             self.nodes[slot].copy(io, provision, target).await

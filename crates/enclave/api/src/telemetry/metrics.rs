@@ -166,6 +166,7 @@ metrics! {
     Gauge disk_low "synod_disk_low" "1 while less is free on this node's disk than its reserve, else 0.";
     Gauge state_differs "synod_state_differs" "1 once the state of this node has differed from that of the leader, else 0.";
     Gauge state_confirmed "synod_state_confirmed_entry" "The log entry of the last snapshot whose digest equals the one in the ledger, or 0.";
+    Gauge records_missing "synod_ledger_missing_records" "Older records that a node has still to fetch after it has joined from a snapshot.";
     Gauge memory_low "synod_memory_low" "1 while less memory is free on this node's machine than its reserve, else 0.";
     Gauge disk_free "synod_disk_free_bytes" "Free space on this node's disk.";
     Gauge memory_free "synod_memory_free_bytes" "Free memory on this node's machine.";

@@ -7,7 +7,8 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 use synod_crypto::Certificate;
 use synod_enclave::{
-    CopyTarget, LockedNode, Provision, ProvisionError, Setup, SnapshotSettings, StoredLedger, StoredSnapshots,
+    CopyTarget, LockedNode, OlderRecords, Provision, ProvisionError, Setup, SnapshotSettings, StoredLedger,
+    StoredSnapshots,
 };
 use synod_governance::{Action, RemoveNode};
 use synod_ledger::{BlockHeader, BlockKind, Moment, PublicChange, SealedBlock, Sealer, check_genesis, open_admin};
@@ -63,10 +64,24 @@ type Copied = (Result<(), ProvisionError>, Vec<LogRecord>);
 
 /// The same for a disk that fails after this many writes to the ledger.
 async fn ask_with_disk(network: &Network, host: &Arc<MemoryHost>, slot: u64, writes_max: usize) -> Copied {
-    let (setup, (slot, key)) = (network.setup(slot), &network.slots[slot as usize - 1]);
-    let (ledger, certificate) = (setup.ledger, Certificate::from_pem(&setup.slot_certificate).unwrap());
+    ask_for(network, host, slot, writes_max, None).await
+}
+
+fn locked(network: &Network, slot: u64) -> LockedNode {
+    let (setup, (_, key)) = (network.setup(slot), &network.slots[slot as usize - 1]);
+    let certificate = Certificate::from_pem(&setup.slot_certificate).unwrap();
     let id = SealedBlock::from_bytes(&network.genesis.payload).unwrap().header.network;
-    let node = LockedNode::new(id, certificate, key.clone(), &[], platform().into(), &ledger).unwrap();
+    LockedNode::new(id, certificate, key.clone(), &[], platform().into(), &setup.ledger).unwrap()
+}
+
+async fn ask_for(
+    network: &Network,
+    host: &Arc<MemoryHost>,
+    slot: u64,
+    writes_max: usize,
+    whole_bytes: Option<u64>,
+) -> Copied {
+    let (node, setup, slot) = (locked(network, slot), network.setup(slot), &NodeId(slot));
     let provision = Provision { slot: *slot, genesis: network.genesis.clone(), keys: setup.keys, peers: Vec::new() };
     let (near, far) = duplex(1 << 20);
     host.accept_at(Listener::Peer, far);
@@ -88,11 +103,12 @@ async fn ask_with_disk(network: &Network, host: &Arc<MemoryHost>, slot: u64, wri
         Ok(())
     };
     let snapshots = StoredSnapshots::new(Arc::<Files>::default());
-    let target = CopyTarget { snapshots: snapshots.clone(), history: Arc::<Files>::default(), append: &mut append };
+    let target =
+        CopyTarget { snapshots: snapshots.clone(), history: Arc::<Files>::default(), whole_bytes, append: &mut append };
     let copied = timeout(SOON, node.copy(near, &provision, target)).await.unwrap();
     if matches!(copied, Err(ProvisionError::Busy)) {
         // The sender has not yet noticed that the last copy failed.
-        return Box::pin(ask_with_disk(network, host, slot.0, writes_max)).await;
+        return Box::pin(ask_for(network, host, slot.0, writes_max, whole_bytes)).await;
     }
     assert_eq!(snapshots.list().unwrap().len(), usize::from(copied.is_ok() && log.len() > 1));
     (copied, log)
@@ -111,7 +127,13 @@ async fn removed_nodes_get_no_copies() {
 /// Starts nodes 1 and 2. Both take snapshots, because the leader announces their digests. The first reads its ledger from `served`.
 fn start_two(network: &Network, served: &Arc<Mutex<Vec<LogRecord>>>) -> (Arc<MemoryHost>, Arc<MemoryHost>) {
     let read = Arc::clone(served);
-    let ledger = StoredLedger::of(move || read.lock().unwrap().clone().into_iter().map(Ok));
+    let mut ledger = StoredLedger::of(move || read.lock().unwrap().clone().into_iter().map(Ok));
+    let read = Arc::clone(served);
+    ledger.outline = Some(Arc::new(move |before, _| {
+        let log = read.lock().unwrap().clone().into_iter().skip(1).filter(|record| record.index < before);
+        let part = log.filter(|record| kind(record).is_some_and(|kind| kind != BlockKind::Application));
+        Ok(Some(Box::new(std::iter::once(Ok(part.map(Untrusted::new).collect())))))
+    }));
     let start = |id, ledger| {
         let mut setup = Setup { ledger, ..network.setup(id) };
         setup.ledger.snapshots = StoredSnapshots::new(Arc::<Files>::default());
@@ -223,6 +245,68 @@ async fn a_copy_of_several_frames_is_complete_or_discarded() {
         assert!(copied.unwrap_err().to_string().contains("the record does not match its block"));
         assert_eq!(copy, std::slice::from_ref(&network.genesis));
     }
+}
+
+fn kind(record: &LogRecord) -> Option<BlockKind> {
+    Some(SealedBlock::from_bytes(&record.payload).ok()?.header.kind)
+}
+
+#[tokio::test]
+async fn new_nodes_verify_the_outline_and_the_older_records() {
+    let network = Network::new(3);
+    let served = Arc::new(Mutex::new(vec![network.genesis.clone()]));
+    let (host, _other) = start_two(&network, &served);
+    timeout(SOON, decide(&network, &host, vec![Action::RemoveNode(RemoveNode { node: NodeId(3) })])).await.unwrap();
+    let snapshot_after_messages = async {
+        loop {
+            let log = write_until_copied(&network, &host, &served).await;
+            let (copied, copy) = ask_for(&network, &host, 2, usize::MAX, Some(0)).await;
+            copied.unwrap();
+            let Some(end) = copy.get(1).map(|record| record.index.0 as usize - 1).filter(|end| *end > 20) else {
+                continue;
+            };
+            assert_eq!(copy[1..], log[end..]);
+            return (log, end);
+        }
+    };
+    let (log, end) = timeout(SOON, snapshot_after_messages).await.unwrap();
+
+    let places = |wanted| (1..end).filter(|place| kind(&log[*place]) == Some(wanted)).collect::<Vec<_>>();
+    let resigned = |place: usize| {
+        let (mut log, mut block) = (log.clone(), SealedBlock::from_bytes(&log[place].payload).unwrap());
+        block.service_signature.0[0] ^= 1;
+        log[place] = block.to_record();
+        log
+    };
+    let outline = [BlockKind::ViewStart, BlockKind::Governance, BlockKind::EpochStart].map(places).concat();
+    let omitted = outline.iter().map(|place| [&log[..*place], &log[place + 1..]].concat());
+    let repeated = outline.iter().map(|place| [&log[..=*place], &log[*place..]].concat());
+    let with_forged_block = [forged(&network, &log), log[2..].to_vec()].concat();
+    for ledger in omitted.chain(repeated).chain(outline.iter().copied().map(resigned)).chain([with_forged_block]) {
+        *served.lock().unwrap() = ledger;
+        let (copied, copy) = ask_for(&network, &host, 2, usize::MAX, Some(0)).await;
+        assert!(matches!(copied, Err(ProvisionError::Copy(_))), "{copied:?}");
+        assert_eq!(copy, std::slice::from_ref(&network.genesis));
+    }
+
+    let fetch = async |ledger: Vec<LogRecord>, end: LogRecord| {
+        *served.lock().unwrap() = ledger;
+        let mut older = OlderRecords::new(&network.genesis, Box::new(std::iter::empty()), end).unwrap();
+        let ((near, far), mut stored) = (duplex(1 << 20), Vec::new());
+        host.accept_at(Listener::Peer, far);
+        let append = |append: Append, _| {
+            stored.extend(append.records);
+            Ok(())
+        };
+        let fetched = timeout(SOON, locked(&network, 2).fetch_older(near, &mut older, append)).await.unwrap();
+        (fetched.map_err(|error| error.to_string()), stored)
+    };
+    assert_eq!(fetch(log.clone(), log[end].clone()).await, (Ok(()), log[1..end].to_vec()));
+    let (refused, stored) = fetch(resigned(places(BlockKind::Application)[0]), log[end].clone()).await;
+    assert!(refused.unwrap_err().contains("the signature of the service is invalid") && stored.is_empty());
+    let (refused, stored) = fetch(log.clone(), LogRecord { index: log[end].index, ..log[end - 1].clone() }).await;
+    assert!(refused.unwrap_err().contains("do not lead to the ledger") && stored.is_empty());
+    assert!(fetch(log[..end].to_vec(), log[end].clone()).await.0.unwrap_err().contains("does not have all"));
 }
 
 /// Splits records as the sender does, so that each frame is valid by itself.

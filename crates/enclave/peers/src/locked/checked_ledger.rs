@@ -5,19 +5,23 @@ use synod_crypto::{AuditorKeys, SessionKeys};
 use synod_ledger::{DeferredChecks, KeyHistory, SealedBlock, Tip, VerifiedEntry, Verifier, check_genesis};
 use synod_node::{Audit, KeyRecords, ReceivedState};
 use synod_types::boundary::{EntryKind, LogRecord};
-use synod_types::chunk::{FileHeader, append_record};
 use synod_types::{Decode, Digest};
 
-use crate::copy::invalid;
+use crate::copy::{genesis_file, invalid};
 use crate::provisioning::ProvisionError;
 
 /// A ledger whose order and governance transactions were checked from the genesis block on. It is verified once all its
 /// [`PendingRecords`] are.
 pub(super) struct CheckedLedger {
     verifier: Verifier,
-    pub(super) audit: Audit,
     /// The chain over all its entries, according to the enclave of the sender.
     pub(super) chain: Digest,
+    pub(super) derived: Derived,
+}
+
+/// What follows from the entries so far.
+pub(super) struct Derived {
+    pub(super) audit: Audit,
     /// The state after the last entry.
     pub(super) tip: Tip,
     key_history: KeyHistory,
@@ -29,53 +33,60 @@ pub(super) struct CheckedLedger {
 impl CheckedLedger {
     pub(super) fn begin(genesis: &LogRecord, session: &[SessionKeys], chain: Digest) -> Result<Self, ProvisionError> {
         let (public, tip) = check_genesis(&SealedBlock::from_shared(&genesis.payload)?).map_err(invalid)?;
-        let mut file = FileHeader { network: tip.network, first_index: genesis.index }.to_bytes().to_vec();
-        append_record(genesis, &mut file);
-        let mut ledger = Self {
-            verifier: Verifier::new(),
+        let derived = Derived {
             audit: Audit::new(AuditorKeys::new(session)),
-            chain,
             tip,
             key_history: KeyHistory::new(&public.keys),
             key_records: KeyRecords::default(),
             expected: None,
         };
-        ledger.check(file.into())?.verify()?;
+        let mut ledger = Self { verifier: Verifier::new(), chain, derived };
+        ledger.check(genesis_file(genesis)?.1)?.verify()?;
         Ok(ledger)
+    }
+
+    /// Verifies the next block of an outline, which ends with that of the snapshot.
+    pub(super) fn skip_to(&mut self, record: &LogRecord) -> Result<(), ProvisionError> {
+        if self.derived.expected.as_ref().is_none_or(|state| record.index > state.index()) {
+            return Err(invalid("the outline does not end with the snapshot"));
+        }
+        let (block, tip) = self.verifier.skip_to(record).map_err(invalid)?;
+        self.derived.add(Some(&block), tip)
     }
 
     /// Checks the next chunk file, and returns its records.
     pub(super) fn check(&mut self, file: Bytes) -> Result<PendingRecords, ProvisionError> {
-        let Self { verifier, audit, tip, key_history, key_records, expected, .. } = self;
-        let mut records = Vec::new();
-        let mut check = |entry: &VerifiedEntry<'_>| {
-            if let Some(block) = entry.block {
-                // Both ignore application blocks, which are not verified yet.
-                audit.block(block).map_err(invalid)?;
-                key_records.note(block)?;
-            }
-            *tip = entry.tip.clone();
-            key_history.note(tip.signers.keys());
-            if let Some(state) = expected.take_if(|state| state.index() == tip.index)
-                && !state.is_after(tip, key_history, key_records)
-            {
-                return Err(invalid("the snapshot does not belong to the ledger"));
-            }
-            records.push(entry.record.clone());
-            Ok::<_, ProvisionError>(())
-        };
-        let mut checked = Ok(());
+        let (mut records, mut checked) = (Vec::new(), Ok(()));
         let on_entry = |entry: &VerifiedEntry<'_>| {
             if checked.is_ok() {
-                checked = check(entry);
+                checked = self.derived.add(entry.block, entry.tip);
+                records.push(entry.record.clone());
             }
         };
-        let deferred = verifier.file_deferring("copy", file, on_entry).map_err(invalid)?;
+        let deferred = self.verifier.file_deferring("copy", file, on_entry).map_err(invalid)?;
         checked?;
         if records.last().is_none_or(|last| last.kind != EntryKind::Block) {
             return Err(invalid("no signature covers the last records"));
         }
         Ok(PendingRecords { records, deferred })
+    }
+}
+
+impl Derived {
+    fn add(&mut self, block: Option<&SealedBlock>, tip: &Tip) -> Result<(), ProvisionError> {
+        if let Some(block) = block {
+            // Both ignore application blocks, which may not be verified yet.
+            self.audit.block(block).map_err(invalid)?;
+            self.key_records.note(block)?;
+        }
+        self.tip = tip.clone();
+        self.key_history.note(tip.signers.keys());
+        match self.expected.take_if(|state| state.index() == tip.index) {
+            Some(state) if !state.is_after(tip, &self.key_history, &self.key_records) => {
+                Err(invalid("the snapshot does not belong to the ledger"))
+            }
+            _ => Ok(()),
+        }
     }
 }
 

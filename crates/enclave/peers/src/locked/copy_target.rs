@@ -17,16 +17,18 @@ use synod_lsm::{CopyPart, FilesCopy};
 use synod_node::{ReceivedState, SnapshotCopy, check_peer, follower_vote};
 use synod_transport::{exporter, key_id};
 use synod_types::boundary::{Append, LogRecord, SealedFiles};
+use synod_types::chunk::read_record;
 use synod_types::codec::DecodeReason;
-use synod_types::limits::BLOCK_BYTES_MAX;
-use synod_types::{Decode, Decoder, Digest, LogIndex, Time, View};
+use synod_types::{Decode, Decoder, Digest, Encode, LogIndex, Time, View};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 use tokio_rustls::client::TlsStream;
 use zeroize::Zeroizing;
 
 use crate::attestation::{binding, exchange, prepare};
-use crate::copy::{ASK_FOR_COPY, BUSY, END, FRAME_BYTES, HISTORY, KEYS, RECORDS, SILENCE_MAX, STATE, invalid};
+use crate::copy::{
+    Asked, BUSY, END, FRAME_BYTES, FRAME_BYTES_MAX, HISTORY, KEYS, OUTLINE, RECORDS, SILENCE_MAX, STATE, invalid,
+};
 use crate::frame::{read_frame, read_frame_into, write_frame};
 use crate::idle::IdleTimeout;
 use crate::locked::LockedNode;
@@ -40,6 +42,8 @@ pub struct CopyTarget<'h> {
     pub snapshots: StoredSnapshots,
     /// The files with older entries of append-only maps.
     pub history: Arc<dyn SealedFiles>,
+    /// The size from which the records before the snapshot are left out; `None` if the ledger must have no gap.
+    pub whole_bytes: Option<u64>,
     /// Writes to the ledger, which has only the genesis block. Records must be on disk before anything of the next call. A call without
     /// records precedes the history, so the ledger is on disk before the snapshot is.
     pub append: &'h mut (dyn FnMut(Append) -> io::Result<()> + Send),
@@ -47,7 +51,7 @@ pub struct CopyTarget<'h> {
 
 impl LockedNode {
     /// Copies the ledger and the state of a running node, which has sent `provision`. Without a snapshot, it sends nothing. After a failure, the
-    /// ledger is complete or has only the genesis block.
+    /// ledger reaches the sender's last block, or has only the genesis block.
     ///
     /// # Errors
     /// If the other node sends something invalid, the connection fails, or the disk is full.
@@ -60,8 +64,8 @@ impl LockedNode {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        let connected = timeout(PROVISION_TIME_MAX, self.request_copy(io)).await;
-        let (mut tls, sending) = connected.map_err(io::Error::from)??;
+        let asked = target.whole_bytes.map_or(Asked::Whole, |whole_bytes| Asked::Outlined { whole_bytes });
+        let (mut tls, sending) = self.request_copy(io, asked).await?;
         let mut receiving = Receiving::new(self, provision, target, sending);
         let received = receiving.run(&mut IdleTimeout::new(&mut tls, SILENCE_MAX)).await;
         if received.is_err() && !receiving.is_sender_checked {
@@ -71,7 +75,14 @@ impl LockedNode {
     }
 
     /// Proves what this node runs, and asks for a copy.
-    async fn request_copy<S>(&self, io: S) -> Result<(TlsStream<S>, Sending), ProvisionError>
+    pub(super) async fn request_copy<S>(&self, io: S, asked: Asked) -> Result<(TlsStream<S>, Sending), ProvisionError>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        timeout(PROVISION_TIME_MAX, self.send_request(io, asked)).await.map_err(io::Error::from)?
+    }
+
+    async fn send_request<S>(&self, io: S, asked: Asked) -> Result<(TlsStream<S>, Sending), ProvisionError>
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
@@ -89,13 +100,13 @@ impl LockedNode {
             ready(Ok(Ok(())))
         };
         exchange(&mut tls, &own, keep).await?;
-        write_frame(&mut tls, ASK_FOR_COPY).await?;
+        write_frame(&mut tls, &asked.to_bytes()).await?;
         Ok((tls, Sending { exporter, key, evidence, began }))
     }
 }
 
 /// The connection on which a copy arrives, and the node that sends it.
-struct Sending {
+pub(super) struct Sending {
     exporter: [u8; 32],
     /// The digest of the node's key.
     key: Digest,
@@ -111,6 +122,8 @@ struct Receiving<'c> {
     sending: Sending,
     snapshots: StoredSnapshots,
     append: &'c mut (dyn FnMut(Append) -> io::Result<()> + Send),
+    /// Whether an outline may still come.
+    awaits_outline: bool,
     /// The vote record of the last write.
     vote: Bytes,
     /// The session keys of all epochs.
@@ -139,13 +152,14 @@ type Parts = SnapshotCopy<Box<dyn FnMut(Bytes) -> io::Result<()>>>;
 
 impl<'c> Receiving<'c> {
     fn new(node: &'c LockedNode, provision: &'c Provision, target: CopyTarget<'c>, sending: Sending) -> Self {
-        let CopyTarget { snapshots, history, append } = target;
+        let CopyTarget { snapshots, history, append, whole_bytes } = target;
         Self {
             node,
             provision,
             sending,
             snapshots,
             append,
+            awaits_outline: whole_bytes.is_some(),
             vote: Bytes::new(),
             session: Vec::new(),
             written_view: None,
@@ -204,6 +218,7 @@ impl<'c> Receiving<'c> {
         match kind {
             KEYS => self.keys(&content),
             STATE => self.state(&content),
+            OUTLINE => self.outline(&content),
             RECORDS => self.records(content),
             HISTORY => self.history(content),
             END => self.end(),
@@ -241,12 +256,32 @@ impl<'c> Receiving<'c> {
         let write = Box::new(move |part: Bytes| snapshots.write(index, &part));
         self.snapshot = Some(SnapshotCopy::begin(&state, &keys, &self.node.key, random_bytes(), write as _)?);
         self.index = index;
-        ledger.expected = Some(state);
+        ledger.derived.expected = Some(state);
+        Ok(())
+    }
+
+    /// Verifies blocks of the outline, and writes the last one.
+    fn outline(&mut self, content: &Bytes) -> Result<(), ProvisionError> {
+        let mut input = Decoder::new(content);
+        while !input.rest().is_empty() {
+            let record = read_record(&content.slice_ref(input.bytes(FRAME_BYTES_MAX)?)).map_err(invalid)?;
+            self.ledger.as_mut().filter(|_| self.awaits_outline).ok_or_else(out_of_order)?.skip_to(&record)?;
+            if record.index == self.index {
+                self.write(Append { records: vec![record], ..Append::default() }, self.genesis())?;
+            }
+        }
         Ok(())
     }
 
     /// Begins to verify records, and writes earlier ones to the ledger meanwhile.
     fn records(&mut self, file: Bytes) -> Result<(), ProvisionError> {
+        let has_skipped = |ledger: &CheckedLedger| ledger.derived.tip.index > self.provision.genesis.index;
+        if std::mem::take(&mut self.awaits_outline)
+            && self.written_view.is_none()
+            && self.ledger.as_ref().is_some_and(has_skipped)
+        {
+            return Err(invalid("the outline does not end with the snapshot"));
+        }
         let pending = self.ledger.as_mut().filter(|_| !self.is_sender_checked).ok_or_else(out_of_order)?.check(file)?;
         self.verifying.push_back(thread::spawn(|| pending.verify()));
         self.write_verified(FRAMES_VERIFYING_MAX)
@@ -319,23 +354,23 @@ impl<'c> Receiving<'c> {
     fn check_sender(&self) -> Result<(LogIndex, View), ProvisionError> {
         assert!(self.verifying.is_empty(), "all records are verified before a frame of another kind");
         let ledger = self.ledger.as_ref().ok_or_else(out_of_order)?;
-        if ledger.expected.is_some() {
+        if ledger.derived.expected.is_some() {
             return Err(invalid("the ledger ends before the snapshot"));
         }
-        if ledger.tip.chain != ledger.chain {
+        if ledger.derived.tip.chain != ledger.chain {
             return Err(invalid("the disk of the other node contains another ledger"));
         }
         let Sending { exporter, key: sender, evidence, began } = &self.sending;
-        let nodes = &ledger.tip.signers.keys().nodes;
+        let nodes = &ledger.derived.tip.signers.keys().nodes;
         if !nodes.values().any(|key| key == self.node.key.verifying_key()) {
             return Err(invalid("the ledger ends before this node was added to the network"));
         }
         let slot = nodes.iter().find(|(_, key): &(_, &VerifyingKey)| key.digest() == *sender);
         let (slot, _) = slot.ok_or_else(|| invalid("the sender is not a node of the network"))?;
         let binding = binding(*exporter, self.node.network, *sender);
-        let checked = check_peer(ledger.audit.tables(), *slot, evidence, &binding, *began);
+        let checked = check_peer(ledger.derived.audit.tables(), *slot, evidence, &binding, *began);
         checked.map_err(invalid)?.map_err(invalid)?;
-        Ok((ledger.tip.index, ledger.tip.entry_view))
+        Ok((ledger.derived.tip.index, ledger.derived.tip.entry_view))
     }
 }
 
@@ -357,9 +392,6 @@ fn join<T>(thread: JoinHandle<T>) -> T {
 fn out_of_order() -> ProvisionError {
     invalid("its frames are out of order")
 }
-
-/// The largest frame: almost complete, with another block.
-const FRAME_BYTES_MAX: usize = FRAME_BYTES + BLOCK_BYTES_MAX + (1 << 20);
 
 /// The most frames of a copy that are verified while the next one arrives. Each has a thread, which verifies 5 MB of the smallest blocks
 /// a second, or 800 MB of large ones.

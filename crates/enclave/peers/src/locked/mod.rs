@@ -5,6 +5,7 @@
 
 mod checked_ledger;
 pub mod copy_target;
+pub mod older_records;
 pub mod recover;
 
 use std::collections::BTreeMap;

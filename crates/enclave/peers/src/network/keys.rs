@@ -13,7 +13,7 @@ use zeroize::Zeroizing;
 
 use super::PeerNetwork;
 use crate::attestation::PeerStream;
-use crate::copy::ASK_FOR_COPY;
+use crate::copy::Asked;
 use crate::frame::{read_frame, write_frame};
 use crate::nodes::Peer;
 use crate::provisioning::{Answer, PROVISION_TIME_MAX};
@@ -29,8 +29,9 @@ impl PeerNetwork {
         let sending = async {
             let asked = read_frame(&mut tls, BLOCK_BYTES_MAX).await?;
             let recipient = self.listed_key(peer)?;
-            if **asked == *ASK_FOR_COPY {
-                return io::Result::Ok(Some(tls));
+            // A recovery record is far longer.
+            if let Ok(asked) = Asked::from_bytes(&asked) {
+                return io::Result::Ok(Some((tls, asked)));
             }
             let asked = if asked.is_empty() {
                 None
@@ -51,8 +52,8 @@ impl PeerNetwork {
             tls.shutdown().await?;
             Ok(None)
         };
-        if let Some(mut tls) = timeout(PROVISION_TIME_MAX, sending).await?? {
-            keys.provide_copy(exporter, || self.listed_key(peer).map(drop), &mut tls).await?;
+        if let Some((mut tls, asked)) = timeout(PROVISION_TIME_MAX, sending).await?? {
+            keys.provide_copy(asked, exporter, || self.listed_key(peer).map(drop), &mut tls).await?;
             return tls.shutdown().await;
         }
         tracing::info!(target: LOG_TARGET, peer = %peer.node, "answered a node that needs the network's keys");

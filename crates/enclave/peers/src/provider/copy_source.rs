@@ -9,25 +9,23 @@ use synod_crypto::{NetworkKeys, SealingKey, SessionKeys};
 use synod_jail::WorkerHandle;
 use synod_node::{Refusal, open_snapshot};
 use synod_transport::Lock;
-use synod_types::boundary::EntryKind;
-use synod_types::chunk::{FileHeader, append_record};
+use synod_types::chunk::append_record;
 use synod_types::{Digest, Encode, Encoder, LogIndex};
 use tokio::io::{AsyncWrite, AsyncWriteExt};
-use tokio::sync::Semaphore;
 use tokio::sync::mpsc::{Sender, channel};
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::task::spawn_blocking;
 use zeroize::Zeroizing;
 
-use crate::copy::{BUSY, END, FRAME_BYTES, HISTORY, KEYS, RECORDS, SILENCE_MAX, STATE};
+use crate::copy::{Asked, BUSY, END, FRAME_BYTES, HISTORY, KEYS, OUTLINE, RecordFrames, SILENCE_MAX, STATE};
 use crate::frame::write_frame;
 use crate::idle::IdleTimeout;
 use crate::provider::KeyProvider;
-use crate::stored::{RecordSource, StoredSnapshots};
+use crate::stored::StoredLedger;
 
 /// What a node copies to others.
 pub struct CopySource {
-    records: RecordSource,
-    snapshots: StoredSnapshots,
+    ledger: StoredLedger,
     history: OnceLock<WorkerHandle>,
     /// The entry of a snapshot whose digest is in the committed ledger.
     confirmed: Lock<Option<LogIndex>>,
@@ -35,7 +33,7 @@ pub struct CopySource {
     committed: Lock<(LogIndex, Digest)>,
     /// One fast copy at a time: it takes much of a disk and a core.
     turn: Semaphore,
-    /// A slow copy gives up that turn, so that it does not keep other nodes from joining.
+    /// A slow copy gives up that turn, so that it does not keep other nodes from joining. Older records never take it.
     slow_turns: Semaphore,
 }
 
@@ -43,11 +41,10 @@ type Frame = io::Result<Bytes>;
 
 impl CopySource {
     /// The ledger and the snapshots of this node.
-    pub fn new(records: RecordSource, snapshots: StoredSnapshots) -> Self {
+    pub fn new(ledger: StoredLedger) -> Self {
         let (history, confirmed) = (OnceLock::new(), Lock::new(None));
         Self {
-            records,
-            snapshots,
+            ledger,
             history,
             confirmed,
             committed: Lock::new(Default::default()),
@@ -81,6 +78,7 @@ impl KeyProvider {
     /// If the connection fails or stands still, or the files of this node are not readable.
     pub(crate) async fn provide_copy<S>(
         self: &Arc<Self>,
+        asked: Asked,
         exporter: [u8; 32],
         check_receiver: impl FnOnce() -> io::Result<()>,
         tls: &mut S,
@@ -88,60 +86,73 @@ impl KeyProvider {
     where
         S: AsyncWrite + Unpin,
     {
-        let confirmed = *self.copy.confirmed.lock();
-        if let Some(confirmed) = confirmed {
+        let (confirmed, provider) = (*self.copy.confirmed.lock(), Arc::clone(self));
+        // Before the keys, so that these include all epochs up to that block.
+        let committed = *self.copy.committed.lock();
+        if let Asked::Records { from, to } = asked {
+            let Ok(_turn) = self.copy.slow_turns.try_acquire() else { return write_frame(tls, &[BUSY]).await };
+            self.stream(None, move |sender| provider.send_records(from, to, sender), tls).await?;
+        } else if let Some(confirmed) = confirmed {
             let Ok(turn) = self.copy.turn.try_acquire() else { return write_frame(tls, &[BUSY]).await };
-            // Before the keys, so that these include all epochs up to that block.
-            let committed = *self.copy.committed.lock();
             let session = self.session.all().await.ok_or_else(|| io::Error::other(Refusal::KeysUnavailable))?;
             check_receiver()?;
             tracing::info!(target: LOG_TARGET, "a joining node copies the ledger and the state");
-            let (sender, mut frames) = channel(FRAMES_AHEAD);
-            let provider = Arc::clone(self);
-            spawn_blocking(move || {
-                if let Err(error) = provider.send_copy(confirmed, committed, session, &exporter, &sender) {
-                    // If the receiver is gone, the connection has failed.
-                    let _ = sender.blocking_send(Err(error));
-                }
-            });
-            let (mut tls, begun, mut bytes) = (IdleTimeout::new(&mut *tls, SILENCE_MAX), Instant::now(), 0);
-            let (mut fast_turn, mut _slow_turn) = (Some(turn), None);
-            while let Some(frame) = frames.recv().await {
-                let frame = frame?;
-                tls.write_u32_le(u32::try_from(frame.len()).expect("frames are far below 4 GiB")).await?;
-                for part in frame.chunks(PART_BYTES) {
-                    tls.write_all(part).await?;
-                    bytes += part.len() as u64;
-                    let is_slow = bytes < begun.elapsed().saturating_sub(SLOW_AFTER).as_secs() * SLOW_BYTES_PER_SECOND;
-                    if fast_turn.is_some()
-                        && is_slow
-                        && let Ok(turn) = self.copy.slow_turns.try_acquire()
-                    {
-                        (fast_turn, _slow_turn) = (None, Some(turn));
-                    }
-                }
-                tls.flush().await?;
-            }
+            let send = move |sender: &_| provider.send_copy(asked, confirmed, committed, session, &exporter, sender);
+            self.stream(Some(turn), send, tls).await?;
         }
         write_frame(tls, &[]).await
+    }
+
+    /// Writes the frames that `send` reads on another thread.
+    async fn stream<S: AsyncWrite + Unpin>(
+        &self,
+        fast_turn: Option<SemaphorePermit<'_>>,
+        send: impl FnOnce(&Sender<Frame>) -> io::Result<()> + Send + 'static,
+        tls: &mut S,
+    ) -> io::Result<()> {
+        let (sender, mut frames) = channel(FRAMES_AHEAD);
+        spawn_blocking(move || {
+            if let Err(error) = send(&sender) {
+                // If the receiver is gone, the connection has failed.
+                let _ = sender.blocking_send(Err(error));
+            }
+        });
+        let (mut tls, begun, mut bytes) = (IdleTimeout::new(tls, SILENCE_MAX), Instant::now(), 0);
+        let (mut fast_turn, mut _slow_turn) = (fast_turn, None);
+        while let Some(frame) = frames.recv().await {
+            let frame = frame?;
+            tls.write_u32_le(u32::try_from(frame.len()).expect("frames are far below 4 GiB")).await?;
+            for part in frame.chunks(PART_BYTES) {
+                tls.write_all(part).await?;
+                bytes += part.len() as u64;
+                let is_slow = bytes < begun.elapsed().saturating_sub(SLOW_AFTER).as_secs() * SLOW_BYTES_PER_SECOND;
+                if fast_turn.is_some()
+                    && is_slow
+                    && let Ok(turn) = self.copy.slow_turns.try_acquire()
+                {
+                    (fast_turn, _slow_turn) = (None, Some(turn));
+                }
+            }
+            tls.flush().await?;
+        }
+        Ok(())
     }
 
     /// Reads the copy and sends it frame by frame.
     fn send_copy(
         &self,
+        asked: Asked,
         index: LogIndex,
         (committed, chain): (LogIndex, Digest),
         session: Vec<SessionKeys>,
         exporter: &[u8; 32],
         sender: &Sender<Frame>,
     ) -> io::Result<()> {
-        if !self.copy.snapshots.list()?.contains(&index) {
+        if !self.copy.ledger.snapshots.list()?.contains(&index) {
             // Newer ones have replaced it, and the ledger does not contain their digests yet.
             return Ok(());
         }
-        let send_frame =
-            |frame: Bytes| sender.blocking_send(Ok(frame)).map_err(|_| io::Error::from(ErrorKind::BrokenPipe));
-        let send = |kind: u8, content: &[u8]| send_frame([&[kind], content].concat().into());
+        let send = |kind: u8, content: &[u8]| send_frame(sender, [&[kind], content].concat().into());
         // Now, because a receiver that members remove during the copy gets nothing from afterwards.
         let history = self.copy.history.get().ok_or(ErrorKind::Unsupported)?.copy_history()?;
         // Growth would leave copies of the keys in memory.
@@ -154,56 +165,74 @@ impl KeyProvider {
             Some(NetworkKeys { service: self.service.clone(), session })
         };
         // Before the ledger, because newer snapshots replace it.
-        let parts = open_snapshot(self.copy.snapshots.parts(index), self.network, &self.own, find);
+        let parts = open_snapshot(self.copy.ledger.snapshots.parts(index), self.network, &self.own, find);
         for part in parts.map_err(io::Error::other)? {
             // The first part contains the service's keys.
             let frame = Zeroizing::new([&[STATE], &part.map_err(io::Error::other)?[..]].concat());
-            send_frame(Bytes::from_owner(frame))?;
+            send_frame(sender, Bytes::from_owner(frame))?;
         }
 
         // The rest may take minutes.
         drop(session);
 
-        // `signed` is the size up to the last block: no signature covers later entries.
-        let (mut records, mut signed) = (Vec::new(), 0);
-        for record in (self.copy.records)(LogIndex(2)) {
-            let record = record?.danger_unchecked("the receiver verifies the copy");
-            if record.index > committed {
-                break;
-            }
-            if records.is_empty() {
-                records.push(RECORDS);
-                records.extend(FileHeader { network: self.network, first_index: record.index }.to_bytes());
-            }
-            append_record(&record, &mut records);
-            if record.kind == EntryKind::Block {
-                signed = records.len();
-            }
-            if signed >= FRAME_BYTES {
-                send_frame(std::mem::replace(&mut records, Vec::with_capacity(2 * FRAME_BYTES)).into())?;
-                signed = 0;
-            }
-        }
-        if signed > 0 {
-            records.truncate(signed);
-            send_frame(records.into())?;
-        }
+        let from = if self.send_outline(asked, index, sender)? { index.next() } else { LogIndex(2) };
+        self.send_records(from, committed, sender)?;
 
-        let begin = || {
-            let mut frame = Encoder::with_capacity(2 * FRAME_BYTES);
-            frame.raw(&[HISTORY]);
-            frame
-        };
-        let mut frame = begin();
+        let mut frame = begin_frame(HISTORY);
         for part in history {
             part?.encode(&mut frame);
             if frame.size() >= FRAME_BYTES {
-                send_frame(std::mem::replace(&mut frame, begin()).finish().into())?;
+                send_frame(sender, std::mem::replace(&mut frame, begin_frame(HISTORY)).finish().into())?;
             }
         }
-        send_frame(frame.finish().into())?;
+        send_frame(sender, frame.finish().into())?;
         send(END, &[])
     }
+
+    /// Sends the outline up to the block `last`, if the receiver has asked for it and the host has it.
+    fn send_outline(&self, asked: Asked, last: LogIndex, sender: &Sender<Frame>) -> io::Result<bool> {
+        let (Asked::Outlined { whole_bytes }, Some(outline)) = (asked, &self.copy.ledger.outline) else {
+            return Ok(false);
+        };
+        let Some(parts) = outline(last, whole_bytes)? else { return Ok(false) };
+        let last = std::iter::once_with(|| (self.copy.ledger.records)(last).take(1).collect());
+        // Also an empty part is a frame: the host may have to index many files, and the receiver gives up on silence.
+        for part in parts.chain(last) {
+            let mut frame = begin_frame(OUTLINE);
+            for record in part? {
+                let mut bytes = Vec::new();
+                append_record(&record.danger_unchecked("the receiver verifies the copy"), &mut bytes);
+                frame.bytes(&bytes);
+                if frame.size() >= FRAME_BYTES {
+                    send_frame(sender, std::mem::replace(&mut frame, begin_frame(OUTLINE)).finish().into())?;
+                }
+            }
+            send_frame(sender, frame.finish().into())?;
+        }
+        Ok(true)
+    }
+
+    fn send_records(&self, from: LogIndex, to: LogIndex, sender: &Sender<Frame>) -> io::Result<()> {
+        let mut frames = RecordFrames::new(self.network);
+        for record in (self.copy.ledger.records)(from) {
+            let record = record?.danger_unchecked("the receiver verifies the copy");
+            if record.index > to {
+                break;
+            }
+            frames.push(&record).map_or(Ok(()), |frame| send_frame(sender, frame))?;
+        }
+        frames.finish().map_or(Ok(()), |frame| send_frame(sender, frame))
+    }
+}
+
+fn begin_frame(kind: u8) -> Encoder {
+    let mut frame = Encoder::with_capacity(2 * FRAME_BYTES);
+    frame.raw(&[kind]);
+    frame
+}
+
+fn send_frame(sender: &Sender<Frame>, frame: Bytes) -> io::Result<()> {
+    sender.blocking_send(Ok(frame)).map_err(|_| ErrorKind::BrokenPipe.into())
 }
 
 /// The bytes between two looks at the speed of a copy.

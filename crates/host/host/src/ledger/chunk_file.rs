@@ -13,6 +13,7 @@ use synod_types::{Digest, LogIndex, Seqno};
 
 use super::error::{LedgerError, doing};
 use super::index_file::{self, Entry};
+use super::outline::is_in_outline;
 use crate::page_cache;
 
 /// The place of a chunk file: a file of its own, or a slot of a device.
@@ -54,7 +55,7 @@ pub struct ChunkFile {
     pub size: u64,
     /// The seqno of the first record. Empty if the file has no records, and for archived files until it is needed.
     first_seqno: OnceLock<Seqno>,
-    /// Offsets of some records; always of the first one. Empty until the file is read.
+    /// Offsets of some records; always of the first one, and of those in the outline. Empty until the file is read.
     entries: OnceLock<Vec<Entry>>,
 }
 
@@ -162,8 +163,14 @@ impl ChunkFile {
     /// Adds `record` to the index.
     pub fn push(&mut self, record: &LogRecord) {
         let entries = self.entries.get_mut().expect("only the last file grows, and it was read");
-        if entries.last().is_none_or(|entry| self.size - entry.offset >= ENTRY_BYTES) {
-            entries.push(Entry { index: record.index, first_seqno: record.first_seqno, offset: self.size });
+        let is_in_outline = is_in_outline(record);
+        if is_in_outline || entries.last().is_none_or(|entry| self.size - entry.offset >= ENTRY_BYTES) {
+            entries.push(Entry {
+                index: record.index,
+                first_seqno: record.first_seqno,
+                offset: self.size,
+                is_in_outline,
+            });
         }
         self.first_seqno.get_or_init(|| record.first_seqno);
         self.next_index = record.index.next();
@@ -219,6 +226,18 @@ impl ChunkFile {
         self.records_of(region)?.into_iter().find(|record| record.as_ref().map_or(true, holds)).unwrap_or(Err(missing))
     }
 
+    /// The records in the [outline](super::outline).
+    pub fn outline(&self) -> Result<Vec<LogRecord>, LedgerError> {
+        let regions = self.entries()?.iter().enumerate().filter(|(_, entry)| entry.is_in_outline);
+        let first = |(region, entry): (usize, &Entry)| {
+            let placed = self.scan(region)?.next().ok_or(LedgerError::NoSuchRecord(entry.index))?;
+            let record = placed.map_err(|damage| self.damaged(damage))?.record;
+            // Otherwise, the record would keep its whole region in memory.
+            Ok(LogRecord { payload: Bytes::copy_from_slice(&record.payload), ..record })
+        };
+        regions.map(first).collect()
+    }
+
     fn region_of_index(&self, index: LogIndex) -> Result<usize, LedgerError> {
         let after = self.entries()?.partition_point(|entry| entry.index <= index);
         after.checked_sub(1).filter(|_| index < self.next_index).ok_or(LedgerError::NoSuchRecord(index))
@@ -261,6 +280,6 @@ fn read_header(place: &Place) -> Result<(FileHeader, Seqno), LedgerError> {
     read_start(&start).map_err(|damage| LedgerError::FileDamaged { path: place.path.clone(), damage })
 }
 
-/// One index entry per this many bytes of records: 24 bytes of memory for 64 KiB of file, and one small read to find
+/// One index entry per this many bytes of records: 32 bytes of memory for 64 KiB of file, and one small read to find
 /// a record.
 pub const ENTRY_BYTES: u64 = 64 << 10;

@@ -109,6 +109,12 @@ pub enum LedgerError {
         /// The index of the record.
         found: LogIndex,
     },
+    /// The node has joined from a snapshot, and has not fetched all earlier records yet.
+    #[error("the node has not fetched the records before {end} yet")]
+    OlderRecordsMissing {
+        /// The first record after the gap.
+        end: LogIndex,
+    },
     /// The record does not exist.
     #[error("the ledger has no record {0}")]
     NoSuchRecord(LogIndex),

@@ -3,7 +3,7 @@
 //! ```text
 //! ledger_<first index>.index   one record as in a chunk file, for its checksums
 //! payload                      format u8, the chunk file's next index u64 and size u64, count u32, entries
-//! entry                        index u64, first seqno u64, offset u64
+//! entry                        index u64, first seqno u64, offset u64, whether the record is in the outline u8
 //! ```
 //! An index is only a cache, and is never synced. If it is missing, damaged or outdated, the next read scans the chunk file and
 //! writes it again. It stays in the ledger's directory when its chunk file moves to an archive.
@@ -12,11 +12,11 @@ use std::fs;
 use std::path::PathBuf;
 
 use synod_types::boundary::{EntryKind, LogRecord};
-use synod_types::chunk::{FILE_HEADER_SIZE, append_record, read_record};
+use synod_types::chunk::{FILE_HEADER_SIZE, RECORD_OVERHEAD, append_record, read_record};
 use synod_types::{Decoder, Encode, Encoder, LogIndex, Seqno, View, encode_fields};
 
 use super::CHUNK_BYTES_MAX;
-use super::chunk_file::{ChunkFile, ENTRY_BYTES};
+use super::chunk_file::ChunkFile;
 
 /// The offset of one record.
 #[derive(Clone, Copy, Debug)]
@@ -24,9 +24,11 @@ pub struct Entry {
     pub index: LogIndex,
     pub first_seqno: Seqno,
     pub offset: u64,
+    /// See [`super::outline`].
+    pub is_in_outline: bool,
 }
 
-encode_fields! { Entry { index, first_seqno, offset } }
+encode_fields! { Entry { index, first_seqno, offset, is_in_outline } }
 
 /// The stored index of `file`, which has `size` bytes; `None` unless it is complete and was written for this file.
 pub fn read(file: &ChunkFile, size: u64) -> Option<Vec<Entry>> {
@@ -67,14 +69,16 @@ fn begin(file: &ChunkFile, size: u64) -> Encoder {
 
 /// `None` for the slot of a device, which has no space for an index.
 fn path(file: &ChunkFile) -> Option<PathBuf> {
-    (file.place.start == 0).then(|| file.place.path.with_extension("index"))
+    (file.place.start == 0).then(|| file.place.path.with_extension(EXTENSION))
 }
 
-/// The version of the payload.
-const FORMAT: u8 = 1;
+pub const EXTENSION: &str = "index";
 
-/// The most entries of an index: one for each region of a full chunk file.
-const ENTRIES_MAX: usize = CHUNK_BYTES_MAX / ENTRY_BYTES as usize + 1;
+/// The version of the payload.
+const FORMAT: u8 = 2;
+
+/// The most entries of an index: one for each record of a full chunk file.
+const ENTRIES_MAX: usize = CHUNK_BYTES_MAX / RECORD_OVERHEAD;
 
 #[cfg(test)]
 mod tests {
@@ -83,6 +87,7 @@ mod tests {
     use synod_types::chunk::file_name;
 
     use super::*;
+    use crate::ledger::chunk_file::ENTRY_BYTES;
     use crate::ledger::{Ledger, LedgerError};
     use crate::sync::Fsync;
 

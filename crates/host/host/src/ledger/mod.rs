@@ -4,10 +4,10 @@
 //! ```text
 //! lock                              locked while a process uses the directory
 //! vote                              the last vote record
-//! ledger_<first index>.chunk ...    records without gaps, see synod_types::chunk
+//! ledger_<first index>.chunk ...    the records, see synod_types::chunk
 //! ledger_<first index>.index ...    for each full chunk file, see index_file
 //! ```
-//! On a raw device, each chunk file has a slot: see [`device`].
+//! On a raw device, each chunk file has a slot: see [`device`]. A node that has just joined may have one [`gap`].
 //!
 //! Only a sparse index is in memory: one entry per [`chunk_file::ENTRY_BYTES`] of a file, for a [limited](Ledger::limit_indexes) number of files.
 
@@ -15,8 +15,10 @@ mod chunk_file;
 mod copy;
 pub mod device;
 mod error;
+mod gap;
 mod index_file;
 mod open;
+mod outline;
 mod read;
 pub mod slots;
 
@@ -43,6 +45,7 @@ pub use copy::{begin_ledger, copy_ledger, extend_ledger, is_vacant, move_ledger,
 use device::Device;
 pub use error::LedgerError;
 pub(crate) use error::doing;
+pub use gap::{Gap, GapWriter, has_gap};
 pub use read::{ArchiveRead, RecordReader, Records, UnindexedRead};
 
 /// The log records of one node, on disk.
@@ -59,6 +62,7 @@ pub struct Ledger {
     buffer: Vec<u8>,
     chunk_bytes_max: usize,
     storage: Storage,
+    gap: Option<Gap>,
 }
 
 /// Where the files are.

@@ -11,7 +11,7 @@ use synod_types::{Digest, LogIndex};
 use super::chunk_file::{ChunkFile, Place};
 use super::device::{self, Device};
 use super::error::{LedgerError, doing};
-use super::{CHUNK_BYTES_MAX, Ledger, Storage, TEMPORARY_EXTENSION};
+use super::{CHUNK_BYTES_MAX, Ledger, Storage, TEMPORARY_EXTENSION, gap};
 use crate::sealed::{Kind, is_incomplete, newest_snapshot};
 use crate::sync::Fsync;
 use crate::{sync, vote};
@@ -31,13 +31,15 @@ impl Ledger {
         let lock = lock(directory)?;
         let mut ledger = Self::empty(directory, network, fsync, Storage::Directory { _lock: lock });
         remove_incomplete(directory)?;
+        let gap_end = gap::recover(directory, fsync)?;
         let paths = chunk_paths(directory)?;
         let needed_from = ledger.newest_snapshot()?;
         let last = paths.len().saturating_sub(1);
         let next_indexes: Vec<_> = paths.iter().skip(1).map(|(first_index, _)| *first_index).collect();
         for (number, (first_index, path)) in paths.into_iter().enumerate() {
-            let expected = ledger.next_index();
-            if let Some(next_index) = next_indexes.get(number).filter(|next| **next <= needed_from) {
+            let expected = ledger.next_index().filter(|_| Some(first_index) != gap_end);
+            let is_unread = |next: &&LogIndex| **next <= needed_from && Some(**next) != gap_end;
+            if let Some(next_index) = next_indexes.get(number).filter(is_unread) {
                 let archived = ChunkFile::later(Place::file(path.clone()), 0, first_index, *next_index);
                 if archived.is_archived() {
                     ledger.files.push(archived.into());
@@ -67,6 +69,7 @@ impl Ledger {
             }
         }
         sync_all(directory, &ledger.files, fsync)?;
+        gap_end.into_iter().for_each(|end| ledger.note_gap(end));
         Ok(ledger)
     }
 
@@ -120,6 +123,7 @@ impl Ledger {
             buffer: Vec::new(),
             chunk_bytes_max: CHUNK_BYTES_MAX,
             storage,
+            gap: None,
         }
     }
 

@@ -13,7 +13,7 @@ use super::chunk_file::{ChunkFile, Place};
 use super::error::LedgerError;
 use super::open::chunk_paths;
 use super::slots::Slots;
-use super::{CHUNK_BYTES_MAX, Ledger, Storage};
+use super::{CHUNK_BYTES_MAX, Ledger, Storage, gap};
 
 impl Ledger {
     /// Reads the records in `range`, including all records written before. Stops early if the next file is archived or has
@@ -43,6 +43,7 @@ impl Ledger {
     }
 
     fn read_indexes(&self, from: LogIndex, to: LogIndex, bytes_max: usize) -> Result<Vec<LogRecord>, LedgerError> {
+        let to = if self.gap.is_some() && from < gap::START { from } else { to };
         let mut read = Reading { to, left: bytes_max, records: Vec::new() };
         let first = self.files.partition_point(|file| file.next_index <= from);
         for file in &self.files[first..] {
@@ -233,7 +234,11 @@ pub struct Records {
 impl Records {
     fn open_next(&mut self) -> Option<Result<(), LedgerError>> {
         let file = self.files.pop_front()?;
-        self.current = None;
+        if self.current.take().is_some_and(|(_, scan)| scan.next_index() == gap::START) && file.first_index > gap::START
+        {
+            self.files.clear();
+            return Some(Err(LedgerError::OlderRecordsMissing { end: file.first_index }));
+        }
         // Unless the caller still has records in it. New memory takes longer than reading the file.
         let mut bytes = std::mem::take(&mut self.buffer).try_into_mut().unwrap_or_default();
         let scan = file.size().and_then(|size| {

@@ -26,6 +26,7 @@ mod measured_boot;
 mod membership;
 mod migration;
 mod monitoring;
+mod older_records;
 mod pause;
 mod payloads;
 mod privacy_groups;

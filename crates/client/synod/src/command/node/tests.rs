@@ -25,6 +25,7 @@ fn line(role: Option<&str>) -> NodeLine {
         certificates_expiring: Vec::new(),
         settings_refused: Vec::new(),
         links: Vec::new(),
+        missing_records: None,
     });
     NodeLine::new(&entry, status.ok_or(LinkError::TimedOut))
 }
@@ -67,6 +68,7 @@ fn certificates_come_from_the_most_advanced_node() {
             certificates_expiring: told,
             settings_refused: Vec::new(),
             links: Vec::new(),
+            missing_records: None,
         };
         (NodeId(1), Ok(status))
     };

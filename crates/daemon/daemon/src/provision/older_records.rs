@@ -1,0 +1,145 @@
+//! Fills the gap in the ledger of a node that has joined from a snapshot. It asks one peer after the other until all records are there.
+
+use std::error::Error;
+use std::io;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use synod_enclave::{LockedNode, OlderRecords, StoredLedger};
+use synod_host::{Gap, GapWriter, Host, LedgerError, NodeConfig, RecordReader, dial};
+use synod_tee::Platform;
+use synod_types::LogIndex;
+use synod_types::boundary::{Append, LogRecord};
+use tokio::runtime::Builder;
+use tokio::time::sleep;
+
+use super::{SlotKey, VERIFY, record_source};
+use crate::failure::{Failure, Hint};
+use crate::log;
+use crate::node_dir::NodeDir;
+
+/// Fetches the records that a ledger lacks.
+pub struct Fetcher {
+    dir: NodeDir,
+    platform: Arc<Platform>,
+    gap: Gap,
+    ledger: RecordReader,
+}
+
+impl Fetcher {
+    /// `None` if the ledger is whole.
+    pub fn of(dir: &NodeDir, platform: &Arc<Platform>, host: &Host) -> Option<Self> {
+        let gap = host.gap()?;
+        Some(Self { dir: dir.clone(), platform: Arc::clone(platform), gap, ledger: host.record_reader() })
+    }
+
+    /// The number of records in the gap.
+    pub fn size(&self) -> u64 {
+        self.gap.end().0 - 2
+    }
+
+    /// Runs until the ledger is whole, or `stop` completes. `report` gets the number of missing records.
+    ///
+    /// # Errors
+    /// If the operating system refuses a runtime.
+    pub fn run(&self, report: impl Fn(u64), stop: impl Future<Output = ()>) -> io::Result<()> {
+        tracing::info!(target: log::OLDER_RECORDS, missing = self.size(), "fetching the older records of the ledger");
+        let fetching = async {
+            let begun = Instant::now();
+            while let Err(failure) = self.fill(&report).await {
+                let (error, hint) = (failure.message(), failure.hint());
+                tracing::warn!(target: log::OLDER_RECORDS, error, hint, "cannot store the older records; trying again in a minute");
+                sleep(RETRY_DELAY_MAX).await;
+            }
+            report(0);
+            tracing::info!(target: log::OLDER_RECORDS, seconds = begun.elapsed().as_secs(), "the ledger is complete");
+        };
+        Builder::new_current_thread().enable_all().build()?.block_on(async {
+            tokio::select! {
+                () = fetching => {}
+                () = stop => {}
+            }
+        });
+        Ok(())
+    }
+
+    /// Fails only for a cause on this machine.
+    async fn fill(&self, report: &impl Fn(u64)) -> Result<(), Failure> {
+        let (genesis, end) = (self.record(LogIndex(1))?, self.record(self.gap.end())?);
+        let mut writer = self.gap.writer(self.config()?.disk_reserve_mib).hint(DISK)?;
+        let stored = record_source(writer.reader());
+        if stored(LogIndex(1)).next().is_none() {
+            writer.write(&Append { records: vec![genesis.clone()], ..Append::default() }).hint(DISK)?;
+        }
+        let mut older = OlderRecords::new(&genesis, stored(LogIndex(2)), end).hint(VERIFY)?;
+        let mut delay = RETRY_DELAY_MIN;
+        loop {
+            // Operators may correct the settings, and members may accept the next key.
+            let (config, empty) = (self.config()?, StoredLedger::of(std::iter::empty));
+            let slots = SlotKey::read_all(&self.dir, &self.platform)?;
+            for node in SlotKey::lock_all(&slots, config.network, &self.platform, &empty)? {
+                for (peer, address) in config.peers.iter().filter(|(_, address)| **address != config.peer_address) {
+                    let Err(error) = ask(&node, address, &mut older, &mut writer, report).await? else {
+                        return writer.finish().hint(DISK);
+                    };
+                    let hint = "list a running node with the whole ledger under [peers]";
+                    tracing::warn!(target: log::OLDER_RECORDS, %peer, %error, hint, "no older records from this node");
+                }
+            }
+            sleep(delay).await;
+            delay = (delay * 2).min(RETRY_DELAY_MAX);
+        }
+    }
+
+    fn config(&self) -> Result<NodeConfig, Failure> {
+        self.dir.config().hint("correct node.toml")
+    }
+
+    fn record(&self, index: LogIndex) -> Result<LogRecord, Failure> {
+        let record = self.ledger.starting_at(index).hint(VERIFY)?.next();
+        let record = record.unwrap_or(Err(LedgerError::NoSuchRecord(index))).hint(VERIFY)?;
+        Ok(record.danger_unchecked("the node checks each record again when it reads it"))
+    }
+}
+
+/// Fetches from one peer. The outer error is that of the disk.
+async fn ask(
+    node: &LockedNode,
+    address: &str,
+    older: &mut OlderRecords,
+    writer: &mut GapWriter,
+    report: &impl Fn(u64),
+) -> Result<Result<(), synod_enclave::ProvisionError>, Failure> {
+    let (mut written, mut logged) = (Ok(()), Instant::now());
+    let append = |append: Append, missing: u64| {
+        written = writer.write(&append);
+        // Only a closed gap counts as none.
+        report(missing.max(1));
+        if logged.elapsed() >= PROGRESS_EVERY {
+            tracing::info!(target: log::OLDER_RECORDS, missing, "fetching the older records of the ledger");
+            logged = Instant::now();
+        }
+        written.as_ref().map_err(|error| io::Error::other(error.to_string())).copied()
+    };
+    let fetched = async { node.fetch_older(dial(address).await?, older, append).await }.await;
+    written.hint(DISK).map(|()| fetched)
+}
+
+/// Whether a start has failed because it needs records in the gap: the node has no usable snapshot.
+pub fn is_caused_by_gap(error: &(dyn Error + 'static)) -> bool {
+    std::iter::successors(Some(error), |error| (*error).source()).any(|error| {
+        let inner = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
+        matches!(inner.and_then(|inner| inner.downcast_ref()), Some(LedgerError::OlderRecordsMissing { .. }))
+    })
+}
+
+const DISK: &str = "check the ledger's disk, and that it has space for the whole ledger";
+
+/// The first delay after all peers have failed.
+const RETRY_DELAY_MIN: Duration = Duration::from_secs(1);
+
+/// The longest delay between two attempts to fetch older records.
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(60);
+
+/// How often the log reports progress.
+const PROGRESS_EVERY: Duration = Duration::from_secs(10);

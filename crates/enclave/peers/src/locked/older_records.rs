@@ -1,0 +1,98 @@
+//! Fetches the records that a [copy](crate::copy) has left out.
+
+use std::io;
+
+use bytes::{Bytes, BytesMut};
+use synod_ledger::Verifier;
+use synod_types::boundary::{Append, EntryKind, LogRecord};
+use tokio::io::{AsyncRead, AsyncWrite};
+
+use crate::copy::{Asked, BUSY, FRAME_BYTES_MAX, RECORDS, RecordFrames, SILENCE_MAX, genesis_file, invalid};
+use crate::frame::read_frame_into;
+use crate::idle::IdleTimeout;
+use crate::locked::LockedNode;
+use crate::provisioning::ProvisionError;
+use crate::stored::Stored;
+
+/// The verified records from the genesis block on, which must lead to a block that the node has.
+pub struct OlderRecords {
+    /// After the genesis block.
+    first: Verifier,
+    verifier: Verifier,
+    end: LogRecord,
+}
+
+impl OlderRecords {
+    /// Continues after the valid ones of the `stored` records, which follow `genesis`. `end` is the first block after the gap.
+    ///
+    /// # Errors
+    /// If `genesis` is no genesis block.
+    pub fn new(genesis: &LogRecord, stored: Stored<LogRecord>, end: LogRecord) -> Result<Self, ProvisionError> {
+        let (network, file) = genesis_file(genesis)?;
+        let (mut first, mut frames) = (Verifier::new(), RecordFrames::new(network));
+        first.file(NAME, file, |_| ()).map_err(invalid)?;
+        let mut older = Self { verifier: first.clone(), first, end };
+        let stored = stored.map_while(|record| Some(record.ok()?.danger_unchecked("verified below")));
+        let _ = stored
+            .filter_map(|record| frames.push(&record))
+            .try_for_each(|frame| older.verify(frame.slice(1..)).map(drop));
+        Ok(older)
+    }
+
+    /// How many records are still missing.
+    pub fn missing(&self) -> u64 {
+        self.end.index.0.saturating_sub(self.verifier.next_index().0)
+    }
+
+    /// Verifies the next records, and returns those in the gap. After an error all begins again, because the earlier records may be the wrong
+    /// ones: a disk may hold blocks that were signed, but never committed.
+    fn verify(&mut self, file: Bytes) -> Result<Vec<LogRecord>, ProvisionError> {
+        let mut records = Vec::new();
+        let verified = self.verifier.file(NAME, file, |entry| records.push(entry.record.clone())).map_err(invalid);
+        let checked = verified.and_then(|()| match records.last() {
+            Some(last) if last.index >= self.end.index && *last != self.end => {
+                Err(invalid("the older records do not lead to the ledger of this node"))
+            }
+            Some(last) if last.kind == EntryKind::Block => Ok(()),
+            _ => Err(invalid("no signature covers the last records")),
+        });
+        checked.inspect_err(|_| self.verifier = self.first.clone())?;
+        records.retain(|record| record.index < self.end.index);
+        Ok(records)
+    }
+
+    fn is_complete(&self) -> bool {
+        self.verifier.next_index() > self.end.index
+    }
+}
+
+impl LockedNode {
+    /// Asks a running node for the rest of `older`. Each call of `append` gets verified records, and how many are missing after them.
+    ///
+    /// # Errors
+    /// Unless all have arrived. `older` can continue with another node, unless `append` has failed.
+    pub async fn fetch_older<S: AsyncRead + AsyncWrite + Unpin>(
+        &self,
+        io: S,
+        older: &mut OlderRecords,
+        mut append: impl FnMut(Append, u64) -> io::Result<()>,
+    ) -> Result<(), ProvisionError> {
+        let asked = Asked::Records { from: older.verifier.next_index(), to: older.end.index };
+        let (mut tls, _) = self.request_copy(io, asked).await?;
+        let (mut tls, mut buffer) = (IdleTimeout::new(&mut tls, SILENCE_MAX), BytesMut::new());
+        while !older.is_complete() {
+            let frame = read_frame_into(&mut tls, FRAME_BYTES_MAX, &mut buffer).await?;
+            let from = older.verifier.next_index();
+            let records = match frame.first() {
+                Some(&RECORDS) => older.verify(frame.slice(1..))?,
+                Some(&BUSY) => return Err(ProvisionError::Busy),
+                _ => return Err(invalid("the other node does not have all older records")),
+            };
+            append(Append { truncate_from: Some(from), records, ..Append::default() }, older.missing())?;
+        }
+        Ok(())
+    }
+}
+
+/// What errors call a frame.
+const NAME: &str = "older records";

@@ -1,0 +1,240 @@
+//! The records between the genesis block and the snapshot of a node that has joined without them.
+//!
+//! ```text
+//! ledger_<1>.chunk       only the genesis block
+//! ledger_<end>.chunk     the block of the snapshot, and what follows
+//! older.new/             empty. The copy is not checked yet, so a start removes it
+//! older/                 a ledger of its own, which grows from the genesis block up to the end of the gap
+//! older.done/            that ledger is complete, and its files are moving into the gap
+//! ```
+//! The directory has one of these three names at a time. A raw device has no gap.
+
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
+use std::{fs, io};
+
+use synod_types::boundary::{Append, LedgerRange};
+use synod_types::chunk::{Scan, Tail};
+use synod_types::{Digest, LogIndex, Seqno};
+
+use super::chunk_file::ChunkFile;
+use super::open::chunk_paths;
+use super::{Ledger, LedgerError, RecordReader, Storage, doing, index_file};
+use crate::disk_space::has_room;
+use crate::sync::{self, Fsync};
+use crate::vote;
+
+/// The missing records of a ledger. They begin after the genesis block.
+#[derive(Clone, Debug)]
+pub struct Gap {
+    directory: PathBuf,
+    network: Digest,
+    fsync: Fsync,
+    end: LogIndex,
+    /// The files before `end`, once they are in place.
+    files: Arc<OnceLock<Vec<Arc<ChunkFile>>>>,
+}
+
+/// Collects the records of a gap, beside the node's own writes.
+#[derive(Debug)]
+pub struct GapWriter {
+    gap: Gap,
+    older: Ledger,
+    reserve_mib: Option<u64>,
+}
+
+impl Gap {
+    /// The first record after the gap.
+    pub const fn end(&self) -> LogIndex {
+        self.end
+    }
+
+    /// Continues with the records that have arrived before. They leave twice `reserve_mib` free.
+    ///
+    /// # Errors
+    /// If the directory is not writable.
+    pub fn writer(&self, reserve_mib: Option<u64>) -> Result<GapWriter, LedgerError> {
+        let path = self.directory.join(OLDER);
+        let open = || Ledger::open(&path, self.network, self.fsync);
+        let older = open().or_else(|error| match error {
+            LedgerError::DirectoryInUse { .. } | LedgerError::SyncFailed { .. } => Err(error),
+            // Other nodes have these records.
+            _ => fs::remove_dir_all(&path).map_err(doing("remove", &path)).and_then(|()| open()),
+        })?;
+        Ok(GapWriter { gap: self.clone(), older, reserve_mib })
+    }
+}
+
+impl GapWriter {
+    /// Reads the records that have arrived.
+    pub fn reader(&self) -> RecordReader {
+        self.older.reader()
+    }
+
+    /// Adds records. The first one of all is the genesis block.
+    ///
+    /// # Errors
+    /// If the disk fails or is almost full. This writer must not be used again.
+    pub fn write(&mut self, append: &Append) -> Result<(), LedgerError> {
+        let path = &self.older.directory;
+        if !has_room(self.older.space().map_err(doing("measure", path))?, self.reserve_mib) {
+            return Err(doing("append to", path)(io::ErrorKind::StorageFull.into()));
+        }
+        self.older.write_behind(append)?;
+        self.older.limit_indexes(0);
+        Ok(())
+    }
+
+    /// Closes the gap. A running node reads the records a moment later.
+    ///
+    /// # Errors
+    /// If records are missing, or the disk fails.
+    pub fn finish(self) -> Result<(), LedgerError> {
+        let Self { gap, mut older, .. } = self;
+        if older.next_index() != Some(gap.end) {
+            return Err(LedgerError::RecordOutOfOrder { expected: older.next_index(), found: gap.end });
+        }
+        older.sync()?;
+        older.files.last().into_iter().for_each(|last| last.store_index());
+        let mut files = std::mem::take(&mut older.files);
+        drop(older);
+        rename(&gap.directory, OLDER, COMPLETE, gap.fsync)?;
+        move_complete(&gap.directory, gap.fsync)?;
+        for file in files.iter_mut().map(Arc::make_mut) {
+            file.place.path = gap.directory.join(file.place.path.file_name().unwrap_or_default());
+        }
+        // A second writer would have found no records to continue.
+        let _ = gap.files.set(files);
+        Ok(())
+    }
+}
+
+impl Ledger {
+    /// The records that the ledger lacks.
+    pub fn gap(&self) -> Option<&Gap> {
+        self.gap.as_ref()
+    }
+
+    /// Whether a copy may leave a gap.
+    pub const fn allows_gap(&self) -> bool {
+        matches!(self.storage, Storage::Directory { .. })
+    }
+
+    /// Like [`Self::write_behind`] for a copy from another node. Its first record may leave a gap after the genesis block. That
+    /// becomes final with an append that changes no records.
+    ///
+    /// # Errors
+    /// As [`Self::write`].
+    pub fn write_copy(&mut self, append: &Append) -> Result<(), LedgerError> {
+        let unchecked = self.directory.join(UNCHECKED);
+        let first = append.records.first().map(|first| first.index);
+        if let Some(end) = first.filter(|end| *end > START && self.next_index() == Some(START) && self.allows_gap()) {
+            fs::create_dir_all(&unchecked).map_err(doing("make", &unchecked))?;
+            sync::directory(&self.directory, self.fsync)?;
+            self.begin_file(end)?;
+        }
+        self.write_behind(append)?;
+        if first.is_none() && unchecked.is_dir() {
+            match self.files.get(1).map(|file| file.first_index) {
+                None => fs::remove_dir(&unchecked).map_err(doing("remove", &unchecked))?,
+                Some(end) => {
+                    rename(&self.directory, UNCHECKED, OLDER, self.fsync)?;
+                    self.note_gap(end);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn note_gap(&mut self, end: LogIndex) {
+        let Self { directory, network, fsync, .. } = self;
+        self.gap =
+            Some(Gap { directory: directory.clone(), network: *network, fsync: *fsync, end, files: Arc::default() });
+    }
+
+    /// Adopts the files of the gap, if they are in place.
+    pub fn close_gap(&mut self) {
+        if let Some(older) = self.gap.as_ref().and_then(|gap| gap.files.get()) {
+            self.files.splice(..1, older.iter().cloned());
+            self.gap = None;
+        }
+    }
+
+    /// The last transaction in the gap, if the read begins there.
+    pub fn in_gap(&self, range: LedgerRange) -> Option<Seqno> {
+        let end = self.gap.as_ref()?.end;
+        let after = self.files.get(1)?.first_seqno().ok()?;
+        let is_in_gap = match range {
+            LedgerRange::Indexes { from, .. } => (START..end).contains(&from),
+            LedgerRange::Covering(seqno) => Seqno(1) < seqno && seqno < after,
+        };
+        is_in_gap.then(|| Seqno(after.0.saturating_sub(1)))
+    }
+}
+
+/// Whether the node with this ledger has still to fetch older records.
+pub fn has_gap(directory: &Path) -> bool {
+    [UNCHECKED, OLDER, COMPLETE].iter().any(|name| directory.join(name).is_dir())
+}
+
+/// Completes or undoes what a crash has interrupted. Returns the end of the gap, if one remains.
+pub(super) fn recover(directory: &Path, fsync: Fsync) -> Result<Option<LogIndex>, LedgerError> {
+    if directory.join(COMPLETE).is_dir() {
+        move_complete(directory, fsync)?;
+    }
+    let paths = chunk_paths(directory)?;
+    let unchecked = directory.join(UNCHECKED);
+    if unchecked.is_dir() {
+        // The node has never run, so it has promised nothing.
+        for (_, path) in paths.iter().skip(1) {
+            let _ = fs::remove_file(path.with_extension(index_file::EXTENSION));
+            fs::remove_file(path).map_err(doing("remove", path))?;
+        }
+        vote::remove(directory)?;
+        sync::directory(directory, fsync)?;
+        fs::remove_dir(&unchecked).map_err(doing("remove", &unchecked))?;
+        return sync::directory(directory, fsync).map(|()| None);
+    }
+    // The files decide, because an operator may have copied only these.
+    let [(LogIndex(1), first), (end, _), ..] = &paths[..] else { return Ok(None) };
+    if *end == START || !has_one_record(first) {
+        return Ok(None);
+    }
+    let older = directory.join(OLDER);
+    fs::create_dir_all(&older).map_err(doing("make", &older))?;
+    Ok(Some(*end))
+}
+
+fn has_one_record(path: &Path) -> bool {
+    let Some(mut scan) = fs::read(path).ok().and_then(|bytes| Scan::new(bytes.into()).ok()) else { return false };
+    matches!((scan.next(), scan.next()), (Some(Ok(_)), None)) && matches!(scan.tail(), Tail::Whole)
+}
+
+/// Moves the newest file first and the one with the genesis block last, so that a reader finds the one gap or none.
+fn move_complete(directory: &Path, fsync: Fsync) -> Result<(), LedgerError> {
+    let complete = directory.join(COMPLETE);
+    for (_, path) in chunk_paths(&complete)?.into_iter().rev() {
+        let target = directory.join(path.file_name().unwrap_or_default());
+        // An index is only a cache.
+        let _ = fs::rename(path.with_extension(index_file::EXTENSION), target.with_extension(index_file::EXTENSION));
+        fs::rename(&path, &target).map_err(doing("move", &path))?;
+    }
+    sync::directory(directory, fsync)?;
+    fs::remove_dir_all(&complete).map_err(doing("remove", &complete))
+}
+
+fn rename(directory: &Path, from: &str, to: &str, fsync: Fsync) -> Result<(), LedgerError> {
+    let from = directory.join(from);
+    fs::rename(&from, directory.join(to)).map_err(doing("rename", &from))?;
+    sync::directory(directory, fsync)
+}
+
+/// The first record of a gap.
+pub(super) const START: LogIndex = LogIndex(2);
+
+const UNCHECKED: &str = "older.new";
+const OLDER: &str = "older";
+const COMPLETE: &str = "older.done";
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,154 @@
+use std::ops::Range;
+
+use bytes::Bytes;
+use synod_types::View;
+use synod_types::boundary::{EntryKind, LogRecord};
+use synod_types::chunk::file_name;
+use tempfile::TempDir;
+
+use super::*;
+
+/// Every tenth record is a governance block.
+fn record(index: u64) -> LogRecord {
+    let payload = vec![if index.is_multiple_of(10) { 3 } else { 2 }; 100].into();
+    LogRecord {
+        index: LogIndex(index),
+        view: View(1),
+        kind: EntryKind::Block,
+        first_seqno: Seqno(index),
+        count: 1,
+        payload,
+    }
+}
+
+fn append(indexes: Range<u64>) -> Append {
+    Append { records: indexes.map(record).collect(), ..Append::default() }
+}
+
+fn open(directory: &TempDir) -> Ledger {
+    let mut ledger = Ledger::open(directory.path(), Digest::default(), Fsync::Never).unwrap();
+    ledger.set_chunk_bytes_max(1_000);
+    ledger
+}
+
+/// A ledger with the genesis block and the records from 40 to 59, whose sender is not checked yet.
+fn copied(directory: &TempDir) -> Ledger {
+    let mut ledger = open(directory);
+    ledger.begin(&record(1)).unwrap();
+    ledger.write_copy(&Append { vote: Some(Bytes::from_static(b"vote")), ..append(40..60) }).unwrap();
+    ledger
+}
+
+fn joined(directory: &TempDir) -> Ledger {
+    let mut ledger = copied(directory);
+    ledger.write_copy(&Append::default()).unwrap();
+    ledger
+}
+
+fn writer(ledger: &Ledger) -> GapWriter {
+    let mut writer = ledger.gap().unwrap().writer(Some(0)).unwrap();
+    writer.older.set_chunk_bytes_max(1_000);
+    writer
+}
+
+fn indexes(reader: &RecordReader, from: u64) -> Result<Vec<u64>, LedgerError> {
+    reader.starting_at(LogIndex(from))?.map(|record| Ok(record?.danger_unchecked("a test").index.0)).collect()
+}
+
+fn range(from: u64) -> LedgerRange {
+    LedgerRange::Indexes { from: LogIndex(from), to: LogIndex(99), bytes_max: usize::MAX }
+}
+
+#[test]
+fn no_read_crosses_the_gap() {
+    let directory = TempDir::new().unwrap();
+    drop(joined(&directory));
+    let ledger = open(&directory);
+    assert_eq!(ledger.gap().unwrap().end(), LogIndex(40));
+    assert_eq!(ledger.read(range(1)).unwrap(), [record(1)]);
+    for (index, upto) in [(1, None), (2, Some(Seqno(39))), (39, Some(Seqno(39))), (40, None)] {
+        assert_eq!((ledger.in_gap(range(index)), ledger.in_gap(LedgerRange::Covering(Seqno(index)))), (upto, upto));
+    }
+    for from in [1, 2, 39] {
+        assert!(matches!(indexes(&ledger.reader(), from), Err(LedgerError::OlderRecordsMissing { .. })));
+    }
+    assert!(ledger.reader().outline(LogIndex(50), 0).unwrap().is_none());
+    assert_eq!(indexes(&ledger.reader(), 40).unwrap(), Vec::from_iter(40..60));
+}
+
+#[test]
+fn the_gap_closes_while_the_ledger_grows() {
+    let directory = TempDir::new().unwrap();
+    let mut ledger = joined(&directory);
+    writer(&ledger).write(&append(1..20)).unwrap();
+    assert!(matches!(writer(&ledger).finish(), Err(LedgerError::RecordOutOfOrder { .. })));
+    let mut continued = writer(&ledger);
+    assert_eq!(indexes(&continued.reader(), 1).unwrap(), Vec::from_iter(1..20));
+    continued.write(&append(20..40)).unwrap();
+    ledger.write(&[append(60..70)]).unwrap();
+    continued.finish().unwrap();
+    ledger.close_gap();
+    assert!(ledger.gap().is_none() && !has_gap(directory.path()));
+    assert!((1..70).all(|seqno| ledger.read(LedgerRange::Covering(Seqno(seqno))).unwrap() == [record(seqno)]));
+    drop(ledger);
+    assert_eq!(indexes(&open(&directory).reader(), 1).unwrap(), Vec::from_iter(1..70));
+}
+
+#[test]
+fn a_start_completes_an_interrupted_move() {
+    for moved in 0..=7 {
+        let directory = TempDir::new().unwrap();
+        writer(&joined(&directory)).write(&append(1..40)).unwrap();
+        rename(directory.path(), OLDER, COMPLETE, Fsync::Never).unwrap();
+        for (first, path) in chunk_paths(&directory.path().join(COMPLETE)).unwrap().into_iter().rev().take(moved) {
+            fs::rename(path, directory.path().join(file_name(first))).unwrap();
+        }
+        let ledger = open(&directory);
+        assert!(ledger.gap().is_none() && !has_gap(directory.path()));
+        assert_eq!(indexes(&ledger.reader(), 1).unwrap(), Vec::from_iter(1..60));
+    }
+}
+
+#[test]
+fn an_unchecked_copy_leaves_nothing() {
+    let crashed = TempDir::new().unwrap();
+    drop(copied(&crashed));
+    let ledger = open(&crashed);
+    assert_eq!((ledger.next_index(), ledger.vote().unwrap(), has_gap(crashed.path())), (Some(START), None, false));
+
+    let discarded = TempDir::new().unwrap();
+    let mut ledger = copied(&discarded);
+    ledger.write_copy(&Append { truncate_from: Some(START), ..Append::default() }).unwrap();
+    ledger.write_copy(&append(2..9)).unwrap();
+    assert!(!has_gap(discarded.path()));
+    assert_eq!(indexes(&ledger.reader(), 1).unwrap(), Vec::from_iter(1..9));
+}
+
+#[test]
+fn older_records_leave_the_reserve_free_and_damaged_ones_are_dropped() {
+    let directory = TempDir::new().unwrap();
+    let ledger = joined(&directory);
+    assert!(ledger.gap().unwrap().writer(Some(u64::MAX)).unwrap().write(&append(1..5)).is_err());
+    writer(&ledger).write(&append(1..30)).unwrap();
+    fs::write(directory.path().join(OLDER).join(file_name(LogIndex(1))), [7; 500]).unwrap();
+    assert_eq!(writer(&ledger).older.next_index(), None);
+}
+
+#[test]
+fn an_outline_is_the_same_with_and_without_stored_indexes() {
+    let directory = TempDir::new().unwrap();
+    let mut ledger = open(&directory);
+    ledger.write(&[append(1..70)]).unwrap();
+    let outline = |before| {
+        let parts = ledger.reader().outline(LogIndex(before), 0).unwrap().unwrap();
+        parts.flat_map(Result::unwrap).map(|record| record.danger_unchecked("a test").index.0).collect::<Vec<_>>()
+    };
+    for _ in 0..2 {
+        assert_eq!(outline(30), [10, 20]);
+        assert_eq!(outline(69), [10, 20, 30, 40, 50, 60]);
+        for (_, path) in chunk_paths(directory.path()).unwrap() {
+            let _ = fs::remove_file(path.with_extension(index_file::EXTENSION));
+        }
+    }
+    assert!(ledger.reader().outline(LogIndex(69), 1 << 20).unwrap().is_none());
+}
