@@ -5,7 +5,7 @@
 //!            ◀── frames: a kind, then content ──
 //!  KEYS      the chain over the ledger, and the session keys of all epochs, sealed for this connection
 //!  STATE     a part of the snapshot
-//!  OUTLINE   records, each after its size: the blocks up to that of the snapshot, without those of applications before it
+//!  OUTLINE   records, each after its size: older blocks without those of applications, then the first block that the new node stores
 //!  RECORDS   a chunk file with the next records of the ledger, after the genesis block or the outline; the last one is a block
 //!  HISTORY   parts of the files with older entries of append-only maps: see [`synod_lsm::CopyPart`]
 //!  END       without content
@@ -19,14 +19,16 @@
 //! The records come from the disk of the sender, whose host may add some that were never committed. The chain shows this. Until it is checked,
 //! the vote record names none of them as committed.
 //!
-//! **With an outline**, the node verifies the same signers and executes the same governance requests, and fetches the blocks between them while it
-//! runs. The outline has no chain, so a sender can omit a block. But only a former node can make use of that, with its key and the service's, and
-//! it could as well sign another ledger from its last block on.
+//! **With an outline**, the node verifies the changes of the signers and executes the governance requests in it, and fetches the blocks between
+//! them while it runs. No chain covers an outline. So the sender's host can omit a block on which nothing later depends; the state still comes from
+//! its enclave. A former node, with its key and the service's, can omit its removal. It could do that in a whole ledger too, by signing another
+//! end, because ballots name no root.
 //!
 //! **After a crash** during a copy, the verified records stay. The node applies them when it starts, and gets the rest from the leader. Records
 //! after an outline stay only once the sender is checked.
 
 use std::error::Error;
+use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -35,8 +37,13 @@ use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::chunk::{FileHeader, append_record};
 use synod_types::limits::BLOCK_BYTES_MAX;
 use synod_types::{Decode, Digest, LogIndex, encode_variants};
+use tokio::io::{AsyncWrite, AsyncWriteExt};
+use tokio::sync::mpsc::{Sender, channel};
+use tokio::task::spawn_blocking;
 
+use crate::idle::IdleTimeout;
 use crate::provisioning::ProvisionError;
+use crate::stored::Stored;
 
 /// A request, in place of a recovery record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -102,6 +109,58 @@ impl RecordFrames {
     }
 }
 
+/// A frame on its way from the thread that reads it to the connection.
+pub type Frame = io::Result<Bytes>;
+
+/// Writes the frames that `send` reads on another thread. `progress` gets the bytes so far.
+pub async fn stream<S: AsyncWrite + Unpin>(
+    send: impl FnOnce(&Sender<Frame>) -> io::Result<()> + Send + 'static,
+    tls: &mut S,
+    mut progress: impl FnMut(u64),
+) -> io::Result<()> {
+    let (sender, mut frames) = channel(FRAMES_AHEAD);
+    spawn_blocking(move || {
+        if let Err(error) = send(&sender) {
+            // If the receiver is gone, the connection has failed.
+            let _ = sender.blocking_send(Err(error));
+        }
+    });
+    let (mut tls, mut bytes) = (IdleTimeout::new(tls, SILENCE_MAX), 0);
+    while let Some(frame) = frames.recv().await {
+        let frame = frame?;
+        tls.write_u32_le(u32::try_from(frame.len()).expect("frames are far below 4 GiB")).await?;
+        for part in frame.chunks(PART_BYTES) {
+            tls.write_all(part).await?;
+            bytes += part.len() as u64;
+            progress(bytes);
+        }
+        tls.flush().await?;
+    }
+    Ok(())
+}
+
+pub fn send_frame(sender: &Sender<Frame>, frame: Bytes) -> io::Result<()> {
+    sender.blocking_send(Ok(frame)).map_err(|_| io::ErrorKind::BrokenPipe.into())
+}
+
+/// Sends `records` up to the block `to`.
+pub fn send_records(
+    network: Digest,
+    records: Stored<LogRecord>,
+    to: LogIndex,
+    sender: &Sender<Frame>,
+) -> io::Result<()> {
+    let mut frames = RecordFrames::new(network);
+    for record in records {
+        let record = record?.danger_unchecked("the receiver verifies the copy");
+        if record.index > to {
+            break;
+        }
+        frames.push(&record).map_or(Ok(()), |frame| send_frame(sender, frame))?;
+    }
+    frames.finish().map_or(Ok(()), |frame| send_frame(sender, frame))
+}
+
 /// The network of a genesis block, and a chunk file with only that block.
 pub fn genesis_file(genesis: &LogRecord) -> Result<(Digest, Bytes), ProvisionError> {
     let network = SealedBlock::from_shared(&genesis.payload)?.header.network;
@@ -122,3 +181,9 @@ pub const FRAME_BYTES_MAX: usize = FRAME_BYTES + BLOCK_BYTES_MAX + (1 << 20);
 
 /// How long a copy may stand still. The other side may write a frame to a slow disk first. There is no minimum speed.
 pub const SILENCE_MAX: Duration = Duration::from_secs(60);
+
+/// The bytes between two looks at the speed of a copy.
+const PART_BYTES: usize = 64 << 10;
+
+/// How many frames are read from disk before they are sent.
+const FRAMES_AHEAD: usize = 2;

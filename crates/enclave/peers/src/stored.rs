@@ -18,10 +18,10 @@ pub struct StoredLedger {
     pub snapshots: StoredSnapshots,
 }
 
-/// Reads the outline before an index, unless the ledger up to there has at most this many bytes.
+/// Reads an outline that ends at or before an index, unless the ledger up to there has at most this many bytes.
 pub type OutlineSource = Arc<dyn Fn(LogIndex, u64) -> io::Result<Option<Outline>> + Send + Sync>;
 
-/// The blocks after the genesis block that are not of applications, in parts that take little time each.
+/// The blocks after the genesis block that are not of applications, and then any block. Each part takes little time.
 pub type Outline = Box<dyn Iterator<Item = io::Result<Vec<Untrusted<LogRecord>>>>>;
 
 /// Reads the records from an index on, in order. Also while the node writes others.

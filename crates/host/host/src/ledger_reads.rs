@@ -21,6 +21,7 @@ pub struct LedgerReads {
     archive: ArchiveReads,
     unindexed: Sender<(Ticket, UnindexedRead)>,
     indexes_limited_at: Instant,
+    is_gap_reported: bool,
 }
 
 impl LedgerReads {
@@ -35,12 +36,17 @@ impl LedgerReads {
             archive: ArchiveReads::new(Arc::clone(sink)),
             unindexed,
             indexes_limited_at: Instant::now(),
+            is_gap_reported: false,
         })
     }
 
     /// Answers a read, or passes it to another thread.
     pub fn begin(&mut self, ledger: &Ledger, ticket: Ticket, range: LedgerRange) {
         if let Some(upto) = ledger.in_gap(range) {
+            if matches!(range, LedgerRange::Indexes { .. }) && !std::mem::replace(&mut self.is_gap_reported, true) {
+                let hint = "start a node with the whole ledger";
+                tracing::warn!(%upto, hint, "another node needs older records that this one has not fetched yet");
+            }
             (self.results.sink)(ToEnclave::LedgerRead { ticket, records: Err(ReadFailed::Archived(upto)) });
         } else if let Some(read) = ledger.in_archive(range) {
             self.archive.begin(ticket, read);

@@ -183,7 +183,7 @@ pub async fn status(args: NetworkArgs, json: bool) -> Result<ExitCode, Failure> 
         if let Some(missing) = node.missing_records {
             eprintln!(
                 "warning: node {} has still to fetch {missing} older records of the ledger\n\
-                 hint: until then, keep a node with the whole ledger running, and do not upgrade this one",
+                 hint: until then, keep the other nodes running, and remove none",
                 node.id
             );
         }

@@ -13,6 +13,8 @@ use synod_types::boundary::{Append, LogRecord};
 use tokio::runtime::Builder;
 use tokio::time::sleep;
 
+use super::renewal::PendingRenewal;
+use super::requests::hint;
 use super::{SlotKey, VERIFY, record_source};
 use crate::failure::{Failure, Hint};
 use crate::log;
@@ -24,13 +26,18 @@ pub struct Fetcher {
     platform: Arc<Platform>,
     gap: Gap,
     ledger: RecordReader,
+    /// Peers serve only a listed key.
+    renewal: Option<PendingRenewal>,
 }
 
 impl Fetcher {
     /// `None` if the ledger is whole.
     pub fn of(dir: &NodeDir, platform: &Arc<Platform>, host: &Host) -> Option<Self> {
         let gap = host.gap()?;
-        Some(Self { dir: dir.clone(), platform: Arc::clone(platform), gap, ledger: host.record_reader() })
+        // The start has reported unreadable keys before.
+        let renewal =
+            SlotKey::read_all(dir, platform).and_then(|slots| PendingRenewal::read(dir, &slots, host)).ok().flatten();
+        Some(Self { dir: dir.clone(), platform: Arc::clone(platform), gap, ledger: host.record_reader(), renewal })
     }
 
     /// The number of records in the gap.
@@ -42,7 +49,8 @@ impl Fetcher {
     ///
     /// # Errors
     /// If the operating system refuses a runtime.
-    pub fn run(&self, report: impl Fn(u64), stop: impl Future<Output = ()>) -> io::Result<()> {
+    pub fn run(mut self, report: impl Fn(u64), stop: impl Future<Output = ()>) -> io::Result<()> {
+        let renewal = self.renewal.take();
         tracing::info!(target: log::OLDER_RECORDS, missing = self.size(), "fetching the older records of the ledger");
         let fetching = async {
             let begun = Instant::now();
@@ -57,6 +65,7 @@ impl Fetcher {
         Builder::new_current_thread().enable_all().build()?.block_on(async {
             tokio::select! {
                 () = fetching => {}
+                never = PendingRenewal::repeat(renewal, &self.dir) => match never {},
                 () = stop => {}
             }
         });
@@ -82,7 +91,8 @@ impl Fetcher {
                     let Err(error) = ask(&node, address, &mut older, &mut writer, report).await? else {
                         return writer.finish().hint(DISK);
                     };
-                    let hint = "list a running node with the whole ledger under [peers]";
+                    let hint = hint(&error, &self.dir)
+                        .unwrap_or("list a node of this version with the whole ledger under [peers]");
                     tracing::warn!(target: log::OLDER_RECORDS, %peer, %error, hint, "no older records from this node");
                 }
             }

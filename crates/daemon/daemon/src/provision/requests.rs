@@ -141,7 +141,8 @@ impl<'a> KeyRequests<'a> {
         let peers: Vec<_> = peers.remove_entry(&first).into_iter().chain(peers).collect();
         // Nodes of release 0.1.0 send only whole ledgers.
         let limits = host.whole_copy_bytes().map(Some).into_iter().chain([None]);
-        for (whole_bytes, (peer, address)) in limits.flat_map(|limit| peers.iter().map(move |peer| (limit, peer))) {
+        let attempts = limits.flat_map(|limit| peers.iter().map(move |peer| (limit, peer)));
+        for (whole_bytes, (peer, address)) in attempts {
             match self.copy_from(address, whole_bytes, slot, provision, host).await? {
                 Ok(()) => return Ok(!host.is_new()),
                 Err(error) => {
@@ -293,7 +294,7 @@ impl<'a> KeyRequests<'a> {
 }
 
 /// What the operator of the node in `dir` can do if a peer hands over no keys. Connections fail as long as the peer is off.
-fn hint(error: &ProvisionError, dir: &NodeDir) -> Option<&'static str> {
+pub(super) fn hint(error: &ProvisionError, dir: &NodeDir) -> Option<&'static str> {
     match error {
         ProvisionError::NotListed => Some("submit the node's proposal, and let members accept it"),
         ProvisionError::Removed => Some(key_replaced_hint(dir)),

@@ -130,8 +130,9 @@ fn start_two(network: &Network, served: &Arc<Mutex<Vec<LogRecord>>>) -> (Arc<Mem
     let mut ledger = StoredLedger::of(move || read.lock().unwrap().clone().into_iter().map(Ok));
     let read = Arc::clone(served);
     ledger.outline = Some(Arc::new(move |before, _| {
-        let log = read.lock().unwrap().clone().into_iter().skip(1).filter(|record| record.index < before);
-        let part = log.filter(|record| kind(record).is_some_and(|kind| kind != BlockKind::Application));
+        let log = read.lock().unwrap().clone().into_iter().skip(1).filter(|record| record.index <= before);
+        let part = log
+            .filter(|record| kind(record).is_some_and(|kind| kind != BlockKind::Application) || record.index == before);
         Ok(Some(Box::new(std::iter::once(Ok(part.map(Untrusted::new).collect())))))
     }));
     let start = |id, ledger| {

@@ -45,10 +45,10 @@ impl CheckedLedger {
         Ok(ledger)
     }
 
-    /// Verifies the next block of an outline, which ends with that of the snapshot.
+    /// Verifies the next block of an outline, which ends at or before that of the snapshot.
     pub(super) fn skip_to(&mut self, record: &LogRecord) -> Result<(), ProvisionError> {
         if self.derived.expected.as_ref().is_none_or(|state| record.index > state.index()) {
-            return Err(invalid("the outline does not end with the snapshot"));
+            return Err(invalid("the outline goes beyond the snapshot"));
         }
         let (block, tip) = self.verifier.skip_to(record).map_err(invalid)?;
         self.derived.add(Some(&block), tip)

@@ -124,6 +124,8 @@ struct Receiving<'c> {
     append: &'c mut (dyn FnMut(Append) -> io::Result<()> + Send),
     /// Whether an outline may still come.
     awaits_outline: bool,
+    /// Its last block so far, with which the stored records begin.
+    outlined: Option<LogRecord>,
     /// The vote record of the last write.
     vote: Bytes,
     /// The session keys of all epochs.
@@ -160,6 +162,7 @@ impl<'c> Receiving<'c> {
             snapshots,
             append,
             awaits_outline: whole_bytes.is_some(),
+            outlined: None,
             vote: Bytes::new(),
             session: Vec::new(),
             written_view: None,
@@ -260,27 +263,22 @@ impl<'c> Receiving<'c> {
         Ok(())
     }
 
-    /// Verifies blocks of the outline, and writes the last one.
+    /// Verifies blocks of the outline.
     fn outline(&mut self, content: &Bytes) -> Result<(), ProvisionError> {
         let mut input = Decoder::new(content);
         while !input.rest().is_empty() {
             let record = read_record(&content.slice_ref(input.bytes(FRAME_BYTES_MAX)?)).map_err(invalid)?;
             self.ledger.as_mut().filter(|_| self.awaits_outline).ok_or_else(out_of_order)?.skip_to(&record)?;
-            if record.index == self.index {
-                self.write(Append { records: vec![record], ..Append::default() }, self.genesis())?;
-            }
+            self.outlined = Some(record);
         }
         Ok(())
     }
 
     /// Begins to verify records, and writes earlier ones to the ledger meanwhile.
     fn records(&mut self, file: Bytes) -> Result<(), ProvisionError> {
-        let has_skipped = |ledger: &CheckedLedger| ledger.derived.tip.index > self.provision.genesis.index;
-        if std::mem::take(&mut self.awaits_outline)
-            && self.written_view.is_none()
-            && self.ledger.as_ref().is_some_and(has_skipped)
-        {
-            return Err(invalid("the outline does not end with the snapshot"));
+        self.awaits_outline = false;
+        if let Some(first) = self.outlined.take() {
+            self.write(Append { records: vec![first], ..Append::default() }, self.genesis())?;
         }
         let pending = self.ledger.as_mut().filter(|_| !self.is_sender_checked).ok_or_else(out_of_order)?.check(file)?;
         self.verifying.push_back(thread::spawn(|| pending.verify()));

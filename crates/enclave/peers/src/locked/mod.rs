@@ -30,14 +30,15 @@ use synod_types::{ActorId, Decode, Digest, LogIndex, NodeId, Time};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
 use tokio_rustls::client::TlsStream;
-use tokio_rustls::{TlsAcceptor, TlsConnector};
+use tokio_rustls::{TlsAcceptor, TlsConnector, server};
 
 use crate::attestation::{binding, exchange, prepare};
+use crate::copy::{Asked, send_records, stream};
 use crate::frame::{read_frame, write_frame};
 use crate::locked::recover::ContinueError;
 use crate::nodes::{NodeKeys, Peer};
 use crate::provisioning::{Answer, KEYS_BYTES_MAX, PROVISION_TIME_MAX, Provision, ProvisionError};
-use crate::stored::{StoredLedger, StoredSnapshots};
+use crate::stored::{RecordSource, StoredLedger, StoredSnapshots};
 use crate::tls::{KEYS_PROTOCOLS, applicant_tls, dial_name, has_chosen, peer_tls};
 
 /// A node that waits for the network's keys.
@@ -90,6 +91,7 @@ struct PublicLedger {
     tables: State,
     nodes: Arc<NodeKeys>,
     tls: Arc<ServerConfig>,
+    stored: RecordSource,
 }
 
 impl LockedNode {
@@ -221,10 +223,17 @@ impl LockedNode {
         S: AsyncRead + AsyncWrite + Unpin,
     {
         let Some(ledger) = &self.ledger else { return Ok(()) };
-        timeout(PROVISION_TIME_MAX, self.answer(ledger, io)).await?
+        let (mut tls, asked) = timeout(PROVISION_TIME_MAX, self.answer(ledger, io)).await??;
+        // A node without a usable snapshot needs them before it can open its share, and this one may wait for that share.
+        if let Some(Asked::Records { from, to }) = asked {
+            let (network, stored) = (self.network, Arc::clone(&ledger.stored));
+            stream(move |sender| send_records(network, stored(from), to, sender), &mut tls, drop).await?;
+        }
+        timeout(PROVISION_TIME_MAX, tls.shutdown()).await?
     }
 
-    async fn answer<S>(&self, ledger: &PublicLedger, io: S) -> io::Result<()>
+    /// Returns a listed node's request for older records, and answers all others.
+    async fn answer<S>(&self, ledger: &PublicLedger, io: S) -> io::Result<(server::TlsStream<S>, Option<Asked>)>
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
@@ -253,6 +262,9 @@ impl LockedNode {
         };
         exchange(&mut tls, &evidence, check).await?;
         let asked = read_frame(&mut tls, BLOCK_BYTES_MAX).await?;
+        if let (true, Ok(asked @ Asked::Records { .. })) = (is_known, Asked::from_bytes(&asked)) {
+            return Ok((tls, Some(asked)));
+        }
         let answer = match RecoveryRecord::from_bytes(&asked) {
             // The other node may have more or fewer blocks, and so another record.
             Ok(asked) => {
@@ -264,7 +276,7 @@ impl LockedNode {
             Err(_) => return Err(io::Error::other(ONLY_LISTED)),
         };
         write_frame(&mut tls, &answer).await?;
-        tls.shutdown().await
+        Ok((tls, None))
     }
 
     fn slot(&self, tables: &State) -> Option<NodeId> {
@@ -332,7 +344,15 @@ impl PublicLedger {
         let nodes = Arc::new(NodeKeys::new(keys.service));
         nodes.govern(&tables);
         let tls = peer_tls(credentials, Arc::clone(&nodes), calendar.clone())?;
-        Ok(Some(Self { genesis, records: key_records, recovery, tables, nodes, tls }))
+        Ok(Some(Self {
+            genesis,
+            records: key_records,
+            recovery,
+            tables,
+            nodes,
+            tls,
+            stored: Arc::clone(&ledger.records),
+        }))
     }
 
     /// The node with these certificates, and its key.

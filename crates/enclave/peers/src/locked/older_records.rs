@@ -20,6 +20,8 @@ pub struct OlderRecords {
     first: Verifier,
     verifier: Verifier,
     end: LogRecord,
+    /// The frames that were refused since the last valid one.
+    refused: u32,
 }
 
 impl OlderRecords {
@@ -31,7 +33,7 @@ impl OlderRecords {
         let (network, file) = genesis_file(genesis)?;
         let (mut first, mut frames) = (Verifier::new(), RecordFrames::new(network));
         first.file(NAME, file, |_| ()).map_err(invalid)?;
-        let mut older = Self { verifier: first.clone(), first, end };
+        let mut older = Self { verifier: first.clone(), first, end, refused: 0 };
         let stored = stored.map_while(|record| Some(record.ok()?.danger_unchecked("verified below")));
         let _ = stored
             .filter_map(|record| frames.push(&record))
@@ -44,10 +46,9 @@ impl OlderRecords {
         self.end.index.0.saturating_sub(self.verifier.next_index().0)
     }
 
-    /// Verifies the next records, and returns those in the gap. After an error all begins again, because the earlier records may be the wrong
-    /// ones: a disk may hold blocks that were signed, but never committed.
+    /// Verifies the next records, and returns those in the gap.
     fn verify(&mut self, file: Bytes) -> Result<Vec<LogRecord>, ProvisionError> {
-        let mut records = Vec::new();
+        let (before, mut records) = (self.verifier.clone(), Vec::new());
         let verified = self.verifier.file(NAME, file, |entry| records.push(entry.record.clone())).map_err(invalid);
         let checked = verified.and_then(|()| match records.last() {
             Some(last) if last.index >= self.end.index && *last != self.end => {
@@ -56,7 +57,8 @@ impl OlderRecords {
             Some(last) if last.kind == EntryKind::Block => Ok(()),
             _ => Err(invalid("no signature covers the last records")),
         });
-        checked.inspect_err(|_| self.verifier = self.first.clone())?;
+        self.refused = if checked.is_ok() { 0 } else { (self.refused + 1) % REFUSED_MAX };
+        checked.inspect_err(|_| self.verifier = if self.refused == 0 { self.first.clone() } else { before })?;
         records.retain(|record| record.index < self.end.index);
         Ok(records)
     }
@@ -96,3 +98,7 @@ impl LockedNode {
 
 /// What errors call a frame.
 const NAME: &str = "older records";
+
+/// After this many refused frames in a row, the fetch of older records begins again. The earlier ones may be the wrong ones: a disk may hold
+/// blocks that were signed, but never committed.
+const REFUSED_MAX: u32 = 8;

@@ -11,15 +11,15 @@ use synod_node::{Refusal, open_snapshot};
 use synod_transport::Lock;
 use synod_types::chunk::append_record;
 use synod_types::{Digest, Encode, Encoder, LogIndex};
-use tokio::io::{AsyncWrite, AsyncWriteExt};
-use tokio::sync::mpsc::{Sender, channel};
-use tokio::sync::{Semaphore, SemaphorePermit};
-use tokio::task::spawn_blocking;
+use tokio::io::AsyncWrite;
+use tokio::sync::Semaphore;
+use tokio::sync::mpsc::Sender;
 use zeroize::Zeroizing;
 
-use crate::copy::{Asked, BUSY, END, FRAME_BYTES, HISTORY, KEYS, OUTLINE, RecordFrames, SILENCE_MAX, STATE};
+use crate::copy::{
+    Asked, BUSY, END, FRAME_BYTES, Frame, HISTORY, KEYS, OUTLINE, STATE, send_frame, send_records, stream,
+};
 use crate::frame::write_frame;
-use crate::idle::IdleTimeout;
 use crate::provider::KeyProvider;
 use crate::stored::StoredLedger;
 
@@ -36,8 +36,6 @@ pub struct CopySource {
     /// A slow copy gives up that turn, so that it does not keep other nodes from joining. Older records never take it.
     slow_turns: Semaphore,
 }
-
-type Frame = io::Result<Bytes>;
 
 impl CopySource {
     /// The ledger and the snapshots of this node.
@@ -91,40 +89,17 @@ impl KeyProvider {
         let committed = *self.copy.committed.lock();
         if let Asked::Records { from, to } = asked {
             let Ok(_turn) = self.copy.slow_turns.try_acquire() else { return write_frame(tls, &[BUSY]).await };
-            self.stream(None, move |sender| provider.send_records(from, to, sender), tls).await?;
+            let send =
+                move |sender: &_| send_records(provider.network, (provider.copy.ledger.records)(from), to, sender);
+            stream(send, tls, drop).await?;
         } else if let Some(confirmed) = confirmed {
             let Ok(turn) = self.copy.turn.try_acquire() else { return write_frame(tls, &[BUSY]).await };
             let session = self.session.all().await.ok_or_else(|| io::Error::other(Refusal::KeysUnavailable))?;
             check_receiver()?;
             tracing::info!(target: LOG_TARGET, "a joining node copies the ledger and the state");
             let send = move |sender: &_| provider.send_copy(asked, confirmed, committed, session, &exporter, sender);
-            self.stream(Some(turn), send, tls).await?;
-        }
-        write_frame(tls, &[]).await
-    }
-
-    /// Writes the frames that `send` reads on another thread.
-    async fn stream<S: AsyncWrite + Unpin>(
-        &self,
-        fast_turn: Option<SemaphorePermit<'_>>,
-        send: impl FnOnce(&Sender<Frame>) -> io::Result<()> + Send + 'static,
-        tls: &mut S,
-    ) -> io::Result<()> {
-        let (sender, mut frames) = channel(FRAMES_AHEAD);
-        spawn_blocking(move || {
-            if let Err(error) = send(&sender) {
-                // If the receiver is gone, the connection has failed.
-                let _ = sender.blocking_send(Err(error));
-            }
-        });
-        let (mut tls, begun, mut bytes) = (IdleTimeout::new(tls, SILENCE_MAX), Instant::now(), 0);
-        let (mut fast_turn, mut _slow_turn) = (fast_turn, None);
-        while let Some(frame) = frames.recv().await {
-            let frame = frame?;
-            tls.write_u32_le(u32::try_from(frame.len()).expect("frames are far below 4 GiB")).await?;
-            for part in frame.chunks(PART_BYTES) {
-                tls.write_all(part).await?;
-                bytes += part.len() as u64;
+            let (begun, mut fast_turn, mut _slow_turn) = (Instant::now(), Some(turn), None);
+            let change_turn_if_slow = |bytes| {
                 let is_slow = bytes < begun.elapsed().saturating_sub(SLOW_AFTER).as_secs() * SLOW_BYTES_PER_SECOND;
                 if fast_turn.is_some()
                     && is_slow
@@ -132,10 +107,10 @@ impl KeyProvider {
                 {
                     (fast_turn, _slow_turn) = (None, Some(turn));
                 }
-            }
-            tls.flush().await?;
+            };
+            stream(send, tls, change_turn_if_slow).await?;
         }
-        Ok(())
+        write_frame(tls, &[]).await
     }
 
     /// Reads the copy and sends it frame by frame.
@@ -152,6 +127,8 @@ impl KeyProvider {
             // Newer ones have replaced it, and the ledger does not contain their digests yet.
             return Ok(());
         }
+        // Fails if this ledger has a gap.
+        (self.copy.ledger.records)(LogIndex(2)).next().transpose()?;
         let send = |kind: u8, content: &[u8]| send_frame(sender, [&[kind], content].concat().into());
         // Now, because a receiver that members remove during the copy gets nothing from afterwards.
         let history = self.copy.history.get().ok_or(ErrorKind::Unsupported)?.copy_history()?;
@@ -175,8 +152,8 @@ impl KeyProvider {
         // The rest may take minutes.
         drop(session);
 
-        let from = if self.send_outline(asked, index, sender)? { index.next() } else { LogIndex(2) };
-        self.send_records(from, committed, sender)?;
+        let from = self.send_outline(asked, index, sender)?.next();
+        send_records(self.network, (self.copy.ledger.records)(from), committed, sender)?;
 
         let mut frame = begin_frame(HISTORY);
         for part in history {
@@ -189,39 +166,28 @@ impl KeyProvider {
         send(END, &[])
     }
 
-    /// Sends the outline up to the block `last`, if the receiver has asked for it and the host has it.
-    fn send_outline(&self, asked: Asked, last: LogIndex, sender: &Sender<Frame>) -> io::Result<bool> {
-        let (Asked::Outlined { whole_bytes }, Some(outline)) = (asked, &self.copy.ledger.outline) else {
-            return Ok(false);
+    /// Sends the outline, if the receiver has asked for it and the host has it. Returns the last block that the receiver has then.
+    fn send_outline(&self, asked: Asked, snapshot: LogIndex, sender: &Sender<Frame>) -> io::Result<LogIndex> {
+        let parts = match (asked, &self.copy.ledger.outline) {
+            (Asked::Outlined { whole_bytes }, Some(outline)) => outline(snapshot, whole_bytes)?,
+            _ => None,
         };
-        let Some(parts) = outline(last, whole_bytes)? else { return Ok(false) };
-        let last = std::iter::once_with(|| (self.copy.ledger.records)(last).take(1).collect());
+        let mut last = LogIndex(1);
         // Also an empty part is a frame: the host may have to index many files, and the receiver gives up on silence.
-        for part in parts.chain(last) {
+        for part in parts.into_iter().flatten() {
             let mut frame = begin_frame(OUTLINE);
             for record in part? {
-                let mut bytes = Vec::new();
-                append_record(&record.danger_unchecked("the receiver verifies the copy"), &mut bytes);
+                let (record, mut bytes) = (record.danger_unchecked("the receiver verifies the copy"), Vec::new());
+                append_record(&record, &mut bytes);
                 frame.bytes(&bytes);
+                last = record.index.min(snapshot);
                 if frame.size() >= FRAME_BYTES {
                     send_frame(sender, std::mem::replace(&mut frame, begin_frame(OUTLINE)).finish().into())?;
                 }
             }
             send_frame(sender, frame.finish().into())?;
         }
-        Ok(true)
-    }
-
-    fn send_records(&self, from: LogIndex, to: LogIndex, sender: &Sender<Frame>) -> io::Result<()> {
-        let mut frames = RecordFrames::new(self.network);
-        for record in (self.copy.ledger.records)(from) {
-            let record = record?.danger_unchecked("the receiver verifies the copy");
-            if record.index > to {
-                break;
-            }
-            frames.push(&record).map_or(Ok(()), |frame| send_frame(sender, frame))?;
-        }
-        frames.finish().map_or(Ok(()), |frame| send_frame(sender, frame))
+        Ok(last)
     }
 }
 
@@ -231,13 +197,6 @@ fn begin_frame(kind: u8) -> Encoder {
     frame
 }
 
-fn send_frame(sender: &Sender<Frame>, frame: Bytes) -> io::Result<()> {
-    sender.blocking_send(Ok(frame)).map_err(|_| ErrorKind::BrokenPipe.into())
-}
-
-/// The bytes between two looks at the speed of a copy.
-const PART_BYTES: usize = 64 << 10;
-
 /// Below this rate, a copy hardly loads the disk and the processor.
 const SLOW_BYTES_PER_SECOND: u64 = 2 << 20;
 
@@ -246,9 +205,6 @@ const SLOW_AFTER: Duration = Duration::from_secs(10);
 
 /// The slow copies beside the fast one. Each holds a few frames in memory.
 const SLOW_COPIES_MAX: usize = 4;
-
-/// How many frames are read from disk before they are sent.
-const FRAMES_AHEAD: usize = 2;
 
 /// The name by which operators filter these messages.
 const LOG_TARGET: &str = "synod_enclave::peer::copy::source";

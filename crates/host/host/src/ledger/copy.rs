@@ -130,6 +130,9 @@ fn move_files(draft: &Path, to: &Path) -> Result<(), HostError> {
 pub fn copy_ledger(from: &Path, to: &Path, network: Digest) -> Result<(), HostError> {
     quarantine::check(from)?;
     let source = Ledger::open(from, network, Fsync::Always)?;
+    if let Some(gap) = source.gap() {
+        return Err(LedgerError::OlderRecordsMissing { end: gap.end() }.into());
+    }
     let mut target = Ledger::open(to, network, Fsync::Always)?;
     if target.next_index().is_some() {
         return Err(LedgerError::NotEmpty { path: to.into() }.into());

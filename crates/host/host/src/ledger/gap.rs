@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! ledger_<1>.chunk       only the genesis block
-//! ledger_<end>.chunk     the block of the snapshot, and what follows
+//! ledger_<end>.chunk     the first file that the snapshot needs, and later ones
 //! older.new/             empty. The copy is not checked yet, so a start removes it
 //! older/                 a ledger of its own, which grows from the genesis block up to the end of the gap
 //! older.done/            that ledger is complete, and its files are moving into the gap
@@ -19,7 +19,7 @@ use synod_types::{Digest, LogIndex, Seqno};
 
 use super::chunk_file::ChunkFile;
 use super::open::chunk_paths;
-use super::{Ledger, LedgerError, RecordReader, Storage, doing, index_file};
+use super::{Ledger, LedgerError, RecordReader, Storage, doing, file_system_space, index_file};
 use crate::disk_space::has_room;
 use crate::sync::{self, Fsync};
 use crate::vote;
@@ -52,9 +52,15 @@ impl Gap {
     /// Continues with the records that have arrived before. They leave twice `reserve_mib` free.
     ///
     /// # Errors
-    /// If the directory is not writable.
+    /// If the directory is not writable, or the disk is almost full.
     pub fn writer(&self, reserve_mib: Option<u64>) -> Result<GapWriter, LedgerError> {
-        let path = self.directory.join(OLDER);
+        let (path, complete) = (self.directory.join(OLDER), self.directory.join(COMPLETE));
+        if complete.is_dir() {
+            return Err(doing("continue with", &complete)(io::Error::other(
+                "the next start of the node moves these files",
+            )));
+        }
+        check_room(&self.directory, reserve_mib)?;
         let open = || Ledger::open(&path, self.network, self.fsync);
         let older = open().or_else(|error| match error {
             LedgerError::DirectoryInUse { .. } | LedgerError::SyncFailed { .. } => Err(error),
@@ -76,10 +82,7 @@ impl GapWriter {
     /// # Errors
     /// If the disk fails or is almost full. This writer must not be used again.
     pub fn write(&mut self, append: &Append) -> Result<(), LedgerError> {
-        let path = &self.older.directory;
-        if !has_room(self.older.space().map_err(doing("measure", path))?, self.reserve_mib) {
-            return Err(doing("append to", path)(io::ErrorKind::StorageFull.into()));
-        }
+        check_room(&self.older.directory, self.reserve_mib)?;
         self.older.write_behind(append)?;
         self.older.limit_indexes(0);
         Ok(())
@@ -195,14 +198,24 @@ pub(super) fn recover(directory: &Path, fsync: Fsync) -> Result<Option<LogIndex>
         fs::remove_dir(&unchecked).map_err(doing("remove", &unchecked))?;
         return sync::directory(directory, fsync).map(|()| None);
     }
-    // The files decide, because an operator may have copied only these.
-    let [(LogIndex(1), first), (end, _), ..] = &paths[..] else { return Ok(None) };
-    if *end == START || !has_one_record(first) {
-        return Ok(None);
-    }
+    // The files decide, because an operator may have copied only these, or those of the gap.
     let older = directory.join(OLDER);
-    fs::create_dir_all(&older).map_err(doing("make", &older))?;
-    Ok(Some(*end))
+    match paths[..] {
+        [(LogIndex(1), ref first), (end, _), ..] if end > START && has_one_record(first) => {
+            fs::create_dir_all(&older).map_err(doing("make", &older)).map(|()| Some(end))
+        }
+        _ if older.is_dir() => fs::remove_dir_all(&older).map_err(doing("remove", &older)).map(|()| None),
+        _ => Ok(None),
+    }
+}
+
+fn check_room(directory: &Path, reserve_mib: Option<u64>) -> Result<(), LedgerError> {
+    let space = file_system_space(directory).map_err(doing("measure", directory))?;
+    if has_room(space, reserve_mib) {
+        Ok(())
+    } else {
+        Err(doing("write to", directory)(io::ErrorKind::StorageFull.into()))
+    }
 }
 
 fn has_one_record(path: &Path) -> bool {

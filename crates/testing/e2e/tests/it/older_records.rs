@@ -55,6 +55,9 @@ fn a_node_votes_before_it_has_the_older_records() {
     assert!(!node.said().contains("WARN") && !node.said().contains("whole ledger"), "{}", node.said());
     assert!(!sandbox.synod(&["node", "status"]).stderr.contains("has still to fetch"));
     run(["ledger", "verify", &dir.display().to_string()]).succeeded();
+    // So the file of one node can replace a damaged one of another.
+    let first_file = |dir: &Path| fs::read(dir.join("ledger").join(file_name(LogIndex(1)))).unwrap();
+    assert!(first_file(&dir) == first_file(&sandbox.nodes[0].dir));
 }
 
 /// Returns the last transaction.
@@ -92,4 +95,26 @@ fn wait_for_vote(sandbox: &Sandbox, id: u64) {
 fn client(sandbox: &Sandbox, dir: &Path) -> Client {
     let settings: toml::Table = fs::read_to_string(dir.join("node.toml")).unwrap().parse().unwrap();
     Client::connect(settings["client_address"].as_str().unwrap(), &sandbox.identity).unwrap()
+}
+
+/// The founders wait for the share of a node that needs their records first.
+#[test]
+fn nodes_without_the_keys_send_older_records() {
+    let stopped = Sandbox::start().stop();
+    stopped.nodes.iter().for_each(|node| node.configure([("snapshot_interval_mib", 1.into())]));
+    let sandbox = stopped.resume();
+    write(&sandbox, 650);
+    write_until_copies_are_offered(&sandbox);
+    flip_old_byte(&sandbox);
+    let dir = admit(&sandbox, 4);
+    let mut node = RunningNode::start(&dir);
+    wait_for_vote(&sandbox, 4);
+    node.stop();
+    flip_old_byte(&sandbox);
+    let stopped = sandbox.stop();
+
+    sealed(&dir, "snapshot").iter().for_each(|file| fs::remove_file(file).unwrap());
+    let (founder, node) = (RunningNode::start(&stopped.nodes[0].dir), RunningNode::start(&dir));
+    wait_until("the gap closes", || node.said().contains("the ledger is complete").then_some(()));
+    assert!(node.said().contains("it needs the whole ledger"), "{}\n{}", node.said(), founder.said());
 }

@@ -72,7 +72,6 @@ fn no_read_crosses_the_gap() {
     for from in [1, 2, 39] {
         assert!(matches!(indexes(&ledger.reader(), from), Err(LedgerError::OlderRecordsMissing { .. })));
     }
-    assert!(ledger.reader().outline(LogIndex(50), 0).unwrap().is_none());
     assert_eq!(indexes(&ledger.reader(), 40).unwrap(), Vec::from_iter(40..60));
 }
 
@@ -128,7 +127,7 @@ fn an_unchecked_copy_leaves_nothing() {
 fn older_records_leave_the_reserve_free_and_damaged_ones_are_dropped() {
     let directory = TempDir::new().unwrap();
     let ledger = joined(&directory);
-    assert!(ledger.gap().unwrap().writer(Some(u64::MAX)).unwrap().write(&append(1..5)).is_err());
+    assert!(ledger.gap().unwrap().writer(Some(u64::MAX)).is_err());
     writer(&ledger).write(&append(1..30)).unwrap();
     fs::write(directory.path().join(OLDER).join(file_name(LogIndex(1))), [7; 500]).unwrap();
     assert_eq!(writer(&ledger).older.next_index(), None);
@@ -139,16 +138,29 @@ fn an_outline_is_the_same_with_and_without_stored_indexes() {
     let directory = TempDir::new().unwrap();
     let mut ledger = open(&directory);
     ledger.write(&[append(1..70)]).unwrap();
+    let starts: Vec<_> = chunk_paths(directory.path()).unwrap().into_iter().map(|(first, _)| first.0).collect();
     let outline = |before| {
         let parts = ledger.reader().outline(LogIndex(before), 0).unwrap().unwrap();
         parts.flat_map(Result::unwrap).map(|record| record.danger_unchecked("a test").index.0).collect::<Vec<_>>()
     };
     for _ in 0..2 {
-        assert_eq!(outline(30), [10, 20]);
-        assert_eq!(outline(69), [10, 20, 30, 40, 50, 60]);
+        assert_eq!(outline(starts[3]), [10, starts[3]]);
+        assert_eq!(outline(starts[10] + 1), [10, 20, 30, 40, 50, 60, starts[10]]);
         for (_, path) in chunk_paths(directory.path()).unwrap() {
             let _ = fs::remove_file(path.with_extension(index_file::EXTENSION));
         }
     }
     assert!(ledger.reader().outline(LogIndex(69), 1 << 20).unwrap().is_none());
+    assert!(ledger.reader().outline(LogIndex(3), 0).unwrap().is_none());
+}
+
+#[test]
+fn an_operator_can_close_the_gap_with_the_files_of_another_node() {
+    let (whole, directory) = (TempDir::new().unwrap(), TempDir::new().unwrap());
+    open(&whole).write(&[append(1..40)]).unwrap();
+    drop(joined(&directory));
+    for (first, path) in chunk_paths(whole.path()).unwrap() {
+        fs::copy(path, directory.path().join(file_name(first))).unwrap();
+    }
+    assert!(open(&directory).gap().is_none() && !has_gap(directory.path()));
 }
