@@ -11,6 +11,17 @@ use synod_types::{ActorId, Time};
 
 use crate::events;
 
+/// Whether a node may run in a way that lets its operator read the keys.
+pub fn is_open_to_operators(constitution: &Constitution) -> bool {
+    constitution.node_policy().is_none_or(|policy| {
+        policy.allows_unknown_code || [Tee::Software, Tee::Tpm].iter().any(|tee| policy.platforms.contains_key(tee))
+    })
+}
+
+/// What that means.
+pub const OPEN_TO_OPERATORS: &str =
+    "the rules allow unknown code or nodes without confidential hardware, so operators can read all data";
+
 /// The code and the platform of the node that `action` adds or changes, and whether the members' rules allow them. For an
 /// action that allows a platform, whom it trusts. Empty for other actions.
 ///

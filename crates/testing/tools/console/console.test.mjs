@@ -80,6 +80,8 @@ async function checkLedger(page, sandbox) {
   await page.getByRole("heading", { name: /^Block/ }).waitFor();
   await inspect(page, "block");
   await visit(page, "Now");
+  assert.match(await page.locator("#health").innerText(), /^The network /);
+  await page.locator("#exposure").getByText("Operators can read the data.").waitFor();
   await page.getByRole("button", { name: "Stop the load" }).click();
 
   const owner = wallet(sandbox.rpc_url, sandbox.accounts[0]);

@@ -5,6 +5,7 @@
 
 mod chart;
 mod facts;
+mod health;
 mod samples;
 
 use std::convert::Infallible;
@@ -26,6 +27,7 @@ use tokio::time::{MissedTickBehavior, interval, timeout};
 
 use self::chart::Chart;
 use self::facts::{Attested, Facts};
+use self::health::Health;
 use self::samples::{Point, Sample, Samples};
 use crate::response::{self, Problem, Reply};
 use crate::{Console, Page, format};
@@ -108,6 +110,9 @@ pub(crate) async fn page(console: &Console) -> Reply {
 #[derive(Template)]
 #[template(path = "dashboard.html")]
 struct Dashboard<'d> {
+    health: Health,
+    /// Whether the rules allow nodes whose operators can read the data.
+    is_open_to_operators: bool,
     sample: &'d Sample,
     latest: Point,
     rate: Chart,
@@ -134,6 +139,14 @@ struct Node<'d> {
     /// The committed transactions that it lacks.
     lag: u64,
     attested: Option<&'d Result<Attested, String>>,
+    /// Whether the node list is known, and lacks it.
+    is_unlisted: bool,
+}
+
+impl Node<'_> {
+    fn name(&self) -> String {
+        self.names.map_or_else(|| format!("node {}", self.id), |(name, _)| name.to_owned())
+    }
 }
 
 impl<'d> Dashboard<'d> {
@@ -149,7 +162,14 @@ impl<'d> Dashboard<'d> {
             let committed = status.and_then(|status| status.as_ref().ok()?.committed());
             let lag = sample.committed().zip(committed).map_or(0, |(all, own)| all.seqno.0 - own.seqno.0);
             let names = entry.map(|entry| (entry.name.as_str(), name(entry.owner)));
-            Node { id, names, status, lag, attested: facts.attested.get(&id).map(|(_, attested)| attested) }
+            Node {
+                id,
+                is_unlisted: constitution.is_some() && entry.is_none(),
+                names,
+                status,
+                lag,
+                attested: facts.attested.get(&id).map(|(_, attested)| attested),
+            }
         };
         let responds = |owner| {
             let mut nodes = constitution.iter().flat_map(|constitution| &constitution.nodes);
@@ -164,13 +184,17 @@ impl<'d> Dashboard<'d> {
                 link.describe(),
             )
         };
+        let nodes: Vec<_> = ids.into_iter().map(node).collect();
+        let is_paused = sample.most_advanced().is_some_and(|status| status.pause.is_some());
         Self {
+            health: Health::of(&nodes, sample.leader().is_some(), is_paused, !facts.accusations.is_empty()),
+            is_open_to_operators: constitution.is_some_and(synod_describe::evidence::is_open_to_operators),
             sample,
             links: leader.iter().flat_map(|status| &status.links).map(link).collect(),
             latest: samples.latest(),
             rate: Chart::new(samples, &[|point| point.rate]),
             latency: Chart::new(samples, &[|point| point.quorum_ms, |point| point.all_ms]),
-            nodes: ids.into_iter().map(node).collect(),
+            nodes,
             shares_needed: shares_needed(constitution.and_then(|it| it.share_threshold), holders.len()),
             holders: holders.into_iter().map(|owner| (name(owner), responds(owner))).collect(),
             status: sample.most_advanced(),
