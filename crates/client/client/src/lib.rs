@@ -54,7 +54,7 @@ pub use error::ClientError;
 pub use identity::Identity;
 pub use link::{Link, LinkError, Purpose, Transport};
 pub use network::{IdentityFiles, NETWORK_FILE, Network, NetworkFile, NodeEntry, NodeLine, service_text};
-pub use payloads::PayloadRecord;
+pub use payloads::{PAYLOAD_SALT_SIZE, PayloadRecord};
 pub use proofs::ReportedProof;
 pub use receipt::{ReceiptError, Service, Verification, verify_receipt};
 pub use request::{Method, Request};

@@ -56,7 +56,12 @@ pub struct NodeEntry {
 impl NodeEntry {
     /// The node's process id, if it runs on this machine.
     pub fn pid(&self) -> Option<u32> {
-        let pid = std::fs::read_to_string(self.dir.as_ref()?.join("pid")).ok()?.trim().parse().ok()?;
+        Self::pid_in(self.dir.as_ref()?)
+    }
+
+    /// The process id of the node with this directory, if it runs and has the network's keys.
+    pub fn pid_in(dir: &Path) -> Option<u32> {
+        let pid = std::fs::read_to_string(dir.join("pid")).ok()?.trim().parse().ok()?;
         Path::new("/proc").join(format!("{pid}")).exists().then_some(pid)
     }
 

@@ -17,6 +17,9 @@ use crate::attestation::Requirement;
 use crate::client::is_unavailable;
 use crate::{Client, ClientError, LinkError, NodeEntry, Purpose, Request, Response};
 
+/// The random bytes that `synod` and the gateway put before a file, so that its digest confirms no guess.
+pub const PAYLOAD_SALT_SIZE: usize = 32;
+
 /// The record of a payload. Actors and the digest are in hexadecimal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PayloadRecord {

@@ -11,7 +11,7 @@ use synod_client::Client;
 use synod_console::{Console, FORM_BYTES_MAX, Options, Response};
 
 use crate::access::{Access, Token};
-use crate::server::{Answer, BODY_TIME_MAX, text};
+use crate::answer::{Answer, BODY_TIME_MAX, text};
 
 /// A console, and who may use it.
 pub(crate) struct GuardedConsole {

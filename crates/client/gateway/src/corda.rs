@@ -6,8 +6,8 @@ use hyper::{Method, StatusCode};
 use serde_json::json;
 use synod_client::ClientError;
 
-use crate::front::{Request, is_transient};
-use crate::server::{Answer, build, json, text, with_txid};
+use crate::answer::{Answer, build, json, text, with_txid};
+use crate::request::{Request, is_transient};
 use crate::turns::Turns;
 use crate::users::Refused;
 

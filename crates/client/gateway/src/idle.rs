@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex};
 use tokio::sync::Notify;
 
 use crate::lock;
+use crate::quota::CONNECTIONS_MAX;
 use crate::quota::USER_SHARES;
-use crate::server::CONNECTIONS_MAX;
 
 /// The connections that wait for a request.
 #[derive(Default)]

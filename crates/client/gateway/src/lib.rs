@@ -10,7 +10,7 @@
 //! - **Transactions may arrive out of order**: early ones wait in a pool, where dearer ones can replace them.
 //! - **Filters** (`eth_newFilter`) and **subscriptions** over WebSocket, which the stateless nodes do not support.
 //!
-//! It can also serve the [web console](Gateway::with_console), and other [protocols](Protocol) on further ports. Each HTTP
+//! It can also serve a [JSON API](Gateway::with_api), the [web console](Gateway::with_console), and other [protocols](Protocol) on further ports. Each HTTP
 //! port answers `/liveness` and `/readiness` without a token.
 //!
 //! The gateway runs outside the enclaves. Its operator can read all requests and responses, so run it next to its
@@ -31,6 +31,8 @@
 //! ```
 
 mod access;
+mod answer;
+mod api;
 mod console;
 mod corda;
 mod error;
@@ -40,6 +42,7 @@ mod idle;
 mod probes;
 mod quota;
 mod reload;
+mod request;
 mod sawtooth;
 mod server;
 #[cfg(test)]
@@ -56,12 +59,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use synod_client::attestation::Requirement;
+use synod_client::governance::Governance;
 use synod_client::{Client, ClientError, ClientOptions, Network};
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
 
 pub use access::{Access, Origins, Token};
+pub use api::{ApiPart, openapi};
 use console::GuardedConsole;
 pub use error::GatewayError;
 use ethereum::filters::Filters;
@@ -148,6 +153,14 @@ impl Gateway {
     #[must_use]
     pub fn with_users(mut self, users: Option<Users>) -> Self {
         self.state.users = users;
+        self
+    }
+
+    /// Enables these parts of the JSON API, on the first port. Without any, it serves only the receipts of Ethereum transactions, the
+    /// service's certificate, and its [OpenAPI document](openapi).
+    #[must_use]
+    pub fn with_api(mut self, parts: &[ApiPart]) -> Self {
+        self.state.api = parts.to_vec();
         self
     }
 
@@ -285,6 +298,12 @@ struct GatewayState {
     client: Client,
     /// The same client, for the requests of users.
     turns: turns::Turns,
+    /// The connections for the governance part of the JSON API.
+    governance: Governance,
+    /// The enabled parts of that API.
+    api: Vec<ApiPart>,
+    /// Held while the API asks for evidence.
+    evidence: tokio::sync::Mutex<()>,
     probes: probes::Probes,
     access: Access,
     users: Option<Users>,
@@ -310,6 +329,9 @@ impl GatewayState {
         Self {
             sawtooth: Arc::new(sawtooth::Sawtooth::new(client.clone())),
             turns: turns::Turns::new(client.clone()),
+            governance: Governance::new(&client),
+            api: Vec::new(),
+            evidence: tokio::sync::Mutex::default(),
             probes: probes::Probes::new(&client),
             client,
             access,

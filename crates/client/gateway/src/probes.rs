@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
 use crate::access::Access;
-use crate::server::{Answer, json};
+use crate::answer::{Answer, json};
 use crate::turns::LANES_MAX;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

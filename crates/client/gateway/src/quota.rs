@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use crate::lock;
 
@@ -55,6 +56,12 @@ impl Drop for Permit {
         used.by_user.extend(own.map(|(user, own)| (user, own - self.amount)).filter(|(_, own)| *own > 0));
     }
 }
+
+/// The maximum number of connections. If there are more, an idle one is closed: first those of users beyond their share.
+pub const CONNECTIONS_MAX: usize = 1_024;
+
+/// The pause after a failed accept.
+pub(crate) const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 #[cfg(test)]
 mod tests {

@@ -7,25 +7,26 @@ use std::time::Duration;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Either, Full, Limited};
 use hyper::body::Incoming;
-use hyper::header::{self, HeaderMap, HeaderName, HeaderValue};
+use hyper::header::{self, HeaderName, HeaderValue};
 use hyper::service::service_fn;
-use hyper::{Method, Request, Response, StatusCode};
+use hyper::{Method, Request, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
-use synod_types::TxId;
 use synod_types::limits::REQUEST_BODY_BYTES_MAX;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot};
 
+use crate::answer::{Answer, BODY_TIME_MAX, json, text};
+use crate::api::{self, ApiError};
 use crate::console::GuardedConsole;
-use crate::ethereum::forward::{LIMIT_EXCEEDED, SERVER_ERROR, UNAUTHORIZED, error_answer};
+use crate::ethereum::forward::{SERVER_ERROR, error_answer};
+use crate::ethereum::refusals::{refusal, too_large};
 use crate::ethereum::websocket::{self, Upgrade};
 use crate::idle::IdleConnections;
 use crate::probes::Probe;
-use crate::quota::Permit;
-use crate::users::{Refused, User};
+use crate::quota::{ACCEPT_PAUSE, CONNECTIONS_MAX, Permit};
+use crate::request::{self, authenticate, base_url};
+use crate::users::Refused;
 use crate::{GatewayState, Protocol, front, lock};
-
-pub(crate) type Answer = Response<Bytes>;
 
 /// Accepts connections until the task is dropped.
 pub(crate) async fn serve(listener: TcpListener, protocol: Protocol, state: Arc<GatewayState>) {
@@ -163,16 +164,22 @@ async fn answer(mut request: Request<Incoming>, protocol: Protocol, state: &Gate
         Ok(checked) => checked,
         Err(denied) => return (text(StatusCode::FORBIDDEN, denied), held),
     };
+    let is_api = protocol == Protocol::Ethereum && api::serves(path);
     let answer = match (protocol, &head.method) {
         (_, &Method::OPTIONS) => text(StatusCode::NO_CONTENT, ""),
-        (Protocol::Ethereum, &Method::GET) if head.headers.contains_key(header::SEC_WEBSOCKET_KEY) => {
+        (Protocol::Ethereum, &Method::GET) if path == api::DOCUMENT => {
+            json(StatusCode::OK, api::openapi(&base_url(&head, path, state)).to_string().into())
+        }
+        (Protocol::Ethereum, &Method::GET) if !is_api && head.headers.contains_key(header::SEC_WEBSOCKET_KEY) => {
             match websocket::accept(state, upgrading, &head.headers, path) {
                 Ok((answer, upgrade)) => return (answer, Held::Upgrade(Box::new(upgrade))),
                 Err(answer) => *answer,
             }
         }
-        (Protocol::Ethereum, &Method::GET) => text(StatusCode::OK, "Synod gateway: send Ethereum JSON-RPC by POST\n"),
-        (Protocol::Ethereum, method) if method != Method::POST => {
+        (Protocol::Ethereum, &Method::GET) if !is_api => {
+            text(StatusCode::OK, "Synod gateway: send Ethereum JSON-RPC by POST\n")
+        }
+        (Protocol::Ethereum, method) if !is_api && method != Method::POST => {
             text(StatusCode::METHOD_NOT_ALLOWED, "send Ethereum JSON-RPC by POST\n")
         }
         (Protocol::Tessera, &Method::GET) if path.ends_with("/upcheck") => text(StatusCode::OK, "I'm up!"),
@@ -180,7 +187,9 @@ async fn answer(mut request: Request<Incoming>, protocol: Protocol, state: &Gate
             Ok((user, permit, path)) => {
                 held = Held::Request { user: user.as_ref().map(|user| user.subject.clone()), permit };
                 match read(body).await {
-                    Ok(body) => front::answer(protocol, front::Request { head: &head, path, user, body }, state)
+                    Ok(body) if is_api => api::answer(request::Request { head: &head, path, user, body }, state).await,
+                    Err(answer) if is_api => ApiError::unread(answer.status()).into(),
+                    Ok(body) => front::answer(protocol, request::Request { head: &head, path, user, body }, state)
                         .await
                         .unwrap_or_else(refusal),
                     Err(answer) => answer,
@@ -190,21 +199,11 @@ async fn answer(mut request: Request<Incoming>, protocol: Protocol, state: &Gate
                 if let Refused::TooManyRequests(user) = &refused {
                     held = Held::Request { user: Some(user.clone()), permit: None };
                 }
-                refusal(refused)
+                if is_api { ApiError::from(refused).into() } else { refusal(refused) }
             }
         },
     };
     (with_cors(answer, allowed), held)
-}
-
-/// The user and its request in flight, if the gateway has logins, and the path without the user's token.
-pub(crate) fn authenticate<'p>(
-    state: &GatewayState,
-    headers: &HeaderMap,
-    path: &'p str,
-) -> Result<(Option<User>, Option<Permit>, &'p str), Refused> {
-    let Some(users) = &state.users else { return Ok((None, None, path)) };
-    users.authenticate(headers, path).map(|(user, permit, path)| (Some(user), Some(permit), path))
 }
 
 async fn read(body: Incoming) -> Result<Bytes, Answer> {
@@ -214,52 +213,6 @@ async fn read(body: Incoming) -> Result<Bytes, Answer> {
         Err(error) if error.is::<http_body_util::LengthLimitError>() => Err(too_large()),
         Err(_) => Err(json(StatusCode::BAD_REQUEST, error_answer(b"", SERVER_ERROR, "the request is incomplete"))),
     }
-}
-
-pub(crate) fn too_large() -> Answer {
-    let message = format!("the request is larger than {REQUEST_BODY_BYTES_MAX} bytes");
-    json(StatusCode::PAYLOAD_TOO_LARGE, error_answer(b"", LIMIT_EXCEEDED, &message))
-}
-
-/// RFC 6750, section 3.1.
-pub(crate) fn refusal(refused: Refused) -> Answer {
-    let (status, challenge) = match refused {
-        Refused::TooManyRequests(_) => return json(StatusCode::TOO_MANY_REQUESTS, refused_answer(b"", &refused)),
-        Refused::Token(_) => (StatusCode::UNAUTHORIZED, r#"Bearer error="invalid_token""#),
-        Refused::Forbidden(_) => (StatusCode::FORBIDDEN, r#"Bearer error="insufficient_scope""#),
-    };
-    let mut answer = json(status, refused_answer(b"", &refused));
-    answer.headers_mut().insert(header::WWW_AUTHENTICATE, HeaderValue::from_static(challenge));
-    answer
-}
-
-/// The JSON-RPC error for a refused `body`.
-pub(crate) fn refused_answer(body: &[u8], refused: &Refused) -> Bytes {
-    let code = if matches!(refused, Refused::TooManyRequests(_)) { LIMIT_EXCEEDED } else { UNAUTHORIZED };
-    error_answer(body, code, &refused.to_string())
-}
-
-pub(crate) fn text(status: StatusCode, text: &'static str) -> Answer {
-    build(status, "text/plain; charset=utf-8", Bytes::from_static(text.as_bytes()))
-}
-
-pub(crate) fn json(status: StatusCode, body: Bytes) -> Answer {
-    build(status, "application/json", body)
-}
-
-pub(crate) fn build(status: StatusCode, kind: &'static str, body: Bytes) -> Answer {
-    let mut answer = Response::new(body);
-    *answer.status_mut() = status;
-    answer.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(kind));
-    answer
-}
-
-/// Adds the ledger transaction in the same header as the nodes, for `synod receipt get`.
-pub(crate) fn with_txid(mut answer: Answer, txid: Option<TxId>) -> Answer {
-    if let Some(txid) = txid.and_then(|txid| HeaderValue::try_from(txid.to_string()).ok()) {
-        answer.headers_mut().insert(HeaderName::from_static("synod-txid"), txid);
-    }
-    answer
 }
 
 fn with_cors(mut answer: Answer, allowed: Option<HeaderValue>) -> Answer {
@@ -275,26 +228,17 @@ fn with_cors(mut answer: Answer, allowed: Option<HeaderValue>) -> Answer {
 
 const CORS: [(HeaderName, &str); 5] = [
     (header::VARY, "origin"),
-    (header::ACCESS_CONTROL_ALLOW_METHODS, "POST, GET, OPTIONS"),
+    (header::ACCESS_CONTROL_ALLOW_METHODS, "POST, GET, OPTIONS, PUT, DELETE"),
     (header::ACCESS_CONTROL_ALLOW_HEADERS, "content-type, authorization"),
     (header::ACCESS_CONTROL_MAX_AGE, "86400"),
     (HeaderName::from_static("access-control-allow-private-network"), "true"),
 ];
 
-/// The maximum number of connections. If there are more, an idle one is closed: first those of users beyond their share.
-pub const CONNECTIONS_MAX: usize = 1_024;
-
 /// A socket takes a response of this size at once.
 const SOCKET_BUFFER_BYTES: usize = 16 << 10;
 
-/// How long the body of a request to a gateway may take, and that of a response. So a request cannot outlive its access token by much.
-pub(crate) const BODY_TIME_MAX: Duration = Duration::from_secs(30);
-
 /// The delay of a response with status 429. Each request costs the check of a token, so a flood must not come back at once.
 const REFUSAL_PAUSE: Duration = Duration::from_millis(250);
-
-/// The pause after a failed accept.
-pub(crate) const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 /// The timeout for a complete request head. Also closes idle connections.
 const HEADER_WITHIN: Duration = Duration::from_secs(600);

@@ -95,7 +95,7 @@ async fn idle_connections_do_not_block_others() {
     let mut first = TcpStream::connect(address).await.unwrap();
     assert_eq!(ask(&mut first, "POST", "", br#"{"id":1}"#).await.status, 200);
     let mut idle = Vec::new();
-    for _ in 1..server::CONNECTIONS_MAX {
+    for _ in 1..quota::CONNECTIONS_MAX {
         idle.push(TcpStream::connect(address).await.unwrap());
     }
     // It was used last before the others connected, so it has waited longest.

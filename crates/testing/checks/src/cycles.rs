@@ -17,7 +17,6 @@ const TOLERATED: &[(&str, &str)] = &[
     ("crates/base/crypto", "chain crl rotated seal secret slot x509"),
     ("crates/client/client", "attestation client dial encapsulated governance hedge identity network nodes tls"),
     ("crates/client/describe", "action events evidence proposal"),
-    ("crates/client/gateway", "console corda ethereum front idle probes sawtooth server users"),
     ("crates/core/attest", "claims evidence reason release software"),
     (
         "crates/core/governance",

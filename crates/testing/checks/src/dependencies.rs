@@ -153,7 +153,16 @@ const MAY_NAME: &[(&str, &[&str])] = &[
     ),
     (
         "synod-gateway",
-        &["synod-types", "synod-crypto", "synod-evm", "synod-sawtooth", "synod-files", "synod-client", "synod-console"],
+        &[
+            "synod-types",
+            "synod-crypto",
+            "synod-governance",
+            "synod-evm",
+            "synod-sawtooth",
+            "synod-files",
+            "synod-client",
+            "synod-console",
+        ],
     ),
     (
         "synod-migrate",

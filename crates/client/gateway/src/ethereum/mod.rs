@@ -8,6 +8,7 @@ pub(crate) mod endpoint;
 pub(crate) mod filters;
 pub(crate) mod forward;
 pub(crate) mod pool;
+pub(crate) mod refusals;
 mod retry;
 pub(crate) mod subscriptions;
 pub(crate) mod tessera;
@@ -22,8 +23,9 @@ use hyper::StatusCode;
 
 use self::filters::Upstream;
 use self::forward::ForwardedResponse;
+use self::refusals::too_large;
 use crate::GatewayState;
-use crate::server::{Answer, json, too_large, with_txid};
+use crate::answer::{Answer, json, with_txid};
 use crate::users::{Refused, User};
 
 /// Answers a JSON-RPC body, if the user's rules allow it.

@@ -18,9 +18,9 @@ use synod_crypto::random_bytes;
 use synod_evm::jsonrpc::{self, Body, SEND_QUORUM, mentions};
 use synod_types::limits::REQUEST_BODY_BYTES_MAX;
 
-use crate::front::Request;
+use crate::answer::{self, Answer, text};
 use crate::lock;
-use crate::server::{self, Answer, text};
+use crate::request::Request;
 use crate::users::Refused;
 
 pub(crate) fn answer(request: &Request<'_>, payloads: &Payloads) -> Result<Answer, Refused> {
@@ -29,7 +29,7 @@ pub(crate) fn answer(request: &Request<'_>, payloads: &Payloads) -> Result<Answe
     }
     request.check(SEND_QUORUM)?;
     Ok(match payloads.store(request.subject().unwrap_or_default(), &request.body) {
-        Ok(key) => server::json(StatusCode::OK, key.to_string().into()),
+        Ok(key) => answer::json(StatusCode::OK, key.to_string().into()),
         Err(reason) => text(StatusCode::BAD_REQUEST, reason),
     })
 }

@@ -25,13 +25,16 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Error, Message};
 
+use super::refusals::{refusal, refused_answer};
+use crate::answer::{Answer, BODY_TIME_MAX, text};
 use crate::ethereum::batch::member;
 use crate::ethereum::endpoint::endpoint;
 use crate::ethereum::filters::{Upstream, parameter};
 use crate::ethereum::subscriptions::{Ended, Subscription};
 use crate::ethereum::{ETHEREUM_PATHS, json_rpc};
+use crate::quota::CONNECTIONS_MAX;
 use crate::quota::{Permit, Quota};
-use crate::server::{self, Answer, BODY_TIME_MAX, CONNECTIONS_MAX, refusal, refused_answer, text};
+use crate::request::authenticate;
 use crate::users::Refused;
 use crate::{GatewayState, lock};
 
@@ -82,7 +85,7 @@ pub(crate) fn accept(
     headers: &HeaderMap,
     path: &str,
 ) -> Result<(Answer, Upgrade), Box<Answer>> {
-    let (user, _, rest) = server::authenticate(state, headers, path).map_err(refusal)?;
+    let (user, _, rest) = authenticate(state, headers, path).map_err(refusal)?;
     let endpoint = endpoint(rest, headers).ok_or_else(|| text(StatusCode::NOT_FOUND, ETHEREUM_PATHS))?;
     let key = headers.get(header::SEC_WEBSOCKET_KEY);
     let key = key.filter(|_| headers.get(header::SEC_WEBSOCKET_VERSION).is_some_and(|version| version == "13"));
@@ -228,7 +231,7 @@ impl Connection {
 
     async fn answer(&self, body: Bytes) -> Result<(Bytes, Option<Started>, Option<Permit>), Refused> {
         let (state, Caller { headers, path, endpoint, .. }) = (&self.state, &self.caller);
-        let (user, permit, _) = server::authenticate(state, headers, path)?;
+        let (user, permit, _) = authenticate(state, headers, path)?;
         let (answer, started) = match serde_json::from_slice(&body).map(Request::parse) {
             Ok(Ok(Request { id: Some(id), method, params })) if method == SUBSCRIBE => {
                 user.as_ref().map_or(Ok(()), |user| user.check(endpoint, &body))?;

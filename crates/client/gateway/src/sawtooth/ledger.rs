@@ -8,7 +8,7 @@ use synod_sawtooth::query::{self, AreCurrent, Blocks, Families, Find, Query};
 use synod_sawtooth::{Block, Execution, Head, Id, Kind, Outcome, Read};
 use synod_types::{Decode as _, DecodeError, Encode as _};
 
-use crate::front::is_transient;
+use crate::request::is_transient;
 
 /// The pause before the nodes are asked again after [`LedgerError::Unavailable`].
 pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(500);

@@ -32,7 +32,7 @@ use self::ledger::Ledger;
 use self::processors::Processors;
 use self::queue::Queue;
 use crate::lock;
-use crate::server::ACCEPT_PAUSE;
+use crate::quota::ACCEPT_PAUSE;
 
 /// What the two ports share.
 pub(crate) struct Sawtooth {

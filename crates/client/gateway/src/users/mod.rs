@@ -26,8 +26,8 @@ pub(crate) use self::rule::User;
 use self::rule::{Rule, check_text};
 use crate::GatewayError;
 use crate::access::{bearer, split_first_segment};
+use crate::quota::CONNECTIONS_MAX;
 use crate::quota::{Permit, Quota};
-use crate::server::CONNECTIONS_MAX;
 
 /// Who may use a gateway. The gateway follows changes of the file.
 pub struct Users {

@@ -4,6 +4,8 @@ use std::net::{AddrParseError, IpAddr, SocketAddr};
 use std::path::PathBuf;
 
 use clap::Args;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use synod_gateway::ApiPart;
 
 use super::{NetworkArgs, TrustArgs};
 
@@ -54,6 +56,10 @@ pub struct GatewayArgs {
     /// Serve HTTPS with the certificates PATH.crt and the key PATH.key. Changes apply without a restart.
     #[arg(long, value_name = "PATH")]
     pub tls: Option<PathBuf>,
+    /// Enable parts of the JSON API that /openapi.json describes; without a list, all but signing. Everyone who may use the gateway
+    /// can use them as this identity. With signing, they can also propose and vote with its key.
+    #[arg(long, value_name = "PARTS", value_delimiter = ',', num_args = 0..=1, value_parser = api_parts())]
+    pub api: Option<Vec<ApiPart>>,
     /// Also serve the web console, and print its URL. The URL contains a token of its own, which is new at each start. Everyone
     /// who has it can read what this identity may read, and vote if it is a member.
     #[arg(long)]
@@ -65,6 +71,12 @@ pub struct GatewayArgs {
     pub abis: AbiArgs,
     #[command(flatten)]
     pub trust: TrustArgs,
+}
+
+fn api_parts() -> impl TypedValueParser<Value = ApiPart> {
+    let named =
+        |name: String| ApiPart::ALL.iter().copied().find(|part| part.name() == name).ok_or("there is no such part");
+    PossibleValuesParser::new(ApiPart::ALL.iter().map(|part| part.name())).try_map(named)
 }
 
 /// Sawtooth's programs write `tcp://` before the address.

@@ -7,7 +7,7 @@ use serde_json::json;
 use synod_console::{Abis, Options};
 use synod_daemon::file;
 use synod_files::{FileError, LARGE_FILE_BYTES_MAX, SMALL_FILE_BYTES_MAX};
-use synod_gateway::{Access, Gateway, GatewayError, Origins, Port, Protocol, ServerCertificate, Token, Users};
+use synod_gateway::{Access, ApiPart, Gateway, GatewayError, Origins, Port, Protocol, ServerCertificate, Token, Users};
 
 use crate::cli::{AbiArgs, GatewayArgs};
 use crate::failure::{Failure, Hint};
@@ -80,7 +80,13 @@ pub async fn gateway(args: GatewayArgs, json: bool) -> Result<(), Failure> {
             ));
         }
     }
-    let gateway = gateway.requiring(requirement).with_users(users).with_tls(certificate);
+    let api = match args.api {
+        Some(parts) if parts.is_empty() => {
+            ApiPart::ALL.iter().copied().filter(|part| *part != ApiPart::Signing).collect()
+        }
+        parts => parts.unwrap_or_default(),
+    };
+    let gateway = gateway.with_api(&api).requiring(requirement).with_users(users).with_tls(certificate);
     let gateway = gateway.following(args.network.network).acting_as(args.network.identity);
     print_urls(&gateway, json)?;
     tokio::select! {

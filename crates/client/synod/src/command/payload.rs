@@ -4,8 +4,8 @@ use std::fs::File;
 use std::io::Read as _;
 
 use serde_json::json;
-use synod_client::PayloadRecord;
 use synod_client::governance::Governance;
+use synod_client::{PAYLOAD_SALT_SIZE, PayloadRecord};
 use synod_crypto::random_bytes;
 use synod_payloads::PAYLOAD_BYTES_MAX;
 
@@ -31,10 +31,10 @@ pub async fn payload(command: PayloadCommand, json: bool) -> Result<(), Failure>
 }
 
 async fn put(args: PayloadPutArgs, json: bool) -> Result<(), Failure> {
-    let mut content = random_bytes::<SALT_SIZE>().to_vec();
+    let mut content = random_bytes::<PAYLOAD_SALT_SIZE>().to_vec();
     let read = File::open(&args.file).and_then(|file| file.take(PAYLOAD_BYTES_MAX as u64).read_to_end(&mut content));
-    if read.map_err(unreadable(&args.file))? > PAYLOAD_BYTES_MAX - SALT_SIZE {
-        let message = format!("{} has more than {} bytes", args.file.display(), PAYLOAD_BYTES_MAX - SALT_SIZE);
+    if read.map_err(unreadable(&args.file))? > PAYLOAD_BYTES_MAX - PAYLOAD_SALT_SIZE {
+        let message = format!("{} has more than {} bytes", args.file.display(), PAYLOAD_BYTES_MAX - PAYLOAD_SALT_SIZE);
         return Err(Failure::new(message, "split it"));
     }
     let client = args.network.client()?;
@@ -57,7 +57,7 @@ async fn put(args: PayloadPutArgs, json: bool) -> Result<(), Failure> {
 
 async fn get(PayloadGetArgs { payload, raw }: PayloadGetArgs) -> Result<(), Failure> {
     let content = payload.network.client()?.read_payload(payload.id).await?;
-    let file = content.get(if raw { 0 } else { SALT_SIZE }..).ok_or("another program has stored this payload");
+    let file = content.get(if raw { 0 } else { PAYLOAD_SALT_SIZE }..).ok_or("another program has stored this payload");
     output::bytes(file.hint("add --raw")?)
 }
 
@@ -77,5 +77,3 @@ fn line(PayloadRecord { id, digest, size, deleted_by, .. }: &PayloadRecord) -> S
     let state = if deleted_by.is_some() { "deleted".into() } else { format!("{size} bytes") };
     format!("{id}  {digest}  {state}\n")
 }
-
-const SALT_SIZE: usize = 32;

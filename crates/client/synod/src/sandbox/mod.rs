@@ -95,9 +95,10 @@ fn gateway(
         true => (Origins::Any, None, Some(Arc::new(Controls::new(dir, killer)) as _)),
         false => (Origins::None, Some(Token::generate()), None),
     };
+    let api = if sandbox.is_some() { synod_gateway::ApiPart::ALL } else { &[] };
     let access = synod_gateway::Access { origins, ..synod_gateway::Access::default() };
     let gateway = Gateway::on(port, network.clone(), access)?.following(dir.path().to_path_buf());
-    Ok(gateway.with_console(token, synod_console::Options { abis, sandbox }))
+    Ok(gateway.with_api(api).with_console(token, synod_console::Options { abis, sandbox }))
 }
 
 /// Runs the command while the nodes are running, or waits until the sandbox is stopped.

@@ -32,7 +32,11 @@ fn operators_guides_commands_work() {
 
 #[test]
 fn developers_guides_commands_work() {
-    run_each_example_alone(&["docs/src/develop/http.md", "docs/src/develop/payloads.md"]);
+    run_each_example_alone(&[
+        "docs/src/develop/http.md",
+        "docs/src/develop/json-api.md",
+        "docs/src/develop/payloads.md",
+    ]);
 }
 
 #[test]

@@ -5,8 +5,8 @@ use serde_json::json;
 use synod_sawtooth::{InvalidBatch, Kind};
 
 use super::LISTED_MAX;
+use crate::answer::{self, Answer};
 use crate::sawtooth::ledger::LedgerError;
-use crate::server::{self, Answer};
 
 /// The response is `{"error": {"code", "title", "message"}}`.
 #[derive(Debug, thiserror::Error)]
@@ -87,7 +87,7 @@ impl Error {
             Self::ReceiptNotFound => (404, 80, "Receipt Not Found"),
         };
         let body = json!({"error": {"code": code, "title": title, "message": self.to_string()}});
-        server::json(StatusCode::from_u16(status).unwrap_or(StatusCode::BAD_GATEWAY), body.to_string().into())
+        answer::json(StatusCode::from_u16(status).unwrap_or(StatusCode::BAD_GATEWAY), body.to_string().into())
     }
 }
 

@@ -6,7 +6,7 @@ use synod_sawtooth::{Address, Head, Id, Kind, Prefix};
 
 use super::json::{self, Item};
 use super::{Call, Error, LISTED_MAX};
-use crate::server::Answer;
+use crate::answer::Answer;
 
 /// The size of a page without the parameter `limit`.
 const LIMIT_DEFAULT: usize = 100;

@@ -18,8 +18,8 @@ use synod_types::Encode as _;
 
 use self::error::Error;
 use super::Sawtooth;
-use crate::front::Request;
-use crate::server::{self, Answer, with_txid};
+use crate::answer::{self, Answer, with_txid};
+use crate::request::Request;
 use crate::users::Refused;
 
 /// The most IDs in a request to Sawtooth's REST API, and the most items of a page: Sawtooth's own limit for pages.
@@ -136,7 +136,7 @@ impl Call<'_> {
             }
         }
         let link = self.link().map(|link| format!(r#","link":{}"#, json!(link))).unwrap_or_default();
-        Ok(server::json(StatusCode::OK, format!(r#"{{"data":[{}]{link}}}"#, texts.join(",")).into()))
+        Ok(answer::json(StatusCode::OK, format!(r#"{{"data":[{}]{link}}}"#, texts.join(",")).into()))
     }
 
     async fn value(&self, address: &str) -> Result<Answer, Error> {
@@ -192,7 +192,7 @@ impl Call<'_> {
         if let Some(link) = self.link() {
             body["link"] = link.into();
         }
-        server::json(StatusCode::OK, body.to_string().into())
+        answer::json(StatusCode::OK, body.to_string().into())
     }
 
     /// The URL of the request, if it is a `GET`.

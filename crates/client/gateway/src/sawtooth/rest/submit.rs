@@ -8,10 +8,10 @@ use synod_sawtooth::query::Families;
 use synod_sawtooth::{BATCH_IDS_MAX, Batch, Id, InvalidBatch, Kind, Transaction};
 
 use super::{Call, Error, LISTED_MAX};
+use crate::answer::{self, Answer};
 use crate::sawtooth::messages::{self, BatchCount, BatchList, ListOutline};
 use crate::sawtooth::queue::Submitted;
 use crate::sawtooth::schedule::family;
-use crate::server::{self, Answer};
 
 /// The most transactions in one request to Sawtooth's REST API: more than fit into a request when signed.
 const TRANSACTIONS_MAX: usize = 32 * BATCH_IDS_MAX;
@@ -50,7 +50,7 @@ impl Call<'_> {
         );
         let ids: Vec<_> = ids.iter().map(Id::to_string).collect();
         let link = format!("{}/batch_statuses?id={}", self.base_url, ids.join(","));
-        Ok(server::json(StatusCode::ACCEPTED, json!({"link": link}).to_string().into()))
+        Ok(answer::json(StatusCode::ACCEPTED, json!({"link": link}).to_string().into()))
     }
 }
 

@@ -1,0 +1,160 @@
+//! The errors of the API. They have the form and the codes of the nodes' errors.
+
+use std::fmt::Display;
+
+use hyper::StatusCode;
+use hyper::header::{self, HeaderValue};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use synod_client::governance::{GovernanceError, Refusal};
+use synod_client::{ClientError, Response};
+
+use crate::answer::{Answer, json};
+use crate::users::Refused;
+
+pub(crate) struct ApiError {
+    status: u16,
+    body: Box<ErrorResponse>,
+}
+
+/// Why a request has failed.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub(super) struct ErrorResponse {
+    error: ErrorDetail,
+}
+
+/// An error with a stable code.
+#[derive(Serialize, Deserialize, JsonSchema)]
+struct ErrorDetail {
+    /// Such as `KeyNotFound`.
+    code: String,
+    message: String,
+    /// What to do.
+    hint: Option<String>,
+    /// Why the actions of a proposal are invalid.
+    #[serde(default)]
+    reasons: Vec<Reason>,
+}
+
+/// What is wrong with an action.
+#[derive(Serialize, Deserialize, JsonSchema)]
+struct Reason {
+    /// Its position from 0, or null for the result of all actions.
+    action: Option<usize>,
+    code: String,
+    message: String,
+    hint: String,
+}
+
+impl ApiError {
+    pub fn new(status: u16, code: &str, message: impl Display, hint: impl Into<String>) -> Self {
+        let error = ErrorDetail {
+            code: code.into(),
+            message: message.to_string(),
+            hint: Some(hint.into()),
+            reasons: Vec::new(),
+        };
+        Self { status, body: Box::new(ErrorResponse { error }) }
+    }
+
+    pub fn invalid(message: impl Display) -> Self {
+        Self::new(400, "RequestNotValid", message, "compare the request with /openapi.json")
+    }
+
+    /// The error for a body that the server has refused with this status.
+    pub fn unread(status: StatusCode) -> Self {
+        match status {
+            StatusCode::PAYLOAD_TOO_LARGE => {
+                Self::new(413, "BodyTooLarge", "the body exceeds 8 MiB", "send less at once")
+            }
+            _ => Self::invalid("the request is incomplete"),
+        }
+    }
+
+    pub(super) fn invalid_response(error: impl Display) -> Self {
+        let message = format!("a node sent an invalid response: {error}");
+        Self::new(502, "InvalidResponse", message, "check that gateway and nodes have the same version")
+    }
+
+    /// The response of a node, unless it is a refusal.
+    pub(super) fn check(response: Response) -> Result<Response, Self> {
+        if response.is_success() {
+            return Ok(response);
+        }
+        let body = serde_json::from_slice(&response.body).map_err(|_| Self::invalid_response(response.summary()))?;
+        Err(Self { status: response.status, body })
+    }
+}
+
+impl From<ApiError> for Answer {
+    fn from(ApiError { status, body }: ApiError) -> Self {
+        let status = StatusCode::from_u16(status).unwrap_or(StatusCode::BAD_GATEWAY);
+        let mut answer = json(status, serde_json::json!(body).to_string().into());
+        if status == StatusCode::UNAUTHORIZED {
+            answer.headers_mut().insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
+        }
+        answer
+    }
+}
+
+impl From<Refused> for ApiError {
+    fn from(refused: Refused) -> Self {
+        match refused {
+            Refused::Token(_) => Self::new(401, "TokenNotValid", refused, "log in at your organisation's provider"),
+            Refused::Forbidden(_) => Self::new(403, "Forbidden", refused, "ask the gateway's operator for a rule"),
+            Refused::TooManyRequests(_) => Self::new(429, "TooManyRequests", refused, "wait for earlier responses"),
+        }
+    }
+}
+
+impl From<ClientError> for ApiError {
+    fn from(error: ClientError) -> Self {
+        let (status, code) = match &error {
+            ClientError::Refused { status, message, .. } => (*status, code_in(message).unwrap_or("Refused")),
+            ClientError::NoHolderListed => (409, "HolderWithoutNode"),
+            ClientError::InvalidResponse { .. } => (502, "InvalidResponse"),
+            _ => (503, "NoNodeAnswered"),
+        };
+        Self::new(status, code, &error, error.hint())
+    }
+}
+
+impl From<GovernanceError> for ApiError {
+    fn from(error: GovernanceError) -> Self {
+        match error {
+            GovernanceError::Client(error) => error.into(),
+            GovernanceError::Refused(Refusal { status, code, message, hint, reasons }) => {
+                let reasons = reasons.into_iter().map(|it| Reason {
+                    action: it.action,
+                    code: it.code,
+                    message: it.message,
+                    hint: it.hint,
+                });
+                let error = ErrorDetail { code, message, hint, reasons: reasons.collect() };
+                Self { status, body: Box::new(ErrorResponse { error }) }
+            }
+            GovernanceError::CannotSign { .. } => Self::new(422, "CannotSign", &error, error.hint()),
+            GovernanceError::Events(_) => Self::new(503, "NoNodeAnswered", &error, error.hint()),
+            GovernanceError::NodesDisagree { .. } | GovernanceError::InvalidResponse { .. } => {
+                Self::invalid_response(error)
+            }
+        }
+    }
+}
+
+/// The code in a [`Response::summary`], which is all that a [`ClientError`] keeps of it.
+fn code_in(summary: &str) -> Option<&str> {
+    Some(summary.rsplit_once(", status ")?.0.rsplit_once('(')?.1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_summary_has_the_code() {
+        let body = r#"{"error": {"code": "PayloadDeleted", "message": "gone (for good), status 1"}}"#.into();
+        assert_eq!(code_in(&Response { status: 410, txid: None, body }.summary()), Some("PayloadDeleted"));
+        assert_eq!(code_in(&Response { status: 410, txid: None, body: "".into() }.summary()), None);
+    }
+}

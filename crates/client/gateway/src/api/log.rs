@@ -1,0 +1,140 @@
+//! Messages by key, for all actors or for chosen readers.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use synod_client::Request;
+
+use super::route::{Json, Route, routes};
+use super::values::{Base64, Committed, Digest, Name, Reader, RequestId, TransactionId, joined, with_id};
+use super::{ApiError, ApiPart, Context, latest};
+
+pub(super) fn routes() -> Vec<Route> {
+    routes! { Some(ApiPart::Log);
+        PUT "/v1/log/{key}" => put_message, "Writes a message that all actors can read.";
+        GET "/v1/log/{key}" => get_message, "Reads the latest message at a key.";
+        PUT "/v1/private-log/{key}" => put_private_message, "Writes a message for chosen readers. Each author has its own keys.";
+        GET "/v1/private-log/{key}" => get_private_message, "Reads a private message.";
+        PUT "/v1/groups/{name}" => put_group, "Replaces a group of readers.";
+    }
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct WriteAt {
+    #[schemars(range(max = u64::MAX))]
+    key: u64,
+    request_id: Option<RequestId>,
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct ReadAt {
+    #[schemars(range(max = u64::MAX))]
+    key: u64,
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct ReadPrivate {
+    #[schemars(range(max = u64::MAX))]
+    key: u64,
+    /// By default the gateway's actor.
+    author: Option<Digest>,
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct WriteGroup {
+    name: Name,
+    request_id: Option<RequestId>,
+}
+
+/// How a text stands for the bytes of a message.
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+enum Encoding {
+    #[default]
+    Utf8,
+    Base64,
+}
+
+/// A message of up to 64 KiB.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct NewMessage {
+    message: String,
+    #[serde(default)]
+    encoding: Encoding,
+}
+
+/// A message of up to 64 KiB, and who may read it besides its author.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct NewPrivateMessage {
+    message: String,
+    #[serde(default)]
+    encoding: Encoding,
+    #[schemars(length(max = 32))]
+    readers: Vec<Reader>,
+}
+
+/// The actors of a group.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct Group {
+    #[schemars(length(max = 1000))]
+    actors: Vec<Digest>,
+}
+
+/// A message. It is in base64 only if it is not UTF-8.
+#[derive(Serialize, JsonSchema)]
+struct Message {
+    message: String,
+    encoding: Encoding,
+    /// The last transaction at the time of the read, which may be later than the write.
+    as_of: TransactionId,
+}
+
+async fn put_message(cx: Context<'_>, at: WriteAt, Json(new): Json<NewMessage>) -> Result<Committed, ApiError> {
+    let request = Request::put(format!("/app/log/{}", at.key), decode(new.message, &new.encoding)?);
+    Committed::of(&cx.send(with_id(request, at.request_id)).await?)
+}
+
+async fn put_private_message(
+    cx: Context<'_>,
+    at: WriteAt,
+    Json(new): Json<NewPrivateMessage>,
+) -> Result<Committed, ApiError> {
+    let path = format!("/app/log/private/{}?readers={}", at.key, joined(&new.readers));
+    Committed::of(&cx.send(with_id(Request::put(path, decode(new.message, &new.encoding)?), at.request_id)).await?)
+}
+
+async fn put_group(cx: Context<'_>, at: WriteGroup, Json(group): Json<Group>) -> Result<Committed, ApiError> {
+    let request = Request::put(format!("/app/log/groups/{}", at.name), joined(&group.actors));
+    Committed::of(&cx.send(with_id(request, at.request_id)).await?)
+}
+
+async fn get_message(cx: Context<'_>, at: ReadAt, (): ()) -> Result<Message, ApiError> {
+    read(cx, format!("/app/log/{}", at.key)).await
+}
+
+async fn get_private_message(cx: Context<'_>, at: ReadPrivate, (): ()) -> Result<Message, ApiError> {
+    let author = at.author.map(|author| format!("?author={}", author.0.to_lowercase())).unwrap_or_default();
+    read(cx, format!("/app/log/private/{}{author}", at.key)).await
+}
+
+async fn read(cx: Context<'_>, path: String) -> Result<Message, ApiError> {
+    let response = cx.send(latest(path)).await?;
+    let (message, encoding) = match String::from_utf8(response.body.into()) {
+        Ok(text) => (text, Encoding::Utf8),
+        Err(binary) => (Base64::encode(binary.as_bytes()), Encoding::Base64),
+    };
+    Ok(Message { message, encoding, as_of: TransactionId::of(response.txid)? })
+}
+
+fn decode(message: String, encoding: &Encoding) -> Result<Vec<u8>, ApiError> {
+    match encoding {
+        Encoding::Utf8 => Ok(message.into_bytes()),
+        Encoding::Base64 => Base64::decode(&message).map_err(ApiError::invalid),
+    }
+}

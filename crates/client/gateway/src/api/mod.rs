@@ -1,0 +1,163 @@
+//! The JSON API below `/v1/`, for programs in any language. The gateway does for them what the Rust client does: it verifies the nodes, fails over,
+//! and retries writes so that they are executed once.
+//!
+//! [`ROUTES`] lists each operation with its handler. The types of the handler give both the parsers and the [OpenAPI document](openapi).
+
+mod error;
+mod governance;
+mod log;
+mod nodes;
+mod openapi;
+mod payloads;
+mod receipts;
+mod route;
+mod statements;
+mod values;
+
+use std::sync::LazyLock;
+use std::sync::atomic::Ordering;
+
+use hyper::header::{self, HeaderMap, HeaderValue};
+use hyper::{Method, StatusCode};
+use serde::de::DeserializeOwned;
+use synod_client::governance::Governance;
+use synod_client::{Request, Response};
+
+pub(crate) use self::error::ApiError;
+pub use self::openapi::openapi;
+use self::route::Route;
+use crate::answer::{Answer, json};
+use crate::{GatewayState, request};
+
+/// A part of the JSON API. Everyone who may use a gateway acts as its identity, so each part is off until the operator enables it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ApiPart {
+    /// The status of the nodes, and their evidence.
+    Nodes,
+    /// The outcome and the receipt of any transaction.
+    Receipts,
+    /// Messages.
+    Log,
+    /// Off-chain data.
+    Payloads,
+    /// Governance, with statements that the caller signs.
+    Governance,
+    /// Proposals and ballots that the gateway signs.
+    Signing,
+}
+
+impl ApiPart {
+    /// All parts.
+    pub const ALL: &[Self] = &[Self::Nodes, Self::Receipts, Self::Log, Self::Payloads, Self::Governance, Self::Signing];
+
+    /// Its name in options and in the OpenAPI document.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Nodes => "nodes",
+            Self::Receipts => "receipts",
+            Self::Log => "log",
+            Self::Payloads => "payloads",
+            Self::Governance => "governance",
+            Self::Signing => "signing",
+        }
+    }
+}
+
+static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
+    let parts =
+        [nodes::routes, receipts::routes, log::routes, payloads::routes, governance::routes, statements::routes];
+    parts.into_iter().flat_map(|routes| routes()).collect()
+});
+
+/// Whether the path belongs to this API. An Ethereum instance may be named `v1`, but has none of these paths.
+pub(crate) fn serves(path: &str) -> bool {
+    let rest = path.strip_prefix("/v1/");
+    rest.is_some_and(|rest| !matches!(rest.trim_end_matches('/'), "" | "audit") && !rest.starts_with("t/"))
+}
+
+/// The path of the OpenAPI document.
+pub(crate) const DOCUMENT: &str = "/openapi.json";
+
+/// Answers a request that it [`serves`].
+pub(crate) async fn answer(request: request::Request<'_>, state: &GatewayState) -> Answer {
+    state.requests.fetch_add(1, Ordering::Relaxed);
+    let found: Vec<_> = ROUTES.iter().filter_map(|route| Some((route, route.parameters(request.path)?))).collect();
+    if found.is_empty() {
+        return ApiError::new(404, "NoSuchPath", "the API has no such path", "see /openapi.json").into();
+    }
+    let Some((route, parameters)) = found.iter().find(|(route, _)| route.method == request.head.method) else {
+        let allowed = found.iter().map(|(route, _)| route.method.as_str()).collect::<Vec<_>>().join(", ");
+        let mut answer: Answer =
+            ApiError::new(405, "MethodNotAllowed", "this path has another method", format!("use {allowed}")).into();
+        answer.headers_mut().extend(HeaderValue::try_from(allowed).map(|allowed| (header::ALLOW, allowed)));
+        return answer;
+    };
+    let answered = async {
+        if let Some(part) = route.part.filter(|part| !state.api.contains(part)) {
+            let hint = format!("its operator can enable it: synod gateway --api {}", part.name());
+            return Err(ApiError::new(403, "PartDisabled", "this part of the API is off at this gateway", hint));
+        }
+        request.check(&route.rule_name())?;
+        let context = Context { state, user: request.subject(), headers: &request.head.headers };
+        let query = [parameters, request.head.uri.query().unwrap_or_default()].join("&");
+        (route.handler)(context, query, request.body.clone()).await
+    };
+    answered.await.map_or_else(Answer::from, |body| json(StatusCode::OK, body.into()))
+}
+
+/// What a handler needs.
+#[derive(Clone, Copy)]
+struct Context<'a> {
+    state: &'a GatewayState,
+    /// The subject of the user's login.
+    user: Option<&'a str>,
+    headers: &'a HeaderMap,
+}
+
+impl<'a> Context<'a> {
+    /// Sends a request in a turn of the user. A refusal is an error.
+    async fn send(self, request: Request) -> Result<Response, ApiError> {
+        ApiError::check(self.state.turns.send(self.user, request).await?)
+    }
+
+    /// The connections for governance.
+    fn governance(self) -> &'a Governance {
+        let governance = &self.state.governance;
+        governance.client().adopt(&self.state.client);
+        governance
+    }
+
+    /// Reads a document of governance, with all that was committed before.
+    async fn read_governance<T: DeserializeOwned>(self, path: String) -> Result<T, ApiError> {
+        parse(&ApiError::check(self.governance().client().send(latest(path)).await?)?.body)
+    }
+}
+
+/// A read that includes everything that was committed before.
+fn latest(path: String) -> Request {
+    Request { linearizable: true, ..Request::get(path) }
+}
+
+/// Parses the response of a node. So the caller gets only what the OpenAPI document describes.
+fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError> {
+    serde_json::from_slice(body).map_err(ApiError::invalid_response)
+}
+
+const GET: Method = Method::GET;
+const PUT: Method = Method::PUT;
+const POST: Method = Method::POST;
+const DELETE: Method = Method::DELETE;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_instance_named_v1_keeps_its_paths() {
+        for path in ["/v1", "/v1/", "/v1/audit", "/v1/audit/", "/v1/t/token", "/main", "/"] {
+            assert!(!serves(path), "{path}");
+        }
+        assert!(ROUTES.iter().all(|route| serves(route.path)));
+    }
+}

@@ -1,0 +1,113 @@
+//! Off-chain data. The gateway salts each file as `synod payload put` does, so that the digest in the ledger does not give it away.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use synod_client::{Method, PAYLOAD_SALT_SIZE, Request};
+use synod_crypto::random_bytes;
+use synod_types::ActorId;
+
+use super::route::{Json, NoParameters, Route, routes};
+use super::values::{Base64, Digest, TransactionId};
+use super::{ApiError, ApiPart, Context, latest, parse};
+
+pub(super) fn routes() -> Vec<Route> {
+    routes! { Some(ApiPart::Payloads);
+        POST "/v1/payloads" => create_payload, "Stores a file on the nodes of its holders, and its digest in the ledger.";
+        GET "/v1/payloads" => list_payloads, "The next 100 payloads that the gateway's actor has written or holds.";
+        GET "/v1/payloads/{id}" => get_payload, "The record of a payload.";
+        DELETE "/v1/payloads/{id}" => delete_payload, "Deletes the content of a payload. Its record stays.";
+        GET "/v1/payloads/{id}/content" => get_payload_content, "The content of a payload, checked against its digest.";
+    }
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct ById {
+    #[schemars(range(max = u64::MAX))]
+    id: u64,
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct After {
+    /// The last ID of the page before.
+    #[schemars(range(max = u64::MAX))]
+    after: Option<u64>,
+}
+
+/// A file of just under 6 MiB at most.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct NewPayload {
+    content: Base64,
+    /// The actors whose nodes store it.
+    #[schemars(length(min = 1))]
+    holders: Vec<Digest>,
+}
+
+/// What the ledger has of a payload. Digest and size include the salt.
+#[derive(Serialize, Deserialize, JsonSchema)]
+struct Payload {
+    id: u64,
+    author: Digest,
+    digest: Digest,
+    size: u64,
+    holders: Vec<Digest>,
+    deleted_by: Option<Digest>,
+}
+
+/// A payload that a node of each holder has on disk.
+#[derive(Serialize, JsonSchema)]
+struct StoredPayload {
+    txid: TransactionId,
+    payload: Payload,
+}
+
+/// A page of payloads; empty after the last.
+#[derive(Serialize, Deserialize, JsonSchema)]
+struct PayloadList {
+    payloads: Vec<Payload>,
+}
+
+/// The digest of the payload is that of `salt`, followed by `content`.
+#[derive(Serialize, JsonSchema)]
+struct PayloadContent {
+    salt: Base64,
+    content: Base64,
+}
+
+async fn create_payload(
+    cx: Context<'_>,
+    _: NoParameters,
+    Json(new): Json<NewPayload>,
+) -> Result<StoredPayload, ApiError> {
+    let holders: Vec<_> = new.holders.iter().filter_map(|id| ActorId::from_hex(&id.0.to_lowercase())).collect();
+    let content = [&random_bytes::<PAYLOAD_SALT_SIZE>()[..], &new.content.0].concat();
+    let client = &cx.state.client;
+    let (record, txid) = client.create_payload(&holders, &content).await?;
+    if let Err(error) = client.write_payload(record.id, &holders, content.into()).await {
+        // The next attempt has another salt, so this record would only use the quota.
+        let _ = client.delete_payload(record.id).await;
+        return Err(error.into());
+    }
+    let payload = serde_json::from_value(serde_json::json!(record)).map_err(ApiError::invalid_response)?;
+    Ok(StoredPayload { txid: TransactionId::of(txid)?, payload })
+}
+
+async fn list_payloads(cx: Context<'_>, page: After, (): ()) -> Result<PayloadList, ApiError> {
+    parse(&cx.send(latest(format!("/app/payloads?after={}", page.after.unwrap_or_default()))).await?.body)
+}
+
+async fn get_payload(cx: Context<'_>, by: ById, (): ()) -> Result<Payload, ApiError> {
+    parse(&cx.send(latest(format!("/app/payloads/{}", by.id))).await?.body)
+}
+
+async fn delete_payload(cx: Context<'_>, by: ById, (): ()) -> Result<Payload, ApiError> {
+    parse(&cx.send(Request::new(Method::Delete, format!("/app/payloads/{}", by.id), "")).await?.body)
+}
+
+async fn get_payload_content(cx: Context<'_>, by: ById, (): ()) -> Result<PayloadContent, ApiError> {
+    let stored = cx.state.client.read_payload(by.id).await?;
+    let (salt, content) = stored.split_at(stored.len().min(PAYLOAD_SALT_SIZE));
+    Ok(PayloadContent { salt: Base64(salt.into()), content: Base64(content.into()) })
+}
