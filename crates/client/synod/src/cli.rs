@@ -18,6 +18,7 @@ mod log;
 mod migrate;
 pub mod misuse;
 mod node;
+mod onboarding;
 mod payload;
 mod receipt;
 mod recover;
@@ -43,6 +44,7 @@ pub use ledger::*;
 pub use log::*;
 pub use migrate::MigrateArgs;
 pub use node::*;
+pub use onboarding::*;
 pub use payload::*;
 pub use receipt::*;
 pub use recover::*;
@@ -70,13 +72,18 @@ pub enum Command {
     /// Run a node, add one to a network, or show the status of all.
     #[command(subcommand)]
     Node(NodeCommand),
-    /// Create a network of several organisations.
+    /// Found a network with other organisations, or join one.
     #[command(subcommand)]
     Network(NetworkCommand),
+    /// Check a node's settings, key, certificates, disk, ports, peers and clock.
+    ///
+    /// Changes nothing. Exit status 1 if a check fails. With --json: {"ok", "running", "findings": [{"check", "result": "ok",
+    /// "skipped", "warning" or "failed", "message", "hint"}]}.
+    Doctor(DoctorArgs),
     /// Build and run virtual machines that contain a node and nothing else.
     #[command(subcommand)]
     Image(ImageCommand),
-    /// Serve Ethereum's JSON-RPC to the tools and users of one organisation.
+    /// Serve Ethereum's JSON-RPC and a JSON API to the tools and users of one organisation.
     ///
     /// The gateway verifies what a node runs before it sends requests to it. With --json: {"url", "tessera_url"}.
     Gateway(GatewayArgs),
@@ -147,6 +154,16 @@ pub enum Command {
     /// Generate load and measure the throughput of a network.
     #[command(subcommand)]
     Bench(BenchCommand),
+    /// Print the script with which a shell completes commands and options.
+    Completions {
+        /// The shell.
+        shell: clap_complete::Shell,
+    },
+    /// Write a man page for each command.
+    Man {
+        /// The directory, such as ~/.local/share/man/man1.
+        dir: PathBuf,
+    },
 }
 
 impl Command {
@@ -159,7 +176,24 @@ impl Command {
 /// What to do with a network.
 #[derive(Debug, Subcommand)]
 pub enum NetworkCommand {
-    /// Create a network from a constitution and the founders' nodes.
+    /// Create your organisation's keys and its node, and write the application to send.
+    ///
+    /// Prints the file's path. With --json: {"application", "id", "key"}.
+    Apply(NetworkApplyArgs),
+    /// Create a network from the founders' applications, and write the invitation to send.
+    ///
+    /// Prints the file's path. With --json: {"invitation", "network"}.
+    Found(NetworkFoundArgs),
+    /// Propose to admit an organisation to your running network, and write the invitation to send.
+    ///
+    /// Prints the file's path. With --json: {"invitation", "proposal", "slot"}.
+    Invite(NetworkInviteArgs),
+    /// Show the constitution in an invitation, ask whether to take part, and run your node.
+    ///
+    /// If you already take part in that network, it only adds the addresses of new nodes. With --json: {"network", "network_file",
+    /// "node": its directory}.
+    Accept(NetworkAcceptArgs),
+    /// Create a network from a constitution and the output of `synod node init`, also in a VM.
     ///
     /// The network's keys are created in your node. Your node hands them to those of the other founders, after these have
     /// proved what they run. Prints the network's ID. With --json: {"network", "slot": that of your node}.

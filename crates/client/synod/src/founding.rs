@@ -119,18 +119,29 @@ impl Founding {
         Ok(Self { genesis: checked(&mut document, kind, kits)?, keys: keys.into_inner() })
     }
 
-    /// Reads the document at `path`, which lists no nodes, and adds these nodes.
+    /// Reads the document at `path`, with these nodes instead of any that it lists.
     ///
     /// # Errors
     /// If the file is unreadable, or the constitution or a node is invalid.
     pub fn with_nodes(path: &Path, nodes: Vec<AddNode>, kits: &[AdapterKit]) -> Result<Genesis, Refused> {
-        let text = read(path)?;
+        Self::from_founders(&read(path)?, path, &certificate, nodes, kits)
+    }
+
+    /// Like [`Self::with_nodes`] for the `text` of the file. `certificate` reads the files that it names.
+    ///
+    /// # Errors
+    /// If the constitution or a node is invalid.
+    pub fn from_founders(
+        text: &str,
+        path: &Path,
+        certificate: ReadCertificate<'_>,
+        nodes: Vec<AddNode>,
+        kits: &[AdapterKit],
+    ) -> Result<Genesis, Refused> {
         let read = || {
-            let mut document = parse_founding(&text, path, &|_| Blob::default())?;
-            if !document.constitution().nodes.is_empty() {
-                return Err(vec![
-                    document.problem("a [[node]] is listed: founders add their nodes with --node".into()),
-                ]);
+            let mut document = parse_with(text, path, certificate, &|_| Blob::default())?;
+            if document.remove_nodes() {
+                eprintln!("warning: the founders' nodes replace the [[node]] entries of {}", path.display());
             }
             for (slot, node) in (1..).map(NodeId).zip(nodes) {
                 document.add_founder(slot, node, now()).map_err(|problem| vec![problem])?;
@@ -140,6 +151,8 @@ impl Founding {
         read().map_err(Refused::sorted)
     }
 }
+
+type ReadCertificate<'r> = &'r dyn Fn(&Path) -> Result<CertificateDer, String>;
 
 /// Reads the constitution at `path`, to compare it with the one in force. The file may be a founding document. The constitution
 /// then has no nodes, because their keys are created with the network. Its adapters get the defaults that those `in_force` have.
@@ -169,6 +182,15 @@ pub fn read_expected(path: &Path, in_force: &[AdapterEntry], kits: &[AdapterKit]
 fn parse_founding(
     text: &str,
     path: &Path,
+    node_key: &dyn Fn(NodeId) -> PublicKeyDer,
+) -> Result<Document, Vec<Problem>> {
+    parse_with(text, path, &certificate, node_key)
+}
+
+fn parse_with(
+    text: &str,
+    path: &Path,
+    certificate: ReadCertificate<'_>,
     node_key: &dyn Fn(NodeId) -> PublicKeyDer,
 ) -> Result<Document, Vec<Problem>> {
     let base = path.parent().unwrap_or(Path::new(""));
@@ -266,7 +288,11 @@ fn node(slot: u64, owner: ActorId, public_key: PublicKeyDer) -> NodeEntry {
     }
 }
 
-fn certificate(file: &Path) -> Result<CertificateDer, String> {
+/// The certificate in a file that a constitution names.
+///
+/// # Errors
+/// If the file has none.
+pub fn certificate(file: &Path) -> Result<CertificateDer, String> {
     synod_files::certificate(file).map(|read| CertificateDer::of(&read)).map_err(|error| error.to_string())
 }
 

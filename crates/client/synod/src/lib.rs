@@ -44,7 +44,7 @@ use synod_daemon::{RunOptions, disclosure, vm};
 use synod_worker::AdapterKit;
 
 use crate::cli::{Cli, Command, NetworkCommand, NodeCommand, NodeRunArgs, VerifyCommand, misuse};
-use crate::command::governance;
+use crate::command::{governance, onboarding};
 use crate::failure::{Failure, Hint};
 use crate::runtime::wait_for;
 
@@ -85,6 +85,7 @@ fn run(command: Command, kits: &[AdapterKit], json: bool) -> Result<ExitCode, Fa
         Command::Verify(VerifyCommand::Node(args)) => return wait_for(command::verify::node(args, json)),
         Command::Verify(VerifyCommand::Bundle(args)) => return command::verify::bundle(&args, json),
         Command::Verify(VerifyCommand::Proof(args)) => return command::proof::verify(&args, kits, json),
+        Command::Doctor(args) => return wait_for(command::doctor::doctor(args, json)),
         Command::Ledger(command) => return command::ledger::ledger(&command, kits, json),
         Command::Bench(command) => return wait_for(command::bench::bench(command, json)),
 
@@ -102,6 +103,12 @@ fn run(command: Command, kits: &[AdapterKit], json: bool) -> Result<ExitCode, Fa
             wait_for(disclosure::export_auditor_keys(&args.dir, &args.out))?;
         }
         Command::Node(NodeCommand::Proofs(args)) => wait_for(command::proof::list(args, json))?,
+        Command::Network(NetworkCommand::Apply(args)) => onboarding::apply(&args, json)?,
+        Command::Network(NetworkCommand::Found(args)) => onboarding::found(&args, kits, json)?,
+        Command::Network(NetworkCommand::Invite(args)) => wait_for(onboarding::invite(args, json))?,
+        Command::Network(NetworkCommand::Accept(args)) => onboarding::accept(&args, json)?,
+        Command::Completions { shell } => command::manuals::completions(shell)?,
+        Command::Man { dir } => command::manuals::man(&dir)?,
         Command::Network(NetworkCommand::New(args)) => command::network::new(&args, kits, json)?,
         Command::Network(NetworkCommand::Join(args)) => wait_for(command::network::join(args, kits, json))?,
         Command::Measure(args) => command::verify::measure(&args, json)?,

@@ -33,7 +33,7 @@ impl Failure {
     }
 
     /// The error and its causes, without the hint.
-    pub(crate) fn message(&self) -> String {
+    pub fn message(&self) -> String {
         self.messages().join(": ")
     }
 

@@ -18,6 +18,7 @@
 pub mod terminal;
 
 pub mod admission;
+pub mod agreed;
 mod clock;
 pub mod disclosure;
 pub mod failure;

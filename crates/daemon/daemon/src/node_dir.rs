@@ -86,11 +86,19 @@ impl NodeDir {
         write(&self.join(SLOT_CERTIFICATE), certificate.to_pem().as_bytes(), Access::Public)
     }
 
+    /// Names the network in `node.toml`.
+    ///
+    /// # Errors
+    /// If the file is not valid or not writable.
+    pub fn set_network(&self, network: Digest) -> Result<(), Failure> {
+        self.write_config(&NodeConfig { network, ..self.written_config()? })
+    }
+
     /// Adds the peers to `node.toml` that the operator did not list.
     ///
     /// # Errors
     /// If the file is not valid or not writable.
-    pub(crate) fn add_peers(&self, peers: impl IntoIterator<Item = (NodeId, String)>) -> Result<(), Failure> {
+    pub fn add_peers(&self, peers: impl IntoIterator<Item = (NodeId, String)>) -> Result<(), Failure> {
         let file = self.join(NODE_CONFIG);
         let text = synod_files::text(&file, synod_files::SMALL_FILE_BYTES_MAX)?;
         let mut config = NodeConfig::parse(&text).hint("correct node.toml")?;

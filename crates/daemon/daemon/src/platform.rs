@@ -157,6 +157,14 @@ pub fn for_new_node(node: &Path, operator: Option<(&ActorKey, &str)>) -> Result<
     of_node(node)
 }
 
+/// Checks that this build can read the key of the node in the directory `node`.
+///
+/// # Errors
+/// If it cannot, with the reason.
+pub fn check_key(node: &Path) -> Result<(), Failure> {
+    unsealed(node, &of_node(node)?, SLOT_KEY_FILE).map(drop)
+}
+
 /// Like [`for_new_node`], for a node that may run on a confidential machine, for which no organisation needs to vouch.
 /// It leaves an existing `platform.crt` alone, which may have the endorsements of that machine.
 ///

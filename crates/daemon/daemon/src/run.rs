@@ -18,6 +18,7 @@ use tokio::sync::{oneshot, watch};
 use tokio::time::sleep;
 
 use crate::admission::{create_keys_at_start, replace_unreadable_key};
+use crate::agreed::Agreed;
 use crate::failure::{DISK_FAILED, Failure, Hint, REFUSED, cannot_read, unwritable};
 use crate::node_dir::{DISK, NEXT_SLOT_KEY_FILE, NodeDir, OPERATOR_KEY};
 use crate::provision::{self, Fetcher, NEXT_KEY, SlotKey, is_caused_by_gap};
@@ -87,6 +88,7 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit]) -> Result<(), Failure> {
     };
     // The addresses of other nodes may have been added.
     let config = load()?;
+    Agreed::check(dir, &config.directory, &keys)?;
     if let Some(disk) = &options.vm_disk {
         vm::store(dir, &config, disk)?;
     }

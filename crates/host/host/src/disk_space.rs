@@ -90,6 +90,15 @@ pub fn has_room(space: Space, reserve_mib: Option<u64>) -> bool {
     space.free >> 20 >= reserve(reserve_mib, space.total >> 20).saturating_mul(2)
 }
 
+/// The free space of the file system with `directory`, and the reserve on it, in MiB.
+///
+/// # Errors
+/// If the file system does not report its space.
+pub fn free_and_reserved_mib(directory: &std::path::Path, configured: Option<u64>) -> std::io::Result<(u64, u64)> {
+    let space = crate::ledger::file_system_space(directory)?;
+    Ok((space.free >> 20, reserve(configured, space.total >> 20)))
+}
+
 /// The reserve in MiB, if `configured` is that of `node.toml`.
 fn reserve(configured: Option<u64>, total_mib: u64) -> u64 {
     configured.unwrap_or(RESERVE_MIB.min(total_mib / 4))

@@ -52,6 +52,7 @@ pub use acceptor::Acceptor;
 pub use address::dial;
 pub use config::NodeConfig;
 pub use connection_limits::Permit;
+pub use disk_space::free_and_reserved_mib;
 pub use error::{HostError, explained};
 pub use host::{Host, HostPort, terminated};
 pub use ledger::device::LEDGER_START;

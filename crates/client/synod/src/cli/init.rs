@@ -34,7 +34,7 @@ pub struct NodeInitArgs {
 #[derive(Debug, Args)]
 #[command(after_help = NEW_EXAMPLE)]
 pub struct NetworkNewArgs {
-    /// The constitution. It lists no nodes.
+    /// The constitution. The founders' nodes replace any that it lists.
     #[arg(long, value_name = "FILE")]
     pub constitution: PathBuf,
     /// The output of `synod node init` of a founder. Repeat the option for each node; the order gives the slots.
@@ -112,5 +112,7 @@ Example:
   Each founder:      synod node init --dir node ... > north.toml
   One of them:       synod network new --constitution constitution.toml --node north.toml --node south.toml \\
                          --node east.toml --dir node --out net --identity north
-  Each of the others adds the printed ID and the peer addresses to node.toml.
-  All:               synod node run --dir node";
+  All add the peer addresses to node.toml, and the others also the printed ID.
+  All:               synod node run --dir node
+
+synod network apply, found and accept do the same without edits.";

@@ -6,7 +6,6 @@
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
-use synod_attest::Tee;
 use synod_client::now;
 use synod_crypto::{SIGNATURE_SIZE, sha256};
 use synod_daemon::founder::has_founded;
@@ -81,7 +80,7 @@ impl FoundingProof {
                 sha256(&[&node.public_key])
             );
         }
-        if is_open_to_operators(constitution) {
+        if evidence::is_open_to_operators(constitution) {
             eprintln!(
                 "warning: the rules allow unknown code or an unprotected platform, so a founder may know the keys"
             );
@@ -95,13 +94,6 @@ impl FoundingProof {
     pub fn node(&self, key: ActorId) -> Option<&AddNode> {
         self.nodes.iter().find(|node| sha256(&[&node.public_key]).0 == key.0)
     }
-}
-
-/// Whether a node may run in a way that lets its operator read the keys.
-fn is_open_to_operators(constitution: &Constitution) -> bool {
-    constitution.node_policy().is_none_or(|policy| {
-        policy.allows_unknown_code || [Tee::Software, Tee::Tpm].iter().any(|tee| policy.platforms.contains_key(tee))
-    })
 }
 
 /// Compares all but the nodes. A comparison with the running network is weaker: the founder could begin with rules that give it

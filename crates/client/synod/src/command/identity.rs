@@ -147,7 +147,7 @@ fn print(chain: &[Certificate], json: bool) -> Result<(), Failure> {
 pub const CSR_LABEL: &str = "CERTIFICATE REQUEST";
 
 /// The validity of leaves in days: a year, because the organisation can issue the next one without a vote.
-const LEAF_DAYS: u32 = 365;
+pub const LEAF_DAYS: u32 = 365;
 
 /// The validity of certificates of a sandbox's actors and of `synod identity new`, in days: ten years.
 pub const VALID_DAYS: u32 = 3_650;

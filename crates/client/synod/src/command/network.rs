@@ -1,6 +1,6 @@
 //! `synod network`: creates a network from the constitution and the founders' nodes. No founder gets another one's keys.
 
-use std::path::Path;
+use std::path::{Component, Path, PathBuf};
 
 use serde_json::json;
 use synod_client::{IdentityFiles, NETWORK_FILE, NetworkFile, NodeLine};
@@ -58,11 +58,12 @@ pub fn new(args: &NetworkNewArgs, kits: &[AdapterKit], json: bool) -> Result<(),
 
     write(&args.out.join(SERVICE_CERTIFICATE), service_certificate.as_bytes(), Access::Public)?;
     write(&args.out.join(GENESIS), to_toml(&genesis.constitution).as_bytes(), Access::Public)?;
-    let identity = std::path::absolute(&args.identity).hint("choose another file with --identity")?;
+    let IdentityFiles { certificate, key } = IdentityFiles::of(&args.identity);
+    let from_out = |file: &Path| relative(file, &args.out).hint("choose another file with --identity");
     let clients = NetworkFile {
         encapsulate: false,
         service_certificate: SERVICE_CERTIFICATE.into(),
-        identity: IdentityFiles::of(identity),
+        identity: IdentityFiles { certificate: from_out(&certificate)?, key: from_out(&key)? },
         nodes: genesis
             .constitution
             .nodes
@@ -78,14 +79,21 @@ pub fn new(args: &NetworkNewArgs, kits: &[AdapterKit], json: bool) -> Result<(),
     output::text(&format!("{network}\n"))?;
     eprintln!("created the network, whose ID is above; its files for everyone are in {}", args.out.display());
     let next = match args.vm {
-        Some(_) => "get these files, and run synod network join --founded DIR",
-        None => "set network = \"ID\" and [peers] in node.toml, and all run synod node run --dir DIR",
+        Some(_) => "the other founders get these files, and run synod network join --founded DIR",
+        None => {
+            "all founders, you too, list the peer addresses under [peers] in node.toml; the others also set network = \"ID\". \
+                 Then all run synod node run --dir DIR"
+        }
     };
-    eprintln!("hint: the other founders {next}");
+    eprintln!("hint: {next}");
     Ok(())
 }
 
-fn found_in_directory(
+/// Creates the network in the node with this directory and these settings.
+///
+/// # Errors
+/// If the genesis data does not list that node, or its directory is not writable.
+pub fn found_in_directory(
     dir: &Path,
     genesis: &Genesis,
     config: NodeConfig,
@@ -100,6 +108,15 @@ fn found_in_directory(
         .ok_or(format!("none of the nodes is the one in {}", dir.display()))
         .hint("add the output of its synod node init with --node")?;
     Ok((slot, founder.found(genesis, slot, config, kits)?))
+}
+
+/// The way from the directory `base` to `path`. Others get the file that contains it, and must learn nothing of this machine.
+fn relative(path: &Path, base: &Path) -> std::io::Result<PathBuf> {
+    let (path, base) = (std::path::absolute(path)?, base.canonicalize()?);
+    let parent = path.parent().and_then(|parent| parent.canonicalize().ok());
+    let path = parent.zip(path.file_name()).map_or(path.clone(), |(parent, name)| parent.join(name));
+    let shared = path.components().zip(base.components()).take_while(|(left, right)| left == right).count();
+    Ok(base.components().skip(shared).map(|_| Component::ParentDir).chain(path.components().skip(shared)).collect())
 }
 
 /// Lets the waiting node create the network, and writes the proof of that.

@@ -1,6 +1,6 @@
 //! `synod node vouch`: an organisation certifies the key of a software platform, with its CA's key or through a request.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use synod_client::now;
 use synod_crypto::chain::verify_code_signer;
@@ -34,16 +34,13 @@ pub fn vouch(args: &NodeVouchArgs) -> Result<(), Failure> {
             "hint: copy the old platform.key to this machine and run this command again, or create a new key for the node: synod node renew --dir {dir}"
         );
     }
-    let validity = Validity::days(now(), VOUCHED_DAYS);
-    let leaf = NewLeaf { name: "platform", key: &key, usage: Usage::Platform, validity };
-    let (name, mut chain) = match (&authority, answer) {
+    let leaf = leaf(&key);
+    let (name, chain) = match (&authority, answer) {
         (Some(authority), _) => (authority.name().to_owned(), authority.issue(&leaf)?),
         (None, Some(chain)) => (checked(&chain, &key)?, chain),
         (None, None) => return request(&args.dir, &leaf),
     };
-    // Verifiers have the root, or an authority below it.
-    chain.retain(|certificate| !certificate.names_issuer(certificate) || !certificate.is_authority());
-    let path = platform::write_certificates(&args.dir, &chain)?;
+    let path = install(&args.dir, chain)?;
     eprintln!("{name} vouches for the code on this machine: wrote {}", path.display());
     match (needs_new_key, is_vacant(&args.dir)) {
         (true, _) => {}
@@ -51,6 +48,24 @@ pub fn vouch(args: &NodeVouchArgs) -> Result<(), Failure> {
         (false, false) => eprintln!("hint: restart the nodes on this machine"),
     }
     Ok(())
+}
+
+/// Creates the platform of a new node, for which `authority` vouches.
+///
+/// # Errors
+/// If a file is not writable, or the authority cannot sign.
+pub fn issue(node: &Path, authority: &Authority) -> Result<(), Failure> {
+    install(node, authority.issue(&leaf(&platform::public_key_or_new(node)?))?).map(drop)
+}
+
+fn leaf(key: &VerifyingKey) -> NewLeaf<'_> {
+    NewLeaf { name: "platform", key, usage: Usage::Platform, validity: Validity::days(now(), VOUCHED_DAYS) }
+}
+
+fn install(node: &Path, mut chain: Vec<Certificate>) -> Result<PathBuf, Failure> {
+    // Verifiers have the root, or an authority below it.
+    chain.retain(|certificate| !certificate.names_issuer(certificate) || !certificate.is_authority());
+    Ok(platform::write_certificates(node, &chain)?)
 }
 
 fn request(node: &Path, leaf: &NewLeaf<'_>) -> Result<(), Failure> {

@@ -224,6 +224,11 @@ impl Document {
         self.constitution.nodes.insert(slot, node);
     }
 
+    /// Removes all nodes. Returns whether there were any.
+    pub fn remove_nodes(&mut self) -> bool {
+        !std::mem::take(&mut self.constitution.nodes).is_empty()
+    }
+
     /// Adds a founder's node. What it runs is recorded if its evidence proves it at the time `now`.
     ///
     /// # Errors

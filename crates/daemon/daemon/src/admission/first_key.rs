@@ -55,6 +55,16 @@ impl Applicant {
         write(&dir.join(RELEASE), &fs::read(release).map_err(unreadable(release))?, Access::Public)
     }
 
+    /// The names under which clients reach the node.
+    ///
+    /// # Errors
+    /// If an address is invalid.
+    pub fn host_names(&self) -> Result<Vec<String>, Failure> {
+        let mut names = vec![host_of(&self.address)?, host_of(&self.client_address)?];
+        names.dedup();
+        Ok(names)
+    }
+
     pub(crate) fn read(dir: &NodeDir) -> Result<Self, Failure> {
         let request = dir.join(REQUEST);
         let text = fs::read_to_string(&request).map_err(unreadable(&request))?;
@@ -139,9 +149,7 @@ impl<'p> NewNode<'p> {
     }
 
     fn with_key(applicant: &Applicant, key: NodeKey, platform: &'p Platform) -> Result<Self, Failure> {
-        let mut names = vec![host_of(&applicant.address)?, host_of(&applicant.client_address)?];
-        names.dedup();
-        let key = NewKey::certify(key, &names, platform)?;
+        let key = NewKey::certify(key, &applicant.host_names()?, platform)?;
         let entry = key.entry(applicant, None)?;
         Ok(Self { key, proposal: Proposal::text(format!("add {}", entry.name.as_str()), Action::AddNode(entry)) })
     }

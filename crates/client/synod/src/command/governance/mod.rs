@@ -15,5 +15,5 @@ pub use constitution::constitution;
 pub use proposal::proposal;
 pub use revoke::revoke;
 pub use rule::rule;
-pub use session::{actor_ids, certificates};
+pub use session::{Session, actor_ids, certificates};
 pub use watch::gov;

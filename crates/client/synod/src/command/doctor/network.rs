@@ -1,0 +1,185 @@
+//! The checks of a node's ports, its peers, and what the running nodes say.
+
+use std::io;
+use std::net::{TcpListener, ToSocketAddrs as _};
+use std::path::Path;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use synod_client::{Client, ClientOptions, Network, NodeStatus, Request, now};
+use synod_crypto::Certificate;
+use synod_crypto::slot::slot_of;
+use synod_daemon::node_dir::{NodeDir, SLOT_CERTIFICATE};
+use synod_host::{NodeConfig, dial};
+use synod_types::NodeId;
+use tokio::time::timeout;
+
+use super::machine::validity;
+use super::{Finding, Outcome};
+
+/// Whether a stopped node could listen, or a running one does.
+pub(super) async fn ports(config: &NodeConfig, is_running: bool) -> Vec<Finding> {
+    let check = async |(name, address): (&str, &String)| {
+        let result = match is_running {
+            true => connect(address).await.map(|()| "open"),
+            false => address
+                .to_socket_addrs()
+                .and_then(|mut all| all.try_for_each(|one| TcpListener::bind(one).map(drop)))
+                .map(|()| "free"),
+        };
+        let error = match result {
+            Ok(state) => return Finding::ok("ports", format!("{name} {address} is {state}")),
+            Err(error) => error,
+        };
+        let (outcome, hint) = match error.kind() {
+            _ if is_running => (Outcome::Failed, "restart the node: node.toml has changed since its start"),
+            // A node has no file `pid` before it has the keys.
+            io::ErrorKind::AddrInUse => {
+                (Outcome::Warning, "unless this node is starting, stop the other program, or change the port")
+            }
+            io::ErrorKind::PermissionDenied => (Outcome::Failed, "use a port above 1023"),
+            _ => (Outcome::Failed, "use an address of this machine, or 0.0.0.0"),
+        };
+        Finding::new("ports", outcome, format!("{name} {address}: {error}"), hint)
+    };
+    join_all([("client_address", &config.client_address), ("peer_address", &config.peer_address)].map(check)).await
+}
+
+/// Whether something listens at the address of each peer.
+pub(super) async fn peers(dir: &NodeDir, config: &NodeConfig) -> Vec<Finding> {
+    let own = own_slot(dir);
+    let others = config.peers.iter().filter(|(slot, address)| Some(**slot) != own && **address != config.peer_address);
+    let check = async |(slot, address): (&NodeId, &String)| match connect(address).await {
+        Ok(()) => Finding::ok("peers", format!("node {slot} at {address} accepts connections")),
+        Err(error) => {
+            let hint = match error.kind() {
+                io::ErrorKind::ConnectionRefused => "that node does not run, or it has another peer port",
+                io::ErrorKind::TimedOut => "check the firewalls on both sides",
+                _ => "check the name and the route to it",
+            };
+            Finding::new("peers", Outcome::Failed, format!("node {slot} at {address}: {error}"), hint)
+        }
+    };
+    let mut findings = join_all(others.map(check)).await;
+    if findings.is_empty() {
+        findings.push(Finding::new(
+            "peers",
+            Outcome::Warning,
+            "node.toml lists no other node",
+            "unless it is the only one, add them under [peers]",
+        ));
+    }
+    findings
+}
+
+/// The identity in the network file, the clock, and the node's own status.
+pub(super) async fn running_nodes(dir: &NodeDir, network_file: Option<&Path>, is_running: bool) -> Vec<Finding> {
+    let Some(path) = network_file else {
+        return vec![Finding::new(
+            "clock",
+            Outcome::Skipped,
+            "there is no network file",
+            "set --nodes, to compare it with the other nodes'",
+        )];
+    };
+    let options = ClientOptions { response_timeout: RESPONSE_TIME_MAX, ..ClientOptions::default() };
+    let client = match Network::load(path).and_then(|network| Client::with_options(network, options)) {
+        Ok(client) => client,
+        Err(error) => {
+            return vec![Finding::new("network file", Outcome::Failed, synod_host::explained(&error), error.hint())];
+        }
+    };
+    let identity = client.identity();
+    let chain: Vec<_> =
+        identity.certificates().iter().filter_map(|der| Certificate::from_der(der.to_vec()).ok()).collect();
+    let mut findings = vec![validity(
+        "the identity",
+        &chain,
+        "issue a new one with synod identity new --issuer; for the CA, see synod identity renew",
+    )];
+    let own = own_slot(dir);
+    findings.push(clock(&client, own).await);
+    let Some(own) = own.filter(|_| is_running) else {
+        findings.push(Finding::new(
+            "node",
+            Outcome::Warning,
+            "it does not run, or still waits for the keys",
+            "start it with synod node run; its log says for whom it waits",
+        ));
+        return findings;
+    };
+    findings.push(match client.status(own).await {
+        Ok(status) => role(own, &status),
+        Err(error) => Finding::new(
+            "node",
+            Outcome::Failed,
+            format!("node {own} does not respond: {error}"),
+            "check its URL in the network file, and the identity",
+        ),
+    });
+    findings
+}
+
+fn role(own: NodeId, status: &NodeStatus) -> Finding {
+    let message = format!("node {own} is {}, and has committed {}", status.role, status.committed);
+    match (status.leader, status.missing_records) {
+        (None, _) => Finding::new(
+            "node",
+            Outcome::Failed,
+            format!("{message}, but knows no leader"),
+            "start more nodes, and check the peers",
+        ),
+        (_, Some(missing)) => Finding::new(
+            "node",
+            Outcome::Warning,
+            format!("{message}, but lacks {missing} older records"),
+            "keep the other nodes running",
+        ),
+        _ => Finding::ok("node", message),
+    }
+}
+
+/// Compares this machine's clock with that of the other nodes.
+async fn clock(client: &Client, own: Option<NodeId>) -> Finding {
+    let offset = async |node: NodeId| {
+        let before = now().seconds();
+        let metrics = client.send_to(node, &Request::get("/node/metrics")).await.ok()?.body;
+        let time = String::from_utf8_lossy(&metrics)
+            .lines()
+            .find_map(|line| line.strip_prefix("synod_clock_timestamp_seconds ")?.parse::<u64>().ok())?;
+        Some(time.abs_diff(time.clamp(before, now().seconds().max(before))))
+    };
+    let others = client.nodes().into_iter().map(|node| node.id).filter(|node| Some(*node) != own);
+    let mut offsets: Vec<_> = join_all(others.map(offset)).await.into_iter().flatten().collect();
+    offsets.sort_unstable();
+    match offsets.get(offsets.len().saturating_sub(1) / 2) {
+        None => Finding::new(
+            "clock",
+            Outcome::Skipped,
+            "no other node responds to this identity",
+            "if they run, check the clock and the identity",
+        ),
+        Some(..=OFFSET_SECONDS_MAX) => Finding::ok("clock", "it agrees with the other nodes"),
+        Some(seconds) => Finding::new(
+            "clock",
+            Outcome::Failed,
+            format!("it differs from the other nodes by {seconds} s"),
+            "synchronise it, such as with chrony",
+        ),
+    }
+}
+
+async fn connect(address: &str) -> io::Result<()> {
+    timeout(RESPONSE_TIME_MAX, dial(address)).await?.map(drop)
+}
+
+/// `None` before the node has got the keys once.
+fn own_slot(dir: &NodeDir) -> Option<NodeId> {
+    slot_of(synod_files::certificate(&dir.join(SLOT_CERTIFICATE)).ok()?.der()).ok()
+}
+
+/// How long `synod doctor` waits for a node.
+const RESPONSE_TIME_MAX: Duration = Duration::from_secs(3);
+
+/// `synod doctor` accepts this difference between clocks, in seconds. Nodes report whole ones.
+const OFFSET_SECONDS_MAX: u64 = 2;

@@ -1,0 +1,165 @@
+//! `synod network accept`: shows a network's constitution, and connects the own node and clients to it.
+
+use std::io::BufRead as _;
+use std::os::unix::process::CommandExt as _;
+use std::path::Path;
+
+use serde_json::json;
+use synod_client::{IdentityFiles, NETWORK_FILE, NetworkFile, NodeEntry, NodeLine, Service};
+use synod_crypto::sha256;
+use synod_daemon::agreed::Agreed;
+use synod_daemon::file::{Access, write};
+use synod_daemon::node_dir::{NO_NETWORK, SERVICE_CERTIFICATE};
+use synod_describe::evidence::{OPEN_TO_OPERATORS, is_open_to_operators};
+use synod_governance::document::Document;
+use synod_governance::{Constitution, Role};
+use synod_types::NodeId;
+
+use super::files::Invitation;
+use super::{DESK, Home};
+use crate::cli::NetworkAcceptArgs;
+use crate::failure::{Failure, Hint};
+use crate::founding::Refused;
+use crate::output;
+
+/// Asks the operator, writes the settings, and runs the node. In an organisation that has joined before, it only adds unknown nodes.
+///
+/// # Errors
+/// If the invitation is invalid or for others, or the operator declines. Nothing is written then.
+pub fn accept(args: &NetworkAcceptArgs, json: bool) -> Result<(), Failure> {
+    let (home, invitation) = (Home::open(&args.home)?, Invitation::read(&args.invitation)?);
+    let own_network = home.node.config().hint("correct node.toml")?.network;
+    if ![NO_NETWORK, invitation.network].contains(&own_network) {
+        let what =
+            format!("this node belongs to the network {own_network}, and the invitation is for {}", invitation.network);
+        return Err(Failure::new(what, "for another network, apply again in a new directory"));
+    }
+    let clients = home.dir.join(NETWORK_FILE);
+    let mut file = match clients.exists() && own_network == invitation.network {
+        true => synod_files::json(&clients, synod_files::SMALL_FILE_BYTES_MAX)?,
+        false => join(&home, &invitation, args)?,
+    };
+    home.node.add_peers(
+        invitation.nodes.iter().filter_map(|node| Some((NodeId(node.slot), node.peer_address.as_ref()?.to_string()))),
+    )?;
+    for node in &invitation.nodes {
+        if file.nodes.iter().all(|known| known.id != node.slot) {
+            let dir = (node.key == home.application.key()).then(|| super::NODE.into());
+            file.nodes.push(NodeLine { id: node.slot, url: format!("https://{}", node.address), dir });
+        }
+    }
+    write(&clients, format!("{:#}\n", json!(file)).as_bytes(), Access::Public)?;
+
+    eprintln!("{} and node.toml list {} nodes", clients.display(), file.nodes.len());
+    eprintln!(
+        "hint: for commands and gateways: export SYNOD_NODES={}",
+        std::path::absolute(&clients).unwrap_or(clients.clone()).display()
+    );
+    if json {
+        output::json(&json!({"network": invitation.network, "network_file": clients, "node": &*home.node}))?;
+    }
+    if NodeEntry::pid_in(&home.node).is_some() {
+        return Ok(());
+    }
+    if args.no_run {
+        eprintln!("hint: start the node: synod node run --dir {}", home.node.display());
+        return Ok(());
+    }
+    let program = std::env::current_exe().hint("start the node with synod node run")?;
+    let error = std::process::Command::new(program).args(["node", "run", "--dir"]).arg(&*home.node).exec();
+    Err(Failure::new(error, "start the node with synod node run"))
+}
+
+/// Lets the operator confirm the network, and returns a network file without nodes.
+fn join(home: &Home, invitation: &Invitation, args: &NetworkAcceptArgs) -> Result<NetworkFile, Failure> {
+    let document = Document::parse(&invitation.constitution)
+        .map_err(|problems| Refused::Problems(problems).into_failure(Path::new("constitution")))?;
+    let constitution = document.constitution();
+    Service::from_pem(&invitation.service_certificate).hint(ASK_AGAIN)?;
+    check(home, invitation, constitution)?;
+    if home.dir.join(NETWORK_FILE).exists() {
+        return Err(crate::failure::already_exists(
+            &home.dir.join(NETWORK_FILE),
+            "it is for another network: move it away",
+        )
+        .into());
+    }
+    eprint!("{}", describe(home, invitation, constitution));
+    if !args.yes {
+        confirm()?;
+    }
+    if invitation.proposal.is_none() {
+        Agreed {
+            constitution: invitation.constitution.clone(),
+            service_certificate: invitation.service_certificate.clone(),
+        }
+        .write(&home.node)?;
+    }
+    write(&home.dir.join(SERVICE_CERTIFICATE), invitation.service_certificate.as_bytes(), Access::Public)?;
+    write(&home.dir.join("accepted-constitution.toml"), invitation.constitution.as_bytes(), Access::Public)?;
+    home.node.set_network(invitation.network)?;
+    let identity = IdentityFiles { certificate: format!("{DESK}.crt").into(), key: format!("{DESK}.key").into() };
+    Ok(NetworkFile { service_certificate: SERVICE_CERTIFICATE.into(), identity, nodes: Vec::new(), encapsulate: false })
+}
+
+/// Checks that the invitation is for this organisation, as it has applied.
+fn check(home: &Home, invitation: &Invitation, constitution: &Constitution) -> Result<(), Failure> {
+    let own = &home.application;
+    let Some(invited) = invitation.nodes.iter().find(|node| node.key == own.key()) else {
+        let hint = "send your current application again: each synod network apply creates new keys";
+        return Err(Failure::new(format!("the invitation does not list the node of {:?}", own.name()), hint));
+    };
+    if invitation.proposal.is_some() {
+        return Ok(());
+    }
+    let listed = constitution.nodes.get(&NodeId(invited.slot));
+    if !listed.is_some_and(|node| {
+        sha256(&[&node.public_key]) == own.key() && node.owner == own.actor() && node.role == own.node.role
+    }) {
+        return Err(Failure::new("the constitution does not list your node as you have applied with it", ASK_AGAIN));
+    }
+    Ok(())
+}
+
+/// The constitution without certificates and evidence, and what to check in it.
+fn describe(home: &Home, invitation: &Invitation, constitution: &Constitution) -> String {
+    let mut rules: toml::Table = invitation.constitution.parse().unwrap_or_default();
+    rules.retain(|table, _| !["member", "participant", "node"].contains(&table));
+    let mut text = format!("{rules}\n");
+    for (role, actor) in &constitution.actors {
+        let id = actor.certificate.actor_id().unwrap_or_default();
+        let you = if id == home.application.actor() { "  (you)" } else { "" };
+        text += &format!("{:<11}  {id}  {:?}{you}\n", role.name(), actor.name.as_str());
+    }
+    for (slot, node) in &constitution.nodes {
+        let owner = constitution.name_of(&node.owner).unwrap_or_default();
+        text += &format!("{:<11}  {}  of {owner:?}\n", format!("node {slot}"), node.address);
+    }
+    text += &format!("\nnetwork      {}\n", invitation.network);
+    let is_member = |(role, actor): &(Role, synod_governance::AddActor)| {
+        *role == Role::Member && actor.certificate.actor_id() == Some(home.application.actor())
+    };
+    match invitation.proposal {
+        Some(id) => text += &format!("your node waits until the members accept proposal {id}\n"),
+        None if !home.application.participant && !constitution.actors.iter().any(is_member) => {
+            text += "warning: you have applied as a member, but this constitution gives you no vote\n";
+        }
+        None => {}
+    }
+    if is_open_to_operators(constitution) {
+        text += &format!("warning: {OPEN_TO_OPERATORS}\n");
+    }
+    text + "hint: compare the network's ID with each other organisation, such as by telephone\n"
+}
+
+/// Unlike a ballot, this needs an answer also without a terminal: nothing else on the command line says what is accepted.
+fn confirm() -> Result<(), Failure> {
+    eprint!("take part under this constitution? [y/N] ");
+    let answer = std::io::stdin().lock().lines().next().and_then(Result::ok).unwrap_or_default();
+    match answer.trim().to_lowercase().as_str() {
+        "y" | "yes" => Ok(()),
+        _ => Err(Failure::new("the invitation was not accepted, and nothing has changed", "answer y, or use --yes")),
+    }
+}
+
+const ASK_AGAIN: &str = "do not take part: ask the sender for the unchanged invitation";

@@ -1,0 +1,172 @@
+//! `synod network apply`: creates an organisation's keys and its node.
+
+use std::fs;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::path::Path;
+
+use serde_json::json;
+use synod_client::{IdentityFiles, now};
+use synod_crypto::issue::{NewLeaf, Usage};
+use synod_crypto::x509::{Validity, organisation_certificate};
+use synod_crypto::{ActorKey, Certificate};
+use synod_daemon::admission::{Applicant, NewKey};
+use synod_daemon::file::{Access, write_new};
+use synod_daemon::node_dir::{LEDGER, NO_NETWORK, NodeDir};
+use synod_daemon::platform;
+use synod_governance::AddActor;
+use synod_governance::bounded::Name;
+use synod_governance::entries::{Address, CertificateDer};
+use synod_host::NodeConfig;
+
+use super::files::Application;
+use super::{DESK, NODE, OWN_APPLICATION, file_for};
+use crate::authority::Authority;
+use crate::cli::NetworkApplyArgs;
+use crate::command::identity::{LEAF_DAYS, VALID_DAYS};
+use crate::command::vouch;
+use crate::failure::{Failure, Hint, already_exists, unwritable};
+use crate::output;
+use crate::overwrite::is_vacant;
+
+/// Fills the organisation's directory, and writes its application.
+///
+/// # Errors
+/// If an argument is invalid, or one of the files exists. Nothing is written then.
+pub fn apply(args: &NetworkApplyArgs, json: bool) -> Result<(), Failure> {
+    let dir = &args.home.dir;
+    fs::create_dir_all(dir).map_err(unwritable(dir))?;
+    let draft = tempfile::Builder::new().prefix(".apply-").tempdir_in(dir).map_err(unwritable(dir))?;
+    let application = create(args, draft.path())?;
+    let text = application.text();
+    write_new(&draft.path().join(NODE).join(OWN_APPLICATION), text.as_bytes(), Access::Public)?;
+    write_new(&file_for(draft.path(), &args.name, "application"), text.as_bytes(), Access::Public)?;
+    let names: Vec<_> =
+        fs::read_dir(draft.path()).map_err(unwritable(dir))?.flatten().map(|entry| entry.file_name()).collect();
+    if let Some(taken) = names.iter().map(|name| dir.join(name)).find(|path| !is_vacant(path)) {
+        return Err(
+            already_exists(&taken, "use an empty directory; an organisation that has applied keeps its files").into()
+        );
+    }
+    for name in names {
+        fs::rename(draft.path().join(&name), dir.join(&name)).map_err(unwritable(&dir.join(&name)))?;
+    }
+
+    let (file, id) = (file_for(dir, &args.name, "application"), application.actor().to_hex());
+    eprintln!("created the organisation {:?} with the ID {id}, and its node", args.name);
+    if args.ca.is_none() {
+        eprintln!(
+            "hint: keep {} safe, and off this machine: it stands for your organisation",
+            dir.join("ca.key").display()
+        );
+    }
+    eprintln!("hint: send this file to the founder or to a member, and wait for the invitation:");
+    output::json_or_text(json, &json!({"application": file, "id": id, "key": application.key()}), || {
+        format!("{}\n", file.display())
+    })
+}
+
+fn create(args: &NetworkApplyArgs, dir: &Path) -> Result<Application, Failure> {
+    let name = Name::new(args.name.clone()).hint("choose another --name")?;
+    let peer_port = args.peer_port.or(args.client_port.checked_add(1)).filter(|port| *port != args.client_port);
+    let peer_port = peer_port.ok_or("the node needs two ports").hint("set another --peer-port")?;
+    let public = |port| public_address(&args.host, port);
+    let listen = args.listen.unwrap_or_else(|| listen_address(&args.host));
+    let [client_address, peer_address] =
+        [args.client_port, peer_port].map(|port| SocketAddr::new(listen, port).to_string());
+
+    let authority = Authority::open(&args.ca.clone().map_or_else(|| new_authority(dir, &args.name), Ok)?)?;
+    let desk = ActorKey::generate();
+    let leaf = NewLeaf {
+        name: DESK,
+        key: desk.verifying_key(),
+        usage: Usage::Actor,
+        validity: Validity::days(now(), LEAF_DAYS),
+    };
+    let chain = authority.issue(&leaf)?;
+    write_identity(&dir.join(DESK), &desk, &chain)?;
+
+    let node = NodeDir::new(dir.join(NODE));
+    vouch::issue(&node, &authority)?;
+    let platform = platform::of_node(&node)?;
+    let applicant = Applicant {
+        name: args.name.clone(),
+        owner: chain[1].actor_id().to_hex(),
+        address: public(args.client_port)?.to_string(),
+        client_address,
+        peer_address,
+        validator: false,
+        release: args.release.clone(),
+        operator: None,
+    };
+    let key = NewKey::generate(&applicant.host_names()?, &platform)?;
+    key.write(&node)?;
+    node.write_config(&NodeConfig::new(NO_NETWORK, &applicant.client_address, &applicant.peer_address, LEDGER))?;
+    let organisation = AddActor { name, certificate: CertificateDer::of(&chain[1]), pins: Default::default() };
+    let node = key.entry(&applicant, None)?;
+    Ok(Application { participant: args.participant, peer_address: public(peer_port)?, organisation, node })
+}
+
+/// Creates a CA, and returns its path.
+fn new_authority(dir: &Path, name: &str) -> Result<std::path::PathBuf, Failure> {
+    let (key, path) = (ActorKey::generate(), dir.join("ca"));
+    write_identity(&path, &key, &[organisation_certificate(&key, name, Validity::days(now(), VALID_DAYS))])?;
+    Ok(path)
+}
+
+fn write_identity(path: &Path, key: &ActorKey, chain: &[Certificate]) -> Result<(), Failure> {
+    let files = IdentityFiles::of(path);
+    write_new(&files.key, key.expose_pem().as_bytes(), Access::Secret)?;
+    Ok(write_new(
+        &files.certificate,
+        chain.iter().map(Certificate::to_pem).collect::<String>().as_bytes(),
+        Access::Public,
+    )?)
+}
+
+fn ip_of(host: &str) -> Option<IpAddr> {
+    host.trim_start_matches('[').trim_end_matches(']').parse().ok()
+}
+
+fn public_address(host: &str, port: u16) -> Result<Address, Failure> {
+    let hint = "set --host to a DNS name or IP address at which others reach this machine, without scheme or port";
+    let address = match ip_of(host) {
+        Some(ip) if ip.is_unspecified() => return Err(Failure::new(format!("others cannot reach {ip}"), hint)),
+        Some(ip) => SocketAddr::new(ip, port).to_string(),
+        None if host.contains([':', '/']) => return Err(Failure::new(format!("{host:?} is not a host name"), hint)),
+        None => format!("{host}:{port}"),
+    };
+    Address::new(address).hint(hint)
+}
+
+fn listen_address(host: &str) -> IpAddr {
+    match ip_of(host) {
+        Some(ip) if ip.is_loopback() => ip,
+        Some(IpAddr::V6(_)) => Ipv6Addr::UNSPECIFIED.into(),
+        None if host.eq_ignore_ascii_case("localhost") => Ipv4Addr::LOCALHOST.into(),
+        _ => Ipv4Addr::UNSPECIFIED.into(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_host_gives_the_public_address_and_that_to_listen_on() {
+        for (host, public, listen) in [
+            ("north.example.org", "north.example.org:7", "0.0.0.0"),
+            ("localhost", "localhost:7", "127.0.0.1"),
+            ("192.0.2.1", "192.0.2.1:7", "0.0.0.0"),
+            ("2001:db8::1", "[2001:db8::1]:7", "::"),
+            ("[::1]", "[::1]:7", "::1"),
+        ] {
+            assert_eq!(
+                (public_address(host, 7).unwrap().as_str(), &*listen_address(host).to_string()),
+                (public, listen)
+            );
+        }
+        for host in ["", "0.0.0.0", "https://north.example.org", "north.example.org:7000", "north example"] {
+            assert!(public_address(host, 7).is_err(), "{host}");
+        }
+    }
+}

@@ -1,0 +1,87 @@
+//! `synod network invite`: proposes to admit an organisation and its node.
+
+use serde_json::json;
+use synod_client::{NETWORK_FILE, now, service_text};
+use synod_crypto::{random_bytes, sha256};
+use synod_daemon::file::Access;
+use synod_describe::evidence;
+use synod_governance::bounded::{Blob, List, Note};
+use synod_governance::document::to_toml;
+use synod_governance::entries::Address;
+use synod_governance::{Action, ProposalBody, Request};
+
+use super::files::{Application, Invitation, InvitedNode};
+use super::{Home, file_for};
+use crate::cli::{NetworkArgs, NetworkInviteArgs};
+use crate::command::governance::Session;
+use crate::failure::{Failure, Hint};
+use crate::output;
+
+/// Submits the proposal, and writes the invitation.
+///
+/// # Errors
+/// If the application is invalid, or the network refuses the proposal.
+pub async fn invite(args: NetworkInviteArgs, json: bool) -> Result<(), Failure> {
+    let (home, new) = (Home::open(&args.home)?, Application::read(&args.application)?);
+    let network = NetworkArgs { network: home.dir.join(NETWORK_FILE), identity: None };
+    if !network.network.exists() {
+        return Err(Failure::new(
+            "this organisation is in no network yet",
+            "found one with synod network found, and accept it",
+        ));
+    }
+    let (session, peers) = (Session::open(&network)?, home.node.config().hint("correct node.toml")?.peers);
+    let signer = session.signer(None).await?;
+    let constitution = &signer.constitution;
+    let add_actor = if new.participant { Action::AddParticipant } else { Action::AddMember };
+    let actor = constitution.name_of(&new.actor()).is_none().then(|| add_actor(new.organisation.clone()));
+    let node = Action::AddNode(new.node.clone()).for_protocol(constitution.protocol_number());
+    eprint!("{}", evidence::lines(actor.as_slice(), &node, constitution, now()));
+    let actions: Vec<_> = actor.into_iter().chain([node]).collect();
+
+    // Slots are never used again, so only the nodes know the next one.
+    let changes = match session.governance.dry_run(&actions).await {
+        Ok(answer) => answer.view.changes,
+        Err(error) => return Err(session.explain(error).await),
+    };
+    let slot = changes.iter().find_map(|change| change.what.strip_prefix("node ")?.split(' ').next()?.parse().ok());
+    let slot = slot
+        .ok_or("the nodes name no slot for the new one")
+        .hint("check that client and nodes have the same version")?;
+    let listed = constitution.nodes.iter().map(|(slot, node)| InvitedNode {
+        slot: slot.0,
+        key: sha256(&[&node.public_key]),
+        address: node.address.clone(),
+        peer_address: peers.get(slot).and_then(|address| Address::new(address.as_str()).ok()),
+    });
+    let mut invitation = Invitation {
+        network: signer.network,
+        proposal: None,
+        service_certificate: service_text(&network.network)?,
+        constitution: to_toml(constitution),
+        nodes: listed.chain([new.in_slot(slot)]).collect(),
+    };
+
+    let body = ProposalBody {
+        proposer: signer.actor,
+        nonce: Blob::new(random_bytes::<16>().to_vec()).expect("sixteen bytes"),
+        actions: List::new(actions).expect("two actions fit"),
+        expires: None,
+        note: Note::lossy(&format!("admit {}, with its peer port at {}", new.name(), new.peer_address)),
+    };
+    let result = session.submit(&Request::Propose(session.sign(&body, &signer)?)).await?.view;
+    invitation.proposal = result.proposal;
+    let (id, file) = (
+        result.proposal.unwrap_or_default(),
+        file_for(&home.dir, &format!("{}-{}", new.name(), result.proposal.unwrap_or_default()), "invitation"),
+    );
+    synod_daemon::file::write(&file, invitation.text().as_bytes(), Access::Public)?;
+    eprintln!("proposal {id} admits {:?} with the ID {}", new.name(), new.actor());
+    eprintln!("hint: members, you too, vote: synod ballot submit {id} accept --nodes {NETWORK_FILE}");
+    eprintln!(
+        "hint: send this file to the new organisation, and to the others for its addresses. All run: synod network accept FILE"
+    );
+    output::json_or_text(json, &json!({"invitation": file, "proposal": id, "slot": slot}), || {
+        format!("{}\n", file.display())
+    })
+}

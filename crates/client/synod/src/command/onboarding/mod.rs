@@ -1,0 +1,70 @@
+//! `synod network apply|found|invite|accept`: an organisation joins with two commands, one file sent and one received.
+//!
+//! ```text
+//! apply ── application ──▶ found, or invite and a vote ── invitation ──▶ accept
+//! ```
+//! Both files are public, and contain no path. All commands work in the organisation's [`Home`].
+
+mod accept;
+mod apply;
+mod files;
+mod found;
+mod invite;
+
+use std::path::{Path, PathBuf};
+
+use synod_daemon::node_dir::NodeDir;
+
+pub use self::accept::accept;
+pub use self::apply::apply;
+use self::files::Application;
+pub use self::found::found;
+pub use self::invite::invite;
+use crate::cli::HomeArgs;
+use crate::failure::Failure;
+
+/// The directory of an organisation.
+///
+/// ```text
+/// ca.crt ca.key              the organisation's CA, unless it has its own
+/// desk.crt desk.key          its identity for commands and gateways
+/// platform.crt platform.key  the software platform
+/// node/                      its node
+/// network.json service.crt   for clients
+/// ```
+struct Home {
+    dir: PathBuf,
+    node: NodeDir,
+    application: Application,
+}
+
+impl Home {
+    fn open(HomeArgs { dir }: &HomeArgs) -> Result<Self, Failure> {
+        let node = NodeDir::new(dir.join(NODE));
+        let path = node.join(OWN_APPLICATION);
+        if !path.exists() {
+            let what = format!(
+                "{} is not the directory of an organisation",
+                std::path::absolute(dir).as_deref().unwrap_or(dir).display()
+            );
+            return Err(Failure::new(what, "run synod network apply there first, or set --dir"));
+        }
+        Ok(Self { dir: dir.clone(), application: Application::read(&path)?, node })
+    }
+}
+
+/// The file for others that is about `name`. Names may contain any character.
+fn file_for(dir: &Path, name: &str, kind: &str) -> PathBuf {
+    let name: String = name.chars().map(|it| if it.is_alphanumeric() { it } else { '-' }).collect();
+    let file = format!("{}.{kind}.toml", name.trim_start_matches('-'));
+    if dir == Path::new(".") { file.into() } else { dir.join(file) }
+}
+
+/// The directory of the node, in that of its organisation.
+pub const NODE: &str = "node";
+
+/// The identity for commands and gateways.
+const DESK: &str = "desk";
+
+/// The copy of the application in the node's directory. The other one is sent away.
+const OWN_APPLICATION: &str = "application.toml";

@@ -1,0 +1,176 @@
+//! Organisations found a network, or join one, with `synod network apply|found|invite|accept`.
+
+use std::fs;
+use std::path::PathBuf;
+use std::process::{Child, Command, Stdio};
+
+use serde_json::Value;
+use synod_e2e::{Finished, RunningNode, free_ports, shell, synod, wait_until};
+use tempfile::TempDir;
+
+/// One directory for each organisation.
+struct Consortium(TempDir);
+
+impl Consortium {
+    fn of(names: &[&str]) -> Self {
+        let consortium = Self(TempDir::new().unwrap());
+        names.iter().for_each(|name| consortium.apply(name, ""));
+        consortium
+    }
+
+    fn dir(&self, name: &str) -> PathBuf {
+        self.0.path().join(name)
+    }
+
+    fn at(&self, name: &str, line: &str) -> Finished {
+        fs::create_dir_all(self.dir(name)).unwrap();
+        shell(line, &self.dir(name), &[("SYNOD_NODES", "network.json".as_ref())])
+    }
+
+    fn apply(&self, name: &str, options: &str) {
+        let [client, peer] = free_ports();
+        let line = format!(
+            "synod network apply --name {name} --host 127.0.0.1 --client-port {client} --peer-port {peer} {options}"
+        );
+        assert_eq!(self.at(name, &line).succeeded().stdout, format!("{name}.application.toml\n"));
+    }
+
+    fn accept(&self, name: &str, invitation: &str) -> RunningNode {
+        self.at(name, &format!("synod network accept {invitation} --yes --no-run")).succeeded();
+        RunningNode::start(&self.dir(name).join("node"))
+    }
+
+    fn refuses(&self, name: &str, line: &str, reason: &str) {
+        let refused = self.at(name, line);
+        assert!(
+            refused.status == 1 && refused.stderr.contains(reason) && refused.stderr.contains("hint: "),
+            "{refused:?}"
+        );
+    }
+
+    /// The checks of `synod doctor` that have this result.
+    fn doctor(&self, name: &str, result: &str) -> Vec<String> {
+        let report: Value = serde_json::from_str(&self.at(name, "synod doctor --json").stdout).unwrap();
+        let findings = report["findings"].as_array().unwrap().iter().filter(|finding| finding["result"] == result);
+        findings.map(|finding| finding["check"].as_str().unwrap().to_owned()).collect()
+    }
+}
+
+struct Accepting(Child);
+
+impl Drop for Accepting {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+const INVITATION: &str = "../north/harbours.invitation.toml";
+
+#[test]
+fn three_organisations_found_a_network_and_a_fourth_joins() {
+    let all = Consortium::of(&["north", "south", "east", "west"]);
+    assert_eq!(all.doctor("south", "failed"), ["settings", "network file"]);
+    all.at("north", "synod network found --name harbours ../south/*.application.toml ../east/*.application.toml")
+        .succeeded();
+    let asked = all.at("south", &format!("echo y | synod network accept {INVITATION} --no-run")).succeeded().stderr;
+    for shown in ["name = \"harbours\"", "\"south\"  (you)", "\"east\"", "operators can read all data"] {
+        assert!(asked.contains(shown), "{asked}");
+    }
+    assert_eq!(all.doctor("south", "failed"), ["peers", "peers"]);
+    let mut nodes = vec![all.accept("north", INVITATION), RunningNode::start(&all.dir("south").join("node"))];
+    let mut east = Command::new(synod());
+    east.args(["network", "accept", INVITATION, "--yes"]).current_dir(all.dir("east")).stderr(Stdio::null());
+    let _east = Accepting(east.spawn().unwrap());
+    wait_until("all nodes take part", || {
+        (all.at("east", "synod doctor").status == 0
+            && all.doctor("east", "warning").iter().all(|check| check == "disk"))
+        .then_some(())
+    });
+    assert!(
+        ["key", "certificates", "ports", "peers", "clock", "node"]
+            .iter()
+            .all(|check| all.doctor("east", "ok").contains(&check.to_string()))
+    );
+    all.at("east", "synod log put --key 1 --message moored").succeeded();
+    assert_eq!(all.at("south", "synod log get --key 1").succeeded().stdout, "moored\n");
+    all.at("south", "synod constitution diff accepted-constitution.toml").succeeded();
+
+    let invited = all.at("south", "synod network invite ../west/west.application.toml").succeeded().stdout;
+    let invitation = format!("../south/{}", invited.trim());
+    nodes.push(all.accept("west", &invitation));
+    for member in ["north", "south"] {
+        all.at(member, &format!("synod ballot submit 1 accept && synod network accept {invitation}")).succeeded();
+    }
+    wait_until("the fourth node votes", || {
+        all.at("north", "synod node status | grep -E '^ *4 +follower'").status.eq(&0).then_some(())
+    });
+    assert_eq!(all.at("west", "synod log get --key 1").succeeded().stdout, "moored\n");
+
+    let root = all.0.path().display().to_string();
+    for file in ["west/west.application.toml", "north/harbours.invitation.toml", &invitation[3..]] {
+        let text = fs::read_to_string(all.0.path().join(file)).unwrap();
+        assert!(!text.contains(&root) && !text.contains("PRIVATE"), "{file}");
+    }
+}
+
+#[test]
+fn a_node_refuses_a_network_that_differs_from_the_accepted_one() {
+    let all = Consortium::of(&["north", "south", "east"]);
+    let rules = "[network]\nname = 'harbours'\n[settings]\nproposal_expiry_seconds = 86400\n[[adapter]]\nname = 'log'\nsettings = ''\n";
+    fs::write(all.dir("north").join("rules.toml"), rules).unwrap();
+    all.at("north", "synod network found --constitution rules.toml ../*/*.application.toml").succeeded();
+    all.at("south", &format!("sed s/86400/604800/ {INVITATION} > nicer.toml")).succeeded();
+    // As Windows saves it.
+    all.at("east", &format!(r"printf '\357\273\277' > saved.toml; sed 's/$/\r/' {INVITATION} >> saved.toml"))
+        .succeeded();
+    let (_north, _east, mut south) =
+        (all.accept("north", INVITATION), all.accept("east", "saved.toml"), all.accept("south", "nicer.toml"));
+    wait_until("the node stops", || south.has_ended().then_some(()));
+    assert!(
+        south.said().contains("differs from the one that you have accepted") && south.said().contains("86400 s"),
+        "{}",
+        south.said()
+    );
+    all.at("east", "synod log put --key 1 --message moored").succeeded();
+}
+
+#[test]
+fn mistakes_are_named_and_change_nothing() {
+    let all = Consortium::of(&["north", "south", "east"]);
+    all.refuses("empty", "synod network found --name harbours", "is not the directory of an organisation");
+    all.refuses("empty", "synod network apply --name west --host https://west.example.org", "is not a host name");
+    assert_eq!(fs::read_dir(all.dir("empty")).unwrap().count(), 0);
+    let key = fs::read(all.dir("north").join("ca.key")).unwrap();
+    all.refuses("north", "synod network apply --name north --host localhost", "already exists");
+    assert_eq!(fs::read(all.dir("north").join("ca.key")).unwrap(), key);
+
+    all.at("twin", "synod network apply --name south --host localhost").succeeded();
+    all.refuses(
+        "north",
+        "synod network found --name harbours ../south/*.application.toml ../twin/*.application.toml",
+        "the same name",
+    );
+    all.refuses("north", "synod network found --name harbours ../south/node/node.toml", "is not an application");
+    all.refuses("north", "synod network invite ../east/east.application.toml", "in no network yet");
+    all.at("north", "synod network found --name harbours ../south/*.application.toml").succeeded();
+    all.refuses("north", "synod network found --name docks", "already belongs to the network");
+    all.refuses("east", &format!("synod network accept --yes {INVITATION}"), "does not list the node");
+    all.refuses("south", "synod network accept --yes south.application.toml", "is not an invitation");
+    for answer in ["true", "echo n"] {
+        all.refuses("south", &format!("{answer} | synod network accept {INVITATION}"), "was not accepted");
+    }
+    assert!(!all.dir("south").join("network.json").exists());
+}
+
+#[test]
+fn the_example_constitution_founds_a_network_as_it_is() {
+    let all = Consortium::of(&["north", "south", "east"]);
+    all.at("pki", "synod identity new --name forwarder --ca --out ca").succeeded();
+    all.apply("forwarder", "--participant --ca ../pki/ca");
+    let example = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../../examples/governance/constitution.toml");
+    fs::copy(example, all.dir("north").join("constitution.toml")).unwrap();
+    all.at("north", "synod network found --constitution constitution.toml ../*/*.application.toml").succeeded();
+    let shown = all.at("forwarder", &format!("synod network accept --yes --no-run {INVITATION}")).succeeded().stderr;
+    assert!(shown.lines().any(|line| line.starts_with("participant") && line.ends_with("(you)")), "{shown}");
+}
