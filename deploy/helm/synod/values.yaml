@@ -1,0 +1,105 @@
+# One release is one organisation's node and gateway. See docs/src/operate/kubernetes.md.
+
+# Required, as REPOSITORY@sha256:DIGEST. Only the build that created the node can read its key, so a tag is refused.
+image: ""
+imagePullSecrets: []
+
+node:
+  enabled: true
+  # Stops the node, and mounts its volume in the toolbox instead: to fill the volume, or to repair it.
+  maintenance: false
+  # An image with sleep, tar and rm. It can read the node's keys, so pin one that you trust.
+  toolboxImage: busybox:1.37.0
+  # The ports that you gave to `synod network apply`.
+  clientPort: 7000
+  peerPort: 7001
+  logLevel: info
+  # Permits a change of `image`.
+  upgrade:
+    # The new image.
+    to: ""
+    # reseal, or renew if members approve code.
+    method: reseal
+    # For renew: the publisher's release.cose in base64, if members accept releases instead of votes.
+    release: ""
+  volume:
+    size: 50Gi
+    # Empty for the cluster's default.
+    storageClass: ""
+    # Use this claim instead of a new one.
+    existingClaim: ""
+  # The --host of `synod network apply` must lead to this Service.
+  service:
+    type: ClusterIP
+    annotations: {}
+    loadBalancerSourceRanges: []
+  # Who may connect to each port, as the `from` of a NetworkPolicy. An empty list admits all.
+  allowFrom:
+    # The release's gateway is added. Include monitors, and the gateways of other organisations.
+    clients: []
+    peers: []
+  # The cluster cannot see whether the network can spare this node. So a drain waits until you delete the pod.
+  disruptionBudget: true
+  # Reading the ledger does not count: the node answers /liveness meanwhile.
+  startupSecondsMax: 300
+  # The state is in memory, and a node refuses writes when it comes near a limit.
+  resources:
+    requests: {cpu: "1", memory: 2Gi}
+  podAnnotations: {}
+  priorityClassName: ""
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+
+gateway:
+  enabled: false
+  # Defaults to `image`. Set it to the old one during an upgrade, because gateways follow the nodes.
+  image: ""
+  replicas: 2
+  # The Secret with network.json, service.crt, desk.crt and desk.key.
+  networkSecret: ""
+  # One of the next two is required. A Secret whose key `token` has 16 or more letters and digits:
+  tokenSecret: ""
+  # The text of the file for --users:
+  users: ""
+  # A Secret of the type kubernetes.io/tls. Without it, the gateway serves plain HTTP.
+  tlsSecret: ""
+  # A ConfigMap whose key ca.crt has the CAs of the OpenID provider. The image has none.
+  providerCaConfigMap: ""
+  # The names under which clients reach the gateway, besides those of its Service.
+  allowHosts: []
+  # The parts of the JSON API, such as [nodes, receipts, log].
+  api: []
+  extraArgs: []
+  extraEnv: []
+  # "::" in a cluster with IPv6.
+  listen: 0.0.0.0
+  port: 8545
+  service:
+    type: ClusterIP
+    annotations: {}
+    loadBalancerSourceRanges: []
+  disruptionBudget: true
+  resources:
+    requests: {cpu: 250m, memory: 256Mi}
+  podAnnotations: {}
+  priorityClassName: ""
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+
+# For the Prometheus Operator.
+monitoring:
+  # Scrapes the node with a ServiceMonitor, and the other nodes with a ScrapeConfig.
+  enabled: false
+  # The Secret with monitor.crt, monitor.key and service.crt.
+  secret: ""
+  # The client addresses of all other nodes, as HOST:PORT.
+  otherNodes: []
+  # Adds the alerts as a PrometheusRule. They count the nodes, so they need otherNodes.
+  alerts: false
+  # Each network in one Prometheus needs a job of its own.
+  job: synod
+  interval: 15s
+  # The labels by which your Prometheus selects these resources.
+  labels: {}
