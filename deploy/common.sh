@@ -46,3 +46,26 @@ trap 'rm -rf "$work"' EXIT
 pack() {
     tar --create --format=gnu --sort=name --mtime=@0 --owner=0 --group=0 --numeric-owner --directory "$@"
 }
+
+# install_shared PREFIX installs all but the program: the documents, the files for operators, man pages and completions.
+install_shared() {
+    mkdir -p "$1/share/synod"
+    git ls-files -z ':(glob)*.md' LICENSE docs/src examples/{governance,recovery} deploy/{compose,grafana,helm,prometheus,systemd} |
+        xargs -0 cp --dereference --parents --target-directory "$1/share/synod"
+    if is_cross_built; then
+        echo "warning: a program for another processor cannot write its man pages and completions here" >&2
+    else
+        "$synod" man "$1/share/man/man1"
+        gzip --best --no-name "$1"/share/man/man1/*.1
+        mkdir -p "$1"/share/{bash-completion/completions,zsh/site-functions,fish/vendor_completions.d}
+        "$synod" completions bash >"$1/share/bash-completion/completions/synod"
+        "$synod" completions zsh >"$1/share/zsh/site-functions/_synod"
+        "$synod" completions fish >"$1/share/fish/vendor_completions.d/synod.fish"
+    fi
+    # The modes of a clone depend on its owner's umask.
+    chmod -R u=rwX,go=rX "$1/share"
+}
+
+is_cross_built() {
+    [[ $name != *-$(uname -m)-linux ]]
+}
