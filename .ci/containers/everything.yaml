@@ -1,0 +1,40 @@
+# Values that render every part of the chart.
+image: localhost/synod@sha256:1111111111111111111111111111111111111111111111111111111111111111
+imagePullSecrets: [{name: registry}]
+node:
+  upgrade:
+    to: localhost/synod@sha256:2222222222222222222222222222222222222222222222222222222222222222
+    method: renew
+    release: AAEC
+  volume: {storageClass: fast}
+  service:
+    type: LoadBalancer
+    annotations: {example.org/address: north}
+    loadBalancerSourceRanges: [192.0.2.0/24]
+  allowFrom:
+    clients: [{ipBlock: {cidr: 192.0.2.0/24}}]
+    peers: [{ipBlock: {cidr: 192.0.2.8/29}}]
+  podAnnotations: {example.org/team: ledger}
+  nodeSelector: {kubernetes.io/arch: amd64}
+  tolerations: [{key: ledger, operator: Exists}]
+gateway:
+  enabled: true
+  networkSecret: north-network
+  tokenSecret: north-token
+  tlsSecret: north-tls
+  providerCaConfigMap: provider
+  users: |
+    issuer = "https://login.example.org"
+    audience = "synod-gateway"
+  allowHosts: [gateway.example.org]
+  api: [log, receipts]
+  extraArgs: [--allow-origin=https://wallet.example.org]
+  extraEnv: [{name: NO_PROXY, value: "*"}]
+  service: {type: NodePort}
+monitoring:
+  enabled: true
+  secret: north-monitor
+  otherNodes: ["south.example.org:7000", "east.example.org:7000"]
+  alerts: true
+  job: harbours
+  labels: {release: prometheus}
