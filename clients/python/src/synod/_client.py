@@ -1,0 +1,227 @@
+"""The operations of the JSON API. Each method has the name of its operation in the OpenAPI document."""
+
+from __future__ import annotations
+
+import base64
+import secrets
+import ssl
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass
+from typing import Any, Literal
+from urllib.parse import quote
+
+from . import _statement, models
+from ._error import SynodError
+from ._http import Http
+from ._signer import Signer
+from ._values import digest_bytes, to_base64, to_bytes, u64
+
+
+class Client:
+    """A client of one gateway. Threads can share it. Each failure is a `SynodError`.
+
+    - `url` may end with the gateway's token.
+    - `token` is a user's access token, or a function that returns the current one.
+    - `network` is the ID of the only network for which this client lets a `Signer` sign.
+    - `timeout` is in seconds, for one request with its retries.
+    - `tls` is for a private CA.
+
+    After a broken connection, the client repeats reads and writes of the log. Such a write carries a `request_id`, so
+    it is executed once. To repeat one yourself within 30 s, pass the same 32 hexadecimal digits each time.
+    """
+
+    def __init__(
+        self,
+        url: str,
+        *,
+        token: str | Callable[[], str] | None = None,
+        network: str | None = None,
+        timeout: float = 60,
+        tls: ssl.SSLContext | None = None,
+    ) -> None:
+        self._network = None if network is None else digest_bytes(network)
+        self._http = Http(url, token, timeout, tls)
+
+    def close(self) -> None:
+        """Closes the idle connections."""
+        self._http.close()
+
+    def __enter__(self) -> Client:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    # The log
+
+    def put_message(self, key: int, message: str | bytes, *, request_id: str | None = None) -> str:
+        """Writes a message of up to 64 KiB that all actors can read. Returns the ID of the committed transaction."""
+        return self._write(f"log/{u64(key)}", {"message": to_base64(message), "encoding": "base64"}, request_id)
+
+    def get_message(self, key: int) -> models.Message:
+        """Reads the latest message at a key."""
+        return self._http.call(_EncodedMessage, "GET", f"log/{u64(key)}").decode()
+
+    def put_private_message(
+        self, key: int, message: str | bytes, readers: Iterable[str], *, request_id: str | None = None
+    ) -> str:
+        """Writes a message for `readers`: IDs of actors, `group:NAME` or `everyone`. Each author has its own keys."""
+        body = {"message": to_base64(message), "encoding": "base64", "readers": list(readers)}
+        return self._write(f"private-log/{u64(key)}", body, request_id)
+
+    def get_private_message(self, key: int, *, author: str | None = None) -> models.Message:
+        """Reads a private message, by default of the gateway's actor."""
+        return self._http.call(_EncodedMessage, "GET", f"private-log/{u64(key)}", author=author).decode()
+
+    def put_group(self, name: str, actors: Iterable[str], *, request_id: str | None = None) -> str:
+        """Replaces a group of readers."""
+        return self._write(f"groups/{_segment(name)}", {"actors": list(actors)}, request_id)
+
+    # Payloads
+
+    def create_payload(self, content: str | bytes, holders: Iterable[str]) -> models.StoredPayload:
+        """Stores just under 6 MiB at most on the nodes of `holders`, and the digest in the ledger."""
+        body = {"content": to_base64(content), "holders": list(holders)}
+        return self._http.call(models.StoredPayload, "POST", "payloads", body)
+
+    def list_payloads(self, *, after: int | None = None) -> list[models.Payload]:
+        """The 100 payloads after the ID `after` that the gateway's actor has written or holds."""
+        return self._http.call(list[models.Payload], "GET", "payloads", field="payloads", after=after)
+
+    def get_payload(self, id: int) -> models.Payload:
+        """The record of a payload."""
+        return self._http.call(models.Payload, "GET", f"payloads/{u64(id)}")
+
+    def get_payload_content(self, id: int) -> models.PayloadContent:
+        """The content of a payload, and its salt."""
+        return self._http.call(models.PayloadContent, "GET", f"payloads/{u64(id)}/content")
+
+    def delete_payload(self, id: int) -> models.Payload:
+        """Deletes the content of a payload. Its record stays."""
+        return self._http.call(models.Payload, "DELETE", f"payloads/{u64(id)}")
+
+    # Receipts and nodes
+
+    def get_transaction(self, txid: str) -> models.Transaction:
+        """Whether a transaction is committed."""
+        return self._http.call(models.Transaction, "GET", f"transactions/{_segment(txid)}")
+
+    def get_receipt(self, txid: str) -> bytes:
+        """The receipt of a committed transaction, for `Service.verify`."""
+        return self._http.call(bytes, "GET", f"receipts/{_segment(txid)}", field="receipt")
+
+    def get_ethereum_receipt(self, hash: str, *, instance: str = "main", login: str | None = None) -> bytes:
+        """The ledger's receipt of an Ethereum transaction. A confidential instance needs the token of `synod_login`."""
+        path = f"ethereum/{_segment(instance)}/receipts/0x{digest_bytes(hash).hex()}"
+        return self._http.call(bytes, "GET", path, field="receipt", login=login)
+
+    def get_service(self) -> str:
+        """The service's certificate and key history in PEM. A `Service` made from it trusts this gateway."""
+        return self._http.call(str, "GET", "service", field="pem")
+
+    def list_nodes(self) -> list[models.Node]:
+        """The status of each node."""
+        return self._http.call(list[models.Node], "GET", "nodes", field="nodes")
+
+    def get_evidence(self) -> models.Evidence:
+        """Fresh evidence of what each node runs."""
+        return self._http.call(models.Evidence, "GET", "evidence")
+
+    # Governance
+
+    def get_constitution(self) -> models.Constitution:
+        """The constitution in force, and its actors."""
+        return self._http.call(models.Constitution, "GET", "constitution")
+
+    def list_proposals(
+        self, *, status: Literal["open", "awaiting", "closed", "all"] = "open", after: int | None = None
+    ) -> models.ProposalList:
+        """A page of proposals, oldest first. `after` is the `next` of the page before."""
+        return self._http.call(models.ProposalList, "GET", "proposals", status=status, after=after)
+
+    def get_proposal(self, id: int) -> models.Proposal:
+        """A proposal with its ballots and its decision."""
+        return self._http.call(models.Proposal, "GET", f"proposals/{u64(id)}")
+
+    def list_rules(self, *, member: str | None = None) -> list[models.StandingRule]:
+        """The standing rules of a member, by default of the gateway's actor."""
+        return self._http.call(list[models.StandingRule], "GET", "rules", field="rules", member=member)
+
+    def list_events(self, *, after: str | None = None, wait: int | None = None) -> models.EventList:
+        """The events after the last `next`, or after `0`; by default only new ones. Waits 1 to 25 s for the first."""
+        return self._http.call(models.EventList, "GET", "events", after=after, wait=wait)
+
+    def dry_run(self, actions: Iterable[Mapping[str, Any]]) -> list[models.Change]:
+        """The changes that a proposal would make now. Writes nothing."""
+        body = {"actions": [dict(action) for action in actions]}
+        return self._http.call(list[models.Change], "POST", "dry-run", body, field="changes")
+
+    def propose(
+        self,
+        actions: Iterable[Mapping[str, Any]],
+        *,
+        note: str = "",
+        expires: int | None = None,
+        signer: Signer | None = None,
+    ) -> models.Submitted:
+        """Submits a proposal. Without a `signer`, the gateway signs. `expires` is in microseconds since 1970."""
+        proposal = models.NewProposal(actions=[dict(action) for action in actions], note=note, expires=expires)
+        if signer is None:
+            return self._http.call(models.Submitted, "POST", "proposals", proposal)
+        return self._sign(signer, {"proposal": proposal})
+
+    def vote(
+        self, proposal: int, choice: models.Choice, *, digest: str, signer: Signer | None = None
+    ) -> models.Submitted:
+        """Votes on the proposal that you have read, which has `digest`. Without a `signer`, the gateway signs."""
+        ballot = models.NewBallot(proposal=u64(proposal), choice=choice, digest=digest_bytes(digest).hex())
+        if signer is None:
+            return self._http.call(models.Submitted, "POST", "ballots", ballot)
+        return self._sign(signer, {"ballot": ballot})
+
+    def withdraw(self, proposal: int, *, signer: Signer) -> models.Submitted:
+        """Withdraws a proposal of the signer's organisation."""
+        return self._sign(signer, {"withdrawal": u64(proposal)})
+
+    def set_rule(self, rule: Mapping[str, Any], *, signer: Signer) -> models.Submitted:
+        """Registers a standing rule, as in a file for `synod rule set`."""
+        return self._sign(signer, {"rule": dict(rule)})
+
+    def remove_rule(self, digest: str, *, signer: Signer) -> models.Submitted:
+        """Removes a standing rule."""
+        return self._sign(signer, {"rule_removal": digest})
+
+    def prepare_statement(self, certificates: str, statement: models.NewStatement) -> models.PreparedStatement:
+        """Returns a checked statement, for a signature that is made elsewhere. Writes nothing."""
+        if "PRIVATE KEY" in certificates:
+            raise SynodError("SignerNotValid", "the certificates include a private key, so they were not sent")
+        body = {**statement, "certificates": certificates}
+        prepared = self._http.call(bytes, "POST", "statements/prepare", body, field="statement")
+        return _statement.check(prepared, statement, self._network)
+
+    def submit_statement(self, statement: bytes, signature: bytes) -> models.Submitted:
+        """Submits a prepared statement with the signature of its `to_be_signed`."""
+        body = {"statement": to_base64(statement), "signature": to_base64(signature)}
+        return self._http.call(models.Submitted, "POST", "statements/submit", body)
+
+    def _sign(self, signer: Signer, statement: models.NewStatement) -> models.Submitted:
+        prepared = self.prepare_statement(signer.certificates, statement)
+        return self.submit_statement(prepared.statement, signer.sign(prepared.to_be_signed))
+
+    def _write(self, path: str, body: object, request_id: str | None) -> str:
+        return self._http.call(str, "PUT", path, body, field="txid", request_id=request_id or secrets.token_hex(16))
+
+
+@dataclass(frozen=True)
+class _EncodedMessage:
+    message: str
+    encoding: str
+    as_of: str
+
+    def decode(self) -> models.Message:
+        content = base64.b64decode(self.message) if self.encoding == "base64" else to_bytes(self.message)
+        return models.Message(content, self.as_of)
+
+
+def _segment(text: str) -> str:
+    return quote(text, safe="")

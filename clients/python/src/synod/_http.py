@@ -1,0 +1,136 @@
+"""Requests to a gateway. Its URL can contain a token, so no error names the URL or keeps an error of urllib3."""
+
+import base64
+import dataclasses
+import functools
+import json
+import re
+import ssl
+import time
+import types
+import typing
+from collections.abc import Callable, Mapping
+from typing import Any, TypeVar
+from urllib.parse import urlencode
+
+import urllib3
+
+from ._error import Reason, SynodError
+
+T = TypeVar("T")
+
+
+class Http:
+    def __init__(
+        self, url: str, token: str | Callable[[], str] | None, timeout: float, tls: ssl.SSLContext | None
+    ) -> None:
+        self._url = url.strip().rstrip("/")
+        if not re.fullmatch(r"https?://[^/?#@\s]+(/[^?#\s]*)?", self._url, re.IGNORECASE):
+            hint = "use a URL such as http://127.0.0.1:8545, without a user or a query"
+            raise SynodError("ArgumentNotValid", "the gateway's URL is invalid", hint)
+        if not timeout > 0:
+            raise SynodError("ArgumentNotValid", "the timeout must be positive")
+        self._token = token
+        self._timeout = timeout
+        # Without urllib3's retries, which would also follow redirects.
+        self._pool = urllib3.PoolManager(ssl_context=tls, retries=False, maxsize=_IDLE_CONNECTIONS_MAX)
+
+    def close(self) -> None:
+        self._pool.clear()
+
+    def call(
+        self, result: type[T], method: str, path: str, body: object = None, field: str | None = None, **query: Any
+    ) -> T:
+        """Returns the response, or its `field`, as a `result`. Parameters that are None are left out."""
+        query = {name: value for name, value in query.items() if value is not None}
+        token = (self._token() if callable(self._token) else self._token or "").strip()
+        if not re.fullmatch(r"[!-~]*", token):
+            raise SynodError("ArgumentNotValid", "the token has characters that a header cannot carry")
+        response = self._send(method, path, query, body, token)
+        if response.status != 200:
+            in_url = [part for part in self._url.split("/")[3:] if len(part) >= _TOKEN_SIZE_MIN]
+            raise _refusal(response, [token, query.get("login", ""), *in_url])
+        try:
+            document = json.loads(response.data)
+            return typing.cast(T, _load(result, document[field] if field else document))
+        except (ValueError, KeyError, TypeError):
+            raise SynodError("InvalidResponse", "the response is not that of the API", _CHECK_URL, 200) from None
+
+    def _send(
+        self, method: str, path: str, query: Mapping[str, Any], body: object, token: str
+    ) -> urllib3.BaseHTTPResponse:
+        url = f"{self._url}/v1/{path}?{urlencode(query)}".removesuffix("?")
+        headers = {"authorization": f"Bearer {token}"} if token else {}
+        is_repeatable = method == "GET" or "request_id" in query
+        timeout, start = self._timeout + max(query.get("wait", 0), 0), time.monotonic()
+        pauses, remaining = list(_PAUSES if is_repeatable else ()), timeout
+        while True:
+            try:
+                limit = urllib3.Timeout(total=remaining)
+                return self._pool.request(method, url, json=body, headers=headers, timeout=limit, redirect=False)
+            except urllib3.exceptions.HTTPError as error:
+                failure = _failure(error, method)
+            if failure.code == "Timeout" or not pauses:
+                raise failure
+            time.sleep(pauses.pop(0))
+            elapsed = time.monotonic() - start
+            if elapsed >= min(timeout, _RETRY_SECONDS_MAX):
+                raise failure
+            remaining = timeout - elapsed
+
+
+def _failure(error: urllib3.exceptions.HTTPError, method: str) -> SynodError:
+    hint = _CHECK_URL if method == "GET" else f"a write may still be executed; {_CHECK_URL}"
+    # For urllib3, a refused connection is a kind of timeout.
+    is_refused = isinstance(error, urllib3.exceptions.NewConnectionError)
+    if isinstance(error, urllib3.exceptions.TimeoutError) and not is_refused:
+        return SynodError("Timeout", "the gateway has not responded in time", hint)
+    return SynodError("ConnectionFailed", f"the connection to the gateway has failed: {type(error).__name__}", hint)
+
+
+def _refusal(response: urllib3.BaseHTTPResponse, secrets: list[str]) -> SynodError:
+    def redact(text: str) -> str:
+        # The error page of a proxy may repeat the request.
+        for secret in filter(None, secrets):
+            text = text.replace(secret, "<redacted>")
+        return text
+
+    text = response.data.decode(errors="replace")
+    try:
+        error = json.loads(text)["error"]
+        hint, reasons = error.get("hint"), _load(list[Reason], error.get("reasons", []))
+        return SynodError(error["code"], redact(error["message"]), hint and redact(hint), response.status, reasons)
+    except (ValueError, KeyError, TypeError, AttributeError):
+        message, _, hint = redact(text)[:_TEXT_SIZE_MAX].strip().partition("\nhint: ")
+        return SynodError("HttpError", f"status {response.status}: {message}", hint or _CHECK_URL, response.status)
+
+
+def _load(kind: Any, value: Any) -> Any:
+    """Converts JSON to the annotation `kind`. Fields that a later gateway adds are ignored."""
+    origin, arguments = typing.get_origin(kind), typing.get_args(kind)
+    if origin in (types.UnionType, typing.Union):
+        return None if value is None else _load(arguments[0], value)
+    if origin is list:
+        return [_load(arguments[0], item) for item in value]
+    if isinstance(kind, type) and dataclasses.is_dataclass(kind):
+        return kind(**{name: _load(inner, value[name]) for name, inner in _fields(kind).items()})
+    if kind is bytes:
+        return base64.b64decode(value, validate=True)
+    if kind in (str, int, bool) and not isinstance(value, kind):
+        raise TypeError
+    return value
+
+
+_fields = functools.cache(typing.get_type_hints)
+
+_CHECK_URL = "check the gateway's URL, and that the gateway runs"
+# Seconds before each retry: enough for a gateway to restart.
+_PAUSES = (0.05, 0.25, 1.0)
+# The ledger remembers a request ID for 60 s, of which the gateway's own retries may take 30 s.
+_RETRY_SECONDS_MAX = 30
+# The gateway accepts no shorter token. Shorter parts of a path are a proxy's prefix.
+_TOKEN_SIZE_MIN = 16
+# Enough for the gateway's own texts.
+_TEXT_SIZE_MAX = 300
+# For threads that share a client. More threads work too, with connections that are not kept.
+_IDLE_CONNECTIONS_MAX = 32

@@ -1,0 +1,302 @@
+"""The values of the API, with the names of the OpenAPI document.
+
+Digests and the IDs of actors and networks are 64 hexadecimal digits. Times are microseconds since 1970.
+"""
+
+from dataclasses import dataclass
+from typing import Any, Literal, TypedDict
+
+Choice = Literal["accept", "reject"]
+
+
+@dataclass(frozen=True)
+class Message:
+    """A message of the log."""
+
+    content: bytes
+    as_of: str
+    """The last transaction at the time of the read, which may be later than the write."""
+
+    @property
+    def text(self) -> str | None:
+        """The content as text; None if it is not UTF-8."""
+        try:
+            return self.content.decode()
+        except UnicodeDecodeError:
+            return None
+
+
+@dataclass(frozen=True)
+class Payload:
+    """What the ledger has of a payload. Digest and size include the salt."""
+
+    id: int
+    author: str
+    digest: str
+    size: int
+    holders: list[str]
+    deleted_by: str | None
+
+
+@dataclass(frozen=True)
+class StoredPayload:
+    """A payload that a node of each holder has on disk."""
+
+    txid: str
+    payload: Payload
+
+
+@dataclass(frozen=True)
+class PayloadContent:
+    """The digest of the payload is that of `salt`, followed by `content`."""
+
+    salt: bytes
+    content: bytes
+
+
+@dataclass(frozen=True)
+class Transaction:
+    """The outcome of a transaction."""
+
+    txid: str
+    status: Literal["Unknown", "Pending", "Committed", "Invalid"]
+
+
+@dataclass(frozen=True)
+class NodeStatus:
+    """What a node says about itself."""
+
+    role: str
+    """Such as `leader`, `follower` or `joining`."""
+    view: int
+    leader: int | None
+    last: str
+    """The last transaction in its log."""
+    committed: str
+    """The last transaction that it knows to be committed."""
+    epoch: int
+    disk_low: bool
+    memory_low: bool
+    paused: bool
+    """Whether the network waits for a vote after a stop of all nodes."""
+
+
+@dataclass(frozen=True)
+class Node:
+    """A node, with its status or the reason why there is none."""
+
+    id: int
+    status: NodeStatus | None
+    problem: str | None
+
+
+@dataclass(frozen=True)
+class Attestation:
+    """The evidence of one node, and the gateway's verdict."""
+
+    id: int
+    url: str
+    binding: str | None
+    """The nonce, the key and the connection that the evidence covers, in hexadecimal digits."""
+    evidence: str | None
+    """In hexadecimal digits."""
+    error: str | None
+    """Why the node is not accepted; None if it is."""
+    assurance: str | None
+    """`hardware`, or `operator-vouched` if the operator can read all data; None unless the node is accepted."""
+    code: str | None
+    """The ID of its code."""
+
+
+@dataclass(frozen=True)
+class Evidence:
+    """The evidence of all nodes, and the rules that judge it."""
+
+    network: str
+    constitution: str
+    """In TOML."""
+    nodes: list[Attestation]
+
+
+@dataclass(frozen=True)
+class Actor:
+    """An organisation."""
+
+    id: str
+    name: str
+    role: str
+    """`member` or `participant`."""
+
+
+@dataclass(frozen=True)
+class Constitution:
+    """The rules of the network."""
+
+    network: str
+    txid: str
+    """The last transaction of governance."""
+    toml: str
+    actor: str
+    """The actor as which the gateway acts."""
+    actors: list[Actor]
+
+
+@dataclass(frozen=True)
+class Votes:
+    """The ballots that count."""
+
+    members: int
+    accepting: int
+    rejecting: int
+
+
+@dataclass(frozen=True)
+class ProposalSummary:
+    """A proposal, as lists show it."""
+
+    id: int
+    digest: str
+    """What ballots sign."""
+    status: str
+    """Such as `Open`, `Accepted` or `Rejected`."""
+    proposer: str
+    proposer_name: str
+    summary: list[str]
+    """One line for each action."""
+    note: str
+    expires: int | None
+    votes: Votes
+    mine: Choice | None
+    """The vote of the gateway's actor."""
+
+
+@dataclass(frozen=True)
+class ProposalList:
+    """A page may be short, or even empty, although `next` is not null."""
+
+    proposals: list[ProposalSummary]
+    next: int | None
+
+
+@dataclass(frozen=True)
+class Ballot:
+    """The latest vote of a member."""
+
+    member: str
+    name: str | None
+    choice: Choice
+    txid: str | None
+    source: str
+    """`signed`, or `standing` if a rule has cast it."""
+
+
+@dataclass(frozen=True)
+class Decision:
+    """How a proposal was closed."""
+
+    status: str
+    txid: str | None
+    time: int
+    reasons: list[str]
+    """Why its actions have failed."""
+
+
+@dataclass(frozen=True)
+class Proposal(ProposalSummary):
+    """A proposal in full."""
+
+    actions: list[dict[str, Any]]
+    """Empty after the decision."""
+    policies: list[dict[str, Any]]
+    """Each policy that applies, with its verdict."""
+    ballots: list[Ballot]
+    decision: Decision | None
+
+
+@dataclass(frozen=True)
+class StandingRule:
+    """A rule by which a member votes automatically."""
+
+    digest: str
+    rule: dict[str, Any]
+    txid: str | None
+
+
+@dataclass(frozen=True)
+class Event:
+    """Something that has happened in governance."""
+
+    id: str
+    event: str
+    """Such as `proposed`, `voted` or `closed`."""
+    data: dict[str, Any]
+
+
+@dataclass(frozen=True)
+class EventList:
+    """Up to 100 events, in order."""
+
+    events: list[Event]
+    next: str | None
+    """Where to continue; None if no node has responded in time."""
+
+
+@dataclass(frozen=True)
+class Change:
+    """One difference to the constitution in force."""
+
+    what: str
+    before: str | None
+    after: str | None
+
+
+@dataclass(frozen=True)
+class Submitted:
+    """A statement that is committed."""
+
+    txid: str
+    proposal: int | None
+    """The proposal that it concerns."""
+    status: str | None
+    """The status of that proposal now, such as `Open` or `Accepted`."""
+
+
+@dataclass(frozen=True)
+class PreparedStatement:
+    """A statement without its signature."""
+
+    statement: bytes
+    """A COSE_Sign1 message with an empty signature."""
+    to_be_signed: bytes
+    """Its Sig_structure (RFC 9052, section 4.4)."""
+    algorithm: str
+    """`ES256`, `ES384` or `EdDSA`."""
+
+
+class _Actions(TypedDict):
+    actions: list[dict[str, Any]]
+
+
+class NewProposal(_Actions, total=False):
+    """Actions as in a proposal file, with IDs for actors and PEM for certificates."""
+
+    note: str
+    expires: int | None
+
+
+class NewBallot(TypedDict):
+    """A vote on the proposal with this ID and this digest."""
+
+    proposal: int
+    choice: Choice
+    digest: str
+
+
+class NewStatement(TypedDict, total=False):
+    """Exactly one of these fields."""
+
+    proposal: NewProposal
+    ballot: NewBallot
+    withdrawal: int
+    rule: dict[str, Any]
+    rule_removal: str
