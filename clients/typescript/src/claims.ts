@@ -1,0 +1,41 @@
+/**
+ * Claims digests: what a receipt must contain to prove some content. Pass the result to `Service.verify`.
+ *
+ * IDs of actors, digests and hashes are in hexadecimal digits.
+ */
+
+import { type Bytes, type Content, digestBytes, type Key, sha256, toHex, u64Bytes } from "./bytes.js";
+
+/** The message `content` was written at `key`. */
+export async function message(key: Key, content: Content): Promise<Bytes> {
+  return ofAdapter("log", "synod log message v1", u64Bytes(key, "big"), content);
+}
+
+/** `author` wrote the private message `content` at `key`. */
+export async function privateMessage(author: string, key: Key, content: Content): Promise<Bytes> {
+  return ofAdapter("log", "synod log private message v1", digestBytes(author), u64Bytes(key, "big"), content);
+}
+
+/** The transaction with this hash was executed. An `imported` one may be from a chain that a participant made up. */
+export async function ethereumTransaction(
+  hash: string,
+  { success = true, instance = "main", imported = false } = {},
+): Promise<Bytes> {
+  const label = imported ? "synod evm imported transaction v1" : "synod evm live transaction v1";
+  return ofAdapter("evm", label, digestBytes(hash), Uint8Array.of(success ? 1 : 0), instance);
+}
+
+/** `author` stored the payload with this digest at `holders`, in any order. */
+export async function payload(author: string, digest: string, holders: readonly string[]): Promise<Bytes> {
+  const ascending = [...new Set(holders.map(digestBytes).map(toHex))].sort();
+  return ofAdapter("payloads", "synod payload v1", ...[author, digest, ...ascending].map(digestBytes));
+}
+
+/** The digest of a payload, for `payload`. It ties a receipt to the content. */
+export async function payloadDigest(salt: Uint8Array, content: Content): Promise<string> {
+  return toHex(await sha256(salt, content));
+}
+
+async function ofAdapter(name: string, ...fields: Content[]): Promise<Bytes> {
+  return sha256("synod adapter claims v1", await sha256(...fields), name);
+}

@@ -1,0 +1,239 @@
+/** The operations of the JSON API. Each method has the name of its operation in the OpenAPI document. */
+
+import { type Bytes, type Content, concat, digestBytes, fromBase64, type Key, toBase64, toHex, u64 } from "./bytes.js";
+import { SynodError } from "./error.js";
+import { Http, type HttpOptions } from "./http.js";
+import type { Schemas } from "./schemas.js";
+import type { Signer } from "./signer.js";
+import { check, type NewBallot, type NewStatement, type PreparedStatement } from "./statement.js";
+
+export interface ClientOptions extends HttpOptions {
+  /** The ID of the only network for which this client lets a `Signer` sign. */
+  network?: string;
+}
+
+export interface WriteOptions {
+  /** To repeat a write yourself within 30 s, pass the same 32 hexadecimal digits each time. By default random. */
+  requestId?: string;
+}
+
+/** A message of the log. */
+export interface Message {
+  content: Bytes;
+  /** The content as text; null if it is not UTF-8. */
+  text: string | null;
+  /** The last transaction at the time of the read, which may be later than the write. */
+  as_of: string;
+}
+
+/**
+ * A client of one gateway. Each failure is a `SynodError`.
+ *
+ * After a broken connection, the client repeats reads and writes of the log. Such a write carries a request ID, so it is
+ * executed once.
+ */
+export class Client {
+  readonly #http: Http;
+  readonly #network: Bytes | undefined;
+
+  /** `url` may end with the gateway's token. */
+  constructor(url: string | URL, options: ClientOptions = {}) {
+    this.#http = new Http(url, options);
+    this.#network = options.network === undefined ? undefined : digestBytes(options.network);
+  }
+
+  // The log
+
+  /** Writes a message of up to 64 KiB that all actors can read. Returns the ID of the committed transaction. */
+  async putMessage(key: Key, message: Content, options: WriteOptions = {}): Promise<string> {
+    return (await this.#http.call<"put_message">("PUT", `log/${u64(key)}`, once(options), encoded(message))).txid;
+  }
+
+  /** Reads the latest message at a key. */
+  async getMessage(key: Key): Promise<Message> {
+    return decoded(await this.#http.call<"get_message">("GET", `log/${u64(key)}`));
+  }
+
+  /** Writes a message for `readers`: IDs of actors, `group:NAME` or `everyone`. Each author has its own keys. */
+  async putPrivateMessage(key: Key, message: Content, readers: string[], options: WriteOptions = {}): Promise<string> {
+    const body = { ...encoded(message), readers };
+    return (await this.#http.call<"put_private_message">("PUT", `private-log/${u64(key)}`, once(options), body)).txid;
+  }
+
+  /** Reads a private message, by default of the gateway's actor. */
+  async getPrivateMessage(key: Key, query: { author?: string } = {}): Promise<Message> {
+    return decoded(await this.#http.call<"get_private_message">("GET", `private-log/${u64(key)}`, query));
+  }
+
+  /** Replaces a group of readers. */
+  async putGroup(name: string, actors: string[], options: WriteOptions = {}): Promise<string> {
+    const path = `groups/${encodeURIComponent(name)}`;
+    return (await this.#http.call<"put_group">("PUT", path, once(options), { actors })).txid;
+  }
+
+  // Payloads
+
+  /** Stores just under 6 MiB at most on the nodes of `holders`, and the digest in the ledger. */
+  async createPayload(content: Content, holders: string[]): Promise<Schemas["StoredPayload"]> {
+    return this.#http.call<"create_payload">("POST", "payloads", undefined, { content: toBase64(content), holders });
+  }
+
+  /** The 100 payloads after the ID `after` that the gateway's actor has written or holds. */
+  async listPayloads(query: { after?: number } = {}): Promise<Schemas["Payload"][]> {
+    return (await this.#http.call<"list_payloads">("GET", "payloads", query)).payloads;
+  }
+
+  /** The record of a payload. */
+  async getPayload(id: Key): Promise<Schemas["Payload"]> {
+    return this.#http.call<"get_payload">("GET", `payloads/${u64(id)}`);
+  }
+
+  /** The content of a payload, and its salt. */
+  async getPayloadContent(id: Key): Promise<{ salt: Bytes; content: Bytes }> {
+    const { salt, content } = await this.#http.call<"get_payload_content">("GET", `payloads/${u64(id)}/content`);
+    return { salt: bytesOf(salt), content: bytesOf(content) };
+  }
+
+  /** Deletes the content of a payload. Its record stays. */
+  async deletePayload(id: Key): Promise<Schemas["Payload"]> {
+    return this.#http.call<"delete_payload">("DELETE", `payloads/${u64(id)}`);
+  }
+
+  // Receipts and nodes
+
+  /** Whether a transaction is committed. */
+  async getTransaction(txid: string): Promise<Schemas["Transaction"]> {
+    return this.#http.call<"get_transaction">("GET", `transactions/${encodeURIComponent(txid)}`);
+  }
+
+  /** The receipt of a committed transaction, for `Service.verify`. */
+  async getReceipt(txid: string): Promise<Bytes> {
+    return bytesOf((await this.#http.call<"get_receipt">("GET", `receipts/${encodeURIComponent(txid)}`)).receipt);
+  }
+
+  /** The ledger's receipt of an Ethereum transaction. A confidential instance needs the token of `synod_login`. */
+  async getEthereumReceipt(hash: string, options: { instance?: string; login?: string } = {}): Promise<Bytes> {
+    const { instance = "main", login } = options;
+    const path = `ethereum/${encodeURIComponent(instance)}/receipts/0x${toHex(digestBytes(hash))}`;
+    return bytesOf((await this.#http.call<"get_ethereum_receipt">("GET", path, { login })).receipt);
+  }
+
+  /** The service's certificate and key history in PEM. A `Service` made from it trusts this gateway. */
+  async getService(): Promise<string> {
+    return (await this.#http.call<"get_service">("GET", "service")).pem;
+  }
+
+  /** The status of each node. */
+  async listNodes(): Promise<Schemas["Node"][]> {
+    return (await this.#http.call<"list_nodes">("GET", "nodes")).nodes;
+  }
+
+  /** Fresh evidence of what each node runs. */
+  async getEvidence(): Promise<Schemas["Evidence"]> {
+    return this.#http.call<"get_evidence">("GET", "evidence");
+  }
+
+  // Governance
+
+  /** The constitution in force, and its actors. */
+  async getConstitution(): Promise<Schemas["Constitution"]> {
+    return this.#http.call<"get_constitution">("GET", "constitution");
+  }
+
+  /** A page of proposals, oldest first; by default the open ones. `after` is the `next` of the page before. */
+  async listProposals(
+    query: { status?: Schemas["ProposalFilter"]; after?: number } = {},
+  ): Promise<Schemas["ProposalList"]> {
+    return this.#http.call<"list_proposals">("GET", "proposals", query);
+  }
+
+  /** A proposal with its ballots and its decision. */
+  async getProposal(id: Key): Promise<Schemas["Proposal"]> {
+    return this.#http.call<"get_proposal">("GET", `proposals/${u64(id)}`);
+  }
+
+  /** The standing rules of a member, by default of the gateway's actor. */
+  async listRules(query: { member?: string } = {}): Promise<Schemas["StandingRule"][]> {
+    return (await this.#http.call<"list_rules">("GET", "rules", query)).rules;
+  }
+
+  /** The events after the last `next`, or after `0`; by default only new ones. Waits 1 to 25 s for the first. */
+  async listEvents(query: { after?: string; wait?: number } = {}): Promise<Schemas["EventList"]> {
+    return this.#http.call<"list_events">("GET", "events", query);
+  }
+
+  /** The changes that a proposal would make now. Writes nothing. */
+  async dryRun(proposal: Schemas["NewProposal"]): Promise<Schemas["Change"][]> {
+    return (await this.#http.call<"dry_run">("POST", "dry-run", undefined, proposal)).changes;
+  }
+
+  /** Submits a proposal. Without a `signer`, the gateway signs. */
+  async propose(proposal: Schemas["NewProposal"], signer?: Signer): Promise<Schemas["Submitted"]> {
+    if (signer) return this.#sign(signer, { proposal });
+    return this.#http.call<"propose">("POST", "proposals", undefined, proposal);
+  }
+
+  /** Casts a ballot. Without a `signer`, the gateway signs. */
+  async vote({ proposal, choice, digest }: NewBallot, signer?: Signer): Promise<Schemas["Submitted"]> {
+    const ballot = { proposal, choice, digest: toHex(digestBytes(digest)) };
+    if (signer) return this.#sign(signer, { ballot });
+    return this.#http.call<"vote">("POST", "ballots", undefined, ballot);
+  }
+
+  /** Withdraws a proposal of the signer's organisation. */
+  async withdraw(proposal: number, signer: Signer): Promise<Schemas["Submitted"]> {
+    return this.#sign(signer, { withdrawal: proposal });
+  }
+
+  /** Registers a standing rule, as in a file for `synod rule set`. */
+  async setRule(rule: Record<string, unknown>, signer: Signer): Promise<Schemas["Submitted"]> {
+    return this.#sign(signer, { rule });
+  }
+
+  /** Removes a standing rule. */
+  async removeRule(digest: string, signer: Signer): Promise<Schemas["Submitted"]> {
+    return this.#sign(signer, { rule_removal: digest });
+  }
+
+  /** Returns a checked statement, for a signature that is made elsewhere. Writes nothing. */
+  async prepareStatement(certificates: string, statement: NewStatement): Promise<PreparedStatement> {
+    if (certificates.includes("PRIVATE KEY")) {
+      throw new SynodError("SignerNotValid", "the certificates include a private key, so they were not sent");
+    }
+    const body = { ...statement, certificates };
+    const prepared = await this.#http.call<"prepare_statement">("POST", "statements/prepare", undefined, body);
+    return check(bytesOf(prepared.statement), statement, this.#network);
+  }
+
+  /** Submits a prepared statement with the signature of its `toBeSigned`. */
+  async submitStatement(statement: Uint8Array, signature: Uint8Array): Promise<Schemas["Submitted"]> {
+    const body = { statement: toBase64(statement), signature: toBase64(signature) };
+    return this.#http.call<"submit_statement">("POST", "statements/submit", undefined, body);
+  }
+
+  async #sign(signer: Signer, statement: NewStatement): Promise<Schemas["Submitted"]> {
+    const prepared = await this.prepareStatement(signer.certificates, statement);
+    return this.submitStatement(prepared.statement, await signer.sign(prepared.toBeSigned));
+  }
+}
+
+function once({ requestId }: WriteOptions) {
+  return { request_id: requestId ?? toHex(crypto.getRandomValues(new Uint8Array(16))) };
+}
+
+function encoded(message: Content): Schemas["NewMessage"] {
+  return { message: toBase64(message), encoding: "base64" };
+}
+
+function decoded({ message, encoding, as_of }: Schemas["Message"]): Message {
+  if (encoding === "base64") return { content: bytesOf(message), text: null, as_of };
+  return { content: concat(message), text: message, as_of };
+}
+
+function bytesOf(base64: string): Bytes {
+  try {
+    return fromBase64(base64);
+  } catch {
+    throw new SynodError("InvalidResponse", "the response has invalid base64", null, 200);
+  }
+}

@@ -1,0 +1,10 @@
+/** A client for the JSON API of a Synod gateway, and an offline verifier of receipts. */
+
+export type { Bytes, Content, Key } from "./bytes.js";
+export * as claims from "./claims.js";
+export { Client, type ClientOptions, type Message, type WriteOptions } from "./client.js";
+export { SynodError } from "./error.js";
+export { Service } from "./receipt.js";
+export type { Schemas } from "./schemas.js";
+export { pemSigner, type Signer } from "./signer.js";
+export type { NewBallot, NewStatement, PreparedStatement } from "./statement.js";

@@ -1,0 +1,192 @@
+/**
+ * Offline verification of receipts: COSE_Sign1 messages of RFC 9942, with CCF's profile.
+ *
+ *     18([ << {1: -7, 4: key ID, 395: 2} >>, {396: {-1: [ << proof >> ]}}, null, signature ])
+ *     proof: {1: [write set digest, evidence, claims digest], 2: [[left?, digest], ..]}
+ *
+ * The service signs the Merkle root that the proof leads to. The evidence contains the transaction's ID.
+ */
+
+import { encode } from "cborg";
+import { type Bytes, type Content, concat, digestBytes, equal, sha256, toBytes, toHex, toText } from "./bytes.js";
+import { decodeCbor, decodeSign1, encodeSign1, toBeSigned } from "./cose.js";
+import { SynodError } from "./error.js";
+import { pemBlock, publicKeyInfo } from "./pem.js";
+
+/** The keys of a network's service. */
+export class Service {
+  readonly #terms: Term[];
+
+  private constructor(terms: Term[]) {
+    this.#terms = terms;
+  }
+
+  /**
+   * Reads a single certificate, or the output of `synod node service --out` or `Client.getService`. The latter also has
+   * the earlier keys, each of which is accepted for the transactions of its term only.
+   *
+   * Get the PEM from a source that you trust.
+   */
+  static async fromPem(pem: Content): Promise<Service> {
+    try {
+      return new Service(await readTerms(toText(pem)));
+    } catch (error) {
+      const hint = "use service.crt, or the file of synod node service --out";
+      throw new SynodError("ServiceNotValid", `the service's PEM is invalid: ${(error as Error).message}`, hint);
+    }
+  }
+
+  /**
+   * Returns the ID of the transaction that the receipt proves, such as `2.14`, or throws a `SynodError`.
+   *
+   * `claims` is a result of the module `claims`, or any other claims digest, in bytes or hexadecimal digits.
+   * With null, the receipt proves only that some transaction has this ID.
+   */
+  async verify(receipt: Uint8Array, claims: Uint8Array | Promise<Uint8Array> | string | null): Promise<string> {
+    const expected = typeof claims === "string" ? digestBytes(claims) : await claims;
+    if (expected !== null && !ArrayBuffer.isView(expected)) {
+      throw new SynodError("ArgumentNotValid", "the claims must be a digest, or null");
+    }
+    const parsed = parse(receipt);
+    const place = this.#terms.findIndex((term) => equal(term.header, parsed.header));
+    if (place < 0) {
+      const hint = "after a rotation of the service key, use the file of synod node service --out";
+      throw new SynodError("OtherService", "the receipt was signed by another service", hint);
+    }
+    const { key, after } = this.#terms[place];
+    if (!(await crypto.subtle.verify(ES256, key, parsed.signature, toBeSigned(parsed.header, await rootOf(parsed))))) {
+      throw new SynodError("ReceiptNotValid", "the signature of the receipt is invalid");
+    }
+    const { view, seqno } = parsed.txid;
+    const txid = `${view}.${seqno}`;
+    // The last transaction of a key is the one that replaced it.
+    const until = this.#terms.at(place + 1)?.after;
+    const hasBegun = !after || (after.seqno < seqno && after.view <= view);
+    const hasEnded = until && (until.seqno < seqno || until.view < view);
+    if (!hasBegun || hasEnded) {
+      throw new SynodError("KeyNotInForce", `the key that signed the receipt was not valid at transaction ${txid}`);
+    }
+    if (expected !== null && !equal(expected, parsed.claims)) {
+      throw new SynodError("OtherClaims", `the receipt of transaction ${txid} proves other content`);
+    }
+    return txid;
+  }
+}
+
+interface TxId {
+  view: bigint;
+  seqno: bigint;
+}
+
+interface Term {
+  key: CryptoKey;
+  /** The protected header of each receipt that the key signs. */
+  header: Uint8Array;
+  after: TxId | null;
+}
+
+interface Receipt {
+  header: Bytes;
+  txid: TxId;
+  writeSet: Bytes;
+  evidence: string;
+  claims: Bytes;
+  path: [left: boolean, sibling: Bytes][];
+  signature: Bytes;
+}
+
+function parse(receipt: Uint8Array): Receipt {
+  try {
+    return decodeReceipt(receipt);
+  } catch {
+    throw new SynodError("ReceiptNotValid", "the receipt is malformed");
+  }
+}
+
+function decodeReceipt(receipt: Uint8Array): Receipt {
+  if (receipt.length > RECEIPT_BYTES_MAX) throw new RangeError();
+  const [header, unprotected, , signature] = decodeSign1(receipt);
+  const proof = decodeCbor(unprotected.get(396).get(-1)[0]);
+  const [writeSet, text, claims] = proof.get(1);
+  const [evidence, view, seqno] = EVIDENCE.exec(text) ?? [];
+  if (!evidence || BigInt(view) > NUMBER_MAX || BigInt(seqno) > NUMBER_MAX) throw new RangeError();
+  const parsed: Receipt = {
+    header: concat(header),
+    txid: { view: BigInt(view), seqno: BigInt(seqno) },
+    writeSet: sized(writeSet, 32),
+    evidence,
+    claims: sized(claims, 32),
+    path: proof.get(2).map(([left, sibling]: unknown[]) => [Boolean(left), sized(sibling, 32)]),
+    signature: sized(signature, 64),
+  };
+  // Other encodings or additional values would allow several receipts for one transaction.
+  if (!equal(encodeReceipt(parsed), receipt)) throw new RangeError();
+  return parsed;
+}
+
+function encodeReceipt({ header, writeSet, evidence, claims, path, signature }: Receipt): Bytes {
+  const proof = encode(new Map<number, unknown>([[1, [writeSet, evidence, claims]], [2, path]]));
+  return encodeSign1(header, new Map([[396, new Map([[-1, [proof]]])]]), null, signature);
+}
+
+function sized(value: unknown, size: number): Bytes {
+  if (!(value instanceof Uint8Array) || value.length !== size) throw new RangeError();
+  return concat(value);
+}
+
+async function rootOf({ writeSet, evidence, claims, path }: Receipt): Promise<Bytes> {
+  let root = await sha256(writeSet, await sha256(evidence), claims);
+  for (const [left, sibling] of path) root = await (left ? sha256(sibling, root) : sha256(root, sibling));
+  return root;
+}
+
+async function readTerms(pem: string): Promise<Term[]> {
+  const current = await termOf("spki", publicKeyInfo(pem), null);
+  if (!pem.includes(HISTORY)) return [current];
+  const signed = pemBlock(pem, HISTORY);
+  const [history, signature] = [signed.slice(0, -64), signed.slice(-64)];
+  if (!(await crypto.subtle.verify(ES256, current.key, signature, concat("synod service history v1\0", history)))) {
+    throw new Error("the certificate's key has not signed the key history");
+  }
+  const terms = await readHistory(history);
+  if (!equal(terms[terms.length - 1].header, current.header)) {
+    throw new Error("the key history does not end with the certificate's key");
+  }
+  return terms;
+}
+
+/** Little-endian: format u8, count u32, and for each key its point, a flag, and if set, the view and the seqno. */
+async function readHistory(history: Bytes): Promise<Term[]> {
+  const malformed = new Error("the key history is malformed");
+  const data = new DataView(history.buffer);
+  const count = data.getUint32(1, true);
+  if (history[0] !== 1 || count < 1 || count > KEYS_MAX) throw malformed;
+  const terms: Term[] = [];
+  let at = 5;
+  while (terms.length < count) {
+    const [point, follows] = [history.subarray(at, at + 65), data.getUint8(at + 65)];
+    at += 66;
+    const after = follows ? { view: data.getBigUint64(at, true), seqno: data.getBigUint64(at + 8, true) } : null;
+    at += follows ? 16 : 0;
+    const isInOrder = terms.every((earlier) => (earlier.after?.seqno ?? -1n) < (after?.seqno ?? -1n));
+    if (follows > 1 || point[0] !== 4 || !isInOrder) throw malformed;
+    terms.push(await termOf("raw", point, after));
+  }
+  if (at !== history.length) throw malformed;
+  return terms;
+}
+
+async function termOf(format: "spki" | "raw", bytes: Bytes, after: TxId | null): Promise<Term> {
+  const key = await crypto.subtle.importKey(format, bytes, ES256, true, ["verify"]);
+  const id = toHex(await sha256(new Uint8Array(await crypto.subtle.exportKey("spki", key))));
+  return { key, header: encode(new Map<number, unknown>([[1, -7], [4, toBytes(id)], [395, 2]])), after };
+}
+
+const ES256 = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
+const EVIDENCE = /^ce:(0|[1-9][0-9]{0,18})\.(0|[1-9][0-9]{0,18}):[0-9a-f]{64}$/;
+const HISTORY = "SYNOD SERVICE HISTORY V1";
+
+// The bounds of the nodes' own verifier.
+const RECEIPT_BYTES_MAX = 16 << 10;
+const NUMBER_MAX = 1n << 62n;
+const KEYS_MAX = 256;
