@@ -6,5 +6,6 @@ fn main() {
     synod_tools::openid();
     synod_tools::quorum();
     synod_tools::sawtooth();
+    synod_tools::clients();
     synod_tools::corda();
 }

@@ -92,6 +92,22 @@ pub fn sawtooth() -> PathBuf {
     install("sawtooth", SAWTOOTH_INPUTS, |folder| [npm_ci(folder)].into_iter().chain(pip_install(folder)).collect())
 }
 
+/// The folder with what it takes to build and test the packages in `clients/` offline: npm's packages in `node_modules`,
+/// Python's in `wheels`, and pip in `venv`.
+///
+/// # Panics
+/// If npm or pip cannot fetch them.
+pub fn clients() -> PathBuf {
+    install("clients", &["package.json", "package-lock.json", "requirements.txt"], |folder| {
+        // Wheels of earlier pins could otherwise be chosen.
+        let _ = fs::remove_dir_all(folder.join("wheels"));
+        let mut pip = Command::new(folder.join("venv/bin/pip"));
+        pip.args(["download", "--quiet", "--disable-pip-version-check", "--no-deps", "--dest", "wheels"]);
+        pip.args(["--requirement", "requirements.txt"]).current_dir(folder);
+        vec![npm_ci(folder), venv(folder), pip]
+    })
+}
+
 /// A command that runs the scenarios for Corda's uniqueness service, with Debian's Apache Avro.
 ///
 /// # Panics
@@ -130,14 +146,18 @@ pub fn python() -> &'static Path {
     PYTHON.get_or_init(|| install("python", PYTHON_INPUTS, pip_install).join("venv/bin/python"))
 }
 
+fn venv(folder: &Path) -> Command {
+    let mut python = command("python3");
+    python.args(["-m", "venv", "venv"]).current_dir(folder);
+    python
+}
+
 fn pip_install(folder: &Path) -> Vec<Command> {
-    let mut venv = command("python3");
-    venv.args(["-m", "venv", "venv"]).current_dir(folder);
     let mut pip = Command::new(folder.join("venv/bin/pip"));
     // `ccf` asks for Python 3.12; what is used of it here runs on 3.11 too, which Debian 12 has.
     pip.args(["install", "--quiet", "--disable-pip-version-check", "--ignore-requires-python", "--no-deps"]);
     pip.args(["--requirement", "requirements.txt"]).current_dir(folder);
-    vec![venv, pip]
+    vec![venv(folder), pip]
 }
 
 /// A folder that later runs of the tests find again, such as for downloads: `target/tools/<name>`.

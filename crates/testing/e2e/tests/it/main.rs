@@ -8,6 +8,7 @@ mod auditors;
 mod backup;
 mod bad_input;
 mod client_api;
+mod clients;
 mod confidential;
 mod console;
 mod corporate_pki;

@@ -1,0 +1,29 @@
+//! The packages in `clients/`, and the OpenAPI document that they follow. `tools/clients/run.sh` has the steps.
+
+use std::path::Path;
+
+use synod_e2e::Sandbox;
+
+use crate::confidential::quoted;
+
+#[test]
+fn python_package_writes_votes_and_verifies() {
+    check(&synod_tools::clients(), "python");
+}
+
+/// Also runs a client that is generated from the document, and checks that the package's types are current.
+#[test]
+fn typescript_package_writes_votes_and_verifies() {
+    check(&synod_tools::clients(), "typescript");
+}
+
+#[test]
+fn schemathesis_has_only_explained_findings() {
+    check(&synod_tools::sawtooth(), "schemathesis --seed 1 --max-examples 5");
+}
+
+fn check(tools: &Path, arguments: &str) {
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tools/clients/run.sh");
+    let line = format!("bash {} {} {arguments} 2>&1", quoted(&script), quoted(tools));
+    eprintln!("{}", Sandbox::start().shell(&line).succeeded().stdout);
+}

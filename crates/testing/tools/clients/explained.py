@@ -1,0 +1,61 @@
+"""Hooks for schemathesis: the findings that have an explanation, and real values that let requests reach the nodes."""
+
+import atexit
+import os
+import re
+from collections import Counter
+from pathlib import Path
+
+import requests
+import schemathesis
+from schemathesis.openapi.checks import RejectedPositiveData, UseAfterFree
+
+# Refusals of requests that match the document, as "STATUS CODE: MESSAGE". Any other finding fails the run.
+EXPLAINED = {
+    "actions and rules are free objects, and statements are opaque": r"422 StatementNotValid: ",
+    "an expiry must fit the time of the ledger": r"422 ExpiryOutOfRange: ",
+    "the generator repeats request IDs": r"422 RequestIdReused: ",
+    "with the encoding base64, a message must be base64": r"400 RequestNotValid: expected base64",
+    "JSON Schema counts 1.0 as an integer, and the gateway does not": r"400 RequestNotValid: .*floating point",
+    "the document gives no form for a login": r"400 RequestNotValid: the login is not a token",
+    "the document allows more names of instances than nodes do": r"400 BadRequest: an instance's name is",
+    "the document allows more names of groups than nodes do": r"400 (Group|Readers)Invalid: ",
+    "the content of a deleted payload is gone": r"410 PayloadDeleted: ",
+}
+
+CERTIFICATE = Path(os.environ["SYNOD_DIR"], "members/member-1.crt").read_text()
+ACTOR = requests.get(f"{os.environ['MEMBER_1_URL']}/v1/constitution", timeout=60).json()["actor"]
+counts = Counter()
+
+
+@schemathesis.hook
+def filter_failure(_context, failure, case, response):
+    if isinstance(failure, UseAfterFree) and case.path == "/v1/payloads/{id}" and response.json().get("deleted_by"):
+        counts["the record of a deleted payload stays"] += 1
+        return False
+    if isinstance(failure, RejectedPositiveData) and response.content.startswith(b'{"error"'):
+        refusal = "{} {code}: {message}".format(response.status_code, **response.json()["error"])
+        for explanation, pattern in EXPLAINED.items():
+            if re.match(pattern, refusal):
+                counts[explanation] += 1
+                return False
+    return True
+
+
+@schemathesis.hook
+def before_call(_context, case, _options):
+    if not case.meta.generation.mode.is_positive:
+        return
+    if case.path == "/v1/events":
+        # Otherwise, each of these requests waits for up to 25 s.
+        case.query = {"after": "0", **(case.query or {}), "wait": 1}
+    elif case.path == "/v1/statements/prepare" and case.body["certificates"]:
+        case.body["certificates"] = CERTIFICATE
+    elif case.path == "/v1/payloads" and case.method.upper() == "POST" and len(case.body["holders"]) == 1:
+        case.body["holders"] = [ACTOR]
+
+
+@atexit.register
+def report():
+    for explanation, count in counts.most_common():
+        print(f"{count:6} explained: {explanation}")
