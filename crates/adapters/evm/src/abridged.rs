@@ -33,6 +33,7 @@ use crate::log_index::BlockIndex;
 use crate::maps::Maps;
 use crate::receipt::{GUARDED, Receipt};
 use crate::signed::Envelope;
+use crate::steps::Step;
 use crate::store;
 use crate::varint::{self, Fields};
 
@@ -70,7 +71,7 @@ impl Transacted {
         let Call { instance, action } = Call::from_bytes(input).ok()?;
         let (origin, signed) = match action {
             Action::Transact(signed) => (Origin::Live, signed),
-            Action::Import(signed) => (Origin::Imported, signed),
+            Action::Import(signed) | Action::Step(Step::Transaction(_, signed)) => (Origin::Imported, signed),
             _ => return None,
         };
         Some(Self { instance, origin, envelope: Envelope::decode_2718_exact(&signed.raw).ok()?, signed })

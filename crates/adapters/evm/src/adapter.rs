@@ -30,6 +30,7 @@ use crate::rpc::error::RpcError;
 use crate::rpc::render;
 use crate::settings;
 use crate::speculation::Speculated;
+use crate::steps::Stepped;
 use crate::trailing::Trailing;
 
 /// The EVM adapter's ordered part.
@@ -60,7 +61,7 @@ impl Adapter for EvmAdapter {
     }
 
     fn protocol_needed(&self, settings: &[u8]) -> u32 {
-        if proposed::names_gas_cap(settings) == Some(true) { proposed::GAS_CAP_PROTOCOL } else { 1 }
+        proposed::protocol_needed(settings)
     }
 
     fn open(&mut self, _tx: &mut Tx<'_>, _block: &BlockEnv) {
@@ -190,6 +191,8 @@ impl EvmAdapter {
             | Action::OpenBlock { .. }
             | Action::Import(_)
             | Action::CloseBlock
+            | Action::Step(_)
+            | Action::HashState
             | Action::Complete => {
                 Ok(self.administer(tx, context, &instance, action).unwrap_or_else(|error| error.reply()))
             }
@@ -322,6 +325,21 @@ impl EvmAdapter {
         let chain = self.chain(tx, name)?.ok_or_else(|| HttpError::instance_unknown(name))?;
         check_importer(&chain.instance, context.actor.id)?;
         match action {
+            Action::Step(_) | Action::HashState if settings::revision(tx) < 2 => Err(HttpError::new(
+                403,
+                "RevisionTooOld",
+                "this network imports one block at a time, and none of proof of authority",
+                "members set \"revision\": 2 in the settings of the adapter evm (action set_adapter)",
+            )),
+            Action::Step(step) => Ok(match chain.step(tx, self.runtime(), context.seqno, step)? {
+                Stepped::Repeated => Reply::text(200, ""),
+                Stepped::Block => Reply::text(200, "").with_writes(),
+                Stepped::Transaction(taken) => accepted_reply(name, Origin::Imported, &taken),
+            }),
+            Action::HashState => {
+                let root = chain.hash_state(tx, &self.meter)?;
+                Ok(written(&json!({"instance": name, "root": root.map(|root| root.to_string())})))
+            }
             Action::Import(transaction) => {
                 let taken = chain.import(tx, self.runtime(), context.seqno, &transaction)?;
                 Ok(accepted_reply(name, Origin::Imported, &taken))
@@ -340,6 +358,7 @@ impl EvmAdapter {
                 Ok(Reply::json(200, render::closed_block(&chain.instance, &block)).with_writes())
             }
             Action::Complete => {
+                chain.check_not_hashing(tx)?;
                 let kind = Kind::Historic { importer: context.actor.id, complete: true };
                 put_instance(tx, name, &Instance { kind, ..chain.instance.clone() });
                 let flaw = chain.verify(tx, self.runtime())?;

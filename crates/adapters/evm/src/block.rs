@@ -8,6 +8,7 @@ use revm::context_interface::block::BlobExcessGasAndPrice;
 use revm::primitives::hardfork::SpecId;
 use synod_types::Seqno;
 
+use crate::authority;
 use crate::block_extras::BlockExtras;
 use crate::error::StateError;
 use crate::fork::blob_fraction;
@@ -45,7 +46,8 @@ impl Block {
         let list = |payload_length| alloy_rlp::Header { list: true, payload_length }.length_with_payload();
         let withdrawals = extras.withdrawals.as_ref().map_or(0, Encodable::length);
         let size = list(header.length() + list(transactions_size) + extras.uncles.length() + withdrawals) as u64;
-        Self { hash: header.hash_slow(), header, begins, transactions, size, extras }
+        let hash = if extras.authority.is_some() { authority::block_hash(&header) } else { header.hash_slow() };
+        Self { hash, header, begins, transactions, size, extras }
     }
 
     /// The stored form.
@@ -189,7 +191,8 @@ mod tests {
     #[test]
     fn blocks_round_trip_with_uncles_and_withdrawals() {
         let header = Header { number: 7, base_fee_per_gas: Some(0), ..Header::default() };
-        let full = BlockExtras { uncles: vec![Uncle::Header(Box::default())], withdrawals: Some(Vec::new()) };
+        let full =
+            BlockExtras { uncles: vec![Uncle::Header(Box::default())], withdrawals: Some(Vec::new()), authority: None };
         for extras in [BlockExtras::default(), full] {
             let block = Block { transactions: 300, size: 70_000, ..Block::empty(header.clone(), Seqno(300), extras) };
             let record = block.encode();

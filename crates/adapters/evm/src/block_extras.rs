@@ -5,6 +5,7 @@ use alloy_eips::eip4895::Withdrawal;
 use alloy_primitives::{Address, B256, U256, keccak256};
 use alloy_rlp::{BufMut, Decodable, Encodable};
 
+use crate::authority::Authority;
 use crate::error::StateError;
 
 /// The uncles and withdrawals of a block.
@@ -14,6 +15,8 @@ pub(crate) struct BlockExtras {
     pub(crate) uncles: Vec<Uncle>,
     /// Payouts of the beacon chain. `None` before Shanghai.
     pub(crate) withdrawals: Option<Vec<Withdrawal>>,
+    /// Set for an imported block of proof of authority.
+    pub(crate) authority: Option<Authority>,
 }
 
 /// An uncle as given in the import.
@@ -33,6 +36,9 @@ pub(crate) const WITHDRAWALS_MAX: usize = 256;
 
 /// How many generations back an uncle may be (Yellow Paper, section 11.1).
 pub(crate) const GENERATIONS_MAX: u64 = 6;
+
+/// The first byte of the stored form with an [`Authority`]. Other forms begin with an RLP list or an empty string.
+const HAS_AUTHORITY: u8 = 1;
 
 impl BlockExtras {
     /// The header field for uncles: the hash of the list of their headers. `None` if a header is unknown.
@@ -72,9 +78,13 @@ impl BlockExtras {
         })
     }
 
-    /// Appends the stored form: nothing if there is nothing, else withdrawals or an empty RLP string, then, if
-    /// there are any, uncles.
+    /// Appends the stored form: the authority, if there is one. Then nothing if there is nothing, else withdrawals or an empty
+    /// RLP string, then, if there are any, uncles.
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
+        if let Some(authority) = &self.authority {
+            out.push(HAS_AUTHORITY);
+            authority.encode(out);
+        }
         match &self.withdrawals {
             Some(withdrawals) => withdrawals.encode(out),
             None if self.uncles.is_empty() => return,
@@ -88,8 +98,13 @@ impl BlockExtras {
     /// Reads the stored form, which ends the record.
     pub(crate) fn decode(mut rest: &[u8]) -> Result<Self, StateError> {
         let damaged = |_| StateError::Damaged("block");
+        let mut authority = None;
+        if let Some(after) = rest.strip_prefix(&[HAS_AUTHORITY]) {
+            rest = after;
+            authority = Some(Authority::decode(&mut rest).map_err(damaged)?);
+        }
         let withdrawals = match rest.first() {
-            None => return Ok(Self::default()),
+            None => return Ok(Self { authority, ..Self::default() }),
             Some(&alloy_rlp::EMPTY_STRING_CODE) => {
                 rest = &rest[1..];
                 None
@@ -97,13 +112,13 @@ impl BlockExtras {
             Some(_) => Some(Vec::decode(&mut rest).map_err(damaged)?),
         };
         if rest.is_empty() && withdrawals.is_some() {
-            return Ok(Self { uncles: Vec::new(), withdrawals });
+            return Ok(Self { uncles: Vec::new(), withdrawals, authority });
         }
         let uncles: Vec<Uncle> = Vec::decode(&mut rest).map_err(damaged)?;
         if uncles.is_empty() || !rest.is_empty() {
             return Err(StateError::Damaged("block"));
         }
-        Ok(Self { uncles, withdrawals })
+        Ok(Self { uncles, withdrawals, authority })
     }
 }
 
@@ -148,7 +163,7 @@ mod tests {
         for withdrawals in [None, Some(Vec::new()), Some(vec![withdrawal])] {
             let hash = Uncle::Hash(B256::repeat_byte(3));
             for uncles in [Vec::new(), vec![uncle(1, 1)], vec![uncle(1, 1), hash.clone()], vec![hash]] {
-                let extras = BlockExtras { uncles, withdrawals: withdrawals.clone() };
+                let extras = BlockExtras { uncles, withdrawals: withdrawals.clone(), authority: None };
                 let mut record = Vec::new();
                 extras.encode(&mut record);
                 assert_eq!(record.is_empty(), extras == BlockExtras::default());
@@ -167,7 +182,7 @@ mod tests {
     #[test]
     fn an_uncle_is_worth_an_eighth_less_for_each_generation_back() {
         let uncles = vec![uncle(9, 1), uncle(4, 2), Uncle::Hash(B256::ZERO)];
-        let extras = BlockExtras { uncles, withdrawals: None };
+        let extras = BlockExtras { uncles, ..BlockExtras::default() };
         let paid: Vec<_> = extras.uncle_rewards(10, Address::repeat_byte(7), U256::from(320)).collect();
         let expected = [(1, 280), (7, 10), (2, 80), (7, 10), (7, 10)];
         assert_eq!(paid, expected.map(|(who, much)| (Address::repeat_byte(who), U256::from(much))));

@@ -16,6 +16,7 @@ use crate::fork::Forks;
 use crate::instance::NAME_SIZE_MAX;
 use crate::privacy::group::{Group, GroupId};
 use crate::privacy::quorum::QuorumTransaction;
+use crate::steps::Step;
 
 /// A call on one instance.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -73,6 +74,10 @@ pub(crate) enum Action {
     DeleteGroup(GroupId),
     /// Create or call a private contract: see [`crate::privacy::quorum`].
     TransactQuorum(QuorumTransaction),
+    /// Take a step of an import: see [`crate::steps`].
+    Step(Step),
+    /// Continue to compute the root of an import's state: see [`crate::state_root`].
+    HashState,
 }
 
 /// A signed transaction with its recovered sender.
@@ -114,10 +119,7 @@ impl Encode for Call {
             Action::Allocate(alloc) => put_tagged(out, 3, alloc),
             Action::OpenBlock { header, extras } => {
                 4u8.encode(out);
-                out.bytes(&alloy_rlp::encode(header));
-                let mut bytes = Vec::new();
-                extras.encode(&mut bytes);
-                out.bytes(&bytes);
+                encode_block(out, header, extras);
             }
             Action::CloseBlock => 5u8.encode(out),
             Action::Complete => 6u8.encode(out),
@@ -130,6 +132,8 @@ impl Encode for Call {
             Action::CreateGroup(group) => put_tagged(out, 13, group),
             Action::DeleteGroup(id) => put_tagged(out, 14, id),
             Action::TransactQuorum(transaction) => put_tagged(out, 15, transaction),
+            Action::Step(step) => put_tagged(out, 16, step),
+            Action::HashState => 17u8.encode(out),
         }
     }
 }
@@ -155,7 +159,10 @@ impl Decode for Call {
                 ancestors: decode_ancestors(input)?,
             },
             3 => Action::Allocate(Alloc::decode(input)?),
-            4 => decode_open_block(input)?,
+            4 => match decode_block(input, HEADER_SIZE_MAX)? {
+                (header, extras) if extras.authority.is_none() => Action::OpenBlock { header, extras },
+                _ => return Err(refused),
+            },
             5 => Action::CloseBlock,
             6 => Action::Complete,
             7 => Action::Import(SignedTransaction::decode(input)?),
@@ -167,6 +174,8 @@ impl Decode for Call {
             13 => Action::CreateGroup(Group::decode(input)?),
             14 => Action::DeleteGroup(GroupId::decode(input)?),
             15 => Action::TransactQuorum(QuorumTransaction::decode(input)?),
+            16 => Action::Step(Step::decode(input)?),
+            17 => Action::HashState,
             _ => return Err(refused),
         };
         Ok(Self { instance, action })
@@ -178,11 +187,23 @@ fn decode_ancestors(input: &mut Decoder<'_>) -> Result<Vec<(u64, B256)>, DecodeE
     (0..count).map(|_| Ok((u64::decode(input)?, B256::new(input.array()?)))).collect()
 }
 
-fn decode_open_block(input: &mut Decoder<'_>) -> Result<Action, DecodeError> {
+/// Appends a block without its transactions.
+pub(crate) fn encode_block(out: &mut Encoder, header: &Header, extras: &BlockExtras) {
+    out.bytes(&alloy_rlp::encode(header));
+    let mut bytes = Vec::new();
+    extras.encode(&mut bytes);
+    out.bytes(&bytes);
+}
+
+/// Reads what [`encode_block`] wrote.
+pub(crate) fn decode_block(
+    input: &mut Decoder<'_>,
+    header_size_max: usize,
+) -> Result<(Box<Header>, BlockExtras), DecodeError> {
     let refused = input.error(DecodeReason::ValueNotAllowed);
-    let header = alloy_rlp::decode_exact(input.bytes(HEADER_SIZE_MAX)?).map_err(|_| refused.clone())?;
+    let header = alloy_rlp::decode_exact(input.bytes(header_size_max)?).map_err(|_| refused.clone())?;
     let extras = BlockExtras::decode(input.bytes(REQUEST_BODY_BYTES_MAX)?).map_err(|_| refused)?;
-    Ok(Action::OpenBlock { header: Box::new(header), extras })
+    Ok((Box::new(header), extras))
 }
 
 /// Ethereum's headers take about 700 bytes, of which `extraData` may take 32.
@@ -192,21 +213,34 @@ encode_fields! { SignedTransaction { sender: Array::<20>, raw: Blob(REQUEST_BODY
 
 #[cfg(test)]
 mod tests {
-    use alloy_primitives::hex;
+    use alloy_primitives::{U256, hex};
     use revm::primitives::hardfork::SpecId;
 
     use super::*;
+    use crate::authority::Authority;
+    use crate::block::Position;
     use crate::block_extras::Uncle;
 
     #[test]
     fn calls_round_trip() {
-        let extras = BlockExtras { uncles: vec![Uncle::Header(Box::default())], withdrawals: Some(Vec::new()) };
+        let extras =
+            BlockExtras { uncles: vec![Uncle::Header(Box::default())], withdrawals: Some(Vec::new()), authority: None };
         let transaction = SignedTransaction { sender: Address::repeat_byte(1), raw: Bytes::from_static(b"raw") };
+        let at = Position { block: 7, index: 3 };
+        let authority = Authority { beneficiary: Address::repeat_byte(2), reward: U256::ONE, code_size_max: 9 };
         let actions = [
             Action::Transact(transaction.clone()),
             Action::TransactPrivately(transaction.clone()),
             Action::CreateGroup(Group { name: "deal".into(), ..Group::default() }),
             Action::DeleteGroup(GroupId([2; 32])),
+            Action::Step(Step::Transaction(at, transaction.clone())),
+            Action::Step(Step::Private(at, transaction.clone())),
+            Action::Step(Step::Open(
+                Box::default(),
+                BlockExtras { authority: Some(authority), ..BlockExtras::default() },
+            )),
+            Action::Step(Step::Close(at, B256::repeat_byte(6))),
+            Action::HashState,
             Action::Import(transaction),
             Action::PendingNonce(Address::repeat_byte(4)),
             Action::Create {

@@ -8,6 +8,7 @@ use synod_kv::{Lookup, Tx};
 use synod_types::{ActorId, Seqno};
 
 use crate::access::Parties;
+use crate::authority::Authority;
 use crate::block::{Position, block_env};
 use crate::call::SignedTransaction;
 use crate::code_cache::CodeCache;
@@ -55,6 +56,8 @@ pub(crate) struct OpenBlock {
     pub(crate) env: BlockEnv,
     /// The rules in force in this block.
     pub(crate) cfg: CfgEnv,
+    /// Whether it is imported from a chain with [proof of authority](crate::authority).
+    pub(crate) is_of_authority: bool,
 }
 
 /// How far a block has come.
@@ -109,7 +112,20 @@ impl OpenBlock {
     pub(crate) fn new(instance: &Instance, header: Header, begins: Seqno) -> Self {
         let fork = instance.fork_at(header.number, header.timestamp);
         let (env, cfg) = (block_env(&header, fork), evm::rules(instance, &header, Purpose::Transaction));
-        Self { header, begins, progress: Progress::default(), seqno: begins, env, cfg }
+        Self { header, begins, progress: Progress::default(), seqno: begins, env, cfg, is_of_authority: false }
+    }
+
+    /// The same block under the rules of `authority`, if there is one.
+    #[must_use]
+    pub(crate) fn under(mut self, authority: Option<Authority>) -> Self {
+        authority.inspect(|authority| authority.apply(&mut self.env, &mut self.cfg));
+        Self { is_of_authority: authority.is_some(), ..self }
+    }
+
+    /// The gas that an imported transaction gets in place of what it has `asked` for. Where gas is free, tools ask for billions.
+    fn gas_cap(&self, asked: u64) -> Option<u64> {
+        let cap = self.cfg.tx_gas_limit_cap.map_or(IMPORTED_GAS_MAX, |cap| cap.min(IMPORTED_GAS_MAX));
+        (self.is_of_authority && cap < asked && asked <= self.header.gas_limit).then_some(cap)
     }
 }
 
@@ -157,12 +173,13 @@ impl Chain {
 
         let fees = if self.instance.is_live() { Fees::Free } else { Fees::Signed };
         let mut env = signed::tx_env(&envelope, *sender, fees, runtime.meter);
-        let gas_cap = gas_cap(&*tx, &self.instance, env.gas_limit);
+        let asked = env.gas_limit;
+        let gas_cap = gas_cap(&*tx, &self.instance, asked).or(block.gas_cap(asked));
         env.gas_limit = gas_cap.unwrap_or(env.gas_limit);
         let (cfg, precompiles) = (block.cfg.clone(), Precompiles::new(block.cfg.spec));
         let run = if private_to.is_some() { evm::run_confidential } else { evm::run };
         let marks = Marks::new(runtime.meter, PERMUTATIONS_MAX);
-        let (outcome, marks) = run(self.store(tx, runtime), cfg, block.env.clone(), precompiles, env, marks);
+        let (outcome, marks) = run(self.store(tx, runtime).database(), cfg, block.env.clone(), precompiles, env, marks);
         let outcome = outcome.map_err(|error| match TxRefused::from_run(error, &self.instance, *sender, &facts) {
             TxRefused::NonceTooLow { .. } if self.holds(tx, block, hash) => TxRefused::AlreadyKnown,
             refused => refused,
@@ -170,6 +187,8 @@ impl Chain {
         settle(tx, &self.maps, &outcome.state, runtime.meter);
         let parties = private_to.map(|submitter| Parties::of(submitter, *sender, &envelope));
         let randomness = block.env.prevrandao.filter(|_| marks.has_seen_randomness);
+        // On its own chain, it has used up all that it has asked for.
+        let is_used_up = block.is_of_authority && gas_cap.is_some() && outcome.result.is_halt();
         Ok(Ran {
             has_seen_number: marks.has_seen_number,
             has_seen_time: marks.has_seen_time,
@@ -180,6 +199,7 @@ impl Chain {
                 randomness,
                 gas_cap,
                 guarded: marks.guarded,
+                gas_used: if is_used_up { asked } else { outcome.result.tx_gas_used() },
                 ..Receipt::new(hash, outcome.result)
             },
         })
@@ -209,15 +229,20 @@ impl Chain {
             return Err(TxRefused::Invalid(format!("a block holds at most {TRANSACTIONS_MAX} transactions")));
         }
         let asked = envelope.gas_limit();
-        if !self.instance.is_live() && asked > IMPORTED_GAS_MAX {
+        let is_bound_by_gas = !self.instance.is_live() && !block.is_of_authority;
+        if is_bound_by_gas && asked > IMPORTED_GAS_MAX {
             return Err(TxRefused::Invalid(format!(
                 "gas limit {asked}: an imported transaction has at most {IMPORTED_GAS_MAX}"
             )));
         }
-        if !self.instance.is_live() && block.progress.gas_used >= IMPORTED_BLOCK_GAS_FULL {
+        if is_bound_by_gas && block.progress.gas_used >= IMPORTED_BLOCK_GAS_FULL {
             return Err(TxRefused::Invalid(format!("an imported block uses at most {IMPORTED_BLOCK_GAS_FULL} gas")));
         }
-        let most = if self.instance.is_live() { self.instance.limits.gas_limit } else { block.header.gas_limit };
+        let most = if self.instance.is_live() {
+            self.instance.limits.gas_limit
+        } else {
+            block.header.gas_limit.min(IMPORTED_GAS_MAX)
+        };
         signed::check_authorizations(envelope.authorization_list().unwrap_or_default().len(), asked.min(most))?;
         // The EVM refuses transactions that exceed the limit of an empty block, with the standard message. Live blocks
         // are limited by the ledger only; otherwise, actors could block each other by using up the gas of a block.

@@ -11,14 +11,15 @@ use synod_kv::{Lookup, Tx};
 use crate::block_extras::BlockExtras;
 use crate::chain::{Chain, Runtime};
 use crate::code_cache::CodeCache;
-use crate::error::StateError;
+use crate::error::{HttpError, StateError};
 use crate::instance::{Instance, Kind};
 use crate::maps::Maps;
 use crate::meter::Meter;
+use crate::state_root::{CURSOR, Hashing, ROOT, ROOT_ENTRIES_FULL};
 use crate::state_trie::{self, LEAF_GAS, StateTrie};
 use crate::store::{self, OPEN, Store};
 
-/// The most accounts and slots of an import that a live instance can continue. Nodes hash them in one call: some 0.2 s.
+/// The most accounts and slots that nodes hash in one call: some 0.2 s. A larger state needs [`Chain::hash_state`].
 const VERIFIED_ENTRIES_MAX: usize = 100_000;
 
 /// Key in the meta map: the first reason why no live instance can continue the import, as text.
@@ -70,6 +71,30 @@ impl Chain {
         Ok(flaw)
     }
 
+    /// Continues to compute the root of the state. Returns it at the end.
+    pub(crate) fn hash_state(&self, tx: &mut Tx<'_>, meter: &Meter) -> Result<Option<B256>, HttpError> {
+        if tx.has(&self.maps.meta, OPEN) {
+            return Err(HttpError::new(409, "BlockIsOpen", "a block is open", "close it first"));
+        }
+        Ok(Hashing { maps: &self.maps, meter, entries_full: ROOT_ENTRIES_FULL }.advance(tx)?)
+    }
+
+    /// The state must not change while its root is computed.
+    pub(crate) fn check_not_hashing(&self, tx: &Tx<'_>) -> Result<(), HttpError> {
+        if tx.has(&self.maps.meta, CURSOR) {
+            let hint = "POST …/root until it responds with the root";
+            return Err(HttpError::new(409, "RootUnfinished", "the root of the state is being computed", hint));
+        }
+        Ok(())
+    }
+
+    /// Drops the computed root, because the state may change.
+    pub(crate) fn forget_root(&self, tx: &mut Tx<'_>) {
+        if tx.has(&self.maps.meta, ROOT) {
+            tx.remove(&self.maps.meta, ROOT);
+        }
+    }
+
     fn note(&self, tx: &mut Tx<'_>, flaw: Option<String>) {
         if let Some(flaw) = flaw.filter(|_| !tx.has(&self.maps.meta, FLAW)) {
             tx.put(&self.maps.meta, FLAW, flaw.as_bytes());
@@ -77,7 +102,8 @@ impl Chain {
     }
 }
 
-fn flaw(view: &impl Lookup, maps: &Maps) -> Option<String> {
+/// The first reason why no live instance can continue the import.
+pub(crate) fn flaw(view: &impl Lookup, maps: &Maps) -> Option<String> {
     view.get(&maps.meta, FLAW).map(|flaw| String::from_utf8_lossy(flaw.as_slice()).into_owned())
 }
 
@@ -87,6 +113,10 @@ fn state_flaw(
     root: &[u8],
     which: &str,
 ) -> Result<Option<String>, StateError> {
+    let differs = || format!("its {which} state does not have the root in its block");
+    if let Some(computed) = view.get(&maps.meta, ROOT) {
+        return Ok((computed.as_slice() != root).then(differs));
+    }
     let count = |map| view.range(map, ..).take(VERIFIED_ENTRIES_MAX + 1).count();
     let entries = count(&maps.accounts) + count(&maps.storage);
     meter.spend_each(entries, 2 * LEAF_GAS);
@@ -94,8 +124,7 @@ fn state_flaw(
         return Ok(Some(format!("its {which} state has more than {VERIFIED_ENTRIES_MAX} accounts and slots")));
     }
     let trie = StateTrie::new(view.range(&maps.accounts, ..), view.range(&maps.storage, ..))?;
-    Ok((state_trie::root(&trie.accounts) != *root)
-        .then(|| format!("its {which} state does not have the root in its block")))
+    Ok((state_trie::root(&trie.accounts) != *root).then(differs))
 }
 
 /// `live` after the import with this name, whose last block must have the hash `head`. The error contains the reason.

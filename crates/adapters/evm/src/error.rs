@@ -48,6 +48,12 @@ impl HttpError {
         )
     }
 
+    /// The same refusal, with the `place` of its cause.
+    #[must_use]
+    pub(crate) fn within(self, place: &str) -> Self {
+        Self { message: format!("{place}: {}", self.message), ..self }
+    }
+
     /// The refusal as a reply.
     pub(crate) fn reply(&self) -> Reply {
         let error = serde_json::to_string(self).expect("strings serialise");

@@ -8,7 +8,7 @@ use std::cell::RefCell;
 use alloy_consensus::Header;
 use alloy_primitives::{Bytes, U256};
 use revm::bytecode::opcode::{
-    BLOCKHASH, CALLER, CREATE, CREATE2, DIFFICULTY, KECCAK256, LOG0, NUMBER, ORIGIN, TIMESTAMP,
+    BLOCKHASH, CALLER, CREATE, CREATE2, DIFFICULTY, EXTCODESIZE, KECCAK256, LOG0, NUMBER, ORIGIN, TIMESTAMP,
 };
 use revm::context::JournalTr as _;
 use revm::context::result::{EVMError, ExecutionResult, ResultAndState};
@@ -29,6 +29,7 @@ use crate::instance::Instance;
 use crate::marks::{MarkedContext, Marks, Step};
 use crate::meter::Meter;
 use crate::precompiles::Precompiles;
+use crate::privacy::public;
 use crate::protocol::SystemCall;
 
 /// The reason why a transaction or call could not start, or an error during its execution.
@@ -59,13 +60,18 @@ pub(crate) fn rules(instance: &Instance, header: &Header, purpose: Purpose) -> C
         }
     }
     if purpose == Purpose::Question {
-        cfg.disable_nonce_check = true;
-        cfg.disable_eip3607 = true;
-        // The caller has capped gas already, by what a question may use and not by what a block holds.
-        cfg.tx_gas_limit_cap = Some(u64::MAX);
-        cfg.disable_block_gas_limit = true;
+        for_question(&mut cfg);
     }
     cfg
+}
+
+/// Changes rules to those for [`Purpose::Question`].
+pub(crate) const fn for_question(cfg: &mut CfgEnv) {
+    cfg.disable_nonce_check = true;
+    cfg.disable_eip3607 = true;
+    // The caller has capped gas already, by what a question may use and not by what a block holds.
+    cfg.tx_gas_limit_cap = Some(u64::MAX);
+    cfg.disable_block_gas_limit = true;
 }
 
 /// The most gas of a question that may use `gas_max` where gas pays for the work.
@@ -275,6 +281,10 @@ fn with_evm<'m, D: Database<Error = StateError>, I>(
     };
     let mut evm =
         Evm { ctx: context, inspector, instruction: instructions(spec), precompiles, frame_stack: FRAMES.take() };
+    if evm.ctx.chain.public.is_some() {
+        let gas = evm.instruction.gas_table()[usize::from(EXTCODESIZE)];
+        evm.instruction.insert_instruction(EXTCODESIZE, Instruction::new(public::extcodesize), gas);
+    }
     let outcome = run(&mut evm);
     evm.frame_stack.clear();
     FRAMES.set(evm.frame_stack);

@@ -14,6 +14,7 @@ use crate::access::login::Token;
 use crate::call::{Action, Call};
 use crate::chain::{Chain, Runtime};
 use crate::code_cache::CodeCache;
+use crate::continuation;
 use crate::error::HttpError;
 use crate::import;
 use crate::instance::{Kind, is_name};
@@ -79,6 +80,7 @@ impl Frontend for EvmFrontend {
         match token.split_first() {
             Some((&RPC, token)) => self.finish_rpc(state, actor, token, replies),
             Some((&IMPORT, _)) => finish_import(&replies),
+            Some((&STEPS, _)) => finish_steps(&replies),
             _ => HttpError::bad_request("the token does not decode").reply(),
         }
     }
@@ -90,6 +92,8 @@ const RPC: u8 = 0;
 const QUERY: u8 = 1;
 /// First byte of a token: imported transactions.
 const IMPORT: u8 = 2;
+/// First byte of a token: steps of an import.
+const STEPS: u8 = 3;
 
 fn plan(actor: &ActorFacts, request: &Request<'_>) -> Result<Plan, HttpError> {
     let path: Vec<&str> = request.path.split('/').collect();
@@ -115,6 +119,10 @@ fn plan(actor: &ActorFacts, request: &Request<'_>) -> Result<Plan, HttpError> {
         (Method::Post, ["alloc"]) => Ok(one(import::allocate(request.body)?)),
         (Method::Post, ["blocks"]) => Ok(one(import::open_block(request.body)?)),
         (Method::Post, ["blocks", "close"]) => Ok(one(Action::CloseBlock)),
+        (Method::Post, ["root"]) => Ok(one(Action::HashState)),
+        (Method::Post, ["steps"]) => {
+            Ok(execute(name, import::steps(request.body)?, Then::Finish(Bytes::from_static(&[STEPS]))))
+        }
         (Method::Post, ["complete"]) => Ok(one(Action::Complete)),
         (Method::Post, ["transactions"]) => {
             let token = Bytes::from_static(&[IMPORT]);
@@ -196,10 +204,14 @@ impl EvmFrontend {
             Kind::Historic { complete, .. } => ("historic", Some(complete)),
         };
         let policy = if instance.is_confidential() { "confidential" } else { "transparent" };
-        Ok(json!({
+        let mut described = json!({
             "name": name, "kind": kind, "complete": complete, "chainId": instance.chain_id, "head": store.head()?,
             "policy": policy,
-        }))
+        });
+        if let Some(flaw) = continuation::flaw(state, &chain.maps) {
+            described["flaw"] = flaw.into();
+        }
+        Ok(described)
     }
 }
 
@@ -214,5 +226,13 @@ fn finish_import(replies: &[Reply]) -> Reply {
     match refused {
         Some(refused) => refused.clone(),
         None => Reply::json(200, json!({"transactions": replies.len()}).to_string()),
+    }
+}
+
+/// The response to steps: the first error, or whether the request had room for all.
+fn finish_steps(replies: &[Reply]) -> Reply {
+    match replies.iter().find(|reply| reply.status != 200) {
+        Some(refused) if refused.status != 503 => refused.clone(),
+        unfinished => Reply::json(200, json!({"done": unfinished.is_none()}).to_string()),
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! An import has several steps: create, allocate (repeatedly, if the state exceeds one request), then open,
 //! transactions and close for each block, and finally complete. Only the actor that created the instance may continue
-//! the import. Historic instances accept no new transactions, before or after their completion, unless
+//! the import. [`crate::steps`] does the same for whole chains. Historic instances accept no new transactions, before or after their completion, unless
 //! members [continue](crate::continuation) them.
 
 use alloy_consensus::Header;
@@ -15,7 +15,7 @@ use crate::alloc::Alloc;
 use crate::block::{Ancestor, Block, without_results};
 use crate::block_extras::{BlockExtras, GENERATIONS_MAX, UNCLES_MAX, Uncle, WITHDRAWALS_MAX};
 use crate::call::SignedTransaction;
-use crate::chain::{AcceptedTransaction, Chain, OpenBlock, Progress, Runtime};
+use crate::chain::{AcceptedTransaction, Chain, OpenBlock, Progress, Runtime, placed};
 use crate::continuation::STATE_ROOT;
 use crate::error::{HttpError, StateError};
 use crate::evm;
@@ -23,7 +23,9 @@ use crate::instance::{Instance, Kind};
 use crate::maps::INSTANCES;
 use crate::meter::{self, Meter};
 use crate::protocol::{self, SystemCall};
+use crate::receipt::Receipt;
 use crate::refusal::TxRefused;
+use crate::settings::CODE_SIZE_MAX;
 use crate::settle::{add_balance, settle};
 use crate::store::{HEAD, OPEN, PROGRESS};
 
@@ -60,8 +62,12 @@ pub(crate) fn check_importer(instance: &Instance, actor: ActorId) -> Result<(), 
 /// Checks the header fields that limit the work on the block. Other fields may have any value: they are stored, or used
 /// in computations that cannot overflow.
 pub(crate) fn check_header(header: &Header, extras: &BlockExtras) -> Result<(), HttpError> {
-    if header.extra_data.len() > EXTRA_DATA_SIZE_MAX {
-        return Err(HttpError::bad_request(format!("extraData takes at most {EXTRA_DATA_SIZE_MAX} bytes")));
+    let size_max = if extras.authority.is_some() { AUTHORITY_EXTRA_DATA_SIZE_MAX } else { EXTRA_DATA_SIZE_MAX };
+    if header.extra_data.len() > size_max {
+        return Err(HttpError::bad_request(format!("extraData takes at most {size_max} bytes")));
+    }
+    if extras.authority.is_some_and(|authority| u64::from(authority.code_size_max) > CODE_SIZE_MAX) {
+        return Err(HttpError::bad_request(format!("codeSizeMax is at most {CODE_SIZE_MAX}")));
     }
     let is_near = |uncle: &Uncle| match uncle {
         Uncle::Header(uncle) => {
@@ -86,12 +92,16 @@ pub(crate) const IMPORTED_GAS_MAX: u64 = 100_000_000;
 /// The gas from which an imported block takes no further transaction, whatever its header allows: closing it reads and hashes
 /// all that they brought, some 25 MB of logs at most.
 pub(crate) const IMPORTED_BLOCK_GAS_FULL: u64 = 200_000_000;
+/// So a block of proof of authority has as many bytes as [`IMPORTED_BLOCK_GAS_FULL`] pays for.
+const BYTES_PER_INDEX_BYTE: u64 = 2;
 /// The largest contract in an allocation, in bytes: each first call of it has to analyse it. Ethereum's have 24 KiB.
 const ALLOC_CODE_MAX: usize = 128 << 10;
 /// The most accounts and slots that one request allocates: with their keys they fill what one call may write.
 const ALLOC_RECORDS_MAX: usize = CALL_BYTES_MAX / 52;
 /// Ethereum's bound is 32; other chains with its format put signatures there.
 const EXTRA_DATA_SIZE_MAX: usize = 1 << 10;
+/// The largest `extraData` under proof of authority: the addresses and seals of some 180 validators.
+pub(crate) const AUTHORITY_EXTRA_DATA_SIZE_MAX: usize = 16 << 10;
 
 impl Chain {
     /// Adds to the state before the first block.
@@ -104,6 +114,8 @@ impl Chain {
                 "create another instance",
             ));
         }
+        self.check_not_hashing(tx)?;
+        self.forget_root(tx);
         let (records, max) = (alloc.records(), ALLOC_RECORDS_MAX);
         if records > max {
             return Err(HttpError::bad_request(format!(
@@ -133,8 +145,10 @@ impl Chain {
         if self.store(&*tx, runtime).head()?.is_some_and(|head| header.number <= head) {
             return Err(HttpError::new(409, "BlockNumberTaken", "blocks are imported in order", "open a later block"));
         }
+        self.check_not_hashing(tx)?;
         self.verify_block(tx, runtime, &header, &extras)?;
-        let block = OpenBlock::new(&self.instance, without_results(header), begins);
+        self.forget_root(tx);
+        let block = OpenBlock::new(&self.instance, without_results(header), begins).under(extras.authority);
         for call in protocol::opening_calls(&block.header, block.cfg.spec) {
             self.system_call(tx, runtime, &block, call)?;
         }
@@ -153,7 +167,24 @@ impl Chain {
     ) -> Result<AcceptedTransaction, HttpError> {
         let (mut block, _) = self.open(tx)?;
         block.seqno = seqno;
-        let taken = self.take(tx, runtime, &block, transaction, None).map_err(refused)?;
+        let ran = self.run(tx, runtime, &block, transaction, None).map_err(refused)?;
+        self.add_imported(tx, &block, transaction, &placed(ran.receipt, &block))
+    }
+
+    /// Writes a transaction and its receipt as the next ones of the open block.
+    pub(crate) fn add_imported(
+        &self,
+        tx: &mut Tx<'_>,
+        block: &OpenBlock,
+        transaction: &SignedTransaction,
+        receipt: &Receipt,
+    ) -> Result<AcceptedTransaction, HttpError> {
+        let mut taken = self.record(tx, block, transaction, receipt).map_err(refused)?;
+        if block.is_of_authority {
+            // Gas does not bound the work of closing such a block, so its bytes count like those of its index.
+            let logs = receipt.logs.iter().map(|log| log.data.data.len()).sum::<usize>();
+            taken.progress.index_bytes += (transaction.raw.len() + logs) as u64 / BYTES_PER_INDEX_BYTE;
+        }
         tx.put(&self.maps.meta, PROGRESS, taken.progress.encode());
         Ok(taken)
     }
@@ -174,12 +205,12 @@ impl Chain {
     }
 
     /// The open block, as far as it has come.
-    fn open(&self, tx: &Tx<'_>) -> Result<(OpenBlock, BlockExtras), HttpError> {
+    pub(crate) fn open(&self, tx: &Tx<'_>) -> Result<(OpenBlock, BlockExtras), HttpError> {
         let no_block = || HttpError::new(409, "NoBlockIsOpen", "no block is open", "POST …/blocks opens one");
         let record = tx.get(&self.maps.meta, OPEN).ok_or_else(no_block)?;
         let Block { header, begins, extras, .. } = Block::decode(record.as_slice())?;
         let progress = tx.get(&self.maps.meta, PROGRESS).ok_or(StateError::Damaged("progress"))?;
-        let mut block = OpenBlock::new(&self.instance, header, begins);
+        let mut block = OpenBlock::new(&self.instance, header, begins).under(extras.authority);
         block.progress = Progress::decode(progress.as_slice())?;
         Ok((block, extras))
     }
@@ -192,12 +223,13 @@ impl Chain {
         call: SystemCall,
     ) -> Result<(), HttpError> {
         // The state of the genesis block is its allocation.
-        if block.header.number == 0 {
+        if block.header.number == 0 || block.is_of_authority {
             return Ok(());
         }
         let store = self.store(&*tx, runtime);
-        let (state, _) = evm::run_system_call(store, block.cfg.clone(), block.env.clone(), call, runtime.meter)
-            .map_err(|error| refused(TxRefused::Broken(error.to_string())))?;
+        let (state, _) =
+            evm::run_system_call(store.database(), block.cfg.clone(), block.env.clone(), call, runtime.meter)
+                .map_err(|error| refused(TxRefused::Broken(error.to_string())))?;
         settle(tx, &self.maps, &state, runtime.meter);
         Ok(())
     }
@@ -212,7 +244,8 @@ impl Chain {
     }
 }
 
-fn refused(refused: TxRefused) -> HttpError {
+/// The error for a transaction that is refused.
+pub(crate) fn refused(refused: TxRefused) -> HttpError {
     let status = if matches!(refused, TxRefused::Broken(_)) { 500 } else { 400 };
     let hint = "a block is imported with all of its transactions, in order, on the state before it";
     HttpError::new(status, "TransactionRefused", refused.to_string(), hint)

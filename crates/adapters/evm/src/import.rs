@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use alloy_consensus::proofs::ordered_trie_root;
-use alloy_consensus::{EMPTY_OMMER_ROOT_HASH, EMPTY_ROOT_HASH, Header};
+use alloy_consensus::{EMPTY_OMMER_ROOT_HASH, EMPTY_ROOT_HASH, Header, SignableTransaction as _, TxLegacy};
 use alloy_eips::eip4895::Withdrawal;
 use alloy_primitives::{Address, B64, B256, Bloom, U256};
 use alloy_rlp::Header as RlpHeader;
@@ -12,6 +12,8 @@ use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 use synod_types::limits::REQUEST_CALLS_MAX;
 
+use crate::authority::Authority;
+use crate::block::Position;
 use crate::block_extras::{BlockExtras, Uncle};
 use crate::call::{ANCESTORS_MAX, Action, SignedTransaction};
 use crate::error::HttpError;
@@ -20,7 +22,8 @@ use crate::geth::Accounts;
 use crate::hex::{self, Data, Number};
 use crate::historic;
 use crate::json_keys::{AnyCase, distinct};
-use crate::signed::{self, Malleable, SignedRefused};
+use crate::signed::{self, Envelope, Malleable, SignedRefused};
+use crate::steps::Step;
 
 /// The parameters of a new historic instance. A file of `mainnet/` with an additional chain id is valid input, because
 /// unknown fields are ignored.
@@ -181,10 +184,89 @@ impl From<&WithdrawalObject> for Withdrawal {
 
 /// The call that opens a block.
 pub(crate) fn open_block(body: &[u8]) -> Result<Action, HttpError> {
-    let object: HeaderObject = json(body)?;
+    block(json(body)?, None).map(|(header, extras)| Action::OpenBlock { header, extras })
+}
+
+/// A block, or a part of it, in a request with [steps](crate::steps).
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct Part {
+    header: AnyCase<HeaderObject>,
+    authority: Option<AuthorityObject>,
+    /// The index of the first of `transactions`. The block is opened before index 0.
+    #[serde(default)]
+    first: u32,
+    #[serde(default)]
+    transactions: Vec<Data>,
+    /// Set in the last part, after which the block is closed.
+    hash: Option<Fixed<32>>,
+}
+
+#[derive(Clone, Copy, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct AuthorityObject {
+    beneficiary: Fixed<20>,
+    reward: Number<U256>,
+    code_size_max: u32,
+    /// Whether the chain is one of GoQuorum, where a signature for chain 1 marks a private transaction.
+    #[serde(default)]
+    is_quorum: bool,
+}
+
+/// The calls that import a list of blocks, or of their parts.
+pub(crate) fn steps(body: &[u8]) -> Result<Vec<Action>, HttpError> {
+    let too_many = || HttpError::bad_request(format!("one request has from 1 to {REQUEST_CALLS_MAX} steps"));
+    let parts: Vec<&RawValue> =
+        serde_json::from_slice(body).map_err(|error| HttpError::bad_request(error.to_string()))?;
+    if parts.is_empty() || parts.len() > REQUEST_CALLS_MAX {
+        return Err(too_many());
+    }
+    let mut steps = Vec::new();
+    for part in parts {
+        let Part { header: AnyCase(header), authority, first, transactions, hash } = json(part.get().as_bytes())?;
+        if steps.len() + usize::from(first == 0) + transactions.len() + usize::from(hash.is_some()) > REQUEST_CALLS_MAX
+        {
+            return Err(too_many());
+        }
+        let mut at = Position { block: header.number.0, index: first };
+        let within = move |error: HttpError| error.within(&format!("block {}", at.block));
+        if first == 0 {
+            let (header, extras) = block(header, authority.map(Authority::from)).map_err(within)?;
+            steps.push(Step::Open(header, extras));
+        }
+        for Data(raw) in transactions {
+            let step = transaction_step(at, &raw, authority.is_some_and(|authority| authority.is_quorum));
+            let invalid = |refused| HttpError::bad_request(format!("transaction {}: {refused}", at.index));
+            steps.push(step.map_err(invalid).map_err(within)?);
+            at.index = at.index.saturating_add(1);
+        }
+        steps.extend(hash.map(|Fixed(hash)| Step::Close(at, hash.into())));
+    }
+    if steps.is_empty() { Err(too_many()) } else { Ok(steps.into_iter().map(Action::Step).collect()) }
+}
+
+fn transaction_step(at: Position, raw: &[u8], is_quorum: bool) -> Result<Step, SignedRefused> {
+    match signed::decode(raw)? {
+        // Its `v` is 37 or 38, but it is signed without a chain ID.
+        Envelope::Legacy(private) if is_quorum && private.tx().chain_id == Some(MAINNET) => {
+            let hash = TxLegacy { chain_id: None, ..private.tx().clone() }.signature_hash();
+            let sender = signed::recover_canonical(hash, private.signature())?;
+            Ok(Step::Private(at, SignedTransaction { sender, raw: Bytes::copy_from_slice(raw) }))
+        }
+        _ => Ok(Step::Transaction(at, recover(raw)?)),
+    }
+}
+
+impl From<AuthorityObject> for Authority {
+    fn from(AuthorityObject { beneficiary, reward, code_size_max, .. }: AuthorityObject) -> Self {
+        Self { beneficiary: beneficiary.0.into(), reward: reward.0, code_size_max }
+    }
+}
+
+fn block(object: HeaderObject, authority: Option<Authority>) -> Result<(Box<Header>, BlockExtras), HttpError> {
     let withdrawals: Option<Vec<_>> =
         object.withdrawals.as_ref().map(|list| list.iter().map(Withdrawal::from).collect());
-    let extras = BlockExtras { uncles: uncles(&object)?, withdrawals };
+    let extras = BlockExtras { uncles: uncles(&object)?, withdrawals, authority };
     let mut header = object.into_header();
     historic::check_header(&header, &extras)?;
     header.ommers_hash = extras.uncles_hash().unwrap_or(header.ommers_hash);
@@ -195,7 +277,7 @@ pub(crate) fn open_block(body: &[u8]) -> Result<Action, HttpError> {
             "the header has a later fork's fields, but not all of the forks' before it",
         ));
     }
-    Ok(Action::OpenBlock { header: Box::new(header), extras })
+    Ok((Box::new(header), extras))
 }
 
 /// The uncles of a block. Where all are whole headers, they must be those that `sha3Uncles` names.
@@ -209,7 +291,7 @@ fn uncles(object: &HeaderObject) -> Result<Vec<Uncle>, HttpError> {
     };
     let extras = BlockExtras {
         uncles: object.uncles.iter().map(AsRef::as_ref).map(uncle).collect::<Result<_, _>>()?,
-        withdrawals: None,
+        ..BlockExtras::default()
     };
     let named = object.sha3_uncles.map(|Fixed(hash)| B256::from(hash));
     let is_right = match extras.uncles_hash() {

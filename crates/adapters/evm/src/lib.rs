@@ -22,6 +22,7 @@ mod access;
 mod account;
 mod adapter;
 mod alloc;
+pub mod authority;
 mod block;
 mod block_extras;
 mod call;
@@ -60,7 +61,9 @@ mod settings;
 mod settle;
 mod signed;
 mod speculation;
+mod state_root;
 mod state_trie;
+mod steps;
 mod store;
 mod trailing;
 mod varint;
@@ -76,6 +79,7 @@ pub use crate::privacy::quorum::payload_key;
 pub use crate::proposed::{NormalizedSettings, normalize_settings};
 pub use crate::rpc::pending::PendingTransaction;
 pub use crate::rpc::{Sender, sender};
+pub use crate::settings::{CODE_SIZE_MAX, REVISION};
 
 /// The adapter's name in paths, genesis documents and names of maps.
 pub const NAME: &str = "evm";

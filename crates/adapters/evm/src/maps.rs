@@ -45,6 +45,8 @@ pub(crate) struct Maps {
     pub(crate) logs: AppendOnly,
     /// The head, and the progress of an import: see [`crate::store`].
     pub(crate) meta: MapName,
+    /// Empty, except while the [root of an import's state](crate::state_root) is computed.
+    pub(crate) leaves: MapName,
 }
 
 impl Maps {
@@ -89,6 +91,7 @@ impl Maps {
             positions: AppendOnly::new(map("_positions")),
             logs: AppendOnly::new(map("_logs")),
             meta: map("meta"),
+            leaves: map("leaves"),
         }
     }
 

@@ -9,6 +9,7 @@ use revm::interpreter::InstructionContext;
 use revm::interpreter::interpreter::EthInterpreter;
 
 use crate::meter::Meter;
+use crate::privacy::public::PublicState;
 
 /// The marks of one run. They include calls that have reverted.
 #[derive(Debug)]
@@ -28,6 +29,8 @@ pub(crate) struct Marks<'m> {
     pub(crate) guarded: BTreeSet<Address>,
     /// Whether the code with this hash guards its logs, so that a run searches each code once.
     pub(crate) searched: BTreeMap<B256, bool>,
+    /// Set for a run in a privacy group that may call public contracts.
+    pub(crate) public: Option<PublicState<'m>>,
 }
 
 impl<'m> Marks<'m> {
@@ -42,6 +45,7 @@ impl<'m> Marks<'m> {
             has_seen_time: false,
             guarded: BTreeSet::new(),
             searched: BTreeMap::new(),
+            public: None,
         }
     }
 }

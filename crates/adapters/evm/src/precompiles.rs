@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use alloy_primitives::Address;
-use revm::context::{Cfg, ContextTr};
+use revm::context::{BlockEnv, Cfg, CfgEnv, ContextTr};
 use revm::handler::{EthPrecompiles, PrecompileProvider, precompile_output_to_interpreter_result};
 use revm::interpreter::{CallInputs, InterpreterResult};
 use revm::precompile::{PrecompileOutput, PrecompileStatus, modexp, u64_to_address};
@@ -79,9 +79,31 @@ impl Precompiles {
         });
         (PrecompileOutput::from_eth_result(done, 0), work)
     }
+
+    /// To a privacy group, the [public contracts](crate::privacy::public) at its empty addresses are like precompiled ones.
+    fn call_public<'m>(
+        &mut self,
+        context: &mut impl ContextTr<Chain = Marks<'m>, Cfg = CfgEnv, Block = BlockEnv>,
+        inputs: &CallInputs,
+    ) -> Result<Option<InterpreterResult>, String> {
+        let Some(public) = context.chain().public.filter(|_| inputs.known_bytecode.1.is_empty()) else {
+            return Ok(None);
+        };
+        if public.code_size(inputs.bytecode_address).map_err(|error| error.to_string())? == 0 {
+            return Ok(None);
+        }
+        let (rules, data) = ((context.cfg().clone(), context.block().clone()), inputs.input.bytes(context));
+        let (result, work) = public.call(rules, self.clone(), (inputs, data), context.chain_mut())?;
+        self.gas_left = self.gas_left.saturating_sub(work / (SLOWNESS - 1));
+        context.chain().meter.spend(work);
+        Ok(Some(result))
+    }
 }
 
-impl<'m, C: ContextTr<Chain = Marks<'m>>> PrecompileProvider<C> for Precompiles {
+impl<'m, C> PrecompileProvider<C> for Precompiles
+where
+    C: ContextTr<Chain = Marks<'m>, Cfg = CfgEnv, Block = BlockEnv>,
+{
     type Output = InterpreterResult;
 
     fn set_spec(&mut self, fork: <C::Cfg as Cfg>::Spec) -> bool {
@@ -91,7 +113,7 @@ impl<'m, C: ContextTr<Chain = Marks<'m>>> PrecompileProvider<C> for Precompiles 
     fn run(&mut self, context: &mut C, inputs: &CallInputs) -> Result<Option<InterpreterResult>, String> {
         let called = inputs.bytecode_address;
         let Some(address) = self.moved.get(&called).copied().unwrap_or(Some(called)) else { return Ok(None) };
-        let Some(precompile) = self.of_fork.precompiles.get(&address) else { return Ok(None) };
+        let Some(precompile) = self.of_fork.precompiles.get(&address) else { return self.call_public(context, inputs) };
         let (input, gas_limit) = (inputs.input.as_bytes(context), inputs.gas_limit.min(self.gas_left));
         let (output, work) = if address == MODEXP && !self.of_fork.spec.is_enabled_in(SpecId::OSAKA) {
             self.early_modexp(&input, gas_limit)

@@ -67,23 +67,30 @@ pub fn normalize_settings(in_force: &[u8], proposed: &[u8]) -> Result<Normalized
 impl NormalizedSettings {
     /// Adds the settings that a network with this protocol number should have, unless the author has decided them.
     pub fn add_defaults(&mut self, protocol: u32) {
-        let end = self.settings.iter().rposition(|byte| *byte == b'}');
-        if let Some(end) = end.filter(|_| protocol >= GAS_CAP_PROTOCOL && names_gas_cap(&self.settings) == Some(false))
-        {
-            let end = self.settings[..end].trim_ascii_end().len();
-            self.settings.splice(end..end, *br#", "cap_gas": true"#);
+        for (key, value, since) in LATER_SETTINGS {
+            let end = self.settings.iter().rposition(|byte| *byte == b'}');
+            if let Some(end) = end.filter(|_| protocol >= since && has_key(&self.settings, key) == Some(false)) {
+                let end = self.settings[..end].trim_ascii_end().len();
+                self.settings.splice(end..end, format!(r#", "{key}": {value}"#).into_bytes());
+            }
         }
     }
 }
 
-/// Whether settings have the key `cap_gas`. `None` unless they are an object with instances.
-pub(crate) fn names_gas_cap(settings: &[u8]) -> Option<bool> {
-    let keys: BTreeMap<String, IgnoredAny> = serde_json::from_slice(settings).ok()?;
-    keys.contains_key("instances").then(|| keys.contains_key("cap_gas"))
+/// The settings that the first release lacks: the key, its default in new settings, and the first protocol whose nodes all know it.
+const LATER_SETTINGS: [(&str, &str, u32); 2] = [("cap_gas", "true", 2), ("revision", "2", 5)];
+
+/// The lowest protocol whose nodes all know these settings.
+pub(crate) fn protocol_needed(settings: &[u8]) -> u32 {
+    let named = LATER_SETTINGS.into_iter().filter(|(key, ..)| has_key(settings, key) == Some(true));
+    named.map(|(.., since)| since).max().unwrap_or(1)
 }
 
-/// The first protocol whose nodes all know `cap_gas`.
-pub(crate) const GAS_CAP_PROTOCOL: u32 = 2;
+/// Whether settings have `key`. `None` unless they are an object with instances.
+fn has_key(settings: &[u8], key: &str) -> Option<bool> {
+    let keys: BTreeMap<String, IgnoredAny> = serde_json::from_slice(settings).ok()?;
+    keys.contains_key("instances").then(|| keys.contains_key(key))
+}
 
 /// Refuses valid settings that may not mean what their author meant. The error contains the reason.
 pub(crate) fn review(in_force: &[u8], proposed: &[u8]) -> Result<(), String> {

@@ -42,7 +42,8 @@ pub(crate) fn payouts(header: &Header, extras: &BlockExtras, fork: SpecId) -> Ve
     if header.number == 0 {
         return Vec::new();
     }
-    let (miner, reward) = (header.beneficiary, block_reward(fork));
+    let mined = (header.beneficiary, block_reward(fork));
+    let (miner, reward) = extras.authority.map_or(mined, |authority| (authority.beneficiary, authority.reward));
     let withdrawals =
         extras.withdrawals.iter().flatten().map(|withdrawal| (withdrawal.address, withdrawal.amount_wei()));
     [(miner, reward)].into_iter().chain(extras.uncle_rewards(header.number, miner, reward)).chain(withdrawals).collect()

@@ -52,7 +52,15 @@ pub(crate) struct Settings {
     /// this setting would accuse a leader that accepts such a transaction, so members must decide it.
     #[serde(default)]
     cap_gas: bool,
+    /// See [`REVISION`].
+    #[serde(default)]
+    revision: Option<u8>,
 }
+
+/// The latest revision of what calls do. Validators that lack one would accuse a leader that follows it, so members must decide it.
+///
+/// Revision 2 adds imports in steps, and calls from private contracts to public ones.
+pub const REVISION: u8 = 2;
 
 #[derive(Debug, Deserialize)]
 #[serde(try_from = "String")]
@@ -105,7 +113,7 @@ const fn default_true() -> bool {
 }
 
 /// The maximum contract size that a network may allow. The first call of a contract analyses its code.
-const CODE_SIZE_MAX: u64 = 512 << 10;
+pub const CODE_SIZE_MAX: u64 = 512 << 10;
 /// The most gas that a network may allow one transaction: some seconds of computation.
 const GAS_LIMIT_MAX: u64 = 2_000_000_000;
 
@@ -144,11 +152,23 @@ pub(crate) fn caps_gas(view: &impl Lookup) -> bool {
 /// Key in the map of settings, there if gas is capped.
 const CAP_GAS: &[u8] = b"cap gas";
 
+/// The [revision](REVISION) in force.
+pub(crate) fn revision(view: &impl Lookup) -> u8 {
+    view.get(&SETTINGS, REVISION_KEY).and_then(|value| value.as_slice().first().copied()).unwrap_or(1)
+}
+
+/// Key in the map of settings, there once the revision has changed.
+const REVISION_KEY: &[u8] = b"revision";
+
 impl Settings {
-    /// Writes whether imports are allowed and gas is capped, who the auditors are, and who has which party key.
+    /// Writes the revision, whether imports are allowed and gas is capped, who the auditors are, and who has which party key.
     pub(crate) fn write_permissions(&self, tx: &mut Tx<'_>) {
         audit::auditors().set(tx, &self.auditors.iter().map(|Actor(id)| *id).collect::<Vec<_>>());
         party::assign(tx, &self.parties.iter().map(|(key, Actor(id))| (*key, *id)).collect());
+        let wanted = self.revision.unwrap_or(1);
+        if wanted != revision(tx) {
+            tx.put(&SETTINGS, REVISION_KEY, [wanted]);
+        }
         for (key, is_set) in [(IMPORT, self.import), (CAP_GAS, self.cap_gas)] {
             match (is_set, tx.has(&SETTINGS, key)) {
                 (true, false) => tx.put(&SETTINGS, key, [1]),
@@ -161,6 +181,9 @@ impl Settings {
     /// Parses settings. Instances must have different names and chain ids.
     pub(crate) fn parse(settings: &[u8]) -> Result<Self, String> {
         let settings: Self = serde_json::from_slice(settings).map_err(|error| error.to_string())?;
+        if settings.revision.is_some_and(|revision| !(1..=REVISION).contains(&revision)) {
+            return Err(format!("revision is from 1 to {REVISION}"));
+        }
         let count = settings.instances.len();
         if count > INSTANCES_MAX {
             return Err(format!("{count} instances, but a network has at most {INSTANCES_MAX}"));

@@ -11,7 +11,9 @@ use alloy_eips::eip2718::{Decodable2718, Encodable2718};
 use alloy_eips::eip7702::{RecoveredAuthority, RecoveredAuthorization, SignedAuthorization};
 use alloy_primitives::{Address, B256, Signature, U256, uint};
 use revm::context::TxEnv;
+use revm::context_interface::cfg::gas::calculate_initial_tx_gas_for_tx;
 use revm::context_interface::either::Either;
+use revm::primitives::hardfork::SpecId;
 use secp256k1::ecdsa::{RecoverableSignature, RecoveryId};
 use secp256k1::{Message, Secp256k1, VerifyOnly};
 
@@ -91,6 +93,12 @@ pub(crate) fn recover(envelope: &Envelope, malleable: Malleable) -> Result<Addre
 pub(crate) fn recover_canonical(hash: B256, signature: &Signature) -> Result<Address, SignedRefused> {
     let address = if signature.s() > ORDER_HALF { None } else { address_of(hash, signature) };
     address.ok_or(SignedRefused::SignatureInvalid)
+}
+
+/// The gas that `tx` pays before it runs, and the least that it pays in all (EIP-7623).
+pub(crate) fn intrinsic_gas(tx: &TxEnv, fork: SpecId) -> (u64, u64) {
+    let gas = calculate_initial_tx_gas_for_tx(tx, fork, None);
+    (gas.initial_regular_gas, gas.floor_gas)
 }
 
 /// Checks that `gas` covers this number of authorizations, before any of them is recovered.

@@ -3,7 +3,8 @@
 use std::ops::Bound;
 
 use alloy_primitives::{Address, B256, KECCAK256_EMPTY, U256};
-use revm::Database;
+use revm::DatabaseRef;
+use revm::database::WrapDatabaseRef;
 use revm::state::{AccountInfo, Bytecode};
 use synod_kv::{Lookup, MapName, Value};
 use synod_types::{Decode, Seqno};
@@ -63,6 +64,11 @@ impl<'a, L: Lookup> Store<'a, L> {
         };
         let next = next.map(|record| Block::decode(record.as_slice())).transpose()?;
         Ok(Self { before: next.map(|block| block.begins), ..*self })
+    }
+
+    /// The state as the EVM reads it.
+    pub(crate) const fn database(self) -> WrapDatabaseRef<Self> {
+        WrapDatabaseRef(self)
     }
 
     fn value(&self, map: &MapName, key: &[u8]) -> Result<Option<Value>, StateError> {
@@ -202,22 +208,22 @@ fn number_decode(record: &[u8]) -> Result<u64, StateError> {
 }
 
 /// What the EVM reads.
-impl<L: Lookup> Database for Store<'_, L> {
+impl<L: Lookup> DatabaseRef for Store<'_, L> {
     type Error = StateError;
 
-    fn basic(&mut self, address: Address) -> Result<Option<AccountInfo>, StateError> {
+    fn basic_ref(&self, address: Address) -> Result<Option<AccountInfo>, StateError> {
         self.info(address)
     }
 
-    fn code_by_hash(&mut self, code_hash: B256) -> Result<Bytecode, StateError> {
+    fn code_by_hash_ref(&self, code_hash: B256) -> Result<Bytecode, StateError> {
         self.code(code_hash)
     }
 
-    fn storage(&mut self, address: Address, index: U256) -> Result<U256, StateError> {
+    fn storage_ref(&self, address: Address, index: U256) -> Result<U256, StateError> {
         self.slot(address, index)
     }
 
-    fn block_hash(&mut self, number: u64) -> Result<B256, StateError> {
+    fn block_hash_ref(&self, number: u64) -> Result<B256, StateError> {
         Ok(self.ancestor(number)?.map_or(B256::ZERO, |ancestor| ancestor.hash))
     }
 }

@@ -17,9 +17,6 @@ EXPLAINED = {
     "the generator repeats request IDs": r"422 RequestIdReused: ",
     "with the encoding base64, a message must be base64": r"400 RequestNotValid: expected base64",
     "JSON Schema counts 1.0 as an integer, and the gateway does not": r"400 RequestNotValid: .*floating point",
-    "the document gives no form for a login": r"400 RequestNotValid: the login is not a token",
-    "the document allows more names of instances than nodes do": r"400 BadRequest: an instance's name is",
-    "the document allows more names of groups than nodes do": r"400 (Group|Readers)Invalid: ",
     "the content of a deleted payload is gone": r"410 PayloadDeleted: ",
 }
 

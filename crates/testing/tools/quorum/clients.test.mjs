@@ -80,3 +80,26 @@ test("the quickstart shows a value to the members of its group only", async () =
   assert.deepEqual(values(byParties), ["Member1 2f", "Member1 7b", "Member2", "Member3 7b"]);
   assert.deepEqual(values(byGroup), ["Member1 2f", "Member1 7b", "Member2  cannot", "Member3 7b"]);
 });
+
+test("members of a group follow its events, and others see none", { timeout: 60_000 }, async (context) => {
+  const [Web3, Web3Quorum] = [require("web3"), require(`${project}/client/src`)];
+  const [member, other] = [0, 2].map((index) => new Web3Quorum(new Web3(gateways[index].url)));
+  const socket = new Web3.providers.WebsocketProvider(gateways[0].url.replace("http", "ws"));
+  context.after(() => socket.disconnect());
+  const privateFrom = enclave.node1.publicKey;
+  const privacyGroupId = await member.priv.createPrivacyGroup({ addresses: [privateFrom, enclave.node2.publicKey] });
+  const [own, foreign] = await Promise.all([member, other].map(({ priv }) => priv.newFilter(privacyGroupId, {})));
+  const subscription = await new Web3Quorum(new Web3(socket)).priv.subscribeWithPooling(privacyGroupId, {}, assert.ifError);
+  const heard = new Promise((resolve) => subscription.on("data", resolve));
+
+  // The constructor emits an event with the byte 0.
+  await member.priv.generateAndSendRawTransaction({ data: "0x60016000a0", privateFrom, privacyGroupId, privateKey: "11".repeat(32) });
+  const notification = await heard;
+  assert.deepEqual([notification.privacyGroupId, notification.result.data], [privacyGroupId, "0x00"]);
+  await subscription.unsubscribe(assert.ifError);
+  const count = async ({ priv }, method, filter) => (await priv[method](privacyGroupId, filter)).length;
+  assert.deepEqual([await count(member, "getFilterChanges", own), await count(member, "getFilterChanges", own)], [1, 0]);
+  assert.deepEqual([await count(member, "getFilterLogs", own), await count(other, "getFilterChanges", foreign)], [1, 0]);
+  assert.equal(await member.priv.uninstallFilter(privacyGroupId, own), true);
+  await assert.rejects(member.priv.getFilterChanges(privacyGroupId, own), /filter not found/);
+});

@@ -223,6 +223,7 @@ const NPM_INPUTS: &[&str] = &[
     "development.test.mjs",
     "ethers-story.mjs",
     "http2-story.mjs",
+    "old-chain.mjs",
     "payments.mjs",
     "websocket.test.mjs",
     "contracts/Notes.sol",

@@ -13,6 +13,7 @@
 pub(crate) mod group;
 mod marker;
 pub(crate) mod party;
+pub(crate) mod public;
 pub(crate) mod quorum;
 pub(crate) mod transaction;
 
@@ -25,6 +26,7 @@ use synod_types::ActorId;
 pub(crate) use self::marker::MARKER_ADDRESS;
 
 use self::group::{GroupId, Groups};
+use self::public::PublicState;
 use self::transaction::{PrivateTransaction, Recipients};
 use crate::block::Position;
 use crate::call::SignedTransaction;
@@ -37,6 +39,7 @@ use crate::meter::{self, Meter};
 use crate::precompiles::Precompiles;
 use crate::receipt::Receipt;
 use crate::refusal::{Facts, TxRefused};
+use crate::settings;
 use crate::settle::settle;
 use crate::signed::{self, Envelope, Fees};
 use crate::store::{self, Store};
@@ -129,8 +132,11 @@ impl Chain {
         let mut env = signed::tx_env(envelope, stored.sender, Fees::Free, meter);
         env.gas_limit = gas_cap(&*tx, &self.instance, env.gas_limit).unwrap_or(env.gas_limit);
         let (cfg, facts) = (block.cfg.clone(), Facts::of(envelope));
-        let marks = Marks::new(meter, PERMUTATIONS_MAX);
-        let (outcome, _) = evm::run(store, cfg.clone(), block.env.clone(), Precompiles::new(cfg.spec), env, marks);
+        let public = Store { maps: &self.maps, ..store };
+        let public = (settings::revision(&*tx) >= 2).then_some(PublicState(&public));
+        let marks = Marks { public, ..Marks::new(meter, PERMUTATIONS_MAX) };
+        let (outcome, _) =
+            evm::run(store.database(), cfg.clone(), block.env.clone(), Precompiles::new(cfg.spec), env, marks);
         let outcome = outcome.map_err(|error| TxRefused::from_run(error, &self.instance, stored.sender, &facts))?;
         settle(tx, &maps, &outcome.state, meter);
         let created = outcome.state.iter().filter(|(_, account)| account.is_created()).map(|(address, _)| *address);

@@ -52,7 +52,7 @@ impl RpcError {
     /// No such method. ethers interprets this message as "not supported here".
     pub(crate) fn method_unknown(method: &str) -> Self {
         let hint = match method {
-            "eth_subscribe" => "; use a WebSocket to the gateway",
+            "eth_subscribe" | "priv_subscribe" => "; use a WebSocket to the gateway",
             _ if method.starts_with("evm_") || method.starts_with("hardhat_") => "; use synod sandbox --dev",
             _ => "",
         };

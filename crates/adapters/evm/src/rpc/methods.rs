@@ -138,7 +138,7 @@ fn get_code(reader: &Reader<'_>, params: &Params<'_>, json: &mut Json) -> Result
 fn get_storage(reader: &Reader<'_>, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
     let (AddressParam(address), Quantity(slot)) = (params.required(0)?, params.required(1)?);
     let state = reader.state(tag(params, 2)?)?;
-    let word = if reader.viewer()?.may_read_slot(slot) { state.slot(address, slot)? } else { U256::ZERO };
+    let word = reader.viewer()?.slot(&state, address, slot)?;
     json.data(&word.to_be_bytes::<32>());
     Ok(())
 }
@@ -155,7 +155,7 @@ fn get_storage_values(reader: &Reader<'_>, params: &Params<'_>, json: &mut Json)
     for (hex::Key(address), slots) in slots {
         let read = |Quantity(slot)| -> Result<U256, RpcError> {
             reader.count_read(0)?;
-            Ok(if viewer.may_read_slot(slot) { state.slot(address, slot)? } else { U256::ZERO })
+            viewer.slot(&state, address, slot)
         };
         values.push((address, slots.into_iter().map(read).collect::<Result<Vec<_>, _>>()?));
     }

@@ -14,6 +14,7 @@ mod json;
 mod logs;
 mod methods;
 mod next;
+mod outer_call;
 mod overrides;
 mod params;
 pub(crate) mod pending;

@@ -27,7 +27,7 @@ pub(super) fn pending_block(reader: &Reader<'_>, json: &mut Json) -> Result<(), 
     let latest = latest(reader)?;
     let mut header = next_header(reader.instance, &Ancestor::from(&*latest), reader.now, latest.header.mix_hash);
     header.withdrawals_root = Some(EMPTY_ROOT_HASH);
-    let extras = BlockExtras { uncles: Vec::new(), withdrawals: Some(Vec::new()) };
+    let extras = BlockExtras { withdrawals: Some(Vec::new()), ..BlockExtras::default() };
     Ok(render::block(json, reader.instance, &Block::empty(header, Seqno::default(), extras), &Transactions::Pending)?)
 }
 

@@ -23,6 +23,7 @@ use crate::error::StateError;
 use crate::instance::{Instance, Kind};
 use crate::maps::Maps;
 use crate::receipt::Receipt;
+use crate::settings;
 use crate::store::Store;
 
 /// The record size at which decoding and hashing take as long as finding the record.
@@ -56,6 +57,8 @@ pub(crate) struct Reader<'a> {
     pub(crate) written: Cell<usize>,
     /// Whether the events of a contract are public, for the contracts that the current lookup has met.
     pub(super) public_contracts: RefCell<BTreeMap<Address, bool>>,
+    /// Within a privacy group that may call public contracts: the state of the instance, and who reads it.
+    pub(super) public: Option<(Store<'a, State>, Viewer)>,
     /// The last block that was read, because lists of logs and receipts use the same one repeatedly.
     latest_block: RefCell<Option<Rc<Block>>>,
 }
@@ -80,6 +83,7 @@ impl<'a> Reader<'a> {
             reads_left: Cell::new(BATCH_READS_MAX),
             written: Cell::new(0),
             public_contracts: RefCell::new(BTreeMap::new()),
+            public: None,
             latest_block: RefCell::new(None),
         }
     }
@@ -90,7 +94,9 @@ impl<'a> Reader<'a> {
             Instance { kind: Kind::Live { empty_blocks: 0, policy: Policy::Transparent }, ..self.instance.clone() };
         let store = Store { maps, codes: &CodeCache::default(), ..self.store };
         let viewer = Ok(Viewer::new(&instance, self.actor.id));
+        let public = (Store { codes: store.codes, ..self.store }, Viewer::new(self.instance, self.actor.id));
         let group = Reader {
+            public: (settings::revision(self.store.view) >= 2).then_some(public),
             gas_left: self.gas_left.clone(),
             reads_left: self.reads_left.clone(),
             written: self.written.clone(),

@@ -4,9 +4,11 @@
 //! also send `from` without any proof. Such a call runs from the zero address, and is refused if a contract looks at the
 //! sender. Such an estimate is a constant, because gas is free.
 
+use std::collections::BTreeSet;
+
 use alloy_consensus::{Header, TxType};
 use alloy_eips::eip2930::AccessList;
-use alloy_primitives::{Address, Bytes, TxKind};
+use alloy_primitives::{Address, Bytes, Log, TxKind};
 use revm::context::result::{ExecutionResult, InvalidTransaction, ResultAndState};
 use revm::context::{BlockEnv, CfgEnv, TxEnv};
 use revm::database::WrapDatabaseRef;
@@ -27,7 +29,9 @@ use crate::instance::Instance;
 use crate::live::next_header;
 use crate::marks::{MarkedContext, Marks};
 use crate::precompiles::Precompiles;
+use crate::privacy::public::PublicState;
 use crate::refusal::{Facts, describe};
+use crate::store::Store;
 
 /// The maximum gas of a call, even if transactions have less: geth's default. Expensive views are never sent as
 /// transactions.
@@ -160,6 +164,8 @@ pub(super) struct Simulation<'a> {
     pub(super) tx: TxEnv,
     /// The `from` that the caller has not proven. The call then runs from the zero address.
     unproven: Option<Address>,
+    /// Within a privacy group, the state of the public contracts that it may call.
+    public: Option<Scratch<'a>>,
 }
 
 /// What an inspector sees.
@@ -182,6 +188,9 @@ impl<'a> Simulation<'a> {
         if !viewer.sees_all && store.before.is_some() {
             check_recent(reader, id)?;
         }
+        // A confidential instance shows no old state, also not to a group.
+        let public = reader.public.filter(|(_, viewer)| viewer.sees_all || store.before.is_none());
+        let public = public.map(|(public, viewer)| Scratch::new(Store { before: store.before, ..public }, viewer));
         let mut scratch = Scratch::new(store, viewer);
         let mut header = header(reader, &mut scratch, id)?;
         if !viewer.sees_all {
@@ -193,6 +202,11 @@ impl<'a> Simulation<'a> {
         let gas_max = evm::question_gas_max(gas_max, fork);
         let tx = object.tx_env(instance, sender, gas_max, reader.store.meter)?;
         let mut cfg = evm::rules(instance, &header, Purpose::Question);
+        if let Some(authority) =
+            reader.block(id)?.and_then(|block| block.extras.authority).filter(|_| !instance.is_live_at(header.number))
+        {
+            authority.apply(&mut block, &mut cfg);
+        }
         // Without a fee, the call need not meet the base fee, and sees none, as in geth.
         if tx.gas_price == 0 {
             cfg.disable_base_fee = true;
@@ -208,7 +222,7 @@ impl<'a> Simulation<'a> {
         let state = overrides.state.unwrap_or_default();
         let precompiles = state.precompiles(fork)?;
         state.apply(&mut scratch)?;
-        Ok(Self { reader, scratch, block, cfg, precompiles, tx, unproven })
+        Ok(Self { reader, scratch, block, cfg, precompiles, tx, unproven, public })
     }
 
     /// A simulation in the block with this header. The caller sets the transaction.
@@ -216,7 +230,16 @@ impl<'a> Simulation<'a> {
         reader.store.meter.take();
         let fork = reader.instance.fork_at(header.number, header.timestamp);
         let (block, cfg) = (block_env(header, fork), evm::rules(reader.instance, header, Purpose::Question));
-        Self { reader, scratch, block, cfg, precompiles: Precompiles::new(fork), tx: TxEnv::default(), unproven: None }
+        Self {
+            reader,
+            scratch,
+            block,
+            cfg,
+            precompiles: Precompiles::new(fork),
+            tx: TxEnv::default(),
+            unproven: None,
+            public: None,
+        }
     }
 
     /// Runs the call with an inspector, which sees all data of contracts: the viewer must [see all](Reader::check_sees_all).
@@ -252,12 +275,34 @@ impl<'a> Simulation<'a> {
 
     /// Like [`Self::run`], with the EVM's own error.
     fn try_run(&self, gas_limit: u64, permutations_max: u64) -> Result<Result<ExecutionResult, RunError>, RpcError> {
+        Ok(self.try_transact(gas_limit, permutations_max)?.0.map(|outcome| outcome.result))
+    }
+
+    /// Runs the call as a transaction would run. Also returns the logs that the viewer may read.
+    pub(super) fn observe(&self) -> Result<Result<(ResultAndState, Vec<Log>), RunError>, RpcError> {
+        let (outcome, guarded) = self.try_transact(self.tx.gas_limit, PERMUTATIONS_MAX)?;
+        let outcome = match outcome {
+            Ok(outcome) => outcome,
+            Err(error) => return Ok(Err(error)),
+        };
+        let logs = if outcome.result.is_success() { outcome.result.logs() } else { &[] };
+        let logs = self.reader.visible()?.simulated_logs(logs, &guarded)?;
+        Ok(Ok((outcome, logs)))
+    }
+
+    /// Returns the outcome, and the contracts whose logs are [guarded](crate::access::guarded).
+    fn try_transact(
+        &self,
+        gas_limit: u64,
+        permutations_max: u64,
+    ) -> Result<(Result<ResultAndState, RunError>, BTreeSet<Address>), RpcError> {
         check_gas(self.reader)?;
         let meter = self.reader.store.meter;
         let tx = TxEnv { gas_limit, ..self.tx.clone() };
         let run = if self.reader.instance.is_confidential() { evm::run_confidential } else { evm::run };
         let (cfg, block, precompiles) = (self.cfg.clone(), self.block.clone(), self.precompiles.clone());
-        let marks = Marks::new(meter, permutations_max);
+        let public = self.public.as_ref().map(|public| PublicState(public));
+        let marks = Marks { public, ..Marks::new(meter, permutations_max) };
         let (outcome, marks) = run(self.scratch.database(), cfg, block, precompiles, tx, marks);
         self.reader.spend_gas(meter.take().max(TRANSFER_GAS));
         if let Some(from) = self.unproven
@@ -267,7 +312,7 @@ impl<'a> Simulation<'a> {
                 "the call depends on its sender, and {from} is not proven; log in with synod_login, sign the query, or omit `from`"
             )));
         }
-        Ok(outcome.map(|outcome| outcome.result))
+        Ok((outcome, marks.guarded))
     }
 
     fn succeeds(&self, gas_limit: u64) -> Result<bool, RpcError> {
@@ -313,7 +358,7 @@ pub(super) fn check_gas(reader: &Reader<'_>) -> Result<(), RpcError> {
 }
 
 /// Refuses a call in an old state, where a revoked reader would still have access, and a mended contract its defect.
-fn check_recent(reader: &Reader<'_>, id: BlockId) -> Result<(), RpcError> {
+pub(super) fn check_recent(reader: &Reader<'_>, id: BlockId) -> Result<(), RpcError> {
     if reader.seconds_since_replaced(reader.number(id)?)? <= STATE_AGE_SECONDS_MAX {
         return Ok(());
     }

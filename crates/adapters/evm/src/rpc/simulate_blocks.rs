@@ -3,6 +3,8 @@
 //! Where the standard is silent, results are those of geth. Deviations: blocks have a state root only where a
 //! [trie](super::trie) exists, the hash of requests omits deposits, and receipts always have a status.
 
+use std::rc::Rc;
+
 use alloy_consensus::proofs::{ordered_trie_root, ordered_trie_root_encoded};
 use alloy_consensus::{Header, Transaction as _};
 use alloy_eips::eip2718::Encodable2718;
@@ -126,24 +128,47 @@ struct Simulator<'a> {
 
 /// Writes the simulated blocks.
 pub(super) fn simulate(reader: &Reader<'_>, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
-    reader.check_sees_all("eth_simulateV1")?;
     let (mut request, id): (Request, _) = (params.required(0)?, tag(params, 1)?);
     let store = reader.state(id)?;
-    let mut parent = reader.block(id)?.ok_or_else(|| RpcError::server("header not found"))?.header.clone();
-    // The latest block of a live instance may be hours old.
-    let now = if reader.instance.is_live() && store.before.is_none() { reader.now.seconds() } else { 0 };
-    let blocks = schedule(std::mem::take(&mut request.block_state_calls.0), &parent, now)?;
-    let current = Simulation::in_block(reader, Scratch::new(store, reader.viewer()?), &parent);
+    let mut parent = reader.block(id)?.ok_or_else(|| RpcError::server("header not found"))?;
+    let requests = std::mem::take(&mut request.block_state_calls.0);
+    let blocks = if reader.viewer()?.sees_all {
+        // The latest block of a live instance may be hours old.
+        let now = if reader.instance.is_live() && store.before.is_none() { reader.now.seconds() } else { 0 };
+        schedule(requests, &parent.header, now)?
+    } else {
+        simulate::check_recent(reader, id)?;
+        vec![only_next(requests, request.trace_transfers, &parent.header, reader.now.seconds())?]
+    };
+    let current = Simulation::in_block(reader, Scratch::new(store, reader.viewer()?), &parent.header);
     let trie = StateTrie::load(reader, store.before)?;
     let mut simulator = Simulator { request, current, trie, gas_left: call_gas_max(reader.instance) };
     json.list(|json| {
         blocks.into_iter().try_for_each(|scheduled| {
             let (block, calls) = simulator.block(&parent, scheduled)?;
             simulator.write(json, &block, &calls)?;
-            parent = block.header;
+            parent = Rc::new(block);
             Ok(())
         })
     })
+}
+
+/// The one block that readers of a confidential instance may simulate. With another state or time, or in a later block, contracts
+/// would release their secrets. Transfers show inner calls.
+fn only_next(
+    requests: Vec<BlockRequest>,
+    has_transfers: bool,
+    parent: &Header,
+    now: u64,
+) -> Result<Scheduled, RpcError> {
+    match <[_; 1]>::try_from(requests) {
+        Ok([request @ BlockRequest { block_overrides: None, state_overrides: None, .. }]) if !has_transfers => {
+            Ok(Scheduled { number: parent.number.saturating_add(1), timestamp: parent.timestamp.max(now), request })
+        }
+        _ => Err(RpcError::unauthorized(
+            "on a confidential network, simulate one block, without overrides and without traceTransfers",
+        )),
+    }
 }
 
 /// Gives each block a number and a time, by default not before `now`, and fills gaps with empty blocks.
@@ -177,12 +202,13 @@ fn schedule(requests: Vec<BlockRequest>, base: &Header, now: u64) -> Result<Vec<
 }
 
 impl Simulator<'_> {
-    fn block(&mut self, parent: &Header, scheduled: Scheduled) -> Result<(Block, Vec<Executed>), RpcError> {
+    fn block(&mut self, parent: &Block, scheduled: Scheduled) -> Result<(Block, Vec<Executed>), RpcError> {
         let (instance, Scheduled { number, timestamp, request }) = (self.current.reader.instance, scheduled);
         let fork = instance.fork_at(number, timestamp);
         let (overrides, state) =
             (request.block_overrides.unwrap_or_default(), request.state_overrides.unwrap_or_default());
-        let mut header = Header { number, timestamp, ..self.header(parent, &overrides, fork) };
+        let mut header =
+            Header { number, timestamp, parent_hash: parent.hash, ..self.header(&parent.header, &overrides, fork) };
         let withdrawals: Vec<_> = overrides.withdrawals.iter().flatten().map(Withdrawal::from).collect();
         if withdrawals.len() > WITHDRAWALS_MAX {
             return Err(RpcError::client_limit(format!("too many withdrawals (max {WITHDRAWALS_MAX})")));
@@ -216,10 +242,10 @@ impl Simulator<'_> {
             calls.push(call);
         }
         let withdrawals = fork.is_enabled_in(SpecId::SHANGHAI).then_some(withdrawals);
-        Ok((self.close(header, BlockExtras { uncles: Vec::new(), withdrawals }, &calls)?, calls))
+        Ok((self.close(header, BlockExtras { withdrawals, ..BlockExtras::default() }, &calls)?, calls))
     }
 
-    /// The header of the block after `parent`, without number, time and results.
+    /// The header of the block after `parent`, without number, time, link and results.
     fn header(&self, parent: &Header, overrides: &BlockOverrides, fork: SpecId) -> Header {
         let is_charged = self.request.validation && !self.current.reader.instance.is_live();
         let base_fee =
@@ -230,7 +256,6 @@ impl Simulator<'_> {
         let has_blobs = fork.is_enabled_in(SpecId::CANCUN);
         let difficulty = if fork.is_enabled_in(SpecId::MERGE) { U256::ZERO } else { parent.difficulty };
         Header {
-            parent_hash: parent.hash_slow(),
             beneficiary: overrides.fee_recipient.map_or(parent.beneficiary, |recipient| recipient.0),
             difficulty: overrides.difficulty.map_or(difficulty, |Quantity(difficulty)| difficulty),
             gas_limit: overrides.gas_limit.map_or(parent.gas_limit, |Quantity64(gas)| gas),
@@ -254,7 +279,12 @@ impl Simulator<'_> {
                 format!("block gas limit reached: remaining: {room}, required: {asked}"),
             ));
         }
-        let (sender, _) = object.sender(reader.viewer()?)?;
+        let (sender, unproven) = object.sender(reader.viewer()?)?;
+        if let Some(from) = unproven {
+            return Err(RpcError::unauthorized(format!(
+                "{from} is not proven; log in with synod_login, or omit `from`"
+            )));
+        }
         let next = self.current.scratch.basic_ref(sender)?.map_or(0, |info| info.nonce);
         let nonce = object.nonce.map_or(next, |Quantity64(nonce)| nonce);
         if self.request.validation {
@@ -281,7 +311,11 @@ impl Simulator<'_> {
             gas_used,
             cumulative_gas_used: header.gas_used,
             first_log,
-            logs: if result.is_success() { result.logs().to_vec() } else { Vec::new() },
+            logs: match reader.viewer()?.sees_all {
+                true if result.is_success() => result.logs().to_vec(),
+                true => Vec::new(),
+                false => logs.clone(),
+            },
             ..Receipt::default()
         };
         let logs = if self.request.trace_transfers { logs } else { receipt.logs.clone() };
@@ -289,7 +323,7 @@ impl Simulator<'_> {
         Ok(Executed { transaction: SignedTransaction { sender, raw }, receipt, logs, gas_spent, output })
     }
 
-    /// Runs the current call. Also returns its logs with transfers.
+    /// Runs the current call. Also returns its logs with transfers, or those that the viewer may read.
     fn run(&mut self) -> Result<(ResultAndState, Vec<Log>), RpcError> {
         let Simulation { reader, cfg, block, tx, .. } = &mut self.current;
         // Without validation, a call need not offer fees. If it does, they must suffice.
@@ -298,8 +332,13 @@ impl Simulator<'_> {
             tx.max_fee_per_blob_gas = block.blob_excess_gas_and_price.map_or(0, |blob| blob.blob_gasprice);
         }
         let mut transfers = Transfers::default();
-        match self.current.try_inspect(&mut transfers)? {
-            Ok(outcome) => Ok((outcome, transfers.logs)),
+        let outcome = if self.current.reader.viewer()?.sees_all {
+            self.current.try_inspect(&mut transfers)?.map(|outcome| (outcome, transfers.logs))
+        } else {
+            self.current.observe()?
+        };
+        match outcome {
+            Ok(outcome) => Ok(outcome),
             Err(RunError::Transaction(invalid)) => {
                 Err(RpcError { code: code(&invalid), ..self.current.refused(invalid.into()) })
             }

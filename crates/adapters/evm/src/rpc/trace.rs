@@ -1,7 +1,8 @@
 //! `debug_trace*`: geth's tracers, from the crate `revm-inspectors`.
 //!
 //! A transaction runs again on the state before its seqno, so a trace does not repeat earlier transactions of the block.
-//! Traces show the storage of contracts. On a confidential instance, only auditors get them.
+//! Traces show the storage of contracts. On a confidential instance, only auditors get more than the
+//! [outermost call](super::outer_call).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,6 +15,7 @@ use revm::Inspector;
 use revm::bytecode::opcode::{SLOAD, SSTORE};
 use revm::context::result::ExecutionResult;
 use revm::context::{ContextError, ContextTr};
+use revm::inspector::NoOpInspector;
 use revm::interpreter::interpreter_types::{Jumps as _, LoopControl as _};
 use revm::interpreter::{CallInputs, CallOutcome, CreateInputs, CreateOutcome, Interpreter};
 use revm_inspectors::tracing::DebugInspector;
@@ -22,14 +24,18 @@ use serde_json::value::RawValue;
 use super::error::RpcError;
 use super::json::Json;
 use super::methods::tag;
+use super::outer_call::OuterCall;
+use super::overrides::Overrides;
 use super::params::{Params, Word};
 use super::reader::Reader;
 use super::scratch::Scratch;
 use super::simulate::{Simulation, call_gas_max};
+use super::viewer::Viewer;
 use super::visible::{TransactionId, VisibleTransaction};
 use crate::block::{Block, Position};
 use crate::call::SignedTransaction;
 use crate::error::StateError;
+use crate::receipt::Receipt;
 use crate::signed::{self, Fees};
 use crate::store::Store;
 
@@ -44,8 +50,9 @@ const TRACE_STEP_GAS: u64 = 10;
 
 /// Writes the result of a method that traces.
 pub(super) fn answer(reader: &Reader<'_>, method: &str, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
-    reader.check_sees_all(method)?;
     let options = options(params.optional(if method == "debug_traceCall" { 2 } else { 1 })?.unwrap_or_default())?;
+    let outer = if reader.viewer()?.sees_all { None } else { Some(OuterCall::new(&options)?) };
+    let options = Asked { options, outer };
     match method {
         "debug_traceTransaction" => {
             let found = reader.visible()?.transaction(TransactionId::Hash(params.required::<Word>(0)?.0))?;
@@ -54,16 +61,28 @@ pub(super) fn answer(reader: &Reader<'_>, method: &str, params: &Params<'_>, jso
             trace_transaction(reader, (&block, index, &stored), &options, json)
         }
         "debug_traceCall" => {
-            let (overrides, block) = (params.optional(2)?.unwrap_or_default(), tag(params, 1)?);
+            let (overrides, block): (Overrides, _) = (params.optional(2)?.unwrap_or_default(), tag(params, 1)?);
+            if overrides.state.is_some() || overrides.block.is_some() {
+                reader.check_sees_all("debug_traceCall with overrides")?;
+            }
             let gas_max = call_gas_max(reader.instance);
             let simulation = Simulation::new(reader, params.required(0)?, block, overrides, gas_max)?;
-            trace(&simulation, &options, json).map(drop)
+            let Some(outer) = outer else { return trace(&simulation, &options.options, json).map(drop) };
+            let (outcome, logs) = simulation.observe()?.map_err(|error| simulation.refused(error))?;
+            outer.write(json, (&simulation.tx, &outcome.result), &logs, true)
         }
         _ => {
             let block = reader.block(params.required(0)?)?.ok_or_else(|| RpcError::server("block not found"))?;
             trace_block(reader, &block, &options, json)
         }
     }
+}
+
+/// What a request asks for.
+struct Asked {
+    options: Options,
+    /// Set unless the viewer sees all.
+    outer: Option<OuterCall>,
 }
 
 /// The longest options of a tracer, without overrides, in bytes. Parsed, they take up to 200 times as much.
@@ -88,7 +107,7 @@ fn options(mut members: BTreeMap<&str, &RawValue>) -> Result<Options, RpcError> 
     }
 }
 
-fn trace_block(reader: &Reader<'_>, block: &Block, options: &Options, json: &mut Json) -> Result<(), RpcError> {
+fn trace_block(reader: &Reader<'_>, block: &Block, options: &Asked, json: &mut Json) -> Result<(), RpcError> {
     if block.header.number == 0 {
         return Err(RpcError::server("genesis is not traceable"));
     }
@@ -97,22 +116,39 @@ fn trace_block(reader: &Reader<'_>, block: &Block, options: &Options, json: &mut
         transactions.into_iter().try_for_each(|(index, stored, hash)| {
             json.object(|json| {
                 json.name("txHash").data(hash.as_slice());
+                if options.outer.is_some() && own_receipt(reader, block, index)?.is_none() {
+                    json.name("error").text(NOT_OWN);
+                    return Ok(());
+                }
                 trace_transaction(reader, (block, index, &stored), options, json.name("result"))
             })
         })
     })
 }
 
+const NOT_OWN: &str = "on a confidential network, only its submitter, its sender and auditors may trace a transaction";
+
+/// The receipt of a visible transaction, if the viewer reads all of it.
+fn own_receipt(reader: &Reader<'_>, block: &Block, index: u32) -> Result<Option<Receipt>, RpcError> {
+    let visible = reader.visible()?;
+    let at = Position { block: block.header.number, index };
+    visible.padded_unless(|| Ok(Some(reader.receipt(at)?).filter(|own| visible.reads_whole(own))), Option::is_some)
+}
+
 fn trace_transaction(
     reader: &Reader<'_>,
     (block, index, stored): (&Block, u32, &SignedTransaction),
-    options: &Options,
+    Asked { options, outer }: &Asked,
     json: &mut Json,
 ) -> Result<(), RpcError> {
-    let (instance, receipt) = (reader.instance, reader.receipt(Position { block: block.header.number, index })?);
+    let (instance, viewer) = (reader.instance, reader.viewer()?);
+    let receipt = own_receipt(reader, block, index)?.ok_or_else(|| RpcError::unauthorized(NOT_OWN))?;
     let envelope = signed::decode(&stored.raw).map_err(|_| StateError::Damaged("transaction"))?;
     let store = Store { before: Some(receipt.seqno.unwrap_or(block.begins)), ..reader.store };
-    let mut simulation = Simulation::in_block(reader, Scratch::new(store, reader.viewer()?), &block.header);
+    // The transaction has seen all balances.
+    let scratch = Scratch::new(store, Viewer { sees_all: true, ..viewer });
+    let mut simulation = Simulation::in_block(reader, scratch, &block.header);
+    block.extras.authority.inspect(|authority| authority.apply(&mut simulation.block, &mut simulation.cfg));
     simulation.block.prevrandao = receipt.randomness.or(simulation.block.prevrandao);
     let is_live = instance.is_live_at(block.header.number);
     simulation.tx =
@@ -127,10 +163,21 @@ fn trace_transaction(
     if receipt.seqno.is_none() {
         // A marker has no gas. Explorers need a trace of each transaction, so it appears as a call without effect.
         simulation.tx.gas_limit = MARKER_GAS;
-        return trace(&simulation, options, json).map(drop);
+        if !is_live {
+            return Err(RpcError::server("the import lacks the content of private transactions"));
+        }
     }
-    let result = trace(&simulation, options, json)?;
-    if (result.is_success(), result.tx_gas_used()) != (receipt.success, receipt.gas_used) {
+    let result = match outer {
+        None => trace(&simulation, options, json)?,
+        Some(outer) => {
+            let result = simulation.inspect(NoOpInspector)?.result;
+            outer.write(json, (&simulation.tx, &result), &receipt.logs, viewer.account == Some(stored.sender))?;
+            result
+        }
+    };
+    // An imported transaction may have used more gas than it gets here.
+    let gas_used = receipt.gas_used.min(simulation.tx.gas_limit);
+    if receipt.seqno.is_some() && (result.is_success(), result.tx_gas_used()) != (receipt.success, gas_used) {
         return Err(RpcError::server("the transaction has another result under the current limits of the instance"));
     }
     Ok(())

@@ -1,5 +1,6 @@
 //! The identity behind a read, and what it may see of accounts.
 
+use alloy_eips::eip2935::HISTORY_STORAGE_ADDRESS;
 use alloy_primitives::{Address, U256, uint};
 use revm::state::AccountInfo;
 use synod_kv::State;
@@ -68,13 +69,28 @@ impl Viewer {
         Ok(Some(AccountInfo { balance: U256::ZERO, ..info }).filter(|info| !info.is_empty()))
     }
 
-    /// Whether the viewer may read this storage slot directly. Tools need the slots of proxies to upgrade them.
-    pub(crate) fn may_read_slot(&self, slot: U256) -> bool {
-        self.sees_all || [IMPLEMENTATION_SLOT, BEACON_SLOT, ADMIN_SLOT].contains(&slot)
+    /// The word in a storage slot, if the viewer may read it directly. Tools need the slots of proxies to upgrade them.
+    ///
+    /// A tool that forks the state would take a zero for the truth, and report that the contract reverts.
+    pub(crate) fn slot(&self, store: &Store<'_, State>, address: Address, slot: U256) -> Result<U256, RpcError> {
+        if self.sees_all || PROXY_SLOTS.contains(&slot) || address == HISTORY_STORAGE_ADDRESS {
+            return Ok(store.slot(address, slot)?);
+        }
+        match store.account(address)?.and_then(|account| account.code_hash) {
+            Some(_) => Err(RpcError::unauthorized(
+                "the storage of contracts is hidden on a confidential network; call a view, or send without a local simulation",
+            )),
+            None => Ok(U256::ZERO),
+        }
     }
 }
 
-/// The slots of ERC-1967.
-const IMPLEMENTATION_SLOT: U256 = uint!(0x360894a13ba1a3210667c828492db98dca3e2076cc3735a920a3ca505d382bbc_U256);
-const BEACON_SLOT: U256 = uint!(0xa3f0ad74e5423aebfd80d3ef4346578335a9a72aeaee59ff6cb3582b35133d50_U256);
-const ADMIN_SLOT: U256 = uint!(0xb53127684a568b3173ae13b9f8a6016e243e63b6e8ee1178d6a717850b5d6103_U256);
+/// Implementation, beacon and admin of ERC-1967. Then the older slots for implementation and admin, which OpenZeppelin's tools read if
+/// those are empty.
+const PROXY_SLOTS: [U256; 5] = uint!([
+    0x360894a13ba1a3210667c828492db98dca3e2076cc3735a920a3ca505d382bbc_U256,
+    0xa3f0ad74e5423aebfd80d3ef4346578335a9a72aeaee59ff6cb3582b35133d50_U256,
+    0xb53127684a568b3173ae13b9f8a6016e243e63b6e8ee1178d6a717850b5d6103_U256,
+    0x7050c9e0f4ca769c69bd3a8ef740bc37934f8e2c036e5a723fd8ee048ed3f8c3_U256,
+    0x10d6a54a4754c8869d6886b5f5d7fbfa5b4522237ea5c60d11bc4e7a1ff9390b_U256,
+]);

@@ -9,7 +9,7 @@
 //!
 //! A hidden record is `None` here, or missing from a list, like one that does not exist.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use alloy_consensus::Header;
@@ -196,12 +196,27 @@ impl Visible<'_> {
         Ok((receipt, indexes))
     }
 
+    /// Those of the logs of a simulated call that the viewer may read. It has not sent a transaction, so only rules count.
+    pub(super) fn simulated_logs(&self, logs: &[Log], guarded: &BTreeSet<Address>) -> Result<Vec<Log>, RpcError> {
+        let visible = |log: &Log| {
+            let rule = Rule::CanReadEvent { log, is_guarded: guarded.contains(&log.address) };
+            self.is_in([Readers::Rule(rule)]).map(|is_visible| is_visible.then(|| log.clone())).transpose()
+        };
+        self.padded(|| logs.iter().filter_map(visible).collect())
+    }
+
+    /// Whether the viewer reads all of `receipt`.
+    pub(super) fn reads_whole(&self, receipt: &Receipt) -> bool {
+        self.hidden_parties(receipt).is_none()
+    }
+
     /// Runs a lookup that may meet hidden records, and hides how much work it took.
     pub(super) fn padded<T>(&self, lookup: impl FnOnce() -> Result<T, RpcError>) -> Result<T, RpcError> {
         self.padded_unless(lookup, |_| false)
     }
 
-    fn padded_unless<T>(
+    /// Like [`Self::padded`], except if nothing is hidden in the result.
+    pub(super) fn padded_unless<T>(
         &self,
         lookup: impl FnOnce() -> Result<T, RpcError>,
         is_complete: impl Fn(&T) -> bool,

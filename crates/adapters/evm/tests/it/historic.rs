@@ -278,7 +278,8 @@ fn steps_out_of_order_are_refused() {
     let described = network.ok(Get, "past", b"");
     assert_eq!(
         described,
-        json!({"name": "past", "kind": "historic", "policy": "transparent", "complete": true, "chainId": CHAIN_ID, "head": 7})
+        json!({"name": "past", "kind": "historic", "policy": "transparent", "complete": true, "chainId": CHAIN_ID, "head": 7,
+            "flaw": "it begins with block 7"})
     );
     assert_eq!(network.ok(Get, "", b""), json!({"instances": [described]}));
 }

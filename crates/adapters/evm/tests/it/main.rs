@@ -19,6 +19,7 @@ mod robustness;
 mod settings;
 mod simulation;
 mod speculation;
+mod steps;
 mod traces;
 mod trailing;
 mod transactions;

@@ -1,4 +1,4 @@
-//! `eth_subscribe`: `newHeads` and `logs`, each exactly once and in order.
+//! `eth_subscribe` and `priv_subscribe`: `newHeads` and `logs`, each exactly once and in order.
 //!
 //! One task for each instance polls the nodes for new headers, and all subscriptions share them. A subscription to logs, and
 //! one with a credential, then queries the nodes itself, so the rules for reading apply as for `eth_getLogs`.
@@ -12,7 +12,7 @@ use tokio::sync::broadcast;
 use tokio::sync::broadcast::error::RecvError;
 
 use crate::ethereum::filters::{
-    BLOCKS_AT_ONCE, Criteria, INVALID_PARAMS, RpcError, Upstream, checked_criteria, new_logs, parameter,
+    BLOCKS_AT_ONCE, Criteria, INVALID_PARAMS, RpcError, Upstream, checked_criteria, group, new_logs, parameter,
 };
 use crate::ethereum::forward::LIMIT_EXCEEDED;
 use crate::lock;
@@ -88,13 +88,22 @@ impl Subscriptions {
     }
 
     /// Begins a subscription after the latest block.
-    pub(crate) async fn subscribe(&self, upstream: Upstream<'_>, params: &str) -> Result<Subscription, RpcError> {
-        let kind = match parameter::<String>(params, 0)?.as_str() {
+    pub(crate) async fn subscribe(
+        &self,
+        upstream: Upstream<'_>,
+        method: &str,
+        params: &str,
+    ) -> Result<Subscription, RpcError> {
+        let (group, first) = group(method, params)?;
+        let kind = match parameter::<String>(params, first)?.as_str() {
+            kind if group.is_some() && kind != "logs" => {
+                return Err(RpcError::new(INVALID_PARAMS, "unknown subscription: a privacy group has only logs"));
+            }
             "newHeads" if upstream.endpoint != upstream.instance() => Kind::OwnHeads,
             "newHeads" => Kind::Heads(Vec::new()),
             "logs" => {
-                let filter = parameter::<Option<_>>(params, 1)?.unwrap_or_default();
-                Kind::Logs(Criteria { from: None, to: None, ..checked_criteria(upstream, filter).await? })
+                let filter = parameter::<Option<_>>(params, first + 1)?.unwrap_or_default();
+                Kind::Logs(Criteria { from: None, to: None, ..checked_criteria(upstream, group, filter).await? })
             }
             "newPendingTransactions" | "syncing" => Kind::Pending,
             _ => return Err(RpcError::new(INVALID_PARAMS, "unknown subscription: use newHeads or logs")),
@@ -151,6 +160,19 @@ impl Subscription {
     /// Whether its results come from queries of its own.
     pub(crate) const fn has_own_queries(&self) -> bool {
         matches!(self.kind, Kind::OwnHeads | Kind::Logs(_))
+    }
+
+    /// The notification with this `result`, in the form of geth, or of Besu for a privacy group.
+    pub(crate) fn notification(&self, id: &str, result: &RawValue) -> String {
+        let (method, group) = match &self.kind {
+            Kind::Logs(Criteria { group: Some(group), .. }) => {
+                ("priv_subscription", format!(r#""privacyGroupId":{},"#, serde_json::json!(group)))
+            }
+            _ => ("eth_subscription", String::new()),
+        };
+        format!(
+            r#"{{"jsonrpc":"2.0","method":"{method}","params":{{"subscription":"{id}",{group}"result":{result}}}}}"#
+        )
     }
 
     /// Waits for new blocks.

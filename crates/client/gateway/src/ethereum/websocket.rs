@@ -61,6 +61,8 @@ const CONTROL_PAUSE: Duration = Duration::from_millis(10);
 
 const SUBSCRIBE: &str = "eth_subscribe";
 const UNSUBSCRIBE: &str = "eth_unsubscribe";
+const SUBSCRIBE_IN_GROUP: &str = "priv_subscribe";
+const UNSUBSCRIBE_IN_GROUP: &str = "priv_unsubscribe";
 
 /// A WebSocket whose handshake is not complete.
 pub(crate) struct Upgrade {
@@ -233,9 +235,10 @@ impl Connection {
         let (state, Caller { headers, path, endpoint, .. }) = (&self.state, &self.caller);
         let (user, permit, _) = authenticate(state, headers, path)?;
         let (answer, started) = match serde_json::from_slice(&body).map(Request::parse) {
-            Ok(Ok(Request { id: Some(id), method, params })) if method == SUBSCRIBE => {
+            Ok(Ok(Request { id: Some(id), method, params })) if method == SUBSCRIBE || method == SUBSCRIBE_IN_GROUP => {
                 user.as_ref().map_or(Ok(()), |user| user.check(endpoint, &body))?;
-                match state.subscriptions.subscribe(self.upstream(), params.map_or("[]", RawValue::get)).await {
+                match state.subscriptions.subscribe(self.upstream(), &method, params.map_or("[]", RawValue::get)).await
+                {
                     Ok(subscription) => {
                         let started = self.register(subscription);
                         (member(id.get(), Ok(format!("\"{}\"", started.name))).into(), Some(started))
@@ -243,8 +246,10 @@ impl Connection {
                     Err(error) => (member(id.get(), Err(error)).into(), None),
                 }
             }
-            Ok(Ok(Request { id: Some(id), method, params })) if method == UNSUBSCRIBE => {
-                let name = parameter::<String>(params.map_or("[]", RawValue::get), 0);
+            Ok(Ok(Request { id: Some(id), method, params }))
+                if method == UNSUBSCRIBE || method == UNSUBSCRIBE_IN_GROUP =>
+            {
+                let name = parameter::<String>(params.map_or("[]", RawValue::get), usize::from(method != UNSUBSCRIBE));
                 let existed = name.map(|name| lock(&self.subscriptions).remove(&name).is_some().to_string());
                 (member(id.get(), existed).into(), None)
             }
@@ -273,7 +278,8 @@ impl Connection {
                 };
                 let results = subscription.results(self.upstream()).await?;
                 self.check_access()?;
-                self.deliver(results.into_iter().map(|result| notification(&name, &result)).collect(), permit).await?;
+                let messages = results.into_iter().map(|result| subscription.notification(&name, &result).into());
+                self.deliver(messages.collect(), permit).await?;
             }
         };
         let ended: Result<(), Ended> = tokio::select! {
@@ -316,11 +322,6 @@ impl Connection {
     fn upstream(&self) -> Upstream<'_> {
         Upstream { turns: &self.state.turns, user: self.caller.user.as_deref(), endpoint: &self.caller.endpoint }
     }
-}
-
-fn notification(subscription: &str, result: &RawValue) -> Message {
-    let params = format!(r#"{{"subscription":"{subscription}","result":{result}}}"#);
-    format!(r#"{{"jsonrpc":"2.0","method":"eth_subscription","params":{params}}}"#).into()
 }
 
 fn close(ended: &Ended) -> Message {

@@ -125,7 +125,8 @@ fn evm_settings(policy: ReadPolicy) -> String {
     let funded = DEV_ACCOUNTS.iter().map(|account| account.address.to_owned()).chain(senders);
     let alloc: serde_json::Map<_, _> = funded.map(|address| (address, json!({"balance": FUNDS_WEI}))).collect();
     let main = json!({"name": "main", "chain_id": CHAIN_ID, "alloc": alloc});
-    json!({"instances": [main], "import": true, "cap_gas": true, "policy": policy}).to_string()
+    json!({"instances": [main], "import": true, "cap_gas": true, "revision": synod_evm::REVISION, "policy": policy})
+        .to_string()
 }
 
 fn accounts() -> String {

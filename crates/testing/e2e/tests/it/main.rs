@@ -28,6 +28,7 @@ mod measured_boot;
 mod membership;
 mod migration;
 mod monitoring;
+mod old_chains;
 mod older_records;
 mod onboarding;
 mod pause;

@@ -127,14 +127,19 @@ fn state_usage_does_not_reveal_the_size_of_a_word() {
 fn only_the_slots_of_proxies_are_open() {
     let mut world = World::new();
     let store = world.install("60015f3555");
-    for (name, is_open) in [("implementation", true), ("beacon", true), ("admin", true), ("other", false)] {
-        let slot = B256::from(U256::from_be_bytes(keccak256(format!("eip1967.proxy.{name}")).0) - U256::ONE);
+    let standard = |name| U256::from_be_bytes(keccak256(format!("eip1967.proxy.{name}")).0) - U256::ONE;
+    let older = |name| keccak256(format!("org.zeppelinos.proxy.{name}"));
+    let standard = ["implementation", "beacon", "admin"].map(standard).map(B256::from);
+    for slot in standard.into_iter().chain(["implementation", "admin"].map(older)) {
         world.send(1, store, slot.into());
-        assert_eq!(
-            world.result(&org(1), "eth_getStorageAt", json!([store, slot])),
-            json!(B256::with_last_byte(is_open.into()))
-        );
+        assert_eq!(world.result(&org(1), "eth_getStorageAt", json!([store, slot])), json!(B256::with_last_byte(1)));
     }
+    world.send(1, store, B256::ZERO.into());
+    for slot in ["0x0", "0x1"] {
+        world.assert_unauthorized(&org(1), "eth_getStorageAt", json!([store, slot]), "hidden");
+        world.assert_unauthorized(&org(1), "eth_getStorageValues", json!([{store.to_string(): [slot]}]), "hidden");
+    }
+    assert_eq!(world.result(&org(1), "eth_getStorageAt", json!([address(2), "0x0"])), json!(B256::ZERO));
 }
 
 #[test]

@@ -6,6 +6,7 @@ mod logins;
 mod policy;
 mod properties;
 mod rules;
+mod traces;
 
 use std::collections::BTreeMap;
 

@@ -120,6 +120,7 @@ fn requests(world: &mut World, blocks: usize, hashes: &[B256]) -> Vec<(&'static 
     let notes = world.notes;
     let mut all =
         vec![("eth_feeHistory", json!([100, "latest", [50]])), ("eth_getLogs", json!([{"fromBlock": "0x0"}]))];
+    let tracer = json!({"tracer": "callTracer", "tracerConfig": {"withLog": true}});
     for hash in hashes {
         let methods = [
             "eth_getTransactionByHash",
@@ -128,6 +129,7 @@ fn requests(world: &mut World, blocks: usize, hashes: &[B256]) -> Vec<(&'static 
             "debug_traceTransaction",
         ];
         all.extend(methods.map(|method| (method, json!([hash]))));
+        all.push(("debug_traceTransaction", json!([hash, tracer])));
     }
     for number in (0..blocks + 2).map(|number| format!("{number:#x}")) {
         let hash = world.result(&org(ADMIN), "eth_getBlockByNumber", json!([number]))["hash"].take();
@@ -142,6 +144,7 @@ fn requests(world: &mut World, blocks: usize, hashes: &[B256]) -> Vec<(&'static 
             ("debug_getRawBlock", json!([number])),
             ("debug_getRawReceipts", json!([number])),
             ("debug_traceBlockByNumber", json!([number])),
+            ("debug_traceBlockByNumber", json!([number, tracer])),
         ]);
         for index in ["0x0", "0x1", "0x2", "0x3"] {
             all.push(("eth_getTransactionByBlockNumberAndIndex", json!([number, index])));
@@ -164,6 +167,7 @@ fn requests(world: &mut World, blocks: usize, hashes: &[B256]) -> Vec<(&'static 
                 ["eth_call", "eth_estimateGas", "eth_fillTransaction", "eth_createAccessList", "debug_traceCall"]
                     .map(|method| (method, json!([call]))),
             );
+            all.push(("debug_traceCall", json!([call, "latest", tracer])));
             all.push(("eth_simulateV1", json!([{"blockStateCalls": [{"calls": [call]}]}])));
             // Code that returns the balance of `from`.
             all.push(("eth_call", json!([{"data": format!("0x73{from:x}315f5260205ff3")}])));
@@ -235,10 +239,15 @@ fn without_own_gas(body: &str) -> Value {
     if let Some(root) = answer["result"].get_mut("receiptsRoot") {
         *root = Value::Null;
     }
+    let is_trace = answer["id"].as_str().is_some_and(|method| method.starts_with("debug_trace"));
     let receipts = match &mut answer["result"] {
         Value::Array(list) => &mut list[..],
         one => std::slice::from_mut(one),
     };
+    for trace in receipts.iter_mut().filter(|trace| is_trace && trace.is_object()) {
+        trace["gasUsed"] = Value::Null;
+        trace["result"]["gasUsed"] = Value::Null;
+    }
     for receipt in receipts.iter_mut().filter(|receipt| receipt["status"].is_string()) {
         assert_eq!(receipt["cumulativeGasUsed"].take(), receipt["gasUsed"].take());
     }

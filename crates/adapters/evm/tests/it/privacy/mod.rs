@@ -2,6 +2,7 @@
 
 mod groups;
 mod properties;
+mod public;
 mod quorum;
 mod transactions;
 

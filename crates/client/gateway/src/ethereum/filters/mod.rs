@@ -1,4 +1,4 @@
-//! Filters: `eth_newFilter` and related methods, for tools that poll.
+//! Filters: `eth_newFilter`, `priv_newFilter` and related methods, for tools that poll.
 //!
 //! Nodes do not support filters. The gateway stores the criteria of each filter and the last reported block. To find
 //! changes, it queries the nodes with `eth_getLogs` and `debug_getRawHeader`. Filters live in this process only:
@@ -27,13 +27,17 @@ pub(crate) use upstream::{RpcError, Upstream, quantity};
 use crate::ethereum::forward::{LIMIT_EXCEEDED, SERVER_ERROR};
 
 /// The methods that the gateway implements.
-pub(crate) const METHODS: [&str; 6] = [
+pub(crate) const METHODS: [&str; 10] = [
     "eth_newFilter",
     "eth_newBlockFilter",
     "eth_newPendingTransactionFilter",
     "eth_getFilterChanges",
     "eth_getFilterLogs",
     "eth_uninstallFilter",
+    "priv_newFilter",
+    "priv_getFilterChanges",
+    "priv_getFilterLogs",
+    "priv_uninstallFilter",
 ];
 
 /// Executes one of [`METHODS`] and returns the result as JSON.
@@ -47,27 +51,29 @@ pub(crate) async fn answer(
     params: Option<&RawValue>,
 ) -> Result<String, RpcError> {
     let params = params.map_or("[]", RawValue::get);
-    match method {
-        "eth_newFilter" => {
-            let criteria = checked_criteria(upstream, parameter(params, 0)?).await?;
+    let (group, first) = group(method, params)?;
+    let find = || -> Result<_, RpcError> {
+        let name: String = parameter(params, first)?;
+        let filter = filters.find(Instant::now(), upstream.endpoint, &name);
+        Ok((name, filter.filter(|filter| filter.kind.group() == group.as_deref())))
+    };
+    match method.split_once('_').map_or(method, |(_, name)| name) {
+        "newFilter" => {
+            let criteria = checked_criteria(upstream, group, parameter(params, first)?).await?;
             install(filters, upstream, Kind::Logs(criteria), params.len()).await
         }
-        "eth_newBlockFilter" => install(filters, upstream, Kind::Blocks, 0).await,
-        "eth_newPendingTransactionFilter" => install(filters, upstream, Kind::Pending, 0).await,
-        "eth_uninstallFilter" => {
-            let name: String = parameter(params, 0)?;
-            Ok(filters.uninstall(Instant::now(), upstream.endpoint, &name).to_string())
+        "newBlockFilter" => install(filters, upstream, Kind::Blocks, 0).await,
+        "newPendingTransactionFilter" => install(filters, upstream, Kind::Pending, 0).await,
+        "uninstallFilter" => {
+            let (name, filter) = find()?;
+            Ok((filter.is_some() && filters.uninstall(Instant::now(), upstream.endpoint, &name)).to_string())
         }
-        "eth_getFilterLogs" => {
-            let name: String = parameter(params, 0)?;
-            match filters.find(Instant::now(), upstream.endpoint, &name).as_ref().map(|filter| &filter.kind) {
-                Some(Kind::Logs(criteria)) => all_logs(upstream, criteria).await,
-                _ => Err(not_found()),
-            }
-        }
+        "getFilterLogs" => match find()?.1.as_ref().map(|filter| &filter.kind) {
+            Some(Kind::Logs(criteria)) => all_logs(upstream, criteria).await,
+            _ => Err(not_found()),
+        },
         _ => {
-            let name: String = parameter(params, 0)?;
-            let filter = filters.find(Instant::now(), upstream.endpoint, &name).ok_or_else(not_found)?;
+            let filter = find()?.1.ok_or_else(not_found)?;
             let mut told = filter.told.lock().await;
             match &filter.kind {
                 Kind::Logs(criteria) => new_logs(upstream, criteria, &mut told, upstream.head().await?).await,
@@ -76,6 +82,11 @@ pub(crate) async fn answer(
             }
         }
     }
+}
+
+/// The privacy group of a request, and the place of its other parameters: Besu's methods `priv_*` begin with the group's ID.
+pub(crate) fn group(method: &str, params: &str) -> Result<(Option<String>, usize), RpcError> {
+    Ok(if method.starts_with("priv_") { (Some(parameter(params, 0)?), 1) } else { (None, 0) })
 }
 
 async fn install(filters: &Filters, upstream: Upstream<'_>, kind: Kind, size: usize) -> Result<String, RpcError> {
@@ -100,7 +111,7 @@ pub(crate) async fn new_logs(
         return Ok("[]".into());
     }
     loop {
-        match upstream.logs(&criteria.conditions, [Number(from), Number(to)]).await {
+        match upstream.logs(criteria, [Number(from), Number(to)]).await {
             Ok(logs) => {
                 *told = to;
                 return Ok(logs);
@@ -144,7 +155,7 @@ async fn all_logs(upstream: Upstream<'_>, criteria: &Criteria) -> Result<String,
     if from > to {
         return Ok("[]".into());
     }
-    upstream.logs(&criteria.conditions, [Number(from), Number(to)]).await
+    upstream.logs(criteria, [Number(from), Number(to)]).await
 }
 
 /// The parameter at `place`.
@@ -162,9 +173,13 @@ pub(crate) fn parameter<T: serde::de::DeserializeOwned>(params: &str, place: usi
 }
 
 /// The criteria in a filter object, if the nodes accept them.
-pub(crate) async fn checked_criteria(upstream: Upstream<'_>, filter: Members) -> Result<Criteria, RpcError> {
-    let criteria = criteria(filter)?;
-    match upstream.logs(&criteria.conditions, [Latest, Latest]).await {
+pub(crate) async fn checked_criteria(
+    upstream: Upstream<'_>,
+    group: Option<String>,
+    filter: Members,
+) -> Result<Criteria, RpcError> {
+    let criteria = Criteria { group, ..criteria(filter)? };
+    match upstream.logs(&criteria, [Latest, Latest]).await {
         Err(refused) if !refused.is_limit() => Err(refused),
         _ => Ok(criteria),
     }
@@ -189,7 +204,7 @@ fn criteria(members: Members) -> Result<Criteria, RpcError> {
         return Err(RpcError::new(INVALID_PARAMS, "invalid block range params"));
     }
     filter.retain(|name, _| ["address", "topics", "from", "auth"].contains(&name.as_str()));
-    Ok(Criteria { conditions: filter, from, to })
+    Ok(Criteria { group: None, conditions: filter, from, to })
 }
 
 /// The number of the last block of a range; `None` for the latest.

@@ -42,9 +42,21 @@ pub(crate) enum Kind {
     Pending,
 }
 
+impl Kind {
+    /// The ID of its privacy group.
+    pub(crate) fn group(&self) -> Option<&str> {
+        match self {
+            Self::Logs(criteria) => criteria.group.as_deref(),
+            Self::Blocks | Self::Pending => None,
+        }
+    }
+}
+
 /// The criteria of a log filter.
 #[derive(Debug)]
 pub(crate) struct Criteria {
+    /// The ID of the privacy group, for logs of private contracts.
+    pub group: Option<String>,
     /// The filter object without its range.
     pub conditions: Members,
     /// The first block, if given by number.

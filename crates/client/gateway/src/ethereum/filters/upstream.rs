@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde_json::json;
 use serde_json::value::{RawValue, to_raw_value};
 
-use super::table::Members;
+use super::table::Criteria;
 use crate::ethereum::forward::{ForwardedResponse, LIMIT_EXCEEDED, SERVER_ERROR, UNAUTHORIZED, forward};
 use crate::turns::Turns;
 
@@ -79,14 +79,17 @@ impl<'a> Upstream<'a> {
         serde_json::from_str(answer.get()).ok().and_then(quantity).ok_or_else(not_understood)
     }
 
-    /// The logs that match `conditions` in a range of blocks, as a JSON array.
-    pub(crate) async fn logs(self, conditions: &Members, range: [BlockNumberOrTag; 2]) -> Result<String, RpcError> {
+    /// The logs that match `criteria` in a range of blocks, as a JSON array.
+    pub(crate) async fn logs(self, criteria: &Criteria, range: [BlockNumberOrTag; 2]) -> Result<String, RpcError> {
         let [from, to] = range.map(|block| to_raw_value(&block.to_string()).expect("a string serialises"));
-        let mut filter = conditions.clone();
+        let mut filter = criteria.conditions.clone();
         filter.insert("fromBlock".into(), from);
         filter.insert("toBlock".into(), to);
-        let logs = self.call("eth_getLogs", &serde_json::to_string(&[filter]).expect("raw JSON serialises")).await?;
-        Ok(logs.get().to_owned())
+        let (method, params) = match &criteria.group {
+            Some(group) => ("priv_getLogs", serde_json::to_string(&(group, filter))),
+            None => ("eth_getLogs", serde_json::to_string(&[filter])),
+        };
+        Ok(self.call(method, &params.expect("raw JSON serialises")).await?.get().to_owned())
     }
 
     /// The hashes of the blocks `from..=to`; fewer if they do not fit into one response.

@@ -12,13 +12,14 @@ use alloy_genesis::{ChainConfig, Genesis};
 use alloy_primitives::B256;
 use serde_json::{Value, json};
 
+use super::authority::Rules;
 use crate::failure::{Failure, unreadable};
 
 /// A block with signed transactions.
 pub type Block = alloy_consensus::Block<EthereumTxEnvelope<TxEip4844>>;
 
 /// Reads a genesis file.
-pub fn genesis(path: &Path) -> Result<Genesis, Failure> {
+pub fn genesis(path: &Path) -> Result<(Genesis, Rules), Failure> {
     super::genesis::parse(synod_files::text(path, GENESIS_BYTES_MAX)?.as_bytes(), path)
 }
 
@@ -27,15 +28,18 @@ const GENESIS_BYTES_MAX: usize = 1 << 30;
 
 /// The blocks in a file, without block 0.
 pub fn blocks(path: &Path) -> Result<impl Iterator<Item = Result<Block, Failure>>, Failure> {
+    Ok(all_blocks(path)?.filter(|block| !block.as_ref().is_ok_and(|block| block.header.number == 0)))
+}
+
+fn all_blocks(path: &Path) -> Result<impl Iterator<Item = Result<Block, Failure>>, Failure> {
     let mut file = BufReader::new(File::open(path).map_err(unreadable(path))?);
     let invalid = |error: io::Error| {
         Failure::new(
             format!("cannot read a block from {}: {error}", path.display()),
-            "use a complete, uncompressed file from geth export",
+            "use a complete, uncompressed file from geth export or besu blocks export",
         )
     };
-    let blocks = std::iter::from_fn(move || next_block(&mut file).map_err(invalid).transpose());
-    Ok(blocks.filter(|block| !block.as_ref().is_ok_and(|block| block.header.number == 0)))
+    Ok(std::iter::from_fn(move || next_block(&mut file).map_err(invalid).transpose()))
 }
 
 fn next_block(file: &mut BufReader<File>) -> io::Result<Option<Block>> {
@@ -49,8 +53,20 @@ fn next_block(file: &mut BufReader<File>) -> io::Result<Option<Block>> {
     alloy_rlp::decode_exact(&bytes).map(Some).map_err(io::Error::other)
 }
 
+/// Block 0. Clients derive some of its fields differently, so the one in the file of the `chain` counts, if it has the same state.
+pub fn genesis_block(genesis: &Genesis, chain: &Path) -> Result<Block, Failure> {
+    let derived = derived_block(genesis);
+    match all_blocks(chain)?.next().transpose()? {
+        Some(own) if own.header.number == 0 && own.header.state_root == derived.header.state_root => Ok(own),
+        Some(own) if own.header.number == 0 => {
+            Err(Failure::new("block 0 has other accounts than the genesis file", super::ONE_CHAIN))
+        }
+        _ => Ok(derived),
+    }
+}
+
 /// Block 0, as geth creates it.
-pub fn genesis_block(genesis: &Genesis) -> Block {
+fn derived_block(genesis: &Genesis) -> Block {
     let config = &genesis.config;
     let has = |time: Option<u64>| time.is_some_and(|time| time <= genesis.timestamp);
     let base_fee = genesis.base_fee_per_gas.and_then(|fee| fee.try_into().ok()).unwrap_or(INITIAL_BASE_FEE);

@@ -8,28 +8,29 @@ use std::path::Path;
 
 use alloy_genesis::{ChainConfig, Genesis, GenesisAccount};
 use alloy_primitives::{Address, B256, U256};
-use serde::de::{IgnoredAny, MapAccess, Visitor};
+use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
+use serde_json::value::RawValue;
 use synod_evm::geth::{Account, AnyCase, Data, HexAddress, Integer, Word};
 
+use super::authority::{self, Rules};
 use crate::failure::{Failure, Hint};
 
 /// Parses `text`, which is the content of the file at `path`.
-pub fn parse(text: &[u8], path: &Path) -> Result<Genesis, Failure> {
-    let hint =
-        "use the file with which geth init has created the chain; it has config.chainId, gasLimit and difficulty";
+pub fn parse(text: &[u8], path: &Path) -> Result<(Genesis, Rules), Failure> {
+    let hint = "use the file with which the chain has begun; it has config.chainId, gasLimit and difficulty";
     let invalid = |reason: &str| format!("{} is not valid: {reason}", path.display());
     let file = serde_json::from_slice::<AnyCase<File>>(text).map_err(|error| {
         invalid(&synod_types::text::explain(&error.to_string(), &String::from_utf8_lossy(text), error.line()))
     });
     let AnyCase(file) = file.hint(hint)?;
-    let Config { clique, ibft, ibft2, istanbul, qbft, .. } = &file.config.0;
-    if [clique, ibft, ibft2, istanbul, qbft].iter().any(|section| section.is_some()) {
-        return Err(Failure::new(
-            "blocks of Clique, IBFT and QBFT cannot be imported: they have other hashes and rewards",
-            "copy the chain's state into `alloc` of a new instance instead",
-        ));
-    }
+    let config = serde_json::from_str::<AnyCase<Config>>(file.config.get());
+    let rules = serde_json::from_str::<AnyCase<authority::Config>>(file.config.get());
+    let (AnyCase(config), AnyCase(rules)) = config
+        .and_then(|config| Ok((config, rules?)))
+        .map_err(|error| invalid(&format!("config: {error}")))
+        .hint(hint)?;
+    let rules = Rules::try_from(rules).map_err(|reason| invalid(&reason)).hint(hint)?;
     if [file.number, file.gas_used].into_iter().flatten().any(|Integer(value)| value != 0) {
         return Err(Failure::new(invalid("number and gasUsed must be zero"), hint));
     }
@@ -39,7 +40,7 @@ pub fn parse(text: &[u8], path: &Path) -> Result<Genesis, Failure> {
             "warning: {first} is listed twice in alloc ({count} such entries in all); the later one counts, as in geth"
         );
     }
-    Ok(file.into())
+    Ok((Genesis { config: config.into(), ..file.into() }, rules))
 }
 
 /// The member `alloc`. The chain has run with the later of two entries for an address, so that counts.
@@ -73,7 +74,8 @@ impl<'de> Visitor<'de> for Alloc {
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct File {
-    config: AnyCase<Config>,
+    /// Has a [`Config`] and an [`authority::Config`].
+    config: Box<RawValue>,
     gas_limit: Integer<u64>,
     difficulty: Integer<U256>,
     alloc: Option<Alloc>,
@@ -112,11 +114,6 @@ struct Config {
     cancun_time: Option<Integer<u64>>,
     prague_time: Option<Integer<u64>>,
     osaka_time: Option<Integer<u64>>,
-    clique: Option<IgnoredAny>,
-    ibft: Option<IgnoredAny>,
-    ibft2: Option<IgnoredAny>,
-    istanbul: Option<IgnoredAny>,
-    qbft: Option<IgnoredAny>,
 }
 
 /// What geth takes in place of a gas limit of zero (`params.GenesisGasLimit`).
@@ -126,7 +123,6 @@ impl From<File> for Genesis {
     fn from(file: File) -> Self {
         let Alloc { accounts, .. } = file.alloc.unwrap_or_default();
         Self {
-            config: file.config.0.into(),
             gas_limit: if file.gas_limit.0 == 0 { GAS_LIMIT_DEFAULT } else { file.gas_limit.0 },
             difficulty: file.difficulty.0,
             alloc: accounts.into_iter().map(|(address, fields)| (address, account(fields))).collect(),
@@ -185,7 +181,9 @@ mod tests {
     /// A file with these members of `config`, and further members after the required ones.
     fn read(config: &str, more: &str) -> Result<Genesis, String> {
         let text = format!(r#"{{"Config": {{{config}}}, "gaslimit": "8000000", "difficulty": "0x1"{more}}}"#);
-        parse(text.as_bytes(), Path::new("genesis.json")).map_err(|failure| failure.to_string())
+        parse(text.as_bytes(), Path::new("genesis.json"))
+            .map(|(genesis, _)| genesis)
+            .map_err(|failure| failure.to_string())
     }
 
     #[test]
@@ -222,7 +220,7 @@ mod tests {
             (r#""chainId": 7.0"#, "", "must be whole"),
             (r#""chainId": 7"#, r#", "baseFeePerGas": "0x10000000000000000""#, "is too large"),
             (r#""chainId": 7"#, r#", "number": "0x1""#, "must be zero"),
-            (r#""chainId": 7, "QBFT": {}"#, "", "cannot be imported"),
+            (r#""chainId": 7, "QBFT": {"miningbeneficiary": "0x12"}"#, "", "is not an address"),
         ];
         for (config, more, reason) in rows {
             let refused = read(config, more).unwrap_err();

@@ -1,0 +1,110 @@
+//! Calls from a privacy group to the public contracts of its instance.
+//!
+//! Such a call runs on the public state alone, from the zero address, and fails if it changes anything. So it learns no more
+//! than `eth_call` without a login. The two states cannot be merged into one view: a private contract may have the address of a
+//! public one. It could then pose as that contract, or answer in its place when another one asks who has access.
+
+use std::fmt;
+
+use alloy_primitives::{Address, Bytes, TxKind, U256};
+use revm::context::result::{ExecutionResult, ResultAndState};
+use revm::context::{BlockEnv, CfgEnv, TxEnv};
+use revm::database::WrapDatabaseRef;
+use revm::interpreter::instructions::host;
+use revm::interpreter::{CallInputs, CallScheme, Gas, InstructionResult, InterpreterResult};
+use revm::{Database, DatabaseRef};
+
+use crate::error::StateError;
+use crate::evm;
+use crate::marks::{Marks, Step};
+use crate::meter::{CALL_GAS, Meter};
+use crate::precompiles::Precompiles;
+use crate::signed::intrinsic_gas;
+
+/// The accounts and the storage of the instance.
+#[derive(Clone, Copy)]
+pub(crate) struct PublicState<'a>(pub(crate) &'a dyn DatabaseRef<Error = StateError>);
+
+impl fmt::Debug for PublicState<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("PublicState")
+    }
+}
+
+impl PublicState<'_> {
+    /// The size of the public contract at `address`; 0 if there is none.
+    pub(crate) fn code_size(self, address: Address) -> Result<usize, StateError> {
+        let Some(info) = self.0.basic_ref(address)? else { return Ok(0) };
+        let code = self.0.code_by_hash_ref(info.code_hash)?;
+        Ok(if code.is_eip7702() { 0 } else { code.len() })
+    }
+
+    /// Makes a call. Returns its result, and the work that its gas does not cover.
+    pub(crate) fn call(
+        self,
+        (mut cfg, block): (CfgEnv, BlockEnv),
+        precompiles: Precompiles,
+        (inputs, data): (&CallInputs, Bytes),
+        outer: &mut Marks<'_>,
+    ) -> Result<(InterpreterResult, u64), String> {
+        let halted =
+            |reason| InterpreterResult::new(reason, Bytes::new(), Gas::new_spent_with_reservoir(inputs.gas_limit, 0));
+        if !matches!(inputs.scheme, CallScheme::Call | CallScheme::StaticCall) {
+            return Ok((halted(InstructionResult::CallNotAllowedInsideStatic), 0));
+        }
+        let Some(available) = inputs.gas_limit.checked_sub(CALL_GAS) else {
+            return Ok((halted(InstructionResult::OutOfGas), 0));
+        };
+        let tx = TxEnv { kind: TxKind::Call(inputs.bytecode_address), data, chain_id: None, ..TxEnv::default() };
+        let (intrinsic, floor) = intrinsic_gas(&tx, cfg.spec);
+        let tx = TxEnv { gas_limit: (intrinsic + available).max(floor), ..tx };
+        evm::for_question(&mut cfg);
+        let meter = Meter::default();
+        let marks = Marks::new(&meter, outer.permutations_left);
+        let (outcome, marks) = evm::run(WrapDatabaseRef(self.0), cfg, block, precompiles, tx, marks);
+        outer.permutations_left = marks.permutations_left;
+        let outcome = outcome.map_err(|error| error.to_string())?;
+
+        let (spent, mut gas) = (outcome.result.gas().total_gas_spent(), Gas::new(inputs.gas_limit));
+        let result = match &outcome.result {
+            _ if !gas.record_regular_cost(CALL_GAS + spent.saturating_sub(intrinsic)) => {
+                halted(InstructionResult::OutOfGas)
+            }
+            _ if has_changed(&outcome) => halted(InstructionResult::StateChangeDuringStaticCall),
+            ExecutionResult::Success { output, .. } => {
+                InterpreterResult::new(InstructionResult::Return, output.data().clone(), gas)
+            }
+            ExecutionResult::Revert { output, .. } => {
+                InterpreterResult::new(InstructionResult::Revert, output.clone(), gas)
+            }
+            ExecutionResult::Halt { .. } => halted(InstructionResult::OutOfGas),
+        };
+        Ok((result, meter.take().saturating_sub(spent)))
+    }
+}
+
+/// Whether a run has changed more than the nonce of its sender.
+fn has_changed(ResultAndState { result, state }: &ResultAndState) -> bool {
+    let mut touched = state.iter().filter(|(_, account)| account.is_touched());
+    !result.logs().is_empty()
+        || touched.any(|(address, account)| {
+            !address.is_zero() && account.is_changed()
+                || account.is_created()
+                || account.changed_storage_slots().next().is_some()
+        })
+}
+
+/// The instruction EXTCODESIZE, which also knows public contracts: Solidity checks it before a call.
+pub(crate) fn extcodesize<D: Database>(context: Step<'_, '_, D>) -> Result<(), InstructionResult> {
+    let Step { interpreter, host } = context;
+    let address = Address::from_word(interpreter.stack.peek(0)?.into());
+    host::extcodesize(Step { interpreter: &mut *interpreter, host: &mut *host })?;
+    if let Some(public) = host.chain.public
+        && interpreter.stack.peek(0)?.is_zero()
+    {
+        // A call to that contract then reports the damage.
+        let size = public.code_size(address).unwrap_or(1);
+        interpreter.stack.set(0, U256::from(size))?;
+    }
+    Ok(())
+}
