@@ -8,7 +8,7 @@ use synod_client::Request;
 use synod_types::{Seqno, TxId};
 
 use super::route::{NoParameters, Route, routes};
-use super::values::{Base64, EthereumHash, Name, TransactionId};
+use super::values::{Base64, EthereumHash, Login, Name, TransactionId};
 use super::{ApiError, ApiPart, Context, parse};
 use crate::ethereum::endpoint::endpoint;
 
@@ -38,7 +38,7 @@ struct ByHash {
     instance: Name,
     hash: EthereumHash,
     /// The token of `synod_login`, on a confidential instance. Without logins at the gateway, it may be the bearer token instead.
-    login: Option<String>,
+    login: Option<Login>,
 }
 
 /// The service's keys. A verifier must get them from a source that it trusts, which need not be this gateway.
