@@ -3,7 +3,8 @@
 
     benches/old_chain.py SYNOD [ACCOUNTS BLOCKS]
 
-It does so at a tenth of the size and at the full size, and prints time and memory of both. It needs the tests' npm packages.
+It does so at a tenth of the size and at the full size, and prints time and memory of both.
+It needs the tests' npm packages.
 """
 
 import json

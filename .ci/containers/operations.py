@@ -53,7 +53,7 @@ def join_later(newcomer: Organisation, voters: list[Organisation], node: Pod) ->
     member = voters[0]
     invited = json.loads(member.synod("network", "invite", newcomer.application, "--json"))
     invitation = member.home / invited["invitation"]
-    newcomer.synod("network", "accept", "--yes", "--no-run", invitation)
+    newcomer.synod("network", "accept", "--join", "--yes", "--no-run", invitation)
     newcomer.fill_volume()
     pod = newcomer.pod()
     for voter in voters:

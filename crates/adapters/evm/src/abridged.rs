@@ -27,13 +27,12 @@ use synod_worker::{Abridged, AbridgedCall};
 
 use crate::access::Parties;
 use crate::block::Position;
-use crate::call::{Action, Call, SignedTransaction};
+use crate::call::{Action, Call, SignedTransaction, Step};
 use crate::claims::Origin;
 use crate::log_index::BlockIndex;
 use crate::maps::Maps;
 use crate::receipt::{GUARDED, Receipt};
 use crate::signed::Envelope;
-use crate::steps::Step;
 use crate::store;
 use crate::varint::{self, Fields};
 

@@ -11,12 +11,13 @@ use synod_types::{Decode, DecodeError, Decoder, Encode, Encoder, encode_fields};
 use crate::access::audit::AUDIT_BODY_BYTES_MAX;
 use crate::access::login::{Login, Token};
 use crate::alloc::Alloc;
+use crate::block::Position;
 use crate::block_extras::BlockExtras;
 use crate::fork::Forks;
+use crate::historic::AUTHORITY_EXTRA_DATA_SIZE_MAX;
 use crate::instance::NAME_SIZE_MAX;
 use crate::privacy::group::{Group, GroupId};
 use crate::privacy::quorum::QuorumTransaction;
-use crate::steps::Step;
 
 /// A call on one instance.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -78,6 +79,19 @@ pub(crate) enum Action {
     Step(Step),
     /// Continue to compute the root of an import's state: see [`crate::state_root`].
     HashState,
+}
+
+/// One [step](crate::steps) of an import. The ledger stores the encoding.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Step {
+    /// Open the block with this header.
+    Open(Box<Header>, BlockExtras),
+    /// Execute the transaction at this position.
+    Transaction(Position, SignedTransaction),
+    /// Add what the public state of GoQuorum shows of a private transaction.
+    Private(Position, SignedTransaction),
+    /// Close the block before this position, if it gets this hash.
+    Close(Position, B256),
 }
 
 /// A signed transaction with its recovered sender.
@@ -182,13 +196,57 @@ impl Decode for Call {
     }
 }
 
+impl Encode for Step {
+    fn encode(&self, out: &mut Encoder) {
+        let mut begin = |tag: u8, at: &Position| {
+            tag.encode(out);
+            out.raw(&at.key());
+        };
+        match self {
+            Self::Open(header, extras) => {
+                0u8.encode(out);
+                encode_block(out, header, extras);
+            }
+            Self::Transaction(at, signed) => {
+                begin(1, at);
+                signed.encode(out);
+            }
+            Self::Private(at, signed) => {
+                begin(2, at);
+                signed.encode(out);
+            }
+            Self::Close(at, hash) => {
+                begin(3, at);
+                out.raw(hash.as_slice());
+            }
+        }
+    }
+}
+
+impl Decode for Step {
+    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
+        let refused = input.reading("step").error(DecodeReason::ValueNotAllowed);
+        let at = |input: &mut Decoder<'_>| Position::decode(&input.array::<12>()?).map_err(|_| refused.clone());
+        Ok(match u8::decode(input)? {
+            0 => {
+                let (header, extras) = decode_block(input, 2 * AUTHORITY_EXTRA_DATA_SIZE_MAX)?;
+                Self::Open(header, extras)
+            }
+            1 => Self::Transaction(at(input)?, SignedTransaction::decode(input)?),
+            2 => Self::Private(at(input)?, SignedTransaction::decode(input)?),
+            3 => Self::Close(at(input)?, B256::new(input.array()?)),
+            _ => return Err(refused),
+        })
+    }
+}
+
 fn decode_ancestors(input: &mut Decoder<'_>) -> Result<Vec<(u64, B256)>, DecodeError> {
     let count = input.count(ANCESTORS_MAX)?;
     (0..count).map(|_| Ok((u64::decode(input)?, B256::new(input.array()?)))).collect()
 }
 
 /// Appends a block without its transactions.
-pub(crate) fn encode_block(out: &mut Encoder, header: &Header, extras: &BlockExtras) {
+fn encode_block(out: &mut Encoder, header: &Header, extras: &BlockExtras) {
     out.bytes(&alloy_rlp::encode(header));
     let mut bytes = Vec::new();
     extras.encode(&mut bytes);
@@ -196,10 +254,7 @@ pub(crate) fn encode_block(out: &mut Encoder, header: &Header, extras: &BlockExt
 }
 
 /// Reads what [`encode_block`] wrote.
-pub(crate) fn decode_block(
-    input: &mut Decoder<'_>,
-    header_size_max: usize,
-) -> Result<(Box<Header>, BlockExtras), DecodeError> {
+fn decode_block(input: &mut Decoder<'_>, header_size_max: usize) -> Result<(Box<Header>, BlockExtras), DecodeError> {
     let refused = input.error(DecodeReason::ValueNotAllowed);
     let header = alloy_rlp::decode_exact(input.bytes(header_size_max)?).map_err(|_| refused.clone())?;
     let extras = BlockExtras::decode(input.bytes(REQUEST_BODY_BYTES_MAX)?).map_err(|_| refused)?;
@@ -218,7 +273,6 @@ mod tests {
 
     use super::*;
     use crate::authority::Authority;
-    use crate::block::Position;
     use crate::block_extras::Uncle;
 
     #[test]

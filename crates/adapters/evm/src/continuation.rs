@@ -76,7 +76,8 @@ impl Chain {
         if tx.has(&self.maps.meta, OPEN) {
             return Err(HttpError::new(409, "BlockIsOpen", "a block is open", "close it first"));
         }
-        Ok(Hashing { maps: &self.maps, meter, entries_full: ROOT_ENTRIES_FULL }.advance(tx)?)
+        let Maps { accounts, storage, leaves, meta, .. } = &self.maps;
+        Ok(Hashing { accounts, storage, leaves, meta, meter, entries_full: ROOT_ENTRIES_FULL }.advance(tx)?)
     }
 
     /// The state must not change while its root is computed.

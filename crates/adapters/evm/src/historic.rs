@@ -5,12 +5,13 @@
 //! the import. [`crate::steps`] does the same for whole chains. Historic instances accept no new transactions, before or after their completion, unless
 //! members [continue](crate::continuation) them.
 
-use alloy_consensus::Header;
-use alloy_primitives::B256;
+use alloy_consensus::{Header, Transaction as _};
+use alloy_primitives::{B256, U256};
 use synod_kv::{Lookup, Tx};
 use synod_types::{ActorId, Encode, Seqno};
 use synod_worker::CALL_BYTES_MAX;
 
+use crate::account::Account;
 use crate::alloc::Alloc;
 use crate::block::{Ancestor, Block, without_results};
 use crate::block_extras::{BlockExtras, GENERATIONS_MAX, UNCLES_MAX, Uncle, WITHDRAWALS_MAX};
@@ -26,7 +27,8 @@ use crate::protocol::{self, SystemCall};
 use crate::receipt::Receipt;
 use crate::refusal::TxRefused;
 use crate::settings::CODE_SIZE_MAX;
-use crate::settle::{add_balance, settle};
+use crate::settle::{add_balance, put_account, settle};
+use crate::signed;
 use crate::store::{HEAD, OPEN, PROGRESS};
 
 /// Writes the record of an instance.
@@ -168,7 +170,31 @@ impl Chain {
         let (mut block, _) = self.open(tx)?;
         block.seqno = seqno;
         let ran = self.run(tx, runtime, &block, transaction, None).map_err(refused)?;
+        if let Some(gas) = ran.receipt.gas_cap.and_then(|cap| ran.receipt.gas_used.checked_sub(cap)) {
+            self.charge(tx, &block, transaction, gas)?;
+        }
         self.add_imported(tx, &block, transaction, &placed(ran.receipt, &block))
+    }
+
+    /// Lets the sender pay for `gas` that the EVM has not seen.
+    pub(crate) fn charge(
+        &self,
+        tx: &mut Tx<'_>,
+        block: &OpenBlock,
+        SignedTransaction { sender, raw }: &SignedTransaction,
+        gas: u64,
+    ) -> Result<(), HttpError> {
+        let envelope = signed::decode(raw).map_err(|error| refused(error.into()))?;
+        let price = envelope.effective_gas_price(block.header.base_fee_per_gas);
+        let [fee, tip] =
+            [price, price.saturating_sub(block.env.basefee.into())].map(|wei| U256::from(wei) * U256::from(gas));
+        let record = tx.get(&self.maps.accounts, sender.as_slice()).ok_or(StateError::Damaged("account"))?;
+        let account = Account::decode(record.as_slice())?;
+        let balance = account.balance.checked_sub(fee);
+        let balance =
+            balance.ok_or_else(|| refused(TxRefused::Invalid(format!("{sender} cannot pay for {gas} gas"))))?;
+        put_account(tx, &self.maps, *sender, &Account { balance, ..account });
+        Ok(add_balance(tx, &self.maps, block.env.beneficiary, tip)?)
     }
 
     /// Writes a transaction and its receipt as the next ones of the open block.

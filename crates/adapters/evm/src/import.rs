@@ -15,7 +15,7 @@ use synod_types::limits::REQUEST_CALLS_MAX;
 use crate::authority::Authority;
 use crate::block::Position;
 use crate::block_extras::{BlockExtras, Uncle};
-use crate::call::{ANCESTORS_MAX, Action, SignedTransaction};
+use crate::call::{ANCESTORS_MAX, Action, SignedTransaction, Step};
 use crate::error::HttpError;
 use crate::fork::{self, Activation, Forks};
 use crate::geth::Accounts;
@@ -23,7 +23,6 @@ use crate::hex::{self, Data, Number};
 use crate::historic;
 use crate::json_keys::{AnyCase, distinct};
 use crate::signed::{self, Envelope, Malleable, SignedRefused};
-use crate::steps::Step;
 
 /// The parameters of a new historic instance. A file of `mainnet/` with an additional chain id is valid input, because
 /// unknown fields are ignored.

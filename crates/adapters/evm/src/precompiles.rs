@@ -92,8 +92,7 @@ impl Precompiles {
         if public.code_size(inputs.bytecode_address).map_err(|error| error.to_string())? == 0 {
             return Ok(None);
         }
-        let (rules, data) = ((context.cfg().clone(), context.block().clone()), inputs.input.bytes(context));
-        let (result, work) = public.call(rules, self.clone(), (inputs, data), context.chain_mut())?;
+        let (result, work) = public.call(self.clone(), inputs, context)?;
         self.gas_left = self.gas_left.saturating_sub(work / (SLOWNESS - 1));
         context.chain().meter.spend(work);
         Ok(Some(result))

@@ -12,7 +12,6 @@ use synod_kv::{Lookup, MapName, Tx, Value};
 
 use crate::account::{Account, word_decode};
 use crate::error::StateError;
-use crate::maps::Maps;
 use crate::meter::{Meter, WRITE_GAS};
 use crate::state_trie::LEAF_GAS;
 
@@ -30,7 +29,7 @@ const SLOTS: u8 = 0;
 const ACCOUNTS: u8 = 1;
 const FOLDING: u8 = 2;
 
-/// In the keys of [`Maps::leaves`], the trie of accounts has this prefix. A trie of storage has [`SLOTS`] and the address.
+/// In the keys of [`Hashing::leaves`], the trie of accounts has this prefix. A trie of storage has [`SLOTS`] and the address.
 const ACCOUNTS_TRIE: &[u8] = &[ACCOUNTS];
 
 /// The length of a leaf's path, in nibbles.
@@ -38,7 +37,11 @@ const LEAF_DEPTH: u8 = 64;
 
 /// One call's part of the computation.
 pub(crate) struct Hashing<'a> {
-    pub(crate) maps: &'a Maps,
+    /// The maps of the instance with these names.
+    pub(crate) accounts: &'a MapName,
+    pub(crate) storage: &'a MapName,
+    pub(crate) leaves: &'a MapName,
+    pub(crate) meta: &'a MapName,
     pub(crate) meter: &'a Meter,
     /// [`ROOT_ENTRIES_FULL`], except in tests.
     pub(crate) entries_full: usize,
@@ -57,7 +60,7 @@ struct Node {
 impl Hashing<'_> {
     /// Continues the computation. Returns the root at its end.
     pub(crate) fn advance(&self, tx: &mut Tx<'_>) -> Result<Option<B256>, StateError> {
-        let meta = &self.maps.meta;
+        let meta = self.meta;
         if let Some(root) = tx.get(meta, ROOT) {
             return B256::try_from(root.as_slice()).map(Some).map_err(|_| StateError::Damaged("root"));
         }
@@ -80,7 +83,7 @@ impl Hashing<'_> {
 
     /// Copies the slots after `last`. Returns the next cursor.
     fn copy_slots(&self, tx: &mut Tx<'_>, last: &[u8]) -> Result<Vec<u8>, StateError> {
-        let slots = self.after(tx, &self.maps.storage, last);
+        let slots = self.after(tx, self.storage, last);
         for (key, word) in &slots {
             let (address, slot) = key.split_first_chunk::<20>().ok_or(StateError::Damaged("slot"))?;
             let content = alloy_rlp::encode(word_decode(word.as_slice())?);
@@ -91,7 +94,7 @@ impl Hashing<'_> {
 
     /// Copies the accounts after `last`, each with the root of its storage. Returns the next cursor.
     fn copy_accounts(&self, tx: &mut Tx<'_>, last: &[u8]) -> Result<Vec<u8>, StateError> {
-        let accounts = self.after(tx, &self.maps.accounts, last);
+        let accounts = self.after(tx, self.accounts, last);
         if accounts.is_empty() {
             return Ok(vec![FOLDING]);
         }
@@ -112,12 +115,12 @@ impl Hashing<'_> {
 
     /// Shortens `trie`. Returns its root if nothing is left of it, and the number of nodes read.
     fn fold(&self, tx: &mut Tx<'_>, trie: &[u8]) -> Result<(Option<B256>, usize), StateError> {
-        let entries = tx.range(&self.maps.leaves, (Included(trie), Unbounded));
+        let entries = tx.range(self.leaves, (Included(trie), Unbounded));
         let entries = entries.map_while(|(key, value)| Some(Node::decode(key.strip_prefix(trie)?, value.as_slice())));
         let mut nodes = entries.take(self.entries_full + 1).collect::<Result<Vec<_>, _>>()?;
         self.meter.spend_each(nodes.len(), LEAF_GAS + WRITE_GAS);
         let first_unread = nodes.split_off(nodes.len().min(self.entries_full)).pop();
-        nodes.iter().for_each(|node| tx.remove(&self.maps.leaves, &[trie, node.key.as_slice()].concat()[..]));
+        nodes.iter().for_each(|node| tx.remove(self.leaves, &[trie, node.key.as_slice()].concat()[..]));
         let Some(first_unread) = first_unread else { return Ok((Some(hash(&nodes, 0)), nodes.len())) };
 
         // Nodes that leave the path of the first unread one at the same nibble, in the same direction, are a complete subtrie.
@@ -146,7 +149,7 @@ impl Hashing<'_> {
     fn put(&self, tx: &mut Tx<'_>, trie: &[u8], node: &Node) {
         self.meter.spend(LEAF_GAS + WRITE_GAS);
         let key = [trie, node.key.as_slice()].concat();
-        tx.put(&self.maps.leaves, &key[..], [&[node.depth], &node.content[..]].concat());
+        tx.put(self.leaves, &key[..], [&[node.depth], &node.content[..]].concat());
     }
 }
 
@@ -190,6 +193,7 @@ mod tests {
     use synod_kv::State;
 
     use super::*;
+    use crate::maps::Maps;
     use crate::settle::{put_account, put_slot};
     use crate::state_trie::{self, StateTrie};
 
@@ -206,7 +210,9 @@ mod tests {
                 }
             }
             let whole = StateTrie::new(tx.range(&maps.accounts, ..), tx.range(&maps.storage, ..)).unwrap();
-            let hashing = Hashing { maps: &maps, meter: &Meter::default(), entries_full: 100 };
+            let Maps { accounts: by_address, storage, leaves, meta, .. } = &maps;
+            let hashing =
+                Hashing { accounts: by_address, storage, leaves, meta, meter: &Meter::default(), entries_full: 100 };
             let root = (0..200).find_map(|_| hashing.advance(&mut tx).unwrap());
             assert_eq!(root, Some(state_trie::root(&whole.accounts)), "{accounts} accounts, {slots} slots");
             assert_eq!((tx.range(&maps.leaves, ..).count(), hashing.advance(&mut tx)), (0, Ok(root)));

@@ -4,35 +4,21 @@
 //! blocks, and after any failure the importer simply sends it again.
 
 use alloy_consensus::Header;
-use alloy_primitives::{B256, U256, keccak256};
+use alloy_primitives::{B256, keccak256};
 use synod_kv::{Lookup, Tx};
-use synod_types::codec::DecodeReason;
-use synod_types::{Decode, DecodeError, Decoder, Encode, Encoder, Seqno};
+use synod_types::Seqno;
 
-use crate::block::{Block, Position};
-use crate::block_extras::BlockExtras;
-use crate::call::{SignedTransaction, decode_block, encode_block};
+use crate::account::Account;
+use crate::block::Block;
+use crate::call::{SignedTransaction, Step};
 use crate::chain::{AcceptedTransaction, Chain, Progress, Runtime, placed};
 use crate::error::{HttpError, StateError};
-use crate::historic::{AUTHORITY_EXTRA_DATA_SIZE_MAX, refused};
+use crate::historic::refused;
 use crate::receipt::Receipt;
 use crate::refusal::TxRefused;
-use crate::settle::{add_balance, put_account};
+use crate::settle::put_account;
 use crate::signed::{self, Fees};
 use crate::store::{OPEN, PROGRESS};
-
-/// One step. The ledger stores the encoding.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Step {
-    /// Open the block with this header.
-    Open(Box<Header>, BlockExtras),
-    /// Execute the transaction at this position.
-    Transaction(Position, SignedTransaction),
-    /// Add what the public state of GoQuorum shows of a private transaction.
-    Private(Position, SignedTransaction),
-    /// Close the block before this position, if it gets this hash.
-    Close(Position, B256),
-}
 
 /// What a step has done.
 pub(crate) enum Stepped {
@@ -99,15 +85,17 @@ impl Chain {
     ) -> Result<AcceptedTransaction, HttpError> {
         let (block, _) = self.open(tx)?;
         let envelope = signed::decode(&transaction.raw).map_err(|error| refused(error.into()))?;
+        if !block.is_of_authority {
+            return Err(refused(TxRefused::Invalid("only a block of authority has private transactions".into())));
+        }
+        self.check_policy(&envelope, &block).map_err(refused)?;
         let env = signed::tx_env(&envelope, transaction.sender, Fees::Signed, runtime.meter);
-        let fee = U256::from(signed::intrinsic_gas(&env, block.cfg.spec).0) * U256::from(env.gas_price);
-        let mut sender = self.store(&*tx, runtime).account(transaction.sender)?.unwrap_or_default();
-        let next = sender.nonce.checked_add(1).filter(|_| sender.nonce == env.nonce);
-        (sender.nonce, sender.balance) = next.zip(sender.balance.checked_sub(fee)).ok_or_else(|| {
-            refused(TxRefused::Invalid("a private transaction has a wrong nonce, or lacks funds".into()))
-        })?;
-        put_account(tx, &self.maps, transaction.sender, &sender);
-        add_balance(tx, &self.maps, block.env.beneficiary, fee)?;
+        let sender = self.store(&*tx, runtime).account(transaction.sender)?.unwrap_or_default();
+        let nonce = sender.nonce.checked_add(1).filter(|_| sender.nonce == env.nonce);
+        let nonce =
+            nonce.ok_or_else(|| refused(TxRefused::Invalid("a private transaction has a wrong nonce".into())))?;
+        put_account(tx, &self.maps, transaction.sender, &Account { nonce, ..sender });
+        self.charge(tx, &block, transaction, signed::intrinsic_gas(&env, block.cfg.spec).0)?;
         let receipt =
             placed(Receipt { success: true, hash: keccak256(&transaction.raw), ..Receipt::default() }, &block);
         self.add_imported(tx, &block, transaction, &Receipt { seqno: None, ..receipt })
@@ -122,48 +110,4 @@ fn check_hash(block: &Block, expected: B256) -> Result<Stepped, HttpError> {
     let message = format!("it has another result here, with {gas_used} gas and the receipts root {receipts_root}");
     let hint = "check the forks and the limits in the genesis file, and import under another name";
     Err(HttpError::new(409, "BlockDiffers", message, hint))
-}
-
-impl Encode for Step {
-    fn encode(&self, out: &mut Encoder) {
-        let mut begin = |tag: u8, at: &Position| {
-            tag.encode(out);
-            out.raw(&at.key());
-        };
-        match self {
-            Self::Open(header, extras) => {
-                0u8.encode(out);
-                encode_block(out, header, extras);
-            }
-            Self::Transaction(at, signed) => {
-                begin(1, at);
-                signed.encode(out);
-            }
-            Self::Private(at, signed) => {
-                begin(2, at);
-                signed.encode(out);
-            }
-            Self::Close(at, hash) => {
-                begin(3, at);
-                out.raw(hash.as_slice());
-            }
-        }
-    }
-}
-
-impl Decode for Step {
-    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        let refused = input.reading("step").error(DecodeReason::ValueNotAllowed);
-        let at = |input: &mut Decoder<'_>| Position::decode(&input.array::<12>()?).map_err(|_| refused.clone());
-        Ok(match u8::decode(input)? {
-            0 => {
-                let (header, extras) = decode_block(input, 2 * AUTHORITY_EXTRA_DATA_SIZE_MAX)?;
-                Self::Open(header, extras)
-            }
-            1 => Self::Transaction(at(input)?, SignedTransaction::decode(input)?),
-            2 => Self::Private(at(input)?, SignedTransaction::decode(input)?),
-            3 => Self::Close(at(input)?, B256::new(input.array()?)),
-            _ => return Err(refused),
-        })
-    }
 }

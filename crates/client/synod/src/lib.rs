@@ -61,6 +61,7 @@ pub fn main(kits: &[AdapterKit]) -> ExitCode {
     if let Some(status) = synod_daemon::run_if_worker(kits).or_else(vm::run_if_shutdown) {
         return status;
     }
+    #[cfg(target_os = "linux")]
     if vm::is_init() {
         vm::init();
     }
@@ -119,6 +120,9 @@ fn run(command: Command, kits: &[AdapterKit], json: bool) -> Result<ExitCode, Fa
         Command::Share(command) => command::share::share(&command, json)?,
         Command::Recover(command) => command::recover::recover(&command, kits, json)?,
         Command::Migrate(args) => command::migrate::migrate(&args, kits, json)?,
+        Command::Image(_) if cfg!(not(target_os = "linux")) => {
+            return Err(Failure::new("synod image needs Linux", "run it on a Linux machine, or in a container"));
+        }
         Command::Image(command) => wait_for(image::image(command, json))?,
         Command::Gateway(args) => wait_for(command::gateway::gateway(args, json))?,
         Command::Log(command) => wait_for(command::log::log(command, json))?,

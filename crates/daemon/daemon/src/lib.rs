@@ -14,6 +14,9 @@
 //! | [`setup`] | founds, joins and recovers in a node whose operator has no shell |
 //! | [`disclosure`] | hands keys to the commands for audits and recoveries |
 
+// Only Linux runs in a VM. Other systems leave unused what serves its first process.
+#![cfg_attr(not(target_os = "linux"), allow(dead_code))]
+
 #[macro_use]
 pub mod terminal;
 

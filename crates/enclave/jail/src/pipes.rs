@@ -46,6 +46,12 @@ const FILE_CHANNELS: usize = 6;
 const CHANNELS: usize = 4 + FILE_CHANNELS;
 const DESCRIPTORS: usize = 2 * CHANNELS + 1 + LANES;
 
+/// For passing descriptors. macOS lacks both flags, and can do without: Rust ignores SIGPIPE, and a worker starts no program.
+const FLAGS: (SendFlags, RecvFlags) = cfg_select! {
+    target_os = "linux" => (SendFlags::NOSIGNAL, RecvFlags::CMSG_CLOEXEC),
+    _ => (SendFlags::empty(), RecvFlags::empty()),
+};
+
 /// One side's ends in the order of [`Pipes`], as they travel to the worker.
 pub struct Descriptors(Vec<OwnedFd>);
 
@@ -60,6 +66,7 @@ impl Descriptors {
             manager.extend([from_worker.into(), to_worker.into()]);
             worker.extend([from_manager.into(), to_manager.into()]);
         }
+        #[cfg(target_os = "linux")]
         for blocks in &manager[..2] {
             // Beyond the user's allowance for pipes, blocks only take more steps.
             let _ = rustix::pipe::fcntl_setpipe_size(blocks, BLOCK_PIPE_BYTES);
@@ -81,7 +88,7 @@ impl Descriptors {
         let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(DESCRIPTORS))];
         let mut control = SendAncillaryBuffer::new(&mut space);
         control.push(SendAncillaryMessage::ScmRights(&borrowed));
-        sendmsg(socket, &[IoSlice::new(&[0])], &mut control, SendFlags::NOSIGNAL)?;
+        sendmsg(socket, &[IoSlice::new(&[0])], &mut control, FLAGS.0)?;
         Ok(())
     }
 
@@ -89,7 +96,7 @@ impl Descriptors {
     pub fn receive(socket: impl AsFd) -> io::Result<Self> {
         let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(DESCRIPTORS))];
         let mut control = RecvAncillaryBuffer::new(&mut space);
-        recvmsg(socket, &mut [IoSliceMut::new(&mut [0])], &mut control, RecvFlags::CMSG_CLOEXEC)?;
+        recvmsg(socket, &mut [IoSliceMut::new(&mut [0])], &mut control, FLAGS.1)?;
         let received: Vec<_> = match control.drain().next() {
             Some(RecvAncillaryMessage::ScmRights(descriptors)) => descriptors.collect(),
             _ => Vec::new(),

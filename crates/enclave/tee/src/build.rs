@@ -3,7 +3,7 @@
 use std::fmt;
 use std::fs::File;
 use std::io::{self, Read};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use aws_lc_rs::digest::{Context, SHA384};
 
@@ -17,8 +17,15 @@ impl Build {
     /// # Errors
     /// If the binary cannot be read.
     pub fn of_this_process() -> io::Result<Self> {
-        // The link leads to the file that was started, even if another one has replaced it since.
-        Self::of_file(Path::new("/proc/self/exe"))
+        Self::of_file(&Self::own_file()?)
+    }
+
+    /// The binary of this process. On Linux, the path leads to the file that was started, even if another one has replaced it since.
+    ///
+    /// # Errors
+    /// If the system does not name it.
+    pub fn own_file() -> io::Result<PathBuf> {
+        if cfg!(target_os = "linux") { Ok("/proc/self/exe".into()) } else { std::env::current_exe() }
     }
 
     /// Measures a program.

@@ -5,7 +5,7 @@
 
 use std::{array, fmt, io};
 
-use sev::firmware::guest::{self, DerivedKey, GuestFieldSelect};
+use sev::firmware::guest::{DerivedKey, GuestFieldSelect};
 use synod_crypto::PlatformKey;
 use zeroize::Zeroizing;
 
@@ -24,9 +24,13 @@ pub struct SevGuest;
 
 impl Firmware for SevGuest {
     fn derive(&self, tcb: Option<Tcb>) -> io::Result<PlatformKey> {
-        // All firmware supports the first version of the message.
-        let seed = guest::Firmware::open()?.get_derived_key(Some(1), request(tcb)).map_err(io::Error::other)?;
-        Ok(PlatformKey::from_seed(&Zeroizing::new(seed)))
+        let request = request(tcb);
+        let seed = cfg_select! {
+            // All firmware supports the first version of the message.
+            target_os = "linux" => sev::firmware::guest::Firmware::open()?.get_derived_key(Some(1), request),
+            _ => Err(request).map_err(|_| "SEV-SNP needs Linux"),
+        };
+        Ok(PlatformKey::from_seed(&Zeroizing::new(seed.map_err(io::Error::other)?)))
     }
 }
 

@@ -2,9 +2,9 @@
 
 use std::io;
 
-use rustix::process::{DumpableBehavior, Resource, Rlimit, set_dumpable_behavior, setrlimit};
+use rustix::process::{Resource, Rlimit, setrlimit};
 
-/// Prevents core dumps: they would contain private keys. Also keeps other processes of the same user from reading the
+/// Prevents core dumps: they would contain private keys. On Linux, also keeps other processes of the same user from reading the
 /// memory. Root still can.
 ///
 /// # Errors
@@ -19,12 +19,14 @@ pub fn protect_memory() -> io::Result<()> {
 /// # Errors
 /// If the system refuses.
 pub fn hide_memory() -> io::Result<()> {
-    Ok(set_dumpable_behavior(DumpableBehavior::NotDumpable)?)
+    #[cfg(target_os = "linux")]
+    rustix::process::set_dumpable_behavior(rustix::process::DumpableBehavior::NotDumpable)?;
+    Ok(())
 }
 
 #[cfg(test)]
 mod tests {
-    use rustix::process::{dumpable_behavior, getrlimit};
+    use rustix::process::{DumpableBehavior, dumpable_behavior, getrlimit};
 
     use super::*;
 

@@ -15,7 +15,10 @@ use crate::connection::Stage;
 /// socket is writable again only after a third of its buffer has drained.
 pub fn limit(stream: &TcpStream) {
     // This fails only if the connection is already gone.
-    let _ = SockRef::from(stream).set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
+    let _ = cfg_select! {
+        target_os = "linux" => SockRef::from(stream).set_tcp_notsent_lowat(UNSENT_BYTES_MAX),
+        _ => SockRef::from(stream).set_send_buffer_size(UNSENT_BYTES_MAX as usize),
+    };
 }
 
 /// Returns when the caller may drop the stream and its permit, at the latest when it is `evicted`. `stage` is the last one of the

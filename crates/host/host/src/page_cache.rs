@@ -6,10 +6,11 @@
 use std::fs::File;
 use std::num::NonZeroU64;
 
-use rustix::fs::{Advice, fadvise};
-
 /// Asks the kernel to start writing `size` bytes from `start` on, and to drop those that are on disk. Without a size, up to the end.
 pub fn evict(file: &File, start: u64, size: Option<NonZeroU64>) {
     // Only advice.
-    let _ = fadvise(file, start, size, Advice::DontNeed);
+    let _ = cfg_select! {
+        target_os = "linux" => rustix::fs::fadvise(file, start, size, rustix::fs::Advice::DontNeed),
+        _ => (file, start, size),
+    };
 }

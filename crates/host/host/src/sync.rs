@@ -45,7 +45,17 @@ pub fn directory(path: &Path, fsync: Fsync) -> Result<(), LedgerError> {
 
 /// Syncs all files of the file system with this directory, in one call.
 pub fn file_system(directory: &Path, fsync: Fsync) -> Result<(), LedgerError> {
-    sync(directory, fsync, || Ok(rustix::fs::syncfs(File::open(directory)?)?))?;
+    sync(directory, fsync, || {
+        let directory = File::open(directory)?;
+        cfg_select! {
+            target_os = "linux" => Ok(rustix::fs::syncfs(directory)?),
+            _ => {
+                // The first call passes the data of all files to the drive, and the second empties the drive's cache.
+                rustix::fs::sync();
+                directory.sync_all()
+            }
+        }
+    })?;
     #[cfg(test)]
     safe::note_files(directory, fsync);
     Ok(())

@@ -133,7 +133,7 @@ impl Chain {
         env.gas_limit = gas_cap(&*tx, &self.instance, env.gas_limit).unwrap_or(env.gas_limit);
         let (cfg, facts) = (block.cfg.clone(), Facts::of(envelope));
         let public = Store { maps: &self.maps, ..store };
-        let public = (settings::revision(&*tx) >= 2).then_some(PublicState(&public));
+        let public = (settings::revision(&*tx) >= 2).then_some(PublicState { database: &public, refusal: None });
         let marks = Marks { public, ..Marks::new(meter, PERMUTATIONS_MAX) };
         let (outcome, _) =
             evm::run(store.database(), cfg.clone(), block.env.clone(), Precompiles::new(cfg.spec), env, marks);

@@ -1,14 +1,14 @@
 //! Calls from a privacy group to the public contracts of its instance.
 //!
-//! Such a call runs on the public state alone, from the zero address, and fails if it changes anything. So it learns no more
-//! than `eth_call` without a login. The two states cannot be merged into one view: a private contract may have the address of a
+//! Such a call runs on the public state alone, from the zero address, and fails if it changes anything. So it has the
+//! rights of a reader without a login. The two states cannot be merged into one view: a private contract may have the address of a
 //! public one. It could then pose as that contract, or answer in its place when another one asks who has access.
 
 use std::fmt;
 
 use alloy_primitives::{Address, Bytes, TxKind, U256};
 use revm::context::result::{ExecutionResult, ResultAndState};
-use revm::context::{BlockEnv, CfgEnv, TxEnv};
+use revm::context::{BlockEnv, CfgEnv, ContextTr, TxEnv};
 use revm::database::WrapDatabaseRef;
 use revm::interpreter::instructions::host;
 use revm::interpreter::{CallInputs, CallScheme, Gas, InstructionResult, InterpreterResult};
@@ -23,7 +23,14 @@ use crate::signed::intrinsic_gas;
 
 /// The accounts and the storage of the instance.
 #[derive(Clone, Copy)]
-pub(crate) struct PublicState<'a>(pub(crate) &'a dyn DatabaseRef<Error = StateError>);
+pub(crate) struct PublicState<'a> {
+    pub(crate) database: &'a dyn DatabaseRef<Error = StateError>,
+    /// If set, a call ends the whole run with this error.
+    pub(crate) refusal: Option<&'static str>,
+}
+
+/// The price of a byte of input. The public run gets the floor of EIP-7623 as gas, and this pays for it.
+const INPUT_BYTE_GAS: u64 = 40;
 
 impl fmt::Debug for PublicState<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -34,40 +41,45 @@ impl fmt::Debug for PublicState<'_> {
 impl PublicState<'_> {
     /// The size of the public contract at `address`; 0 if there is none.
     pub(crate) fn code_size(self, address: Address) -> Result<usize, StateError> {
-        let Some(info) = self.0.basic_ref(address)? else { return Ok(0) };
-        let code = self.0.code_by_hash_ref(info.code_hash)?;
+        let Some(info) = self.database.basic_ref(address)? else { return Ok(0) };
+        let code = self.database.code_by_hash_ref(info.code_hash)?;
         Ok(if code.is_eip7702() { 0 } else { code.len() })
     }
 
     /// Makes a call. Returns its result, and the work that its gas does not cover.
-    pub(crate) fn call(
+    pub(crate) fn call<'m>(
         self,
-        (mut cfg, block): (CfgEnv, BlockEnv),
         precompiles: Precompiles,
-        (inputs, data): (&CallInputs, Bytes),
-        outer: &mut Marks<'_>,
+        inputs: &CallInputs,
+        context: &mut impl ContextTr<Chain = Marks<'m>, Cfg = CfgEnv, Block = BlockEnv>,
     ) -> Result<(InterpreterResult, u64), String> {
+        if let Some(refusal) = self.refusal {
+            return Err(refusal.into());
+        }
         let halted =
             |reason| InterpreterResult::new(reason, Bytes::new(), Gas::new_spent_with_reservoir(inputs.gas_limit, 0));
         if !matches!(inputs.scheme, CallScheme::Call | CallScheme::StaticCall) {
             return Ok((halted(InstructionResult::CallNotAllowedInsideStatic), 0));
         }
-        let Some(available) = inputs.gas_limit.checked_sub(CALL_GAS) else {
+        let price = CALL_GAS + INPUT_BYTE_GAS * inputs.input.len() as u64;
+        let Some(available) = inputs.gas_limit.checked_sub(price) else {
             return Ok((halted(InstructionResult::OutOfGas), 0));
         };
+        let (mut cfg, block, data) = (context.cfg().clone(), context.block().clone(), inputs.input.bytes(context));
+        let outer = context.chain_mut();
         let tx = TxEnv { kind: TxKind::Call(inputs.bytecode_address), data, chain_id: None, ..TxEnv::default() };
         let (intrinsic, floor) = intrinsic_gas(&tx, cfg.spec);
         let tx = TxEnv { gas_limit: (intrinsic + available).max(floor), ..tx };
         evm::for_question(&mut cfg);
         let meter = Meter::default();
         let marks = Marks::new(&meter, outer.permutations_left);
-        let (outcome, marks) = evm::run(WrapDatabaseRef(self.0), cfg, block, precompiles, tx, marks);
+        let (outcome, marks) = evm::run(WrapDatabaseRef(self.database), cfg, block, precompiles, tx, marks);
         outer.permutations_left = marks.permutations_left;
         let outcome = outcome.map_err(|error| error.to_string())?;
 
         let (spent, mut gas) = (outcome.result.gas().total_gas_spent(), Gas::new(inputs.gas_limit));
         let result = match &outcome.result {
-            _ if !gas.record_regular_cost(CALL_GAS + spent.saturating_sub(intrinsic)) => {
+            _ if !gas.record_regular_cost(price + spent.saturating_sub(intrinsic)) => {
                 halted(InstructionResult::OutOfGas)
             }
             _ if has_changed(&outcome) => halted(InstructionResult::StateChangeDuringStaticCall),

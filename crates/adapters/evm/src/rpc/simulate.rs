@@ -151,6 +151,9 @@ fn header(reader: &Reader<'_>, scratch: &mut Scratch<'_>, id: BlockId) -> Result
     Ok(header)
 }
 
+const BEYOND_LIMITS: &str =
+    "on a confidential network, calls reach public contracts only in a recent state, and without overrides";
+
 /// The additional gas of the callee in a call with value.
 const CALL_STIPEND: u64 = 2_300;
 
@@ -164,8 +167,8 @@ pub(super) struct Simulation<'a> {
     pub(super) tx: TxEnv,
     /// The `from` that the caller has not proven. The call then runs from the zero address.
     unproven: Option<Address>,
-    /// Within a privacy group, the state of the public contracts that it may call.
-    public: Option<Scratch<'a>>,
+    /// Within a privacy group, the state of the public contracts that it may call, and why it may not do so now.
+    public: Option<(Scratch<'a>, Option<&'static str>)>,
 }
 
 /// What an inspector sees.
@@ -188,12 +191,16 @@ impl<'a> Simulation<'a> {
         if !viewer.sees_all && store.before.is_some() {
             check_recent(reader, id)?;
         }
-        // A confidential instance shows no old state, also not to a group.
-        let public = reader.public.filter(|(_, viewer)| viewer.sees_all || store.before.is_none());
-        let public = public.map(|(public, viewer)| Scratch::new(Store { before: store.before, ..public }, viewer));
+        // A group must not get around the limits for calls on a confidential instance.
+        let is_limited = reader.public.is_some_and(|(_, viewer)| !viewer.sees_all);
+        let is_beyond =
+            is_limited && (!overrides.is_empty() || store.before.is_some() && check_recent(reader, id).is_err());
+        let public = reader.public.map(|(public, viewer)| {
+            (Scratch::new(Store { before: store.before, ..public }, viewer), is_beyond.then_some(BEYOND_LIMITS))
+        });
         let mut scratch = Scratch::new(store, viewer);
         let mut header = header(reader, &mut scratch, id)?;
-        if !viewer.sees_all {
+        if !viewer.sees_all || is_limited && !is_beyond {
             // On a quiet chain, a recently replaced block may be old. Access that has expired since must not return.
             header.timestamp = header.timestamp.max(reader.now.seconds().saturating_sub(STATE_AGE_SECONDS_MAX));
         }
@@ -301,7 +308,7 @@ impl<'a> Simulation<'a> {
         let tx = TxEnv { gas_limit, ..self.tx.clone() };
         let run = if self.reader.instance.is_confidential() { evm::run_confidential } else { evm::run };
         let (cfg, block, precompiles) = (self.cfg.clone(), self.block.clone(), self.precompiles.clone());
-        let public = self.public.as_ref().map(|public| PublicState(public));
+        let public = self.public.as_ref().map(|(database, refusal)| PublicState { database, refusal: *refusal });
         let marks = Marks { public, ..Marks::new(meter, permutations_max) };
         let (outcome, marks) = run(self.scratch.database(), cfg, block, precompiles, tx, marks);
         self.reader.spend_gas(meter.take().max(TRANSFER_GAS));

@@ -104,3 +104,21 @@ fn a_root_counts_only_for_the_state_that_was_hashed() {
     network.ok(Method::Post, "main/blocks", header.to_string().as_bytes());
     assert_eq!(network.ok(Method::Get, "main", b"")["flaw"], "its first state does not have the root in its block");
 }
+
+#[test]
+fn gas_beyond_the_cap_is_paid_for() {
+    let (mut network, sender) = (network(2), Wallet::new(1));
+    network.ok(
+        Method::Post,
+        "main/alloc",
+        json!({sender.address.to_string(): {"balance": 1_000_000_000}}).to_string().as_bytes(),
+    );
+    network.import_part(0, 0, &[]);
+    network.close_imported();
+    let invalid = TxLegacy { gas_limit: 300_000_000, gas_price: 2, ..legacy(0, TxKind::Create, 0, [0xfe].into()) };
+    network.import_part(1, 0, &[sender.signed(invalid)]);
+    network.close_imported();
+    let balances =
+        [sender.address, BENEFICIARY].map(|account| network.result("eth_getBalance", json!([account, "latest"])));
+    assert_eq!(balances, [400_000_000, 600_000_003].map(|wei: u64| json!(format!("{wei:#x}"))));
+}

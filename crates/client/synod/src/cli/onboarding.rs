@@ -81,6 +81,9 @@ pub struct NetworkAcceptArgs {
     pub home: HomeArgs,
     /// The file from synod network found or synod network invite.
     pub invitation: PathBuf,
+    /// Join a network that runs already. The node then does not verify the constitution in the invitation.
+    #[arg(long)]
+    pub join: bool,
     /// Accept without the question.
     #[arg(long)]
     pub yes: bool,

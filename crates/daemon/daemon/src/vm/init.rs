@@ -26,7 +26,7 @@ use super::power::{Ending, Power};
 use super::settings::{Interface, Settings};
 use super::settings_files::ENDORSEMENTS;
 use super::steps::{self, wait_at_most, wait_for};
-use super::{PLATFORM_KEY_ITEM, clock, data_disk, dhcp, drivers, guest_device, serial_proposal};
+use super::{INIT, PLATFORM_KEY_ITEM, clock, data_disk, dhcp, drivers, guest_device, serial_proposal};
 use crate::failure::{Failure, Hint};
 use crate::file::{Access, write};
 use crate::node_dir::{IN_VM, NodeDir, PROPOSAL};
@@ -177,9 +177,6 @@ fn prepare_platform(dir: &NodeDir, machine: &Machine) -> Result<(), Failure> {
 fn root() -> &'static Path {
     Path::new("/")
 }
-
-/// The path of this program in the image.
-pub const INIT: &str = "/init";
 
 /// The kernel's own limit for one process.
 const OPEN_FILES_MAX: u64 = 1 << 20;

@@ -6,16 +6,25 @@
 //! On an operator's own machine, the settings are on the data disk. In a cloud, the VM gets its address by DHCP and its settings from
 //! the metadata service, and adopts a blank disk. It logs each of these [`steps`].
 
+#[cfg(target_os = "linux")]
 mod clock;
 mod cloud;
 mod data_disk;
+#[cfg(target_os = "linux")]
 mod dhcp;
 mod disks;
+#[cfg(target_os = "linux")]
 mod drivers;
+#[cfg(target_os = "linux")]
 mod follow;
+#[cfg(target_os = "linux")]
 mod guest_device;
+#[cfg(target_os = "linux")]
 mod init;
+#[cfg(target_os = "linux")]
 mod interface;
+mod modules;
+#[cfg(target_os = "linux")]
 mod power;
 mod serial_proposal;
 mod settings;
@@ -28,8 +37,9 @@ mod testing;
 mod user_data;
 
 pub use self::cloud::settings_option;
-pub use self::drivers::{MODULE_FOLDER, modules};
-pub use self::init::{INIT, init, is_init};
+#[cfg(target_os = "linux")]
+pub use self::init::{init, is_init};
+pub use self::modules::{MODULE_FOLDER, modules};
 pub use self::serial_proposal::proposal_in_log;
 pub use self::settings::{Interface, Settings};
 pub(crate) use self::settings_disk::store;
@@ -38,3 +48,6 @@ pub use self::shutdown::run_if_shutdown;
 
 /// The name under which QEMU passes the key of the software platform.
 pub const PLATFORM_KEY_ITEM: &str = "opt/org.synod/platform.key";
+
+/// The path of this program in the image.
+pub const INIT: &str = "/init";

@@ -14,13 +14,11 @@
 //! so that all nodes have the same measurement.
 
 use std::fs::{File, OpenOptions};
-use std::num::NonZeroU64;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use rustix::fs::{Advice, fadvise};
 use synod_host::{LEDGER_START, NodeConfig};
 
 use super::settings::Settings;
@@ -151,7 +149,8 @@ fn write_part(disk: &Path, part: u64, settings: Option<&Settings>) -> Result<(),
 fn read_part(disk: &Path, part: u64) -> Result<(u64, Option<Settings>), Failure> {
     let file = File::open(disk).map_err(unreadable(disk))?;
     // The operator changes the disk of a running VM, whose kernel would return what it read before.
-    fadvise(&file, 0, NonZeroU64::new(LEDGER_START), Advice::DontNeed)
+    #[cfg(target_os = "linux")]
+    rustix::fs::fadvise(&file, 0, std::num::NonZeroU64::new(LEDGER_START), rustix::fs::Advice::DontNeed)
         .map_err(|error| unreadable(disk)(error.into()))?;
     let read = |copy| {
         let mut text = vec![0; COPY_SIZE];

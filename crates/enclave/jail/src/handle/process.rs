@@ -74,7 +74,7 @@ impl Launcher {
                 let (own, theirs) = UnixStream::pair()?;
                 descriptors.send(own)?;
                 // The measured file, even if an upgrade has replaced its name. `exec` leaves nothing of this process's memory.
-                let child = Command::new("/proc/self/exe")
+                let child = Command::new(synod_tee::Build::own_file()?)
                     .arg0("synod-worker")
                     .arg(WORKER_ARGUMENT)
                     .env_clear()

@@ -14,7 +14,6 @@ use std::sync::Arc;
 use std::sync::mpsc::channel;
 use std::{io, thread};
 
-use rustix::process::{Signal, set_parent_process_death_signal};
 use synod_node::adapters_named;
 use synod_worker::{AdapterKit, Reexecutor};
 
@@ -41,8 +40,12 @@ fn prepare() -> io::Result<Descriptors> {
     // If memory runs out, the kernel should kill this process and not the one with the keys. The state usually makes it the larger one anyway.
     let _ = std::fs::write("/proc/self/oom_score_adj", "500");
     synod_tee::protect_memory()?;
-    set_parent_process_death_signal(Some(Signal::KILL))?;
-    rustix::thread::set_name(c"synod-worker")?;
+    // Elsewhere, the worker ends when its pipes close.
+    #[cfg(target_os = "linux")]
+    {
+        rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL))?;
+        rustix::thread::set_name(c"synod-worker")?;
+    }
     Descriptors::receive(io::stdin())
         .map_err(|_| io::Error::other("it has no pipes: only `synod node run` starts a worker"))
 }

@@ -6,7 +6,6 @@ use std::{fs, io};
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use sev::firmware::guest::Firmware;
 use synod_attest::{CloudReport, ReportData, Tee};
 use synod_types::Encode;
 
@@ -20,10 +19,17 @@ impl Source {
     /// # Errors
     /// If the processor's device or the context is unreadable.
     pub fn of_container(context: &Path, file: PathBuf) -> io::Result<Self> {
-        // Containers have the device, but no configfs.
-        let mut device =
-            Firmware::open().map_err(|error| io::Error::other(format!("cannot open /dev/sev-guest: {error}")))?;
-        open(context, file, move |data| device.get_report(Some(1), Some(*data), Some(0)).map_err(io::Error::other))
+        cfg_select! {
+            target_os = "linux" => {
+                // Containers have the device, but no configfs.
+                let mut device = sev::firmware::guest::Firmware::open()
+                    .map_err(|error| io::Error::other(format!("cannot open /dev/sev-guest: {error}")))?;
+                open(context, file, move |data| {
+                    device.get_report(Some(1), Some(*data), Some(0)).map_err(io::Error::other)
+                })
+            }
+            _ => open(context, file, |_| Err(io::Error::other("SEV-SNP needs Linux"))),
+        }
     }
 }
 

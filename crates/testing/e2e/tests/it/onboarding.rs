@@ -98,7 +98,8 @@ fn three_organisations_found_a_network_and_a_fourth_joins() {
 
     let invited = all.at("south", "synod network invite ../west/west.application.toml").succeeded().stdout;
     let invitation = format!("../south/{}", invited.trim());
-    nodes.push(all.accept("west", &invitation));
+    all.refuses("west", &format!("synod network accept --yes {invitation}"), "add --join");
+    nodes.push(all.accept("west", &format!("{invitation} --join")));
     for member in ["north", "south"] {
         all.at(member, &format!("synod ballot submit 1 accept && synod network accept {invitation}")).succeeded();
     }
@@ -157,6 +158,9 @@ fn mistakes_are_named_and_change_nothing() {
     all.refuses("north", "synod network found --name docks", "already belongs to the network");
     all.refuses("east", &format!("synod network accept --yes {INVITATION}"), "does not list the node");
     all.refuses("south", "synod network accept --yes south.application.toml", "is not an invitation");
+    all.refuses("south", &format!("synod network accept --yes --join {INVITATION}"), "is for a founder");
+    let moved = format!("sed s/127.0.0.1/127.0.0.9/ {INVITATION} > moved.toml; synod network accept --yes moved.toml");
+    all.refuses("south", &moved, "as you have applied");
     for answer in ["true", "echo n"] {
         all.refuses("south", &format!("{answer} | synod network accept {INVITATION}"), "was not accepted");
     }

@@ -86,12 +86,32 @@ fn a_private_contract_poses_as_no_public_one() {
 
 #[test]
 fn a_group_reads_no_old_state_of_a_confidential_instance() {
-    for (policy, expected) in [("transparent", word(5)), ("confidential", Bytes::new())] {
+    for policy in ["transparent", "confidential"] {
         let mut network = network(policy, 2);
         let cell = network.send_public(0, TxKind::Create, CELL.parse().unwrap());
         network.send_public(1, cell, word(5));
         network.send_public(2, cell, word(6));
-        let id = network.create_group(1, &[1]);
-        assert_eq!(network.result("priv_call", json!([id, {"to": cell}, "0x2"])), json!(expected));
+        let params = json!([network.create_group(1, &[1]), {"to": cell}, "0x2"]);
+        assert_eq!(network.result("priv_call", params.clone()), json!(word(5)));
+        network.time = network.time.after(std::time::Duration::from_secs(60));
+        assert_eq!(
+            network.rpc("priv_call", params).to_string().contains("only in a recent state"),
+            policy == "confidential"
+        );
     }
+}
+
+#[test]
+fn a_long_input_buys_no_gas() {
+    let mut network = network("transparent", 2);
+    let returns_gas = network.send_public(0, TxKind::Create, deploying("5a5f5260205ff3"));
+    let id = network.create_group(1, &[1]);
+    let mut ask = |gas: u16| {
+        // Calls with 1,000 zero bytes and this gas, and returns the first word and the success.
+        let code = format!("0x60205f6103e85f73{returns_gas:x}61{gas:04x}fa60205260405ff3");
+        let output: Bytes = serde_json::from_value(network.result("priv_call", json!([id, {"data": code}]))).unwrap();
+        (U256::from_be_slice(&output[..32]).to::<u64>(), output[63])
+    };
+    assert_eq!(ask(44_999), (0, 0));
+    assert!(matches!(ask(60_000), (1..=15_000, 1)));
 }

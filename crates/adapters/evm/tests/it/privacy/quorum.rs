@@ -157,3 +157,17 @@ fn gateways_recover_the_same_sender_as_nodes() {
         assert_eq!(synod_evm::sender(method, Some(&params.to_string())), expected, "{method}");
     }
 }
+
+#[test]
+fn overrides_do_not_reach_confidential_contracts() {
+    let mut settings = settings("confidential");
+    settings["revision"] = 2.into();
+    let mut network = Network::new(&settings);
+    let returns_time = "0x60078060095f395ff3425f5260205ff3".parse::<Bytes>().unwrap();
+    network.result("eth_sendRawTransaction", json!([Wallet::new(9).send(0, TxKind::Create, 0, returns_time)]));
+    let relay = format!("60228060095f395ff360205f5f5f73{:x}5afa60205ff30000", account(9).create(0));
+    let relay = network.send_quorum(1, &[2], TxKind::Create, &hex::decode(relay).unwrap())["contractAddress"].take();
+    assert_eq!(network.result("eth_call", json!([{"to": relay}])), json!(word(network.time.seconds())));
+    let (_, message) = network.error("eth_call", json!([{"to": relay}, "latest", {}, {"time": "0xffffffff"}]));
+    assert!(message.contains("without overrides"), "{message}");
+}

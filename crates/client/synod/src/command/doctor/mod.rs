@@ -7,7 +7,7 @@ use std::process::ExitCode;
 
 use serde::Serialize;
 use serde_json::json;
-use synod_client::{NETWORK_FILE, NodeEntry};
+use synod_client::NETWORK_FILE;
 use synod_daemon::node_dir::{NO_NETWORK, NODE_CONFIG, NodeDir};
 
 use crate::cli::DoctorArgs;
@@ -62,7 +62,7 @@ pub async fn doctor(args: DoctorArgs, json: bool) -> Result<ExitCode, Failure> {
     let inner = args.dir.join(NODE);
     let dir = NodeDir::new(if inner.join(NODE_CONFIG).exists() { inner } else { args.dir.clone() });
     let config = dir.config().hint("set --dir to the directory of a node, or correct its node.toml")?;
-    let is_running = NodeEntry::pid_in(&dir).is_some();
+    let is_running = super::node::is_running(&dir);
     let beside = std::path::absolute(&*dir).hint("set --dir")?.with_file_name(NETWORK_FILE);
     let network_file = args.network.or(beside.exists().then_some(beside));
 

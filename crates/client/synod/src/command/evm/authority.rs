@@ -166,6 +166,8 @@ impl Rules {
         })?;
         let reward =
             self.in_force(header).filter_map(|change| change.block_reward).last().map_or(U256::ZERO, |it| it.0);
+        // A chain that has moved to QBFT paid no reward before.
+        let reward = if istanbul_seal(header).is_some() { U256::ZERO } else { reward };
         let code_size_max = self.code_size_max(header);
         Ok(
             json!({"beneficiary": beneficiary, "reward": reward, "codeSizeMax": code_size_max, "isQuorum": self.is_quorum}),

@@ -103,7 +103,8 @@ impl Survey {
             }
             if let Some(other) = body.transactions.iter().filter_map(Transaction::chain_id).find(is_foreign) {
                 let message = format!("block {} has a transaction for chain {other}, not {chain_id}", header.number);
-                return Err(Failure::new(message, "check chainId in the genesis file"));
+                let quorum = if other == 1 { r#"; for GoQuorum, add "isQuorum": true to its config"# } else { "" };
+                return Err(Failure::new(message, format!("check chainId in the genesis file{quorum}")));
             }
             survey.transactions += body.transactions.len();
             survey.merge = survey.merge.or(merge(&header));

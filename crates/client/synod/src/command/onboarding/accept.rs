@@ -5,7 +5,7 @@ use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 
 use serde_json::json;
-use synod_client::{IdentityFiles, NETWORK_FILE, NetworkFile, NodeEntry, NodeLine, Service};
+use synod_client::{IdentityFiles, NETWORK_FILE, NetworkFile, NodeLine, Service};
 use synod_crypto::sha256;
 use synod_daemon::agreed::Agreed;
 use synod_daemon::file::{Access, write};
@@ -58,7 +58,7 @@ pub fn accept(args: &NetworkAcceptArgs, json: bool) -> Result<(), Failure> {
     if json {
         output::json(&json!({"network": invitation.network, "network_file": clients, "node": &*home.node}))?;
     }
-    if NodeEntry::pid_in(&home.node).is_some() {
+    if crate::command::node::is_running(&home.node) {
         return Ok(());
     }
     if args.no_run {
@@ -76,7 +76,15 @@ fn join(home: &Home, invitation: &Invitation, args: &NetworkAcceptArgs) -> Resul
         .map_err(|problems| Refused::Problems(problems).into_failure(Path::new("constitution")))?;
     let constitution = document.constitution();
     Service::from_pem(&invitation.service_certificate).hint(ASK_AGAIN)?;
-    check(home, invitation, constitution)?;
+    // Only a founder's node verifies the constitution, so the sender must not decide which kind this one is.
+    match (args.join, invitation.proposal) {
+        (false, Some(_)) => {
+            let hint = "to join, add --join; if you are a founder, do not take part";
+            return Err(Failure::new("this invitation is for a network that runs already", hint));
+        }
+        (true, None) => return Err(Failure::new("this invitation is for a founder", "omit --join")),
+        _ => check(home, invitation, constitution)?,
+    }
     if home.dir.join(NETWORK_FILE).exists() {
         return Err(crate::failure::already_exists(
             &home.dir.join(NETWORK_FILE),
@@ -113,9 +121,12 @@ fn check(home: &Home, invitation: &Invitation, constitution: &Constitution) -> R
         return Ok(());
     }
     let listed = constitution.nodes.get(&NodeId(invited.slot));
-    if !listed.is_some_and(|node| {
-        sha256(&[&node.public_key]) == own.key() && node.owner == own.actor() && node.role == own.node.role
-    }) {
+    let is_same = listed.is_some_and(|node| {
+        (sha256(&[&node.public_key]), node.owner, node.role) == (own.key(), own.actor(), own.node.role)
+            && node.address == own.node.address
+    });
+    // The operator's key signs the renewals of the node's key.
+    if !is_same || constitution.operator_keys.get(&NodeId(invited.slot)) != own.node.operator_key().as_ref() {
         return Err(Failure::new("the constitution does not list your node as you have applied with it", ASK_AGAIN));
     }
     Ok(())
@@ -129,11 +140,13 @@ fn describe(home: &Home, invitation: &Invitation, constitution: &Constitution) -
     for (role, actor) in &constitution.actors {
         let id = actor.certificate.actor_id().unwrap_or_default();
         let you = if id == home.application.actor() { "  (you)" } else { "" };
-        text += &format!("{:<11}  {id}  {:?}{you}\n", role.name(), actor.name.as_str());
+        let pins = if actor.pins.is_empty() { "" } else { "  only with pinned certificates" };
+        text += &format!("{:<11}  {id}  {:?}{pins}{you}\n", role.name(), actor.name.as_str());
     }
     for (slot, node) in &constitution.nodes {
         let owner = constitution.name_of(&node.owner).unwrap_or_default();
-        text += &format!("{:<11}  {}  of {owner:?}\n", format!("node {slot}"), node.address);
+        let votes = if node.role.is_voter() { "" } else { "  without a vote" };
+        text += &format!("{:<11}  {}  of {owner:?}{votes}\n", format!("node {slot}"), node.address);
     }
     text += &format!("\nnetwork      {}\n", invitation.network);
     let is_member = |(role, actor): &(Role, synod_governance::AddActor)| {

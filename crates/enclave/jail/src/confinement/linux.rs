@@ -1,7 +1,4 @@
-//! The jail: what the kernel still lets the worker do.
-//!
-//! A seccomp filter allows only the system calls for memory, threads, clocks and the given pipes. That alone is a complete jail. A Landlock
-//! domain without any rule is the second line: it denies files, TCP, signals and ptrace, as far as the kernel knows these rights.
+//! The filter of system calls, and the Landlock domain.
 
 use std::collections::BTreeMap;
 use std::os::fd::RawFd;
@@ -11,28 +8,16 @@ use seccompiler::{
     BackendError, BpfProgram, SeccompAction, SeccompCmpArgLen, SeccompCmpOp, SeccompCondition, SeccompFilter,
     SeccompRule,
 };
-use synod_types::encode_fields;
 
-/// The mechanisms that confine a worker.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Confinement {
-    /// A filter of system calls. Without it, the worker is not jailed.
-    pub seccomp: bool,
-    /// A Landlock domain.
-    pub landlock: bool,
-}
+use super::Confinement;
 
-encode_fields! { Confinement { seccomp, landlock } }
-
-impl Confinement {
-    /// Applies these mechanisms to this process for good. Returns those that the kernel has accepted.
-    pub(crate) fn enter(self, pipes: &[RawFd]) -> Self {
-        // First, because the filter forbids Landlock's own calls.
-        let landlock = self.landlock && enter_landlock().is_ok_and(|status| status != RulesetStatus::NotEnforced);
-        let seccomp =
-            self.seccomp && filter(pipes).is_ok_and(|filter| seccompiler::apply_filter_all_threads(&filter).is_ok());
-        Self { seccomp, landlock }
-    }
+/// Applies `wanted` to this process for good. Returns the mechanisms that the kernel has accepted.
+pub(super) fn enter(wanted: Confinement, pipes: &[RawFd]) -> Confinement {
+    // First, because the filter forbids Landlock's own calls.
+    let landlock = wanted.landlock && enter_landlock().is_ok_and(|status| status != RulesetStatus::NotEnforced);
+    let seccomp =
+        wanted.seccomp && filter(pipes).is_ok_and(|filter| seccompiler::apply_filter_all_threads(&filter).is_ok());
+    Confinement { seccomp, landlock }
 }
 
 fn enter_landlock() -> Result<RulesetStatus, RulesetError> {

@@ -1,0 +1,37 @@
+//! The jail: what the kernel still lets the worker do.
+//!
+//! A seccomp filter allows only the system calls for memory, threads, clocks and the given pipes. That alone is a complete jail. A Landlock
+//! domain without any rule is the second line: it denies files, TCP, signals and ptrace, as far as the kernel knows these rights.
+//!
+//! Both need Linux. Elsewhere, the worker is not jailed, and the node's log says so.
+
+#[cfg(target_os = "linux")]
+mod linux;
+
+use std::os::fd::RawFd;
+
+use synod_types::encode_fields;
+
+/// The mechanisms that confine a worker.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Confinement {
+    /// A filter of system calls. Without it, the worker is not jailed.
+    pub seccomp: bool,
+    /// A Landlock domain.
+    pub landlock: bool,
+}
+
+encode_fields! { Confinement { seccomp, landlock } }
+
+impl Confinement {
+    /// Applies these mechanisms to this process for good. Returns those that the kernel has accepted.
+    pub(crate) fn enter(self, pipes: &[RawFd]) -> Self {
+        cfg_select! {
+            target_os = "linux" => linux::enter(self, pipes),
+            _ => {
+                let _ = (self, pipes);
+                Self::default()
+            }
+        }
+    }
+}
