@@ -88,7 +88,7 @@ test("members of a group follow its events, and others see none", { timeout: 60_
   context.after(() => socket.disconnect());
   const privateFrom = enclave.node1.publicKey;
   const privacyGroupId = await member.priv.createPrivacyGroup({ addresses: [privateFrom, enclave.node2.publicKey] });
-  const [own, foreign] = await Promise.all([member, other].map(({ priv }) => priv.newFilter(privacyGroupId, {})));
+  const [own, foreign] = await Promise.all([member, other].map(({ priv }) => priv.newFilter(privacyGroupId, { fromBlock: "earliest" })));
   const subscription = await new Web3Quorum(new Web3(socket)).priv.subscribeWithPooling(privacyGroupId, {}, assert.ifError);
   const heard = new Promise((resolve) => subscription.on("data", resolve));
 
