@@ -20,7 +20,7 @@ from typing import Any
 from sandbox import Sandbox, processes_of
 
 TOOLS = pathlib.Path(
-    os.environ.get("SYNOD_NPM", pathlib.Path(__file__).resolve().parents[1] / "crates/testing/tools/npm")
+    os.environ.get("SYNOD_NPM", pathlib.Path(__file__).resolve().parents[1] / "target/tools/npm")
 )
 
 
@@ -67,7 +67,9 @@ def measure(synod: str, accounts: int, blocks: int) -> dict[str, float]:
         for member in members:
             run("ballot", "submit", str(proposal), "accept", "--identity", member)
         cast = TOOLS / "node_modules/@foundry-rs/cast-linux-amd64/bin/cast"
-        subprocess.check_output([cast, "send", "--private-key", facts["key"], "--rpc-url", url, facts["beneficiary"]])
+        subprocess.check_output(
+            [cast, "send", "--legacy", "--private-key", facts["key"], "--rpc-url", url, facts["beneficiary"]]
+        )
         if rpc(url, "eth_getBlockByNumber", hex(blocks + 1), False)["parentHash"] != facts["head"]:
             raise SystemExit("the new block does not follow the imported ones")
         nodes = json.loads(run("node", "status", "--json"))["nodes"]

@@ -42,9 +42,14 @@ fn all_blocks(path: &Path) -> Result<impl Iterator<Item = Result<Block, Failure>
     Ok(std::iter::from_fn(move || next_block(&mut file).map_err(invalid).transpose()))
 }
 
+const GZIP_FIRST_BYTE: u8 = 0x1f;
+
 fn next_block(file: &mut BufReader<File>) -> io::Result<Option<Block>> {
     // A block is a long list: 0xf7 plus the size of its length, then the length.
     let Some(first) = file.fill_buf()?.first().copied() else { return Ok(None) };
+    if first == GZIP_FIRST_BYTE {
+        return Err(io::Error::other("it is compressed; unpack it with gunzip"));
+    }
     let length_bytes = first.checked_sub(0xf7).filter(|size| (1..=4).contains(size));
     let mut bytes = vec![0; 1 + usize::from(length_bytes.ok_or_else(|| io::Error::other("it is not an RLP list"))?)];
     file.read_exact(&mut bytes)?;

@@ -57,10 +57,14 @@ pub async fn evm(EvmCommand::Import(args): EvmCommand, json: bool) -> Result<(),
     let mut upload = Upload::new(client, &instance);
     let flaw = if has_steps { import.in_steps(&mut upload).await? } else { import.block_by_block(&upload).await? };
     if let Some(flaw) = flaw {
-        let message = format!("{instance} has all blocks, but cannot become live: {flaw}");
+        let message = format!("{instance} has the blocks of the file, but cannot become live: {flaw}");
         return Err(Failure::new(
             message,
-            if has_steps { "you can still read the instance at the gateway" } else { REVISE },
+            if has_steps {
+                "check forks and rewards in the genesis file; you can still read the instance at the gateway"
+            } else {
+                REVISE
+            },
         ));
     }
     if json {

@@ -144,7 +144,14 @@ impl Upload {
     pub async fn flush(&mut self) -> Result<(), Failure> {
         if !self.parts.is_empty() {
             let body = bytes::Bytes::from(format!("[{}]", self.parts.join(",")));
-            while self.post("steps", body.clone()).await?["done"] == false {}
+            loop {
+                match self.unless::<Value>(self.request("steps", body.clone()), &["RootUnfinished"]).await? {
+                    Some(response) if response["done"] == true => break,
+                    Some(_) => {}
+                    // An earlier run with fewer blocks was interrupted there.
+                    None => self.hash_state("previous").await?,
+                }
+            }
         }
         (self.parts, self.steps, self.bytes, self.gas) = Default::default();
         Ok(())

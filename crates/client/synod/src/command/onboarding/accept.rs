@@ -59,6 +59,7 @@ pub fn accept(args: &NetworkAcceptArgs, json: bool) -> Result<(), Failure> {
         output::json(&json!({"network": invitation.network, "network_file": clients, "node": &*home.node}))?;
     }
     if crate::command::node::is_running(&home.node) {
+        eprintln!("the node runs already");
         return Ok(());
     }
     if args.no_run {

@@ -32,10 +32,11 @@ pub fn found(args: &NetworkFoundArgs, kits: &[AdapterKit], json: bool) -> Result
         let what = format!("this organisation's node already belongs to the network {}", config.network);
         return Err(Failure::new(
             what,
-            "admit another organisation with synod network invite; for a new network, all apply again",
+            "admit another organisation with synod network invite; for a new network, apply again in a new directory",
         ));
     }
     let founders = founders(application, &args.applications)?;
+    eprintln!("founders: {:?}", Vec::from_iter(founders.iter().map(Application::name)));
     let (rules, path) = match &args.constitution {
         Some(path) => (synod_files::text(path, synod_files::LARGE_FILE_BYTES_MAX)?, path.as_path()),
         None => (usual_rules(args.name.as_deref().unwrap_or_default(), args.chain_id, kits), Path::new("constitution")),
