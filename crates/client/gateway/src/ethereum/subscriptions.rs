@@ -164,15 +164,17 @@ impl Subscription {
 
     /// The notification with this `result`, in the form of geth, or of Besu for a privacy group.
     pub(crate) fn notification(&self, id: &str, result: &RawValue) -> String {
-        let (method, group) = match &self.kind {
+        let (method, params) = match &self.kind {
             Kind::Logs(Criteria { group: Some(group), .. }) => {
-                ("priv_subscription", format!(r#""privacyGroupId":{},"#, serde_json::json!(group)))
+                let group = serde_json::json!(group);
+                (
+                    "priv_subscription",
+                    format!(r#"{{"subscription":"{id}","privacyGroupId":{group},"result":{result}}}"#),
+                )
             }
-            _ => ("eth_subscription", String::new()),
+            _ => ("eth_subscription", format!(r#"{{"subscription":"{id}","result":{result}}}"#)),
         };
-        format!(
-            r#"{{"jsonrpc":"2.0","method":"{method}","params":{{"subscription":"{id}",{group}"result":{result}}}}}"#
-        )
+        format!(r#"{{"jsonrpc":"2.0","method":"{method}","params":{params}}}"#)
     }
 
     /// Waits for new blocks.
