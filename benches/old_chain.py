@@ -19,9 +19,7 @@ from typing import Any
 
 from sandbox import Sandbox, processes_of
 
-TOOLS = pathlib.Path(
-    os.environ.get("SYNOD_NPM", pathlib.Path(__file__).resolve().parents[1] / "target/tools/npm")
-)
+TOOLS = pathlib.Path(os.environ.get("SYNOD_NPM", pathlib.Path(__file__).resolve().parents[1] / "target/tools/npm"))
 
 
 def rpc(url: str, method: str, *params: Any) -> Any:
