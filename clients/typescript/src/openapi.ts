@@ -499,6 +499,8 @@ export interface components {
         Group: {
             actors: components["schemas"]["Digest"][];
         };
+        /** @description A token of synod_login. */
+        Login: string;
         /** @description A message. It is in base64 only if it is not UTF-8. */
         Message: {
             /** @description The last transaction at the time of the read, which may be later than the write. */
@@ -871,7 +873,7 @@ export interface operations {
         parameters: {
             query?: {
                 /** @description The token of `synod_login`, on a confidential instance. Without logins at the gateway, it may be the bearer token instead. */
-                login?: string;
+                login?: components["schemas"]["Login"];
             };
             header?: never;
             path: {

@@ -1,15 +1,16 @@
 //! What Synod's instructions count and note during one run of the EVM. revm keeps it in the field `chain` of its context.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 use alloy_primitives::{Address, B256};
-use revm::Journal;
 use revm::context::{BlockEnv, CfgEnv, Context, TxEnv};
 use revm::interpreter::InstructionContext;
 use revm::interpreter::interpreter::EthInterpreter;
+use revm::{DatabaseRef, Journal};
 
+use crate::error::StateError;
 use crate::meter::Meter;
-use crate::privacy::public::PublicState;
 
 /// The marks of one run. They include calls that have reverted.
 #[derive(Debug)]
@@ -47,6 +48,20 @@ impl<'m> Marks<'m> {
             searched: BTreeMap::new(),
             public: None,
         }
+    }
+}
+
+/// The accounts and the storage of the instance, as a [privacy group](crate::privacy::public) calls them.
+#[derive(Clone, Copy)]
+pub(crate) struct PublicState<'a> {
+    pub(crate) database: &'a dyn DatabaseRef<Error = StateError>,
+    /// If set, a call ends the whole run with this error.
+    pub(crate) refusal: Option<&'static str>,
+}
+
+impl fmt::Debug for PublicState<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("PublicState")
     }
 }
 

@@ -26,7 +26,6 @@ use synod_types::ActorId;
 pub(crate) use self::marker::MARKER_ADDRESS;
 
 use self::group::{GroupId, Groups};
-use self::public::PublicState;
 use self::transaction::{PrivateTransaction, Recipients};
 use crate::block::Position;
 use crate::call::SignedTransaction;
@@ -34,7 +33,7 @@ use crate::chain::{AcceptedTransaction, Chain, LOG_INDEXES_PER_TRANSACTION, Open
 use crate::code_cache::CodeCache;
 use crate::error::StateError;
 use crate::evm::{self, PERMUTATIONS_MAX};
-use crate::marks::Marks;
+use crate::marks::{Marks, PublicState};
 use crate::meter::{self, Meter};
 use crate::precompiles::Precompiles;
 use crate::receipt::Receipt;

@@ -4,39 +4,23 @@
 //! rights of a reader without a login. The two states cannot be merged into one view: a private contract may have the address of a
 //! public one. It could then pose as that contract, or answer in its place when another one asks who has access.
 
-use std::fmt;
-
 use alloy_primitives::{Address, Bytes, TxKind, U256};
+use revm::Database;
 use revm::context::result::{ExecutionResult, ResultAndState};
 use revm::context::{BlockEnv, CfgEnv, ContextTr, TxEnv};
 use revm::database::WrapDatabaseRef;
 use revm::interpreter::instructions::host;
 use revm::interpreter::{CallInputs, CallScheme, Gas, InstructionResult, InterpreterResult};
-use revm::{Database, DatabaseRef};
 
 use crate::error::StateError;
 use crate::evm;
-use crate::marks::{Marks, Step};
+use crate::marks::{Marks, PublicState, Step};
 use crate::meter::{CALL_GAS, Meter};
 use crate::precompiles::Precompiles;
 use crate::signed::intrinsic_gas;
 
-/// The accounts and the storage of the instance.
-#[derive(Clone, Copy)]
-pub(crate) struct PublicState<'a> {
-    pub(crate) database: &'a dyn DatabaseRef<Error = StateError>,
-    /// If set, a call ends the whole run with this error.
-    pub(crate) refusal: Option<&'static str>,
-}
-
 /// The price of a byte of input. The public run gets the floor of EIP-7623 as gas, and this pays for it.
 const INPUT_BYTE_GAS: u64 = 40;
-
-impl fmt::Debug for PublicState<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("PublicState")
-    }
-}
 
 impl PublicState<'_> {
     /// The size of the public contract at `address`; 0 if there is none.

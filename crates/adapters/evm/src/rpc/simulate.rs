@@ -27,9 +27,8 @@ use crate::error::StateError;
 use crate::evm::{self, KECCAK_BLOCK_WORK, PERMUTATIONS_MAX, Purpose, RunError};
 use crate::instance::Instance;
 use crate::live::next_header;
-use crate::marks::{MarkedContext, Marks};
+use crate::marks::{MarkedContext, Marks, PublicState};
 use crate::precompiles::Precompiles;
-use crate::privacy::public::PublicState;
 use crate::refusal::{Facts, describe};
 use crate::store::Store;
 
