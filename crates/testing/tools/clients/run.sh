@@ -47,8 +47,9 @@ prepare() {
     openssl genpkey -algorithm ED25519 -out EdDSA.key
     for name in ES256 ES384 EdDSA; do issue $name; done
     synod bench transfer --transactions 1 >/dev/null 2>&1
-    ETHEREUM_HASH=$(curl -sS -d '{"jsonrpc": "2.0", "id": 1, "method": "eth_getBlockByNumber", "params": ["latest", false]}' \
-        "$SYNOD_RPC_URL" | jq -r '.result.transactions[0]')
+    # Empty blocks follow, so the latest one may have no transaction.
+    ETHEREUM_HASH=$(curl -sS -d '{"jsonrpc": "2.0", "id": 1, "method": "eth_getBlockByNumber", "params": ["0x1", false]}' \
+        "$SYNOD_RPC_URL" | jq -er '.result.transactions[0]')
     export ETHEREUM_HASH
 }
 
