@@ -577,7 +577,7 @@ export interface components {
              */
             withdrawal?: number | null;
         };
-        /** @description A node, with its status or the reason why there is none. */
+        /** @description A node, with its status or the error of the request for it. */
         Node: {
             /** Format: uint64 */
             id: number;

@@ -83,7 +83,7 @@ class NodeStatus:
 
 @dataclass(frozen=True)
 class Node:
-    """A node, with its status or the reason why there is none."""
+    """A node, with its status or the error of the request for it."""
 
     id: int
     status: NodeStatus | None

@@ -23,7 +23,7 @@ use crate::signed::intrinsic_gas;
 const INPUT_BYTE_GAS: u64 = 40;
 
 impl PublicState<'_> {
-    /// The size of the public contract at `address`; 0 if there is none.
+    /// The size of the public contract at `address`; 0 without a contract.
     pub(crate) fn code_size(self, address: Address) -> Result<usize, StateError> {
         let Some(info) = self.database.basic_ref(address)? else { return Ok(0) };
         let code = self.database.code_by_hash_ref(info.code_hash)?;

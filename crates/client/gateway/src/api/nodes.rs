@@ -26,7 +26,7 @@ struct NodeList {
     nodes: Vec<Node>,
 }
 
-/// A node, with its status or the reason why there is none.
+/// A node, with its status or the error of the request for it.
 #[derive(Serialize, JsonSchema)]
 struct Node {
     id: u64,
