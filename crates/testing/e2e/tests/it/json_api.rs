@@ -3,7 +3,7 @@
 use std::fs;
 
 use serde_json::{Value, json};
-use synod_e2e::Sandbox;
+use synod_e2e::{Sandbox, wait_until};
 
 use crate::gateway::Gateway;
 
@@ -188,8 +188,11 @@ fn without_the_option_a_gateway_adds_only_receipts_of_ethereum() {
     }
 
     sandbox.synod(&["bench", "transfer", "--transactions", "1"]).succeeded();
-    let call = json!({"jsonrpc": "2.0", "id": 1, "method": "eth_getBlockByNumber", "params": ["latest", false]});
-    let hash = api.ok("POST /", call)["result"]["transactions"][0].as_str().unwrap().to_owned();
+    // Empty blocks follow, and the gateway's node may lag.
+    let call = json!({"jsonrpc": "2.0", "id": 1, "method": "eth_getBlockByNumber", "params": ["0x1", false]});
+    let hash = wait_until("the first block", || {
+        api.ok("POST /", call.clone())["result"]["transactions"][0].as_str().map(str::to_owned)
+    });
     fs::write(sandbox.dir.join("keys.pem"), api.get("/v1/service")["pem"].as_str().unwrap()).unwrap();
     api.verify(
         &api.get(&format!("/v1/ethereum/main/receipts/{hash}")),
