@@ -228,6 +228,7 @@ const MAY_NAME: &[(&str, &[&str])] = &[
     ("synod-bench", &["synod-types", "synod-crypto", "synod-client"]),
     ("synod-e2e", &["synod-types", "synod-kv", "synod-worker", "synod", "synod-tools"]),
     ("synod-pki", &["synod-types", "synod-crypto", "synod-attest", "synod-tools"]),
+    ("synod-model", &[]),
     ("synod-scripts", &[]),
     ("synod-tools", &[]),
     ("synod-checks", &[]),
