@@ -1,0 +1,5 @@
+//! The checks.
+
+mod mode_off;
+mod protocol;
+mod variants;
