@@ -16,6 +16,7 @@ use crate::chain::{Chain, Runtime};
 use crate::code_cache::CodeCache;
 use crate::continuation;
 use crate::error::HttpError;
+use crate::genuine;
 use crate::import;
 use crate::instance::{Kind, is_name};
 use crate::maps::INSTANCES;
@@ -35,6 +36,14 @@ pub(crate) struct EvmFrontend {
 impl Frontend for EvmFrontend {
     fn plan(&self, actor: &ActorFacts, request: &Request<'_>) -> Plan {
         plan(actor, request).unwrap_or_else(|error| Plan::Answer(error.reply()))
+    }
+
+    fn verify(&self, input: &[u8]) -> bool {
+        genuine::is_genuine(input)
+    }
+
+    fn may_be_due(&self, input: &[u8]) -> bool {
+        Call::from_bytes(input).is_ok_and(|call| call.action == Action::CloseEmpty)
     }
 
     fn read(&self, state: &State, actor: &ActorFacts, query: &[u8]) -> Reply {

@@ -244,7 +244,7 @@ pub(crate) fn steps(body: &[u8]) -> Result<Vec<Action>, HttpError> {
     if steps.is_empty() { Err(too_many()) } else { Ok(steps.into_iter().map(Action::Step).collect()) }
 }
 
-fn transaction_step(at: Position, raw: &[u8], is_quorum: bool) -> Result<Step, SignedRefused> {
+pub(crate) fn transaction_step(at: Position, raw: &[u8], is_quorum: bool) -> Result<Step, SignedRefused> {
     match signed::decode(raw)? {
         // Its `v` is 37 or 38, but it is signed without a chain ID.
         Envelope::Legacy(private) if is_quorum && private.tx().chain_id == Some(MAINNET) => {

@@ -36,6 +36,7 @@ mod error;
 mod evm;
 mod fork;
 mod frontend;
+mod genuine;
 pub mod geth;
 mod hex;
 mod historic;

@@ -15,6 +15,7 @@ use tokio::sync::Semaphore;
 use crate::attestation::Requirement;
 use crate::hedge::HEDGES_MAX;
 use crate::nodes::{Node, Nodes};
+use crate::signing::{SignFor, Signer};
 use crate::{
     ClientError, Identity, Link, LinkError, Network, NodeEntry, NodeStatus, Purpose, RequestIds, encapsulated,
     tls_config,
@@ -76,6 +77,9 @@ struct Inner {
     hedges: Semaphore,
     mark: Mutex<Option<TxId>>,
     ids: Mutex<RequestIds>,
+    sign_for: SignFor,
+    /// Held while the nodes are asked for it.
+    learning: tokio::sync::Mutex<()>,
 }
 
 /// The identity and TLS settings of a client.
@@ -124,6 +128,8 @@ impl Client {
             hedges: Semaphore::new(HEDGES_MAX),
             mark: Mutex::default(),
             ids: Mutex::default(),
+            sign_for: SignFor::default(),
+            learning: tokio::sync::Mutex::default(),
         };
         Self { inner: Arc::new(inner), lane: None }
     }
@@ -242,7 +248,8 @@ impl Client {
         *self.inner.requirement.write().unwrap_or_else(PoisonError::into_inner) = requirement;
     }
 
-    /// Opens a link of its own to `node`, which must meet the [requirement](Self::require).
+    /// Opens a link of its own to `node`, which must meet the [requirement](Self::require). Where members require
+    /// signed writes, the link signs them once the client has asked for the [statuses](Self::statuses).
     ///
     /// # Errors
     /// If the node is unreachable, is not part of the service, or does not meet it.
@@ -256,12 +263,16 @@ impl Client {
 
     pub(crate) async fn connect_unchecked(&self, node: &NodeEntry, purpose: Purpose) -> Result<Link, LinkError> {
         let Credentials { identity, tls } = self.credentials();
-        if node.is_encapsulated {
-            return encapsulated::connect(&node.url, purpose, &self.inner.service, identity).await;
-        }
-        let addresses = self.known().0.find(node).map(|known| Arc::clone(&known.addresses)).unwrap_or_default();
-        let (address, stream) = addresses.dial(node).await?;
-        Link::handshake(purpose, address, stream, &tls).await
+        let signer = Box::new(Signer::new(identity.clone(), self.inner.sign_for.clone()));
+        let mut link = if node.is_encapsulated {
+            encapsulated::connect(&node.url, purpose, &self.inner.service, identity).await?
+        } else {
+            let addresses = self.known().0.find(node).map(|known| Arc::clone(&known.addresses)).unwrap_or_default();
+            let (address, stream) = addresses.dial(node).await?;
+            Link::handshake(purpose, address, stream, &tls).await?
+        };
+        link.signer = Some(signer);
+        Ok(link)
     }
 
     fn credentials(&self) -> Credentials {

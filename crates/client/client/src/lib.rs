@@ -44,6 +44,7 @@ mod receipt;
 mod request;
 mod response;
 mod service;
+mod signing;
 mod status;
 mod tls;
 
@@ -56,13 +57,13 @@ pub use link::{Link, LinkError, Purpose, Transport};
 pub use network::{IdentityFiles, NETWORK_FILE, Network, NetworkFile, NodeEntry, NodeLine, service_text};
 pub use payloads::{PAYLOAD_SALT_SIZE, PayloadRecord};
 pub use proofs::ReportedProof;
-pub use receipt::{ReceiptError, Service, Verification, verify_receipt};
+pub use receipt::{Certification, ReceiptError, Service, Verification, verify_receipt};
 pub use request::{Method, Request};
 pub use response::{ErrorBody, Response};
 pub use service::{KnownKey, NodeKeyReport, ServiceCertificates, ServiceInForce};
 pub use status::{
-    ActorUsage, CertificateExpiring, Growth, NodeLink, NodeProtocol, NodeStatus, NodeWorker, Outcome, SettingsRefused,
-    StateUsage, Trend,
+    ActorUsage, CertificateExpiring, CosignerDigests, Growth, NodeLink, NodeProtocol, NodeStatus, NodeWorker, Outcome,
+    SettingsRefused, StateUsage, Trend,
 };
 pub use synod_crypto::RequestIds;
 pub use tls::tls_config;

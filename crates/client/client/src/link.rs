@@ -19,6 +19,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
+use crate::signing::Signer;
 use crate::{Request, Response, https, response};
 
 /// The reason why a link failed. The outcome of its requests in flight is unknown.
@@ -123,6 +124,8 @@ pub struct Link {
     stream: Box<dyn Transport>,
     /// `None` over a stream of the caller.
     pub(crate) channel: Option<Channel>,
+    /// `None` unless a client has opened the link.
+    pub(crate) signer: Option<Box<Signer>>,
     output: BytesMut,
     flushed: bool,
     input: BytesMut,
@@ -233,12 +236,23 @@ impl Link {
     /// Creates a link over an established stream.
     pub fn new(stream: impl Transport + 'static) -> Self {
         let stream = Box::new(stream);
-        Self { stream, channel: None, output: BytesMut::new(), flushed: true, input: BytesMut::new(), in_flight: 0 }
+        Self {
+            stream,
+            channel: None,
+            signer: None,
+            output: BytesMut::new(),
+            flushed: true,
+            input: BytesMut::new(),
+            in_flight: 0,
+        }
     }
 
     /// Queues a request; [`Link::exchange`] sends it.
     pub fn push(&mut self, request: &Request) {
-        request.encode(&mut self.output);
+        match &mut self.signer {
+            Some(signer) => signer.encode(request, &mut self.output),
+            None => request.encode(&mut self.output),
+        }
         self.in_flight += 1;
     }
 

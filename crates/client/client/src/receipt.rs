@@ -2,8 +2,11 @@
 
 use rustls_pki_types::CertificateDer;
 use synod_crypto::{Certificate, CertificateRefused};
-use synod_ledger::{HistoryRefused, Receipt, ReceiptRefused, ServiceHistory, VerifiedReceipt};
-use synod_types::{Digest, TxId};
+use synod_ledger::{
+    CertificateRefused as NotCertified, CertifiedReceipt, HistoryRefused, Receipt, ReceiptRefused, ServiceHistory,
+    VerifiedReceipt,
+};
+use synod_types::{Digest, NodeId, TxId};
 
 /// The reason why a receipt is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -17,6 +20,9 @@ pub enum ReceiptError {
     /// The receipt is malformed or belongs to another service.
     #[error("the receipt is invalid")]
     Receipt(#[from] ReceiptRefused),
+    /// The receipt has no valid certificate of the trusted voters.
+    #[error(transparent)]
+    NotCertified(#[from] NotCertified),
 }
 
 /// A trusted certificate of the service, with the history of its keys if available.
@@ -35,6 +41,18 @@ pub struct Verification {
     pub key: Digest,
     /// The last transaction that this key signed, if the key is known to be replaced.
     pub until: Option<TxId>,
+}
+
+/// Who has co-signed a verified receipt.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Certification {
+    /// The nodes that have co-signed.
+    pub signers: Vec<NodeId>,
+    /// The number of voters at that time.
+    pub voters: usize,
+    /// The digest of these voters.
+    pub cosigners: Digest,
 }
 
 impl Service {
@@ -60,11 +78,39 @@ impl Service {
     }
 
     /// Verifies a receipt under the certificate's key. With a key history, earlier keys are accepted for the
-    /// transactions of their term.
+    /// transactions of their term. The certificate of a certified receipt is ignored: see [`Self::verify_certified`].
     ///
     /// # Errors
     /// If the receipt is invalid.
     pub fn verify(&self, receipt: &[u8]) -> Result<Verification, ReceiptError> {
+        match CertifiedReceipt::from_file(receipt) {
+            Ok(certified) => self.verify_signed(&certified.receipt),
+            Err(NotCertified::Missing) => self.verify_signed(receipt),
+            Err(malformed) => Err(malformed.into()),
+        }
+    }
+
+    /// Verifies a receipt, and that more than two thirds of the voters have co-signed it: those with the digest `trusted`, or the
+    /// successors that they have certified. Every node has the service's key, but none can forge this.
+    ///
+    /// # Errors
+    /// If the receipt is invalid, or has no such certificate.
+    pub fn verify_certified(
+        &self,
+        receipt: &[u8],
+        trusted: Digest,
+    ) -> Result<(Verification, Certification), ReceiptError> {
+        let verified = self.verify(receipt)?;
+        let proof = CertifiedReceipt::from_file(receipt)?.proof;
+        proof.verify(verified.receipt.root, trusted)?;
+        let signers = proof.certificate.signatures.iter().map(|(node, _)| *node).collect();
+        Ok((
+            verified,
+            Certification { signers, voters: proof.cosigners.nodes().len(), cosigners: proof.cosigners.digest() },
+        ))
+    }
+
+    fn verify_signed(&self, receipt: &[u8]) -> Result<Verification, ReceiptError> {
         let key = self.certificate.spki_digest();
         let Some(history) = &self.history else {
             let receipt = Receipt::verify(receipt, &self.certificate.verifying_key()?)?;

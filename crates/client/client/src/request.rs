@@ -17,7 +17,7 @@ pub enum Method {
 }
 
 impl Method {
-    const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Get => "GET",
             Self::Post => "POST",
@@ -96,6 +96,11 @@ impl Request {
 
     /// Appends the request as HTTP/1.1.
     pub fn encode(&self, out: &mut BytesMut) {
+        self.encode_with("", out);
+    }
+
+    /// Like [`Self::encode`], with further `headers`, each with its line break.
+    pub(crate) fn encode_with(&self, headers: &str, out: &mut BytesMut) {
         out.reserve(HEAD_BYTES_TYPICAL + self.path.len() + self.body.len());
         out.extend_from_slice(self.method.name().as_bytes());
         out.extend_from_slice(b" ");
@@ -121,6 +126,7 @@ impl Request {
         if self.linearizable {
             out.extend_from_slice(b"synod-consistency: linearizable\r\n");
         }
+        out.extend_from_slice(headers.as_bytes());
         out.extend_from_slice(b"\r\n");
         out.extend_from_slice(&self.body);
     }

@@ -47,6 +47,22 @@ pub struct NodeStatus {
     /// The older records that the node has still to fetch, after it has joined from a snapshot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missing_records: Option<u64>,
+    /// The voters that co-sign, if members require that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cosigners: Option<CosignerDigests>,
+    /// The ID of the network in hexadecimal digits, if writes must be signed for it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sign_for: Option<String>,
+}
+
+/// Digests of voters in hexadecimal digits, for [`crate::Service::verify_certified`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct CosignerDigests {
+    /// Those who have co-signed first.
+    pub first: String,
+    /// Those who co-sign now.
+    pub current: String,
 }
 
 /// What a node has measured on its link to another node.

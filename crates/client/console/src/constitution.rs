@@ -111,6 +111,7 @@ impl<'c> Sections<'c> {
         let or_never =
             |seconds: Option<u64>, word| seconds.map_or("never".into(), |it| format!("{word} {}", duration(it)));
         let delay = Duration::from_micros(rules.block_delay_us);
+        let required = |setting| if setting == Some(true) { "required" } else { "off" }.to_owned();
         let fixed = [
             ("Protocol", constitution.protocol_number().to_string()),
             ("Proposals expire", or_never(constitution.proposal_expiry_seconds, "after")),
@@ -128,6 +129,8 @@ impl<'c> Sections<'c> {
             ("A node that signs an invalid block", consequences.invalid_block.name().into()),
             ("Blocks", format!("close after {} calls or {delay:?}", format::grouped(rules.block_calls_max))),
             ("Quorums", constitution.quorums.as_ref().map_or("majorities".into(), inline)),
+            ("Co-signatures", required(constitution.cosigning)),
+            ("Signed requests", required(constitution.signed_requests)),
             ("Speculation", constitution.speculation_gas_min.map_or("off".into(), |gas| format!("from {gas} gas"))),
             ("Election timeout", format!("{} ms", constitution.election_timeout_ms.unwrap_or(ELECTION_TIMEOUT_MS))),
             ("Governance in the ledger's files", admin.into()),

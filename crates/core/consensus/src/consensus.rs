@@ -136,6 +136,16 @@ pub trait Consensus: Status + Send {
     /// next message or sync. A rule that no longer applies only makes quorums larger.
     fn set_quorum_rules(&mut self, rules: Vec<QuorumRule>);
 
+    /// Commits no later entry than `limit` from now on, whatever quorums store or leaders say. [`Status::replicated`] shows what it
+    /// holds back. It may be called between [`Self::admit`] and [`Self::step`].
+    fn limit_commits(&mut self, limit: Option<LogIndex>);
+
+    /// Commits the entries up to `index`, for which the caller has a proof, and those that the limit no longer holds back.
+    ///
+    /// # Panics
+    /// If the log ends before `index`.
+    fn commit(&mut self, index: LogIndex);
+
     /// Transfers leadership to `to`. The node accepts no proposals until `to` leads or the minimum election timeout has
     /// passed.
     ///

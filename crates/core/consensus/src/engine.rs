@@ -1,5 +1,6 @@
 //! [`Raft`]: [`Consensus`] with the `raft` library. `ready.rs` produces the effects.
 
+mod limit;
 mod proposals;
 mod quorums;
 mod settings;
@@ -16,6 +17,7 @@ use rand_chacha::rand_core::{Rng, SeedableRng};
 use synod_types::boundary::LogRecord;
 use synod_types::{Configuration, ConfigurationChange, LogIndex, NodeId, QuorumRule, Time, Untrusted, View};
 
+use self::limit::CommitLimit;
 use self::quorums::FlexibleQuorums;
 use self::settings::{conf_state, engine_config, silent_logger};
 use crate::acks::{Acks, drop_answer, drop_included};
@@ -66,6 +68,7 @@ pub struct Raft {
     /// Incremented by each call that may change the result of `admit`.
     pub(crate) stamp: u64,
     quorums: FlexibleQuorums,
+    commit_limit: CommitLimit,
     clock: Clock,
     ticks: Ticks,
     /// The length of a tick in the [`Config`].
@@ -125,6 +128,7 @@ impl Raft {
             now,
             stamp: 0,
             quorums: FlexibleQuorums::default(),
+            commit_limit: CommitLimit::new(applied),
             clock: Clock::new(now, config.tick, ticks.election_max),
             ticks,
             configured_tick: config.tick,
@@ -326,6 +330,14 @@ impl Consensus for Raft {
 
     fn set_quorum_rules(&mut self, rules: Vec<QuorumRule>) {
         self.follow_rules(rules);
+    }
+
+    fn limit_commits(&mut self, limit: Option<LogIndex>) {
+        self.set_commit_limit(limit);
+    }
+
+    fn commit(&mut self, index: LogIndex) {
+        self.commit_unasked(index);
     }
 
     fn transfer_leadership(&mut self, to: NodeId) -> Result<(), TransferError> {

@@ -19,6 +19,7 @@ use crate::translate::{context_bytes, from_engine, read_context};
 impl Raft {
     /// Processes everything that the engine has ready.
     pub(crate) fn settle(&mut self) {
+        self.hold_commits();
         self.redraw_election_timeout();
         if let Some(question) = self.reads.open() {
             self.raw.read_index(context_bytes(Some(question)).to_vec());
@@ -40,6 +41,7 @@ impl Raft {
     /// Commits, and sends what followers lack. The engine's earlier messages must be accounted for.
     fn replicate(&mut self) {
         self.commit_by_rules();
+        self.hold_commits();
         self.flow.refill(&mut self.raw.raft);
         self.announce_commit();
     }
@@ -96,7 +98,7 @@ impl Raft {
             self.send_synced(&after_sync);
         }
         if let (Some(first), Some(last)) = (committed.first(), committed.last()) {
-            self.commit(first.index, last.index);
+            self.emit_committed(first.index, last.index);
         }
         for read in read_states {
             self.emit_read_ready(read.index, &read.request_ctx);
@@ -138,7 +140,7 @@ impl Raft {
         self.effects.push_back(Effect::RoleChanged { role, view, leader });
     }
 
-    fn commit(&mut self, first: u64, last: u64) {
+    fn emit_committed(&mut self, first: u64, last: u64) {
         let records = self.raw.store().log.records(first, last);
         let changes: Vec<_> =
             records.iter().filter(|record| record.kind == EntryKind::Configuration).cloned().collect();

@@ -47,6 +47,9 @@ pub trait Status {
     /// The last entry that was reported in [`Effect::Committed`](crate::effect::Effect::Committed), or restored as committed.
     fn committed(&self) -> LogIndex;
 
+    /// The last entry that would be committed without [a limit](crate::Consensus::limit_commits). A follower has only its leader's word.
+    fn replicated(&self) -> LogIndex;
+
     /// The view of entry `index`, if the log contains it.
     fn view_at(&self, index: LogIndex) -> Option<View>;
 

@@ -9,9 +9,9 @@ use synod_types::{ActorId, Digest, NodeId, Seqno, Time};
 use crate::actions::reason::Reason;
 use crate::actions::{
     Action, ActionKind, AddActor, ApproveCode, DenyCode, LearnerRole, PolicyKey, Roster, SetAnyTeeRule, SetAutoVote,
-    SetBlocks, SetConsequences, SetElectionTimeout, SetEpochs, SetLease, SetOperatorKey, SetPolicy, SetProposalExpiry,
-    SetProposers, SetProtocol, SetQuorums, SetReleaseRule, SetRestart, SetRole, SetSample, SetShareKey,
-    SetShareThreshold, SetSpeculation, SetStateQuota, check_node, violation,
+    SetBlocks, SetConsequences, SetCosigning, SetElectionTimeout, SetEpochs, SetLease, SetOperatorKey, SetPolicy,
+    SetProposalExpiry, SetProposers, SetProtocol, SetQuorums, SetReleaseRule, SetRestart, SetRole, SetSample,
+    SetShareKey, SetShareThreshold, SetSignedRequests, SetSpeculation, SetStateQuota, check_node, violation,
 };
 use crate::check::check;
 use crate::context::Env;
@@ -25,8 +25,9 @@ use crate::limits::ADAPTERS_MAX;
 use crate::policy::Policy;
 use crate::protocol;
 use crate::tables::{
-    ADAPTERS, CODE, CONSEQUENCES, EPOCHS, EXPIRY, LEASE, NETWORK, NODES, NODES_LAST, POLICIES, PROPOSERS, PROTOCOL,
-    PublicKeyDer, RESTART, RULES, Read, SAMPLE_PERCENT, SERVICE, SHARE_KEYS, SHARE_THRESHOLD, STATE_QUOTA, Tables,
+    ADAPTERS, CODE, CONSEQUENCES, COSIGNING, EPOCHS, EXPIRY, LEASE, NETWORK, NODES, NODES_LAST, POLICIES, PROPOSERS,
+    PROTOCOL, PublicKeyDer, RESTART, RULES, Read, SAMPLE_PERCENT, SERVICE, SHARE_KEYS, SHARE_THRESHOLD,
+    SIGNED_REQUESTS, STATE_QUOTA, Tables,
 };
 
 /// The constitution. Fields that are `None` and missing list entries have their documented defaults.
@@ -84,6 +85,10 @@ pub struct Constitution {
     pub quorums: Option<QuorumSettings>,
     /// The least gas of a call whose result a follower may compute.
     pub speculation_gas_min: Option<u64>,
+    /// Whether more than two thirds of the voters must co-sign each block.
+    pub cosigning: Option<bool>,
+    /// Whether actors must sign their writes.
+    pub signed_requests: Option<bool>,
     /// The nodes with the role [`Validator`](crate::NodeRole::Validator) that execute no block again.
     pub replicas: BTreeSet<NodeId>,
     /// The keys with which actors can open their shares of the network's keys without a node.
@@ -165,6 +170,8 @@ impl Constitution {
             election_timeout_ms: None,
             quorums: None,
             speculation_gas_min: None,
+            cosigning: None,
+            signed_requests: None,
             replicas: BTreeSet::new(),
             consequences: None,
             share_keys: BTreeMap::new(),
@@ -261,6 +268,8 @@ impl Constitution {
         constitution.election_timeout_ms = Tables(state).election_timeout_ms()?;
         constitution.quorums = tables.quorums()?.map(|quorums| quorums.only_of(&constitution.nodes));
         constitution.speculation_gas_min = tables.speculation_gas_min()?;
+        constitution.cosigning = COSIGNING.get(tables.0, &())?;
+        constitution.signed_requests = SIGNED_REQUESTS.get(tables.0, &())?;
         constitution.replicas = tables.replicas()?;
         constitution.consequences = CONSEQUENCES.get(state, &())?;
         constitution.share_keys = SHARE_KEYS.range(state, ..).collect::<Read<_>>()?;
@@ -455,6 +464,8 @@ impl Constitution {
             self.restart.map(|value| Action::SetRestart(SetRestart { value: Some(value) })),
             self.sample_percent.map(|percent| Action::SetSample(SetSample { percent: Some(percent) })),
             self.speculation_gas_min.map(|gas| Action::SetSpeculation(SetSpeculation { gas_min: Some(gas) })),
+            self.cosigning.map(|value| Action::SetCosigning(SetCosigning { value: Some(value) })),
+            self.signed_requests.map(|value| Action::SetSignedRequests(SetSignedRequests { value: Some(value) })),
             self.consequences.map(|value| Action::SetConsequences(SetConsequences { value: Some(value) })),
         ];
         actions.iter().flatten().try_for_each(|action| genesis.act(Location::Whole, action))?;

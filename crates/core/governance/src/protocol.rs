@@ -17,7 +17,8 @@ pub const CLOUDS: u32 = 3;
 /// The election timeout and the quorums. Nodes that both know this protocol also use lanes on their link, which changes nothing that is stored.
 pub const WIDE_AREA: u32 = 4;
 
-/// Followers take work off the leader: they relay its messages, and execute calls ahead of it. Also replicas, and packed blocks.
+/// Followers take work off the leader: they relay its messages, and execute calls ahead of it. Also replicas, packed blocks,
+/// co-signatures and signed requests.
 pub const SHARED_WORK: u32 = 5;
 
 /// The highest protocol that this program knows. New networks begin with it.

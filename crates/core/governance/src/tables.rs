@@ -70,6 +70,8 @@ pub(crate) const QUORUMS: Map<(), QuorumSettings> = Map::from_static("gov.quorum
 /// The seqno of the last change of [`QUORUMS`], which may have removed the entry.
 pub(crate) const QUORUMS_SET_AT: Map<(), u64> = Map::from_static("gov.quorums_set_at");
 pub(crate) const SPECULATION_GAS_MIN: Map<(), u64> = Map::from_static("gov.speculation_gas_min");
+pub(crate) const COSIGNING: Map<(), bool> = Map::from_static("gov.cosigning");
+pub(crate) const SIGNED_REQUESTS: Map<(), bool> = Map::from_static("gov.signed_requests");
 /// Entries of removed nodes stay, and have no effect.
 pub(crate) const REPLICAS: Map<NodeId, Mark> = Map::from_static("gov.replicas");
 pub(crate) const CONSEQUENCES: Map<(), Consequences> = Map::from_static("gov.consequences");
@@ -316,6 +318,16 @@ impl<'s> Tables<'s> {
     /// The least gas of a call whose result a follower may compute; `None` if only the leader executes.
     pub fn speculation_gas_min(&self) -> Read<Option<u64>> {
         SPECULATION_GAS_MIN.get(self.0, &())
+    }
+
+    /// Whether an entry commits only with the co-signatures of more than two thirds of the voters.
+    pub fn is_cosigned(&self) -> Read<bool> {
+        Ok(COSIGNING.get(self.0, &())?.unwrap_or(false))
+    }
+
+    /// Whether actors must sign the requests with which they write.
+    pub fn requires_signatures(&self) -> Read<bool> {
+        Ok(SIGNED_REQUESTS.get(self.0, &())?.unwrap_or(false))
     }
 
     /// The listed nodes that neither vote nor execute blocks again.

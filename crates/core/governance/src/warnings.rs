@@ -65,12 +65,23 @@ pub enum Warning {
         "commits no longer have copies in two groups, because only one has voters; add a voter, or use set_quorums"
     )]
     GroupsLapsed,
+    /// A third of the voters or of their organisations is less than one.
+    #[error(
+        "with co-signatures and voters of only {0} organisations, one that fails or lies stops the network; add voters of at least four"
+    )]
+    FewCosigners(usize),
+    /// Voters cannot check who has sent a request.
+    #[error(
+        "blocks are co-signed, but a leader can still invent calls that carry no Ethereum signature; set signed_requests"
+    )]
+    RequestsUnsigned,
 }
 
 impl Constitution {
     /// The weaknesses of the rules for platforms that are allowed by name or in use, and of share keys and quorums.
     pub fn warnings(&self) -> BTreeSet<Warning> {
         let mut warnings = BTreeSet::from_iter(self.quorum_warnings());
+        warnings.extend(self.cosigning_warnings());
         let allowed = || self.tee_rules().into_iter().filter(|(_, rule)| rule.allowed).map(|(platform, _)| platform);
         let missing = missing_shares(&self.nodes, |owner| self.share_keys.contains_key(owner));
         if missing > 0 {
@@ -98,6 +109,15 @@ impl Constitution {
         let has_lapsed = !voters.is_empty() && !rule.has_groups(&voters);
         let needed = voters.iter().filter(is_needed).map(|node| Warning::NodeIndispensable(*node));
         needed.chain(has_lapsed.then_some(Warning::GroupsLapsed)).collect()
+    }
+
+    fn cosigning_warnings(&self) -> impl Iterator<Item = Warning> {
+        let voters = self.nodes.values().filter(|node| node.is_active_voter());
+        let owners = voters.map(|node| node.owner).collect::<BTreeSet<_>>().len();
+        // Founders check a constitution before it has nodes.
+        let few = (1..4).contains(&owners).then_some(Warning::FewCosigners(owners));
+        let unsigned = (self.signed_requests != Some(true)).then_some(Warning::RequestsUnsigned);
+        few.into_iter().chain(unsigned).filter(|_| self.cosigning == Some(true))
     }
 
     fn platform_warnings(&self, policy: &Policy, platform: Tee, family: Option<&Name>) -> Vec<Warning> {

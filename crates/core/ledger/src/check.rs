@@ -6,6 +6,7 @@ use synod_crypto::sha256;
 use synod_types::{ConfigurationChange, Decode, DecodeError, Epoch, LogIndex, NodeId, Seqno, Time, View, limits};
 
 use crate::block::SealedBlock;
+use crate::certificate::Certificate;
 use crate::epoch::EpochPublic;
 use crate::governance::GovernancePublic;
 use crate::header::BlockKind;
@@ -109,6 +110,10 @@ fn read_public(block: &SealedBlock) -> Result<Option<GovernancePublic>, BlockRef
             EpochPublic::from_bytes(&block.public).map_err(BlockRefused::PublicPartUnreadable)?;
             return Ok(None);
         }
+        BlockKind::Certificate => {
+            Certificate::from_bytes(&block.public).map_err(BlockRefused::PublicPartUnreadable)?;
+            return Ok(None);
+        }
         _ => return Ok(None),
     }
     let public = GovernancePublic::from_bytes(&block.public).map_err(BlockRefused::PublicPartUnreadable)?;
@@ -174,11 +179,11 @@ fn check_shape(block: &SealedBlock) -> Result<(), BlockRefused> {
         (block.header.count as usize, !block.application.is_empty(), !block.admin.is_empty());
     let fits = match block.header.kind {
         BlockKind::Genesis => false,
-        BlockKind::ViewStart | BlockKind::EpochStart => count == 0 && !application && !admin,
+        BlockKind::ViewStart | BlockKind::EpochStart | BlockKind::Certificate => count == 0 && !application && !admin,
         BlockKind::Application => (1..=limits::BLOCK_TRANSACTIONS_MAX).contains(&count) && application && !admin,
         BlockKind::Governance | BlockKind::Recovery => count == 1 && !application,
     };
-    let is_public = block.header.kind.is_governance() || block.header.kind == BlockKind::EpochStart;
+    let is_public = !matches!(block.header.kind, BlockKind::ViewStart | BlockKind::Application);
     let fits = fits && block.leaves.len() == count && block.public.is_empty() != is_public;
     if fits { Ok(()) } else { Err(BlockRefused::ShapeNotAllowed { kind: block.header.kind }) }
 }

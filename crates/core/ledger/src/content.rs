@@ -2,7 +2,8 @@
 //!
 //! ```text
 //! application part   format u8, seed 32 B, requests, setup (bytes or none); in format 2 also a checkpoint;
-//!                    in format 3 packed requests, and at the end a checkpoint or none, and speculated requests
+//!                    in format 3 packed requests, and at the end a checkpoint or none, and speculated requests;
+//!                    in format 4 also signed requests
 //! speculated request place u32, node u64, its key 65 B, signature 64 B, a speculation or no bytes for each call
 //! request            adapter u8, actor 32 B, actor's kind u8, request id 16 B, calls
 //! call               input, write set (or none), claims (32 B or none), reply
@@ -23,6 +24,7 @@ use synod_types::{
 use crate::claims::governance_claims;
 use crate::header::BlockKind;
 use crate::leaf::Leaf;
+use crate::signed_request::{self, SignedRequest};
 
 /// The application part: enough to apply the block, to answer retries, and to execute it again.
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -39,6 +41,8 @@ pub struct Content {
     pub speculated: Vec<Speculated>,
     /// Whether the requests are stored in fewer bytes. With speculated ones, they always are.
     pub is_packed: bool,
+    /// What actors have signed, by the place of the request, ascending. Only in packed blocks.
+    pub signed: Vec<(u32, SignedRequest)>,
 }
 
 /// What a follower has computed for a request. If a result is wrong, this shows that the leader has only used it.
@@ -121,6 +125,9 @@ const CHECKPOINT_FORMAT: u8 = 2;
 /// The format of all application blocks from protocol 5 on.
 const PACKED_FORMAT: u8 = 3;
 
+/// The format of packed blocks with signed requests.
+const SIGNED_FORMAT: u8 = 4;
+
 impl Content {
     /// The calls that wrote, in order: the transactions of an application block.
     pub fn writing_calls(&self) -> impl Iterator<Item = &CallRecord> {
@@ -130,6 +137,7 @@ impl Content {
     /// The earliest format that can express it.
     const fn format(&self) -> u8 {
         match (!self.is_packed && self.speculated.is_empty(), &self.checkpoint) {
+            _ if !self.signed.is_empty() => SIGNED_FORMAT,
             (true, None) => CONTENT_FORMAT,
             (true, Some(_)) => CHECKPOINT_FORMAT,
             (false, _) => PACKED_FORMAT,
@@ -148,11 +156,11 @@ impl Decode for Content {
     fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
         let at = input.reading("application part").clone();
         let format = u8::decode(input)?;
-        if !(CONTENT_FORMAT..=PACKED_FORMAT).contains(&format) {
+        if !(CONTENT_FORMAT..=SIGNED_FORMAT).contains(&format) {
             return Err(at.error(DecodeReason::ValueNotAllowed));
         }
         let seed = input.array()?;
-        let (is_packed, input) = (format == PACKED_FORMAT, input.reading("requests of a block"));
+        let (is_packed, input) = (format >= PACKED_FORMAT, input.reading("requests of a block"));
         let requests = if is_packed { packed::unpack(input)? } else { input.list(limits::BLOCK_TRANSACTIONS_MAX)? };
         let setup = Optional(BYTES).decode(input)?;
         let (checkpoint, speculated) = match format {
@@ -160,7 +168,9 @@ impl Decode for Content {
             CHECKPOINT_FORMAT => (Some(Checkpoint::decode(input.reading("checkpoint"))?), Vec::new()),
             _ => (Option::decode(input.reading("checkpoint"))?, input.reading("speculated").list(requests.len())?),
         };
-        let content = Self { seed, requests, setup, checkpoint, speculated, is_packed };
+        let signed =
+            if format == SIGNED_FORMAT { signed_request::decode_all(input, requests.len())? } else { Vec::new() };
+        let content = Self { seed, requests, setup, checkpoint, speculated, is_packed, signed };
         if content.has_speculated_requests() { Ok(content) } else { Err(at.error(DecodeReason::ValueNotAllowed)) }
     }
 }
@@ -169,7 +179,7 @@ impl Encode for Content {
     fn encode(&self, out: &mut Encoder) {
         self.format().encode(out);
         out.raw(&self.seed);
-        let is_packed = self.format() == PACKED_FORMAT;
+        let is_packed = self.format() >= PACKED_FORMAT;
         if is_packed {
             packed::pack(&self.requests, out)
         } else {
@@ -181,6 +191,9 @@ impl Encode for Content {
             out.list(&self.speculated);
         } else if let Some(checkpoint) = &self.checkpoint {
             checkpoint.encode(out);
+        }
+        if !self.signed.is_empty() {
+            signed_request::encode_all(&self.signed, out);
         }
     }
 }
@@ -207,7 +220,7 @@ encode_fields! {
 pub fn leaves(kind: BlockKind, content: Option<&Content>, admin: Option<&AdminRecord>, public: &[u8]) -> Vec<Leaf> {
     let admin = admin.map(|record| &record.write_set[..]);
     match kind {
-        BlockKind::ViewStart | BlockKind::EpochStart => Vec::new(),
+        BlockKind::ViewStart | BlockKind::EpochStart | BlockKind::Certificate => Vec::new(),
         BlockKind::Application => content
             .into_iter()
             .flat_map(Content::writing_calls)
@@ -371,7 +384,7 @@ mod tests {
     fn unknown_formats_and_trailing_bytes_are_refused() {
         let whole = content().to_bytes();
         let mut other = whole.clone();
-        other[0] = 4;
+        other[0] = 5;
         assert_eq!(
             Content::from_shared(&Bytes::from(other)).map_err(|refused| refused.to_string()),
             Err("value not allowed at byte 0 while reading application part".into())

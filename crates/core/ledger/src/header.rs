@@ -65,6 +65,8 @@ pub enum BlockKind {
     /// Opens a view with one governance transaction that replaces all nodes, after most of them were lost. The new node
     /// signs it.
     Recovery = 5,
+    /// Records the [certificate](crate::Certificate) of an earlier entry in its public part. No transactions. From protocol 5 on.
+    Certificate = 6,
 }
 
 impl BlockKind {
@@ -160,4 +162,4 @@ impl Decode for BlockHeader {
     }
 }
 
-encode_variants! { BlockKind { Genesis, ViewStart, Application, Governance, EpochStart, Recovery } }
+encode_variants! { BlockKind { Genesis, ViewStart, Application, Governance, EpochStart, Recovery, Certificate } }

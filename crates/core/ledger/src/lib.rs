@@ -18,6 +18,8 @@
 //! Digests exclude signatures, because signatures are randomized, and nodes with equal content must agree.
 
 mod block;
+mod certificate;
+mod certified_receipt;
 mod chain;
 mod check;
 mod claims;
@@ -34,11 +36,14 @@ mod open;
 mod receipt;
 mod redact;
 mod seal;
+mod signed_request;
 mod signers;
 mod tip;
 mod verify;
 
 pub use block::SealedBlock;
+pub use certificate::{Certificate, Cosigned, Cosigners, Handover};
+pub use certified_receipt::{CertificateRefused, CertifiedReceipt, RootProof, TREES_MAX};
 pub use chain::{CHAIN_START, block_entry_digest, chain_next, configuration_entry_digest, engine_entry_digest};
 pub use check::{BlockRefused, check, check_alone, check_parts};
 pub use claims::{NO_CLAIMS, adapter_claims, governance_claims};
@@ -55,6 +60,7 @@ pub use receipt::{Receipt, ReceiptRefused, VerifiedReceipt};
 pub use seal::{
     BlockTooLarge, Draft, GenesisParts, Moment, PublicChange, Sealed, Sealer, ServiceIdentity, seal_genesis,
 };
+pub use signed_request::{REQUEST_SIGNATURE_BYTES_MAX, SignedMessage, SignedRequest};
 pub use signers::{KeyHistory, MaySign, Signers};
 pub use tip::Tip;
 pub use verify::{Failure, FailureReason, Report, TornTail, VerifiedEntry, Verifier};

@@ -43,7 +43,7 @@ fn public_admin(block: &SealedBlock) -> Result<Option<AdminRecord>, DecodeError>
     match block.header.kind {
         BlockKind::Genesis => Ok(GenesisPublic::from_bytes(&block.public)?.admin),
         BlockKind::Governance | BlockKind::Recovery => Ok(GovernancePublic::from_bytes(&block.public)?.admin),
-        BlockKind::ViewStart | BlockKind::EpochStart | BlockKind::Application => Ok(None),
+        BlockKind::ViewStart | BlockKind::EpochStart | BlockKind::Certificate | BlockKind::Application => Ok(None),
     }
 }
 

@@ -193,7 +193,7 @@ const PROOF_LEAF: i64 = 1;
 const PROOF_PATH: i64 = 2;
 
 /// The largest receipt read, in bytes: a path in the largest block takes less than 1 KiB.
-const RECEIPT_BYTES_MAX: usize = 16 << 10;
+pub(crate) const RECEIPT_BYTES_MAX: usize = 16 << 10;
 
 /// The reason why a receipt is refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

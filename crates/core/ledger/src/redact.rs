@@ -3,9 +3,12 @@
 use synod_types::{ByteCount, redacted_debug};
 
 use crate::content::{ActorRecord, AdminRecord, CallRecord, Content, RequestRecord, Speculated};
+use crate::signed_request::{SignedMessage, SignedRequest};
 
 redacted_debug! {
     Speculated { request, node }
+    SignedMessage { body: ByteCount::of }
+    SignedRequest { message }
     ActorRecord { kind }
     AdminRecord { write_set: ByteCount::of, detail: ByteCount::of }
     CallRecord { input: ByteCount::of, write_set: ByteCount::of_each, reply: ByteCount::of }
@@ -38,6 +41,7 @@ mod tests {
         };
         let opened = Opened {
             content: Some(Content {
+                signed: Vec::new(),
                 seed: marker,
                 requests: vec![request],
                 setup: Some(content()),

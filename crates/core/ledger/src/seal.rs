@@ -11,6 +11,7 @@ use synod_crypto::{
 use synod_types::{Digest, Encode, Encoder, LogIndex, NodeId, Seqno, Time, TxId, View, limits};
 
 use crate::block::SealedBlock;
+use crate::certificate::Certificate;
 use crate::chain::CHAIN_START;
 use crate::content::{AdminRecord, CallRecord, Content, RequestRecord, Speculated, leaves};
 use crate::epoch::EpochPublic;
@@ -115,6 +116,13 @@ impl Sealer {
         assert_eq!(moment.view, tip.open_view, "a leader seals only in its open view");
         let header = self.header(tip, moment, BlockKind::EpochStart);
         self.sign(self.draft(tip, header, public.to_bytes().into(), None))
+    }
+
+    /// The block that records `certificate`. It keeps the time of `tip`, because the next block may be in execution already.
+    pub fn certificate(&self, tip: &Tip, certificate: &Certificate) -> Sealed {
+        let moment = Moment { view: tip.open_view, time: tip.time, committed: certificate.statement.seqno };
+        let header = self.header(tip, moment, BlockKind::Certificate);
+        self.sign(self.draft(tip, header, certificate.to_bytes().into(), None))
     }
 
     /// Seals a block with the transactions in `content`: each call with a write set is one.
@@ -377,7 +385,7 @@ fn build(mut header: BlockHeader, parts: &Parts<'_>, keys: &SessionKeys, evidenc
         .zip(0..)
         .map(|(leaf, offset)| leaf.digest(TxId::new(view, first.plus(offset)), evidence_key))
         .collect();
-    let is_empty = matches!(header.kind, BlockKind::ViewStart | BlockKind::EpochStart);
+    let is_empty = matches!(header.kind, BlockKind::ViewStart | BlockKind::EpochStart | BlockKind::Certificate);
     assert!(
         leaves.is_empty() == is_empty && leaves.len() <= limits::BLOCK_TRANSACTIONS_MAX,
         "{} transactions in a block of kind {:?}",
@@ -438,6 +446,7 @@ fn content_size(content: &Content) -> usize {
         |it: &Speculated| SPECULATED_OVERHEAD + it.speculations.iter().map(|it| 4 + it.len()).sum::<usize>();
     PART_OVERHEAD
         + setup
+        + content.signed.iter().map(|(_, request)| request.size()).sum::<usize>()
         + content.requests.iter().map(request).chain(content.speculated.iter().map(speculated)).sum::<usize>()
 }
 

@@ -15,8 +15,8 @@ use crate::header::BlockKind;
 pub struct Signers {
     keys: NodeKeys,
     /// Keys that the last change removed from the node list. The engine may still elect their nodes until its
-    /// configuration changes. Such nodes may only open a view, because no transaction is sealed before the engine has
-    /// followed.
+    /// configuration changes. Such nodes may only open a view and record certificates, because no transaction is sealed
+    /// before the engine has followed.
     retiring: BTreeMap<NodeId, VerifyingKey>,
 }
 
@@ -71,7 +71,9 @@ pub trait MaySign {
 impl MaySign for Signers {
     fn node_keys(&self, block: &SealedBlock) -> impl Iterator<Item = &VerifyingKey> {
         let signer = block.header.signer;
-        let retiring = (block.header.kind == BlockKind::ViewStart).then(|| self.retiring.get(&signer)).flatten();
+        let retiring = matches!(block.header.kind, BlockKind::ViewStart | BlockKind::Certificate)
+            .then(|| self.retiring.get(&signer))
+            .flatten();
         self.keys.node(signer).into_iter().chain(retiring)
     }
 

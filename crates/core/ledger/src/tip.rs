@@ -104,7 +104,7 @@ impl Tip {
         let header = &block.header;
         let signers = match (header.kind, public) {
             // Removed nodes may open views until the next transaction.
-            (BlockKind::ViewStart | BlockKind::EpochStart, _) => Arc::clone(&self.signers),
+            (BlockKind::ViewStart | BlockKind::EpochStart | BlockKind::Certificate, _) => Arc::clone(&self.signers),
             // The previous nodes are lost, or must not take part any more.
             (BlockKind::Recovery, Some(public)) => Arc::new(self.signers.after(public).without_retiring()),
             (_, Some(public)) if public.changes_signers() => Arc::new(self.signers.after(public)),

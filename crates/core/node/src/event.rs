@@ -1,5 +1,6 @@
 //! The events and actions of a node.
 
+pub mod comparison;
 pub mod opening;
 pub mod reexecution;
 
@@ -152,6 +153,8 @@ pub enum Action {
         committed: (LogIndex, Digest),
         /// Whether this node's state is the same.
         is_equal: bool,
+        /// Whether new nodes would accept the snapshot, if it is equal.
+        may_be_copied: bool,
     },
     /// The node continues from a snapshot. This stands for all earlier reports.
     Restored(Box<RestoredHistory>),

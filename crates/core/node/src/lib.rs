@@ -20,7 +20,7 @@
 //! | modules | role |
 //! |---|---|
 //! | `node` | dispatches events, drives a write from admission to commit, and connects the parts |
-//! | `accountability`, `membership`, `key_manager`, `reads`, `continuity` | the parts: each has private state, borrows the context, and returns what the node must do next |
+//! | `accountability`, `membership`, `key_manager`, `reads`, `continuity`, `cosigning` | the parts: each has private state, borrows the context, and returns what the node must do next |
 //! | `context` | the log, the governance tables, the engine, the generator and the queue of actions |
 //! | `event`, `snapshot`, `resume` | events and actions, the work for other threads, and rollback detection |
 //! | `log` | seals and checks entries, and keeps the state after each |
@@ -37,6 +37,7 @@ mod accountability;
 mod clocks;
 mod context;
 mod continuity;
+mod cosigning;
 mod event;
 mod governance;
 mod key_manager;
@@ -55,8 +56,9 @@ mod types;
 
 pub use accountability::replay::{Replay, ReplayError, ReplayKeys};
 pub use clocks::Slew;
+pub use event::comparison::BlockExecutor;
 pub use event::opening::{Found, Opening};
-pub use event::reexecution::{BlockExecutor, Reexecuted, Reexecution};
+pub use event::reexecution::{Reexecuted, Reexecution};
 pub use event::{Action, EntryFault, Event, GovernanceCommitted, OldKeys, Report, RestoredHistory};
 pub use governance::audit::{Audit, AuditRefused, Audited, Replayed};
 pub use governance::genesis::{Genesis, GenesisRefused, adapters_named};
@@ -65,6 +67,7 @@ pub use key_manager::forgetting::SHARES_TIMEOUT;
 pub use keys::auditors::{GrantedKeys, open_grant};
 pub use keys::recovery::{HistoryShares, KeyRecords, RecoveryRecord};
 pub use log::NewService;
+pub use log::certification::cosigners_among;
 pub use log::sealing::CheckRefused;
 pub use log::vote_record::follower_vote;
 pub use membership::attestation::{AttestationRefused, check_peer};
@@ -80,6 +83,7 @@ pub use requests::inbox::{
     GOVERNANCE_RUN_MAX, REQUEST_TIMEOUT, WAITING_GOVERNANCE_BYTES_MAX, WAITING_GOVERNANCE_BYTES_PER_ACTOR_MAX,
     WAITING_GOVERNANCE_REQUESTS_MAX, WAITING_GOVERNANCE_REQUESTS_PER_ACTOR_MAX,
 };
+pub use requests::signatures::method_name;
 pub use requests::table::WINDOW as REQUEST_ID_WINDOW;
 pub use snapshot::{
     MapsEnd, MapsSink, MapsSource, PublicState, ReceivedState, Snapshot, SnapshotCopy, SnapshotRefused, open_snapshot,
@@ -88,6 +92,6 @@ pub use snapshot::{
 #[cfg(feature = "adversary")]
 pub use types::Lie;
 pub use types::{
-    Answer, Availability, ClientRequest, CommitPoint, Protocols, Query, QueryAnswer, Refusal, Response, Role,
-    SessionValidity, Status, StopReason, TxStatus,
+    Answer, Availability, ClientRequest, CommitPoint, CosignerDigests, Protocols, Query, QueryAnswer, Refusal,
+    Response, Role, SessionValidity, Status, StopReason, TxStatus,
 };

@@ -3,13 +3,17 @@
 //! A write passes [`clients`], then [`leader`] or [`governance`], then [`follower`] on the other nodes, and [`commit`] on all.
 //! Only this module and its children can reach the fields of a node.
 
+mod answers;
 mod broadcast;
 mod clients;
 mod commit;
+mod cosigning;
 mod follower;
 mod governance;
 mod layers;
 mod leader;
+#[cfg(feature = "adversary")]
+mod lies;
 mod lifecycle;
 mod pacing;
 mod peers;
@@ -34,13 +38,17 @@ use crate::accountability::{Accountability, Duty};
 use crate::clocks::HostClocks;
 use crate::context::{Context, Engine};
 use crate::continuity::Continuity;
+use crate::cosigning::Cosigning;
+use crate::cosigning::progress::{Complaints, Suspects};
 use crate::event::{Action, Event};
 use crate::governance::tables::GovernanceTables;
 use crate::key_manager::{KeyManager, rotation};
+use crate::log::chain::Position;
 use crate::log::quorums;
 use crate::membership::ignored_leader::IgnoredLeader;
 use crate::membership::unlisted_peers::UnlistedPeers;
 use crate::membership::{self, Membership, protocol};
+use crate::node::answers::Unverified;
 use crate::node::broadcast::Outgoing;
 use crate::node::leader::Leader;
 use crate::probe::Probe;
@@ -50,7 +58,7 @@ use crate::requests::Requests;
 use crate::requests::inbox::Origin;
 use crate::resume::Promises;
 use crate::snapshot::Schedule;
-use crate::types::{Availability, CommitPoint, Protocols, Role, Status, StopReason};
+use crate::types::{Availability, CommitPoint, CosignerDigests, Protocols, Role, Status, StopReason};
 
 /// One node of a network, without its worker, disk and sockets.
 ///
@@ -72,6 +80,10 @@ pub struct Node {
     continuity: Continuity,
     accountability: Accountability,
     validation: Validation,
+    cosigning: Cosigning,
+    unverified: Unverified,
+    complaints: Complaints,
+    suspects: Suspects,
     ignored_leader: IgnoredLeader,
     host_clocks: HostClocks,
     unlisted_peers: UnlistedPeers,
@@ -106,10 +118,14 @@ enum Timer {
     AnnounceSynced,
     /// Proofs and leases need attention: see [`crate::accountability`].
     Review,
+    /// A co-signature or a certificate is missing, or one must be recorded: see [`crate::cosigning`].
+    Cosign,
+    /// The leader has not handed over after a complaint: see [`crate::cosigning::progress`].
+    Depose,
 }
 
 impl Timer {
-    const ALL: [Self; 8] = [
+    const ALL: [Self; 10] = [
         Self::Consensus,
         Self::CloseBlock,
         Self::BeginEpoch,
@@ -118,6 +134,8 @@ impl Timer {
         Self::Stop,
         Self::AnnounceSynced,
         Self::Review,
+        Self::Cosign,
+        Self::Depose,
     ];
 }
 
@@ -200,6 +218,8 @@ impl Node {
             Timer::ExpireRequests => self.expiry_at,
             Timer::Stop => self.stopping.map(|(at, _)| at),
             Timer::AnnounceSynced => self.cx.log.synced.announce_at(),
+            Timer::Cosign => self.cosigning.deadline(),
+            Timer::Depose => self.complaints.deadline(),
             Timer::Review => self
                 .accountability
                 .review_at(&self.cx)
@@ -228,7 +248,28 @@ impl Node {
         let pause = self.cx.governance.committed_pause();
         let protocol =
             Protocols { in_force: self.cx.governance.protocol(), known_by_all: protocol::protocol_of_all(&self.cx) };
-        Status { id: self.cx.id, role, view, leader, last, committed, epoch, disk_low, memory_low, pause, protocol }
+        let Position { certification, tip, .. } = self.cx.log.chain.committed();
+        let first = certification.handovers().first().map(|handover| &handover.from);
+        let first = first.or(certification.open_handover().map(|(_, from)| from));
+        let cosigners = certification
+            .cosigners()
+            .map(|it| CosignerDigests { first: first.unwrap_or(it).digest(), current: it.digest() });
+        let signed_for = self.cx.governance.requires_signatures().then_some(tip.network);
+        Status {
+            cosigners,
+            signed_for,
+            id: self.cx.id,
+            role,
+            view,
+            leader,
+            last,
+            committed,
+            epoch,
+            disk_low,
+            memory_low,
+            pause,
+            protocol,
+        }
     }
 
     /// Whether this node serves clients.
@@ -289,7 +330,9 @@ impl Node {
             Engine::Running(consensus) => consensus.handle_timeout(now),
         }
         self.drain_effects(now);
-        for timer in [Timer::OldKeys, Timer::ExpireRequests, Timer::Stop, Timer::AnnounceSynced, Timer::Review] {
+        for timer in
+            [Timer::OldKeys, Timer::ExpireRequests, Timer::Stop, Timer::AnnounceSynced, Timer::Review, Timer::Depose]
+        {
             if self.deadline(timer).is_some_and(|at| at <= now) {
                 self.on_timer(now, timer);
             }
@@ -298,8 +341,9 @@ impl Node {
 
     fn on_timer(&mut self, now: Time, timer: Timer) {
         match timer {
-            // Every event advances the engine first, and begins an epoch or closes a block that is due at its end.
-            Timer::Consensus | Timer::BeginEpoch | Timer::CloseBlock => {}
+            // Every event advances the engine first, and does what is due for these at its end.
+            Timer::Consensus | Timer::BeginEpoch | Timer::CloseBlock | Timer::Cosign => {}
+            Timer::Depose => self.depose(now),
             Timer::OldKeys => self.on_old_keys_timer(now),
             Timer::ExpireRequests => self.expire(now),
             Timer::Stop => {
@@ -349,6 +393,8 @@ impl Node {
         self.follow_election_timeout();
         self.review_routes(now);
         self.drain_effects(now);
+        self.cosign(now);
+        self.verify_answers(now);
 
         // Each of these steps waits for those before it: an epoch begins only when removed nodes have left, a pause needs the
         // keys of that epoch, and no request may precede the pause. Requests also come last because they occupy the worker,
@@ -392,7 +438,7 @@ impl Node {
 
     /// Handles the effects of the engine until none is left.
     fn drain_effects(&mut self, now: Time) {
-        let (mut may_change_quorums, mut outgoing) = (false, Outgoing::default());
+        let (mut may_change_quorums, mut has_new_entries, mut outgoing) = (false, false, Outgoing::default());
         loop {
             let Engine::Running(consensus) = &mut self.cx.engine else { return };
             let effect = consensus.poll_effect();
@@ -400,6 +446,10 @@ impl Node {
                 self.send_outgoing(&mut outgoing);
             }
             let Some(effect) = effect else {
+                if std::mem::take(&mut has_new_entries) {
+                    self.limit_commits();
+                    continue;
+                }
                 let Engine::Running(consensus) = &mut self.cx.engine else { return };
                 if !std::mem::take(&mut may_change_quorums) {
                     return;
@@ -417,6 +467,7 @@ impl Node {
                     self.leader.pacing().into_iter().for_each(|pacing| pacing.appended(now, &append.records));
                     let count = append.records.len();
                     self.on_append(append);
+                    has_new_entries |= count > 0;
                     may_change_quorums |=
                         self.cx.log.chain.uncommitted().rev().take(count).any(|it| it.events.is_some());
                 }
@@ -439,6 +490,8 @@ impl Node {
 
     fn on_role_changed(&mut self, now: Time, role: synod_consensus::Role, view: View, leader: Option<NodeId>) {
         self.stop_leading();
+        self.cosigning.on_role_changed();
+        self.complaints.clear();
         if let (Some(unconfirmed_peers), Some(_)) = (&mut self.promises.unconfirmed_peers, leader) {
             unconfirmed_peers.note_view(view);
         }
@@ -452,6 +505,9 @@ impl Node {
     }
 
     fn on_ledger_read(&mut self, now: Time, ticket: Ticket, records: Result<Vec<Untrusted<LogRecord>>, ReadFailed>) {
+        if self.reads.is_searching(ticket) {
+            return self.reads.continue_search(now, &mut self.cx, records.unwrap_or_default());
+        }
         if let Some(from) = self.reads.end_for_peer(ticket) {
             let records = records.unwrap_or_default();
             if self.accountability.is_reading_header(ticket) {

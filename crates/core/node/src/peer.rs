@@ -3,9 +3,11 @@
 //! Consensus messages are opaque here. [`synod_consensus`] checks them.
 
 pub mod batch;
+pub mod cosigning;
 pub mod relayed;
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use synod_consensus::{Promise, Summary};
@@ -24,6 +26,7 @@ use synod_types::{
 use synod_worker::{Reply, SPECULATION_BYTES_MAX};
 
 use crate::peer::batch::FORWARDED_MAX;
+use crate::peer::cosigning::Cosign;
 use crate::peer::relayed::Relayed;
 use crate::types::{Answer, ClientRequest, Refusal, Response, SessionValidity};
 
@@ -87,6 +90,17 @@ pub enum PeerMessage {
     HostTime(Time),
     /// A message of another node, or for other nodes. From protocol 5 on.
     Relayed(Relayed),
+    /// Like [`PeerMessage::Forward`], with what the actors have signed. From protocol 5 on, like the next two.
+    ForwardSigned {
+        /// Whether they are [light](crate::requests::priority).
+        is_light: bool,
+        /// The requests.
+        requests: Vec<ClientRequest>,
+    },
+    /// A step towards a certificate.
+    Cosign(Box<Cosign>),
+    /// The leader of this view does not serve the sender's clients: see [`crate::cosigning::progress`].
+    Complaint(View),
 }
 
 /// A message of the engine, with what [`crate::accountability::statements`] checks.
@@ -161,6 +175,19 @@ impl Encode for PeerMessage {
                 request.encode(out);
             }
             Self::Conflict(actor) => (20u8, *actor).encode(out),
+            Self::ForwardSigned { is_light, requests } => {
+                (21u8, *is_light).encode(out);
+                out.list(requests);
+                for request in requests {
+                    request.signed.is_some().encode(out);
+                    request.signed.iter().for_each(|signed| signed.encode(out));
+                }
+            }
+            Self::Cosign(message) => {
+                22u8.encode(out);
+                message.encode(out);
+            }
+            Self::Complaint(view) => (23u8, *view).encode(out),
             Self::Resume => 3u8.encode(out),
             Self::Remembered { promise, known_nodes } => {
                 match known_nodes.commit_size {
@@ -241,6 +268,8 @@ impl PeerMessage {
             Self::ForwardLight(_) => Lane::Light,
             Self::ForwardSpeculated(request) if request.is_light => Lane::Light,
             Self::ForwardSpeculated(_) => Lane::Bulk,
+            Self::ForwardSigned { is_light: true, .. } => Lane::Light,
+            Self::ForwardSigned { .. } => Lane::Bulk,
             Self::Relayed(relayed) => relayed.lane,
             _ => Lane::Control,
         }
@@ -257,6 +286,9 @@ impl PeerMessage {
                 | Self::Conflict(_)
                 | Self::ForwardReply(_)
                 | Self::Challenge(_)
+                | Self::ForwardSigned { .. }
+                | Self::Cosign(_)
+                | Self::Complaint(_)
         )
     }
 
@@ -311,6 +343,16 @@ impl PeerMessage {
             18 => return Relayed::decode(&mut input, bytes).map(Self::Relayed),
             19 => Self::ForwardSpeculated(Box::new(Decode::decode(&mut input)?)),
             20 => Self::Conflict(ActorId::decode(&mut input)?),
+            21 => {
+                let is_light = bool::decode(input.reading("forwarded requests"))?;
+                let mut requests: Vec<ClientRequest> = input.list(FORWARDED_MAX)?;
+                for request in &mut requests {
+                    request.signed = Option::decode(&mut input)?.map(Arc::new);
+                }
+                Self::ForwardSigned { is_light, requests }
+            }
+            22 => Self::Cosign(Box::new(Decode::decode(&mut input)?)),
+            23 => Self::Complaint(View::decode(&mut input)?),
             _ => return Err(input.error(DecodeReason::ValueNotAllowed)),
         };
         input.finish()?;
@@ -331,6 +373,7 @@ encode_fields! {
         adapter,
         calls: ListOf(limits::REQUEST_CALLS_MAX, Blob(limits::PEER_MESSAGE_BYTES_MAX)),
         speculations: NotSent,
+        signed: NotSent,
     }
 }
 
@@ -436,6 +479,7 @@ mod tests {
             adapter: AdapterId(1),
             calls: vec![Bytes::from_static(b"a"), Bytes::new()],
             speculations: Vec::new(),
+            signed: None,
         };
         let answer = Answer { txid: "2.14".parse().unwrap(), replies: vec![Reply::text(200, "done").with_writes()] };
         let (entry, key) = (synod_misbehaviour::EntryRef::default(), synod_crypto::NodeKey::from_seed(&[1; 32]));
@@ -471,6 +515,8 @@ mod tests {
                 Response { token: 8, result: Err(Refusal::TooManyPending) },
             ]),
             PeerMessage::Resume,
+            PeerMessage::Complaint(View(4)),
+            PeerMessage::Cosign(Box::new(Cosign::Signature { index: LogIndex(9), signature: Signature([5; 64]) })),
             PeerMessage::Remembered {
                 promise: Promise::acknowledged(View(3), LogIndex(9), View(2)),
                 known_nodes: KnownNodes {

@@ -38,6 +38,7 @@ impl fmt::Debug for QueryAnswer {
             Self::Transaction(status) => f.debug_tuple("Transaction").field(status).finish(),
             Self::TransactionAt(txid) => f.debug_tuple("TransactionAt").field(txid).finish(),
             Self::Receipt(receipt) => f.debug_tuple("Receipt").field(&ByteCount::of(receipt)).finish(),
+            Self::Certificate(proof) => f.debug_tuple("Certificate").field(&ByteCount::of(proof)).finish(),
             Self::Private => f.write_str("Private"),
             Self::Archived(txid) => f.debug_tuple("Archived").field(txid).finish(),
             Self::ReadIndex(txid) => f.debug_tuple("ReadIndex").field(txid).finish(),
@@ -112,6 +113,9 @@ impl fmt::Debug for PeerMessage {
                 f.debug_tuple("ForwardSpeculated").field(&speculated.request).finish()
             }
             Self::Conflict(_) => f.write_str("Conflict"),
+            Self::ForwardSigned { requests, .. } => f.debug_tuple("ForwardSigned").field(requests).finish(),
+            Self::Cosign(message) => message.fmt(f),
+            Self::Complaint(view) => f.debug_tuple("Complaint").field(view).finish(),
             Self::Resume => f.write_str("Resume"),
             Self::Remembered { promise, known_nodes } => {
                 f.debug_tuple("Remembered").field(promise).field(known_nodes).finish()
@@ -185,6 +189,7 @@ mod tests {
             adapter: AdapterId(0),
             calls: vec![content()],
             speculations: Vec::new(),
+            signed: None,
         };
         let response = Response {
             token: 1,

@@ -129,7 +129,8 @@ pub trait Adapter: Send {
     /// of the block that wrote. So the result must depend only on the state, the input, the actor, the seqno and the
     /// [`BlockEnv`], and a call whose writes were dropped must not affect later calls or [`Adapter::close`].
     ///
-    /// A wrong `true` gets honest leaders accused. A single `false` exempts its whole block from the check.
+    /// A wrong `true` gets honest leaders accused. A single `false` exempts its whole block from the check. Where blocks
+    /// need co-signatures, such a call is refused, and nodes also repeat the calls that wrote nothing and have a status below 400.
     fn is_repeatable(&self, _input: &[u8]) -> bool {
         false
     }
@@ -137,8 +138,23 @@ pub trait Adapter: Send {
 
 /// The stateless part of a ledger protocol, shared by all threads that serve clients.
 pub trait Frontend: Send + Sync {
-    /// Plans a request, and does all work that needs no state, such as decoding and signature recovery.
+    /// Plans a request, and does all work that needs no state, such as decoding and signature recovery. Where actors sign
+    /// their requests, other nodes plan them again, so the calls may depend only on the arguments.
     fn plan(&self, actor: &ActorFacts, request: &Request<'_>) -> Plan;
+
+    /// Whether [`Frontend::plan`] can have made this call. Repeat what it has verified, such as a signature: otherwise one broken node
+    /// can invent the result. Nodes that check blocks ask, and so does their leader for the calls of other nodes.
+    ///
+    /// It must accept every call that any release has planned, or honest leaders get accused.
+    fn verify(&self, _input: &[u8]) -> bool {
+        true
+    }
+
+    /// Whether [`Frontend::due`] can have made this call. Where actors sign their requests, no other call runs without a signature.
+    /// Any node can invent these calls, at any time and for any actor.
+    fn may_be_due(&self, _input: &[u8]) -> bool {
+        false
+    }
 
     /// Answers the query of a [`Plan::Read`] on a committed snapshot.
     fn read(&self, state: &State, actor: &ActorFacts, query: &[u8]) -> Reply;

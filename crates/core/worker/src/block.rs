@@ -45,6 +45,9 @@ pub const REQUEST_GAS_FULL: u64 = 120_000_000;
 /// The overhead of each call in gas, in addition to the adapter's gas and one gas per byte: some 2 µs in the worker.
 pub const CALL_GAS: u64 = 2_000;
 
+/// The gas of verifying a call of another node: one signature.
+const CHECK_GAS: u64 = 50_000;
+
 /// The maximum gas that a call may report, some 2.5 s of work. Adapters must limit their calls below this.
 pub const CALL_GAS_MAX: u64 = 2_500_000_000;
 
@@ -134,6 +137,20 @@ impl<'w> Block<'w> {
             }
         }
         Ok(())
+    }
+
+    /// Answers each call of a request with `reply`, and executes none. The check that has failed counts like a small call.
+    pub fn refuse_request(&mut self, calls: &[Call], reply: &Reply) {
+        for call in calls {
+            let gas = CHECK_GAS + call.input.len() as u64;
+            self.used.gas = self.used.gas.saturating_add(gas);
+            self.refuse(reply.clone().with_gas(gas));
+        }
+    }
+
+    /// The adapters.
+    pub const fn slots(&self) -> &[Slot] {
+        self.slots
     }
 
     /// Executes a call, and applies its writes if the reply keeps them. `request_gas` is the gas of the request so far.

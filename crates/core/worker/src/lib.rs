@@ -14,6 +14,7 @@ mod failure;
 mod message;
 mod migrated;
 mod names;
+mod provenance;
 mod reader;
 mod readers;
 mod redact;
@@ -36,6 +37,7 @@ pub use block::{
 pub use message::{Apply, Call, Execute, Executed, Outcome, Speculations, ToWorker};
 pub use migrated::mark_migrated;
 pub use names::ActorNames;
+pub use provenance::{OwnedRequest, Provenance, Source};
 pub use reader::{Committed, Reader};
 pub use readers::{Group, Readers, may_read};
 pub use reexecutor::{Inconclusive, Reexecutor};

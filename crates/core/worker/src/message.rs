@@ -6,7 +6,7 @@ use bytes::Bytes;
 use synod_kv::{EncodedWriteSet, WriteSet};
 use synod_types::{ActorId, AdapterId, DecodeError, Digest, Seqno};
 
-use crate::{ActorFacts, BlockEnv, Configure, Reply, WorkerSnapshot};
+use crate::{ActorFacts, BlockEnv, Configure, Provenance, Reply, WorkerSnapshot};
 
 /// A message from the manager to the worker. The worker handles them in order.
 #[derive(Clone, Debug)]
@@ -34,6 +34,9 @@ pub enum ToWorker {
     /// Like [`ToWorker::Execute`], for a packed block: with what followers have computed for some calls, and with
     /// [abridged](crate::Adapter::abridge) results.
     ExecutePacked(Execute, Speculations),
+    /// One of the two, which first checks where the calls come from. A request that fails is refused (status 400, code
+    /// `CallNotGenuine` or `CallNotRepeatable`).
+    ExecuteChecked(Execute, Option<Speculations>, Provenance),
 }
 
 /// Encoded [speculations](crate::Speculation), by the place of their call. Calls with empty bytes, or beyond the end, have none.

@@ -7,8 +7,8 @@ use std::fmt;
 use synod_types::{ByteCount, redacted_debug};
 
 use crate::{
-    Abridged, AbridgedCall, ActorFacts, AdapterSettings, Apply, BlockEnv, Call, DecidedSettings, Due, Outcome, Plan,
-    Reply, Request, SettingsRefused, SpeculationContext, Speculations, Then, WorkerSnapshot,
+    Abridged, AbridgedCall, ActorFacts, AdapterSettings, Apply, BlockEnv, Call, DecidedSettings, Due, Outcome,
+    OwnedRequest, Plan, Reply, Request, SettingsRefused, SpeculationContext, Speculations, Then, WorkerSnapshot,
 };
 
 impl fmt::Debug for Plan {
@@ -43,6 +43,7 @@ redacted_debug! {
     DecidedSettings { adapter, at, settings: ByteCount::of }
     Due { call: ByteCount::of }
     Outcome { write_set: ByteCount::of_each, reply }
+    OwnedRequest { method, body: ByteCount::of }
     Reply { status, content_type, body: ByteCount::of, writes }
     Request<'_> { method, path: ByteCount::of, query: ByteCount::of, body: ByteCount::of }
     SettingsRefused { decided_at, reason: ByteCount::of }

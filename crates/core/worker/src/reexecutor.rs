@@ -10,7 +10,8 @@ use synod_kv::{DiskMaps, HistoryError, Key, MapName, ReadBudget, Value};
 use synod_types::{Seqno, TxId};
 
 use crate::{
-    AdapterKit, Apply, BlockEnv, Call, Configure, Outcome, Speculations, ToWorker, Worker, WorkerSnapshot, migrated,
+    AdapterKit, Apply, BlockEnv, Call, Configure, Execute, Outcome, Provenance, Speculations, ToWorker, Worker,
+    WorkerSnapshot, migrated,
 };
 
 /// A worker with its own copy of a state. Executions do not change that state: only [`Reexecutor::apply`] does.
@@ -90,6 +91,23 @@ impl Reexecutor {
                 self.without_effect(|worker| worker.execute_unlimited(env, calls, packed).unwrap_or_default())
             }
         }
+    }
+
+    /// The place of the first request whose `calls` do not fit `provenance`. `requests` has the number of calls in each.
+    pub fn first_doubted(&self, calls: &[Call], requests: &[usize], provenance: &Provenance) -> Option<usize> {
+        self.worker.first_doubted(calls, requests, provenance)
+    }
+
+    /// What a leader of a network with co-signatures would get from `execute`, with its budgets and quotas.
+    ///
+    /// # Errors
+    /// If the outcomes may differ from those of a correct leader.
+    ///
+    /// # Panics
+    /// If the block does not follow the state, or an adapter is unknown.
+    pub fn dry_run(&mut self, execute: Execute) -> Result<Vec<Outcome>, Inconclusive> {
+        let message = ToWorker::ExecuteChecked(execute, None, Provenance { sources: Vec::new(), must_repeat: true });
+        self.without_effect(|worker| worker.handle(message).map_or_else(Vec::new, |done| done.outcomes))
     }
 
     /// The outcome of new settings in the next block.

@@ -1,11 +1,11 @@
 //! The encodings of the messages between a manager and the worker's process. They are never stored, and may change in any release.
 
-use synod_types::codec::field::{FieldCodec, List, ListOf, Optional, SharedBlob};
+use synod_types::codec::field::{FieldCodec, List, ListOf, Optional, SharedBlob, Text};
 use synod_types::{ActorId, Decode, DecodeError, Decoder, Encode, Encoder, Seqno, encode_fields, encode_variants};
 
 use crate::{
-    ActorFacts, ActorKind, Apply, BlockEnv, Call, Configure, Due, Execute, Inconclusive, Method, Outcome, Reply,
-    SpeculationContext, Speculations,
+    ActorFacts, ActorKind, Apply, BlockEnv, Call, Configure, Due, Execute, Inconclusive, Method, Outcome, OwnedRequest,
+    Provenance, Reply, Source, SpeculationContext, Speculations,
 };
 
 /// The size of the whole message is the only limit.
@@ -17,6 +17,15 @@ encode_variants! {
     Method { Get, Post, Put, Delete }
 }
 
+encode_variants! {
+    Source {
+        0 => Own,
+        1 => Peer,
+        2 => Planned(request),
+        3 => Scheduled,
+    }
+}
+
 encode_fields! {
     ActorFacts { id, kind }
     BlockEnv { view, first_seqno, time, seed }
@@ -25,6 +34,8 @@ encode_fields! {
     Due { actor, call: SharedBlob(ANY) }
     Execute { env, calls: List(ANY), requests: ListOf(ANY, Count), state_quota }
     Outcome as "outcome" { write_set: Optional(SharedBlob(ANY)), claims, reply: WithGas }
+    OwnedRequest { method, path: Text(ANY), query: Text(ANY), body: SharedBlob(ANY), now }
+    Provenance { sources: List(ANY), must_repeat }
     Speculations { 0: ListOf(ANY, SharedBlob(ANY)) }
     SpeculationContext { actor, now, gas_min }
 }

@@ -8,12 +8,12 @@ use synod_types::{AdapterId, Seqno};
 
 use crate::block::{Block, failed};
 use crate::expansion::Expansion;
-use crate::failure::{AdapterFailed, guard};
-use crate::slot::Slot;
+use crate::failure::AdapterFailed;
+use crate::slot::{Slot, are_repeatable};
 use crate::usage::{Payers, Usage};
 use crate::{
-    AdapterKit, AdapterSettings, Apply, BlockEnv, Call, Committed, Configure, Execute, Executed, Outcome, Reader,
-    SetupError, Speculations, ToWorker, WorkerSnapshot, settings,
+    AdapterKit, AdapterSettings, Apply, BlockEnv, Call, Committed, Configure, Execute, Executed, Outcome, Provenance,
+    Reader, SetupError, Speculations, ToWorker, WorkerSnapshot, settings,
 };
 
 /// Holds the adapters and their maps.
@@ -70,19 +70,25 @@ impl Worker {
         Ok(genesis)
     }
 
-    /// Handles a message. Only [`ToWorker::Execute`], [`ToWorker::ExecutePacked`] and [`ToWorker::Configure`] have a response.
+    /// Handles a message. Only executions and [`ToWorker::Configure`] have a response.
     ///
     /// # Panics
     /// If the message is invalid. A panic of an adapter only fails a request.
     pub fn handle(&mut self, message: ToWorker) -> Option<Executed> {
         match message {
             ToWorker::Restore(snapshot) => self.restore(snapshot),
-            ToWorker::Execute(execute) => return Some(self.execute(&execute, None)),
+            ToWorker::Execute(execute) => return Some(self.execute(&execute, None, &Provenance::default())),
             ToWorker::ExecutePacked(execute, speculations) => {
+                return self.handle(ToWorker::ExecuteChecked(execute, Some(speculations), Provenance::default()));
+            }
+            ToWorker::ExecuteChecked(execute, mut packed, provenance) => {
                 // No node could check a block with an unrepeatable call.
-                let checkable = Some(speculations)
-                    .filter(|it| !it.0.is_empty() && self.are_repeatable(&execute.calls) == Some(true));
-                return Some(self.execute(&execute, Some(&checkable.unwrap_or_default())));
+                if let Some(speculations) = packed.as_mut().filter(|it| !it.0.is_empty())
+                    && self.are_repeatable(&execute.calls) != Some(true)
+                {
+                    speculations.0.clear();
+                }
+                return Some(self.execute(&execute, packed.as_ref(), &provenance));
             }
             ToWorker::Configure(configure) => return Some(self.configure(&configure, settings::try_settings)),
             ToWorker::Apply(apply) => self.apply(&apply),
@@ -120,11 +126,11 @@ impl Worker {
 
     /// Executes requests. If an adapter fails, starts again without the failing request, so that other requests are not
     /// affected. The first attempt was not visible outside the worker.
-    fn execute(&mut self, execute: &Execute, packed: Option<&Speculations>) -> Executed {
+    fn execute(&mut self, execute: &Execute, packed: Option<&Speculations>, provenance: &Provenance) -> Executed {
         self.assert_next(execute.env.first_seqno);
         let (mut count, mut refused) = (execute.requests.len(), 0);
         loop {
-            let place = match self.attempt(execute, packed, count) {
+            let place = match self.attempt(execute, packed, provenance, count) {
                 Ok(mut executed) => {
                     // With a new adapter, the earlier requests may use more gas and fill the block. The failing request
                     // then waits as well.
@@ -151,6 +157,7 @@ impl Worker {
         &mut self,
         Execute { env, calls, requests, state_quota }: &Execute,
         packed: Option<&Speculations>,
+        provenance: &Provenance,
         count: usize,
     ) -> Result<Executed, Failed> {
         let usage = Usage::new(*state_quota, &mut self.payers);
@@ -158,7 +165,10 @@ impl Worker {
         let (mut calls, mut begun) = (&calls[..], 0);
         while begun < count && !block.is_full() {
             let (request, rest) = calls.split_at(requests[begun]);
-            block.request(request).map_err(|AdapterFailed| Failed::Request(begun))?;
+            match provenance.doubt(begun, request, &self.reader, block.slots()) {
+                Some(doubt) => block.refuse_request(request, &doubt.reply()),
+                None => block.request(request).map_err(|AdapterFailed| Failed::Request(begun))?,
+            }
             (calls, begun) = (rest, begun + 1);
         }
         self.completed = block.take_completed();
@@ -221,13 +231,14 @@ impl Worker {
         WorkerSnapshot { seqno, state, payers: self.payers.actors().to_vec() }
     }
 
-    /// The state after transaction `seqno`, if it is the committed one or was kept.
+    /// The state after transaction `seqno`, if it is the committed one or the tip, or was kept.
     pub fn snapshot_at(&self, seqno: Seqno) -> Option<WorkerSnapshot> {
         let committed = self.snapshot();
         if committed.seqno == seqno {
             return Some(committed);
         }
-        let (_, state) = self.kept.iter().find(|(kept, _)| *kept == seqno)?;
+        let kept = || self.kept.iter().find(|(kept, _)| *kept == seqno).map(|(_, state)| state);
+        let state = if seqno == self.tip() { self.layers.tip() } else { kept()? };
         // Payers keep their numbers.
         Some(WorkerSnapshot { seqno, state: state.clone(), ..committed })
     }
@@ -241,9 +252,19 @@ impl Worker {
 
     /// Whether the adapters can repeat all these calls; `None` if an adapter is unknown.
     pub(crate) fn are_repeatable(&self, calls: &[Call]) -> Option<bool> {
-        calls.iter().try_fold(true, |all, call| {
-            let slot = self.slots.get(usize::from(call.adapter.0))?;
-            Some(all && guard(|| slot.adapter.is_repeatable(&call.input)).ok()?)
+        are_repeatable(&self.slots, calls)
+    }
+
+    /// The place of the first request whose calls do not fit `provenance`. `requests` has the number of calls in each.
+    pub(crate) fn first_doubted(
+        &self,
+        mut calls: &[Call],
+        requests: &[usize],
+        provenance: &Provenance,
+    ) -> Option<usize> {
+        requests.iter().enumerate().position(|(place, count)| {
+            let Some(request) = calls.split_off(..*count) else { return true };
+            provenance.doubt(place, request, &self.reader, &self.slots).is_some()
         })
     }
 

@@ -107,6 +107,11 @@ impl AuthenticatedClient {
         self.actor
     }
 
+    /// The certificates that the client has presented, leaf first.
+    pub fn presented(&self) -> &[Vec<u8>] {
+        &self.presented
+    }
+
     /// The connection's `tls-exporter` value (RFC 9266).
     pub const fn exporter(&self) -> [u8; 32] {
         self.exporter

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use synod_node::{Query, QueryAnswer, Refusal, Status, TxStatus};
+use synod_node::{CosignerDigests, Query, QueryAnswer, Refusal, Status, TxStatus};
 use synod_types::{AdapterId, TxId};
 use synod_worker::{ContentType, Reply, SettingsRefused};
 
@@ -19,14 +19,16 @@ pub const fn is_denial(answer: &Result<QueryAnswer, Refusal>) -> bool {
 /// Converts the node's answer into a response.
 pub async fn response(service: &Service, query: Query, answer: QueryAnswer) -> Response {
     let txid = match query {
-        Query::Transaction(txid) | Query::Receipt(txid, _) => Some(txid),
+        Query::Transaction(txid) | Query::Receipt(txid, _) | Query::Certificate(txid) => Some(txid),
         Query::Status | Query::TransactionAt(_) | Query::ReadIndex => None,
     };
     match answer {
         QueryAnswer::Status(status) => Response { reply: status_reply(service, &status).await, txid: None },
         QueryAnswer::Transaction(status) => transaction(txid, status),
         QueryAnswer::TransactionAt(txid) => transaction(Some(txid), TxStatus::Committed),
-        QueryAnswer::Receipt(receipt) => Response { reply: Reply::new(200, ContentType::Binary, receipt), txid },
+        QueryAnswer::Receipt(bytes) | QueryAnswer::Certificate(bytes) => {
+            Response { reply: Reply::new(200, ContentType::Binary, bytes), txid }
+        }
         QueryAnswer::Archived(upto) => {
             let message = format!(
                 "transactions up to {upto} are in an archive that this node cannot read, or it has not fetched them yet"
@@ -80,6 +82,12 @@ async fn status_reply(service: &Service, status: &Status) -> Reply {
             "known_by_all": status.protocol.known_by_all,
         },
     });
+    if let Some(CosignerDigests { first, current }) = status.cosigners {
+        shown["cosigners"] = serde_json::json!({ "first": first.to_hex(), "current": current.to_hex() });
+    }
+    if let Some(network) = status.signed_for {
+        shown["sign_for"] = network.to_hex().into();
+    }
     // The following fields appear only if an operator or member has to act.
     if let Some(pause) = status.pause {
         shown["pause"] = serde_json::json!(pause);

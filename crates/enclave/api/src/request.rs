@@ -16,7 +16,8 @@ use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use synod_jail::QueryFailed;
-use synod_node::{Query, Refusal, SessionValidity};
+use synod_ledger::{SignedMessage, SignedRequest};
+use synod_node::{Query, Refusal, SessionValidity, method_name};
 use synod_transport::Permit;
 use synod_types::{RequestId, Seqno, TxId};
 use synod_worker::{ActorFacts, Method, Request};
@@ -27,6 +28,7 @@ use crate::governance::watch::Watch;
 use crate::http::error::Failure;
 use crate::http::head::ReadOptions;
 use crate::http::response::Response;
+use crate::http::signature::SignatureHeader;
 use crate::router::governance::GovRoute;
 use crate::router::{Route, route};
 use crate::service::Service;
@@ -114,6 +116,7 @@ fn process(connection: &Arc<Connection>, incoming: IncomingRequest<'_>) -> Resul
         at_least,
         linearizable,
         request_id,
+        signed: None,
         permit,
         kept,
     };
@@ -122,7 +125,8 @@ fn process(connection: &Arc<Connection>, incoming: IncomingRequest<'_>) -> Resul
         Route::App { adapter, path, query } => {
             service.admission.serving.application_refusal().map_or(Ok(()), Err)?;
             let request = Request { method, path, query, body, now: service.committed.calendar.now() };
-            later(exchange.call_adapter(adapter, &request))
+            let signed = options.signature.map(|header| signed(connection, target, &request, &header));
+            later(Exchange { signed, ..exchange }.call_adapter(adapter, &request))
         }
         Route::Governance(GovRoute::Events(after)) => {
             let watch = Watch::begin(service, actor.id, options.last_event.or(after))?;
@@ -136,6 +140,7 @@ fn process(connection: &Arc<Connection>, incoming: IncomingRequest<'_>) -> Resul
         Route::Transaction(txid) => later(async move { exchange.query(Query::Transaction(txid)).await }),
         Route::TransactionAt(seqno) => later(async move { exchange.query(Query::TransactionAt(seqno)).await }),
         Route::Receipt(txid) => later(async move { exchange.query(Query::Receipt(txid, actor.id)).await }),
+        Route::CertifiedReceipt(txid) => later(async move { exchange.certified_receipt(txid).await }),
         Route::Service => later(async move { exchange.read_certificates().await }),
         Route::Attestation(nonce, shared_at) => later(async move { exchange.attest(nonce, shared_at).await }),
         Route::Payload(id, route) => {
@@ -158,6 +163,25 @@ fn process(connection: &Arc<Connection>, incoming: IncomingRequest<'_>) -> Resul
     }
 }
 
+/// What other nodes need to verify who has sent `request`, and to plan it again.
+fn signed(
+    connection: &Connection,
+    target: &str,
+    request: &Request<'_>,
+    header: &SignatureHeader,
+) -> Arc<SignedRequest> {
+    let message = SignedMessage {
+        method: method_name(request.method).into(),
+        target: target.into(),
+        body: Bytes::copy_from_slice(request.body),
+        signed_at: header.signed_at,
+        signature: header.signature(),
+        planned_at: request.now,
+    };
+    let chain = connection.client.presented().iter().map(|der| Bytes::copy_from_slice(der)).collect();
+    Arc::new(SignedRequest { chain, message })
+}
+
 fn last_commit(service: &Service) -> Response {
     let txid = service.committed.latest();
     Response { reply: queries::committed(&txid), txid: Some(txid) }
@@ -178,6 +202,7 @@ struct Exchange {
     /// Reads need a snapshot with everything that was committed when the request arrived.
     linearizable: bool,
     request_id: RequestId,
+    signed: Option<Arc<SignedRequest>>,
     permit: Option<Arc<Permit>>,
     kept: Kept,
 }

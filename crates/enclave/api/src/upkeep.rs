@@ -45,6 +45,7 @@ fn request((adapter, Due { actor, call }): (AdapterId, Due), ids: &mut RequestId
         adapter,
         calls: vec![call],
         speculations: Vec::new(),
+        signed: None,
     }
 }
 

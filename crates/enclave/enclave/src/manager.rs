@@ -181,7 +181,9 @@ impl Manager {
                 Action::Report(report) => self.tell_operator(report),
                 Action::Worker(message) => {
                     let calls = match &message {
-                        ToWorker::Execute(execute) | ToWorker::ExecutePacked(execute, _) => Some(execute.calls.len()),
+                        ToWorker::Execute(execute)
+                        | ToWorker::ExecutePacked(execute, _)
+                        | ToWorker::ExecuteChecked(execute, ..) => Some(execute.calls.len()),
                         ToWorker::Configure(_) => Some(0),
                         _ => None,
                     };
@@ -197,7 +199,9 @@ impl Manager {
                 Action::Respond(more) => responses.extend(more),
                 Action::Conflict(actor) => self.service.admission.worker_turns.note_conflict(&actor),
                 Action::Reauthenticate(requests) => self.to_sessions(ToSessions::Reauthenticate(requests)),
-                Action::Answer { token, result } => self.to_sessions(ToSessions::Answer { token, result }),
+                Action::Answer { token, result } => {
+                    self.to_sessions(ToSessions::Answer { token, result: result.into() })
+                }
                 Action::Committed { txid, .. } => {
                     self.count_committed(txid, timings);
                     self.publisher.publish(action);
@@ -436,6 +440,7 @@ mod tests {
             adapter,
             calls: vec![Bytes::new()],
             speculations: Vec::new(),
+            signed: None,
         };
         vec![request; count]
     }

@@ -47,8 +47,12 @@ impl Publisher {
                 nodes.govern(&governed.state);
                 service.governed(governed);
             }
-            Action::StateCompared { index, committed, is_equal } => {
-                snapshots::compared(service, keys, index, committed, is_equal);
+            Action::StateCompared { index, committed, is_equal, may_be_copied } => {
+                if is_equal && may_be_copied {
+                    keys.copy.note_committed(committed);
+                    keys.copy.confirm(index);
+                }
+                snapshots::compared(service, index, is_equal);
             }
             other => unreachable!("an action that reports nothing committed: {other:?}"),
         }

@@ -27,7 +27,7 @@ pub enum ToSessions {
         /// The query's token.
         token: u64,
         /// The answer.
-        result: Result<QueryAnswer, Refusal>,
+        result: Box<Result<QueryAnswer, Refusal>>,
     },
     /// From the node: it has stopped. This is the last message.
     Stop,
@@ -87,7 +87,7 @@ impl Sessions {
         match message {
             ToSessions::Responses(responses) => service.node.respond(responses),
             ToSessions::Reauthenticate(requests) => service.node.reauthenticate(requests),
-            ToSessions::Answer { token, result } => service.node.answer(token, result),
+            ToSessions::Answer { token, result } => service.node.answer(token, *result),
             ToSessions::Stop => unreachable!("handled by the caller"),
         }
     }

@@ -11,10 +11,10 @@ use synod_api::{Contents, Service};
 use synod_jail::{HistorySettings, Loader, PendingSnapshot};
 use synod_ledger::Checkpoint;
 use synod_node::{Event, MapsSink, Snapshot, Start};
-use synod_peers::{KeyProvider, StoredSnapshots};
+use synod_peers::StoredSnapshots;
 use synod_transport::ManagerPort;
 use synod_types::boundary::SealedFiles;
-use synod_types::{Digest, Encode, LogIndex, Seqno};
+use synod_types::{Encode, LogIndex, Seqno};
 
 /// The state of a node after a block.
 pub struct FullSnapshot {
@@ -51,11 +51,9 @@ pub fn remove_from(snapshots: &StoredSnapshots, from: LogIndex) {
     snapshots.list().into_iter().flatten().filter(|index| *index >= from).for_each(|index| snapshots.remove(index));
 }
 
-/// Notes whether the state after entry `index` equals the one whose digest is in the ledger, up to the committed block `committed`.
-pub fn compared(service: &Service, keys: &KeyProvider, index: LogIndex, committed: (LogIndex, Digest), is_equal: bool) {
+/// Reports whether the state after entry `index` equals the one whose digest is in the ledger.
+pub fn compared(service: &Service, index: LogIndex, is_equal: bool) {
     if is_equal {
-        keys.copy.note_committed(committed);
-        keys.copy.confirm(index);
         return service.telemetry.metrics.state_confirmed.set(index.0);
     }
     service.telemetry.metrics.state_differs.set(1);

@@ -138,7 +138,15 @@ impl Sandbox {
     /// # Panics
     /// If it does not become ready.
     pub fn with_liars(voters: usize, validators: usize) -> Self {
-        let arguments = vec![format!("--nodes={voters}").into(), format!("--validators={validators}").into()];
+        Self::with_lying(&[&format!("--nodes={voters}"), &format!("--validators={validators}")])
+    }
+
+    /// Like [`Self::with_liars`], with any arguments of `synod sandbox`.
+    ///
+    /// # Panics
+    /// If it does not become ready.
+    pub fn with_lying(arguments: &[&str]) -> Self {
+        let arguments = arguments.iter().map(Into::into).collect();
         Self::begin(synod(), Options { arguments, dir: None }, Turn::alone(), Some(("SYNOD_TEST_ADVERSARY", "")))
     }
 

@@ -37,14 +37,17 @@ impl World {
             self.queue.push(self.now.plus(LEADER_PAUSE), ScheduledEvent::Fault(Fault::Lie(lie)));
             return Ok(());
         };
+        if self.swarm.rules.is_cosigned() {
+            return self.add_liar(node, lie);
+        }
         match lie {
             Lie::DenyAcknowledgement => node = *self.chance.pick(&self.consortium.voters()),
             Lie::ForgeSpeculation => node = *self.consortium.voters().iter().find(|it| **it != node).unwrap_or(&node),
             Lie::ForgeAdmission => self.decide(Decision::RotateService),
-            Lie::ForgeWriteSet | Lie::Equivocate => {}
+            _ => {}
         }
         self.liar = Some(Liar { node, lie, is_proven: false, is_only_fault: self.swarm.is_only_lying() });
-        self.truth.equivocator = (lie == Lie::Equivocate).then_some(node);
+        self.truth.equivocators.extend((lie == Lie::Equivocate).then_some(node));
         self.event(node, Event::Lie(lie))
     }
 
@@ -55,8 +58,9 @@ impl World {
 
     /// A node that denies its acknowledgements continues after a restart. The lies of a leader end with its process.
     pub(crate) fn continue_to_lie(&mut self, node: NodeId) -> Checked {
-        match self.liar.filter(|liar| (liar.node, liar.lie) == (node, Lie::DenyAcknowledgement)) {
-            Some(Liar { lie, .. }) => self.event(node, Event::Lie(lie)),
+        let denies = self.liar.filter(|liar| (liar.node, liar.lie) == (node, Lie::DenyAcknowledgement));
+        match denies.map(|liar| liar.lie).or(self.lasting_lie(node)) {
+            Some(lie) => self.event(node, Event::Lie(lie)),
             None => Ok(()),
         }
     }
@@ -86,10 +90,11 @@ impl World {
         };
         let seen = format!("node {node} accuses node {} of {}", proof.node, proof.evidence.offence().name());
         self.trace.note(self.now, node, "holds a proof", &[("against", proof.node.0)]);
-        let Some(liar) = self.liar.as_mut().filter(|liar| liar.node == proof.node) else {
-            return violated("no honest node is accused", seen);
-        };
-        self.probes.lies_proven += u64::from(!std::mem::replace(&mut liar.is_proven, true));
+        match self.liar.as_mut().filter(|liar| liar.node == proof.node) {
+            Some(liar) => self.probes.lies_proven += u64::from(!std::mem::replace(&mut liar.is_proven, true)),
+            None if self.liars.contains_key(&proof.node) => {}
+            None => return violated("no honest node is accused", seen),
+        }
         proof
             .verify(self.consortium.service())
             .map(drop)
@@ -108,7 +113,6 @@ impl World {
             self.run_until(self.now.plus(CONVICTION_TAKES))?;
             self.write_and_settle()?;
         }
-        let is_forged = |state: &State| Map::<u64, u64>::from_static("log.forged").has(state, &0);
         let mut processes = self.machines.values().filter_map(|machine| machine.process.as_ref());
         let has_committed_forgery = processes.any(|process| is_forged(&process.reader.latest().state));
         let has_left_traces =
@@ -125,4 +129,9 @@ impl World {
         self.probes.liars_ejected += u64::from(!is_listed(self));
         Ok(())
     }
+}
+
+/// Whether `state` has the write that a liar adds.
+pub(crate) fn is_forged(state: &State) -> bool {
+    Map::<u64, u64>::from_static("log.forged").has(state, &0)
 }

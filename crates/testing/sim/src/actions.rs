@@ -50,7 +50,8 @@ impl World {
     fn perform_action(&mut self, node: NodeId, action: Action) -> Checked {
         match action {
             // A liar has listed it.
-            Action::Send { to, .. } if !self.slots.contains(&to) && self.liar.is_some() => {}
+            Action::Send { to, .. } if !self.slots.contains(&to) && (self.liar.is_some() || !self.liars.is_empty()) => {
+            }
             Action::Send { to, lane, bytes } => {
                 let kind = u64::from(bytes.first().copied().unwrap_or(u8::MAX));
                 self.trace.note(self.now, node, "sends", &[("to", to.0), ("kind", kind), ("size", bytes.len() as u64)]);
@@ -78,9 +79,9 @@ impl World {
             Action::RemoveSnapshots { from } => self.machine(node).disk.remove_snapshots(from),
             Action::Report(report) => self.reported(node, report)?,
             Action::Snapshot(snapshot) => self.through_worker(node, Item::Snapshot(snapshot))?,
-            Action::StateCompared { is_equal: true, index, committed } => {
+            Action::StateCompared { is_equal: true, index, committed, may_be_copied } => {
                 self.probes.states_compared += 1;
-                if let Some(process) = self.process(node) {
+                if let Some(process) = self.process(node).filter(|_| may_be_copied) {
                     process.offer = Offer { snapshot: Some(index), last: committed.0 };
                 }
             }

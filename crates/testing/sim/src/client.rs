@@ -39,6 +39,9 @@ const GIVES_UP_AFTER: u64 = RETRY_TIME_MAX.as_micros() as u64;
 /// How often a client polls for a recent snapshot, every 20 ms.
 const LOOKS: u32 = 100;
 
+/// How long after a receipt a client asks for its certificate, in microseconds.
+const CERTIFIED_AFTER: u64 = 150_000;
+
 impl Client {
     /// Client `number` of a cluster. Number 0 is an unknown actor without any rights.
     pub fn new(number: usize, consortium: &Consortium, workload: &Workload, prng: Prng) -> Self {
@@ -191,6 +194,7 @@ impl World {
     pub(crate) fn ask_arrives(&mut self, node: NodeId, client: usize, request: usize) -> Checked {
         let token = self.session(node, Session::Write { client, request });
         let mut request = self.history.request(request, token);
+        self.sign_request(node, &mut request);
         if let Some(process) = self.process(node)
             && let Some(gas_min) = process.node.speculation_gas_min()
         {
@@ -208,6 +212,7 @@ impl World {
             Question::ReadIndex(key) => (Session::ReadIndex { key, floor }, Query::ReadIndex),
             Question::Status(txid) => (Session::Status(txid), Query::Transaction(txid)),
             Question::Receipt(txid) => (Session::Receipt(txid), Query::Receipt(txid, ActorId::default())),
+            Question::Certificate(txid) => (Session::Certificate(txid), Query::Certificate(txid)),
         };
         let token = self.session(node, session);
         self.event(node, synod_node::Event::Query { token, query })
@@ -224,6 +229,10 @@ impl World {
 
     /// A node responds to a request.
     pub(crate) fn response(&mut self, node: NodeId, response: Response) -> Checked {
+        // A liar has made the request up.
+        if response.token == 0 && self.liars.contains_key(&node) {
+            return Ok(());
+        }
         let session = self.process(node).and_then(|process| process.sessions.remove(&response.token));
         if let Some(Session::Govern { request_id }) = session {
             return self.governed(node, request_id, &response.result);
@@ -275,6 +284,12 @@ impl World {
                 self.probes.receipts += 1;
                 self.truth.must_be_committed(node, txid)?;
                 self.history.receipts.push((txid, bytes));
+                if self.swarm.rules.is_cosigned() {
+                    self.plan(CERTIFIED_AFTER, node, Local::Question(Question::Certificate(txid)));
+                }
+            }
+            (Session::Certificate(txid), Ok(QueryAnswer::Certificate(proof))) => {
+                self.check_certificate(node, txid, &proof)?;
             }
             (Session::Receipt(txid), Ok(QueryAnswer::Archived(upto))) if txid.seqno <= upto.seqno => {
                 self.probes.receipts_archived += 1;

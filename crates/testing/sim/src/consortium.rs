@@ -124,6 +124,11 @@ impl Consortium {
             constitution.consequences =
                 Some(Consequences { invalid_block: Consequence::Eject, ..Consequences::default() });
         }
+        if rules.is_cosigned() {
+            (constitution.cosigning, constitution.signed_requests) = (Some(true), Some(rules == RuleSet::Signed));
+            constitution.consequences =
+                Some(Consequences { invalid_block: Consequence::Eject, ..Consequences::default() });
+        }
         constitution.sample_percent = (rules == RuleSet::Sampled).then_some(50);
         constitution.speculation_gas_min =
             matches!(rules, RuleSet::Validated | RuleSet::Sampled | RuleSet::Speculated).then_some(0);
@@ -171,8 +176,9 @@ impl Consortium {
     pub fn ledger_keys<'b>(&self, blocks: impl IntoIterator<Item = &'b SealedBlock>) -> Option<LedgerKeys> {
         let blocks: Vec<_> = blocks.into_iter().collect();
         // Most starts need only the first keys, and restoring them takes a sixth of a run.
-        if blocks.iter().skip(1).all(|block| matches!(block.header.kind, BlockKind::ViewStart | BlockKind::Application))
-        {
+        if blocks.iter().skip(1).all(|block| {
+            matches!(block.header.kind, BlockKind::ViewStart | BlockKind::Application | BlockKind::Certificate)
+        }) {
             return self.first_keys.get_or_init(|| self.restore_keys(blocks)).clone();
         }
         self.restore_keys(blocks)
@@ -228,6 +234,11 @@ fn seed(purpose: u8, number: u64) -> [u8; 32] {
 }
 
 impl RuleSet {
+    /// Whether voters co-sign from the genesis block on.
+    pub const fn is_cosigned(self) -> bool {
+        matches!(self, Self::Cosigned | Self::Signed)
+    }
+
     fn epochs(self) -> Option<Epochs> {
         (self == Self::Tight).then_some(Epochs { length_seconds: 1, key_lifetime_seconds: 1 })
     }
@@ -241,7 +252,9 @@ impl From<RuleSet> for Rules {
             | RuleSet::Sampled
             | RuleSet::Leased
             | RuleSet::Speculated
-            | RuleSet::Earlier => Self::default(),
+            | RuleSet::Earlier
+            | RuleSet::Cosigned
+            | RuleSet::Signed => Self::default(),
             RuleSet::Tight => Self { block_calls_max: 4, blocks_uncommitted_max: 2, ..Self::default() },
             RuleSet::Serial => Self { blocks_uncommitted_max: 1, ..Self::default() },
         }

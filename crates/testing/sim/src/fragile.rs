@@ -1,7 +1,13 @@
 //! The log adapter with calls that panic or are expensive, as a hostile client would send them, and with a journal that moves to disk.
 
-use synod_kv::{AppendOnly, MapName, Tx};
-use synod_worker::{Adapter, AdapterKit, CallContext, Reply, SetupError};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use synod_kv::{AppendOnly, MapName, State, Tx};
+use synod_worker::{
+    ActorFacts, Adapter, AdapterKit, CallContext, Frontend, Plan, Reply, Request, SetupError, Speculation,
+    SpeculationContext, Then,
+};
 
 /// A call that makes the adapter panic. The normal log adapter rejects it.
 pub const PANICS: &[u8] = b"\xfe";
@@ -14,7 +20,56 @@ pub const HEAVY_GAS: u64 = 30_000_000;
 
 /// The log adapter with these calls.
 pub fn kit() -> AdapterKit {
-    AdapterKit { adapter: || Box::new(Fragile((synod_log::kit().adapter)())), ..synod_log::kit() }
+    let AdapterKit { name, frontend, .. } = synod_log::kit();
+    AdapterKit {
+        name,
+        adapter: || Box::new(Fragile((synod_log::kit().adapter)())),
+        frontend: Arc::new(Batches(frontend)),
+    }
+}
+
+/// The path that takes a [`batch`].
+pub const BATCH: &str = "batch";
+
+/// The body of a request with these calls: each after its size.
+pub fn batch(calls: &[Bytes]) -> Bytes {
+    calls.iter().flat_map(|call| (call.len() as u32).to_le_bytes().into_iter().chain(call.iter().copied())).collect()
+}
+
+/// The log's frontend, which also plans batches.
+struct Batches(Arc<dyn Frontend>);
+
+impl Frontend for Batches {
+    fn plan(&self, actor: &ActorFacts, request: &Request<'_>) -> Plan {
+        if request.path != BATCH {
+            return self.0.plan(actor, request);
+        }
+        let mut rest = request.body;
+        let next = || {
+            let (size, after) = rest.split_first_chunk()?;
+            let call;
+            (call, rest) = after.split_at_checked(u32::from_le_bytes(*size) as usize)?;
+            Some(Bytes::copy_from_slice(call))
+        };
+        Plan::Execute { calls: std::iter::from_fn(next).collect(), then: Then::Reply }
+    }
+
+    /// The top bit of the last byte stands in for the signature of an Ethereum transaction. Only calls of one byte have it set.
+    fn verify(&self, input: &[u8]) -> bool {
+        input.last().is_some_and(|last| (*last >= 0x80) == (input.len() == 1))
+    }
+
+    fn read(&self, state: &State, actor: &ActorFacts, query: &[u8]) -> Reply {
+        self.0.read(state, actor, query)
+    }
+
+    fn may_speculate(&self, input: &[u8], gas_min: u64) -> bool {
+        self.0.may_speculate(input, gas_min)
+    }
+
+    fn speculate(&self, state: &State, context: &SpeculationContext, input: &[u8]) -> Option<Speculation> {
+        self.0.speculate(state, context, input)
+    }
 }
 
 struct Fragile(Box<dyn Adapter>);

@@ -10,7 +10,7 @@ use synod_governance::protocol::LATEST;
 use synod_governance::statement::{Body, prepare, proposal_digest};
 use synod_governance::{
     Action, AddActor, BallotBody, Choice, NodeRole, Pins, ProposalBody, RemoveActor, RemoveNode, Request,
-    ResumeNetwork, RotateServiceIdentity, SetProtocol, SetQuorums, SetRestart, SetShareThreshold, Tables,
+    ResumeNetwork, RotateServiceIdentity, SetCosigning, SetProtocol, SetQuorums, SetRestart, SetShareThreshold, Tables,
 };
 use synod_kv::State;
 use synod_node::{Answer, ClientRequest, Refusal};
@@ -99,6 +99,7 @@ impl Governor {
             adapter: AdapterId::GOVERNANCE,
             calls,
             speculations: Vec::new(),
+            signed: None,
         }
     }
 
@@ -255,6 +256,9 @@ impl World {
                 self.actions_of(Decision::RotateService).into_iter().chain(replaces).collect()
             }
             Decision::RaiseProtocol => vec![Action::SetProtocol(SetProtocol { number: LATEST })],
+            Decision::ToggleCosigning => {
+                vec![Action::SetCosigning(SetCosigning { value: Some(!tables.is_cosigned().expect(READABLE)) })]
+            }
             Decision::VoteAfterStops if settings.restart == Restart::Vote => Vec::new(),
             Decision::VoteAfterStops => vec![Action::SetRestart(SetRestart { value: Some(Restart::Vote) })],
             Decision::SetShareThreshold { holders } => {

@@ -15,8 +15,8 @@
 //! receipts. Modelled: authenticated and encrypted channels between nodes ([`network`]), the host's disk thread
 //! ([`disk`]), sessions (a token), and clocks.
 //!
-//! The design follows TigerBeetle's VOPR and FoundationDB's simulator. With `--liars`, one node lies; otherwise, the
-//! adversary is only the host, which may roll back a disk, return wrong records, and read everything that it stores. In
+//! The design follows TigerBeetle's VOPR and FoundationDB's simulator. With `--liars`, one node lies; with
+//! `--cosigned`, fewer than a third do. Otherwise, the adversary is only the host, which may roll back a disk, return wrong records, and read everything that it stores. In
 //! addition, a block may reach a follower with a changed byte. The channels exclude that, but the follower must reject
 //! the block anyway.
 
@@ -33,6 +33,7 @@ mod faults;
 mod fragile;
 pub mod governor;
 pub mod history;
+mod liars;
 pub mod machine;
 pub mod medium;
 pub mod network;
@@ -48,8 +49,8 @@ pub mod world;
 
 pub use recovery::RECOVERY_MAX;
 pub use report::{
-    Failure, Probes, Report, simulate, simulate_liar, simulate_quorums, simulate_relays, simulate_swarm,
-    simulate_upgrade,
+    Failure, Probes, Report, simulate, simulate_cosigned, simulate_liar, simulate_quorums, simulate_relays,
+    simulate_swarm, simulate_upgrade,
 };
 pub use swarm::Swarm;
 pub use world::World;

@@ -160,6 +160,8 @@ pub enum Session {
     Status(TxId),
     /// A receipt query.
     Receipt(TxId),
+    /// A query for the certificate of a receipt.
+    Certificate(TxId),
 }
 
 impl Process {

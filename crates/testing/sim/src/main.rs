@@ -4,7 +4,8 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use synod_sim::{
-    Failure, Probes, Report, simulate, simulate_liar, simulate_quorums, simulate_relays, simulate_upgrade,
+    Failure, Probes, Report, simulate, simulate_cosigned, simulate_liar, simulate_quorums, simulate_relays,
+    simulate_upgrade,
 };
 
 /// Prints a line. Ignores a closed pipe.
@@ -27,7 +28,9 @@ const FAILURES_MAX: u64 = 10;
 
 fn main() -> ExitCode {
     let Some(options) = parse(std::env::args().skip(1)) else {
-        eprintln!("usage: synod-sim [--seed N] [--count N] [--liars | --quorums | --relays | --upgrade] [--log]");
+        eprintln!(
+            "usage: synod-sim [--seed N] [--count N] [--liars | --cosigned | --quorums | --relays | --upgrade] [--log]"
+        );
         return ExitCode::from(2);
     };
     let mut total = Probes::default();
@@ -63,6 +66,7 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Option<Options> {
             "--count" => options.count = arguments.next()?.parse().ok()?,
             "--log" => options.log = true,
             "--liars" => options.run = simulate_liar,
+            "--cosigned" => options.run = simulate_cosigned,
             "--quorums" => options.run = simulate_quorums,
             "--relays" => options.run = simulate_relays,
             "--upgrade" => options.run = simulate_upgrade,

@@ -30,7 +30,9 @@ impl World {
         self.governor.retire();
         let nodes = self.participants();
         for client in 1..self.clients.len() {
-            self.force_writes(client, &nodes);
+            // Co-signatures make each block several times as expensive.
+            let count = if client > 1 && self.swarm.rules.is_cosigned() { 0 } else { nodes.len() };
+            self.force_writes(client, &nodes[..count]);
         }
         let began = self.now;
         self.settle()?;
@@ -140,11 +142,15 @@ impl World {
         Ok(())
     }
 
-    /// The listed nodes that were not refused.
+    /// The listed nodes that were not refused, and do not lie beside certificates.
     fn participants(&self) -> Vec<NodeId> {
         let listed = self.truth.listed();
-        let participates = |machine: &&Machine| machine.participates() && listed.contains(&machine.id);
+        let participates = |machine: &&Machine| self.is_reliable(machine) && listed.contains(&machine.id);
         self.machines.values().filter(participates).map(|machine| machine.id).collect()
+    }
+
+    fn is_reliable(&self, machine: &Machine) -> bool {
+        machine.participates() && !self.liars.contains_key(&machine.id)
     }
 
     /// Whether the configuration matches the node list, and removed nodes know of their removal, if any peer that they
@@ -157,7 +163,7 @@ impl World {
             known.is_some_and(|known| known.keys().any(|node| listed.contains(node)))
         };
         self.governor.is_done()
-            && self.machines.values().filter(|machine| machine.participates()).all(|machine| {
+            && self.machines.values().filter(|machine| self.is_reliable(machine)).all(|machine| {
                 let role = machine.status().map(|status| status.role);
                 if listed.contains(&machine.id) {
                     return role.is_some_and(|role| !matches!(role, Role::Joining | Role::Removed));
@@ -238,6 +244,20 @@ impl World {
             }
         }
         Ok(())
+    }
+
+    /// The part of the audit that holds in a network that has stopped: one honest disk has all that was promised.
+    ///
+    /// # Errors
+    /// The first violation.
+    pub fn audit_stopped(&self) -> Checked {
+        let Self { consortium, truth, history, governor, .. } = self;
+        let (audit, last) = (Audit { consortium, truth, history, governor }, truth.committed().last());
+        let is_whole = |machine: &&Machine| last.is_some_and(|last| machine.disk.durable_at(last.index) == Some(last));
+        let Some(machine) = self.machines.values().filter(|machine| self.is_reliable(machine)).find(is_whole) else {
+            return violated("an honest node has every certified entry", self.summary());
+        };
+        audit.replay(&audit.verify(machine.id, &machine.disk)?)
     }
 
     /// The event counters, including those that are computed at the end.

@@ -141,6 +141,12 @@ probes! {
     branches_dropped,
     /// Runs that ended with two histories, of which members must choose one.
     forks_left_to_members,
+    /// Lies while voters co-sign.
+    lies_beside_certificates,
+    /// Runs in which the honest voters were too few, or locked on two histories.
+    stopped_by_liars,
+    /// Certificates for receipts.
+    certified_receipts,
     /// Transactions that nodes executed again with the same result.
     reexecuted,
     /// Transactions that a follower had executed for the leader.
@@ -213,6 +219,14 @@ pub fn simulate_liar(seed: u64, prints: bool) -> Result<Report, Failure> {
     simulate_swarm(seed, Swarm::draw_with_liar(seed), prints)
 }
 
+/// Like [`simulate`], with voters that co-sign, and of which fewer than a third lie.
+///
+/// # Errors
+/// The first violation.
+pub fn simulate_cosigned(seed: u64, prints: bool) -> Result<Report, Failure> {
+    simulate_swarm(seed, Swarm::draw_cosigned(seed), prints).map_err(|it| Failure { option: " --cosigned", ..it })
+}
+
 /// Like [`simulate`], with quorums that change.
 ///
 /// # Errors
@@ -254,6 +268,10 @@ pub fn simulate_swarm(seed: u64, swarm: Swarm, prints: bool) -> Result<Report, F
             Err(violation) if violation.claim == SERVES_EVERYONE && world.may_wait_for_members() => {
                 world.probes.forks_left_to_members += 1;
                 return Ok(0);
+            }
+            Err(violation) if violation.claim == SERVES_EVERYONE && world.may_be_stopped_by_liars() => {
+                world.probes.stopped_by_liars += 1;
+                return world.audit_stopped().map(|()| 0);
             }
             recovery => recovery?,
         };

@@ -3,6 +3,7 @@
 //! A run with all faults at once explores little, because nothing makes progress. So each seed enables only some kinds
 //! (swarm testing: Groce et al., ISSTA 2012).
 
+mod cosigned;
 mod decisions;
 mod disks;
 mod faults;
@@ -51,6 +52,10 @@ pub enum RuleSet {
     Speculated,
     /// The defaults, with the protocol before the latest one.
     Earlier,
+    /// Voters co-sign, and every convicted node is ejected.
+    Cosigned,
+    /// The same, and actors sign their requests.
+    Signed,
 }
 
 /// Everything that a seed determines before a run.
@@ -78,6 +83,8 @@ pub struct Swarm {
     pub power_fails_ppm: u32,
     /// How many messages in a million have a changed byte in one of their blocks.
     pub corrupted_ppm: u32,
+    /// How many nodes may lie, if voters co-sign.
+    pub liars_max: usize,
     /// A deliberately broken part. Seeds never draw one.
     pub sabotage: Option<Sabotage>,
     /// The times of elections; `None` for the defaults. Seeds never draw others.
@@ -293,6 +300,7 @@ impl Swarm {
             crash_at_copy_step: None,
             power_fails_ppm: 1_000_000,
             corrupted_ppm: 0,
+            liars_max: nodes.saturating_sub(1) as usize / 3,
             sabotage: None,
             times: None,
             skew_max: 0,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use synod_kv::State;
 use synod_ledger::Checkpoint;
-use synod_node::{Answer, Event, Refusal, Role};
+use synod_node::{Answer, Event, Lie, Refusal, Role};
 use synod_types::boundary::LogRecord;
 use synod_types::{Digest, LogIndex, NodeId, RequestId, Time, TxId};
 use synod_worker::Executed;
@@ -38,6 +38,8 @@ pub struct World {
     pub(crate) slots: Vec<NodeId>,
     pub(crate) governor: Governor,
     pub(crate) liar: Option<Liar>,
+    /// The nodes that lie while voters co-sign, each with its last lie.
+    pub(crate) liars: BTreeMap<NodeId, Lie>,
     pub(crate) now: Instant,
     pub(crate) queue: Queue<ScheduledEvent>,
     pub(crate) trace: Trace,
@@ -129,6 +131,8 @@ pub(crate) enum Question {
     Status(TxId),
     /// The receipt of a transaction.
     Receipt(TxId),
+    /// The certificate for that receipt.
+    Certificate(TxId),
 }
 
 impl World {
@@ -161,6 +165,7 @@ impl World {
             governor: Governor::new(Prng::new(seed, "governor")),
             history: History::default(),
             liar: None,
+            liars: BTreeMap::new(),
             sent_keys: SentKeys::default(),
             states: BTreeMap::new(),
             probes: Probes::default(),

@@ -73,6 +73,12 @@ impl QuorumTransaction {
         Ok(Self { signed: SignedTransaction { sender: sender(&raw)?, raw }, payload, from, parties })
     }
 
+    /// Whether [`Self::new`] gives this value.
+    pub(crate) fn is_genuine(&self) -> bool {
+        Self::new(self.signed.raw.clone(), self.payload.clone(), self.from, self.parties.clone())
+            .is_ok_and(|it| it == *self)
+    }
+
     fn group(&self) -> GroupId {
         GroupId(sha256(&[b"synod evm private contracts", &GroupId::of_parties(&self.parties).0]).0)
     }

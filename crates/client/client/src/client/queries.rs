@@ -15,7 +15,10 @@ impl Client {
     /// If it is not called within a tokio runtime.
     pub async fn statuses(&self) -> Vec<(NodeId, Result<NodeStatus, LinkError>)> {
         let answers = self.send_to_all(&Request::get("/node/status")).await;
-        answers.into_iter().map(|(node, answer)| (node, answer.and_then(|response| status(&response)))).collect()
+        let statuses: Vec<_> =
+            answers.into_iter().map(|(node, answer)| (node, answer.and_then(|response| status(&response)))).collect();
+        self.inner.sign_for.learn(&statuses);
+        statuses
     }
 
     /// The status of one node.
@@ -115,7 +118,18 @@ impl Client {
     /// # Errors
     /// If no node responds, or the transaction is not committed.
     pub async fn receipt(&self, txid: TxId) -> Result<Bytes, ClientError> {
-        let request = Request::get(format!("/node/receipt/{txid}"));
+        self.read_ledger(Request::get(format!("/node/receipt/{txid}"))).await
+    }
+
+    /// Fetches a receipt with the certificate of its co-signatures. [`crate::Service::verify_certified`] verifies it.
+    ///
+    /// # Errors
+    /// If no node responds, or the transaction is not committed with a certificate.
+    pub async fn certified_receipt(&self, txid: TxId) -> Result<Bytes, ClientError> {
+        self.read_ledger(Request::get(format!("/node/receipt/{txid}/certified"))).await
+    }
+
+    async fn read_ledger(&self, request: Request) -> Result<Bytes, ClientError> {
         let response = self.send(request.clone()).await?;
         if response.is_success() {
             return Ok(response.body);

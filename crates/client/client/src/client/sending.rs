@@ -6,13 +6,14 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use synod_encapsulation::ENCAPSULATED_RETRY_TIME_MAX;
-use synod_types::NodeId;
+use synod_types::{Digest, NodeId};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
 use super::{Client, PAUSE_FIRST, lock};
 use crate::hedge::Failed;
 use crate::nodes::Node;
+use crate::signing::lacks_signature;
 use crate::{ClientError, LinkError, Method, Request, Response};
 
 impl Client {
@@ -53,7 +54,9 @@ impl Client {
             if self.inner.options.reads_own_writes {
                 request.at_least = request.at_least.max(self.mark());
             }
+            let signed_for = self.inner.sign_for.get();
             let Failed { place, node, error } = match self.send_hedged(&request, give_up_at).await {
+                Ok(response) if self.must_sign_again(&response, signed_for).await => continue,
                 Ok(response) => {
                     self.note(&response);
                     return Ok(response);
@@ -87,9 +90,25 @@ impl Client {
     pub async fn send_to(&self, node: NodeId, request: &Request) -> Result<Response, LinkError> {
         let (nodes, _) = self.known();
         let known = nodes.all().iter().find(|known| known.entry.id == node).ok_or(LinkError::NotKnown { node })?;
-        let response = self.ask(known, request.clone(), self.answer_until()).await?;
+        let signed_for = self.inner.sign_for.get();
+        let mut response = self.ask(known, request.clone(), self.answer_until()).await?;
+        if self.must_sign_again(&response, signed_for).await {
+            response = self.ask(known, request.clone(), self.answer_until()).await?;
+        }
         self.note(&response);
         Ok(response)
+    }
+
+    /// Whether `response` refuses a request that was signed for `signed_for`, and the nodes now name another network.
+    async fn must_sign_again(&self, response: &Response, signed_for: Option<Digest>) -> bool {
+        if !lacks_signature(response) {
+            return false;
+        }
+        let _alone = self.inner.learning.lock().await;
+        if self.inner.sign_for.get() == signed_for {
+            Box::pin(self.statuses()).await;
+        }
+        self.inner.sign_for.get().is_some_and(|network| Some(network) != signed_for)
     }
 
     /// Sends a request to every node at once. After the first response, the others have one more second, or twice the

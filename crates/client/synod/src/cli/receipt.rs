@@ -34,6 +34,9 @@ pub struct ReceiptGetArgs {
     pub network: NetworkArgs,
     /// The transaction, as in 2.14.
     pub txid: synod_types::TxId,
+    /// Add the certificate of the voters' co-signatures, which no single node can forge. The result is not COSE.
+    #[arg(long)]
+    pub certified: bool,
     /// Write the receipt to this file instead of printing it in hexadecimal.
     #[arg(long)]
     pub out: Option<PathBuf>,
@@ -50,6 +53,15 @@ pub struct ReceiptVerifyArgs {
     /// The network file that names the service's certificate.
     #[arg(long = "nodes", env = "SYNOD_NODES", value_name = "FILE")]
     pub network: Option<PathBuf>,
+    /// Require a certificate of the voters in the genesis block of this ledger, or of their certified successors.
+    ///
+    /// Only the first file in the directory is read. With --json, "certified" is {"signers", "voters", "cosigners"}; without this option or
+    /// --cosigners, it is null.
+    #[arg(long, value_name = "LEDGER_DIR")]
+    pub genesis: Option<PathBuf>,
+    /// Like --genesis, for the voters with this digest, which synod node status shows.
+    #[arg(long, value_name = "DIGEST", conflicts_with = "genesis")]
+    pub cosigners: Option<B256>,
     /// Check that the transaction wrote a message at this key.
     #[arg(long, requires = "message")]
     pub key: Option<u64>,

@@ -41,7 +41,7 @@ pub enum Durability {
 #[command(after_help = SANDBOX_EXAMPLES)]
 pub struct SandboxArgs {
     /// The number of nodes. A resumed network keeps its number.
-    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=NODES_MAX as u64))]
+    #[arg(long, default_value_t = 3, default_value_if("cosigned", "true", "4"), value_parser = clap::value_parser!(u64).range(1..=NODES_MAX as u64))]
     pub nodes: u64,
     /// The number of further nodes that execute every block again, and never vote.
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u64).range(0..=3))]
@@ -61,11 +61,19 @@ pub struct SandboxArgs {
     /// What organisations can read of each other's Ethereum data in a new network [default: transparent].
     #[arg(long, value_enum)]
     pub policy: Option<ReadPolicy>,
+    /// Create a network that is safe while fewer than a third of its nodes lie: all execute each block, and co-sign it.
+    ///
+    /// It has four nodes unless --nodes is set, and at least one member for each.
+    #[arg(long)]
+    pub cosigned: bool,
+    /// Create a network in which actors sign their writes, so that no node can invent them.
+    #[arg(long)]
+    pub signed_requests: bool,
     /// Create the network with this constitution: TOML, like `synod constitution show`.
     ///
     /// It lists the members and participants. It may list nodes, without their keys; otherwise, --nodes sets their
     /// number. `synod constitution check` reports errors in it.
-    #[arg(long, value_name = "FILE", requires = "identity", conflicts_with_all = ["validators", "replicas", "members", "participants", "admin", "policy"])]
+    #[arg(long, value_name = "FILE", requires = "identity", conflicts_with_all = ["validators", "replicas", "members", "participants", "admin", "policy", "cosigned", "signed_requests"])]
     pub constitution: Option<PathBuf>,
     /// Authenticate the gateway and other commands as PATH.crt with the key PATH.key, of a member or participant. The
     /// network file stores the setting; choose another identity if members remove that actor.

@@ -11,12 +11,13 @@ use synod_daemon::file::{Access, write};
 use synod_daemon::ledger_files::files;
 use synod_ledger::{BlockKind, Report, SealedBlock, VerifiedEntry, Verifier};
 use synod_node::AuditRefused;
-use synod_types::chunk::parse_file_name;
+use synod_types::chunk::{file_name, parse_file_name};
+use synod_types::{Digest, LogIndex};
 use synod_worker::AdapterKit;
 
 use super::audit::{self, Governance};
 use crate::cli::{LedgerArgs, LedgerCommand, ShowArgs};
-use crate::failure::{Failure, Hint, unreadable};
+use crate::failure::{Failure, Hint, cannot_read, unreadable};
 use crate::output;
 
 /// Verifies, shows or audits a ledger's files.
@@ -128,6 +129,22 @@ pub fn walk_blocks(
     walk(dir, |entry| entry.block.map_or(Ok(()), &mut on_block))
 }
 
+/// The genesis block of a ledger, and the ID of its network. Only the first file is read.
+///
+/// # Errors
+/// If that is missing or damaged.
+pub fn genesis(dir: &Path) -> Result<(SealedBlock, Digest), Failure> {
+    let (name, mut first) = (file_name(LogIndex(1)), None);
+    let path = dir.join(&name);
+    let hint = "name the directory `ledger` of a node, or a copy with its first file";
+    let bytes = fs::read(&path).map_err(cannot_read(&path, hint))?;
+    let keep_first = |entry: &VerifiedEntry<'_>| {
+        first = first.take().or_else(|| Some((entry.block?.clone(), entry.tip.network)));
+    };
+    Verifier::new().file(&name, bytes.into(), keep_first).map_err(|failure| wrong(&failure))?;
+    first.ok_or_else(|| Failure::new(format!("{} is empty", path.display()), hint))
+}
+
 /// Like [`walk`], but continues `verifier`. The inner error is the damage that it has found.
 ///
 /// # Errors
@@ -220,6 +237,7 @@ const fn kind(kind: BlockKind) -> &'static str {
         BlockKind::Governance => "governance",
         BlockKind::EpochStart => "epoch start",
         BlockKind::Recovery => "recovery",
+        BlockKind::Certificate => "certificate",
     }
 }
 

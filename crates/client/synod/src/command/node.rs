@@ -9,8 +9,8 @@ use std::process::ExitCode;
 
 use serde::Serialize;
 use synod_client::{
-    CertificateExpiring, Client, Growth, Identity, LinkError, NodeEntry, NodeLink, NodeProtocol, NodeStatus,
-    NodeWorker, Request, SettingsRefused, StateUsage, Trend, now,
+    CertificateExpiring, Client, CosignerDigests, Growth, Identity, LinkError, NodeEntry, NodeLink, NodeProtocol,
+    NodeStatus, NodeWorker, Request, SettingsRefused, StateUsage, Trend, now,
 };
 use synod_crypto::Certificate;
 use synod_governance::Constitution;
@@ -78,6 +78,8 @@ pub struct NodeLine {
     links: Vec<NodeLink>,
     #[serde(skip_serializing_if = "Option::is_none")]
     missing_records: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cosigners: Option<CosignerDigests>,
     dir: Option<String>,
     /// The reason for a missing status.
     problem: Option<String>,
@@ -104,6 +106,7 @@ impl NodeLine {
             worker: None,
             links: answer.map(|status| status.links.clone()).unwrap_or_default(),
             missing_records: answer.and_then(|status| status.missing_records),
+            cosigners: answer.and_then(|status| status.cosigners.clone()),
             dir: entry.dir.as_ref().map(|dir| dir.display().to_string()),
             problem: status.as_ref().err().map(ToString::to_string),
             is_refusal: matches!(status, Err(LinkError::Refused { .. })),
@@ -159,6 +162,11 @@ pub async fn status(args: NetworkArgs, json: bool) -> Result<ExitCode, Failure> 
             nodes.nodes.iter().filter(|it| it.role.as_deref() == Some("leader")).max_by_key(|it| it.view)
         {
             output::text(&links::text(leader.id, &leader.links))?;
+        }
+        let mut cosigners: Vec<_> = nodes.nodes.iter().filter_map(|node| node.cosigners.as_ref()).collect();
+        cosigners.dedup();
+        for CosignerDigests { first, current, .. } in cosigners {
+            output::text(&format!("first co-signers    {first}\ncurrent co-signers  {current}\n"))?;
         }
         output::text(&certificates_text(&nodes.certificates, now().seconds()))?;
         output::text(&protocol::text(nodes.nodes.iter().map(|node| (node.id, node.protocol))))?;

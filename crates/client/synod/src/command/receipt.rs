@@ -4,12 +4,15 @@ use std::path::Path;
 
 use alloy_primitives::{B256, hex};
 use serde_json::{Value, json};
-use synod_client::{ReceiptError, Service, Verification, service_text};
+use synod_client::{Certification, ReceiptError, Service, Verification, service_text};
 use synod_evm::Origin;
-use synod_ledger::{ReceiptRefused, VerifiedReceipt, adapter_claims};
+use synod_governance::Tables;
+use synod_ledger::{CertificateRefused, CertifiedReceipt, ReceiptRefused, VerifiedReceipt, adapter_claims};
+use synod_node::{RecoveryRecord, cosigners_among};
 use synod_types::{ActorId, Digest};
 
 use crate::cli::{ReceiptCommand, ReceiptGetArgs, ReceiptVerifyArgs};
+use crate::command::ledger;
 use crate::failure::{Failure, Hint};
 use crate::output;
 
@@ -26,7 +29,8 @@ pub async fn receipt(command: ReceiptCommand, json: bool) -> Result<(), Failure>
 
 async fn get(args: ReceiptGetArgs, json: bool) -> Result<(), Failure> {
     let client = args.network.client()?;
-    let receipt = client.receipt(args.txid).await?;
+    let receipt =
+        if args.certified { client.certified_receipt(args.txid).await } else { client.receipt(args.txid).await }?;
     match &args.out {
         Some(path) => {
             let keys = if path.is_file() { client.service().await.ok() } else { None };
@@ -44,8 +48,16 @@ async fn get(args: ReceiptGetArgs, json: bool) -> Result<(), Failure> {
 
 fn verify(args: &ReceiptVerifyArgs, json: bool) -> Result<(), Failure> {
     let service = service(args.service.as_deref(), args.network.as_deref())?;
-    let bytes = synod_files::bytes(&args.file, synod_files::SMALL_FILE_BYTES_MAX)?;
-    let Verification { receipt: verified, key, until } = service.verify(&unhex(bytes)).map_err(refused)?;
+    let bytes = unhex(synod_files::bytes(&args.file, RECEIPT_FILE_BYTES_MAX)?);
+    let trusted = args.genesis.as_deref().map(first_voters).transpose()?.or(args.cosigners.map(|it| Digest(it.0)));
+    let (Verification { receipt: verified, key, until }, certified) = match trusted {
+        Some(trusted) => service.verify_certified(&bytes, trusted).map(|(verified, by)| (verified, Some(by))),
+        None => service.verify(&bytes).map(|verified| (verified, None)),
+    }
+    .map_err(refused)?;
+    if certified.is_none() && CertifiedReceipt::from_file(&bytes).is_ok() {
+        eprintln!("hint: the receipt has a certificate; to verify it, add --genesis LEDGER_DIR or --cosigners DIGEST");
+    }
     let proven = proven(args, &verified)?;
     let claims = verified.claims.map(|claims| claims.to_hex());
     if json {
@@ -56,6 +68,9 @@ fn verify(args: &ReceiptVerifyArgs, json: bool) -> Result<(), Failure> {
             "root": verified.root.to_hex(),
             "service_digest": key.to_hex(),
             "key_until": until.map(|until| until.to_string()),
+            "certified": certified.map(|Certification { signers, voters, cosigners, .. }| {
+                json!({"signers": Vec::from_iter(signers.iter().map(|node| node.0)), "voters": voters, "cosigners": cosigners.to_hex()})
+            }),
             "proves": proven.map(|statement| statement.facts),
         }));
     }
@@ -67,13 +82,25 @@ fn verify(args: &ReceiptVerifyArgs, json: bool) -> Result<(), Failure> {
     let words =
         proven.map_or_else(|| format!("transaction {} is in the ledger", verified.txid), |statement| statement.words);
     output::text(&format!(
-        "proves that {words}\ntransaction  {}\nwrite set    {}\nclaims       {}\nroot         {}\nsigned by    {key}{}\n",
+        "proves that {words}\ntransaction  {}\nwrite set    {}\nclaims       {}\nroot         {}\nsigned by    {key}{}\n{}",
         verified.txid,
         verified.write_set,
         claims.as_deref().unwrap_or("none"),
         verified.root,
-        until.map_or_else(String::new, |until| format!(", the service's key until {until}"))
+        until.map_or_else(String::new, |until| format!(", the service's key until {until}")),
+        certified.map_or_else(String::new, |by| format!("co-signed by {} of {} voters\n", by.signers.len(), by.voters))
     ))
+}
+
+/// A certified receipt grows with each change of the voters: by 20 kB with the most nodes, and twice that in hexadecimal digits.
+const RECEIPT_FILE_BYTES_MAX: usize = 64 << 20;
+
+/// The digest of the voters in the genesis block of the ledger in `dir`.
+fn first_voters(dir: &Path) -> Result<Digest, Failure> {
+    let (hint, (genesis, network)) = ("verify the ledger with synod ledger verify", ledger::genesis(dir)?);
+    let tables = RecoveryRecord::of_block(&genesis).hint(hint)?.map(|record| record.tables()).transpose().hint(hint)?;
+    let voters = tables.and_then(|tables| cosigners_among(network, Tables::new(&tables), |_| true));
+    voters.map(|voters| voters.digest()).ok_or_else(|| Failure::new("the genesis block names no voters", hint))
 }
 
 /// The statement that a receipt with these claims proves.
@@ -199,6 +226,12 @@ fn refused(error: ReceiptError) -> Failure {
         }
         ReceiptError::Receipt(ReceiptRefused::KeyNotInForce { .. }) => {
             "the service did not use the signing key at that time: do not rely on the receipt, and inform the members"
+        }
+        ReceiptError::NotCertified(CertificateRefused::Missing) => {
+            "fetch it with synod receipt get --certified; if the nodes cannot provide that, do not rely on it"
+        }
+        ReceiptError::NotCertified(CertificateRefused::OtherVoters) => {
+            "after a recovery, or if voters have changed without co-signatures, agree with the members on --cosigners; otherwise do not rely on it"
         }
         _ => "the receipt belongs to another service or was altered: do not rely on it",
     };

@@ -35,7 +35,11 @@ pub fn create(dir: &NetworkDir, args: &SandboxArgs, kits: &[AdapterKit]) -> Resu
         Admin::Sealed => AdminPart::Sealed,
         Admin::Public => AdminPart::Public,
     };
-    let organisations = actors(dir, "member", args.members, |key, name| organisation_certificate(key, name, validity))?;
+    genesis.constitution.cosigning = args.cosigned.then_some(true);
+    genesis.constitution.signed_requests = args.signed_requests.then_some(true);
+    // Certificates count organisations too.
+    let members = if args.cosigned { args.members.max(args.nodes) } else { args.members };
+    let organisations = actors(dir, "member", members, |key, name| organisation_certificate(key, name, validity))?;
     for Actor { name, certificate, .. } in &organisations {
         genesis.add_actor(Role::Member, name, certificate).hint(MISTAKE)?;
     }

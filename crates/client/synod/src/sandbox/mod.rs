@@ -145,6 +145,11 @@ fn prepare(
 ) -> Result<Vec<LocalNode>, Failure> {
     let nodes: Vec<_> = match founding {
         None if dir.is_made() => {
+            if args.cosigned || args.signed_requests {
+                eprintln!(
+                    "warning: an existing network keeps its settings; members change them with set_cosigning and set_signed_requests"
+                );
+            }
             if args.policy.is_some() {
                 eprintln!("warning: --policy has no effect on an existing network; members change it with set_adapter");
             }

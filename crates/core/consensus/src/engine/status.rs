@@ -68,6 +68,10 @@ impl Status for Raft {
         LogIndex(self.raw.store().log.applied())
     }
 
+    fn replicated(&self) -> LogIndex {
+        self.replicated_index()
+    }
+
     fn view_at(&self, index: LogIndex) -> Option<View> {
         self.raw.store().log.view(index.0).map(View)
     }

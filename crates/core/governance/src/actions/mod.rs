@@ -57,8 +57,8 @@ pub use set_role::{LearnerRole, SetRole};
 pub use set_share_key::SetShareKey;
 pub use set_tee_rule::{SetAnyTeeRule, SetTeeRule};
 pub use settings::{
-    SetBlocks, SetConsequences, SetElectionTimeout, SetEpochs, SetLease, SetProposalExpiry, SetRestart, SetSample,
-    SetShareThreshold, SetSpeculation, SetStateQuota,
+    SetBlocks, SetConsequences, SetCosigning, SetElectionTimeout, SetEpochs, SetLease, SetProposalExpiry, SetRestart,
+    SetSample, SetShareThreshold, SetSignedRequests, SetSpeculation, SetStateQuota,
 };
 
 use synod_kv::{KeyBuffer, KeyCodec, Tx};
@@ -306,6 +306,8 @@ registry! {
     41 => SetQuorums(SetQuorums), "set_quorums", "Sets which voters must have stored a transaction; without a value, any majority.";
     42 => SetRole(SetRole), "set_role", "Turns validators into replicas, which execute no block again, or back.";
     43 => SetSpeculation(SetSpeculation), "set_speculation", "Lets followers execute their clients' calls for the leader; without a value, they do not.";
+    44 => SetCosigning(SetCosigning), "set_cosigning", "Sets whether more than two thirds of the voters must co-sign each block; without a value, they do not.";
+    45 => SetSignedRequests(SetSignedRequests), "set_signed_requests", "Sets whether actors must sign their writes; without a value, they need not.";
 }
 
 impl ActionKind {
@@ -315,7 +317,9 @@ impl ActionKind {
             Self::SetProtocol => protocol::CORPORATE_PKI,
             Self::ApproveFirmware | Self::RemoveFirmware | Self::SetOperatorKey => protocol::CLOUDS,
             Self::SetElectionTimeout | Self::SetQuorums => protocol::WIDE_AREA,
-            Self::SetRole | Self::SetSpeculation => protocol::SHARED_WORK,
+            Self::SetRole | Self::SetSpeculation | Self::SetCosigning | Self::SetSignedRequests => {
+                protocol::SHARED_WORK
+            }
             _ => protocol::FIRST,
         }
     }
@@ -327,7 +331,7 @@ impl ActionKind {
             Self::ApproveFirmware | Self::RemoveFirmware => Some(Self::SetTeeRule),
             Self::SetOperatorKey => Some(Self::ReplaceNode),
             Self::SetElectionTimeout => Some(Self::SetBlocks),
-            Self::SetQuorums | Self::SetRole => Some(Self::RemoveNode),
+            Self::SetQuorums | Self::SetRole | Self::SetCosigning | Self::SetSignedRequests => Some(Self::RemoveNode),
             Self::SetSpeculation => Some(Self::SetSample),
             _ => None,
         }

@@ -9,8 +9,8 @@ use crate::document::short;
 use crate::entries::{Consequences, Epochs, Restart, Rules};
 use crate::format::macros::record;
 use crate::tables::{
-    CONSEQUENCES, ELECTION_TIMEOUT, EPOCHS, EXPIRY, LEASE, RESTART, RULES, Read, SAMPLE_PERCENT, SHARE_THRESHOLD,
-    SPECULATION_GAS_MIN, STATE_QUOTA,
+    CONSEQUENCES, COSIGNING, ELECTION_TIMEOUT, EPOCHS, EXPIRY, LEASE, RESTART, RULES, Read, SAMPLE_PERCENT,
+    SHARE_THRESHOLD, SIGNED_REQUESTS, SPECULATION_GAS_MIN, STATE_QUOTA,
 };
 
 /// Declares an action that sets or removes the only entry of a map, with its summary in both cases.
@@ -127,4 +127,21 @@ setting! {
     SetSpeculation { gas_min: u64 } in SPECULATION_GAS_MIN,
     |gas| format!("let followers execute calls of at least {gas} gas for the leader. One broken follower can then forge results, which only a validator or a replay reveals"),
     "let only the leader execute calls (the default)"
+}
+
+setting! {
+    /// Sets whether every voter executes each block, and more than two thirds must co-sign it. Without a value, they do not.
+    SetCosigning { value: bool } in COSIGNING,
+    |is_on| if *is_on { COSIGNING_ON } else { COSIGNING_OFF }.into(),
+    "commit blocks without co-signatures (the default). One broken node can then lie until it is caught"
+}
+
+const COSIGNING_ON: &str = "commit a block only when more than two thirds of the voters, and of their organisations, have executed and co-signed it";
+const COSIGNING_OFF: &str = "commit blocks without co-signatures. One broken node can then lie until it is caught";
+
+setting! {
+    /// Sets whether actors must sign the requests with which they write. Without a value, they need not.
+    SetSignedRequests { value: bool } in SIGNED_REQUESTS,
+    |is_on| if *is_on { "accept only writes that their actors have signed" } else { "accept writes without signatures" }.into(),
+    "accept writes without signatures (the default)"
 }

@@ -143,6 +143,8 @@ fn facts(constitution: &Constitution) -> BTreeMap<String, String> {
     setting("consequences of misbehaviour", constitution.consequences.map(|value| short(&value)));
     setting("election timeout", constitution.election_timeout_ms.map(|ms| format!("{ms} ms")));
     setting("speculation", constitution.speculation_gas_min.map(|gas| format!("from {gas} gas")));
+    setting("co-signing", constitution.cosigning.map(|value| short(&value)));
+    setting("signed requests", constitution.signed_requests.map(|value| short(&value)));
     setting("quorums", constitution.quorums.as_ref().map(short));
     let key = match constitution.service.rotations {
         0 => "key 1".to_owned(),

@@ -163,6 +163,8 @@ struct ParsedSettings {
     restart: Option<Restart>,
     sample_percent: Option<u32>,
     speculation_gas_min: Option<u64>,
+    cosigning: Option<bool>,
+    signed_requests: Option<bool>,
     election_timeout_ms: Option<Spanned<u32>>,
     quorums: Option<Spanned<super::fixed::Quorums>>,
     consequences: Option<Consequences>,
@@ -350,6 +352,8 @@ impl Reader<'_> {
         constitution.restart = settings.restart;
         constitution.sample_percent = settings.sample_percent;
         constitution.speculation_gas_min = settings.speculation_gas_min;
+        constitution.cosigning = settings.cosigning;
+        constitution.signed_requests = settings.signed_requests;
         if let Some(timeout) = settings.election_timeout_ms {
             self.document.places.insert(Location::ElectionTimeout, timeout.span().start);
             constitution.election_timeout_ms = Some(timeout.into_inner());

@@ -212,6 +212,12 @@ impl Writer<'_> {
             );
         }
         self.key_if("speculation_gas_min", constitution.speculation_gas_min.as_ref());
+        if ActionKind::SetCosigning.protocol() <= constitution.protocol_number() {
+            self.comment("cosigning = false (true: more than two thirds of the voters execute and co-sign each block)");
+            self.comment("signed_requests = false (true: actors sign their writes, so that no node can invent them)");
+        }
+        self.key_if("cosigning", constitution.cosigning.as_ref());
+        self.key_if("signed_requests", constitution.signed_requests.as_ref());
     }
 
     fn rest(&mut self, constitution: &Constitution) {

@@ -93,6 +93,8 @@ fn each_kind_of_action_changes_only_its_own_entries() {
         ActionKind::SetQuorums,
         ActionKind::SetRole,
         ActionKind::SetSpeculation,
+        ActionKind::SetCosigning,
+        ActionKind::SetSignedRequests,
     ]);
     let all: BTreeSet<_> = ActionKind::ALL.iter().copied().collect();
     assert_eq!(executed, all, "each kind has its row");

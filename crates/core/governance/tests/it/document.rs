@@ -108,6 +108,8 @@ fn full() -> Constitution {
         sample_percent: Some(5),
         election_timeout_ms: None,
         speculation_gas_min: None,
+        cosigning: None,
+        signed_requests: None,
         replicas: Default::default(),
         quorums: None,
         consequences: Some(entries::Consequences {

@@ -66,3 +66,27 @@ fn the_encodings_of_roles_and_speculation_are_unchanged() {
         assert_eq!((action.to_bytes(), Action::from_bytes(bytes)), (bytes.to_vec(), Ok(action)));
     }
 }
+
+fn switch(name: &str, value: bool) -> Action {
+    toml::from_str(&format!("action = 'set_{name}'\nvalue = {value}")).unwrap()
+}
+
+#[test]
+fn cosigning_and_signed_requests_are_settings_with_warnings() {
+    let (mut earlier, alpha) = network(WIDE_AREA);
+    for (name, tag) in [("cosigning", 44), ("signed_requests", 45)] {
+        assert_eq!(refusals(earlier.propose(&alpha, vec![switch(name, true)])), ["KindNeedsProtocol"]);
+        assert_eq!(switch(name, true).to_bytes(), [tag, 1, 1]);
+    }
+    let (mut world, alpha) = network(SHARED_WORK);
+    let before = shown(&world).warnings();
+    let new_warnings =
+        |world: &World| Vec::from_iter(shown(world).warnings().into_iter().filter(|it| !before.contains(it)));
+    world.decide(&[&alpha], vec![switch("cosigning", true)]);
+    assert_eq!(new_warnings(&world), [Warning::FewCosigners(1), Warning::RequestsUnsigned]);
+    world.decide(&[&alpha], vec![switch("signed_requests", true)]);
+    assert_eq!(new_warnings(&world), [Warning::FewCosigners(1)]);
+    assert_eq!(Document::parse(&to_toml(&shown(&world))).unwrap().constitution(), &shown(&world));
+    world.decide(&[&alpha], vec![switch("cosigning", false)]);
+    assert_eq!((new_warnings(&world), Tables::new(&world.state).is_cosigned()), (vec![], Ok(false)));
+}

@@ -4,6 +4,7 @@
 
 mod blocks;
 mod ccf_accepts_receipts;
+mod certificates;
 mod common;
 mod governance;
 mod hostile_files;

@@ -159,10 +159,11 @@ impl Accountability {
         let unsigned = (1..from.0)
             .rev()
             .map_while(|index| consensus.record(LogIndex(index)).filter(|record| record.kind != EntryKind::Block));
+        let (unsigned, last_view) = (unsigned.collect::<Vec<_>>(), consensus.view_at(last));
+        cx.note_dropped(from);
         let record = &mut cx.log.vote_record;
-        record.appended(&unsigned.collect::<Vec<_>>());
-        record.synced =
-            (last, consensus.view_at(last).expect("the log contains the entry before a fork")).min(record.synced);
+        record.appended(&unsigned);
+        record.synced = (last, last_view.expect("the log contains the entry before a fork")).min(record.synced);
         record.committed = record.committed.min(last);
         (record.lock, record.dropped) = (EntryRef::default(), Some(proof));
         // Peers would take a missing entry for a rollback while this node is in the view in which it acknowledged it.
@@ -192,6 +193,7 @@ impl Accountability {
             // The culprit may have counted itself for both branches.
             let lacking = voters.iter().filter(|voter| **voter != proof.node && forks.lacks(**voter, view, *from));
             consensus.view_at(*from) == Some(view)
+                && (*from > consensus.committed() || !cx.log.chain.is_cosigned())
                 && !sizes.commits(voters.len() - lacking.count())
                 && has_same_quorums_from(*from)
                 && has_same_voters_from(cx, *from)

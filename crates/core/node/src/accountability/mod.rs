@@ -120,6 +120,7 @@ impl Accountability {
             adapter,
             calls,
             speculations: Vec::new(),
+            signed: None,
         })
     }
 

@@ -19,7 +19,7 @@ use super::READABLE;
 use crate::accountability::Accountability;
 use crate::accountability::validation::Validation;
 use crate::context::Context;
-use crate::event::reexecution::Computed;
+use crate::event::comparison::Computed;
 use crate::event::{Action, Report};
 use crate::peer::PeerMessage;
 

@@ -3,25 +3,31 @@
 //! [`synod_ledger::Verifier`] checks the signatures of the blocks: run it over the same files, and pass on each verified block.
 //! The state is in memory, including the entries that nodes move to disk.
 
+use std::collections::{HashMap, HashSet};
+
 use synod_crypto::{AdminKey, ApplicationKey};
 use synod_governance::Tables;
 use synod_kv::{State, WriteSet};
 use synod_ledger::{BlockKind, Content, SealedBlock, open_admin, open_application};
 use synod_misbehaviour::Offence;
-use synod_types::{AdapterId, Decode, Encode, TxId};
+use synod_types::{ActorId, AdapterId, Decode, Encode, RequestId, Time, TxId};
 use synod_worker::{AdapterKit, Apply, Reexecutor, Worker};
 
-use crate::event::reexecution::{Difference, first_difference};
+use crate::event::comparison::{Difference, first_fault};
 use crate::governance::audit::{AuditRefused, Replayed, genesis_tables, replayed};
 use crate::governance::genesis::{GenesisRefused, adapters_named};
 use crate::log::chain::Readable;
 use crate::log::sealing::may_be_speculated;
+use crate::requests::signatures::signed_ids;
+use crate::requests::table::WINDOW;
 
 /// The state of a ledger after some of its blocks.
 pub struct Replay {
     tables: State,
     adapters: Vec<String>,
     reexecutor: Reexecutor,
+    /// When signed requests were executed.
+    signed: HashMap<(ActorId, RequestId), Time>,
 }
 
 /// The session keys of an epoch.
@@ -69,7 +75,15 @@ impl Replay {
         let difference =
             (expected.to_bytes() != setup).then_some(Difference { txid, part: "write set", computed: None });
         let replayed = if reexecutor.is_migrated(txid) { Replayed::NotRepeatable } else { Replayed::of(difference) };
-        Ok((Self { tables, adapters: kits.iter().map(|kit| kit.name.to_owned()).collect(), reexecutor }, replayed))
+        Ok((
+            Self {
+                tables,
+                adapters: kits.iter().map(|kit| kit.name.to_owned()).collect(),
+                reexecutor,
+                signed: HashMap::new(),
+            },
+            replayed,
+        ))
     }
 
     /// Executes a block that extends the state, which does not change.
@@ -86,7 +100,14 @@ impl Replay {
             if !may_be_speculated(&content, Tables::new(&self.tables)) {
                 content.speculated.clear();
             }
-            let difference = first_difference(&mut self.reexecutor, &self.adapters, header, &content);
+            if signed_ids(&content).collect::<HashSet<_>>().len() < content.signed.len()
+                || signed_ids(&content)
+                    .any(|id| self.signed.get(&id).is_some_and(|time| header.time.since(*time) <= WINDOW))
+            {
+                let txid = TxId::new(header.view, header.first_seqno);
+                return Ok(Replayed::of(Some(Difference { txid, part: "call", computed: None })));
+            }
+            let difference = first_fault(&mut self.reexecutor, &self.adapters, header, &content, Some(&self.tables));
             return Ok(difference.map_or(Replayed::NotRepeatable, Replayed::of));
         }
         Ok(open_admin(block, keys.admin)?.map_or(Replayed::Same, |admin| replayed(&self.tables, block, &admin)))
@@ -102,11 +123,16 @@ impl Replay {
     pub fn apply(&mut self, block: &SealedBlock, keys: ReplayKeys<'_>) -> Result<(), AuditRefused> {
         let seqno = block.header.first_seqno;
         if block.header.kind == BlockKind::Application {
-            let Readable { apply, .. } = Readable::new(seqno, content(block, keys)?)?;
+            let Readable { apply, content } = Readable::new(seqno, content(block, keys)?)?;
             if apply.write_sets.len() != block.header.count as usize {
                 return Err(AuditRefused::Missing);
             }
             self.reexecutor.apply(&apply);
+            if self.signed.len() + content.signed.len() > self.signed.capacity() {
+                self.signed.retain(|_, time| block.header.time.since(*time) <= WINDOW);
+                self.signed.reserve(self.signed.len());
+            }
+            self.signed.extend(signed_ids(&content).map(|id| (id, block.header.time)));
         } else if let Some(admin) = open_admin(block, keys.admin)? {
             self.tables.apply(&WriteSet::from_bytes(&admin.write_set)?, seqno);
             self.reexecutor.apply(&Apply::one(seqno, &WriteSet::default()));
@@ -121,7 +147,10 @@ impl Replayed {
             follower: computed.map(|(node, _)| node),
             offence: Offence::WrongExecution,
             txid,
-            reason: format!("another execution does not give its {part}"),
+            reason: match part {
+                "call" => "its call is forged or repeated".into(),
+                part => format!("another execution does not give its {part}"),
+            },
         })
     }
 }

@@ -3,10 +3,13 @@
 //! A validator executes every block before it acknowledges it. No commit waits for that, because it counts in no quorum. A
 //! follower does the same with a random sample, and rejects an invalid block. Later appends wait meanwhile.
 //!
+//! With co-signatures, a voter executes every block that has no certificate yet, so its log never gets an invalid one from a peer. It
+//! executes the uncommitted blocks on its disk before it co-signs them, because the host may have added them.
+//!
 //! Usually a block is committed before a validator accuses its signer, and the voters need the state before it to confirm that.
 //! So their workers keep two earlier states, from which they can apply the blocks that consensus still has in memory.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashSet, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -22,8 +25,11 @@ use synod_worker::{KEPT_STATES_MAX, ToWorker};
 use crate::context::Context;
 use crate::event::Action;
 use crate::event::reexecution::{Purpose, Reexecuted, Reexecution, Step};
-use crate::log::chain::Position;
+use crate::log::certification::UNRECORDED_MAX;
+use crate::log::chain::{Chain, Position};
 use crate::peer::ConsensusMessage;
+use crate::requests::signatures::repeats;
+use crate::requests::table::RequestTable;
 
 /// The executions in progress, and what they need.
 #[derive(Default)]
@@ -37,6 +43,8 @@ pub struct Validation {
     sampled: Digest,
     /// The chains after the invalid blocks in the last sample that had any.
     invalid: BTreeSet<Digest>,
+    /// The chains after the uncommitted blocks that gave the recorded results, by index.
+    executed: BTreeMap<LogIndex, Digest>,
     /// Whether an accusation is being checked.
     is_confirming: bool,
     /// Peers that have accused a valid block. Each could otherwise keep it busy.
@@ -56,6 +64,19 @@ struct Kept {
     time: Time,
 }
 
+/// An append whose new entries are checked in all other respects.
+#[derive(Clone, Copy)]
+pub struct CheckedAppend<'a> {
+    /// Its sender.
+    pub from: NodeId,
+    /// The new entries.
+    pub entries: &'a NewEntries,
+    /// The whole message.
+    pub message: &'a Bytes,
+    /// Whether the worker's tip is the end of the log.
+    pub has_layers: bool,
+}
+
 /// What to do with an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
@@ -63,12 +84,15 @@ pub enum Verdict {
     Accept,
     /// It returns after the execution of a sample.
     Wait,
-    /// Its sender has signed the invalid block at this index.
+    /// The block at this index is invalid.
     Reject(LogIndex),
 }
 
 /// The most bytes of appends that wait for a sample: two of the largest. The leader sends dropped ones again.
 const WAITING_APPEND_BYTES_MAX: usize = 2 * PEER_MESSAGE_BYTES_MAX;
+
+/// The most executed blocks that a node remembers: more than may be uncommitted. It executes a forgotten one again.
+const EXECUTED_MAX: usize = 2 * UNRECORDED_MAX as usize;
 
 /// After how many bytes of blocks the worker keeps another state. The blocks since the older one must still be in memory.
 const KEEP_EVERY_BYTES: usize = RETAINED_BYTES_MAX / (KEPT_STATES_MAX + 1);
@@ -87,51 +111,83 @@ impl Validation {
         delays
     }
 
-    /// Decides on an append of `from` whose new `entries` are checked in all other respects.
-    pub fn validate(&mut self, cx: &mut Context, from: NodeId, entries: &NewEntries, message: &Bytes) -> Verdict {
-        let is_validator = cx.governance.is_validator(cx.id);
-        let percent = match cx.governance.learners().contains(&cx.id) {
-            true => 100 * u32::from(is_validator),
-            false => cx.governance.sample_percent(),
-        };
-        if percent == 0 || entries.records.is_empty() {
-            return Verdict::Accept;
-        }
-        let checked = |record: &LogRecord| {
-            cx.log.chain.checked(record.index, record.view).expect("the entries were just checked")
-        };
+    /// Decides on an append.
+    pub fn validate(&mut self, cx: &mut Context, table: &mut RequestTable, append: CheckedAppend<'_>) -> Verdict {
+        let CheckedAppend { from, entries, message, has_layers } = append;
+        let chain = &cx.log.chain;
+        let checked =
+            |record: &LogRecord| chain.checked(record.index, record.view).expect("the entries were just checked");
         let positions: Vec<_> = entries.records.iter().map(checked).collect();
+        let Some(end) = positions.last() else { return Verdict::Accept };
+        let (is_learner, is_validator) = (cx.governance.learners().contains(&cx.id), cx.governance.is_validator(cx.id));
+        let percent = if is_learner { 100 * u32::from(is_validator) } else { cx.governance.sample_percent() };
+        let certified = end.certification.recorded().index;
+        let is_cosigned = |position: &Position| !is_learner && position.certification.cosigners().is_some();
+        let must_execute = |position: &Position| is_cosigned(position) && position.tip.index > certified;
         // A quorum may have committed an invalid block, so a validator keeps it, and so does a follower of a later leader.
-        let is_rejected = |position: &&&Position| {
-            !is_validator
-                && self.invalid.contains(&position.tip.chain)
-                && position.block.as_ref().is_some_and(|block| block.header.signer == from)
+        let may_reject = |position: &Position| match is_cosigned(position) {
+            true => must_execute(position),
+            false => !is_learner && position.block.as_ref().is_some_and(|block| block.header.signer == from),
         };
-        if let Some(rejected) = positions.iter().find(is_rejected) {
+        let repeating = first_repeating(chain, table, entries.after, &positions);
+        let is_invalid =
+            |position: &Position| self.invalid.contains(&position.tip.chain) || repeating == Some(position.tip.index);
+        if let Some(rejected) = positions.iter().find(|position| may_reject(position) && is_invalid(position)) {
             return Verdict::Reject(rejected.tip.index);
         }
-        let end = positions.last().expect("there are entries").tip.chain;
-        if self.sampled == end {
+        if self.sampled == end.tip.chain {
             return Verdict::Accept;
         }
-        // The leader cannot predict the sample.
-        let mut draw = |position: &Position| is_application(position) && cx.rng.next_u32() % 100 < percent;
+        let end = end.tip.chain;
+        let mut draw = |position: &Position| match is_application(position) {
+            true if is_cosigned(position) => must_execute(position),
+            // The leader cannot predict the sample.
+            is_application => is_application && percent > 0 && cx.rng.next_u32() % 100 < percent,
+        };
         let mut new: Vec<_> = positions.into_iter().map(|position| (position, draw(position))).collect();
         let Some(last) = new.iter().rposition(|(_, is_checked)| *is_checked) else { return Verdict::Accept };
         new.truncate(last + 1);
-        let earlier = cx.log.chain.uncommitted().take_while(|position| position.tip.index <= entries.after);
-        let steps = earlier.map(|position| (position, false)).chain(new);
-        let steps = steps.map(|(position, is_checked)| Step {
-            record: position.record.clone(),
-            content: position.content.clone(),
-            is_checked,
-        });
-        let steps = steps.collect();
+        let base = if has_layers && entries.after == chain.last().tip.index { chain.last() } else { chain.committed() };
+        let earlier = chain.uncommitted().filter(|it| (base.tip.index.next()..=entries.after).contains(&it.tip.index));
+        let steps = earlier.map(|position| (position, false)).chain(new).map(step).collect();
         (self.is_sampling, self.sampled) = (true, end);
         self.waiting_bytes += message.len();
         self.waiting.push_front((from, ConsensusMessage::bare(message.clone())));
-        reexecute(cx, Purpose::Sample, cx.log.chain.committed().tip.seqno, steps);
+        reexecute(cx, Purpose::Sample, base.tip.seqno, steps);
         Verdict::Wait
+    }
+
+    /// Whether this node has sealed or executed all uncommitted blocks up to the entry `index`.
+    pub fn has_executed(&mut self, cx: &Context, index: LogIndex) -> bool {
+        let committed = cx.log.chain.committed().tip.index;
+        while self.executed.first_key_value().is_some_and(|(first, _)| *first <= committed) {
+            self.executed.pop_first();
+        }
+        !cx.log.chain.uncommitted().any(|position| position.tip.index <= index && self.is_unchecked(position))
+    }
+
+    /// Begins to execute the others. Returns false if an earlier execution must end first.
+    pub fn execute_log(&mut self, cx: &mut Context, table: &mut RequestTable, index: LogIndex) -> bool {
+        if self.is_sampling {
+            return false;
+        }
+        let (chain, committed) = (&cx.log.chain, &cx.log.chain.committed().tip);
+        let positions: Vec<_> = chain.uncommitted().take_while(|position| position.tip.index <= index).collect();
+        let is_invalid = positions.iter().any(|position| self.invalid.contains(&position.tip.chain));
+        if !is_invalid && first_repeating(chain, table, committed.index, &positions).is_none() {
+            let steps = positions.into_iter().map(|position| step((position, self.is_unchecked(position)))).collect();
+            self.is_sampling = true;
+            reexecute(cx, Purpose::Sample, committed.seqno, steps);
+        }
+        true
+    }
+
+    fn is_unchecked(&self, position: &Position) -> bool {
+        // Blocks that this process has sealed have no content.
+        is_application(position)
+            && position.content.is_some()
+            && position.certification.cosigners().is_some()
+            && self.executed.get(&position.tip.index) != Some(&position.tip.chain)
     }
 
     /// Checks the accusation that the block with this header is invalid, if this log has the block and the state before it.
@@ -146,8 +202,19 @@ impl Validation {
         let Some(base) = self.kept.iter().copied().chain([committed]).rfind(|kept| kept.next <= header.index) else {
             return;
         };
-        let step =
-            |index| Some(Step { record: cx.record_at(index)?, content: None, is_checked: index == header.index });
+        // Older tables are gone.
+        let tables = match cx.log.chain.at(header.index) {
+            Some(position) => Some(&position.tables),
+            None => (cx.log.governed.0.seqno < header.first_seqno).then(|| cx.governance.committed()),
+        };
+        let step = |index| {
+            Some(Step {
+                record: cx.record_at(index)?,
+                content: None,
+                is_checked: index == header.index,
+                tables: tables.cloned(),
+            })
+        };
         if let Some(steps) = (base.next.0..=header.index.0).map(LogIndex).map(step).collect() {
             self.is_confirming = true;
             reexecute(cx, Purpose::Confirm { accuser }, base.seqno, steps);
@@ -155,14 +222,20 @@ impl Validation {
     }
 
     /// Notes the result of an execution.
-    pub fn on_reexecuted(&mut self, Reexecuted { purpose, invalid, confirmed, is_interrupted }: Reexecuted) {
+    pub fn on_reexecuted(&mut self, Reexecuted { purpose, invalid, confirmed, is_interrupted, valid, .. }: Reexecuted) {
         match purpose {
             Purpose::Confirm { accuser } => {
                 self.is_confirming = false;
                 self.refuted.extend((confirmed > 0).then_some(accuser));
             }
+            Purpose::Answer => {}
             Purpose::Sample => {
                 self.is_sampling = false;
+                self.executed.extend(valid);
+                // Only a node that co-signs removes them otherwise.
+                while self.executed.len() > EXECUTED_MAX {
+                    self.executed.pop_first();
+                }
                 if is_interrupted {
                     // Otherwise, a leader could escape the check with a call that crashes the worker.
                     self.sampled = Digest::default();
@@ -209,12 +282,37 @@ impl Validation {
     }
 }
 
+/// The first of the `new` entries that repeats a signed request. They follow the entry `after` of `chain`.
+fn first_repeating(chain: &Chain, table: &mut RequestTable, after: LogIndex, new: &[&Position]) -> Option<LogIndex> {
+    let content =
+        |position: &'_ Position| position.content.clone().filter(|readable| !readable.content.signed.is_empty());
+    new.iter().find_map(|position| content(position))?;
+    // The table may have later entries, which these replace.
+    let (upto, mut seen) = (chain.at(after)?.tip.seqno, HashSet::new());
+    for earlier in chain.uncommitted().take_while(|position| position.tip.index <= after).filter_map(content) {
+        repeats(&earlier.content, &mut seen, |_, _| false);
+    }
+    let repeating = new.iter().find(|position| {
+        let is_older = |actor, id| {
+            let key = table.key(actor, id);
+            table.had(key, upto, position.age)
+        };
+        content(position).is_some_and(|readable| repeats(&readable.content, &mut seen, is_older))
+    });
+    repeating.map(|position| position.tip.index)
+}
+
+fn step((position, is_checked): (&Position, bool)) -> Step {
+    let (record, content) = (position.record.clone(), position.content.clone());
+    Step { record, content, is_checked, tables: Some(position.tables.clone()) }
+}
+
 fn reexecute(cx: &mut Context, purpose: Purpose, base: Seqno, mut steps: Vec<Step>) {
     steps.retain(|step| step.record.count > 0);
     let (ring, adapters) = (cx.log.seals.ring.clone(), cx.governance.adapters().to_vec());
-    cx.actions.push_back(Action::Reexecute(Reexecution { purpose, base, steps, ring, adapters }));
+    cx.actions.push_back(Action::Reexecute(Reexecution { purpose, base, steps, ring, adapters, request: None }));
 }
 
 fn is_application(position: &Position) -> bool {
-    position.block.as_ref().is_some_and(|block| block.header.kind == BlockKind::Application)
+    position.kind() == Some(BlockKind::Application)
 }

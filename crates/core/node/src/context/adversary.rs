@@ -1,21 +1,22 @@
 //! A node that lies, for tests. Only builds with the feature `adversary` contain it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use synod_consensus::Summary;
 use synod_governance::{NodeEntry, Tables};
 use synod_kv::{Map, MapName, WriteSet};
-use synod_ledger::{BlockKind, Content, Moment, Tip, open};
+use synod_ledger::{BlockKind, Certificate, Content, Cosigned, Moment, Tip, open};
 use synod_misbehaviour::{EntryRef, VoteStatement};
-use synod_types::{Decode, Encode, LogIndex, NodeId, Time};
+use synod_types::{Decode, Encode, LogIndex, NodeId, RequestId, Time, View};
 use synod_worker::{Speculation, ToWorker};
 
 use crate::context::{Context, Engine};
 use crate::event::Action;
 use crate::log::chain::{Position, Readable};
+use crate::peer::cosigning::Cosign;
 use crate::peer::{ConsensusMessage, PeerMessage};
-use crate::types::Lie;
+use crate::types::{ClientRequest, Lie};
 
 /// The state of a lying node.
 #[derive(Debug, Default)]
@@ -25,6 +26,12 @@ pub struct Adversary {
     victim: Option<NodeId>,
     /// By index: each block, its twin in the second history, and the tip after the twin.
     twins: BTreeMap<LogIndex, (Bytes, Bytes, Tip)>,
+    /// The statement about the second history that is being co-signed, with the co-signatures so far.
+    twin_round: Option<Certificate>,
+    /// The requests that this node will execute again.
+    pub repeats: Vec<ClientRequest>,
+    /// Those that it has admitted again.
+    pub forged: BTreeSet<RequestId>,
 }
 
 impl Context {
@@ -98,10 +105,85 @@ impl Context {
             adversary.victim.or(consensus.configuration().voters.iter().copied().rfind(|voter| *voter != self.id));
     }
 
+    /// Whether this leader executes `request` although it has before.
+    pub fn forgets(&self, request: &ClientRequest) -> bool {
+        self.adversary.lie == Some(Lie::RepeatRequest) && self.adversary.forged.contains(&request.request_id)
+    }
+
+    /// Handles `message` as a liar. Returns it if an honest node's code should too.
+    pub fn collude(&mut self, from: NodeId, message: Cosign) -> Option<Cosign> {
+        match (self.adversary.lie, &message) {
+            (Some(Lie::CosignAnything), Cosign::Request(statement)) => {
+                let signature = statement.sign(self.log.chain.last().sealer.node_key());
+                self.send_cosign(from, Cosign::Signature { index: statement.index, signature });
+                None
+            }
+            (Some(Lie::Equivocate), Cosign::Signature { signature, .. }) => {
+                let cosigners = self.log.chain.last().certification.cosigners().cloned();
+                let (Some(twin), Some(cosigners)) = (&mut self.adversary.twin_round, cosigners) else {
+                    return Some(message);
+                };
+                if !cosigners.has_signed(from, &twin.statement, signature)
+                    || twin.signatures.iter().any(|it| it.0 == from)
+                {
+                    return Some(message);
+                }
+                twin.signatures.push((from, *signature));
+                twin.signatures.sort_by_key(|(node, _)| *node);
+                let certificate = Cosign::Certificate(twin.clone());
+                self.adversary.victim.into_iter().for_each(|victim| self.send_cosign(victim, certificate.clone()));
+                None
+            }
+            _ => Some(message),
+        }
+    }
+
+    /// Asks all peers to co-sign the twin of the entry in `statement`, if it has one. Returns whether it has.
+    fn request_twin(&mut self, statement: &Cosigned) -> bool {
+        let Some((.., tip)) = self.adversary.twins.get(&statement.index) else { return false };
+        let statement = Cosigned { chain: tip.chain, root: tip.root, ..*statement };
+        let own = (self.id, statement.sign(self.log.chain.last().sealer.node_key()));
+        self.adversary.twin_round = Some(Certificate { statement, signatures: vec![own] });
+        self.peers().into_iter().for_each(|peer| self.send_cosign(peer, Cosign::Request(statement)));
+        true
+    }
+
+    fn send_cosign(&mut self, to: NodeId, message: Cosign) {
+        let message = PeerMessage::Cosign(Box::new(message));
+        self.actions.push_back(Action::Send { to, lane: message.lane(), bytes: message.to_bytes().into() });
+    }
+
+    /// What this node sends instead of a step towards a certificate, if anything.
+    fn distort_cosign(&mut self, to: NodeId, message: Cosign) -> Option<Cosign> {
+        match (self.adversary.lie, message) {
+            (Some(Lie::Withhold), _) => None,
+            (Some(Lie::ForgeCertificate), Cosign::Request(statement)) => {
+                let signature = statement.sign(self.log.chain.last().sealer.node_key());
+                let (_, cosigners) = self.log.chain.statement_at(statement.index)?;
+                let signatures = cosigners.nodes().map(|node| (node, signature)).collect();
+                Some(Cosign::Certificate(Certificate { statement, signatures }))
+            }
+            (Some(Lie::Equivocate), Cosign::Request(statement)) => {
+                // The true request comes last, because a voter answers only its last one.
+                let is_new =
+                    self.adversary.twin_round.as_ref().is_none_or(|twin| twin.statement.index != statement.index);
+                let has_twin = !is_new || self.request_twin(&statement);
+                (!has_twin || self.adversary.victim != Some(to)).then_some(Cosign::Request(statement))
+            }
+            (_, message) => Some(message),
+        }
+    }
+
     /// What this node sends instead of `message`, if anything.
-    pub(super) fn distort(&self, to: NodeId, message: &PeerMessage) -> Option<PeerMessage> {
+    pub(super) fn distort(&mut self, to: NodeId, message: &PeerMessage) -> Option<PeerMessage> {
         let adversary = &self.adversary;
         Some(match message.clone() {
+            PeerMessage::Cosign(message) => PeerMessage::Cosign(Box::new(self.distort_cosign(to, *message)?)),
+            PeerMessage::Consensus(message)
+                if adversary.lie == Some(Lie::Disturb) && Summary::of(&message.bytes) == Summary::Other =>
+            {
+                PeerMessage::Consensus(ConsensusMessage { bytes: in_next_view(&message.bytes)?, ..message })
+            }
             PeerMessage::Consensus(ConsensusMessage { vote: Some(vote), chain, bytes })
                 if adversary.lie == Some(Lie::DenyAcknowledgement) =>
             {
@@ -128,4 +210,11 @@ impl Adversary {
         let chain = self.twins.get(&after).map(|(.., tip)| tip.chain).or(message.chain);
         ConsensusMessage { chain, bytes: bytes.into(), ..message }
     }
+}
+
+/// A message of the engine with a higher view, which follows its format and its kind.
+fn in_next_view(message: &[u8]) -> Option<Bytes> {
+    let ((head, rest), size) = (message.split_at_checked(2)?, size_of::<u64>());
+    let view = View::from_bytes(rest.get(..size)?).ok()?;
+    Some([head, &View(view.0 + 1).to_bytes(), &rest[size..]].concat().into())
 }

@@ -17,6 +17,7 @@ use synod_consensus::{Consensus, Restored};
 use synod_governance::Tables;
 use synod_link::Lane;
 use synod_misbehaviour::{Signed, Statement};
+use synod_types::boundary::{Append, Ticket};
 use synod_types::{Encode, LogIndex, NodeId, limits};
 
 use crate::context::peers::Channels;
@@ -74,7 +75,11 @@ impl Context {
     /// Whether the participants and the session keys at the end of the log are right for new transactions.
     pub fn may_seal_transactions(&self) -> bool {
         let awaits_promotion = matches!(&self.engine, Engine::Running(consensus) if consensus.awaits_promotion());
-        self.log.may_use_session_keys() && self.participants_are_listed() && !awaits_promotion
+        let last = self.log.chain.last();
+        last.certification.accepts_transactions(&last.tip)
+            && self.log.may_use_session_keys()
+            && self.participants_are_listed()
+            && !awaits_promotion
     }
 
     /// Whether all participants at the end of the log are listed, and this node with its own key.
@@ -89,6 +94,27 @@ impl Context {
     pub fn sign<S: Statement>(&self, statement: S) -> Signed<S> {
         let last = self.log.chain.last();
         Signed::new(statement, last.tip.network, last.sealer.node_key())
+    }
+
+    /// Whether the next entry must be the record of a certificate.
+    pub fn awaits_handover(&self) -> bool {
+        self.log.chain.last().certification.open_handover().is_some()
+    }
+
+    /// Notes in the vote record that the entries from `from` on are about to leave the log.
+    pub fn note_dropped(&mut self, from: LogIndex) {
+        let chain = &self.log.chain;
+        if let Some(lock) = &mut self.log.vote_record.cosigned {
+            lock.truncate(from, |index| chain.at(index).map(|position| position.tip.chain));
+        }
+    }
+
+    /// Writes the vote record alone. Returns the ticket of the write.
+    pub fn write_vote_record(&mut self) -> Ticket {
+        self.log.vote_record.synced = self.log.synced.end();
+        let (ticket, vote) = (self.log.synced.written(), Some(self.log.seals.seal_vote(&self.log.vote_record)));
+        self.actions.push_back(Action::Append(Append { ticket, truncate_from: None, records: Vec::new(), vote }));
+        ticket
     }
 
     /// Sends a message, through a [proxy](routes) if it needs one and may use one.

@@ -5,18 +5,16 @@
 
 use std::sync::Arc;
 
-use synod_crypto::VerifyingKey;
-use synod_ledger::{BlockHeader, BlockKind, CallRecord, Content, SealedBlock, Speculated, adapter_claims};
-use synod_misbehaviour::{Computation, Signed};
+use synod_kv::State;
+use synod_ledger::SealedBlock;
+use synod_misbehaviour::EntryRef;
 use synod_types::boundary::LogRecord;
-use synod_types::{Encode, NodeId, Seqno, TxId};
-use synod_worker::{
-    ActorFacts, ActorKind, Apply, BlockEnv, Call, Configure, Inconclusive, Outcome, Reexecutor, Speculations,
-    WorkerSnapshot,
-};
+use synod_types::{Digest, LogIndex, NodeId, Seqno};
+use synod_worker::{Execute, Outcome, Reexecutor, WorkerSnapshot};
 
 use crate::event::Event;
-use crate::governance::{self, settings};
+use crate::event::comparison::{BlockExecutor, Computed, first_fault};
+use crate::governance;
 use crate::keys::epochs::KeyRing;
 use crate::log::chain::Readable;
 use crate::log::sealing::decode;
@@ -29,6 +27,8 @@ pub struct Reexecution {
     pub(crate) ring: KeyRing,
     /// The names of the adapters, by ID.
     pub(crate) adapters: Vec<String>,
+    /// The request of a [`Purpose::Answer`].
+    pub(crate) request: Option<Box<Execute>>,
 }
 
 /// Why blocks are executed again.
@@ -38,6 +38,8 @@ pub(crate) enum Purpose {
     Sample,
     /// A peer has accused the signer.
     Confirm { accuser: NodeId },
+    /// The leader says that a forwarded request writes nothing. There are no blocks.
+    Answer,
 }
 
 /// A block with transactions.
@@ -47,6 +49,8 @@ pub(crate) struct Step {
     pub content: Option<Arc<Readable>>,
     /// Whether to execute it again.
     pub is_checked: bool,
+    /// The governance tables before it, if they are known.
+    pub tables: Option<State>,
 }
 
 /// The result of a [`Reexecution`].
@@ -59,9 +63,26 @@ pub struct Reexecuted {
     pub confirmed: u64,
     /// The blocks that did not, each with the follower that is at fault in place of its signer.
     pub(crate) invalid: Vec<(SealedBlock, Option<Computed>)>,
+    /// The blocks that did, with the chain after each.
+    pub(crate) valid: Vec<(LogIndex, Digest)>,
+    /// The outcomes of a [`Purpose::Answer`]; none if they are inconclusive.
+    pub(crate) outcomes: Vec<Outcome>,
 }
 
 impl Reexecution {
+    /// Executes `request` on the state before it, without effect.
+    pub(crate) fn dry_run(request: Execute) -> Self {
+        let (base, request) = (Seqno(request.env.first_seqno.0 - 1), Some(Box::new(request)));
+        Self {
+            purpose: Purpose::Answer,
+            base,
+            steps: Vec::new(),
+            ring: KeyRing::new(&[]),
+            adapters: Vec::new(),
+            request,
+        }
+    }
+
     /// The last transaction of the state that [`Self::run`] needs: see [`synod_worker::Worker::snapshot_at`].
     pub const fn base(&self) -> Seqno {
         self.base
@@ -81,21 +102,32 @@ impl Reexecution {
     pub fn run_on(self, executor: &mut dyn BlockExecutor) -> Reexecuted {
         let mut result = self.skip();
         self.run_steps(executor, &mut result);
+        result.outcomes = self.request.and_then(|request| executor.dry_run(*request).ok()).unwrap_or_default();
         result
     }
 
     /// The result if that state is not available: nothing is confirmed, and no node is accused.
     pub const fn skip(&self) -> Reexecuted {
-        Reexecuted { purpose: self.purpose, confirmed: 0, invalid: Vec::new(), is_interrupted: false }
+        Reexecuted {
+            purpose: self.purpose,
+            confirmed: 0,
+            invalid: Vec::new(),
+            valid: Vec::new(),
+            outcomes: Vec::new(),
+            is_interrupted: false,
+        }
     }
 
     fn run_steps(&self, reexecutor: &mut dyn BlockExecutor, result: &mut Reexecuted) {
-        for (place, Step { record, content, is_checked }) in self.steps.iter().enumerate() {
+        for (place, Step { record, content, is_checked, tables }) in self.steps.iter().enumerate() {
             let block = decode(record).expect("the node has checked the block");
             let Some(readable) = content.clone().or_else(|| self.open(&block)) else { return };
             if *is_checked {
-                match first_difference(reexecutor, &self.adapters, &block.header, &readable.content) {
-                    Ok(None) => result.confirmed += u64::from(record.count),
+                match first_fault(reexecutor, &self.adapters, &block.header, &readable.content, tables.as_ref()) {
+                    Ok(None) => {
+                        result.confirmed += u64::from(record.count);
+                        result.valid.push((record.index, EntryRef::of_block(&block.header).chain));
+                    }
                     Ok(Some(difference)) => result.invalid.push((block, difference.computed)),
                     Err(_) => {}
                 }
@@ -113,154 +145,3 @@ impl Reexecution {
         Readable::new(block.header.first_seqno, content).ok().map(Arc::new)
     }
 }
-
-/// A [`Reexecutor`], in this process or in another. The methods are the same.
-pub trait BlockExecutor {
-    /// See [`Reexecutor::execute_as`].
-    fn execute(
-        &mut self,
-        env: BlockEnv,
-        calls: Vec<Call>,
-        packed: Option<Speculations>,
-    ) -> Result<Vec<Outcome>, Inconclusive>;
-
-    /// See [`Reexecutor::configure`].
-    fn configure(&mut self, configure: Configure) -> Result<Vec<Outcome>, Inconclusive>;
-
-    /// See [`Reexecutor::apply`].
-    fn apply(&mut self, apply: &Apply);
-}
-
-impl BlockExecutor for Reexecutor {
-    fn execute(
-        &mut self,
-        env: BlockEnv,
-        calls: Vec<Call>,
-        packed: Option<Speculations>,
-    ) -> Result<Vec<Outcome>, Inconclusive> {
-        self.execute_as(env, &calls, packed.as_ref())
-    }
-
-    fn configure(&mut self, configure: Configure) -> Result<Vec<Outcome>, Inconclusive> {
-        Self::configure(self, configure)
-    }
-
-    fn apply(&mut self, apply: &Apply) {
-        Self::apply(self, apply);
-    }
-}
-
-/// A transaction whose record differs from the result of its call.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Difference {
-    /// The transaction.
-    pub txid: TxId,
-    /// What differs: `write set`, `reply` or `claims`.
-    pub part: &'static str,
-    /// The follower that is at fault, if the block's signer is not.
-    pub computed: Option<Computed>,
-}
-
-/// A follower, and its statement about a request.
-pub type Computed = (NodeId, Signed<Computation>);
-
-/// Executes the transactions of an application block on the state before it.
-///
-/// # Errors
-/// If a difference would not prove that the leader has lied.
-pub(crate) fn first_difference(
-    reexecutor: &mut dyn BlockExecutor,
-    adapters: &[String],
-    header: &BlockHeader,
-    content: &Content,
-) -> Result<Option<Difference>, Inconclusive> {
-    debug_assert_eq!(header.kind, BlockKind::Application);
-    let mut compare = |speculations| compare(reexecutor, adapters, header, content, speculations);
-    let Some(difference) = compare(Speculations::default())? else { return Ok(None) };
-    let all = &content.speculated[..];
-    if all.is_empty() || compare(speculations_of_transactions(content, all))?.is_some() {
-        return Ok(Some(difference));
-    }
-    // The first difference does not show the culprit: if a forged call is refused, the block's closing writes move to an earlier
-    // one. So bisect, until two runs with different results differ only in the speculations of one request.
-    let (mut same, mut different) = (0, all.len());
-    while same + 1 < different {
-        let middle = same.midpoint(different);
-        match compare(speculations_of_transactions(content, &all[middle..]))? {
-            None => same = middle,
-            Some(_) => different = middle,
-        }
-    }
-    let computed = signed(header, content, &all[same]).map(|signed| (all[same].node, signed));
-    Ok(Some(Difference { computed, ..difference }))
-}
-
-/// The follower's statement, if its signature is valid.
-fn signed(header: &BlockHeader, content: &Content, speculated: &Speculated) -> Option<Signed<Computation>> {
-    let request = &content.requests[speculated.request as usize];
-    let calls = request.calls.iter().map(|call| &call.input).zip(&speculated.speculations);
-    let statement = Computation::of(request.adapter, request.actor.id, calls);
-    let signed = Signed { statement, signature: speculated.signature };
-    signed.is_by(header.network, &VerifyingKey::from_point(&speculated.key).ok()?).then_some(signed)
-}
-
-fn speculations_of_transactions(content: &Content, speculated: &[Speculated]) -> Speculations {
-    let (mut speculated, mut all) = (speculated.iter().peekable(), Vec::new());
-    for (place, request) in (0..).zip(&content.requests) {
-        let own = speculated.next_if(|speculated| speculated.request == place);
-        let writing = request.calls.iter().enumerate().filter(|(_, call)| call.write_set.is_some());
-        all.extend(writing.map(|(call, _)| own.map(|own| own.speculations[call].clone()).unwrap_or_default()));
-    }
-    Speculations(all)
-}
-
-/// The first difference of an execution with these speculations.
-fn compare(
-    reexecutor: &mut dyn BlockExecutor,
-    adapters: &[String],
-    header: &BlockHeader,
-    content: &Content,
-    speculations: Speculations,
-) -> Result<Option<Difference>, Inconclusive> {
-    let env = BlockEnv { view: header.view, first_seqno: header.first_seqno, time: header.time, seed: content.seed };
-    let calls = content.requests.iter().flat_map(|request| request.calls.iter().map(move |call| (request, call)));
-    let recorded: Vec<_> = calls.filter(|(_, call)| call.write_set.is_some()).collect();
-    let outcomes = match settings::applied(content).filter(|decided| usize::from(decided.adapter.0) < adapters.len()) {
-        Some(decided) => reexecutor.configure(Configure { env, decided })?,
-        None => {
-            let calls = recorded.iter().map(|(request, call)| {
-                let kind = if request.actor.kind == ActorKind::Member as u8 {
-                    ActorKind::Member
-                } else {
-                    ActorKind::Participant
-                };
-                Call {
-                    adapter: request.adapter,
-                    actor: ActorFacts { id: request.actor.id, kind },
-                    input: call.input.clone(),
-                }
-            });
-            reexecutor.execute(env, calls.collect(), content.is_packed.then_some(speculations))?
-        }
-    };
-    Ok((0..).zip(&recorded).find_map(|(place, (request, call))| {
-        let adapter = adapters.get(usize::from(request.adapter.0)).map_or("", String::as_str);
-        let part = different_part(adapter, call, outcomes.get(place))?;
-        let txid = TxId::new(header.view, header.first_seqno.plus(place as u64));
-        Some(Difference { txid, part, computed: None })
-    }))
-}
-
-fn different_part(adapter: &str, recorded: &CallRecord, outcome: Option<&Outcome>) -> Option<&'static str> {
-    let Some(outcome) = outcome.filter(|outcome| outcome.write_set == recorded.write_set) else {
-        return Some("write set");
-    };
-    if outcome.reply.to_bytes() != recorded.reply {
-        return Some("reply");
-    }
-    (outcome.claims.map(|digest| adapter_claims(adapter, digest)) != recorded.claims).then_some("claims")
-}
-
-#[cfg(test)]
-#[path = "reexecution_tests.rs"]
-mod tests;

@@ -122,7 +122,7 @@ impl Audit {
                 let is_right = RecoveryRecord::from_bytes(&recovery)?.is_for(&self.tables)?;
                 if is_right { Ok(None) } else { Err(AuditRefused::RecoveryDiffers) }
             }
-            BlockKind::ViewStart | BlockKind::Application => Ok(None),
+            BlockKind::ViewStart | BlockKind::Application | BlockKind::Certificate => Ok(None),
         }
     }
 

@@ -40,6 +40,7 @@ struct View {
     learners: Arc<BTreeSet<NodeId>>,
     replicas: BTreeSet<NodeId>,
     speculation_gas_min: Option<u64>,
+    requires_signatures: bool,
     sample_percent: u32,
     protocol: u32,
     lease: Option<Duration>,
@@ -162,6 +163,11 @@ impl GovernanceTables {
         self.tip().speculation_gas_min
     }
 
+    /// Whether actors must sign their writes, at the tip.
+    pub fn requires_signatures(&self) -> bool {
+        self.tip().requires_signatures
+    }
+
     /// The percentage of blocks that a follower executes again, in the committed tables.
     pub const fn sample_percent(&self) -> u32 {
         self.committed.sample_percent
@@ -252,7 +258,8 @@ impl View {
             pause,
             learners,
             replicas: tables.replicas()?,
-            speculation_gas_min: tables.speculation_gas_min()?,
+            speculation_gas_min: speculation_gas_min(tables)?,
+            requires_signatures: tables.requires_signatures()?,
             sample_percent,
             protocol,
             lease,
@@ -261,6 +268,12 @@ impl View {
             state,
         })
     }
+}
+
+/// The least gas of a call whose result a follower may compute. With co-signatures there is none: a wrong result would stop an honest leader.
+/// A signed request is forwarded without any.
+pub fn speculation_gas_min(tables: Tables<'_>) -> Result<Option<u64>, EntryRefused> {
+    Ok(if tables.is_cosigned()? || tables.requires_signatures()? { None } else { tables.speculation_gas_min()? })
 }
 
 /// Converts a governance role to the type that adapters use.

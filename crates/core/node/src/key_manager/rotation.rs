@@ -15,6 +15,7 @@ pub fn epoch_begins_at(cx: &Context, is_idle_leader: bool) -> Option<Time> {
     let may_begin = is_idle_leader
         && consensus.transferring_to().is_none()
         && cx.log.has_committed_epoch()
+        && !cx.awaits_handover()
         && cx.participants_are_listed();
     epoch_ends_at(cx).filter(|_| may_begin)
 }

@@ -162,7 +162,7 @@ pub fn recovery_of(block: &SealedBlock) -> Result<Option<Bytes>, DecodeError> {
         BlockKind::Genesis => Some(GenesisPublic::from_bytes(&block.public)?.recovery),
         BlockKind::EpochStart => Some(EpochPublic::from_bytes(&block.public)?.recovery),
         BlockKind::Governance | BlockKind::Recovery => GovernancePublic::from_bytes(&block.public)?.recovery,
-        BlockKind::ViewStart | BlockKind::Application => None,
+        BlockKind::ViewStart | BlockKind::Application | BlockKind::Certificate => None,
     })
 }
 

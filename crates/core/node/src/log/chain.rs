@@ -8,7 +8,7 @@ use bytes::Bytes;
 use synod_crypto::LinkKey;
 use synod_governance::Event;
 use synod_kv::State;
-use synod_ledger::{BlockKind, Checkpoint, Content, RequestRecord, SealedBlock, Sealer, Tip};
+use synod_ledger::{BlockKind, Checkpoint, Content, Cosigned, Cosigners, RequestRecord, SealedBlock, Sealer, Tip};
 use synod_types::boundary::LogRecord;
 use synod_types::{DecodeError, Digest, LogIndex, Seqno, TxId, View};
 use synod_worker::Apply;
@@ -17,6 +17,7 @@ use crate::governance::Governance;
 use crate::governance::settings::{SettingsProgress, applied};
 use crate::keys::epochs::{EpochStart, EpochState};
 use crate::keys::recovery::recovery_of;
+use crate::log::certification::{Certification, Recorded};
 use crate::log::synced::LogEnd;
 use crate::requests::table::ageing;
 
@@ -76,6 +77,8 @@ pub struct Position {
     pub age: Duration,
     /// The last checkpoint that a leader has announced up to this entry.
     pub announced: Option<Checkpoint>,
+    /// Who must co-sign the next entry, and the recorded certificates.
+    pub certification: Certification,
 }
 
 impl Position {
@@ -97,6 +100,7 @@ impl Position {
             sealer: Arc::new(sealer),
             age: Duration::ZERO,
             announced: None,
+            certification: Certification::default(),
         }
     }
 
@@ -118,6 +122,7 @@ impl Position {
             epochs: Arc::clone(&parent.epochs),
             link: Arc::clone(&parent.link),
             announced: parent.announced,
+            certification: parent.certification.clone(),
         }
     }
 
@@ -127,11 +132,13 @@ impl Position {
         let Governance { tables, events, service } = governance;
         let settings = self.settings.with_governance(&tables);
         let epoch = self.epoch.with_governance(&self.tables, &tables);
+        let certification =
+            self.certification.after_governance(&self.tip, &tables, self.kind() == Some(BlockKind::Recovery));
         let sealer = match service {
             Some(service) => Arc::new(self.sealer.with_service(service)),
             None => self.sealer,
         };
-        Self { tables, settings, epoch, sealer, events: Some(events.into()), ..self }
+        Self { tables, settings, epoch, sealer, certification, events: Some(events.into()), ..self }
     }
 
     /// Begins an epoch with the keys of `sealer`.
@@ -163,7 +170,21 @@ impl Position {
 
     /// Whether this is the first block of an epoch.
     pub fn begins_epoch(&self) -> bool {
-        self.block.as_ref().is_some_and(|block| block.header.kind == BlockKind::EpochStart)
+        self.kind() == Some(BlockKind::EpochStart)
+    }
+
+    /// The kind of the block; `None` for other entries, and after the commit.
+    pub fn kind(&self) -> Option<BlockKind> {
+        self.block.as_ref().map(|block| block.header.kind)
+    }
+
+    /// The last entry that this one proves committed, with a certificate or with the signatures of members.
+    pub fn proves(&self) -> Option<LogIndex> {
+        match self.kind()? {
+            BlockKind::Certificate => Some(self.certification.recorded().index),
+            BlockKind::Recovery if self.certification.was_active() => Some(self.tip.index),
+            _ => None,
+        }
     }
 
     /// Adds the settings that the block applies and the checkpoint that it announces, if any.
@@ -180,6 +201,17 @@ impl Position {
     pub fn is(&self, record: &LogRecord, parent: &Tip) -> bool {
         self.parent_chain == parent.chain && self.record == *record
     }
+}
+
+/// For a log from its last committed entry on: the last entry that it or `certified` proves committed, and the last one that may
+/// commit without another certificate. The latter is `None` if all may.
+pub fn commit_limit<'p>(
+    log: impl Iterator<Item = &'p Position> + Clone,
+    certified: LogIndex,
+) -> (LogIndex, Option<LogIndex>) {
+    let certified = log.clone().filter_map(Position::proves).fold(certified, LogIndex::max);
+    let mut parents = log.filter(|parent| parent.tip.index >= certified && parent.certification.cosigners().is_some());
+    (certified, parents.next().map(|parent| parent.tip.index))
 }
 
 /// The recovery record in a block. The checks of a block refuse a public part that cannot be decoded.
@@ -226,6 +258,44 @@ impl Chain {
     /// The uncommitted entries.
     pub fn uncommitted(&self) -> impl DoubleEndedIterator<Item = &Position> {
         self.positions.iter().skip(1)
+    }
+
+    /// The last committed entry, and the uncommitted ones.
+    pub fn positions(&self) -> impl DoubleEndedIterator<Item = &Position> + Clone {
+        self.positions.iter()
+    }
+
+    /// Whether entries need certificates, at the committed entry or at the end of the log.
+    pub fn is_cosigned(&self) -> bool {
+        self.committed().certification.is_active() || self.last().certification.is_active()
+    }
+
+    /// What to co-sign for the entry `index`, and who does. `None` if it can have no certificate of its own, or is not in memory.
+    pub fn statement_at(&self, index: LogIndex) -> Option<(Cosigned, &Cosigners)> {
+        let open = self.last().certification.open_handover().filter(|(statement, _)| statement.index == index);
+        open.or_else(|| self.at(index).and_then(|position| position.certification.statement(&position.tip)))
+    }
+
+    /// What to co-sign for the last entry up to `index` that can have a certificate.
+    pub fn last_certifiable(&self, index: LogIndex) -> Option<Cosigned> {
+        let certification = |position: &Position| {
+            let open = position.certification.open_handover();
+            open.or_else(|| position.certification.statement(&position.tip)).map(|(statement, _)| statement)
+        };
+        self.at(index).and_then(certification)
+    }
+
+    /// Whether the certificate that `position` records, if any, is for an entry of its own log. That log leaves this one after
+    /// `joins_after`, and continues with `new`. Any certified entry before the committed one is on it.
+    pub fn has_recorded_entry(&self, position: &Position, joins_after: LogIndex, new: &[Digest]) -> bool {
+        let Recorded { index, chain, .. } = position.certification.recorded();
+        if position.kind() != Some(BlockKind::Certificate) {
+            return true;
+        }
+        match index.0.checked_sub(joins_after.next().0) {
+            Some(place) => new.get(place as usize) == Some(&chain),
+            None => self.at(index).is_none_or(|own| own.tip.chain == chain),
+        }
     }
 
     /// Stores a checked entry until the engine appends it.

@@ -1,6 +1,8 @@
 //! The log: its entries with the state after each, the keys that seal and check them, and what is on disk.
 
+pub mod certification;
 pub mod chain;
+pub mod cosign_lock;
 pub mod history;
 pub mod quorums;
 pub mod sealing;
@@ -69,8 +71,12 @@ impl Log {
     }
 
     /// The header fields of a block that this node seals in `view` at `time`.
-    pub const fn moment(&self, view: View, time: Time) -> Moment {
-        Moment { view, time, committed: self.history.committed().seqno }
+    pub fn moment(&self, view: View, time: Time) -> Moment {
+        let (committed, certification) = (self.history.committed().seqno, &self.chain.last().certification);
+        // Nodes that read the block later can check only recorded certificates.
+        let committed =
+            if certification.is_active() { committed.min(certification.recorded().seqno) } else { committed };
+        Moment { view, time, committed }
     }
 
     /// Whether settings must be applied before anything else is executed.

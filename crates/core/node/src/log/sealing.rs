@@ -11,8 +11,8 @@ use synod_crypto::{
 use synod_governance::Tables;
 use synod_kv::{EntryRefused, State};
 use synod_ledger::{
-    AdminRecord, BlockTooLarge, Content, EpochPublic, GenesisPublic, KeyHistory, Moment, PublicChange, Sealed, Sealer,
-    ServiceIdentity, Tip, check_genesis,
+    AdminRecord, BlockTooLarge, Certificate, Content, EpochPublic, GenesisPublic, KeyHistory, Moment, PublicChange,
+    Sealed, Sealer, ServiceIdentity, Tip, check_genesis,
 };
 use synod_misbehaviour::{Evidence, Proof};
 use synod_types::boundary::LogRecord;
@@ -149,6 +149,12 @@ impl Seals {
     /// Seals the block that opens `moment.view`, after `parent`.
     pub fn seal_view_start(&self, parent: &Position, moment: Moment, salt: [u8; SALT_SIZE]) -> Position {
         position(parent, parent.sealer.view_start(&parent.tip, moment, salt))
+    }
+
+    /// Seals the block that records `certificate`, after `parent`.
+    pub fn seal_certificate(&self, parent: &Position, certificate: &Certificate) -> Position {
+        let certification = parent.certification.after_record(certificate);
+        Position { certification, ..position(parent, parent.sealer.certificate(&parent.tip, certificate)) }
     }
 
     /// Seals the block that begins the epoch with these session keys, after `parent`.

@@ -28,8 +28,10 @@ pub type LogEnd = (LogIndex, View);
 #[derive(Debug)]
 pub struct Synced {
     end: LogEnd,
-    under_way: VecDeque<(Ticket, LogEnd)>,
+    under_way: VecDeque<((Ticket, u64), LogEnd)>,
     last_ticket: Ticket,
+    /// The number of the engine's last append, and of the last one on disk. Tickets also count writes of the vote record alone.
+    numbers: (u64, u64),
     announced: LogEnd,
     announce_at: Option<Time>,
     /// The peer that was told last.
@@ -45,6 +47,7 @@ impl Synced {
             end,
             under_way: VecDeque::new(),
             last_ticket: Ticket(0),
+            numbers: (0, 0),
             announced: end,
             announce_at: None,
             turn: None,
@@ -57,10 +60,22 @@ impl Synced {
         self.end
     }
 
-    /// Notes a pending append, after which the log ends at `end`.
-    pub fn appended(&mut self, ticket: Ticket, end: LogEnd) {
-        self.under_way.push_back((ticket, end));
-        self.last_ticket = ticket;
+    /// Notes the engine's pending append `number`, after which the log ends at `end`. Returns its ticket.
+    pub fn appended(&mut self, number: u64, end: LogEnd) -> Ticket {
+        self.last_ticket = Ticket(self.last_ticket.0 + (number - self.numbers.0).max(1));
+        self.numbers.0 = number;
+        self.under_way.push_back(((self.last_ticket, number), end));
+        self.last_ticket
+    }
+
+    /// Notes a pending write without entries. Returns its ticket.
+    pub fn written(&mut self) -> Ticket {
+        self.appended(self.numbers.0, self.under_way.back().map_or(self.end, |(_, end)| *end))
+    }
+
+    /// The number of the engine's last append that is on disk.
+    pub const fn persisted_number(&self) -> u64 {
+        self.numbers.1
     }
 
     /// The ticket of the last append.
@@ -76,8 +91,8 @@ impl Synced {
 
     /// The append `ticket` and all earlier ones are on disk. Returns whether there is something new to announce.
     pub fn persisted(&mut self, ticket: Ticket) -> bool {
-        while let Some((_, end)) = self.under_way.pop_front_if(|(waiting, _)| *waiting <= ticket) {
-            self.end = end;
+        while let Some(((_, number), end)) = self.under_way.pop_front_if(|((waiting, _), _)| *waiting <= ticket) {
+            (self.end, self.numbers.1) = (end, number);
         }
         self.end != self.announced
     }
@@ -121,9 +136,9 @@ mod tests {
     fn appends_count_when_all_earlier_ones_are_synced() {
         let mut synced = Synced::new(end(5, 2));
         assert!(!synced.persisted(Ticket(0)), "they know");
-        synced.appended(Ticket(1), end(7, 2));
-        synced.appended(Ticket(2), end(8, 2));
-        synced.appended(Ticket(3), end(9, 2));
+        synced.appended(1, end(7, 2));
+        synced.appended(2, end(8, 2));
+        synced.appended(3, end(9, 2));
         assert!(!synced.persisted(Ticket(0)));
         assert!(synced.persisted(Ticket(2)));
         assert_eq!(synced.end(), end(8, 2));
@@ -132,9 +147,9 @@ mod tests {
     #[test]
     fn pending_truncations_are_not_reported_as_synced() {
         let mut synced = Synced::new(end(5, 2));
-        synced.appended(Ticket(1), end(9, 2));
+        synced.appended(1, end(9, 2));
         synced.cut(end(7, 2));
-        synced.appended(Ticket(2), end(8, 3));
+        synced.appended(2, end(8, 3));
         assert_eq!(synced.end(), end(5, 2));
         synced.persisted(Ticket(1));
         assert_eq!(synced.end(), end(7, 2));

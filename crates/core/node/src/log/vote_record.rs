@@ -27,6 +27,7 @@ use synod_types::{
     CONFIGURATION_CHANGE_SIZE, Decode, DecodeError, Decoder, Digest, Encode, Encoder, LogIndex, NodeId, View,
 };
 
+use crate::log::cosign_lock::CosignLock;
 use crate::log::synced::LogEnd;
 
 /// The record.
@@ -45,6 +46,8 @@ pub struct VoteRecord {
     pub lock: EntryRef,
     /// The proof against the leader of the last branch that the node has dropped: see [`crate::accountability::forks`].
     pub dropped: Option<Proof>,
+    /// The last entry that the node has co-signed: see [`crate::cosigning`].
+    pub cosigned: Option<CosignLock>,
 }
 
 /// An unsigned entry.
@@ -138,9 +141,12 @@ pub fn follower_vote(
 
 const FORMAT: u8 = 1;
 
+/// The format of records with a co-signed entry, from protocol 5 on.
+const COSIGNED_FORMAT: u8 = 2;
+
 impl Encode for VoteRecord {
     fn encode(&self, out: &mut Encoder) {
-        FORMAT.encode(out);
+        if self.cosigned.is_some() { COSIGNED_FORMAT } else { FORMAT }.encode(out);
         self.vote.view.encode(out);
         self.vote.voted_for.encode(out);
         self.synced.0.encode(out);
@@ -155,12 +161,14 @@ impl Encode for VoteRecord {
         }
         self.lock.encode(out);
         self.dropped.encode(out);
+        self.cosigned.iter().for_each(|lock| lock.encode(out));
     }
 }
 
 impl Decode for VoteRecord {
     fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        input.reading("vote record").constant(FORMAT)?;
+        let has_cosigned = input.reading("vote record").rest().first() == Some(&COSIGNED_FORMAT);
+        input.constant(if has_cosigned { COSIGNED_FORMAT } else { FORMAT })?;
         let view = View::decode(input.reading("vote"))?;
         let vote = Vote { view, voted_for: Option::decode(input)? };
         let synced = (LogIndex::decode(input.reading("synced log end"))?, View::decode(input)?);
@@ -182,6 +190,7 @@ impl Decode for VoteRecord {
             engine_entries,
             lock: EntryRef::decode(input.reading("lock"))?,
             dropped: Option::decode(input)?,
+            cosigned: has_cosigned.then(|| CosignLock::decode(input)).transpose()?,
         })
     }
 }
@@ -262,6 +271,7 @@ mod tests {
         let full = VoteRecord {
             lock: EntryRef { view: View(6), index: LogIndex(11), ..EntryRef::default() },
             dropped: None,
+            cosigned: None,
             vote: Vote { view: View(7), voted_for: Some(NodeId(3)) },
             synced: (LogIndex(9), View(6)),
             committed: LogIndex(4),
@@ -273,7 +283,9 @@ mod tests {
                 })
                 .to_vec(),
         };
-        for record in [VoteRecord::default(), full] {
+        let lock =
+            CosignLock { index: LogIndex(8), chain: Digest([1; 32]), dropped: Some((LogIndex(7), Digest([2; 32]))) };
+        for record in [VoteRecord::default(), VoteRecord { cosigned: Some(lock), ..full.clone() }, full] {
             let bytes = record.to_bytes();
             assert_eq!(VoteRecord::from_bytes(&bytes).as_ref(), Ok(&record));
             assert!((0..bytes.len()).all(|end| VoteRecord::from_bytes(&bytes[..end]).is_err()));

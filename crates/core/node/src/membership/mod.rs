@@ -121,6 +121,9 @@ pub fn next_step(now: Time, cx: &Context, has_opened_view: bool) -> Option<Step>
         // This node was elected but may not open its view.
         return Some(Step::TransferLeadership);
     }
+    if cx.awaits_handover() {
+        return None;
+    }
     let (last, committed) = (&cx.log.chain.last().tip.signers, &cx.log.chain.committed().tip.signers);
     // An uncommitted decision may still be truncated.
     if !Arc::ptr_eq(last, committed) && last.keys().nodes != committed.keys().nodes {

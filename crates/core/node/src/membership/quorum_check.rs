@@ -8,6 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use synod_crypto::VerifyingKey;
+use synod_kv::State;
 use synod_types::{NodeId, QuorumRule, Time};
 use synod_worker::Reply;
 
@@ -27,6 +28,24 @@ pub enum QuorumUnavailable {
     },
     /// The second group has only nodes that do not vote yet. Commits would do without it until then.
     Group,
+    /// Too few of those who would have to co-sign are reachable.
+    Cosigners,
+}
+
+/// Checks that the reachable nodes can certify entries after a governance transaction that leads to `tables`.
+///
+/// # Errors
+/// If they cannot, and the transaction changes the co-signers.
+pub fn check_cosigners(now: Time, cx: &Context, tables: &State) -> Result<(), QuorumUnavailable> {
+    let last = cx.log.chain.last();
+    let next = last.certification.cosigners_of(last.tip.network, tables);
+    let Some(next) = next.filter(|next| last.certification.cosigners() != Some(next)) else { return Ok(()) };
+    let (peers, listed) = (cx.peer_liveness(now), last.tip.signers.keys());
+    // A node with a new key may not have started with it yet.
+    let runs = |node| {
+        next.key(node) == listed.node(node) && (node == cx.id || peers.get(&node).is_some_and(|it| it.is_reachable))
+    };
+    if next.suffice(runs) { Ok(()) } else { Err(QuorumUnavailable::Cosigners) }
 }
 
 /// Checks that the reachable voters that remain in `listed` are enough under `rule`. New nodes do not count until they have
@@ -75,6 +94,7 @@ pub fn quorum_unavailable(why: QuorumUnavailable) -> Reply {
         QuorumUnavailable::Voters { remaining, reachable } => {
             format!("only {reachable} of the {remaining} remaining voters can be reached: that is no quorum")
         }
+        QuorumUnavailable::Cosigners => "too few voters can be reached to co-sign the next block".into(),
         QuorumUnavailable::Group => "only one group would have a current voter: add the other's nodes first".into(),
     };
     error(

@@ -1,9 +1,9 @@
 //! Client requests and queries: admission, forwarding to the leader, responses and expiry.
 
-use synod_governance::protocol::WIDE_AREA;
+use synod_governance::protocol::{SHARED_WORK, WIDE_AREA};
 use synod_types::{NodeId, Seqno, Time, TxId, View};
 
-use crate::context::Engine;
+use crate::context::{Context, Engine};
 use crate::event::Action;
 use crate::key_manager::forgetting::RoundEnded;
 use crate::node::{Node, speculation};
@@ -23,6 +23,8 @@ impl Node {
 
     /// Admits a request or refuses it immediately.
     pub(super) fn admit(&mut self, now: Time, origin: Origin, request: ClientRequest, signed: Option<Box<SignedBy>>) {
+        #[cfg(feature = "adversary")]
+        let Some(request) = self.lie_about(now, origin, request) else { return };
         let refused = if self.stopping.is_some() {
             Some(Refusal::Stopping)
         } else if self.membership.is_removed() {
@@ -89,19 +91,19 @@ impl Node {
         let Some(count) = batches(own.iter().map(|it| &it.request).collect()).next().map(|it| it.len()) else { return };
         self.requests.inbox.put_back(own.drain(count..));
         let requests = own.into_iter().map(|waiting| self.requests.inbox.forwarded(now, (leader, view), waiting));
-        self.cx.send(leader, &PeerMessage::Forward(requests.collect()));
+        let message = forwarding(&self.cx, Priority::Heavy, requests.collect());
+        self.cx.send(leader, &message);
         self.requests.inbox.retry_together();
     }
 
     /// Sends `requests` in order. Each with speculations has a message of its own.
     fn send_requests(&mut self, leader: NodeId, priority: Priority, requests: Vec<ClientRequest>) {
-        let plain = if priority == Priority::Light { PeerMessage::ForwardLight } else { PeerMessage::Forward };
         let is_allowed = self.cx.governance.speculation_gas_min().is_some();
         let is_plain = |request: &ClientRequest| request.speculations.is_empty() || !is_allowed;
         let mut requests = requests.into_iter().peekable();
         while requests.peek().is_some() {
             for batch in batches(std::iter::from_fn(|| requests.next_if(is_plain)).collect()) {
-                self.cx.send(leader, &plain(batch));
+                self.cx.send(leader, &forwarding(&self.cx, priority, batch));
             }
             if let Some(request) = requests.next() {
                 speculation::forward(&mut self.cx, leader, priority, request);
@@ -110,12 +112,19 @@ impl Node {
     }
 
     /// Passes on the leader's response. If the node no longer leads, the request stays and goes to the next leader.
-    pub(super) fn on_forward_reply(&mut self, from: NodeId, response: Response) {
-        if matches!(response.result, Err(Refusal::NoLeader | Refusal::Stopping | Refusal::NodeRemoved)) {
-            return;
-        }
-        if let Some(waiting) = self.requests.inbox.take_forwarded(from, response.token) {
-            self.requests.respond(waiting, response.result);
+    pub(super) fn on_forward_reply(&mut self, now: Time, from: NodeId, Response { token, result }: Response) {
+        let is_cosigned = self.cx.log.chain.is_cosigned();
+        match result {
+            Err(Refusal::NoLeader | Refusal::Stopping | Refusal::NodeRemoved) => {}
+            Ok(answer) if is_cosigned => self.note_answered(token, answer),
+            Err(refusal) if is_cosigned && self.doubts(token, refusal) => {}
+            result => {
+                let Some(waiting) = self.requests.inbox.take_forwarded(from, token) else { return };
+                if is_cosigned {
+                    self.note_waiting(now, waiting.request.actor);
+                }
+                self.requests.respond(waiting, result);
+            }
         }
     }
 
@@ -123,7 +132,9 @@ impl Node {
         let result = match query {
             Query::Status => Ok(QueryAnswer::Status(self.status())),
             // Until peers confirm the disk, only the host vouches for the committed end.
-            Query::Transaction(_) | Query::TransactionAt(_) | Query::Receipt(..) if !self.cx.is_running() => {
+            Query::Transaction(_) | Query::TransactionAt(_) | Query::Receipt(..) | Query::Certificate(_)
+                if !self.cx.is_running() =>
+            {
                 Err(if self.membership.is_removed() { Refusal::NodeRemoved } else { Refusal::Starting })
             }
             Query::TransactionAt(seqno) => {
@@ -131,12 +142,18 @@ impl Node {
                 view.map(|view| QueryAnswer::TransactionAt(TxId::new(view, seqno)))
             }
             Query::Transaction(txid) => Ok(QueryAnswer::Transaction(self.cx.log.transaction_status(txid))),
-            Query::Receipt(txid, _) if self.cx.log.transaction_status(txid) != TxStatus::Committed => {
+            Query::Receipt(txid, _) | Query::Certificate(txid)
+                if self.cx.log.transaction_status(txid) != TxStatus::Committed =>
+            {
                 Err(Refusal::NotCommitted)
             }
             Query::Receipt(txid, actor) => {
                 return self.reads.read_receipt(now, &mut self.cx, &mut self.requests, token, txid, actor);
             }
+            Query::Certificate(txid) => match self.reads.find_certificate(now, &mut self.cx, token, txid.seqno) {
+                Ok(()) => return,
+                Err(refusal) => Err(refusal),
+            },
             Query::ReadIndex if self.membership.is_removed() => Err(Refusal::NodeRemoved),
             Query::ReadIndex => match self.reads.begin_read_index(now, &mut self.cx, token) {
                 Ok(()) => return,
@@ -186,6 +203,9 @@ impl Node {
             Engine::Running(consensus) => consensus.leader().map(|leader| (leader, consensus.view())),
             Engine::Idle | Engine::Resuming { .. } => None,
         };
+        if self.cx.log.chain.is_cosigned() {
+            self.requests.inbox.forwarding_actors().into_iter().for_each(|actor| self.note_waiting(now, actor));
+        }
         self.requests.inbox.recall(now, leader);
         // A leader that commits has merely not reached them.
         let is_overloaded = self.leader.pacing().is_some_and(|it| it.has_committed_within(now, REQUEST_TIMEOUT / 2));
@@ -226,5 +246,17 @@ impl Node {
                 self.cx.send(to, &PeerMessage::ForwardReply(batch));
             }
         }
+    }
+}
+
+/// The message with `requests` for the leader. Only networks with protocol 5 require signatures.
+fn forwarding(cx: &Context, priority: Priority, requests: Vec<ClientRequest>) -> PeerMessage {
+    let is_light = priority == Priority::Light;
+    if cx.governance.protocol() >= SHARED_WORK && requests.iter().any(|request| request.signed.is_some()) {
+        PeerMessage::ForwardSigned { is_light, requests }
+    } else if is_light {
+        PeerMessage::ForwardLight(requests)
+    } else {
+        PeerMessage::Forward(requests)
     }
 }

@@ -35,8 +35,9 @@ impl Node {
             self.cx.log.chain.append_checked(record.index, record.view);
         }
         let vote = self.vote_record(&append);
+        let ticket = self.cx.log.synced.appended(append.number, self.cx.log.chain.end());
         self.cx.actions.push_back(Action::Append(boundary::Append {
-            ticket: Ticket(append.number),
+            ticket,
             truncate_from: append.truncate_from,
             records: append.records,
             vote,
@@ -48,7 +49,6 @@ impl Node {
         self.cx.log.vote_record.vote = append.vote.unwrap_or(self.cx.log.vote_record.vote);
         self.cx.log.vote_record.appended(&append.records);
         self.cx.log.vote_record.synced = self.cx.log.synced.end();
-        self.cx.log.synced.appended(Ticket(append.number), self.cx.log.chain.end());
         if let (Some(unconfirmed_peers), Some(vote)) = (&mut self.promises.unconfirmed_peers, append.vote) {
             unconfirmed_peers.note_view(vote.view);
         }
@@ -65,7 +65,8 @@ impl Node {
         let Engine::Running(consensus) = &mut self.cx.engine else {
             panic!("appends begin when the node participates")
         };
-        consensus.persisted(ticket.0);
+        consensus.persisted(self.cx.log.synced.persisted_number());
+        self.cosigning.on_persisted(ticket);
     }
 
     /// Newer entries have replaced the end of the log. Removes their layers and requeues the requests.
@@ -80,6 +81,7 @@ impl Node {
             lost.splice(0..0, done.chain(readers));
         }
         self.accountability.on_truncated(&mut self.cx);
+        self.cx.note_dropped(from);
         self.cx.log.chain.truncate(from);
         self.cx.governance.truncate(from);
         self.cx.log.synced.cut(self.cx.log.chain.end());
@@ -156,6 +158,7 @@ impl Node {
         self.cx.actions.push_back(Action::Worker(ToWorker::Commit { upto: upto.seqno }));
         self.cx.actions.push_back(Action::Committed { txid: upto, time: position.tip.time });
         self.commit_governance(position);
+        self.answer_from_block(position);
         if let Some(layer) = layer {
             for done in layer.requests {
                 // Only retries need a copy.
@@ -220,7 +223,9 @@ impl Node {
     fn compare_state(&mut self, position: &Position) {
         if let Some((index, is_equal)) = self.snapshots.compare(position.announced) {
             let committed = (position.tip.index, position.tip.chain);
-            self.cx.actions.push_back(Action::StateCompared { index, committed, is_equal });
+            // Voters co-sign the announcement without comparing it, so it proves nothing to a new node.
+            let may_be_copied = !position.certification.is_active();
+            self.cx.actions.push_back(Action::StateCompared { index, committed, is_equal, may_be_copied });
         }
     }
 }

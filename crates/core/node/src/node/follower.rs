@@ -7,11 +7,12 @@ use synod_misbehaviour::Offence;
 use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::{Digest, LogIndex, NodeId, Time, Untrusted};
 
-use crate::accountability::validation::Verdict;
+use crate::accountability::validation::{CheckedAppend, Verdict};
 use crate::context::Engine;
 use crate::event::EntryFault;
-use crate::event::reexecution::Reexecuted;
+use crate::event::reexecution::{Purpose, Reexecuted};
 use crate::governance::audit::offence_of;
+use crate::log::certification::Uncertified;
 use crate::log::chain::Position;
 use crate::log::sealing::{CheckRefused, decode};
 use crate::node::Node;
@@ -71,7 +72,10 @@ impl Node {
         if is_known && consensus.configuration().contains(from) {
             self.cx.channels.note_heard(now, from);
         }
-        if admitted.view().is_some_and(|view| self.ignored_leader.ignores(now, from, view)) {
+        let before = (consensus.view(), consensus.leader());
+        if self.ignores_suspect(now, from, &admitted)
+            || admitted.view().is_some_and(|view| self.ignored_leader.ignores(now, from, view))
+        {
             return;
         }
         if is_unlisted
@@ -89,7 +93,14 @@ impl Node {
             }
             Err(Refused) => return,
         }
-        match (self.validation.validate(&mut self.cx, from, admitted.entries(), &message), admitted.view()) {
+        // Each check would otherwise apply all uncommitted blocks again.
+        let has_layers =
+            self.cx.log.chain.is_cosigned() && !self.leader.is_leading() && !admitted.entries().records.is_empty();
+        if has_layers {
+            self.apply_inherited();
+        }
+        let append = CheckedAppend { from, entries: admitted.entries(), message: &message, has_layers };
+        match (self.validation.validate(&mut self.cx, &mut self.requests.table, append), admitted.view()) {
             (Verdict::Accept, _) => {}
             (Verdict::Reject(index), Some(view)) => {
                 self.ignored_leader.report_refusal(now, &mut self.cx, from, index, EntryFault::Invalid);
@@ -103,9 +114,11 @@ impl Node {
         if is_known {
             self.promises.of_peers.note(from, admitted.promise());
         }
+        self.limit_commits_for(&admitted);
         let Engine::Running(consensus) = &mut self.cx.engine else { unreachable!("the engine was running above") };
         consensus.step(admitted).expect("the state has not changed since the admission");
         self.drain_effects(now);
+        self.note_election(now, from, before);
     }
 
     /// Checks the new entries of a message one after the other, from the point where they join the chain.
@@ -119,13 +132,18 @@ impl Node {
         let entries = admitted.entries();
         let Some(view) = admitted.view().filter(|_| !entries.records.is_empty()) else { return Ok(None) };
         let Some(mut parent) = self.cx.log.chain.at(entries.after).cloned() else { return Err(Refused) };
+        let mut chains = Vec::with_capacity(entries.records.len());
         for record in &entries.records {
             let position = match self.cx.log.chain.checked(record.index, record.view) {
                 // The leader may send an entry again before the engine has appended it. It is the same entry only if
                 // its predecessors are the same too.
                 Some(known) if known.is(record, &parent.tip) => known.clone(),
                 _ => {
-                    let position = match self.cx.log.seals.check_new(record, &parent) {
+                    let checked = self.cx.log.seals.check_new(record, &parent).and_then(|position| {
+                        let is_own = self.cx.log.chain.has_recorded_entry(&position, entries.after, &chains);
+                        if is_own { Ok(position) } else { Err(Uncertified::Invalid.into()) }
+                    });
+                    let position = match checked {
                         Ok(position) => position,
                         Err(CheckRefused::KeysUnknown { check, .. }) => {
                             return Ok(Some(MissingKeys { check, first: record.index }));
@@ -162,6 +180,7 @@ impl Node {
                 }
             };
             self.cx.log.chain.note_checked(position.clone());
+            chains.push(position.tip.chain);
             parent = position;
         }
         Ok(None)
@@ -169,6 +188,9 @@ impl Node {
 
     /// Accuses the nodes that have made blocks invalid, and continues with the appends that have waited.
     pub(super) fn on_reexecuted(&mut self, now: Time, result: Reexecuted) {
+        if result.purpose == Purpose::Answer {
+            return self.on_dry_run(result.outcomes);
+        }
         for (block, computed) in &result.invalid {
             match *computed {
                 Some(computed) => self.accountability.accuse_follower(now, &mut self.cx, computed, block),

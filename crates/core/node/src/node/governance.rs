@@ -61,7 +61,8 @@ impl Node {
         let service = rotates(before, &tables).then(|| self.cx.log.seals.next_service(parent, &parent.tip.salt));
         let mut change = public_change(before, &tables, service.as_deref());
         let rule = Tables::new(&tables).quorum_rule().expect("governance can decode its own tables");
-        if let Err(short) = quorum_check::check_remaining_quorum(now, &self.cx, change.nodes.as_ref(), &rule) {
+        let remaining = quorum_check::check_remaining_quorum(now, &self.cx, change.nodes.as_ref(), &rule);
+        if let Err(short) = remaining.and_then(|()| quorum_check::check_cosigners(now, &self.cx, &tables)) {
             return self.reads.refuse_as_leader(
                 &mut self.cx,
                 &mut self.requests,

@@ -9,13 +9,14 @@
 mod results;
 
 use std::collections::HashMap;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use rand_chacha::rand_core::Rng;
 use synod_governance::protocol::SHARED_WORK;
-use synod_ledger::Speculated;
+use synod_ledger::{SignedRequest, Speculated};
 use synod_types::{AdapterId, NodeId, Time, TxId, View};
-use synod_worker::{ActorFacts, BlockEnv, Call, DecidedSettings, Execute, Speculations, ToWorker};
+use synod_worker::{ActorFacts, BlockEnv, Call, DecidedSettings, Execute, Provenance, Source, Speculations, ToWorker};
 
 use crate::context::Engine;
 use crate::event::Action;
@@ -25,9 +26,10 @@ use crate::node::pacing::Pacing;
 use crate::node::tree::Tree;
 use crate::node::{Node, speculation};
 use crate::requests::digest::RequestDigest;
-use crate::requests::inbox::{GOVERNANCE_RUN_MAX, Lane, REQUEST_TIMEOUT, Waiting};
+use crate::requests::inbox::{GOVERNANCE_RUN_MAX, Lane, Origin, REQUEST_TIMEOUT, Waiting};
+use crate::requests::signatures::{Place, source_of};
 use crate::requests::table::{Known, RequestKey};
-use crate::types::{Refusal, answer_of};
+use crate::types::{ClientRequest, Refusal, SessionValidity, answer_of};
 
 /// The blocks at the worker, and the state of a leader.
 #[derive(Default)]
@@ -104,6 +106,8 @@ struct Batched {
     retries: Vec<Waiting>,
     /// What a follower has computed for it.
     speculated: Option<Speculated>,
+    /// What its actor has signed, if members require that.
+    signed: Option<Arc<SignedRequest>>,
 }
 
 impl Node {
@@ -296,11 +300,49 @@ impl Node {
             return;
         }
         let execute = Execute { env, calls, requests, state_quota: self.cx.governance.state_quota() };
-        self.cx.actions.push_back(Action::Worker(match is_packed {
-            false => ToWorker::Execute(execute),
-            true => ToWorker::ExecutePacked(execute, Speculations(speculations)),
+        let (packed, provenance) =
+            (is_packed.then_some(Speculations(speculations)), self.provenance(&executing.requests));
+        self.cx.actions.push_back(Action::Worker(match (packed, provenance) {
+            (packed, Some(provenance)) => ToWorker::ExecuteChecked(execute, packed, provenance),
+            (Some(speculations), None) => ToWorker::ExecutePacked(execute, speculations),
+            (None, None) => ToWorker::Execute(execute),
         }));
         self.leader.term.as_mut().expect("only a leader executes").executing = Some(executing);
+    }
+
+    /// What the worker must check of `requests`: all that other nodes will. Otherwise a follower could get this leader accused.
+    fn provenance(&self, requests: &[Batched]) -> Option<Provenance> {
+        let governance = &self.cx.governance;
+        let must_repeat = self.cx.log.chain.last().certification.is_active();
+        let source = |Batched { waiting: Waiting { request, origin, .. }, signed, .. }: &Batched| match (origin, signed)
+        {
+            (_, None) if governance.requires_signatures() => Source::Scheduled,
+            (Origin::Client(_), _) => Source::Own,
+            (Origin::Peer(..), None) => Source::Peer,
+            (Origin::Peer(..), Some(signed)) => {
+                source_of(signed, &governance.adapters()[usize::from(request.adapter.0)]).unwrap_or(Source::Scheduled)
+            }
+        };
+        let is_checked = must_repeat || governance.requires_signatures() || governance.has_checkers();
+        is_checked.then(|| Provenance { sources: requests.iter().map(source).collect(), must_repeat })
+    }
+
+    /// What the actor of `request` has signed, if members require that. Governance has signatures of its own, and adapters schedule
+    /// calls without any.
+    fn check_signature(&mut self, request: &ClientRequest, time: Time) -> Result<Option<Arc<SignedRequest>>, Refusal> {
+        let governance = &self.cx.governance;
+        let adapter = governance.adapters().get(usize::from(request.adapter.0));
+        let Some(adapter) = adapter.filter(|_| governance.requires_signatures()) else { return Ok(None) };
+        let Some(signed) = &request.signed else {
+            return if request.validity == SessionValidity::OF_NODE {
+                Ok(None)
+            } else {
+                Err(Refusal::SignatureRequired)
+            };
+        };
+        let place = Place { network: self.cx.log.seals.network(), tables: governance.state(), time };
+        self.requests.signers.verify(place, request.actor, request.request_id, signed)?;
+        source_of(signed, adapter).map(|_| Some(Arc::clone(signed))).ok_or(Refusal::SignatureInvalid)
     }
 
     /// Executes the next governance request.
@@ -339,6 +381,8 @@ impl Node {
         let asked = RequestDigest::of(&waiting.request);
         let in_block = executing.places.get(&key).map(|place| &mut executing.requests[*place]);
         let done = self.requests.table.find(key);
+        #[cfg(feature = "adversary")]
+        let done = done.filter(|_| !self.cx.forgets(&waiting.request));
         match (in_block, done) {
             (None, None) if adapter != AdapterId::GOVERNANCE && self.cx.governance.is_paused() => {
                 self.refuse(waiting, Refusal::NetworkPaused);
@@ -346,10 +390,13 @@ impl Node {
             (None, None) if executing.uses_reserve && !self.requests.disk_space.may_use_reserve(&waiting.request) => {
                 self.refuse(waiting, Refusal::DiskSpaceLow);
             }
-            (None, None) => {
-                let speculated = speculation::record(&self.cx, &waiting);
-                return Some(Batched { key, asked, actor, waiting, retries: Vec::new(), speculated });
-            }
+            (None, None) => match self.check_signature(&waiting.request, executing.env.time) {
+                Ok(signed) => {
+                    let speculated = speculation::record(&self.cx, &waiting);
+                    return Some(Batched { key, asked, actor, waiting, retries: Vec::new(), speculated, signed });
+                }
+                Err(refusal) => self.refuse(waiting, refusal),
+            },
             (Some(first), _) if first.asked == asked => first.retries.push(waiting),
             (None, Some(first)) if first.asked == asked => self.replay_response(waiting, key, first.seqno),
             _ => self.refuse(waiting, Refusal::RequestIdReused),

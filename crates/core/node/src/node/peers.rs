@@ -97,17 +97,24 @@ impl Node {
             PeerMessage::Forward(_)
             | PeerMessage::ForwardLight(_)
             | PeerMessage::ForwardSpeculated(_)
+            | PeerMessage::ForwardSigned { .. }
             | PeerMessage::Removed
                 if !self.cx.log.is_listed(from) => {}
             PeerMessage::Forward(_)
             | PeerMessage::ForwardLight(_)
             | PeerMessage::ForwardSpeculated(_)
+            | PeerMessage::ForwardSigned { .. }
             | PeerMessage::Removed
             | PeerMessage::Synced { .. }
                 if self.cx.has_unlisted_key(from) => {}
             PeerMessage::Consensus(message) => self.receive_consensus(now, from, message),
             PeerMessage::Forward(requests) => self.admit_forwarded(now, from, Priority::Heavy, requests),
             PeerMessage::ForwardLight(requests) => self.admit_forwarded(now, from, Priority::Light, requests),
+            PeerMessage::ForwardSigned { is_light, requests } => {
+                self.admit_forwarded(now, from, if is_light { Priority::Light } else { Priority::Heavy }, requests)
+            }
+            PeerMessage::Cosign(message) => self.on_cosign(from, *message),
+            PeerMessage::Complaint(view) => self.on_complaint(now, from, view),
             PeerMessage::ForwardSpeculated(speculated) => {
                 let (origin, request, signed) = speculation::verify(&mut self.cx, from, *speculated);
                 self.admit(now, origin, request, signed);
@@ -116,7 +123,7 @@ impl Node {
             PeerMessage::ForwardReply(_) | PeerMessage::Conflict(_) if self.listed_leader() != Some(from) => {}
             PeerMessage::Conflict(actor) => self.cx.actions.push_back(Action::Conflict(actor)),
             PeerMessage::ForwardReply(responses) => {
-                responses.into_iter().for_each(|response| self.on_forward_reply(from, response));
+                responses.into_iter().for_each(|response| self.on_forward_reply(now, from, response));
             }
             PeerMessage::Resume => {
                 let (promise, known_nodes) = (self.promises.of_peers.of(from), self.cx.known_nodes());

@@ -49,6 +49,7 @@ mod tests {
             adapter: AdapterId(0),
             calls: vec!["call".into()],
             speculations: Vec::new(),
+            signed: None,
         };
         let digest = Digest([3; 32]);
         let outcomes = [Outcome { write_set: Some("".into()), claims: Some(digest), reply: Reply::text(200, "") }];

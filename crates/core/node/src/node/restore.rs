@@ -13,6 +13,7 @@ use synod_worker::{ToWorker, WorkerSnapshot};
 
 use crate::event::{Action, GovernanceCommitted, RestoredHistory};
 use crate::governance::tables::GovernanceTables;
+use crate::log::certification::Certification;
 use crate::log::chain::{Chain, Position};
 use crate::node::recover::entry;
 use crate::node::start::Start;
@@ -86,7 +87,10 @@ impl Start {
         if *sealer.service_key() != tip.signers.keys().service {
             return Err(parts.damaged());
         }
+        let restored_log = Restored::after(prefix.clone());
+        let configuration = restored_log.configuration(self.consensus.voters.iter().copied()).ok_or(parts.damaged())?;
         let position = Position {
+            certification: Certification::restore(state.certificates, configuration.voters, tip.network, &tables),
             // Nothing reads these of a committed entry.
             parent_chain: Digest::default(),
             record: entry(&tip, EntryKind::Block, Bytes::new()),
@@ -136,7 +140,7 @@ impl Start {
         self.node.cx.log.history = history;
         self.node.cx.log.chain = Chain::new(position);
         self.disk = Disk::after(&prefix);
-        self.restored = Restored::after(prefix);
+        self.restored = restored_log;
         self.snapshot = Some(txid);
         Ok(txid)
     }

@@ -27,13 +27,16 @@ use crate::context::peers::Channels;
 use crate::context::routes::Routes;
 use crate::context::{Context, Engine};
 use crate::continuity::Continuity;
+use crate::cosigning::Cosigning;
+use crate::cosigning::progress::{Complaints, Suspects};
 use crate::event::Action;
 use crate::governance::settings::SettingsProgress;
 use crate::governance::tables::GovernanceTables;
 use crate::key_manager::KeyManager;
 use crate::keys::recovery::KeyRecords;
 use crate::log::Log;
-use crate::log::chain::{Chain, Position};
+use crate::log::certification::{Certification, Uncertified};
+use crate::log::chain::{Chain, Position, commit_limit};
 use crate::log::history::History;
 use crate::log::sealing::{CheckRefused, Seals, decode};
 use crate::log::synced::Synced;
@@ -42,6 +45,7 @@ use crate::membership::ignored_leader::IgnoredLeader;
 use crate::membership::unlisted_peers::UnlistedPeers;
 use crate::membership::{self, Membership};
 use crate::node::Node;
+use crate::node::answers::Unverified;
 use crate::node::leader::Leader;
 use crate::peer::KnownNodes;
 use crate::probe::NoProbe;
@@ -192,6 +196,7 @@ impl Start {
         let governance_tables = GovernanceTables::begin(&governance).map_err(|_| StartError::Genesis)?;
         position.tables = governance_tables.committed().clone();
         position.settings = SettingsProgress::begin(&position.tables);
+        position.certification = Certification::genesis(&position.tip, &position.tables);
         // Only nodes with the keys can check the shares, and they need them when all have stopped.
         let recovery = seals.first_recovery(&position).map_err(|_| StartError::Genesis)?;
         if recovery.to_bytes() != public.recovery {
@@ -231,6 +236,10 @@ impl Start {
             continuity: Continuity::default(),
             accountability: Accountability::new(synod_crypto::sha256(&[b"synod launch", &config.seed])),
             validation: Validation::default(),
+            cosigning: Cosigning::default(),
+            unverified: Unverified::default(),
+            complaints: Complaints::default(),
+            suspects: Suspects::default(),
             ignored_leader: IgnoredLeader::default(),
             host_clocks: HostClocks::default(),
             unlisted_peers: UnlistedPeers::default(),
@@ -267,13 +276,17 @@ impl Start {
         if self.snapshot.is_some() && record.index <= self.node.cx.log.chain.committed().record.index {
             return self.check_snapshot(&record);
         }
-        let parent = self.node.cx.log.chain.last();
-        let position = self.node.cx.log.seals.check(&record, parent);
+        let (chain, seals) = (&self.node.cx.log.chain, &self.node.cx.log.seals);
+        let position = seals.check(&record, chain.last()).and_then(|position| {
+            let is_own = chain.has_recorded_entry(&position, chain.last().tip.index, &[]);
+            if is_own { Ok(position) } else { Err(Uncertified::Invalid.into()) }
+        });
         let position = position.map_err(|source| StartError::Record { index: record.index, source })?;
         self.restored.push(&record)?;
         self.disk.push((record.index, record.view));
         if record.kind == EntryKind::Block {
             self.restored.committed_up_to(position.tip.committed);
+            position.proves().into_iter().for_each(|index| self.restored.committed_through(index));
         }
         self.node.cx.log.chain.note_checked(position);
         self.node.cx.log.chain.append_checked(record.index, record.view);
@@ -368,7 +381,10 @@ impl Start {
             self.node.cx.log.vote_record = kept;
         }
         self.check_vote_record()?;
-        self.restored.committed_through(self.node.cx.log.vote_record.committed);
+        // The record of a new node has only the word of the node that has sent the log.
+        let (log, claimed) = (&self.node.cx.log, self.node.cx.log.vote_record.committed);
+        let (_, limit) = commit_limit(log.chain.positions(), LogIndex(0));
+        self.restored.committed_through(limit.map_or(claimed, |limit| claimed.min(limit)));
         self.commit_known();
         if let Some(index) = self.copy.filter(|_| !self.node.snapshots.is_confirmed()) {
             return Err(StartError::CopyUnconfirmed { index });

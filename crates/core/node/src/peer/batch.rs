@@ -39,7 +39,8 @@ pub trait Item {
 
 impl Item for ClientRequest {
     fn bytes_at_most(&self) -> usize {
-        sum(self.calls.iter().chain(&self.speculations).map(bytes::Bytes::len))
+        let signed = self.signed.as_ref().map(|signed| signed.size());
+        sum(self.calls.iter().chain(&self.speculations).map(bytes::Bytes::len).chain(signed))
     }
 }
 
@@ -102,6 +103,7 @@ mod tests {
             adapter: AdapterId(3),
             calls,
             speculations: Vec::new(),
+            signed: None,
         }
     }
 

@@ -153,7 +153,8 @@ impl LedgerReads {
         read
     }
 
-    fn next_ticket(&mut self) -> Ticket {
+    /// A ticket that no other read has.
+    pub const fn next_ticket(&mut self) -> Ticket {
         self.last_ticket += 1;
         Ticket(self.last_ticket)
     }
@@ -256,6 +257,7 @@ mod tests {
             adapter: AdapterId::GOVERNANCE,
             calls: vec![Bytes::new()],
             speculations: Vec::new(),
+            signed: None,
         };
         let mut inbox = Inbox::default();
         inbox.admit(Time(0), Origin::Client(0), request, None).unwrap();

@@ -166,6 +166,7 @@ impl Reads {
         for purpose in self.ledger.expired(now) {
             refuse_read(cx, requests, purpose, refusal);
         }
+        cx.actions.extend(self.searches.expired(now).map(|token| Action::Answer { token, result: Err(refusal) }));
         for (context, caller) in self.indexes.expired(now) {
             if let Engine::Running(consensus) = &mut cx.engine {
                 consensus.forget_read(context);

@@ -62,6 +62,7 @@ mod tests {
             adapter: AdapterId(adapter),
             calls,
             speculations: Vec::new(),
+            signed: None,
         }
     }
 

@@ -84,6 +84,7 @@ mod tests {
             adapter,
             calls: Vec::new(),
             speculations: Vec::new(),
+            signed: None,
         };
         let mut space = DiskSpace::default();
         assert!(!space.may_use_reserve(&request(1, AdapterId(0))));

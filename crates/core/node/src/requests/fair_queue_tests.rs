@@ -18,6 +18,7 @@ fn request(actor: u8, token: u64, size: usize) -> ClientRequest {
         adapter: AdapterId(0),
         calls: vec![Bytes::from(vec![0; size])],
         speculations: Vec::new(),
+        signed: None,
     }
 }
 

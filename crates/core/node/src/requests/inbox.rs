@@ -412,9 +412,34 @@ impl Inbox {
     /// Removes the forwarded request that `from` has answered; `None` if it was already answered.
     pub fn take_forwarded(&mut self, from: NodeId, number: u64) -> Option<Waiting> {
         let known = self.forwarded.get(&number).is_some_and(|forwarded| forwarded.to.0 == from);
-        let waiting = known.then(|| self.forwarded.remove(&number).expect("found above").waiting)?;
+        known.then(|| self.take_number(number)).flatten()
+    }
+
+    /// Removes the forwarded request with this number.
+    pub fn take_number(&mut self, number: u64) -> Option<Waiting> {
+        let waiting = self.forwarded.remove(&number)?.waiting;
         self.forwarded_bytes -= waiting.request.size();
         Some(waiting)
+    }
+
+    /// Removes the forwarded requests for which `which` is true.
+    pub fn take_forwarded_if(&mut self, which: impl Fn(&ClientRequest) -> bool) -> Vec<Waiting> {
+        self.extract_forwarded(|forwarded| which(&forwarded.waiting.request))
+    }
+
+    /// The forwarded request with this number.
+    pub fn forwarded_request(&self, number: u64) -> Option<&ClientRequest> {
+        self.forwarded.get(&number).map(|forwarded| &forwarded.waiting.request)
+    }
+
+    /// The number of forwarded requests.
+    pub fn forwarded_count(&self) -> usize {
+        self.forwarded.len()
+    }
+
+    /// The actors of the forwarded requests.
+    pub fn forwarding_actors(&self) -> BTreeSet<ActorId> {
+        self.forwarded.values().map(|forwarded| forwarded.waiting.request.actor).collect()
     }
 
     /// Whether a forwarded request waits for its response.

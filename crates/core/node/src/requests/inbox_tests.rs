@@ -15,6 +15,7 @@ fn request(token: u64, size: usize) -> ClientRequest {
         adapter: AdapterId(0),
         calls: vec![Bytes::from(vec![0; size])],
         speculations: Vec::new(),
+        signed: None,
     }
 }
 

@@ -7,6 +7,7 @@ pub mod inbox;
 mod index;
 pub mod priority;
 pub mod quota;
+pub mod signatures;
 pub mod table;
 
 use std::collections::BTreeMap;
@@ -17,6 +18,7 @@ use synod_types::boundary::FreeSpace;
 use crate::peer::batch::Item;
 use crate::requests::disk_space::DiskSpace;
 use crate::requests::inbox::{Inbox, Origin, Waiting};
+use crate::requests::signatures::Signers;
 use crate::requests::table::RequestTable;
 use crate::types::{Answer, ClientRequest, Refusal, Response};
 
@@ -26,6 +28,8 @@ pub struct Requests {
     pub inbox: Inbox,
     /// The executed requests.
     pub table: RequestTable,
+    /// Verifies the signatures of actors.
+    pub signers: Signers,
     /// Nodes with little disk space.
     pub disk_space: DiskSpace,
     /// The free space of this node's machine.
@@ -50,6 +54,7 @@ impl Requests {
         Self {
             inbox: Inbox::default(),
             table: RequestTable::new(seed),
+            signers: Signers::default(),
             disk_space: DiskSpace::default(),
             free_space: FreeSpace::default(),
             responses: Responses::default(),

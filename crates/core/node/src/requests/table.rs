@@ -134,11 +134,23 @@ impl RequestTable {
         requests.filter(|(other, _)| *other == key).map(|(_, known)| known).max_by_key(|known| known.seqno)
     }
 
+    /// Whether a request with this key was executed up to transaction `upto`, and every node must still know that at `age`.
+    pub fn had(&self, key: RequestKey, upto: Seqno, age: Duration) -> bool {
+        self.index.candidates(key).any(|number| {
+            let (other, known) = self.request(number);
+            other == key && known.seqno <= upto && age.saturating_sub(self.block(number).age) <= WINDOW
+        })
+    }
+
     /// The request with a number from the index.
     fn request(&self, number: u32) -> (RequestKey, Known) {
-        let place = |number: u32| number.wrapping_sub(self.blocks[0].first);
-        let block = &self.blocks[self.blocks.partition_point(|block| place(block.first) <= place(number)) - 1];
+        let block = self.block(number);
         block.requests[number.wrapping_sub(block.first) as usize]
+    }
+
+    fn block(&self, number: u32) -> &Block {
+        let place = |number: u32| number.wrapping_sub(self.blocks[0].first);
+        &self.blocks[self.blocks.partition_point(|block| place(block.first) <= place(number)) - 1]
     }
 
     /// The last transaction of `request`, if exactly this request was executed. `key` is its key.

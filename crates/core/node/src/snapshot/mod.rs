@@ -35,6 +35,7 @@ use synod_worker::WorkerSnapshot;
 use crate::governance::settings::SettingsProgress;
 use crate::keys::epochs::{EpochStart, EpochState};
 use crate::keys::recovery::KeyRecords;
+use crate::log::certification::Records;
 use crate::log::chain::Position;
 use crate::log::history::History;
 use crate::log::{Log, NewService};
@@ -188,6 +189,7 @@ impl Snapshot {
             announced: *announced,
             grown: self.grown,
             is_copy: false,
+            certificates: self.position.certification.records().clone(),
         }
     }
 }
@@ -215,6 +217,8 @@ pub(crate) struct NodeState {
     pub grown: u64,
     /// Whether another node has sent the state.
     pub is_copy: bool,
+    /// Stored only if there are any, so that other networks keep their format.
+    pub certificates: Records,
 }
 
 /// Changes with every change of a type in a snapshot. Nodes ignore snapshots of other formats, and digests of such states.
@@ -245,6 +249,9 @@ impl Encode for NodeState {
         self.announced.encode(out);
         self.grown.encode(out);
         self.is_copy.encode(out);
+        if self.certificates != Records::default() {
+            self.certificates.encode(out);
+        }
     }
 }
 
@@ -280,6 +287,7 @@ impl Decode for NodeState {
             announced: Option::decode(input)?,
             grown: u64::decode(input)?,
             is_copy: bool::decode(input)?,
+            certificates: if input.rest().is_empty() { Records::default() } else { Records::decode(input)? },
         };
         let (LogPrefix { last, next_seqno, .. }, tip) = (&state.prefix, &state.tip);
         let is_consistent = *last == tip.index
@@ -323,6 +331,7 @@ mod tests {
         let mut history = History::default();
         history.commit(View(1), Seqno(1), Seqno(1));
         NodeState {
+            certificates: Records::default(),
             settings: SettingsProgress::default(),
             epoch: EpochState::begin(&tip),
             epochs: vec![EpochStart::new(&keys, Time(6), Seqno(0))],

@@ -13,6 +13,24 @@ pub enum Lie {
     ForgeSpeculation,
     /// States in its votes that its log is empty.
     DenyAcknowledgement,
+    /// Names the first account of the sandbox as the sender of the next Ethereum transaction.
+    ForgeSender,
+    /// Changes the last byte of the next call that it admits.
+    ForgeCall,
+    /// As leader, executes requests twice.
+    RepeatRequest,
+    /// As leader, tells followers that their requests have succeeded, and executes none.
+    ForgeAnswer,
+    /// As leader, makes up the co-signatures in its certificates.
+    ForgeCertificate,
+    /// As follower, co-signs whatever it is asked to.
+    CosignAnything,
+    /// As leader, drops the requests of other nodes' clients, and does not hand over.
+    Censor,
+    /// Sends no co-signatures and no certificates.
+    Withhold,
+    /// Answers each heartbeat from a later view, so that the leader steps down.
+    Disturb,
 }
 
 impl Lie {
@@ -24,6 +42,15 @@ impl Lie {
             "forge-speculation" => Self::ForgeSpeculation,
             "equivocate" => Self::Equivocate,
             "deny-acknowledgement" => Self::DenyAcknowledgement,
+            "forge-sender" => Self::ForgeSender,
+            "forge-call" => Self::ForgeCall,
+            "repeat-request" => Self::RepeatRequest,
+            "forge-answer" => Self::ForgeAnswer,
+            "forge-certificate" => Self::ForgeCertificate,
+            "cosign-anything" => Self::CosignAnything,
+            "censor" => Self::Censor,
+            "withhold" => Self::Withhold,
+            "disturb" => Self::Disturb,
             _ => return None,
         })
     }

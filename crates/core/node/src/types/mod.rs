@@ -11,5 +11,5 @@ mod stop_reason;
 pub use self::lie::Lie;
 pub use self::query::{Query, QueryAnswer, TxStatus};
 pub use self::request::{Answer, ClientRequest, Refusal, Response, SessionValidity, answer_of};
-pub use self::status::{Availability, CommitPoint, Protocols, Role, Status};
+pub use self::status::{Availability, CommitPoint, CosignerDigests, Protocols, Role, Status};
 pub use self::stop_reason::StopReason;

@@ -18,6 +18,8 @@ pub enum Query {
     Receipt(TxId, ActorId),
     /// The committed transaction from which on a read that begins now is linearizable.
     ReadIndex,
+    /// The certificate for the receipt of a committed transaction.
+    Certificate(TxId),
 }
 
 /// The answer to a [`Query`].
@@ -37,6 +39,8 @@ pub enum QueryAnswer {
     Private,
     /// To [`Query::ReadIndex`]: a snapshot with this transaction is recent enough.
     ReadIndex(TxId),
+    /// To [`Query::Certificate`]: an encoded [`synod_ledger::RootProof`].
+    Certificate(Bytes),
 }
 
 /// The status of a transaction ID. `Committed` and `Invalid` are final.

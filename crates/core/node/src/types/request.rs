@@ -1,7 +1,9 @@
 //! A client's write request, and the node's answer or refusal.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
-use synod_ledger::RequestRecord;
+use synod_ledger::{RequestRecord, SignedRequest};
 use synod_types::{ActorId, AdapterId, Decode, RequestId, Seqno, Time, TxId, encode_variants};
 use synod_worker::Reply;
 
@@ -24,12 +26,15 @@ pub struct ClientRequest {
     pub calls: Vec<Bytes>,
     /// Nothing, or for each call what [`synod_worker::SpeculationContext::speculate`] has computed on the client's node.
     pub speculations: Vec<Bytes>,
+    /// The request from which the calls were planned, if its actor has signed it.
+    pub signed: Option<Arc<SignedRequest>>,
 }
 
 impl ClientRequest {
     /// The size of the request in memory, in bytes.
     pub(crate) fn size(&self) -> usize {
-        self.calls.iter().chain(&self.speculations).map(Bytes::len).sum()
+        self.calls.iter().chain(&self.speculations).map(Bytes::len).sum::<usize>()
+            + self.signed.as_ref().map_or(0, |signed| signed.size())
     }
 }
 
@@ -118,6 +123,21 @@ pub enum Refusal {
     /// All nodes have stopped, and the constitution asks for a vote before applications continue.
     #[error("the network is paused, because all nodes were stopped")]
     NetworkPaused = 15,
+    /// The transaction was committed without co-signatures.
+    #[error("the transaction has no certificate, because the network did not require co-signatures at its time")]
+    NotCertified = 16,
+    /// The leader has not recorded the transaction's certificate yet.
+    #[error("the certificate of the transaction is not in the ledger yet")]
+    CertificatePending = 17,
+    /// Members require signed requests.
+    #[error("this network accepts only signed writes")]
+    SignatureRequired = 18,
+    /// The signature or its certificates are invalid.
+    #[error("the signature of the request is invalid")]
+    SignatureInvalid = 19,
+    /// The time of the signature is too far from that of the block.
+    #[error("the request was signed too long ago, or in the future")]
+    SignatureNotCurrent = 20,
 }
 
 impl Refusal {
@@ -134,7 +154,7 @@ encode_variants! {
     Refusal {
         TooManyPending, NotAuthorized, NoLeader, CallCountNotAllowed, NotCommitted, LedgerUnreadable, Stopping, NoSuchAdapter,
         TooLarge, RequestIdReused, NodeRemoved, Starting, Reauthenticate, DiskSpaceLow, KeysUnavailable,
-        NetworkPaused
+        NetworkPaused, NotCertified, CertificatePending, SignatureRequired, SignatureInvalid, SignatureNotCurrent
     }
 }
 

@@ -30,6 +30,19 @@ pub struct Status {
     pub pause: Option<Pause>,
     /// The protocol numbers.
     pub protocol: Protocols,
+    /// The co-signers, if entries need certificates.
+    pub cosigners: Option<CosignerDigests>,
+    /// The ID of the network, if actors must sign their writes for it.
+    pub signed_for: Option<Digest>,
+}
+
+/// Digests of [`synod_ledger::Cosigners`], which a verifier of certified receipts can pin.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CosignerDigests {
+    /// Those with whom the recorded handovers begin.
+    pub first: Digest,
+    /// Those after the last committed entry.
+    pub current: Digest,
 }
 
 /// What a node knows about the network's [protocol number](synod_governance::protocol).

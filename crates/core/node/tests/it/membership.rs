@@ -107,7 +107,7 @@ pub fn check(cluster: &mut Cluster, nodes: &[u64], id: u8) -> Configuration {
                 listed = check_genesis(&block).unwrap().0.keys.nodes.into_keys().collect();
                 configuration = Configuration::of(listed.iter().copied());
             }
-            BlockKind::ViewStart | BlockKind::EpochStart => {}
+            BlockKind::ViewStart | BlockKind::EpochStart | BlockKind::Certificate => {}
             BlockKind::Recovery => assert!(!listed.contains(&block.header.signer)),
             BlockKind::Application | BlockKind::Governance => {
                 let unlisted: Vec<_> = configuration.members().filter(|node| !listed.contains(node)).collect();

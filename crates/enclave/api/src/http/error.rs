@@ -80,6 +80,24 @@ impl From<Refusal> for Failure {
                 "NetworkPaused",
                 "wait until members have checked the ledger and resumed the network; synod node status shows how",
             ),
+            Refusal::NotCertified => (404, "NotCertified", "ask for the ordinary receipt, without /certified"),
+            Refusal::CertificatePending => (503, "CertificatePending", "wait a moment, then retry"),
+            Refusal::SignatureRequired => (
+                401,
+                "SignatureRequired",
+                "send the request through synod gateway or the client library, with a key on P-256 or P-384, or an Ed25519 key",
+            ),
+            Refusal::SignatureInvalid => (
+                401,
+                "SignatureInvalid",
+                "sign for the network in GET /node/status, with the key and the certificates of this connection",
+            ),
+            // Mostly the request has waited for a leader, and a retry has a new signature.
+            Refusal::SignatureNotCurrent => (
+                503,
+                "SignatureNotCurrent",
+                "check the client's clock, then sign again and retry with the same request id",
+            ),
             Refusal::TooLarge => (413, "TooLarge", "split the request"),
             Refusal::NoSuchAdapter => (404, "NoSuchAdapter", "use /app/<adapter>/… with an adapter of this network"),
         };

@@ -12,6 +12,7 @@ use synod_types::{RequestId, TxId, limits};
 use synod_worker::Method;
 
 use crate::http::error::Failure;
+use crate::http::signature::SignatureHeader;
 
 /// The head of one request.
 // Only tests may print it: requests are private.
@@ -54,6 +55,8 @@ pub struct ReadOptions {
     pub linearizable: bool,
     /// `last-event-id`: resume the event stream after this event.
     pub last_event: Option<EventPlace>,
+    /// `synod-signature`: the actor's signature of the request.
+    pub signature: Option<SignatureHeader>,
 }
 
 impl ReadOptions {
@@ -75,6 +78,10 @@ impl ReadOptions {
                 return Err(header_refused("synod-consistency is not `linearizable`"));
             }
             self.linearizable = true;
+        } else if name.eq_ignore_ascii_case(b"synod-signature") {
+            let refused =
+                || header_refused("synod-signature is not microseconds:signature, with r || s in hexadecimal digits");
+            self.signature = Some(SignatureHeader::parse(text).ok_or_else(refused)?);
         } else if name.eq_ignore_ascii_case(b"last-event-id") {
             let place = event_place(text);
             self.last_event = Some(place.ok_or_else(|| header_refused("last-event-id is not view.seqno/place"))?);
@@ -298,6 +305,7 @@ mod tests {
             at_least: Some("2.14".parse().unwrap()),
             linearizable: true,
             last_event: Some(EventPlace { seqno: Seqno(14), place: 3 }),
+            signature: None,
         };
         let facts =
             Facts { method: Some(Method::Put), body_size: 5, keep_alive: false, expects_continue: true, options };

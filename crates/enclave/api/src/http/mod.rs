@@ -3,6 +3,7 @@
 pub mod error;
 pub mod head;
 pub mod response;
+pub mod signature;
 pub mod slow;
 
 /// The protocol that a client negotiated (ALPN, RFC 7301).

@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use synod_governance::statement::may_propose;
-use synod_node::Query;
+use synod_ledger::{CertifiedReceipt, RootProof};
+use synod_node::{Query, QueryAnswer};
 use synod_payloads::Refusal as PayloadRefusal;
 use synod_transport::Permit;
-use synod_types::{AdapterId, Digest, Encode, Time};
+use synod_types::{AdapterId, Decode, Digest, Encode, Time, TxId};
 use synod_worker::{ContentType, Reply};
 
 use super::{Exchange, Failed, INLINE_BYTES_MAX, not_yet_applied, panicked, permit, unanswered};
@@ -113,6 +114,21 @@ impl Exchange {
             answer = service.node.query(query, self.kept.clone()).await;
         }
         Ok(queries::response(service, query, answer?).await)
+    }
+
+    /// Reads a receipt, and the certificate of its root.
+    pub(super) async fn certified_receipt(&self, txid: TxId) -> Result<Response, Failed> {
+        let ordinary = self.query(Query::Receipt(txid, self.actor.id)).await?;
+        if ordinary.reply.status != 200 {
+            return Ok(ordinary);
+        }
+        let proof = match self.connection.service.node.query(Query::Certificate(txid), self.kept.clone()).await? {
+            QueryAnswer::Certificate(proof) => RootProof::from_bytes(&proof).ok(),
+            _ => None,
+        };
+        let proof = proof.ok_or_else(|| Failure::internal("the node returned no certificate"))?;
+        let file = CertifiedReceipt { receipt: ordinary.reply.body, proof }.to_file();
+        Ok(Response { reply: Reply::new(200, ContentType::Binary, file.into()), txid: Some(txid) })
     }
 
     /// Answers a governance request.

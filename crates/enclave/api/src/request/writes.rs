@@ -36,6 +36,7 @@ impl Exchange {
             adapter,
             calls,
             speculations,
+            signed: self.signed.clone(),
         };
         Submission { result: self.send(request), at: Instant::now() }
     }

@@ -43,6 +43,8 @@ pub enum Route<'a> {
     TransactionAt(Seqno),
     /// `GET /node/receipt/<txid>`
     Receipt(TxId),
+    /// `GET /node/receipt/<txid>/certified`
+    CertifiedReceipt(TxId),
     /// `GET /node/attestation/<nonce>`, with a nonce of 64 hexadecimal digits. With `?shared_at=<seconds>`, the client accepts a
     /// shared report that is valid at that time.
     Attestation(Digest, Option<Time>),
@@ -104,7 +106,10 @@ pub fn route<'a>(
         rest => match rest.split_once('/') {
             Some(("tx", txid)) => Route::Transaction(parse_txid(txid)?),
             Some(("seqno", seqno)) => Route::TransactionAt(Seqno(seqno.parse().map_err(|_| no_such_path())?)),
-            Some(("receipt", txid)) => Route::Receipt(parse_txid(txid)?),
+            Some(("receipt", rest)) => match rest.strip_suffix("/certified") {
+                Some(txid) => Route::CertifiedReceipt(parse_txid(txid)?),
+                None => Route::Receipt(parse_txid(rest)?),
+            },
             Some(("attestation", nonce)) => Route::Attestation(parse_nonce(nonce)?, shared_at(query)),
             _ => return Err(no_such_path()),
         },
@@ -179,6 +184,7 @@ mod tests {
         check(Post, "/node/service", Err(405));
         check(Get, "/node/tx/2.14", Ok(Route::Transaction("2.14".parse().unwrap())));
         check(Get, "/node/receipt/2.14", Ok(Route::Receipt("2.14".parse().unwrap())));
+        check(Get, "/node/receipt/2.14/certified", Ok(Route::CertifiedReceipt("2.14".parse().unwrap())));
         check(Get, "/gov/proposals/7", Ok(Route::Governance(GovRoute::Proposal(7))));
         check(Post, "/gov/proposals/7", Err(405));
         check(Get, "/gov", Err(404));

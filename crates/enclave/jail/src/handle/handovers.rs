@@ -8,7 +8,7 @@ use synod_lsm::CopyPart;
 use synod_node::{BlockExecutor, MapsEnd, MapsSource, Reexecuted, Reexecution};
 use synod_transport::Lock;
 use synod_types::ActorId;
-use synod_worker::{Apply, BlockEnv, Call, Configure, Inconclusive, Outcome, Speculations};
+use synod_worker::{Apply, BlockEnv, Call, Configure, Execute, Inconclusive, Outcome, Provenance, Speculations};
 
 use super::entry_check::EntryCheck;
 use super::process::{Process, lost};
@@ -156,6 +156,23 @@ impl BlockExecutor for RemoteReexecutor<'_> {
 
     fn configure(&mut self, configure: Configure) -> Result<Vec<Outcome>, Inconclusive> {
         self.ask(&Reexecute::Configure(configure))
+    }
+
+    fn dry_run(&mut self, execute: Execute) -> Result<Vec<Outcome>, Inconclusive> {
+        self.ask(&Reexecute::DryRun(execute))
+    }
+
+    fn first_doubted(
+        &mut self,
+        calls: Vec<Call>,
+        requests: Vec<usize>,
+        provenance: Provenance,
+    ) -> Result<Option<usize>, Inconclusive> {
+        let step =
+            Reexecute::Verify { calls, requests: requests.into_iter().map(|count| count as u32).collect(), provenance };
+        let answer: Result<Option<u32>, _> = self.process.step(|| self.channel.ask(&step));
+        self.is_lost |= answer.is_err();
+        answer.map(|place| place.map(|place| place as usize)).map_err(|_| Inconclusive::NotRepeatable)
     }
 
     fn apply(&mut self, apply: &Apply) {

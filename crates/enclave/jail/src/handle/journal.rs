@@ -11,7 +11,8 @@ use std::collections::VecDeque;
 use synod_kv::EncodedWriteSet;
 use synod_types::{ActorId, AdapterId, Encode, Seqno};
 use synod_worker::{
-    ABRIDGED_PREFIX, Apply, BlockEnv, CALL_BYTES_MAX, Execute, Executed, Outcome, REQUEST_BYTES_MAX, ToWorker,
+    ABRIDGED_PREFIX, Apply, BlockEnv, CALL_BYTES_MAX, Execute, Executed, Outcome, Provenance, REQUEST_BYTES_MAX,
+    ToWorker,
 };
 
 use crate::pipes::append_frame;
@@ -68,7 +69,7 @@ impl Journal {
 
     /// Notes a command, and appends its frame.
     pub fn send(&mut self, mut command: Command, frames: &mut Vec<u8>) {
-        if let Command::Execute(execute, _) = &mut command
+        if let Command::Execute(execute, ..) = &mut command
             && self.suspects > 0
         {
             self.suspects -= 1;
@@ -76,7 +77,7 @@ impl Journal {
         }
         append_frame(frames, |out| command.encode(out));
         let env = match &command {
-            Command::Execute(execute, _) => execute.env,
+            Command::Execute(execute, ..) => execute.env,
             Command::Configure(configure) | Command::RefuseSettings(configure) => configure.env,
             Command::Apply(apply) => return self.layers.push_back(apply.clone()),
             Command::Commit(upto) => return self.layers.retain(|layer| layer.first_seqno > *upto),
@@ -101,7 +102,7 @@ impl Journal {
         let Execution { env, command, is_dropped, .. } =
             self.executions.front().ok_or(WorkerMisbehaved::Unsolicited)?;
         let write_sets = match command {
-            Command::Execute(execute, _) => self.check_calls(execute, &outcomes)?,
+            Command::Execute(execute, ..) => self.check_calls(execute, &outcomes)?,
             Command::Configure(configure) | Command::RefuseSettings(configure) => {
                 let [outcome] = &outcomes[..] else { return Err(WorkerMisbehaved::WrongCount) };
                 let writes = self.check_settings(configure.decided.adapter, outcome)?;
@@ -198,7 +199,7 @@ impl Journal {
     pub fn crashed(&mut self, was_killed: bool) {
         let Some(execution) = self.executions.front_mut().filter(|execution| !execution.is_dropped) else { return };
         match &mut execution.command {
-            Command::Execute(execute, _) if execute.requests.len() > 1 => {
+            Command::Execute(execute, ..) if execute.requests.len() > 1 => {
                 self.suspects = execute.requests.len() - 1;
                 keep_first_request(execute);
             }
@@ -220,7 +221,7 @@ impl Journal {
             let is_fatal = execution.is_fatal;
             match &execution.command {
                 _ if execution.is_dropped => results.push(Executed { env: execution.env, outcomes: Vec::new() }),
-                Command::Execute(execute, _) if is_fatal => {
+                Command::Execute(execute, ..) if is_fatal => {
                     results.push(Executed::failed(execution.env, execute.calls.len()))
                 }
                 command => {
@@ -247,8 +248,11 @@ fn keep_first_request(execute: &mut Execute) {
 /// The command for a message of the node.
 pub fn command(message: ToWorker) -> Command {
     match message {
-        ToWorker::Execute(execute) => Command::Execute(execute, None),
-        ToWorker::ExecutePacked(execute, speculations) => Command::Execute(execute, Some(speculations)),
+        ToWorker::Execute(execute) => Command::Execute(execute, None, Provenance::default()),
+        ToWorker::ExecutePacked(execute, speculations) => {
+            Command::Execute(execute, Some(speculations), Provenance::default())
+        }
+        ToWorker::ExecuteChecked(execute, packed, provenance) => Command::Execute(execute, packed, provenance),
         ToWorker::Configure(configure) => Command::Configure(configure),
         ToWorker::Apply(apply) => Command::Apply(apply),
         ToWorker::Truncate { to } => Command::Truncate(to),

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use synod_types::codec::field::{List, ListOf, Text};
 use synod_types::limits::BLOCK_TRANSACTIONS_MAX;
 use synod_types::{ActorId, Digest, Seqno, encode_fields, encode_variants};
-use synod_worker::{Apply, BlockEnv, Call, Configure, Execute, Outcome, Speculations};
+use synod_worker::{Apply, BlockEnv, Call, Configure, Execute, Outcome, Provenance, Speculations};
 
 use super::storage::REASON;
 use super::{ANY, BYTES};
@@ -58,7 +58,7 @@ pub enum Restored {
 /// See [`synod_worker::ToWorker`]. The first three are answered with [`Outcomes`] and [`Completed`].
 pub enum Command {
     /// With speculations, even with none, the block is packed.
-    Execute(Execute, Option<Speculations>),
+    Execute(Execute, Option<Speculations>, Provenance),
     Configure(Configure),
     /// Records settings as refused, without asking their adapter.
     RefuseSettings(Configure),
@@ -77,10 +77,21 @@ pub struct Outcomes(pub Vec<Outcome>);
 /// See [`synod_worker::Worker::take_completed`].
 pub struct Completed(pub Vec<u32>);
 
-/// See [`synod_worker::Reexecutor`]. The first two are answered with `Result<Outcomes, Inconclusive>`.
+/// See [`synod_worker::Reexecutor`]. The first three are answered with `Result<Outcomes, Inconclusive>`.
 pub enum Reexecute {
-    Execute { env: BlockEnv, calls: Vec<Call>, packed: Option<Speculations> },
+    Execute {
+        env: BlockEnv,
+        calls: Vec<Call>,
+        packed: Option<Speculations>,
+    },
     Configure(Configure),
+    DryRun(Execute),
+    /// The answer is the place of the first doubted request, as `Option<u32>`.
+    Verify {
+        calls: Vec<Call>,
+        requests: Vec<u32>,
+        provenance: Provenance,
+    },
     Apply(Apply),
     End,
 }
@@ -106,7 +117,7 @@ encode_variants! {
         1 => Refused(reason: REASON),
     }
     Command {
-        0 => Execute(execute, speculations),
+        0 => Execute(execute, speculations, provenance),
         1 => Configure(configure),
         2 => RefuseSettings(configure),
         3 => Apply(apply),
@@ -121,5 +132,7 @@ encode_variants! {
         1 => Configure(configure),
         2 => Apply(apply),
         3 => End,
+        4 => DryRun(execute),
+        5 => Verify { calls: List(ANY), requests: List(ANY), provenance },
     }
 }

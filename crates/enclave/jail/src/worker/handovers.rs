@@ -52,6 +52,11 @@ pub fn reexecute(
                     manager.send(&reexecutor.execute_as(env, &calls, packed.as_ref()).map(within_a_block))?
                 }
                 Reexecute::Configure(configure) => manager.send(&reexecutor.configure(configure).map(Outcomes))?,
+                Reexecute::DryRun(execute) => manager.send(&reexecutor.dry_run(execute).map(Outcomes))?,
+                Reexecute::Verify { calls, requests, provenance } => {
+                    let requests: Vec<_> = requests.into_iter().map(|count| count as usize).collect();
+                    manager.send(&reexecutor.first_doubted(&calls, &requests, &provenance).map(|place| place as u32))?
+                }
                 Reexecute::Apply(apply) => reexecutor.apply(&apply),
                 Reexecute::End => break,
             }

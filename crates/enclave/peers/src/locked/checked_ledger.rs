@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use synod_crypto::{AuditorKeys, SessionKeys};
+use synod_governance::Tables;
 use synod_ledger::{DeferredChecks, KeyHistory, SealedBlock, Tip, VerifiedEntry, Verifier, check_genesis};
 use synod_node::{Audit, KeyRecords, ReceivedState};
 use synod_types::boundary::{EntryKind, LogRecord};
@@ -84,6 +85,10 @@ impl Derived {
         match self.expected.take_if(|state| state.index() == tip.index) {
             Some(state) if !state.is_after(tip, &self.key_history, &self.key_records) => {
                 Err(invalid("the snapshot does not belong to the ledger"))
+            }
+            // Only the leader vouches for the digest of a snapshot.
+            Some(_) if Tables::new(self.audit.tables()).is_cosigned().map_err(invalid)? => {
+                Err(invalid("the network requires co-signatures, and a snapshot has none"))
             }
             _ => Ok(()),
         }

@@ -12,6 +12,7 @@ mod clients;
 mod confidential;
 mod console;
 mod corporate_pki;
+mod cosigning;
 mod disk_space;
 mod documents;
 mod execution_apis;

@@ -65,7 +65,8 @@ impl World {
             return self.forged(node, &started);
         }
         // Its own checks refuse the governance block that it has forged.
-        if self.liar() == Some(node) && started.as_ref().is_err_and(|refused| refused.seen.contains("WritesDiffer")) {
+        let has_lied = self.liar() == Some(node) || self.liars.contains_key(&node);
+        if has_lied && started.as_ref().is_err_and(|refused| refused.seen.contains("WritesDiffer")) {
             self.machine(node).fate = Fate::Refused;
             return Ok(());
         }

@@ -4,6 +4,7 @@ use synod_node::{Event, Response};
 use synod_types::{NodeId, Seqno};
 use synod_worker::{Executed, ToWorker};
 
+use crate::accountability::is_forged;
 use crate::check::truth::last_seqno;
 use crate::check::{Checked, violated};
 use crate::fragile::journal;
@@ -17,8 +18,10 @@ impl World {
         if let ToWorker::Commit { upto } = message {
             self.commit(node, upto)?;
         }
-        if let (ToWorker::Execute(execute) | ToWorker::ExecutePacked(execute, _), Some(process)) =
-            (&message, self.process(node))
+        if let (
+            ToWorker::Execute(execute) | ToWorker::ExecutePacked(execute, _) | ToWorker::ExecuteChecked(execute, ..),
+            Some(process),
+        ) = (&message, self.process(node))
         {
             process.executes = Some(execute.env);
             self.truth.draws(node, execute.env.seed)?;
@@ -36,6 +39,7 @@ impl World {
             return violated("commits do not go back", format!("node {node} commits seqno {upto} again"));
         }
         let index = self.truth.commits(node, before, upto, machines)?;
+        self.check_one_history()?;
         if let Some(process) = self.process(node) {
             process.committed = index;
             process.told = upto;
@@ -106,6 +110,9 @@ impl World {
             if snapshot.seqno != upto {
                 let seen = format!("node {node} shows seqno {} after committing {upto}", snapshot.seqno);
                 return violated("snapshots show committed blocks", seen);
+            }
+            if self.swarm.rules.is_cosigned() && is_forged(&snapshot.state) {
+                return violated("no forged write is certified", format!("node {node} shows one at seqno {upto}"));
             }
             let moved = snapshot.state.disk_maps().map_or(Seqno(0), |disk| disk.upto());
             // The second is any earlier transaction.

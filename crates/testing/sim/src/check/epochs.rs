@@ -55,7 +55,7 @@ impl SentKeys {
                         EpochPublic::from_bytes(&block.public).map_err(|error| unreadable(error.to_string()))?;
                     epochs.push((public.check, listed.clone()));
                 }
-                BlockKind::ViewStart | BlockKind::Application => {}
+                BlockKind::ViewStart | BlockKind::Certificate | BlockKind::Application => {}
             }
         }
         for (epoch, (check, nodes)) in (2..).zip(&epochs) {

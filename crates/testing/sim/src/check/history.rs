@@ -116,6 +116,7 @@ impl History {
             adapter: AdapterId(0),
             calls,
             speculations: Vec::new(),
+            signed: None,
         }
     }
 
@@ -176,7 +177,7 @@ impl History {
     pub fn refused(&self, node: NodeId, number: usize, refusal: Refusal, is_actor: bool) -> Checked {
         let justified = match refusal {
             Refusal::NotAuthorized => !is_actor,
-            Refusal::NetworkPaused | Refusal::DiskSpaceLow => true,
+            Refusal::NetworkPaused | Refusal::DiskSpaceLow | Refusal::SignatureNotCurrent => true,
             _ => is_unavailable(refusal),
         };
         if justified {

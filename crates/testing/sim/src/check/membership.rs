@@ -38,7 +38,7 @@ pub fn check(committed: &[LogRecord], voters: &[NodeId]) -> Checked<(BTreeSet<No
                 listed = public.keys.nodes.into_keys().collect();
                 configuration = Configuration::of(voters.iter().copied());
             }
-            BlockKind::ViewStart | BlockKind::Recovery => {}
+            BlockKind::ViewStart | BlockKind::Recovery | BlockKind::Certificate => {}
             BlockKind::Application | BlockKind::Governance | BlockKind::EpochStart => {
                 let mut members = configuration.members().chain([block.header.signer]);
                 if let Some(node) = members.find(|node| !listed.contains(node)) {

@@ -20,8 +20,8 @@ use crate::machine::Machine;
 /// All leaders, entries and commits so far.
 #[derive(Debug)]
 pub struct Truth {
-    /// The leader that may sign two blocks for one place in the log.
-    pub equivocator: Option<NodeId>,
+    /// The leaders that may sign two blocks for one place in the log.
+    pub equivocators: BTreeSet<NodeId>,
     /// The places where it has, and whether nodes have taken both blocks for committed.
     twins: BTreeMap<(LogIndex, View), bool>,
     /// Each configuration with its first committed entry.
@@ -54,7 +54,7 @@ impl Truth {
         let genesis = &consortium.genesis;
         let first = Configuration::of(consortium.voters());
         Self {
-            equivocator: None,
+            equivocators: BTreeSet::new(),
             twins: BTreeMap::new(),
             configurations: vec![(genesis.index, first)],
             quorums: BTreeMap::from([(Seqno(0), QuorumRule::default())]),
@@ -96,7 +96,8 @@ impl Truth {
         if known == record {
             return Ok(());
         }
-        if SealedBlock::from_shared(&record.payload).is_ok_and(|block| Some(block.header.signer) == self.equivocator) {
+        if SealedBlock::from_shared(&record.payload).is_ok_and(|block| self.equivocators.contains(&block.header.signer))
+        {
             self.twins.entry((record.index, record.view)).or_default();
             return Ok(());
         }
@@ -112,6 +113,11 @@ impl Truth {
     /// Whether logs may differ at `index`, because a leader has equivocated there or earlier.
     pub fn is_forked(&self, index: LogIndex) -> bool {
         self.twins.keys().any(|(first, _)| *first <= index)
+    }
+
+    /// Whether a leader has shown two blocks for one place.
+    pub fn has_twins(&self) -> bool {
+        !self.twins.is_empty()
     }
 
     /// Whether nodes have taken two different blocks at one place for committed.
@@ -205,7 +211,7 @@ impl Truth {
             return Ok(());
         };
         // A leader that equivocates has both blocks.
-        let has_own = |id: &&NodeId| Some(**id) == self.equivocator || machines[id].disk.durable_at(from) == Some(own);
+        let has_own = |id: &&NodeId| self.equivocators.contains(id) || machines[id].disk.durable_at(from) == Some(own);
         let voters = &self.configurations[0].1.voters;
         if !self.twins.contains_key(&(from, own.view)) || voters.iter().filter(has_own).count() > voters.len() / 2 {
             return violated(
@@ -341,6 +347,11 @@ impl Truth {
     pub fn sole_voter(&self) -> Option<NodeId> {
         let (_, last) = self.configurations.last().expect("there is the first");
         last.voters.first().copied().filter(|_| last.voters.len() == 1)
+    }
+
+    /// The last committed configuration.
+    pub fn configuration(&self) -> &Configuration {
+        &self.configurations.last().expect("there is the first").1
     }
 
     /// The number of configuration changes.

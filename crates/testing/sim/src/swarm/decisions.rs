@@ -45,6 +45,8 @@ pub enum Decision {
     },
     /// Raise the protocol number to the latest one.
     RaiseProtocol,
+    /// Switch co-signatures on, or off.
+    ToggleCosigning,
     /// Remove a participant, or add it again.
     ToggleParticipant {
         /// The participant.

@@ -26,6 +26,8 @@ fn line(role: Option<&str>) -> NodeLine {
         settings_refused: Vec::new(),
         links: Vec::new(),
         missing_records: None,
+        cosigners: None,
+        sign_for: None,
     });
     NodeLine::new(&entry, status.ok_or(LinkError::TimedOut))
 }
@@ -69,6 +71,8 @@ fn certificates_come_from_the_most_advanced_node() {
             settings_refused: Vec::new(),
             links: Vec::new(),
             missing_records: None,
+            cosigners: None,
+            sign_for: None,
         };
         (NodeId(1), Ok(status))
     };

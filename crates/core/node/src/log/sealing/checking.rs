@@ -6,16 +6,19 @@ use std::sync::Arc;
 use synod_governance::Tables;
 use synod_governance::protocol::SHARED_WORK;
 use synod_ledger::{
-    BlockKind, BlockRefused, Content, EpochPublic, GovernancePublic, OpenRefused, SealedBlock, check, check_alone, open,
+    BlockKind, BlockRefused, Certificate, Content, EpochPublic, GovernancePublic, OpenRefused, SealedBlock, check,
+    check_alone, open,
 };
 use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::{ConfigurationChange, ConfigurationStep, Decode, DecodeError, Digest, Encode, Epoch};
 
 use super::Seals;
 use crate::governance::audit::{AuditRefused, reexecute};
-use crate::governance::settings::is_as_decided;
+use crate::governance::settings::{applied, is_as_decided};
+use crate::governance::tables::{kind, speculation_gas_min};
 use crate::governance::{self, Governance, rotates};
 use crate::keys::recovery::RecoveryRecord;
+use crate::log::certification::{Certification, Uncertified};
 use crate::log::chain::{Position, Readable};
 
 /// Why an entry is invalid.
@@ -68,6 +71,12 @@ pub enum CheckRefused {
     /// The entry would let a validator vote.
     #[error("the entry would let a validator vote")]
     ValidatorPromoted,
+    /// The entry breaks the rules for certificates.
+    #[error("the entry is not certified as it must be")]
+    Uncertified(#[from] Uncertified),
+    /// The block has a request of an actor that does not exist, or has another role.
+    #[error("the block has a request of an unknown actor")]
+    ActorUnknown,
     /// The record contradicts the header of its block.
     #[error("the record contradicts the header of its block")]
     RecordDiffers,
@@ -80,8 +89,13 @@ impl Seals {
     /// # Errors
     /// If a check fails.
     pub fn check(&self, record: &LogRecord, parent: &Position) -> Result<Position, CheckRefused> {
-        let (tip, block) = match record.kind {
-            EntryKind::Engine => (parent.tip.after_engine_entry(record.index, record.view)?, None),
+        let before = &parent.certification;
+        let (tip, block, certification) = match record.kind {
+            EntryKind::Engine => {
+                let tip = parent.tip.after_engine_entry(record.index, record.view)?;
+                let certification = before.after_engine_entry(&tip, &parent.tables);
+                (tip, None, certification)
+            }
             EntryKind::Configuration => {
                 let change = ConfigurationChange::from_bytes(&record.payload)?;
                 let entry =
@@ -89,14 +103,17 @@ impl Seals {
                 if change.step == ConfigurationStep::Promote && entry.is_some_and(|entry| !entry.role.is_voter()) {
                     return Err(CheckRefused::ValidatorPromoted);
                 }
-                (parent.tip.after_configuration_entry(record.index, record.view, change)?, None)
+                let tip = parent.tip.after_configuration_entry(record.index, record.view, change)?;
+                let certification = before.after_change(change, &tip, &parent.tables)?;
+                (tip, None, certification)
             }
             EntryKind::Block => {
                 let block = decode(record)?;
-                (check(&block, &parent.tip)?, Some(block))
+                let (tip, certification) = (check(&block, &parent.tip)?, certification_after(&block, parent)?);
+                (tip, Some(block), certification)
             }
         };
-        let position = Position::after(parent, tip, record.clone(), block);
+        let position = Position { certification, ..Position::after(parent, tip, record.clone(), block) };
         match position.block.clone() {
             Some(block) if record.count > 0 => self.opened(&block, parent, position),
             Some(block) if block.header.kind == BlockKind::EpochStart => self.epoch_started(&block, parent, position),
@@ -149,7 +166,7 @@ impl Seals {
                 };
                 GovernancePublic::from_bytes(&block.public)?.recovery == recovery
             }
-            BlockKind::Genesis | BlockKind::ViewStart | BlockKind::Application => true,
+            BlockKind::Genesis | BlockKind::ViewStart | BlockKind::Application | BlockKind::Certificate => true,
         };
         if is_right { Ok(()) } else { Err(CheckRefused::SharesDiffer) }
     }
@@ -168,6 +185,16 @@ impl Seals {
             }
             (Some(content), _) if !may_be_speculated(&content, Tables::new(&parent.tables)) => {
                 return Err(CheckRefused::SpeculationNotAllowed);
+            }
+            (Some(content), _)
+                if !content.signed.is_empty() && Tables::new(&parent.tables).requires_signatures() != Ok(true) =>
+            {
+                return Err(CheckRefused::FormatNotDecided);
+            }
+            (Some(content), _)
+                if parent.certification.is_active() && !has_known_actors(&content, Tables::new(&parent.tables)) =>
+            {
+                return Err(CheckRefused::ActorUnknown);
             }
             (Some(content), _) => (content, None),
             (None, Some(admin)) => {
@@ -214,13 +241,32 @@ impl Seals {
     }
 }
 
+/// The state of certificates after `block`, apart from what its governance transaction changes.
+fn certification_after(block: &SealedBlock, parent: &Position) -> Result<Certification, CheckRefused> {
+    let (before, header) = (&parent.certification, &block.header);
+    if header.kind != BlockKind::Certificate {
+        before.check_block(&parent.tip, header)?;
+        return Ok(before.clone());
+    }
+    let certificate = Certificate::from_bytes(&block.public)?;
+    before.check_record(&parent.tip, header, &certificate)?;
+    Ok(before.after_record(&certificate))
+}
+
+/// Whether the actor of each request has its recorded role in `tables`. Settings have no actor.
+fn has_known_actors(content: &Content, tables: Tables<'_>) -> bool {
+    let actors: BTreeSet<_> = content.requests.iter().map(|request| (request.actor.id, request.actor.kind)).collect();
+    let is_known = |(id, role)| matches!(tables.actor(&id), Ok(Some(actor)) if kind(actor.role) as u8 == role);
+    applied(content).is_some() || actors.into_iter().all(is_known)
+}
+
 /// Whether `tables` allow the speculated requests of `content`. Their signatures matter only if a result is wrong.
 pub(crate) fn may_be_speculated(content: &Content, tables: Tables<'_>) -> bool {
     let signers: BTreeSet<_> = content.speculated.iter().map(|speculated| (speculated.node, &speculated.key)).collect();
     // The point is the end of a SubjectPublicKeyInfo.
     let is_listed =
         |(node, key): (_, &[u8; _])| matches!(tables.node(node), Ok(Some(it)) if it.public_key.ends_with(key));
-    signers.is_empty() || matches!(tables.speculation_gas_min(), Ok(Some(_))) && signers.into_iter().all(is_listed)
+    signers.is_empty() || matches!(speculation_gas_min(tables), Ok(Some(_))) && signers.into_iter().all(is_listed)
 }
 
 /// Decodes the block of a record and checks the record against its header.

@@ -112,6 +112,7 @@ impl World {
             adapter: AdapterId::GOVERNANCE,
             calls: vec![self.proposal.clone()],
             speculations: Vec::new(),
+            signed: None,
         };
         let facts = ActorFacts { id: self.member, kind: ActorKind::Member };
         let outcome = carry_out(&self.parent.tables, &env, facts, &request).unwrap();

@@ -1,5 +1,6 @@
 //! What a leader does with the results of its worker: it seals and proposes a block, or only responds.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use synod_ledger::{Content, Speculated};
@@ -126,7 +127,7 @@ impl Node {
         let mut records = Vec::with_capacity(executing.requests.len());
         let mut known = Vec::with_capacity(executing.requests.len());
         let mut done = Vec::with_capacity(executing.requests.len());
-        let (mut readers, mut speculated) = (Vec::new(), Vec::new());
+        let (mut readers, mut speculated, mut signed) = (Vec::new(), Vec::new(), Vec::new());
         let request_bytes = executing.requests.iter().map(|batched| batched.waiting.request.size()).sum();
         for batched in executing.requests {
             let request = &batched.waiting.request;
@@ -142,6 +143,7 @@ impl Node {
             let waiting = std::iter::once(batched.waiting).chain(batched.retries);
             if let Some(record) = record {
                 speculated.extend(batched.speculated.map(|it| Speculated { request: records.len() as u32, ..it }));
+                signed.extend(batched.signed.map(|it| (records.len() as u32, Arc::unwrap_or_clone(it))));
                 records.push(record);
                 known.push((batched.key, Known { seqno: txid.seqno, asked: batched.asked }));
                 done.push(Done { key: batched.key, answer: Ok(answer), waiting: waiting.collect() });
@@ -151,7 +153,7 @@ impl Node {
         }
         let checkpoint = self.snapshots.newer_than(self.cx.log.chain.last().announced);
         let (seed, is_packed) = (executing.env.seed, executing.is_packed);
-        let content = Content { seed, requests: records, setup: None, checkpoint, speculated, is_packed };
+        let content = Content { seed, requests: records, setup: None, checkpoint, speculated, is_packed, signed };
         #[cfg(feature = "adversary")]
         let content = self.cx.forge_write_set(content);
         let moment = self.cx.log.moment(view, executing.env.time);

@@ -22,6 +22,7 @@ impl Cluster {
             adapter,
             calls: vec![call],
             speculations: Vec::new(),
+            signed: None,
         }
     }
 

@@ -102,6 +102,8 @@ async fn the_status_lists_settings_that_an_adapter_refused() {
         };
         let (last, committed) = (decided, TxId::new(View(2), decided.seqno));
         let status = Status {
+            cosigners: None,
+            signed_for: None,
             id: NodeId(1),
             role: Role::Leader,
             view: View(2),

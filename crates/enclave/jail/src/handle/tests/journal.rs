@@ -17,6 +17,7 @@ fn execute(first: u64, requests: &[usize]) -> Command {
     Command::Execute(
         Execute { env: env(first), calls, requests: requests.to_vec(), state_quota: 0 },
         Default::default(),
+        Default::default(),
     )
 }
 
@@ -52,7 +53,7 @@ fn shown(mut frames: Bytes) -> Vec<String> {
     let next =
         || frames.try_get_u32_le().ok().map(|size| Command::from_bytes(&frames.split_to(size as usize)).unwrap());
     let show = |command| match command {
-        Command::Execute(execute, _) => format!("execute {} {:?}", execute.env.first_seqno, execute.requests),
+        Command::Execute(execute, ..) => format!("execute {} {:?}", execute.env.first_seqno, execute.requests),
         Command::Apply(apply) => format!("apply {} x{}", apply.first_seqno, apply.write_sets.len()),
         Command::Configure(_) => "configure".into(),
         Command::RefuseSettings(_) => "refuse".into(),

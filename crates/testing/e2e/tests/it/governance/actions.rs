@@ -191,6 +191,22 @@ fn rows(add_node: &str, eve: &str) -> Vec<Row> {
         ),
         row(
             [
+                "action = 'set_cosigning'\nvalue = true",
+                "action = 'set_cosigning'\nvalue = false",
+                "action = 'set_cosigning'",
+            ],
+            ["\ncosigning = true", "\ncosigning = false"],
+        ),
+        row(
+            [
+                "action = 'set_signed_requests'\nvalue = true",
+                "action = 'set_signed_requests'\nvalue = false",
+                "action = 'set_signed_requests'",
+            ],
+            ["\nsigned_requests = true", "\nsigned_requests = false"],
+        ),
+        row(
+            [
                 "action = 'set_election_timeout'\nmilliseconds = 900",
                 "action = 'set_election_timeout'\nmilliseconds = 700",
                 "action = 'set_election_timeout'",

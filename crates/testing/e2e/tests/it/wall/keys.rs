@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use synod_crypto::{NodeKey, PlatformKey};
+use synod_crypto::{LedgerKeys, NodeKey, PlatformKey};
 use synod_daemon::node_dir::SLOT_KEY_FILE;
 use synod_daemon::{ledger_files, platform};
 use synod_e2e::{Sandbox, synod};
@@ -48,20 +48,27 @@ fn assert_holds_only_data(worker: u32, keys: &[(&str, [u8; 32])]) {
     }
 }
 
+fn platform_key(sandbox: &Sandbox) -> PlatformKey {
+    PlatformKey::from_pem(&fs::read_to_string(sandbox.dir.join("platform.key")).unwrap()).unwrap()
+}
+
 /// Unseals the keys of all nodes, and restores the network's keys from their shares in the genesis block.
-fn keys_of(sandbox: &Sandbox, node: usize) -> [(&'static str, [u8; 32]); 5] {
-    let platform_key = PlatformKey::from_pem(&fs::read_to_string(sandbox.dir.join("platform.key")).unwrap()).unwrap();
-    let machine = Platform::new(platform_key.clone(), Vec::new(), Build::of_file(synod()).unwrap());
+pub fn restored_keys(sandbox: &Sandbox) -> (LedgerKeys, Vec<NodeKey>) {
+    let machine = Platform::new(platform_key(sandbox), Vec::new(), Build::of_file(synod()).unwrap());
     let unsealed = sandbox.nodes.iter().map(|node| platform::unsealed(&node.dir, &machine, SLOT_KEY_FILE).unwrap());
     let node_keys: Vec<_> = unsealed.map(|pem| NodeKey::from_pem(&pem).unwrap()).collect();
 
-    let genesis = ledger_files::first_record(&sandbox.nodes[node].dir.join("ledger")).unwrap();
+    let genesis = ledger_files::first_record(&sandbox.nodes[0].dir.join("ledger")).unwrap();
     let genesis = SealedBlock::from_bytes(&genesis.payload).unwrap();
     let mut records = KeyRecords::default();
     records.note(&genesis).unwrap();
-    let network = records.restore(genesis.header.network, &node_keys).expect("all shares are enough");
+    (records.restore(genesis.header.network, &node_keys).expect("all shares are enough"), node_keys)
+}
+
+fn keys_of(sandbox: &Sandbox, node: usize) -> [(&'static str, [u8; 32]); 5] {
+    let (network, node_keys) = restored_keys(sandbox);
     [
-        ("platform", *platform_key.expose_scalar()),
+        ("platform", *platform_key(sandbox).expose_scalar()),
         ("node", *node_keys[node].expose_scalar()),
         ("service", *network.service.expose_scalar()),
         ("application", *network.session[0].application.expose_secret()),

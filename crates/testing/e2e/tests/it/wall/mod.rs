@@ -2,7 +2,7 @@
 
 mod appends;
 mod jail;
-mod keys;
+pub mod keys;
 mod restarts;
 
 use std::path::Path;

@@ -50,6 +50,7 @@ async fn linearizable_reads_share_a_later_read_index() {
         adapter: synod_types::AdapterId(0),
         calls: vec![Bytes::from_static(b"a=1")],
         speculations: Vec::new(),
+        signed: None,
     };
     let (_, last) = world.execute(&request);
     world.publish(last);

@@ -130,6 +130,7 @@ async fn reads_pause_while_the_client_does_not_read() {
                 adapter: synod_types::AdapterId(0),
                 calls: vec![Bytes::from_static(b"b=1")],
                 speculations: Vec::new(),
+                signed: None,
             };
             let (_, last) = world.execute(&request);
             world.publish(last);

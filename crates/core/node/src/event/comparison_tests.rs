@@ -4,7 +4,7 @@ use bytes::Bytes;
 use synod_crypto::NodeKey;
 use synod_kv::State;
 use synod_ledger::{ActorRecord, RequestRecord};
-use synod_types::{ActorId, AdapterId, Digest, Epoch, LogIndex, RequestId, Time, View};
+use synod_types::{ActorId, AdapterId, Digest, Epoch, LogIndex, RequestId, Seqno, Time, View};
 use synod_worker::SpeculationContext;
 
 use super::*;
@@ -80,7 +80,7 @@ fn block(requests: &[(Bytes, Option<Bytes>)]) -> Content {
 
 fn culprit(content: &Content) -> Option<u64> {
     let (header, mut executor) = (header(), Reexecutor::new(&[synod_log::kit()]));
-    let difference = first_difference(&mut executor, &["log".to_owned()], &header, content).unwrap()?;
+    let difference = first_difference(&mut executor, &["log".to_owned()], &header, content, false).unwrap()?;
     Some(difference.computed.map_or(header.signer, |(node, _)| node).0)
 }
 

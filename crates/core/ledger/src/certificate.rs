@@ -1,0 +1,167 @@
+//! Certificates: more than two thirds of the voters have executed a history, and will sign no other.
+//!
+//! Two certificates of the same voters share more than a third of them. While fewer lie, one of these is honest, so both certify
+//! the same history. This argument assumes nothing about consensus.
+//!
+//! The voters before a change certify exactly the entry that changes them, and name their successors in it. A verifier follows these
+//! [`Handover`]s from voters that it trusts.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use synod_crypto::{NodeKey, Signature, VerifyingKey, labels, sha256};
+use synod_types::codec::DecodeReason;
+use synod_types::codec::field::List;
+use synod_types::limits::NODES_MAX;
+use synod_types::{Decode, DecodeError, Decoder, Digest, Encode, Encoder, LogIndex, NodeId, Seqno, encode_fields};
+
+use crate::tip::Tip;
+
+/// The voters whose co-signatures count. Cheap to clone.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Cosigners {
+    network: Digest,
+    voters: Arc<[Cosigner]>,
+    digest: Digest,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Cosigner {
+    node: NodeId,
+    /// The first slot of its owner.
+    organisation: NodeId,
+    key: VerifyingKey,
+}
+
+/// What a voter co-signs: "I have executed everything up to this entry, and will sign no history without it."
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Cosigned {
+    /// The entry.
+    pub index: LogIndex,
+    /// The chain over all entries up to it.
+    pub chain: Digest,
+    /// The last transaction up to it.
+    pub seqno: Seqno,
+    /// The root over these transactions, as in receipts.
+    pub root: Digest,
+    /// The digest of the [`Cosigners`] before the entry.
+    pub by: Digest,
+    /// The digest of those after it; `None` if later entries need no certificate.
+    pub next: Option<Digest>,
+}
+
+/// A statement with co-signatures, which may be invalid.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Certificate {
+    /// The statement.
+    pub statement: Cosigned,
+    /// The co-signatures, by ascending slot.
+    pub signatures: Vec<(NodeId, Signature)>,
+}
+
+/// Voters, and their certificate of the entry that ends their term.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Handover {
+    /// The voters.
+    pub from: Cosigners,
+    /// The certificate.
+    pub certificate: Certificate,
+}
+
+impl Cosigners {
+    /// The `voters` of `network`, each with its owner and its key. `None` if there are none.
+    pub fn new<O: PartialEq>(network: Digest, voters: &BTreeMap<NodeId, (O, VerifyingKey)>) -> Option<Self> {
+        let first_of = |owner| voters.iter().find(|(_, (other, _))| other == owner).map(|(first, _)| *first);
+        let voters = voters.iter().filter_map(|(&node, (owner, key))| {
+            Some(Cosigner { node, organisation: first_of(owner)?, key: key.clone() })
+        });
+        Self::of(network, voters.collect())
+    }
+
+    fn of(network: Digest, voters: Vec<Cosigner>) -> Option<Self> {
+        let is_canonical = !voters.is_empty() && voters.is_sorted_by(|a, b| a.node < b.node);
+        let unhashed = Self { network, voters: voters.into(), digest: Digest::default() };
+        let digest = sha256(&[b"synod cosigners v1\0", &unhashed.to_bytes()]);
+        is_canonical.then_some(Self { digest, ..unhashed })
+    }
+
+    /// Identifies the network, the voters, their keys, and which of them have the same owner.
+    pub const fn digest(&self) -> Digest {
+        self.digest
+    }
+
+    /// Their slots, ascending.
+    pub fn nodes(&self) -> impl ExactSizeIterator<Item = NodeId> + '_ {
+        self.voters.iter().map(|voter| voter.node)
+    }
+
+    /// The key of `node`, if it is one of them.
+    pub fn key(&self, node: NodeId) -> Option<&VerifyingKey> {
+        self.voters.iter().find(|voter| voter.node == node).map(|voter| &voter.key)
+    }
+
+    /// Whether the voters for which `signs` is true make a certificate: more than two thirds of the nodes, and of the organisations.
+    ///
+    /// An organisation counts with a majority of its nodes. With fewer, two of its honest nodes could sign different histories.
+    pub fn suffice(&self, signs: impl Fn(NodeId) -> bool) -> bool {
+        let mut margins = BTreeMap::<NodeId, isize>::new();
+        for voter in &*self.voters {
+            *margins.entry(voter.organisation).or_default() += if signs(voter.node) { 1 } else { -1 };
+        }
+        let nodes = self.nodes().filter(|node| signs(*node)).count();
+        let organisations = margins.values().filter(|margin| **margin > 0).count();
+        3 * nodes > 2 * self.voters.len() && 3 * organisations > 2 * margins.len()
+    }
+
+    /// Whether `node` is one of them, and has made `signature`.
+    pub fn has_signed(&self, node: NodeId, statement: &Cosigned, signature: &Signature) -> bool {
+        let is_valid = |key: &VerifyingKey| {
+            key.verify_labelled(labels::SIGN_COSIGNATURE, &statement.to_bytes(), signature).is_ok()
+        };
+        statement.by == self.digest && self.key(node).is_some_and(is_valid)
+    }
+
+    /// Whether all co-signatures of `certificate` are valid, and are enough.
+    pub fn have_certified(&self, Certificate { statement, signatures }: &Certificate) -> bool {
+        signatures.is_sorted_by(|a, b| a.0 < b.0)
+            && self.suffice(|node| signatures.iter().any(|(signer, _)| *signer == node))
+            && signatures.iter().all(|(node, signature)| self.has_signed(*node, statement, signature))
+    }
+}
+
+impl Cosigned {
+    /// The statement about the last entry of the log with this tip.
+    pub fn new(tip: &Tip, by: &Cosigners, next: Option<&Cosigners>) -> Self {
+        let Tip { index, chain, seqno, root, .. } = *tip;
+        Self { index, chain, seqno, root, by: by.digest, next: next.map(Cosigners::digest) }
+    }
+
+    /// The co-signature of the node with `key`.
+    pub fn sign(&self, key: &NodeKey) -> Signature {
+        key.sign_labelled(labels::SIGN_COSIGNATURE, &self.to_bytes())
+    }
+}
+
+encode_fields! {
+    Cosigner { node, organisation, key }
+    Cosigned as "co-signed statement" { index, chain, seqno, root, by, next }
+    #[format(FORMAT)]
+    Certificate as "certificate" { statement, signatures: List(NODES_MAX) }
+    Handover { from, certificate }
+}
+
+const FORMAT: u8 = 1;
+
+impl Encode for Cosigners {
+    fn encode(&self, out: &mut Encoder) {
+        self.network.encode(out);
+        out.list(&self.voters);
+    }
+}
+
+impl Decode for Cosigners {
+    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
+        let refused = input.reading("co-signers").error(DecodeReason::ValueNotAllowed);
+        Self::of(Digest::decode(input)?, input.list(NODES_MAX)?).ok_or(refused)
+    }
+}

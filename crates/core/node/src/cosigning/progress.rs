@@ -1,0 +1,175 @@
+//! Progress with co-signatures: a leader that serves no requests of an actor is replaced, and a node that disturbs elections is ignored.
+//!
+//! A follower cannot tell a leader that censors from one that is overloaded, and one actor can cause the latter. So a *complaint*
+//! accuses no one, and needs no proof: the leader hands over, which takes a round trip. Each node may complain once a minute.
+//!
+//! A leader that does not hand over, or whose blocks are invalid, becomes a *suspect*. So does a node that raises the view again and
+//! again. A suspect cannot lead or raise this node's view, unless the other nodes fail to elect a leader.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use synod_types::{ActorId, NodeId, Time, View};
+
+/// The actors whose forwarded requests wait, and the complaints about the leader.
+#[derive(Debug, Default)]
+pub struct Complaints {
+    /// Since when no request of the actor has had a result that this node could verify, and when it last had one open.
+    waiting: BTreeMap<ActorId, (Time, Time)>,
+    /// When each node has last complained.
+    complained: BTreeMap<NodeId, Time>,
+    /// When the leader must have handed over.
+    due: Option<Time>,
+}
+
+/// How long an actor may wait for the leader before its node complains, unless election timeouts are long: more than the most
+/// expensive call takes.
+pub const PATIENCE: Duration = Duration::from_secs(3);
+
+/// How often a node may complain. A node or an actor that abuses complaints causes this many changes of the leader.
+const COMPLAINT_INTERVAL: Duration = Duration::from_secs(60);
+
+impl Complaints {
+    /// Notes that a forwarded request of `actor` is open. Returns whether the actor has waited for longer than `patience`.
+    pub fn note_waiting(&mut self, now: Time, actor: ActorId, patience: Duration) -> bool {
+        let (since, last) = self.waiting.entry(actor).or_insert((now, now));
+        // The actor had given up.
+        if now.since(*last) > patience {
+            *since = now;
+        }
+        *last = now;
+        now.since(*since) > patience
+    }
+
+    /// Notes a result for `actor` that this node has verified.
+    pub fn note_served(&mut self, actor: &ActorId) {
+        self.waiting.remove(actor);
+    }
+
+    /// Notes a complaint of `node`. Returns whether it counts: the leader then has until `due`.
+    pub fn note_complaint(&mut self, now: Time, node: NodeId, due: Time) -> bool {
+        let counts = self.complained.get(&node).is_none_or(|last| now.since(*last) >= COMPLAINT_INTERVAL);
+        if counts {
+            self.complained.insert(node, now);
+            self.due.get_or_insert(due);
+        }
+        counts
+    }
+
+    /// When the leader must have handed over.
+    pub const fn deadline(&self) -> Option<Time> {
+        self.due
+    }
+
+    /// Forgets what concerns the last leader.
+    pub fn clear(&mut self) {
+        self.waiting.clear();
+        self.due = None;
+    }
+}
+
+/// The nodes that this node does not want as its leader.
+#[derive(Debug, Default)]
+pub struct Suspects {
+    /// Until when, and for which view.
+    suspects: BTreeMap<NodeId, (Time, View)>,
+    /// When each node has last raised this node's view.
+    raised: BTreeMap<NodeId, VecDeque<Time>>,
+    /// When this node last had a leader that is no suspect, or found a suspect.
+    led_at: Time,
+}
+
+/// How long a node stays a suspect.
+const SUSPICION: Duration = Duration::from_secs(60);
+
+/// A node that raises the view this often within [`SUSPICION`] is a suspect. An honest one needs the pre-votes of a quorum each time.
+const RAISES_MAX: usize = 3;
+
+impl Suspects {
+    /// Suspects `node` for what it has done in `view`.
+    pub fn add(&mut self, now: Time, node: NodeId, view: View) {
+        if self.suspects.get(&node).is_none_or(|(_, known)| *known != view) {
+            self.suspects.insert(node, (now.after(SUSPICION), view));
+            self.led_at = now;
+        }
+    }
+
+    /// Notes that a message of `node` has raised this node's view to `view`.
+    pub fn note_raised(&mut self, now: Time, node: NodeId, view: View) {
+        let was_suspect = self.pardon(now, node);
+        let times = self.raised.entry(node).or_default();
+        times.retain(|time| now.since(*time) < SUSPICION);
+        times.truncate(RAISES_MAX - 1);
+        times.push_front(now);
+        // It has raised the view because it was let in, and needs a chance to lead.
+        if times.len() == RAISES_MAX && !was_suspect {
+            self.add(now, node, view);
+        }
+    }
+
+    /// Ends the suspicion of `node`. Returns whether there was one.
+    pub fn pardon(&mut self, now: Time, node: NodeId) -> bool {
+        self.suspects.remove(&node).is_some_and(|(until, _)| now < until)
+    }
+
+    /// Notes this node's current leader.
+    pub fn note_leader(&mut self, now: Time, leader: NodeId) {
+        if !self.contains(now, leader) {
+            self.led_at = now;
+        }
+    }
+
+    /// Whether to ignore `node` as a leader or a candidate. Without a leader, suspects are let in for every second `turn`: they may be
+    /// honest, and the only ones that can be elected.
+    pub fn ignores(&self, now: Time, node: NodeId, turn: Duration) -> bool {
+        self.contains(now, node) && (now.since(self.led_at).as_micros() / turn.as_micros().max(1)).is_multiple_of(2)
+    }
+
+    fn contains(&self, now: Time, node: NodeId) -> bool {
+        self.suspects.get(&node).is_some_and(|(until, _)| now < *until)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NODE: NodeId = NodeId(2);
+    const TURN: Duration = Duration::from_secs(2);
+
+    const fn second(seconds: u64) -> Time {
+        Time(seconds * 1_000_000)
+    }
+
+    #[test]
+    fn only_an_actor_that_keeps_waiting_is_overdue() {
+        let (mut complaints, actor) = (Complaints::default(), ActorId([1; 32]));
+        let mut waits = |at| complaints.note_waiting(second(at), actor, PATIENCE);
+        assert_eq!([0, 2, 4].map(&mut waits), [false, false, true]);
+        assert_eq!([8, 11].map(&mut waits), [false, false], "it had given up in between");
+        complaints.note_served(&actor);
+        assert!(!complaints.note_waiting(second(12), actor, PATIENCE));
+    }
+
+    #[test]
+    fn each_node_complains_once_a_minute() {
+        let mut complaints = Complaints::default();
+        let mut counts = |(at, node)| complaints.note_complaint(second(at), NodeId(node), second(at + 2));
+        assert_eq!([(1, 1), (2, 2), (60, 1), (61, 1)].map(&mut counts), [true, true, false, true]);
+        assert_eq!(complaints.deadline(), Some(second(3)));
+    }
+
+    #[test]
+    fn a_suspect_is_let_in_only_without_a_leader() {
+        let mut suspects = Suspects::default();
+        for view in 1..=3 {
+            assert!(!suspects.ignores(second(view), NODE, TURN));
+            suspects.note_raised(second(view), NODE, View(view));
+        }
+        assert_eq!([4, 5, 6, 7].map(|at| suspects.ignores(second(at), NODE, TURN)), [true, false, false, true]);
+        suspects.note_leader(second(9), NodeId(1));
+        assert!(suspects.ignores(second(10), NODE, TURN));
+        suspects.note_leader(second(63), NodeId(1));
+        assert!(!suspects.ignores(second(63), NODE, TURN));
+    }
+}

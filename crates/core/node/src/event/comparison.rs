@@ -1,0 +1,251 @@
+//! Checks an application block: that its calls are what actors have asked for, and give the recorded results.
+
+use synod_crypto::VerifyingKey;
+use synod_governance::Tables;
+use synod_kv::State;
+use synod_ledger::{BlockHeader, BlockKind, CallRecord, Content, RequestRecord, Speculated, adapter_claims};
+use synod_misbehaviour::{Computation, Signed};
+use synod_types::{Decode, Encode, NodeId, TxId};
+use synod_worker::{
+    ActorFacts, ActorKind, Apply, BlockEnv, Call, Configure, Execute, Inconclusive, Outcome, Provenance, Reexecutor,
+    Reply, Source, Speculations,
+};
+
+use crate::governance::settings;
+use crate::requests::signatures::{Place, Signers, source_of};
+
+/// A [`Reexecutor`], in this process or in another. The methods are the same.
+pub trait BlockExecutor {
+    /// See [`Reexecutor::execute_as`].
+    fn execute(
+        &mut self,
+        env: BlockEnv,
+        calls: Vec<Call>,
+        packed: Option<Speculations>,
+    ) -> Result<Vec<Outcome>, Inconclusive>;
+
+    /// See [`Reexecutor::configure`].
+    fn configure(&mut self, configure: Configure) -> Result<Vec<Outcome>, Inconclusive>;
+
+    /// See [`Reexecutor::dry_run`].
+    fn dry_run(&mut self, execute: Execute) -> Result<Vec<Outcome>, Inconclusive>;
+
+    /// See [`Reexecutor::first_doubted`].
+    fn first_doubted(
+        &mut self,
+        calls: Vec<Call>,
+        requests: Vec<usize>,
+        provenance: Provenance,
+    ) -> Result<Option<usize>, Inconclusive>;
+
+    /// See [`Reexecutor::apply`].
+    fn apply(&mut self, apply: &Apply);
+}
+
+impl BlockExecutor for Reexecutor {
+    fn execute(
+        &mut self,
+        env: BlockEnv,
+        calls: Vec<Call>,
+        packed: Option<Speculations>,
+    ) -> Result<Vec<Outcome>, Inconclusive> {
+        self.execute_as(env, &calls, packed.as_ref())
+    }
+
+    fn configure(&mut self, configure: Configure) -> Result<Vec<Outcome>, Inconclusive> {
+        Self::configure(self, configure)
+    }
+
+    fn dry_run(&mut self, execute: Execute) -> Result<Vec<Outcome>, Inconclusive> {
+        Self::dry_run(self, execute)
+    }
+
+    fn first_doubted(
+        &mut self,
+        calls: Vec<Call>,
+        requests: Vec<usize>,
+        provenance: Provenance,
+    ) -> Result<Option<usize>, Inconclusive> {
+        Ok(Self::first_doubted(self, &calls, &requests, &provenance))
+    }
+
+    fn apply(&mut self, apply: &Apply) {
+        Self::apply(self, apply);
+    }
+}
+
+/// A transaction whose record differs from the result of its call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Difference {
+    /// The transaction.
+    pub txid: TxId,
+    /// What differs: `write set`, `reply`, `claims` or `call`.
+    pub part: &'static str,
+    /// The follower that is at fault, if the block's signer is not.
+    pub computed: Option<Computed>,
+}
+
+/// A follower, and its statement about a request.
+pub type Computed = (NodeId, Signed<Computation>);
+
+/// Checks an application block on the state before it. `tables` say what members required of it; without them, nothing special.
+///
+/// # Errors
+/// If a difference would not prove that the leader has lied.
+pub(crate) fn first_fault(
+    reexecutor: &mut dyn BlockExecutor,
+    adapters: &[String],
+    header: &BlockHeader,
+    content: &Content,
+    tables: Option<&State>,
+) -> Result<Option<Difference>, Inconclusive> {
+    let is_cosigned = tables.is_some_and(|tables| Tables::new(tables).is_cosigned() == Ok(true));
+    let difference = first_difference(reexecutor, adapters, header, content, is_cosigned);
+    // The calls of a migrated block have an older form.
+    if settings::applied(content).is_some() || !(difference == Ok(None) || difference.is_err() && is_cosigned) {
+        return difference;
+    }
+    let signing = tables.filter(|tables| Tables::new(*tables).requires_signatures() == Ok(true));
+    let doubted = match sources(adapters, header, content, signing) {
+        Err(place) => Some(place),
+        Ok(sources) => {
+            let calls = content
+                .requests
+                .iter()
+                .flat_map(|request| request.calls.iter().map(move |call| call_of(request, call)));
+            let requests = content.requests.iter().map(|request| request.calls.len()).collect();
+            reexecutor.first_doubted(calls.collect(), requests, Provenance { sources, must_repeat: is_cosigned })?
+        }
+    };
+    let Some(place) = doubted else { return difference };
+    let earlier = content.requests.iter().take(place).flat_map(|request| &request.calls);
+    Ok(Some(Difference { txid: txid_after(header, earlier), part: "call", computed: None }))
+}
+
+/// The source of each request. `signing` has the tables if they require signatures.
+///
+/// # Errors
+/// The place of the first request with an invalid signature.
+fn sources(
+    adapters: &[String],
+    header: &BlockHeader,
+    content: &Content,
+    signing: Option<&State>,
+) -> Result<Vec<Source>, usize> {
+    let Some(tables) = signing else { return Ok(vec![Source::Peer; content.requests.len()]) };
+    let (mut sources, mut signers) = (vec![Source::Scheduled; content.requests.len()], Signers::default());
+    let block = Place { network: header.network, tables, time: header.time };
+    for (place, signed) in &content.signed {
+        let place = *place as usize;
+        let RequestRecord { adapter, actor, request_id, .. } = &content.requests[place];
+        signers.verify(block, actor.id, *request_id, signed).map_err(|_| place)?;
+        sources[place] = adapters.get(usize::from(adapter.0)).and_then(|name| source_of(signed, name)).ok_or(place)?;
+    }
+    Ok(sources)
+}
+
+fn call_of(request: &RequestRecord, call: &CallRecord) -> Call {
+    let kind = if request.actor.kind == ActorKind::Member as u8 { ActorKind::Member } else { ActorKind::Participant };
+    Call { adapter: request.adapter, actor: ActorFacts { id: request.actor.id, kind }, input: call.input.clone() }
+}
+
+/// The transaction after the `earlier` calls of a block, or its last one.
+fn txid_after<'c>(header: &BlockHeader, earlier: impl Iterator<Item = &'c CallRecord>) -> TxId {
+    let before = earlier.filter(|call| call.write_set.is_some()).count() as u64;
+    TxId::new(header.view, header.first_seqno.plus(before.min(u64::from(header.count.max(1) - 1))))
+}
+
+/// Executes the transactions again. If the block `is_cosigned`, also the other calls that do not look refused: followers pass on their replies.
+fn first_difference(
+    reexecutor: &mut dyn BlockExecutor,
+    adapters: &[String],
+    header: &BlockHeader,
+    content: &Content,
+    is_cosigned: bool,
+) -> Result<Option<Difference>, Inconclusive> {
+    debug_assert_eq!(header.kind, BlockKind::Application);
+    let mut compare = |speculations| compare(reexecutor, adapters, header, content, speculations, is_cosigned);
+    let Some(difference) = compare(Speculations::default())? else { return Ok(None) };
+    let all = &content.speculated[..];
+    if all.is_empty() || compare(speculations_of_transactions(content, all))?.is_some() {
+        return Ok(Some(difference));
+    }
+    // The first difference does not show the culprit: if a forged call is refused, the block's closing writes move to an earlier
+    // one. So bisect, until two runs with different results differ only in the speculations of one request.
+    let (mut same, mut different) = (0, all.len());
+    while same + 1 < different {
+        let middle = same.midpoint(different);
+        match compare(speculations_of_transactions(content, &all[middle..]))? {
+            None => same = middle,
+            Some(_) => different = middle,
+        }
+    }
+    let computed = signed(header, content, &all[same]).map(|signed| (all[same].node, signed));
+    Ok(Some(Difference { computed, ..difference }))
+}
+
+/// The follower's statement, if its signature is valid.
+fn signed(header: &BlockHeader, content: &Content, speculated: &Speculated) -> Option<Signed<Computation>> {
+    let request = &content.requests[speculated.request as usize];
+    let calls = request.calls.iter().map(|call| &call.input).zip(&speculated.speculations);
+    let statement = Computation::of(request.adapter, request.actor.id, calls);
+    let signed = Signed { statement, signature: speculated.signature };
+    signed.is_by(header.network, &VerifyingKey::from_point(&speculated.key).ok()?).then_some(signed)
+}
+
+fn speculations_of_transactions(content: &Content, speculated: &[Speculated]) -> Speculations {
+    let (mut speculated, mut all) = (speculated.iter().peekable(), Vec::new());
+    for (place, request) in (0..).zip(&content.requests) {
+        let own = speculated.next_if(|speculated| speculated.request == place);
+        let writing = request.calls.iter().enumerate().filter(|(_, call)| call.write_set.is_some());
+        all.extend(writing.map(|(call, _)| own.map(|own| own.speculations[call].clone()).unwrap_or_default()));
+    }
+    Speculations(all)
+}
+
+/// The first difference of an execution with these speculations.
+fn compare(
+    reexecutor: &mut dyn BlockExecutor,
+    adapters: &[String],
+    header: &BlockHeader,
+    content: &Content,
+    speculations: Speculations,
+    is_cosigned: bool,
+) -> Result<Option<Difference>, Inconclusive> {
+    let env = BlockEnv { view: header.view, first_seqno: header.first_seqno, time: header.time, seed: content.seed };
+    let calls = content.requests.iter().flat_map(|request| request.calls.iter().map(move |call| (request, call)));
+    let recorded: Vec<_> =
+        calls.filter(|(_, call)| call.write_set.is_some() || is_cosigned && !is_refusal(call)).collect();
+    let outcomes = match settings::applied(content).filter(|decided| usize::from(decided.adapter.0) < adapters.len()) {
+        Some(decided) => reexecutor.configure(Configure { env, decided })?,
+        None => {
+            let calls = recorded.iter().map(|(request, call)| call_of(request, call));
+            reexecutor.execute(env, calls.collect(), content.is_packed.then_some(speculations))?
+        }
+    };
+    Ok((0..).zip(&recorded).find_map(|(place, (request, call))| {
+        let adapter = adapters.get(usize::from(request.adapter.0)).map_or("", String::as_str);
+        let part = different_part(adapter, call, outcomes.get(place))?;
+        let txid = txid_after(header, recorded[..place].iter().map(|(_, call)| *call));
+        Some(Difference { txid, part, computed: None })
+    }))
+}
+
+/// Whether the reply to a call may depend on the budgets and quotas of the leader.
+fn is_refusal(call: &CallRecord) -> bool {
+    Reply::from_bytes(&call.reply).is_ok_and(|reply| reply.status >= 400)
+}
+
+fn different_part(adapter: &str, recorded: &CallRecord, outcome: Option<&Outcome>) -> Option<&'static str> {
+    let Some(outcome) = outcome.filter(|outcome| outcome.write_set == recorded.write_set) else {
+        return Some("write set");
+    };
+    if outcome.reply.to_bytes() != recorded.reply {
+        return Some("reply");
+    }
+    (outcome.claims.map(|digest| adapter_claims(adapter, digest)) != recorded.claims).then_some("claims")
+}
+
+#[cfg(test)]
+#[path = "comparison_tests.rs"]
+mod tests;

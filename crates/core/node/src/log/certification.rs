@@ -1,0 +1,288 @@
+//! What the log says about co-signatures: who must sign the next entry, and which certificates it has recorded.
+//!
+//! The *co-signers* are the listed nodes that vote in consensus. So they change one promotion at a time, when a new node has caught up.
+//!
+//! A leader records certificates in blocks of their own. A node that reads its disk or catches up commits by these, and by nothing else.
+//! The certificate of a change of the co-signers or of the configuration is the next thing that a leader must record.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use synod_crypto::VerifyingKey;
+use synod_governance::Tables;
+use synod_kv::State;
+use synod_ledger::{BlockHeader, BlockKind, Certificate, Cosigned, Cosigners, Handover, TREES_MAX, Tip};
+use synod_types::codec::field::FieldCodec;
+use synod_types::{
+    ConfigurationChange, ConfigurationStep, DecodeError, Decoder, Digest, Encoder, LogIndex, NodeId, Seqno,
+    encode_fields,
+};
+
+/// The state after an entry. Cheap to clone.
+#[derive(Clone, Debug, Default)]
+pub struct Certification {
+    /// The voters of consensus, whether or not they are still listed.
+    voters: Arc<BTreeSet<NodeId>>,
+    /// Those who must co-sign the next entry; `None` if it commits without a certificate.
+    cosigners: Option<Cosigners>,
+    records: Arc<Records>,
+}
+
+/// The part of a [`Certification`] that follows from neither the tables nor the configuration.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Records {
+    /// The entry of the last recorded certificate, or the one after which co-signing began.
+    last: Recorded,
+    /// A change whose certificate is not recorded yet.
+    open: Option<OpenHandover>,
+    /// The recorded changes of the co-signers, oldest first.
+    handovers: Arc<Vec<Handover>>,
+    /// Whether the configuration follows a recovery block, with no leader to certify each step.
+    is_recovering: bool,
+}
+
+/// An entry that a later block has declared committed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Recorded {
+    /// Its index.
+    pub index: LogIndex,
+    /// The chain up to it.
+    pub chain: Digest,
+    /// The last transaction up to it.
+    pub seqno: Seqno,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct OpenHandover {
+    from: Cosigners,
+    statement: Cosigned,
+}
+
+encode_fields! {
+    Records as "certificates" { last, open, handovers: SharedList, is_recovering }
+    Recorded { index, chain, seqno }
+    OpenHandover { from, statement }
+}
+
+/// The codec of a list that positions share.
+struct SharedList;
+
+impl FieldCodec<Arc<Vec<Handover>>> for SharedList {
+    fn encode(&self, handovers: &Arc<Vec<Handover>>, out: &mut Encoder) {
+        out.list(handovers);
+    }
+
+    fn decode(&self, input: &mut Decoder<'_>) -> Result<Arc<Vec<Handover>>, DecodeError> {
+        input.list(usize::MAX).map(Arc::new)
+    }
+}
+
+/// Why an entry breaks the rules for certificates.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Uncertified {
+    /// It records a certificate that is invalid, old, or of another history.
+    #[error("its certificate is invalid")]
+    Invalid,
+    /// A certificate had to come first.
+    #[error("a certificate must be recorded first")]
+    Overdue,
+    /// Its header declares more as committed than the certificates show.
+    #[error("it declares transactions committed that have no certificate")]
+    Claimed,
+}
+
+/// The most entries after the last recorded certificate that a block with transactions may follow: four times the most
+/// uncommitted blocks. It bounds what a leader can make a node keep in memory, and the search for the certificate of a receipt.
+pub const UNRECORDED_MAX: u64 = 256;
+
+const _: () = assert!(2 * UNRECORDED_MAX <= TREES_MAX as u64, "a certified receipt can reach its certificate");
+
+impl Certification {
+    /// The state after the genesis block.
+    pub fn genesis(tip: &Tip, tables: &State) -> Self {
+        let nodes = Tables::new(tables).nodes().expect(READABLE);
+        let voters = nodes.into_iter().filter(|(_, node)| node.role.is_voter()).map(|(slot, _)| slot);
+        Self { voters: Arc::new(voters.collect()), ..Self::default() }.follow(tip, tables, false)
+    }
+
+    /// The state that a snapshot has stored as `records`.
+    pub fn restore(records: Records, voters: BTreeSet<NodeId>, network: Digest, tables: &State) -> Self {
+        let restored = Self { voters: Arc::new(voters), cosigners: None, records: Arc::new(records) };
+        Self { cosigners: restored.cosigners_of(network, tables), ..restored }
+    }
+
+    /// What a snapshot must store.
+    pub fn records(&self) -> &Records {
+        &self.records
+    }
+
+    /// Those who must co-sign the next entry; `None` if it commits without a certificate.
+    pub const fn cosigners(&self) -> Option<&Cosigners> {
+        self.cosigners.as_ref()
+    }
+
+    /// The co-signers after a governance transaction that leads to `tables`.
+    pub fn cosigners_of(&self, network: Digest, tables: &State) -> Option<Cosigners> {
+        let tables = Tables::new(tables);
+        if self.records.is_recovering || !tables.is_cosigned().expect(READABLE) {
+            return None;
+        }
+        cosigners_among(network, tables, |node| self.voters.contains(&node))
+    }
+
+    /// Whether the next entry needs a certificate, or an earlier one still lacks its record.
+    pub fn is_active(&self) -> bool {
+        self.cosigners.is_some() || self.records.open.is_some()
+    }
+
+    /// Whether any entry so far has needed a certificate.
+    pub fn was_active(&self) -> bool {
+        self.records.last.index > LogIndex(0)
+    }
+
+    /// The entry of the last recorded certificate.
+    pub fn recorded(&self) -> Recorded {
+        self.records.last
+    }
+
+    /// The recorded changes of the co-signers, oldest first.
+    pub fn handovers(&self) -> &[Handover] {
+        &self.records.handovers
+    }
+
+    /// The change whose certificate must be recorded next, with those who sign it.
+    pub fn open_handover(&self) -> Option<(Cosigned, &Cosigners)> {
+        self.records.open.as_ref().map(|open| (open.statement, &open.from))
+    }
+
+    /// What to co-sign for the entry with this `tip`, and who does. `None` if it can have no certificate of its own.
+    pub fn statement(&self, tip: &Tip) -> Option<(Cosigned, &Cosigners)> {
+        match self.open_handover() {
+            Some(open) => (open.0.index == tip.index).then_some(open),
+            None => self.cosigners().map(|cosigners| (Cosigned::new(tip, cosigners, Some(cosigners)), cosigners)),
+        }
+    }
+
+    /// Whether a block with transactions may follow `tip`.
+    pub fn accepts_transactions(&self, tip: &Tip) -> bool {
+        let is_recent = self.cosigners.is_none() || tip.index.0 - self.records.last.index.0 <= UNRECORDED_MAX;
+        self.records.open.is_none() && is_recent
+    }
+
+    /// The state after an engine entry.
+    pub fn after_engine_entry(&self, tip: &Tip, tables: &State) -> Self {
+        let mut next = self.clone();
+        if !self.records.is_recovering {
+            return next;
+        }
+        Arc::make_mut(&mut next.records).is_recovering = false;
+        next.follow(tip, tables, false)
+    }
+
+    /// The state after a change of the configuration.
+    ///
+    /// It needs a certificate even if the co-signers stay: a node takes the next change as proof that this one is committed.
+    ///
+    /// # Errors
+    /// If a certificate had to come first.
+    pub fn after_change(&self, change: ConfigurationChange, tip: &Tip, tables: &State) -> Result<Self, Uncertified> {
+        if self.records.open.is_some() {
+            return Err(Uncertified::Overdue);
+        }
+        let mut next = self.clone();
+        match change.step {
+            ConfigurationStep::AddLearner => {}
+            ConfigurationStep::Promote => _ = Arc::make_mut(&mut next.voters).insert(change.node),
+            ConfigurationStep::Remove => _ = Arc::make_mut(&mut next.voters).remove(&change.node),
+        }
+        Ok(next.follow(tip, tables, true))
+    }
+
+    /// The state after a governance transaction. A recovery needs no certificate: members have signed it.
+    pub fn after_governance(&self, tip: &Tip, tables: &State, is_recovery: bool) -> Self {
+        let mut next = self.clone();
+        if is_recovery && self.is_active() {
+            let records = Arc::make_mut(&mut next.records);
+            (next.cosigners, records.open, records.is_recovering) = (None, None, true);
+        }
+        next.follow(tip, tables, false)
+    }
+
+    /// Checks the header of the block after `tip`, unless it records a certificate.
+    ///
+    /// # Errors
+    /// If the block may not follow.
+    pub fn check_block(&self, tip: &Tip, header: &BlockHeader) -> Result<(), Uncertified> {
+        let may_follow = match header.kind {
+            _ if !self.is_active() => return Ok(()),
+            BlockKind::Recovery | BlockKind::Certificate => return Ok(()),
+            BlockKind::Genesis | BlockKind::ViewStart => true,
+            BlockKind::EpochStart => self.records.open.is_none(),
+            BlockKind::Application | BlockKind::Governance => self.accepts_transactions(tip),
+        };
+        if header.committed > tip.committed.max(self.records.last.seqno) {
+            return Err(Uncertified::Claimed);
+        }
+        if may_follow { Ok(()) } else { Err(Uncertified::Overdue) }
+    }
+
+    /// Checks the block with this `header`, which records `certificate`. The caller must still compare [`Self::recorded`] with its log.
+    ///
+    /// # Errors
+    /// If the certificate is not the next valid one.
+    pub fn check_record(&self, tip: &Tip, header: &BlockHeader, certificate: &Certificate) -> Result<(), Uncertified> {
+        let statement = &certificate.statement;
+        let signers = match self.open_handover() {
+            Some((open, from)) => (open == *statement).then_some(from),
+            None => self.cosigners().filter(|cosigners| statement.next == Some(cosigners.digest())),
+        };
+        let is_new = (self.records.last.index.next()..=tip.index).contains(&statement.index);
+        if header.committed > tip.committed.max(statement.seqno) {
+            return Err(Uncertified::Claimed);
+        }
+        if is_new && signers.is_some_and(|it| it.have_certified(certificate)) {
+            Ok(())
+        } else {
+            Err(Uncertified::Invalid)
+        }
+    }
+
+    /// The state after the block that records `certificate`.
+    pub fn after_record(&self, certificate: &Certificate) -> Self {
+        let Cosigned { index, chain, seqno, by, next, .. } = certificate.statement;
+        let mut after = self.clone();
+        let records = Arc::make_mut(&mut after.records);
+        records.last = Recorded { index, chain, seqno };
+        if let Some(OpenHandover { from, .. }) = records.open.take().filter(|_| next != Some(by)) {
+            Arc::make_mut(&mut records.handovers).push(Handover { from, certificate: certificate.clone() });
+        }
+        after
+    }
+
+    /// Takes the co-signers from `tables` and the voters. The entry at `tip` is a handover if they differ, or if it `must_be_recorded`.
+    fn follow(mut self, tip: &Tip, tables: &State, must_be_recorded: bool) -> Self {
+        let next = self.cosigners_of(tip.network, tables);
+        match self.cosigners.take() {
+            Some(from) if must_be_recorded || next.as_ref() != Some(&from) => {
+                let statement = Cosigned::new(tip, &from, next.as_ref());
+                Arc::make_mut(&mut self.records).open = Some(OpenHandover { from, statement });
+            }
+            None if next.is_some() => {
+                Arc::make_mut(&mut self.records).last =
+                    Recorded { index: tip.index, chain: tip.chain, seqno: tip.seqno };
+            }
+            _ => {}
+        }
+        Self { cosigners: next, ..self }
+    }
+}
+
+/// The listed voters for which `votes` is true, unless they are suspended.
+pub fn cosigners_among(network: Digest, tables: Tables<'_>, votes: impl Fn(NodeId) -> bool) -> Option<Cosigners> {
+    let nodes = tables.nodes().ok()?.into_iter().filter(|(slot, node)| node.is_active_voter() && votes(*slot));
+    let keys = nodes
+        .filter_map(|(slot, node)| Some((slot, (node.owner, VerifyingKey::from_spki_der(&node.public_key).ok()?))));
+    Cosigners::new(network, &keys.collect())
+}
+
+const READABLE: &str = "governance has read and written the tables";

@@ -1,0 +1,148 @@
+//! With co-signatures, a follower does not believe the leader's answers to its clients.
+//!
+//! It takes the answer to a write from the certified block. A request that has written nothing is in no block, so the follower executes
+//! it on its own committed state. If it writes there, the follower forwards it again.
+//!
+//! It passes on only refusals that it cannot check, such as those of an overloaded leader. These do not count as
+//! [progress](crate::cosigning::progress).
+
+use std::collections::{BTreeMap, HashMap};
+
+use rand_chacha::rand_core::Rng;
+use synod_types::{AdapterId, Seqno, Time};
+use synod_worker::{BlockEnv, Call, Execute, Outcome};
+
+use crate::event::Action;
+use crate::event::reexecution::Reexecution;
+use crate::governance::{carry_out, env_after};
+use crate::log::chain::Position;
+use crate::node::Node;
+use crate::types::{Answer, Refusal, answer_of};
+
+/// The forwarded requests that the leader has answered, and no block of this node has yet.
+#[derive(Debug, Default)]
+pub struct Unverified {
+    /// By the transaction that this node must have committed, and the request's number. The value is the leader's answer to governance.
+    waiting: BTreeMap<(Seqno, u64), Option<Answer>>,
+    /// The request that is being executed, and the answer that gets its replies.
+    running: Option<(u64, Answer)>,
+}
+
+impl Node {
+    /// Answers the forwarded requests in a committed block of another node.
+    pub(super) fn answer_from_block(&mut self, position: &Position) {
+        if position.content.is_none() || !position.certification.was_active() {
+            return;
+        }
+        position.requests().for_each(|(record, _)| self.complaints.note_served(&record.actor.id));
+        if !self.requests.inbox.has_forwarded() {
+            return;
+        }
+        let done: HashMap<_, _> =
+            position.requests().map(|done| ((done.0.actor.id, done.0.request_id), done)).collect();
+        for waiting in
+            self.requests.inbox.take_forwarded_if(|request| done.contains_key(&(request.actor, request.request_id)))
+        {
+            let request = &waiting.request;
+            let (record, txid) = done[&(request.actor, request.request_id)];
+            let is_same =
+                record.adapter == request.adapter && record.calls.iter().map(|call| &call.input).eq(&request.calls);
+            self.requests
+                .respond(waiting, if is_same { answer_of(record, txid) } else { Err(Refusal::RequestIdReused) });
+        }
+    }
+
+    /// Notes that the leader has answered the forwarded request `number`.
+    pub(super) fn note_answered(&mut self, number: u64, answer: Answer) {
+        let Some(request) = self.requests.inbox.forwarded_request(number) else { return };
+        let (seqno, is_governance) = (answer.txid.seqno, request.adapter == AdapterId::GOVERNANCE);
+        // A leader could repeat its answer with any transaction.
+        if self.unverified.waiting.len() >= 2 * self.requests.inbox.forwarded_count() {
+            let (inbox, mut seen) = (&self.requests.inbox, std::collections::BTreeSet::new());
+            self.unverified.waiting.retain(|(_, it), _| inbox.forwarded_request(*it).is_some() && seen.insert(*it));
+        }
+        self.unverified.waiting.insert((seqno, number), is_governance.then_some(answer));
+    }
+
+    /// Whether this node's own state contradicts the leader's `refusal` of the forwarded request `number`. The request then stays, and is
+    /// forwarded again. A client does not retry after these refusals, so a liar could censor it for good.
+    pub(super) fn doubts(&mut self, number: u64, refusal: Refusal) -> bool {
+        let Some(request) = self.requests.inbox.forwarded_request(number) else { return false };
+        let (governance, table) = (&self.cx.governance, &mut self.requests.table);
+        match refusal {
+            Refusal::NotAuthorized => governance.actor(&request.actor).is_some(),
+            Refusal::NoSuchAdapter => governance.has_adapter(request.adapter),
+            Refusal::NetworkPaused => !governance.is_paused(),
+            Refusal::RequestIdReused => {
+                let key = table.key(request.actor, request.request_id);
+                table.find(key).is_none() || table.done(key, request).is_some()
+            }
+            _ => false,
+        }
+    }
+
+    /// Verifies the answers whose state is committed here, one execution at a time.
+    pub(super) fn verify_answers(&mut self, now: Time) {
+        while self.unverified.running.is_none()
+            && let Some(next) = self.unverified.waiting.first_entry()
+            && next.key().0 <= self.cx.log.history.committed().seqno
+        {
+            let ((_, number), claimed) = next.remove_entry();
+            self.verify_answer(now, number, claimed);
+        }
+    }
+
+    fn verify_answer(&mut self, now: Time, number: u64, claimed: Option<Answer>) {
+        let Some(request) = self.requests.inbox.forwarded_request(number) else { return };
+        let Some(actor) = self.cx.governance.actor(&request.actor) else { return };
+        let key = self.requests.table.key(request.actor, request.request_id);
+        let (tip, txid) = (&self.cx.log.chain.committed().tip, self.cx.log.history.committed());
+        if let Some(seqno) = self.requests.table.done(key, request) {
+            let Some(waiting) = self.requests.inbox.take_number(number) else { return };
+            self.complaints.note_served(&actor.id);
+            return self.replay_response(waiting, key, seqno);
+        }
+        if let Some(claimed) = claimed {
+            let reply = match carry_out(self.cx.governance.committed(), &env_after(tip, now), actor, request) {
+                Err(refusal) => {
+                    self.complaints.note_served(&actor.id);
+                    Some(refusal)
+                }
+                // Only the leader knows whether enough nodes run.
+                Ok(_) => claimed.replies.into_iter().next().filter(|reply| reply.status >= 400),
+            };
+            return reply
+                .into_iter()
+                .for_each(|reply| self.respond_forwarded(number, Answer { txid, replies: vec![reply] }));
+        }
+        if !self.cx.governance.has_adapter(request.adapter) {
+            return;
+        }
+        let mut env =
+            BlockEnv { view: tip.entry_view, first_seqno: tip.seqno.next(), time: now.max(tip.time), seed: [0; 32] };
+        self.cx.rng.fill_bytes(&mut env.seed);
+        let calls = request.calls.iter().map(|input| Call { adapter: request.adapter, actor, input: input.clone() });
+        let execute = Execute { state_quota: self.cx.governance.state_quota(), ..Execute::one(env, calls.collect()) };
+        self.unverified.running = Some((number, Answer { txid, replies: Vec::new() }));
+        self.cx.actions.push_back(Action::Reexecute(Reexecution::dry_run(execute)));
+    }
+
+    /// Answers with the `outcomes` of the execution, unless they write. They are empty if it has failed.
+    pub(super) fn on_dry_run(&mut self, outcomes: Vec<Outcome>) {
+        let Some((number, answer)) = self.unverified.running.take() else { return };
+        let Some(request) = self.requests.inbox.forwarded_request(number) else { return };
+        if outcomes.len() == request.calls.len() && outcomes.iter().all(|outcome| outcome.write_set.is_none()) {
+            self.complaints.note_served(&request.actor);
+            self.respond_forwarded(
+                number,
+                Answer { replies: outcomes.into_iter().map(|it| it.reply).collect(), ..answer },
+            );
+        }
+    }
+
+    fn respond_forwarded(&mut self, number: u64, answer: Answer) {
+        if let Some(waiting) = self.requests.inbox.take_number(number) {
+            self.requests.respond(waiting, Ok(answer));
+        }
+    }
+}

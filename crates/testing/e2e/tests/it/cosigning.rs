@@ -1,0 +1,169 @@
+//! With co-signatures, a lying node deceives no client, and the network continues without it.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use serde_json::{Value, json};
+use synod_e2e::{Finished, Load, Sandbox, decide, leader, status, synod, wait_until};
+use synod_ledger::{AdminRecord, CertifiedReceipt, Content, GenesisParts, Receipt, open, seal_genesis};
+use synod_types::{Seqno, Time};
+
+use crate::wall::keys::restored_keys;
+
+fn set(sandbox: &Sandbox, action: &str) {
+    let file = sandbox.dir.join("proposal.toml");
+    fs::write(&file, format!("[[action]]\n{action}")).unwrap();
+    decide(&sandbox.dir, &file);
+}
+
+fn await_writes(load: &Load) {
+    let enough = load.count() + 50;
+    wait_until("writes are acknowledged", || (load.count() >= enough).then_some(()));
+}
+
+/// Fetches the certified receipt of `txid` as `receipt.bin`, and returns the path.
+fn certified(sandbox: &Sandbox, txid: &str) -> String {
+    let file = sandbox.dir.join("receipt.bin").display().to_string();
+    sandbox.synod(&["receipt", "get", txid, "--certified", "--out", &file]).succeeded();
+    file
+}
+
+fn verify_from_genesis(sandbox: &Sandbox, file: &str) -> Finished {
+    let ledger = sandbox.nodes[0].dir.join("ledger");
+    sandbox.synod(&["receipt", "verify", file, "--json", "--genesis", ledger.to_str().unwrap()])
+}
+
+fn assert_refused(refused: &Finished, reason: &str) {
+    assert!(refused.status == 1 && refused.stderr.contains(reason), "{reason}: {}", refused.stderr);
+}
+
+#[test]
+fn the_example_robs_only_the_ordinary_network() {
+    let _machine = synod_e2e::reserve_machine();
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../examples/lying-leader/run");
+    let finished: Finished = Command::new(script).env("SYNOD_BIN", synod()).output().unwrap().into();
+    let told = finished.succeeded().stdout;
+    assert!(told.contains("co-signed by 3 of 4 voters"), "{told}");
+}
+
+/// The leader names the first account as the sender of a transfer of nothing, which no known key has signed.
+#[test]
+fn of_seven_nodes_none_shows_a_forged_transfer() {
+    let sandbox = Sandbox::with_lying(&["--nodes", "7", "--cosigned"]);
+    let rpc = |node: usize, method: &str, params: Value| {
+        let request = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params});
+        sandbox.client(node).post("/app/evm/main", request.to_string()).unwrap()
+    };
+    let liar = leader(&sandbox).id;
+    sandbox.lie(liar, "forge-sender");
+    let (honest, raw) = (liar as usize % 7, format!("0xe1808082520894{}8080820a950101", "11".repeat(20)));
+    let answer = wait_until("the transfer is answered", || {
+        Some(rpc(honest, "eth_sendRawTransaction", json!([raw]))).filter(|answer| answer.status == 200)
+    });
+    let victim = "0xf39fd6e51aad88f6f4ce6ab8827279cfffb92266";
+    let executed = rpc(honest, "eth_getTransactionReceipt", json!([answer.json()["result"]])).json();
+    assert!(executed["result"]["from"].as_str().is_some_and(|sender| sender != victim), "{executed}");
+    for node in 0..7 {
+        assert_eq!(rpc(node, "eth_getTransactionCount", json!([victim, "latest"])).json()["result"], "0x0");
+    }
+    assert_ne!(leader(&sandbox).id, liar);
+    let file = certified(&sandbox, answer.header("synod-txid").unwrap());
+    assert_eq!(verify_from_genesis(&sandbox, &file).succeeded().json()["certified"]["voters"], 7);
+    wait_until("the liar is convicted", || {
+        (sandbox.synod(&["node", "proofs", "--json"]).json()["proofs"][0]["node"] == liar).then_some(())
+    });
+}
+
+#[test]
+fn leaders_that_censor_or_make_up_answers_are_replaced() {
+    let sandbox = Sandbox::with_lying(&["--cosigned"]);
+    for (key, lie) in [(1, "censor"), (2, "forge-answer")] {
+        let liar = leader(&sandbox).id;
+        sandbox.lie(liar, lie);
+        let (mut client, path) = (sandbox.client(liar as usize % 4), format!("/app/log/{key}"));
+        let id = [("synod-request-id", &*format!("{key:032}"))];
+        let answer = wait_until("the write is answered", || {
+            client.send("PUT", &path, &id, lie.as_bytes()).ok().filter(|answer| answer.status == 200)
+        });
+        assert_eq!((answer.text(), client.get(&path).unwrap().text()), (String::new(), lie.to_owned()));
+        assert_ne!(leader(&sandbox).id, liar);
+        // One liar at a time. This lie is harmless to a follower whose clients do not write.
+        sandbox.lie(liar, "forge-speculation");
+    }
+}
+
+#[test]
+fn a_receipt_made_with_the_service_key_alone_is_refused() {
+    let sandbox = Sandbox::with_arguments(&["--cosigned"]);
+    let file = certified(&sandbox, &sandbox.put(1, "true"));
+    let by = verify_from_genesis(&sandbox, &file).succeeded().json()["certified"].clone();
+    let shown = sandbox.synod(&["node", "status", "--json"]).json()["nodes"][0]["cosigners"].clone();
+    assert_eq!((&by["voters"], &by["cosigners"]), (&json!(4), &shown["first"]));
+    assert_refused(&sandbox.synod(&["receipt", "verify", &file, "--cosigners", &"0".repeat(64)]), "do not descend");
+
+    let (keys, _) = restored_keys(&sandbox);
+    let (service, session) = (&keys.service, &keys.session[0]);
+    let content = Content { setup: Some(Default::default()), ..Content::default() };
+    let parts = GenesisParts { content: &content, admin: &AdminRecord::default(), admin_is_public: false };
+    let nodes = [(synod_types::NodeId(1), service.verifying_key().clone())].into();
+    let block = seal_genesis(service, nodes, session, [0; 32], Time(0), parts, |_| Default::default()).unwrap().block;
+    let forged = Receipt::build(&block, &open(&block, session).unwrap(), Seqno(1), session).unwrap();
+    let forged = forged.to_cose(service.verifying_key());
+
+    let genuine = CertifiedReceipt::from_file(&fs::read(&file).unwrap()).unwrap();
+    let borrowed = CertifiedReceipt { receipt: forged.clone().into(), ..genuine }.to_file();
+    for (bytes, reason) in [(forged, "has no certificate"), (borrowed, "does not cover the receipt")] {
+        fs::write(&file, bytes).unwrap();
+        assert_eq!(sandbox.synod(&["receipt", "verify", &file, "--json"]).succeeded().json()["certified"], Value::Null);
+        assert_refused(&verify_from_genesis(&sandbox, &file), reason);
+    }
+}
+
+#[test]
+fn members_switch_the_mode_on_and_change_the_voters_under_load() {
+    let sandbox = Sandbox::with_arguments(&["--nodes", "5", "--members", "5"]);
+    let load = Load::start(&sandbox, 2);
+    let before = sandbox.put(1_000_000, "before");
+    assert_refused(&sandbox.synod(&["receipt", "get", &before, "--certified"]), "has no certificate");
+    set(&sandbox, "action = 'set_cosigning'\nvalue = true");
+    await_writes(&load);
+    set(&sandbox, &format!("action = 'remove_node'\nnode = {}", leader(&sandbox).id.max(2)));
+    await_writes(&load);
+    let file = certified(&sandbox, &sandbox.put(1_000_001, "after"));
+    assert_eq!(verify_from_genesis(&sandbox, &file).succeeded().json()["certified"]["voters"], 4);
+    load.stop();
+
+    let sandbox = sandbox.stop().resume();
+    let file = certified(&sandbox, &sandbox.put(1_000_002, "after a restart"));
+    verify_from_genesis(&sandbox, &file).succeeded();
+    sandbox.synod(&["ledger", "replay", sandbox.nodes[0].dir.to_str().unwrap()]).succeeded();
+    set(&sandbox, "action = 'set_cosigning'");
+    let running = status(&sandbox).into_iter().filter(|node| node.role.as_deref() == Some("follower"));
+    running.take(1).for_each(|node| node.kill());
+    sandbox.put(1_000_003, "without co-signatures");
+}
+
+#[test]
+fn only_signed_writes_are_executed() {
+    let sandbox = Sandbox::with_lying(&["--cosigned", "--signed-requests"]);
+    let mut client = sandbox.client(leader(&sandbox).id as usize % 4);
+    let (now, zeros) = (std::time::UNIX_EPOCH.elapsed().unwrap().as_micros(), "0".repeat(128));
+    for (signature, status, code) in [
+        (None, 401, "SignatureRequired"),
+        (Some(format!("{now}:{zeros}")), 401, "SignatureInvalid"),
+        (Some(format!("1:{zeros}")), 503, "SignatureNotCurrent"),
+        (Some(zeros.clone()), 400, "HeaderNotValid"),
+    ] {
+        let headers = Vec::from_iter(signature.as_deref().map(|value| ("synod-signature", value)));
+        let refused = client.send("PUT", "/app/log/1", &headers, b"unsigned").unwrap();
+        assert_eq!((refused.status, refused.error_code()), (status, code.to_owned()));
+    }
+    let liar = leader(&sandbox).id;
+    sandbox.lie(liar, "forge-call");
+    let txid = sandbox.synod(&["log", "put", "--key", "1", "--message", "pay 100"]).succeeded().stdout;
+    let read = client.send("GET", "/app/log/1", &[("synod-at-least", txid.trim())], b"").unwrap();
+    assert_eq!(read.text(), "pay 100");
+    assert_ne!(leader(&sandbox).id, liar);
+    sandbox.synod(&["ledger", "replay", sandbox.nodes[liar as usize % 4].dir.to_str().unwrap()]).succeeded();
+}

@@ -1,0 +1,106 @@
+//! Nodes that lie while voters co-sign. The checks of honest runs hold for them too, so this module only decides who lies, and when the
+//! network may stop.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use synod_governance::Tables;
+use synod_ledger::{RootProof, SealedBlock, SignedMessage, SignedRequest};
+use synod_node::{ClientRequest, Event, Lie, cosigners_among};
+use synod_types::{Decode, NodeId, TxId};
+
+use crate::check::truth::last_seqno;
+use crate::check::{Checked, violated};
+use crate::fragile;
+use crate::swarm::{Decision, RuleSet};
+use crate::world::World;
+
+impl World {
+    /// Makes the leader lie, or a follower if that suits the lie. If as many lie as may, one of them changes its lie.
+    pub(crate) fn add_liar(&mut self, leader: NodeId, lie: Lie) -> Checked {
+        let is_of_follower = match lie {
+            Lie::CosignAnything | Lie::DenyAcknowledgement | Lie::Disturb => true,
+            Lie::Withhold | Lie::ForgeSender | Lie::ForgeCall => self.chance.chance(400_000),
+            _ => false,
+        };
+        let follower = self.consortium.voters().into_iter().find(|it| *it != leader && !self.liars.contains_key(it));
+        let wanted = follower.filter(|_| is_of_follower).unwrap_or(leader);
+        let may_join = self.liars.len() < self.swarm.liars_max || self.liars.contains_key(&wanted);
+        let node = if may_join { wanted } else { *self.chance.pick(&Vec::from_iter(self.liars.keys().copied())) };
+        if lie == Lie::ForgeAdmission {
+            self.decide(Decision::RotateService);
+        }
+        self.truth.equivocators.extend((lie == Lie::Equivocate).then_some(node));
+        self.probes.lies_beside_certificates += 1;
+        self.liars.insert(node, lie);
+        self.event(node, Event::Lie(lie))
+    }
+
+    /// The lie with which a liar starts again. Each other lie is told once.
+    pub(crate) fn lasting_lie(&self, node: NodeId) -> Option<Lie> {
+        let lasts = |lie: &Lie| {
+            !matches!(
+                lie,
+                Lie::ForgeWriteSet | Lie::ForgeAdmission | Lie::ForgeSender | Lie::ForgeCall | Lie::Equivocate
+            )
+        };
+        self.liars.get(&node).copied().filter(lasts)
+    }
+
+    /// Whether liars can stop the network: the others are too few for a certificate, or a leader has locked them on two histories.
+    pub(crate) fn may_be_stopped_by_liars(&self) -> bool {
+        let voters = &self.truth.configuration().voters;
+        let tables = Tables::new(self.truth.tables());
+        let cosigners = cosigners_among(self.consortium.network, tables, |node| voters.contains(&node));
+        let are_needed = cosigners.is_some_and(|it| !it.suffice(|node| !self.liars.contains_key(&node)));
+        !self.liars.is_empty() && (are_needed || self.truth.has_twins())
+    }
+
+    /// Checks that no node has committed one of two histories while another has committed the other.
+    pub(crate) fn check_one_history(&self) -> Checked {
+        if self.swarm.rules.is_cosigned() && self.truth.has_committed_twins() {
+            let liars = BTreeSet::from_iter(self.liars.keys().map(|node| node.0));
+            return violated("certificates are for one history", format!("nodes {liars:?} have got two certified"));
+        }
+        Ok(())
+    }
+
+    /// Signs `request` if the network needs that. Clients have the clock of the leader.
+    pub(crate) fn sign_request(&mut self, node: NodeId, request: &mut ClientRequest) {
+        let (consortium, now) = (self.consortium.clone(), self.now);
+        let signer = consortium.members.iter().chain(&consortium.others).find(|it| it.id() == request.actor);
+        let Some(signer) = signer.filter(|_| self.swarm.rules == RuleSet::Signed) else { return };
+        let time = self.machines[&self.leader().unwrap_or(node)].clock.shows(now).max(self.latest_block);
+        let message = SignedMessage {
+            method: "POST".into(),
+            target: format!("/app/{}/{}", synod_log::NAME, fragile::BATCH),
+            body: fragile::batch(&request.calls),
+            signed_at: time,
+            signature: Bytes::new(),
+            planned_at: time,
+        };
+        let mut signed = SignedRequest { chain: vec![signer.certificate.der().to_vec().into()], message };
+        let signature = signer.key.sign(&signed.to_be_signed(consortium.network, request.request_id));
+        signed.message.signature = signature.0.to_vec().into();
+        request.signed = Some(signed.into());
+    }
+
+    /// Checks the certificate that a node gives out for the receipt of `txid`.
+    pub(crate) fn check_certificate(&mut self, node: NodeId, txid: TxId, proof: &[u8]) -> Checked {
+        let record = self.truth.committed().iter().find(|record| last_seqno(record) >= txid.seqno);
+        let block = record.and_then(|record| SealedBlock::from_shared(&record.payload).ok());
+        let first = cosigners_among(self.consortium.network, Tables::new(&self.consortium.tables), |_| true);
+        let has_gaps = self.swarm.decisions.iter().any(|(_, decision)| *decision == Decision::ToggleCosigning);
+        let verified = block.zip(first).zip(RootProof::from_bytes(proof).ok()).map(|((block, first), proof)| {
+            proof.verify(block.header.root, if has_gaps { proof.cosigners.digest() } else { first.digest() })
+        });
+        if verified != Some(Ok(())) {
+            return violated(
+                "certified receipts verify from the genesis",
+                format!("node {node}, {txid}: {verified:?}"),
+            );
+        }
+        self.probes.certified_receipts += 1;
+        Ok(())
+    }
+}
