@@ -40,6 +40,7 @@ use crate::context::{Context, Engine};
 use crate::continuity::Continuity;
 use crate::cosigning::Cosigning;
 use crate::cosigning::progress::{Complaints, Suspects};
+use crate::cosigning::witnesses::Witnesses;
 use crate::event::{Action, Event};
 use crate::governance::tables::GovernanceTables;
 use crate::key_manager::{KeyManager, rotation};
@@ -84,6 +85,7 @@ pub struct Node {
     unverified: Unverified,
     complaints: Complaints,
     suspects: Suspects,
+    witnesses: Witnesses,
     ignored_leader: IgnoredLeader,
     host_clocks: HostClocks,
     unlisted_peers: UnlistedPeers,
@@ -491,7 +493,7 @@ impl Node {
     fn on_role_changed(&mut self, now: Time, role: synod_consensus::Role, view: View, leader: Option<NodeId>) {
         self.stop_leading();
         self.cosigning.on_role_changed();
-        self.complaints.clear();
+        leader.into_iter().for_each(|leader| self.complaints.note_leader(leader));
         if let (Some(unconfirmed_peers), Some(_)) = (&mut self.promises.unconfirmed_peers, leader) {
             unconfirmed_peers.note_view(view);
         }

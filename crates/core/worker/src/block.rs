@@ -121,6 +121,11 @@ impl<'w> Block<'w> {
         self.used.gas >= BLOCK_GAS_FULL || self.used.bytes >= BLOCK_BYTES_FULL
     }
 
+    /// Whether no correct leader would begin another call. The factor allows for gas that differs between nodes, such as that of caches.
+    pub const fn is_excessive(&self) -> bool {
+        self.used.gas >= 8 * (BLOCK_GAS_FULL + REQUEST_GAS_FULL)
+    }
+
     /// Executes a request. Its budget does not depend on earlier requests.
     ///
     /// # Errors

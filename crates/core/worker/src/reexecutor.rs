@@ -65,10 +65,11 @@ impl Reexecutor {
     /// # Panics
     /// If the block does not follow the state.
     pub fn execute(&mut self, env: BlockEnv, calls: &[Call]) -> Result<Vec<Outcome>, Inconclusive> {
-        self.execute_as(env, calls, None)
+        self.execute_as(env, calls, None, false)
     }
 
-    /// Like [`Self::execute`], but for a block that may be `packed`, with these speculations.
+    /// Like [`Self::execute`], but for a block that may be `packed`, with these speculations. If it `is_bounded`, there are no outcomes
+    /// once the calls have used far more gas than a correct leader puts into a block.
     ///
     /// # Errors
     /// If the outcomes may differ from those of a correct leader.
@@ -80,6 +81,7 @@ impl Reexecutor {
         env: BlockEnv,
         calls: &[Call],
         packed: Option<&Speculations>,
+        is_bounded: bool,
     ) -> Result<Vec<Outcome>, Inconclusive> {
         if self.is_migrated(TxId::new(env.view, env.first_seqno)) {
             return Err(Inconclusive::NotRepeatable);
@@ -88,7 +90,7 @@ impl Reexecutor {
             None => Ok(Vec::new()),
             Some(false) => Err(Inconclusive::NotRepeatable),
             Some(true) => {
-                self.without_effect(|worker| worker.execute_unlimited(env, calls, packed).unwrap_or_default())
+                self.without_effect(|worker| worker.execute_unlimited(env, calls, packed, is_bounded).unwrap_or_default())
             }
         }
     }

@@ -268,17 +268,20 @@ impl Worker {
         })
     }
 
-    /// Executes all `calls` on the tip, without budgets and quotas, and adds no layer. `None` if an adapter fails.
+    /// Executes all `calls` on the tip, without budgets and quotas, and adds no layer. `None` if an adapter fails, or if the block
+    /// `is_bounded` and [excessive](Block::is_excessive).
     pub(crate) fn execute_unlimited(
         &mut self,
         env: BlockEnv,
         calls: &[Call],
         packed: Option<&Speculations>,
+        is_bounded: bool,
     ) -> Option<Vec<Outcome>> {
         self.assert_next(env.first_seqno);
         let usage = Usage::new(u64::MAX, &mut self.payers);
         let mut block = Block::new(env, packed, usage, self.layers.tip_mut(), &mut self.slots);
-        let executed = calls.chunks(1).try_for_each(|call| block.request(call)).and_then(|()| block.close());
+        let execute = |call| if is_bounded && block.is_excessive() { Err(AdapterFailed) } else { block.request(call) };
+        let executed = calls.chunks(1).try_for_each(execute).and_then(|()| block.close());
         if executed.is_err() {
             self.slots.iter_mut().for_each(Slot::renew);
         }

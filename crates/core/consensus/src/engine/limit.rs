@@ -13,32 +13,44 @@ pub(crate) struct CommitLimit {
     limit: Option<LogIndex>,
     /// The commit index after the last check. It never decreases.
     allowed: u64,
-    /// The highest index that the engine would have committed, and the term of that time.
-    held: (u64, u64),
+    held: Option<Held>,
+}
+
+/// The last entry that the engine would have committed.
+#[derive(Clone, Copy, Debug)]
+struct Held {
+    index: u64,
+    /// The term of the entry. A leader that lies may replace it without a new term of its own.
+    entry_term: u64,
+    /// The term of the engine at that time.
+    term: u64,
 }
 
 impl CommitLimit {
     pub(super) const fn new(committed: u64) -> Self {
-        Self { limit: None, allowed: committed, held: (0, 0) }
+        Self { limit: None, allowed: committed, held: None }
     }
 }
 
 impl Raft {
     /// Takes back what the engine has committed beyond the limit.
     pub(crate) fn hold_commits(&mut self) {
+        let replicated = self.replicated_index().0;
         let (limit, raft) = (&mut self.commit_limit, &mut self.raw.raft);
         let wanted = raft.raft_log.committed;
         limit.allowed = limit.limit.map_or(wanted, |index| wanted.min(index.0.max(limit.allowed)));
         if wanted > limit.allowed {
-            limit.held = limit.held.max((raft.term, wanted));
+            let held = |entry_term| Held { index: replicated, entry_term, term: raft.term };
+            limit.held = raft.raft_log.term(replicated).ok().map(held);
             raft.raft_log.committed = limit.allowed;
         }
     }
 
     /// See [`Status::replicated`](crate::Status::replicated).
     pub(super) fn replicated_index(&self) -> LogIndex {
-        let (raft, (term, held)) = (&self.raw.raft, self.commit_limit.held);
-        LogIndex(raft.raft_log.committed.max(if term == raft.term { held } else { 0 }))
+        let raft = &self.raw.raft;
+        let is_current = |held: &Held| held.term == raft.term && raft.raft_log.match_term(held.index, held.entry_term);
+        LogIndex(raft.raft_log.committed.max(self.commit_limit.held.filter(is_current).map_or(0, |held| held.index)))
     }
 
     /// See [`Consensus::limit_commits`](crate::Consensus::limit_commits).

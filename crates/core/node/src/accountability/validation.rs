@@ -3,7 +3,7 @@
 //! A validator executes every block before it acknowledges it. No commit waits for that, because it counts in no quorum. A
 //! follower does the same with a random sample, and rejects an invalid block. Later appends wait meanwhile.
 //!
-//! With co-signatures, a voter executes every block that has no certificate yet, so its log never gets an invalid one from a peer. It
+//! With co-signatures, a voter executes every block that has no certificate yet, and rejects an invalid one. It
 //! executes the uncommitted blocks on its disk before it co-signs them, because the host may have added them.
 //!
 //! Usually a block is committed before a validator accuses its signer, and the voters need the state before it to confirm that.

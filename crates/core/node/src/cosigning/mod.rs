@@ -15,6 +15,7 @@
 //! `synod-model` checks these rules. [`crate::log::certification`] has those for the log.
 
 pub mod progress;
+pub mod witnesses;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -274,7 +275,7 @@ impl Cosigning {
     }
 }
 
-/// Whether the locked entry is in the uncommitted part of this log.
+/// Whether the locked entry is in this log, and no later one is committed.
 fn is_kept(cx: &Context, lock: &CosignLock) -> bool {
     cx.log.chain.at(lock.index).is_some_and(|position| position.tip.chain == lock.chain)
 }

@@ -20,6 +20,8 @@ pub struct Complaints {
     complained: BTreeMap<NodeId, Time>,
     /// When the leader must have handed over.
     due: Option<Time>,
+    /// The last leader. A new view of its own ends no complaint, because a liar needs no votes for that.
+    leader: Option<NodeId>,
 }
 
 /// How long an actor may wait for the leader before its node complains, unless election timeouts are long: more than the most
@@ -59,6 +61,13 @@ impl Complaints {
     /// When the leader must have handed over.
     pub const fn deadline(&self) -> Option<Time> {
         self.due
+    }
+
+    /// Notes the current leader.
+    pub fn note_leader(&mut self, leader: NodeId) {
+        if self.leader.replace(leader) != Some(leader) {
+            self.clear();
+        }
     }
 
     /// Forgets what concerns the last leader.
@@ -157,6 +166,17 @@ mod tests {
         let mut counts = |(at, node)| complaints.note_complaint(second(at), NodeId(node), second(at + 2));
         assert_eq!([(1, 1), (2, 2), (60, 1), (61, 1)].map(&mut counts), [true, true, false, true]);
         assert_eq!(complaints.deadline(), Some(second(3)));
+    }
+
+    #[test]
+    fn only_another_leader_ends_a_complaint() {
+        let mut complaints = Complaints::default();
+        complaints.note_leader(NODE);
+        complaints.note_complaint(second(1), NodeId(1), second(3));
+        for (leader, due) in [(NODE, Some(second(3))), (NodeId(3), None)] {
+            complaints.note_leader(leader);
+            assert_eq!(complaints.deadline(), due);
+        }
     }
 
     #[test]

@@ -22,6 +22,7 @@ pub trait BlockExecutor {
         env: BlockEnv,
         calls: Vec<Call>,
         packed: Option<Speculations>,
+        is_bounded: bool,
     ) -> Result<Vec<Outcome>, Inconclusive>;
 
     /// See [`Reexecutor::configure`].
@@ -48,8 +49,9 @@ impl BlockExecutor for Reexecutor {
         env: BlockEnv,
         calls: Vec<Call>,
         packed: Option<Speculations>,
+        is_bounded: bool,
     ) -> Result<Vec<Outcome>, Inconclusive> {
-        self.execute_as(env, &calls, packed.as_ref())
+        self.execute_as(env, &calls, packed.as_ref(), is_bounded)
     }
 
     fn configure(&mut self, configure: Configure) -> Result<Vec<Outcome>, Inconclusive> {
@@ -220,7 +222,7 @@ fn compare(
         Some(decided) => reexecutor.configure(Configure { env, decided })?,
         None => {
             let calls = recorded.iter().map(|(request, call)| call_of(request, call));
-            reexecutor.execute(env, calls.collect(), content.is_packed.then_some(speculations))?
+            reexecutor.execute(env, calls.collect(), content.is_packed.then_some(speculations), is_cosigned)?
         }
     };
     Ok((0..).zip(&recorded).find_map(|(place, (request, call))| {

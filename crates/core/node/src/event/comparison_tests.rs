@@ -62,7 +62,7 @@ fn block(requests: &[(Bytes, Option<Bytes>)]) -> Content {
     let env = BlockEnv { view: header.view, first_seqno: header.first_seqno, time: header.time, seed: [0; 32] };
     let calls: Vec<_> =
         requests.iter().map(|(input, _)| Call { adapter: LOG, actor: ACTOR, input: input.clone() }).collect();
-    let outcomes = Reexecutor::new(&[kit]).execute_as(env, &calls, Some(&Speculations(speculations))).unwrap();
+    let outcomes = Reexecutor::new(&[kit]).execute_as(env, &calls, Some(&Speculations(speculations)), false).unwrap();
     let record = |(call, outcome): (Call, Outcome)| RequestRecord {
         adapter: LOG,
         actor: ActorRecord { id: ACTOR.id, kind: ACTOR.kind as u8 },

@@ -79,6 +79,9 @@ pub enum AuditRefused {
     /// The request leads to another write set.
     #[error("the write set of the block differs from the result of its request")]
     WritesDiffer,
+    /// The block records another reply than the request leads to.
+    #[error("the reply in the block differs from the result of its request")]
+    ReplyDiffers,
     /// The announced node list differs from the tables.
     #[error("the announced node list differs from the decided one")]
     NodesDiffer,
@@ -233,6 +236,11 @@ pub fn reexecute(tables: &State, block: &SealedBlock, admin: &AdminRecord) -> Re
     let outcome = execute(tables, &env, &caller, &request).map_err(|why| AuditRefused::Refused(why.to_string()))?;
     if outcome.writes.to_bytes() != admin.write_set {
         return Err(AuditRefused::WritesDiffer);
+    }
+    // Followers pass the reply on to their clients.
+    let is_answered = Tables::new(tables).is_cosigned()? && header.kind == BlockKind::Governance;
+    if is_answered && (call.reply != super::answer(&outcome).to_bytes() || call.claims.is_some()) {
+        return Err(AuditRefused::ReplyDiffers);
     }
     let mut after = tables.clone();
     after.apply(&outcome.writes, header.first_seqno);

@@ -4,7 +4,7 @@
 //! worker. So the leader passes each decision to its adapter in a block of its own, before it executes anything else
 //! ([`synod_worker::Configure`]). The log records the last applied decision. So each decision is applied exactly once,
 //! even if a leader is lost. A follower checks that the members decided these settings before it acknowledges the
-//! block. It does not check the adapter's result, as with all calls. An adapter may reject its settings. That is
+//! block. It checks the adapter's result only where it checks calls. An adapter may reject its settings. That is
 //! recorded too ([`synod_worker::AdapterSettings`]), and the decision counts as applied.
 
 use std::sync::Arc;

@@ -95,6 +95,9 @@ pub enum Uncertified {
 /// uncommitted blocks. It bounds what a leader can make a node keep in memory, and the search for the certificate of a receipt.
 pub const UNRECORDED_MAX: u64 = 256;
 
+/// The most entries of any kind after it. Each election adds two, and each epoch one.
+const BACKLOG_MAX: u64 = 1 << 14;
+
 const _: () = assert!(2 * UNRECORDED_MAX <= TREES_MAX as u64, "a certified receipt can reach its certificate");
 
 impl Certification {
@@ -167,6 +170,15 @@ impl Certification {
     pub fn accepts_transactions(&self, tip: &Tip) -> bool {
         let is_recent = self.cosigners.is_none() || tip.index.0 - self.records.last.index.0 <= UNRECORDED_MAX;
         self.records.open.is_none() && is_recent
+    }
+
+    /// Checks a leader's new entry with this `tip`, which has led to this state.
+    ///
+    /// # Errors
+    /// If too many entries wait in memory for a certificate.
+    pub fn check_backlog(&self, tip: &Tip) -> Result<(), Uncertified> {
+        let is_overdue = self.is_active() && tip.index.0 - self.records.last.index.0 > BACKLOG_MAX;
+        if is_overdue { Err(Uncertified::Overdue) } else { Ok(()) }
     }
 
     /// The state after an engine entry.

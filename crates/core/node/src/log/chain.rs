@@ -303,6 +303,11 @@ impl Chain {
         self.checked.insert((position.record.index, position.record.view), position);
     }
 
+    /// Forgets the checked entries of a message that the engine does not get.
+    pub fn forget_checked(&mut self) {
+        self.checked.clear();
+    }
+
     /// The checked entry at `index` of `view`.
     pub fn checked(&self, index: LogIndex, view: View) -> Option<&Position> {
         self.checked.get(&(index, view))

@@ -1,7 +1,8 @@
 //! With co-signatures, a follower does not believe the leader's answers to its clients.
 //!
 //! It takes the answer to a write from the certified block. A request that has written nothing is in no block, so the follower executes
-//! it on its own committed state. If it writes there, the follower forwards it again.
+//! it on its own committed state. If it writes there, the follower forwards it again. Such an answer holds for
+//! that state only: no block has used up the request's ID, so a leader can still order it later.
 //!
 //! It passes on only refusals that it cannot check, such as those of an overloaded leader. These do not count as
 //! [progress](crate::cosigning::progress).

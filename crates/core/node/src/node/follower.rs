@@ -91,7 +91,7 @@ impl Node {
                 // A node whose key was replaced gets no keys. It must learn of that from the entries before.
                 admitted.drop_entries_after(last_checked(&admitted, first, is_unlisted));
             }
-            Err(Refused) => return,
+            Err(Refused) => return self.cx.log.chain.forget_checked(),
         }
         // Each check would otherwise apply all uncommitted blocks again.
         let has_layers =
@@ -103,6 +103,7 @@ impl Node {
         match (self.validation.validate(&mut self.cx, &mut self.requests.table, append), admitted.view()) {
             (Verdict::Accept, _) => {}
             (Verdict::Reject(index), Some(view)) => {
+                self.cx.log.chain.forget_checked();
                 self.ignored_leader.report_refusal(now, &mut self.cx, from, index, EntryFault::Invalid);
                 return self.ignored_leader.refuse(now, from, view, index);
             }

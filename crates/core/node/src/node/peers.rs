@@ -7,6 +7,7 @@ use synod_types::boundary::{FreeSpace, LogRecord};
 use synod_types::{LogIndex, NodeId, Time, Untrusted};
 
 use crate::context::Engine;
+use crate::cosigning::witnesses::Claim;
 use crate::event::Action;
 use crate::key_manager::{KeysReceived, forgetting};
 use crate::log::synced::ANNOUNCE_DELAY;
@@ -141,6 +142,7 @@ impl Node {
                 }
             }
             PeerMessage::Relayed(relayed) => self.on_relayed(now, from, relayed),
+            PeerMessage::Removed if !self.witnesses.confirm(&self.cx, from, Claim::Removed) => {}
             PeerMessage::Removed => self.leave(),
             PeerMessage::RequestKeys(check) => self.keys.on_request_keys(now, &mut self.cx, from, check),
             PeerMessage::Keys(keys) => {
@@ -182,6 +184,9 @@ impl Node {
 
     fn on_remembered(&mut self, now: Time, from: NodeId, seen: Promise, known_nodes: KnownNodes) {
         let (was_unconfirmed, is_unlisted) = (self.promises.is_unconfirmed(from), self.cx.is_unlisted(from));
+        let is_believed = known_nodes.known_at <= self.cx.log.chain.committed().tip.index
+            || self.witnesses.confirm(&self.cx, from, Claim::OtherVoters);
+        let known_nodes = if is_believed { known_nodes } else { KnownNodes::default() };
         let checked = match (&mut self.cx.engine, &mut self.promises.unconfirmed_peers) {
             (Engine::Resuming { resuming, .. }, _) => {
                 resuming.is_unlisted(from, is_unlisted);
@@ -196,6 +201,7 @@ impl Node {
             (Engine::Idle | Engine::Running(_), _) => Ok(()),
         };
         match checked {
+            Err(_) if !self.witnesses.confirm(&self.cx, from, Claim::RolledBack) => {}
             Err(reason) => self.stop(reason),
             // An unlisted peer stays unconfirmed, and could mistake this for a memory from before this node's start.
             Ok(()) if was_unconfirmed && !self.promises.is_unconfirmed(from) => self.announce_to(&[from]),

@@ -29,6 +29,7 @@ use crate::context::{Context, Engine};
 use crate::continuity::Continuity;
 use crate::cosigning::Cosigning;
 use crate::cosigning::progress::{Complaints, Suspects};
+use crate::cosigning::witnesses::Witnesses;
 use crate::event::Action;
 use crate::governance::settings::SettingsProgress;
 use crate::governance::tables::GovernanceTables;
@@ -240,6 +241,7 @@ impl Start {
             unverified: Unverified::default(),
             complaints: Complaints::default(),
             suspects: Suspects::default(),
+            witnesses: Witnesses::default(),
             ignored_leader: IgnoredLeader::default(),
             host_clocks: HostClocks::default(),
             unlisted_peers: UnlistedPeers::default(),

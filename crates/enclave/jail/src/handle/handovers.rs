@@ -150,8 +150,9 @@ impl BlockExecutor for RemoteReexecutor<'_> {
         env: BlockEnv,
         calls: Vec<Call>,
         packed: Option<Speculations>,
+        is_bounded: bool,
     ) -> Result<Vec<Outcome>, Inconclusive> {
-        self.ask(&Reexecute::Execute { env, calls, packed })
+        self.ask(&Reexecute::Execute { env, calls, packed, is_bounded })
     }
 
     fn configure(&mut self, configure: Configure) -> Result<Vec<Outcome>, Inconclusive> {

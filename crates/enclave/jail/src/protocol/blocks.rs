@@ -80,6 +80,7 @@ pub struct Completed(pub Vec<u32>);
 /// See [`synod_worker::Reexecutor`]. The first three are answered with `Result<Outcomes, Inconclusive>`.
 pub enum Reexecute {
     Execute {
+        is_bounded: bool,
         env: BlockEnv,
         calls: Vec<Call>,
         packed: Option<Speculations>,
@@ -128,7 +129,7 @@ encode_variants! {
         8 => Reexecute(base),
     }
     Reexecute {
-        0 => Execute { env, calls: List(ANY), packed },
+        0 => Execute { env, calls: List(ANY), packed, is_bounded },
         1 => Configure(configure),
         2 => Apply(apply),
         3 => End,

@@ -74,9 +74,9 @@ pub enum CheckRefused {
     /// The entry breaks the rules for certificates.
     #[error("the entry is not certified as it must be")]
     Uncertified(#[from] Uncertified),
-    /// The block has a request of an actor that does not exist, or has another role.
-    #[error("the block has a request of an unknown actor")]
-    ActorUnknown,
+    /// The block has a request that no correct leader would record there.
+    #[error("the block has a request that may not be recorded")]
+    RequestNotAllowed,
     /// The record contradicts the header of its block.
     #[error("the record contradicts the header of its block")]
     RecordDiffers,
@@ -144,6 +144,7 @@ impl Seals {
     /// If a check fails.
     pub fn check_new(&self, record: &LogRecord, parent: &Position) -> Result<Position, CheckRefused> {
         let position = self.check(record, parent)?;
+        position.certification.check_backlog(&position.tip)?;
         self.check_shares(&position, parent)?;
         Ok(position)
     }
@@ -191,10 +192,8 @@ impl Seals {
             {
                 return Err(CheckRefused::FormatNotDecided);
             }
-            (Some(content), _)
-                if parent.certification.is_active() && !has_known_actors(&content, Tables::new(&parent.tables)) =>
-            {
-                return Err(CheckRefused::ActorUnknown);
+            (Some(content), _) if parent.certification.is_active() && !may_be_recorded(&content, parent) => {
+                return Err(CheckRefused::RequestNotAllowed);
             }
             (Some(content), _) => (content, None),
             (None, Some(admin)) => {
@@ -253,11 +252,15 @@ fn certification_after(block: &SealedBlock, parent: &Position) -> Result<Certifi
     Ok(before.after_record(&certificate))
 }
 
-/// Whether the actor of each request has its recorded role in `tables`. Settings have no actor.
-fn has_known_actors(content: &Content, tables: Tables<'_>) -> bool {
+/// Whether a correct leader may record these requests after `parent`: the network serves applications under the decided settings, each
+/// actor has its recorded role, and each request writes. Settings have no actor.
+fn may_be_recorded(content: &Content, parent: &Position) -> bool {
+    let tables = Tables::new(&parent.tables);
     let actors: BTreeSet<_> = content.requests.iter().map(|request| (request.actor.id, request.actor.kind)).collect();
     let is_known = |(id, role)| matches!(tables.actor(&id), Ok(Some(actor)) if kind(actor.role) as u8 == role);
-    applied(content).is_some() || actors.into_iter().all(is_known)
+    let is_serving = tables.pause() == Ok(None) && !parent.settings.is_due();
+    let all_write = content.requests.iter().all(|request| request.calls.iter().any(|call| call.write_set.is_some()));
+    applied(content).is_some() || is_serving && all_write && actors.into_iter().all(is_known)
 }
 
 /// Whether `tables` allow the speculated requests of `content`. Their signatures matter only if a result is wrong.
