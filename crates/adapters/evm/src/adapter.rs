@@ -7,7 +7,9 @@ use bytes::Bytes;
 use serde_json::json;
 use synod_kv::{Lookup, Tx, WriteSet};
 use synod_types::{ActorId, Decode};
-use synod_worker::{Abridged, AbridgedCall, Adapter, BlockEnv, CallContext, ContentType, Reply, SetupError};
+use synod_worker::{
+    Abridged, AbridgedCall, Adapter, BlockEnv, BondOrders, CallContext, ContentType, Reply, SetupError,
+};
 
 use crate::abridged::{self, Transacted};
 use crate::access::audit;
@@ -58,6 +60,10 @@ impl Adapter for EvmAdapter {
 
     fn review(&self, old: &[u8], new: &[u8]) -> Result<(), SetupError> {
         proposed::review(old, new).map_err(|reason| SetupError { adapter: crate::NAME, reason })
+    }
+
+    fn settle_bonds(&mut self, tx: &mut Tx<'_>, orders: &BondOrders) -> Result<(), SetupError> {
+        crate::bonds::settle(tx, orders).map_err(|reason| SetupError { adapter: crate::NAME, reason })
     }
 
     fn protocol_needed(&self, settings: &[u8]) -> u32 {

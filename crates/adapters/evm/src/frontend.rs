@@ -3,9 +3,10 @@
 use bytes::Bytes;
 use serde_json::{Value, json};
 use synod_kv::{Lookup, State};
-use synod_types::{Decode, Encode, Time};
+use synod_types::{Decode, Digest, Encode, Time};
 use synod_worker::{
-    ActorFacts, ContentType, Due, Frontend, Method, Plan, Reply, Request, Speculation, SpeculationContext, Then,
+    ActorFacts, BondTerms, ContentType, Due, Frontend, Method, Plan, Reply, Request, Speculation, SpeculationContext,
+    Then,
 };
 
 use crate::access::Credential;
@@ -67,6 +68,10 @@ impl Frontend for EvmFrontend {
 
     fn due(&self, state: &State, _: Time) -> Vec<Due> {
         trailing::due(state)
+    }
+
+    fn deposits(&self, state: &State, terms: &BondTerms) -> Vec<(Digest, u128)> {
+        crate::bonds::deposits(state, terms)
     }
 
     fn takes_long(&self, query: &[u8]) -> bool {

@@ -25,6 +25,7 @@ mod alloc;
 pub mod authority;
 mod block;
 mod block_extras;
+mod bonds;
 mod call;
 mod chain;
 mod claims;
@@ -81,6 +82,7 @@ pub use crate::proposed::{NormalizedSettings, normalize_settings};
 pub use crate::rpc::pending::PendingTransaction;
 pub use crate::rpc::{Sender, sender};
 pub use crate::settings::{CODE_SIZE_MAX, REVISION};
+pub use bonds::BONDS_ADDRESS;
 
 /// The adapter's name in paths, genesis documents and names of maps.
 pub const NAME: &str = "evm";

@@ -43,7 +43,7 @@ pub(crate) fn add(alloc: &mut Alloc) {
 }
 
 /// The runtime code that the compiler made.
-fn compiled(json: &str) -> Bytes {
+pub(crate) fn compiled(json: &str) -> Bytes {
     #[derive(Deserialize)]
     struct Compiled {
         runtime: hex::Data,

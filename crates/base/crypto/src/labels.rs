@@ -60,6 +60,8 @@ pub const SIGN_HELLO: &str = "synod encapsulated hello v1";
 pub const SIGN_ACKNOWLEDGEMENT: &str = "synod acknowledgement v1";
 /// The prefix of the statement that a node signs with a vote.
 pub const SIGN_VOTE: &str = "synod vote statement v1";
+/// The prefix of a voter's report of a deposit.
+pub const SIGN_DEPOSIT: &str = "synod deposit v1";
 /// The prefix of a voter's co-signature.
 pub const SIGN_COSIGNATURE: &str = "synod co-signature v1";
 /// The prefix of a node's signed finding that another node has signed an invalid block.

@@ -312,7 +312,7 @@ macro_rules! integer {
     )*};
 }
 
-integer!(u8, u16, u32, u64, i64);
+integer!(u8, u16, u32, u64, u128, i64);
 
 impl Encode for bool {
     fn encode(&self, out: &mut Encoder) {

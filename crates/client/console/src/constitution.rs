@@ -9,7 +9,7 @@ use synod_describe::proposal::{duration, inline, policy_in_words};
 use synod_governance::document::{Document, to_toml};
 use synod_governance::entries::{AdminPart, Restart, shares_needed};
 use synod_governance::limits::{ELECTION_TIMEOUT_MS, STATE_QUOTA_BYTES};
-use synod_governance::view::ConstitutionView;
+use synod_governance::view::{BondList, ConstitutionView};
 use synod_governance::{AddActor, Constitution, PolicyKey, Role};
 use synod_types::{ActorId, Digest, NodeId};
 
@@ -47,10 +47,16 @@ pub(crate) async fn page(console: &Console) -> Reply {
         network: Digest,
         silent: Vec<NodeId>,
         sections: Sections<'p>,
+        bonds: BondList,
     }
     let InForce { network, constitution, silent } = InForce::agreed(console).await?;
+    // Nodes of earlier releases lack the route.
+    let bonds = match constitution.bond {
+        Some(_) => Governance::on(console.governance()).bonds().await?.view,
+        None => BondList::default(),
+    };
     let page = console.page("constitution", "Constitution");
-    Ok(response::html(&ConstitutionPage { page, network, silent, sections: Sections::of(&constitution) }))
+    Ok(response::html(&ConstitutionPage { page, network, silent, bonds, sections: Sections::of(&constitution) }))
 }
 
 pub(crate) async fn file(console: &Console) -> Reply {
@@ -131,6 +137,7 @@ impl<'c> Sections<'c> {
             ("Quorums", constitution.quorums.as_ref().map_or("majorities".into(), inline)),
             ("Co-signatures", required(constitution.cosigning)),
             ("Signed requests", required(constitution.signed_requests)),
+            ("Bond of a node", constitution.bond.as_ref().map_or("none".into(), inline)),
             ("Speculation", constitution.speculation_gas_min.map_or("off".into(), |gas| format!("from {gas} gas"))),
             ("Election timeout", format!("{} ms", constitution.election_timeout_ms.unwrap_or(ELECTION_TIMEOUT_MS))),
             ("Governance in the ledger's files", admin.into()),

@@ -51,6 +51,11 @@ pub fn lines(name: &str, data: &Value) -> Vec<String> {
         }
         "service_key_replaced" => vec!["the service has a new key, because a convicted node knows the old one".into()],
         "key_renewed" => vec![format!("{} renewed its key", node(data))],
+        "bond_changed" => {
+            let notice = if data["release_at"].is_null() { "" } else { ", and its notice runs" };
+            vec![format!("the bond for the key {} is {}{notice}", text("key"), text("status"))]
+        }
+        "bond_missing" => vec![format!("{} has no bond: it is suspended until members give it a new key", node(data))],
         "lease_renewed" => vec![format!("{} renewed its lease", node(data))],
         "lease_ended" => {
             vec![format!("{} did not renew its lease: it is suspended until members give it a new key", node(data))]

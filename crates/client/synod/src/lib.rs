@@ -103,6 +103,7 @@ fn run(command: Command, kits: &[AdapterKit], json: bool) -> Result<ExitCode, Fa
         Command::Node(NodeCommand::AuditorKey(args)) => {
             wait_for(disclosure::export_auditor_keys(&args.dir, &args.out))?;
         }
+        Command::Node(NodeCommand::Bonds(args)) => wait_for(command::bonds::list(args, json))?,
         Command::Node(NodeCommand::Proofs(args)) => wait_for(command::proof::list(args, json))?,
         Command::Network(NetworkCommand::Apply(args)) => onboarding::apply(&args, json)?,
         Command::Network(NetworkCommand::Found(args)) => onboarding::found(&args, kits, json)?,

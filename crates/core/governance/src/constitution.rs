@@ -9,16 +9,16 @@ use synod_types::{ActorId, Digest, NodeId, Seqno, Time};
 use crate::actions::reason::Reason;
 use crate::actions::{
     Action, ActionKind, AddActor, ApproveCode, DenyCode, LearnerRole, PolicyKey, Roster, SetAnyTeeRule, SetAutoVote,
-    SetBlocks, SetConsequences, SetCosigning, SetElectionTimeout, SetEpochs, SetLease, SetOperatorKey, SetPolicy,
-    SetProposalExpiry, SetProposers, SetProtocol, SetQuorums, SetReleaseRule, SetRestart, SetRole, SetSample,
-    SetShareKey, SetShareThreshold, SetSignedRequests, SetSpeculation, SetStateQuota, check_node, violation,
+    SetBlocks, SetBond, SetConsequences, SetCosigning, SetElectionTimeout, SetEpochs, SetLease, SetOperatorKey,
+    SetPolicy, SetProposalExpiry, SetProposers, SetProtocol, SetQuorums, SetReleaseRule, SetRestart, SetRole,
+    SetSample, SetShareKey, SetShareThreshold, SetSignedRequests, SetSpeculation, SetStateQuota, check_node, violation,
 };
 use crate::check::check;
 use crate::context::Env;
 use crate::entries::{
-    AdapterEntry, AdminPart, AuditorEntry, AutoVote, CodeEntry, CodeVerdict, Consequences, Epochs, FirmwareEntry,
-    Measurement, NetworkEntry, NodeEntry, Platform, Proposers, QuorumSettings, ReleaseRule, Restart, Role, Rules,
-    ServiceEntry, Tee, TeeRule,
+    AdapterEntry, AdminPart, AuditorEntry, AutoVote, BondRule, CodeEntry, CodeVerdict, Consequences, Epochs,
+    FirmwareEntry, Measurement, NetworkEntry, NodeEntry, Platform, Proposers, QuorumSettings, ReleaseRule, Restart,
+    Role, Rules, ServiceEntry, Tee, TeeRule,
 };
 use crate::format::bounded::{List, Name};
 use crate::limits::ADAPTERS_MAX;
@@ -89,6 +89,8 @@ pub struct Constitution {
     pub cosigning: Option<bool>,
     /// Whether actors must sign their writes.
     pub signed_requests: Option<bool>,
+    /// The bond that each node needs.
+    pub bond: Option<BondRule>,
     /// The nodes with the role [`Validator`](crate::NodeRole::Validator) that execute no block again.
     pub replicas: BTreeSet<NodeId>,
     /// The keys with which actors can open their shares of the network's keys without a node.
@@ -172,6 +174,7 @@ impl Constitution {
             speculation_gas_min: None,
             cosigning: None,
             signed_requests: None,
+            bond: None,
             replicas: BTreeSet::new(),
             consequences: None,
             share_keys: BTreeMap::new(),
@@ -269,6 +272,7 @@ impl Constitution {
         constitution.quorums = tables.quorums()?.map(|quorums| quorums.only_of(&constitution.nodes));
         constitution.speculation_gas_min = tables.speculation_gas_min()?;
         constitution.cosigning = COSIGNING.get(tables.0, &())?;
+        constitution.bond = tables.bond_rule()?;
         constitution.signed_requests = SIGNED_REQUESTS.get(tables.0, &())?;
         constitution.replicas = tables.replicas()?;
         constitution.consequences = CONSEQUENCES.get(state, &())?;
@@ -466,6 +470,7 @@ impl Constitution {
             self.speculation_gas_min.map(|gas| Action::SetSpeculation(SetSpeculation { gas_min: Some(gas) })),
             self.cosigning.map(|value| Action::SetCosigning(SetCosigning { value: Some(value) })),
             self.signed_requests.map(|value| Action::SetSignedRequests(SetSignedRequests { value: Some(value) })),
+            self.bond.clone().map(|value| Action::SetBond(SetBond { value })),
             self.consequences.map(|value| Action::SetConsequences(SetConsequences { value: Some(value) })),
         ];
         actions.iter().flatten().try_for_each(|action| genesis.act(Location::Whole, action))?;

@@ -112,6 +112,7 @@ pub(crate) fn convict(
     let (node, offence, digest) = (proof.node, proof.evidence.offence(), proof.digest());
     let entry = check(work, &proof)?;
     let consequence = work.tables().consequence(&proof)?;
+    let frozen = crate::bonds::freeze(work, node, &entry, offence)?;
     let mut proposal = None;
     match consequence {
         Consequence::Eject => NODES.remove(&mut work.tx, &node),
@@ -132,6 +133,7 @@ pub(crate) fn convict(
         &Conviction { key: proof.key.digest(), view, seqno, consequence, digest, proof: encoded.clone() },
     );
     work.events.push(Event::Convicted { node, offence, consequence, proof: digest });
+    work.events.extend(frozen);
     Ok(proposal)
 }
 

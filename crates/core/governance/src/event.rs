@@ -5,7 +5,7 @@
 use synod_misbehaviour::Offence;
 use synod_types::{ActorId, Digest, NodeId, Seqno};
 
-use crate::entries::{Consequence, Decision, Source};
+use crate::entries::{Bond, Consequence, Decision, Source};
 use crate::proposals::tally::Choice;
 use crate::tables::ProposalId;
 
@@ -86,6 +86,18 @@ pub enum Event {
     },
     /// A node has not renewed its lease, and is suspended.
     LeaseEnded {
+        /// The node.
+        node: NodeId,
+    },
+    /// A bond has changed without a vote.
+    BondChanged {
+        /// The digest of its key.
+        key: Digest,
+        /// The bond now.
+        bond: Bond,
+    },
+    /// A node has no bond at its deadline, and is suspended.
+    BondMissing {
         /// The node.
         node: NodeId,
     },

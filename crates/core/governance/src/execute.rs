@@ -26,7 +26,7 @@ use crate::refused::Refused;
 use crate::request::Request;
 use crate::revocation::{revoke, revoke_below};
 use crate::tables::{PAUSE, ProposalId};
-use crate::{key_renewal, lease};
+use crate::{bonds, key_renewal, lease};
 
 /// The result of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,6 +64,8 @@ pub fn execute(state: &State, env: &Env, caller: &Caller, request: &Request) -> 
         Request::RotateServiceKey => done(rotate_service_key(&mut work))?,
         Request::AdvanceLease(node) => done(lease::advance(&mut work, *node))?,
         Request::RenewKey(renewal) => done(key_renewal::renew(&mut work, renewal))?,
+        Request::ReportDeposit(report) => done(bonds::report(&mut work, report))?,
+        Request::AdvanceBonds => done(bonds::advance(&mut work))?,
         Request::RenewLease(renewal) => done(lease::renew(&mut work, renewal))?,
     };
     let status = proposal.map(|id| status_of(&work, id)).transpose()?;

@@ -16,6 +16,7 @@
 mod actions;
 mod admission;
 mod attestation;
+mod bonds;
 mod check;
 mod constitution;
 mod context;
@@ -49,6 +50,7 @@ mod warnings;
 pub use actions::reason::{ActionReason, Reason};
 pub use actions::*;
 pub use admission::Admission;
+pub use bonds::{BOND_ADAPTER, DepositReport, bonds_decided, bonds_ended};
 pub use constitution::{Constitution, ConstitutionError, Location};
 pub use context::Env;
 pub use entries::{ActorEntry, NodeEntry, NodeRole, Pins, Role, Rules, Settings, Status};

@@ -3,6 +3,7 @@
 use synod_crypto::SIGNATURE_SIZE;
 use synod_types::NodeId;
 
+use crate::bonds::DepositReport;
 use crate::entries::EncodedProof;
 use crate::format::bounded::{Blob, List};
 use crate::format::macros::{record, tagged};
@@ -57,6 +58,10 @@ tagged! {
         },
         /// Gives a restarted node its new key. Another node makes this request, in the name of its own owner.
         14 => RenewKey(KeyRenewal),
+        /// Reports tokens that are locked for a node key. Only nodes make this request and the next.
+        15 => ReportDeposit(DepositReport),
+        /// Takes the steps of bonds that are due.
+        16 => AdvanceBonds,
     }
 }
 
@@ -80,7 +85,13 @@ impl Request {
     pub const fn is_for_nodes(&self) -> bool {
         matches!(
             self,
-            Self::Convict(_) | Self::RotateServiceKey | Self::AdvanceLease(_) | Self::RenewLease(_) | Self::RenewKey(_)
+            Self::Convict(_)
+                | Self::RotateServiceKey
+                | Self::AdvanceLease(_)
+                | Self::RenewLease(_)
+                | Self::RenewKey(_)
+                | Self::ReportDeposit(_)
+                | Self::AdvanceBonds
         )
     }
 

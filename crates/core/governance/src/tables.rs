@@ -10,10 +10,10 @@ use synod_types::{ActorId, Digest, NodeId, QuorumRule, Seqno, Time};
 
 use crate::actions::{ActionKind, PolicyKey};
 use crate::entries::{
-    ActorEntry, AdapterEntry, AuditorEntry, AutoVote, BallotRecord, CodeEntry, Consequences, Conviction, CrlEntry,
-    Decision, Epochs, FirmwareEntry, KeyRenewals, Lease, Measurement, NetworkEntry, NodeEntry, Pause, Proposal,
-    Proposers, QuorumSettings, ReleaseRule, Restart, Role, RuleRecord, Rules, ServiceEntry, Settings, Status, Tee,
-    TeeRule,
+    ActorEntry, AdapterEntry, AuditorEntry, AutoVote, BallotRecord, Bond, BondRule, CodeEntry, Consequences,
+    Conviction, CrlEntry, Decision, Deposit, Epochs, FirmwareEntry, KeyRenewals, Lease, Measurement, NetworkEntry,
+    NodeEntry, Pause, Proposal, Proposers, QuorumSettings, ReleaseRule, Restart, Role, RuleRecord, Rules, ServiceEntry,
+    Settings, Status, Tee, TeeRule,
 };
 use crate::format::bounded::{Blob, List};
 use crate::format::macros::record;
@@ -79,6 +79,15 @@ pub(crate) const CONSEQUENCES: Map<(), Consequences> = Map::from_static("gov.con
 pub(crate) const CONVICTIONS: Map<(NodeId, u8), Conviction> = Map::from_static("gov.convictions");
 /// Empty unless a convicted node knows the service key.
 pub(crate) const ROTATION_DUE: Map<(), Mark> = Map::from_static("gov.rotation_due");
+pub(crate) const BOND_RULE: Map<(), BondRule> = Map::from_static("gov.bond_rule");
+/// By the digest of the node key.
+pub(crate) const BONDS: Map<Digest, Bond> = Map::from_static("gov.bonds");
+/// Written with the rule and with each bond that ends, so that one version covers all that the adapter must learn.
+pub(crate) const BOND_ORDERS: Map<(), Mark> = Map::from_static("gov.bond_orders");
+/// In microseconds of ledger time. Entries of removed nodes stay, and have no effect.
+pub(crate) const BOND_DEADLINES: Map<NodeId, u64> = Map::from_static("gov.bond_deadlines");
+/// The last report of each voter.
+pub(crate) const DEPOSITS: Map<NodeId, Deposit> = Map::from_static("gov.deposits");
 pub(crate) const LEASES: Map<NodeId, Lease> = Map::from_static("gov.leases");
 /// Entries of removed nodes stay, and have no effect.
 pub(crate) const OPERATOR_KEYS: Map<NodeId, PublicKeyDer> = Map::from_static("gov.operator_keys");

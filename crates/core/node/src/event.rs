@@ -91,6 +91,8 @@ pub enum Event {
     },
     /// A node that has lost its key asks for a new one. It repeats the request, so this node may drop it.
     KeyRenewal(Box<synod_governance::KeyRenewal>),
+    /// The bonds in the committed state. The report is repeated, so this node may drop it.
+    Deposits(Box<synod_worker::BondTerms>, Vec<synod_governance::entries::Deposit>),
     /// Begin to lie.
     #[cfg(feature = "adversary")]
     Lie(crate::types::Lie),

@@ -185,6 +185,7 @@ impl Node {
             Event::FreeSpace(space) => self.on_free_space(now, space),
             Event::SnapshotEnded(checkpoint) => self.snapshots.ended(checkpoint),
             Event::KeyRenewal(renewal) => self.request_one_of(now, &[Request::RenewKey(*renewal)]),
+            Event::Deposits(terms, deposits) => self.on_deposits(now, &terms, &deposits),
             Event::OldKeysNeeded => self.keys.need_old_keys(now, &self.cx),
             Event::Timeout => {}
             Event::Shutdown => self.shut_down(now, StopReason::Shutdown),

@@ -71,6 +71,14 @@ pub trait Adapter: Send {
         1
     }
 
+    /// Applies what governance has decided on the bonds of nodes, in a block of its own. Only the adapter `evm` gets such orders.
+    ///
+    /// # Errors
+    /// If the adapter cannot hold bonds under their terms.
+    fn settle_bonds(&mut self, _tx: &mut Tx<'_>, _orders: &crate::BondOrders) -> Result<(), SetupError> {
+        Ok(())
+    }
+
     /// Starts a block, before the first call of this adapter. The writes become part of the first transaction, and are
     /// dropped if no call writes.
     fn open(&mut self, _tx: &mut Tx<'_>, _block: &BlockEnv) {}
@@ -177,6 +185,11 @@ pub trait Frontend: Send + Sync {
     /// second, on the thread that serves the sessions, and orders the calls like those of requests. A call may be
     /// ordered twice, so it must check the state again.
     fn due(&self, _state: &State, _now: Time) -> Vec<Due> {
+        Vec::new()
+    }
+
+    /// The key and the amount of each bond that has no payee yet, oldest first: see [`Adapter::settle_bonds`].
+    fn deposits(&self, _state: &State, _terms: &crate::BondTerms) -> Vec<(Digest, u128)> {
         Vec::new()
     }
 

@@ -9,6 +9,7 @@
 mod abridged;
 mod adapter;
 mod block;
+mod bonds;
 mod expansion;
 mod failure;
 mod message;
@@ -34,6 +35,7 @@ pub use adapter::{
 pub use block::{
     BLOCK_BYTES_FULL, BLOCK_GAS_FULL, CALL_BYTES_MAX, CALL_GAS, CALL_GAS_MAX, REQUEST_BYTES_MAX, REQUEST_GAS_FULL,
 };
+pub use bonds::{BondOrders, BondTerms};
 pub use message::{Apply, Call, Execute, Executed, Outcome, Speculations, ToWorker};
 pub use migrated::mark_migrated;
 pub use names::ActorNames;

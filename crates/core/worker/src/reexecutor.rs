@@ -89,9 +89,8 @@ impl Reexecutor {
         match self.worker.are_repeatable(calls) {
             None => Ok(Vec::new()),
             Some(false) => Err(Inconclusive::NotRepeatable),
-            Some(true) => {
-                self.without_effect(|worker| worker.execute_unlimited(env, calls, packed, is_bounded).unwrap_or_default())
-            }
+            Some(true) => self
+                .without_effect(|worker| worker.execute_unlimited(env, calls, packed, is_bounded).unwrap_or_default()),
         }
     }
 

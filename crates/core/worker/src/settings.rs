@@ -63,6 +63,9 @@ pub const WORKER: &str = "worker";
 /// The settings of each adapter, by name.
 const SETTINGS: Map<String, AdapterSettings> = Map::from_static("worker.settings");
 
+/// What precedes the reason against orders about bonds.
+const BONDS_REFUSED: &str = "the adapter cannot hold the bonds of nodes: ";
+
 /// The maximum length of a stored reason in characters: one sentence per error.
 pub const REASON_CHARS_MAX: usize = 4_000;
 
@@ -110,6 +113,17 @@ pub fn try_settings(slot: &mut Slot, state: &State, settings: &[u8]) -> Result<W
         return Err(refused("they would write more than a block can hold"));
     }
     Ok(writes)
+}
+
+/// Like [`try_settings`], also for orders about bonds.
+///
+/// # Errors
+/// As [`try_settings`].
+pub fn try_decided(slot: &mut Slot, state: &State, decided: &DecidedSettings) -> Result<WriteSet, SetupError> {
+    match decided.bonds() {
+        Some(orders) => setup_writes(slot.name, state, |tx| slot.adapter.settle_bonds(tx, &orders)),
+        None => try_settings(slot, state, &decided.settings),
+    }
 }
 
 /// Lets an adapter review `settings`, which it accepts in this state.
@@ -160,12 +174,19 @@ pub fn record(
     tried: Result<WriteSet, SetupError>,
 ) -> (WriteSet, Reply) {
     let (writes, stands, reply) = match tried {
+        // Orders about bonds leave the settings as they are. Their refusal shows like that of settings.
+        Ok(writes) if decided.bonds().is_some() => {
+            let known = AdapterSettings::of(tip, name).ok().flatten().unwrap_or_default();
+            let refused = known.refused.filter(|refused| !refused.reason.starts_with(BONDS_REFUSED));
+            (writes, AdapterSettings { refused, ..known }, Reply::text(200, ""))
+        }
         Ok(writes) => {
             let in_force = decided.settings.clone();
             (writes, AdapterSettings { in_force, decided_at: decided.at, refused: None }, Reply::text(200, ""))
         }
         Err(SetupError { reason, .. }) => {
             let known = AdapterSettings::of(tip, name).ok().flatten().unwrap_or_default();
+            let reason = if decided.bonds().is_some() { format!("{BONDS_REFUSED}{reason}") } else { reason };
             let reply = Reply::text(422, reason.clone());
             let refused = Some(SettingsRefused { decided_at: decided.at, reason });
             (WriteSet::default(), AdapterSettings { refused, ..known }, reply)

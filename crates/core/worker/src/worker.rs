@@ -12,8 +12,8 @@ use crate::failure::AdapterFailed;
 use crate::slot::{Slot, are_repeatable};
 use crate::usage::{Payers, Usage};
 use crate::{
-    AdapterKit, AdapterSettings, Apply, BlockEnv, Call, Committed, Configure, Execute, Executed, Outcome, Provenance,
-    Reader, SetupError, Speculations, ToWorker, WorkerSnapshot, settings,
+    AdapterKit, AdapterSettings, Apply, BlockEnv, Call, Committed, Configure, DecidedSettings, Execute, Executed,
+    Outcome, Provenance, Reader, SetupError, Speculations, ToWorker, WorkerSnapshot, settings,
 };
 
 /// Holds the adapters and their maps.
@@ -90,7 +90,7 @@ impl Worker {
                 }
                 return Some(self.execute(&execute, packed.as_ref(), &provenance));
             }
-            ToWorker::Configure(configure) => return Some(self.configure(&configure, settings::try_settings)),
+            ToWorker::Configure(configure) => return Some(self.configure(&configure, settings::try_decided)),
             ToWorker::Apply(apply) => self.apply(&apply),
             ToWorker::Truncate { to } => self.layers.truncate(to),
             ToWorker::Commit { upto } => self.commit(upto),
@@ -190,13 +190,13 @@ impl Worker {
     fn configure(
         &mut self,
         Configure { env, decided }: &Configure,
-        try_settings: impl FnOnce(&mut Slot, &State, &[u8]) -> Result<WriteSet, SetupError>,
+        try_settings: impl FnOnce(&mut Slot, &State, &DecidedSettings) -> Result<WriteSet, SetupError>,
     ) -> Executed {
         self.assert_next(env.first_seqno);
-        let slot =
-            self.slots.get_mut(usize::from(decided.adapter.0)).expect("settings are those of this network's adapters");
-        let tried = try_settings(slot, self.layers.tip(), &decided.settings);
-        let (writes, reply) = settings::record(slot.name, self.layers.tip(), decided, tried);
+        let (place, tip) = (usize::from(decided.recipient().0), self.layers.tip());
+        let slot = self.slots.get_mut(place).expect("settings are those of this network's adapters");
+        let tried = try_settings(slot, tip, decided);
+        let (writes, reply) = settings::record(slot.name, tip, decided, tried);
         // The adapter may have failed during its last call.
         slot.renew();
         self.layers.tip_mut().apply(&writes, env.first_seqno);

@@ -7,7 +7,7 @@
 //! | the client port | `listener`, `starting`, `encapsulated` |
 //! | HTTP/1.1 and HTTP/2 | `session` |
 //! | one request | `request`, `connection`, `identity` |
-//! | endpoints and periodic tasks | `governance`, `queries`, `metrics`, `usage`, `readiness`, `expiry`, `upkeep` |
+//! | endpoints and periodic tasks | `governance`, `queries`, `metrics`, `usage`, `readiness`, `expiry`, `upkeep`, `deposits` |
 //! | shared state | `service`, and its parts `committed`, `admission`, `node_link`, `telemetry`, `pools`, `payloads` |
 //! | messages | `router`, `probe`, `purpose`, `http` |
 //!
@@ -18,6 +18,7 @@
 mod admission;
 mod committed;
 mod connection;
+mod deposits;
 mod encapsulated;
 mod expiry;
 mod governance;

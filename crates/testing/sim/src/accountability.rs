@@ -68,10 +68,9 @@ impl World {
     /// Restarts a leader that equivocates beside other faults. A follower that lags would refuse its second history for good, and
     /// could prove nothing.
     pub(crate) fn end_equivocation(&mut self) -> Checked {
-        match self.liar.filter(|liar| liar.lie == Lie::Equivocate && !liar.is_only_fault) {
-            Some(liar) => self.shut_down(liar.node),
-            None => Ok(()),
-        }
+        let alone = self.liar.filter(|liar| liar.lie == Lie::Equivocate && !liar.is_only_fault).map(|liar| liar.node);
+        let beside_certificates = self.liars.iter().filter(|(_, lie)| **lie == Lie::Equivocate).map(|(node, _)| *node);
+        Vec::from_iter(beside_certificates.chain(alone)).into_iter().try_for_each(|node| self.shut_down(node))
     }
 
     /// Whether the nodes may rightly wait until members choose a history. After crashes, they may lack the entries or the

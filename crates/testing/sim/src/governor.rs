@@ -366,6 +366,10 @@ impl World {
             Ok(answer) if answer.replies.iter().all(|reply| matches!(reply.status, 409 | 503)) => {}
             // Another pause has replaced the one that the proposal names. Or a node is down, and cannot report its protocol.
             Ok(answer) if is_refused_as(answer, "OtherPause") || is_refused_as(answer, "ProtocolUnknown") => {}
+            // The node was ejected meanwhile, so the decision is dropped.
+            Ok(answer) if !self.liars.is_empty() && is_refused_as(answer, "NoSuchNode") => {
+                self.governor.deciding = None
+            }
             Ok(answer) => {
                 let text = answer.replies.iter().map(|reply| String::from_utf8_lossy(&reply.body).into_owned());
                 return violated("valid decisions are accepted", seen(text.collect()));

@@ -17,7 +17,9 @@ pub use statement::{SignatureRefused, Signer, TamperedProposal, check_proposal, 
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use synod_governance::Action;
-use synod_governance::view::{ChangeList, ConstitutionView, ProposalList, ProposalView, RequestResult, RuleList};
+use synod_governance::view::{
+    BondList, ChangeList, ConstitutionView, ProposalList, ProposalView, RequestResult, RuleList,
+};
 use synod_types::{ActorId, Encode, NodeId, TxId};
 
 use crate::{Client, Request, Response};
@@ -82,6 +84,14 @@ impl Governance {
     /// If no node responds, or a node refuses.
     pub async fn constitution(&self) -> Result<ApiResponse<ConstitutionView>, GovernanceError> {
         self.read("/gov/constitution".into()).await
+    }
+
+    /// The bonds of nodes.
+    ///
+    /// # Errors
+    /// If no node responds, or the request is refused.
+    pub async fn bonds(&self) -> Result<ApiResponse<BondList>, GovernanceError> {
+        self.read("/gov/bonds".into()).await
     }
 
     /// The constitution in force, on which all nodes agree that respond: one that lies must not decide the rules for all.

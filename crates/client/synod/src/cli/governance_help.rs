@@ -48,6 +48,8 @@ Other actions, with their keys:
   set_speculation      gas_min: followers execute calls of that much gas for the leader
   set_cosigning        value: true if more than two thirds of the voters must execute and co-sign each block
   set_signed_requests  value: true if actors must sign their writes
+  set_bond             value: { instance, token, amount, notice_seconds, fund }
+  settle_bond          bond: its key in `synod node bonds`; forfeit: true or false
   set_restart          value: \"automatic\", or \"vote\" to pause after a stop of all nodes
   resume_network       after, root: as `synod node status` prints them
   set_blocks, set_epochs: value

@@ -64,6 +64,11 @@ pub enum NodeCommand {
     ///
     /// With --json: {"proofs": [{"node", "offence", "view", "digest", "consequence": null before a conviction, "file"}]}.
     Proofs(NodeProofsArgs),
+    /// List the bonds of nodes, and the nodes that lack one.
+    ///
+    /// With --json: {"contract", "rule": null or as in the constitution, "bonds": [{"key", "amount", "status", "node",
+    /// "release_at"}], "missing": [{"node", "key", "deadline"}]}. Times are in microseconds since 1970.
+    Bonds(NetworkArgs),
     /// Show the role, view, last and committed transaction of every node.
     ///
     /// Below the nodes: the application state that this identity's actor uses, and its quota. Members see all actors.

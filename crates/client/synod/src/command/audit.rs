@@ -301,6 +301,8 @@ pub const fn request_name(request: &Request) -> &'static str {
         Request::RotateServiceKey => "rotate_service_key",
         Request::AdvanceLease(_) => "advance_lease",
         Request::RenewKey(_) => "renew_key",
+        Request::ReportDeposit(_) => "report_deposit",
+        Request::AdvanceBonds => "advance_bonds",
         Request::RenewLease(_) => "renew_lease",
     }
 }

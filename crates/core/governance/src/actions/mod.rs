@@ -3,6 +3,7 @@
 mod add_actor;
 mod add_node;
 mod begin_epoch;
+mod bonds;
 mod code;
 mod firmware;
 mod grant_auditor;
@@ -32,6 +33,7 @@ pub use add_actor::AddActor;
 pub use add_node::AddNode;
 pub(crate) use add_node::{check_node, states_cloud, violation};
 pub use begin_epoch::BeginEpoch;
+pub use bonds::{SetBond, SettleBond};
 pub(crate) use code::UNNAMED;
 pub use code::{ApproveCode, DenyCode, ForgetCode};
 pub use firmware::{ApproveFirmware, RemoveFirmware};
@@ -308,6 +310,8 @@ registry! {
     43 => SetSpeculation(SetSpeculation), "set_speculation", "Lets followers execute their clients' calls for the leader; without a value, they do not.";
     44 => SetCosigning(SetCosigning), "set_cosigning", "Sets whether more than two thirds of the voters must co-sign each block; without a value, they do not.";
     45 => SetSignedRequests(SetSignedRequests), "set_signed_requests", "Sets whether actors must sign their writes; without a value, they need not.";
+    46 => SetBond(SetBond), "set_bond", "Sets the bond that each node needs; with the amount 0, none.";
+    47 => SettleBond(SettleBond), "settle_bond", "Forfeits or unfreezes the bond of a convicted node.";
 }
 
 impl ActionKind {
@@ -317,9 +321,12 @@ impl ActionKind {
             Self::SetProtocol => protocol::CORPORATE_PKI,
             Self::ApproveFirmware | Self::RemoveFirmware | Self::SetOperatorKey => protocol::CLOUDS,
             Self::SetElectionTimeout | Self::SetQuorums => protocol::WIDE_AREA,
-            Self::SetRole | Self::SetSpeculation | Self::SetCosigning | Self::SetSignedRequests => {
-                protocol::SHARED_WORK
-            }
+            Self::SetRole
+            | Self::SetSpeculation
+            | Self::SetCosigning
+            | Self::SetSignedRequests
+            | Self::SetBond
+            | Self::SettleBond => protocol::SHARED_WORK,
             _ => protocol::FIRST,
         }
     }
@@ -332,6 +339,8 @@ impl ActionKind {
             Self::SetOperatorKey => Some(Self::ReplaceNode),
             Self::SetElectionTimeout => Some(Self::SetBlocks),
             Self::SetQuorums | Self::SetRole | Self::SetCosigning | Self::SetSignedRequests => Some(Self::RemoveNode),
+            // Both can take a node out.
+            Self::SetBond | Self::SettleBond => Some(Self::RemoveNode),
             Self::SetSpeculation => Some(Self::SetSample),
             _ => None,
         }
@@ -446,6 +455,8 @@ impl Action {
             return Ok(vec![Reason::KindNeedsProtocol { kind, needed: kind.protocol() }]);
         }
         handler.check(&ActionContext { tables: Tables(tx), env, kind, roster }, &mut reasons)?;
+        // A recovery does not pass here: its node gets a deadline.
+        reasons.extend(Tables(tx).missing_bond(self)?);
         if reasons.is_empty() {
             handler.apply(kind, env, tx)?;
             roster.follow(&handler.actors(), Tables(tx))?;

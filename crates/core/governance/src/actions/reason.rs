@@ -237,6 +237,23 @@ coded! {
             /// The allowed range.
             range: String,
         } => "choose a value within the range",
+        /// Members require a bond for each node.
+        #[error("no bond of {amount} is locked for the node key 0x{key}")]
+        NoBond {
+            /// The digest of the key.
+            key: synod_types::Digest,
+            /// The required amount.
+            amount: crate::entries::Amount,
+        } => "lock it in the contract that `synod node bonds` names, and wait until that command lists it",
+        /// Members decide only on the bonds of convicted or former nodes.
+        #[error("the key {key} has no frozen bond")]
+        BondNotFrozen {
+            /// The digest of the key.
+            key: synod_types::Digest,
+        } => "see `synod node bonds`, and write the key without 0x",
+        /// The open bonds are in the old token.
+        #[error("the instance and the token cannot change while bonds are open")]
+        BondsAreOpen => "set the amount to \"0\", and wait until all bonds are released",
         /// Only a node without a vote can change its role.
         #[error("node {node} is a voter, and stays one")]
         NodeVotes {

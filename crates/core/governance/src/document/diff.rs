@@ -144,6 +144,7 @@ fn facts(constitution: &Constitution) -> BTreeMap<String, String> {
     setting("election timeout", constitution.election_timeout_ms.map(|ms| format!("{ms} ms")));
     setting("speculation", constitution.speculation_gas_min.map(|gas| format!("from {gas} gas")));
     setting("co-signing", constitution.cosigning.map(|value| short(&value)));
+    setting("bond", constitution.bond.as_ref().map(short));
     setting("signed requests", constitution.signed_requests.map(|value| short(&value)));
     setting("quorums", constitution.quorums.as_ref().map(short));
     let key = match constitution.service.rotations {

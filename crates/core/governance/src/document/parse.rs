@@ -165,6 +165,7 @@ struct ParsedSettings {
     speculation_gas_min: Option<u64>,
     cosigning: Option<bool>,
     signed_requests: Option<bool>,
+    bond: Option<crate::entries::BondRule>,
     election_timeout_ms: Option<Spanned<u32>>,
     quorums: Option<Spanned<super::fixed::Quorums>>,
     consequences: Option<Consequences>,
@@ -353,6 +354,7 @@ impl Reader<'_> {
         constitution.sample_percent = settings.sample_percent;
         constitution.speculation_gas_min = settings.speculation_gas_min;
         constitution.cosigning = settings.cosigning;
+        constitution.bond = settings.bond;
         constitution.signed_requests = settings.signed_requests;
         if let Some(timeout) = settings.election_timeout_ms {
             self.document.places.insert(Location::ElectionTimeout, timeout.span().start);

@@ -215,9 +215,11 @@ impl Writer<'_> {
         if ActionKind::SetCosigning.protocol() <= constitution.protocol_number() {
             self.comment("cosigning = false (true: more than two thirds of the voters execute and co-sign each block)");
             self.comment("signed_requests = false (true: actors sign their writes, so that no node can invent them)");
+            self.comment("bond: none (or a table with instance, token, amount, notice_seconds and fund)");
         }
         self.key_if("cosigning", constitution.cosigning.as_ref());
         self.key_if("signed_requests", constitution.signed_requests.as_ref());
+        self.key_if("bond", constitution.bond.as_ref());
     }
 
     fn rest(&mut self, constitution: &Constitution) {

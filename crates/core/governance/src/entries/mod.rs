@@ -2,6 +2,7 @@
 
 mod accountability;
 mod actor;
+mod bonds;
 mod code;
 mod node;
 mod proposal;
@@ -11,6 +12,7 @@ mod standing;
 
 pub use accountability::{Challenge, Consequence, Consequences, Conviction, EncodedProof, KeyRenewals, Lease};
 pub use actor::{ActorEntry, AuditorEntry, CertificateDer, CrlEntry, Part, Pins, Role};
+pub use bonds::{Account, Amount, Bond, BondRule, BondStatus, Deposit};
 pub use code::{
     CodeEntry, CodeVerdict, FirmwareEntry, Measurement, NodeClaims, ReleaseClaim, ReleaseRule, TcbComponent,
     TcbVersion, TeeRule,

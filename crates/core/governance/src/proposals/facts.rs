@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use synod_types::{ActorId, Digest};
 
-use crate::actions::ActionKind;
+use crate::actions::{ActionKind, SettleBond};
 use crate::entries::{AutoVote, Proposal, Role, Source};
 use crate::limits::RULE_STEPS_MAX;
 use crate::proposals::standing::{StandingRule, Subject};
@@ -124,7 +124,12 @@ impl<'t> Facts<'t> {
             }
             said.insert(member, ballot.choice);
         }
-        Ok(Tally::new(self.members().map(|member| (*member, said.get(member).copied()))))
+        let excluded = SettleBond::interested_party(&proposal.actions, self.tables)?;
+        Ok(Tally::new(
+            self.members()
+                .filter(|member| Some(**member) != excluded)
+                .map(|member| (*member, said.get(member).copied())),
+        ))
     }
 
     /// Whether `member` is a member and already was one at `seqno`.

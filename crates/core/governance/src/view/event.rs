@@ -129,7 +129,9 @@ pub enum EventFields {
         /// The code that it runs.
         code: Option<String>,
     },
-    /// `lease_renewed`, `lease_ended`
+    /// `bond_changed`
+    Bond(super::BondView),
+    /// `lease_renewed`, `lease_ended`, `bond_missing`
     Lease {
         /// The node.
         node: NodeId,
@@ -205,6 +207,8 @@ pub fn event(event: &Event, before: Tables<'_>, after: Tables<'_>, as_of: &AsOf<
         Event::ServiceKeyReplaced => ("service_key_replaced", EventFields::None {}),
         &Event::LeaseRenewed { node } => ("lease_renewed", EventFields::Lease { node, name: node_name(node)? }),
         &Event::LeaseEnded { node } => ("lease_ended", EventFields::Lease { node, name: node_name(node)? }),
+        &Event::BondChanged { key, bond } => ("bond_changed", EventFields::Bond(super::BondView::new(key, bond))),
+        &Event::BondMissing { node } => ("bond_missing", EventFields::Lease { node, name: node_name(node)? }),
         &Event::KeyRenewed { node, key } => {
             let code = after.node(node)?.and_then(|node| node.claims).map(|claims| claims.code.to_hex());
             ("key_renewed", EventFields::KeyRenewed { node, name: node_name(node)?, key: key.to_hex(), code })

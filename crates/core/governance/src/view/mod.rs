@@ -4,6 +4,7 @@
 //! microseconds since the Unix epoch, and transactions are `view.seqno`. Signed statements are not included; they are
 //! in the ledger.
 
+mod bonds;
 mod event;
 mod list;
 mod missed;
@@ -18,6 +19,7 @@ use crate::constitution::Constitution;
 use crate::document::{Change, to_toml};
 use crate::tables::{ProposalId, Read, Tables};
 
+pub use bonds::{BondList, BondView, MissingBond, bonds};
 pub use event::{EventFields, EventView, event};
 pub use list::{PROPOSALS_LISTED_MAX, ProposalList, Wanted, Which, proposals};
 pub use missed::{EventPlace, event_time, missed};

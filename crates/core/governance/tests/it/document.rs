@@ -110,6 +110,7 @@ fn full() -> Constitution {
         speculation_gas_min: None,
         cosigning: None,
         signed_requests: None,
+        bond: None,
         replicas: Default::default(),
         quorums: None,
         consequences: Some(entries::Consequences {

@@ -5,6 +5,7 @@
 mod accountability;
 mod actions;
 mod attestation;
+mod bonds;
 mod cost;
 mod document;
 mod identity;

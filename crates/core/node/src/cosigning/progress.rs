@@ -5,6 +5,8 @@
 //!
 //! A leader that does not hand over, or whose blocks are invalid, becomes a *suspect*. So does a node that raises the view again and
 //! again. A suspect cannot lead or raise this node's view, unless the other nodes fail to elect a leader.
+//!
+//! A response from a later view ends this node's view too. An honest node needs that rarely, so a node must wait twice as long each time.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -84,6 +86,8 @@ pub struct Suspects {
     suspects: BTreeMap<NodeId, (Time, View)>,
     /// When each node has last raised this node's view.
     raised: BTreeMap<NodeId, VecDeque<Time>>,
+    /// Until when each node's responses may not raise the view, and how long that wait was.
+    muted: BTreeMap<NodeId, (Time, Duration)>,
     /// When this node last had a leader that is no suspect, or found a suspect.
     led_at: Time,
 }
@@ -94,6 +98,9 @@ const SUSPICION: Duration = Duration::from_secs(60);
 /// A node that raises the view this often within [`SUSPICION`] is a suspect. An honest one needs the pre-votes of a quorum each time.
 const RAISES_MAX: usize = 3;
 
+/// The first wait between two responses that raise the view, and the longest.
+const MUTED: (Duration, Duration) = (Duration::from_secs(8), Duration::from_secs(512));
+
 impl Suspects {
     /// Suspects `node` for what it has done in `view`.
     pub fn add(&mut self, now: Time, node: NodeId, view: View) {
@@ -103,7 +110,7 @@ impl Suspects {
         }
     }
 
-    /// Notes that a message of `node` has raised this node's view to `view`.
+    /// Notes that a message of the leader or candidate `node` has raised this node's view to `view`.
     pub fn note_raised(&mut self, now: Time, node: NodeId, view: View) {
         let was_suspect = self.pardon(now, node);
         let times = self.raised.entry(node).or_default();
@@ -131,7 +138,22 @@ impl Suspects {
     /// Whether to ignore `node` as a leader or a candidate. Without a leader, suspects are let in for every second `turn`: they may be
     /// honest, and the only ones that can be elected.
     pub fn ignores(&self, now: Time, node: NodeId, turn: Duration) -> bool {
-        self.contains(now, node) && (now.since(self.led_at).as_micros() / turn.as_micros().max(1)).is_multiple_of(2)
+        self.contains(now, node) && !self.lets_all_in(now, turn)
+    }
+
+    /// Whether a response of `node` may raise this node's view now. If so, it counts as used.
+    pub fn admits_response(&mut self, now: Time, node: NodeId, turn: Duration) -> bool {
+        let wait = match self.muted.get(&node) {
+            Some((until, _)) if now < *until => return self.lets_all_in(now, turn),
+            Some((until, wait)) if now.since(*until) < *wait => (*wait * 2).min(MUTED.1),
+            _ => MUTED.0,
+        };
+        self.muted.insert(node, (now.after(wait), wait));
+        true
+    }
+
+    fn lets_all_in(&self, now: Time, turn: Duration) -> bool {
+        !(now.since(self.led_at).as_micros() / turn.as_micros().max(1)).is_multiple_of(2)
     }
 
     fn contains(&self, now: Time, node: NodeId) -> bool {
@@ -177,6 +199,16 @@ mod tests {
             complaints.note_leader(leader);
             assert_eq!(complaints.deadline(), due);
         }
+    }
+
+    #[test]
+    fn responses_raise_the_view_ever_more_rarely() {
+        let mut suspects = Suspects::default();
+        let mut is_admitted = |at: &u64| {
+            suspects.note_leader(second(*at), NodeId(1));
+            suspects.admits_response(second(*at), NODE, TURN)
+        };
+        assert_eq!(Vec::from_iter((0..100).chain(200..210).filter(&mut is_admitted)), [0, 8, 24, 56, 200, 208]);
     }
 
     #[test]

@@ -218,13 +218,14 @@ fn compare(
     let calls = content.requests.iter().flat_map(|request| request.calls.iter().map(move |call| (request, call)));
     let recorded: Vec<_> =
         calls.filter(|(_, call)| call.write_set.is_some() || is_cosigned && !is_refusal(call)).collect();
-    let outcomes = match settings::applied(content).filter(|decided| usize::from(decided.adapter.0) < adapters.len()) {
-        Some(decided) => reexecutor.configure(Configure { env, decided })?,
-        None => {
-            let calls = recorded.iter().map(|(request, call)| call_of(request, call));
-            reexecutor.execute(env, calls.collect(), content.is_packed.then_some(speculations), is_cosigned)?
-        }
-    };
+    let outcomes =
+        match settings::applied(content).filter(|decided| usize::from(decided.recipient().0) < adapters.len()) {
+            Some(decided) => reexecutor.configure(Configure { env, decided })?,
+            None => {
+                let calls = recorded.iter().map(|(request, call)| call_of(request, call));
+                reexecutor.execute(env, calls.collect(), content.is_packed.then_some(speculations), is_cosigned)?
+            }
+        };
     Ok((0..).zip(&recorded).find_map(|(place, (request, call))| {
         let adapter = adapters.get(usize::from(request.adapter.0)).map_or("", String::as_str);
         let part = different_part(adapter, call, outcomes.get(place))?;

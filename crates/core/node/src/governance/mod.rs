@@ -10,6 +10,7 @@
 //! step.
 
 pub mod audit;
+pub mod bonds;
 pub mod genesis;
 pub mod settings;
 pub mod tables;

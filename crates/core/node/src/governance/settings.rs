@@ -10,13 +10,16 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use synod_governance::{Tables, settings_decided};
+use synod_governance::{Tables, bonds_decided, settings_decided};
 use synod_kv::State;
 use synod_ledger::{ActorRecord, CallRecord, Content, RequestRecord};
 use synod_types::{AdapterId, Decode, DecodeError, Decoder, Encode, Encoder, RequestId, Seqno, encode_fields};
 use synod_worker::{DecidedSettings, Executed};
 
-/// For each adapter, the last decision about its settings and the last one that was applied.
+use crate::governance::bonds;
+
+/// For each adapter, the last decision about its settings and the last one that was applied. The same for bonds follows, if there is a
+/// rule for them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SettingsProgress(Arc<[Progress]>);
 
@@ -43,25 +46,31 @@ impl Decode for SettingsProgress {
 }
 
 impl SettingsProgress {
-    /// After the genesis block, which applies all settings.
+    /// After the genesis block, which applies all settings, but no orders about bonds.
     pub fn begin(tables: &State) -> Self {
-        Self(settings_decided(tables).map(|decided| Progress { decided, applied: decided }).collect())
+        let settings = Self(settings_decided(tables).map(|decided| Progress { decided, applied: decided }).collect());
+        settings.with_governance(tables)
     }
 
     /// After a governance transaction with these tables.
     #[must_use]
     pub fn with_governance(&self, tables: &State) -> Self {
-        let decided = settings_decided(tables).zip(self.0.iter());
-        Self(decided.map(|(decided, before)| Progress { decided, ..*before }).collect())
+        // New settings may create the instance for bonds, so the orders are repeated after them.
+        let bonds = bonds_decided(tables).map(|decided| settings_decided(tables).fold(decided, Seqno::max));
+        let applied = self.0.iter().map(|before| before.applied).chain([Seqno(0)]);
+        let all = settings_decided(tables).chain(bonds).zip(applied);
+        Self(all.map(|(decided, applied)| Progress { decided, applied }).collect())
     }
 
     /// After a block that applied settings.
     #[must_use]
     pub fn applied(&self, settings: &DecidedSettings) -> Self {
         let mut all = self.0.to_vec();
-        if let Some(of) = all.get_mut(usize::from(settings.adapter.0)) {
-            of.applied = settings.at;
-        }
+        let of = match settings.adapter {
+            AdapterId::GOVERNANCE => all.last_mut(),
+            adapter => all.get_mut(usize::from(adapter.0)),
+        };
+        of.into_iter().for_each(|of| of.applied = settings.at);
         Self(all.into())
     }
 
@@ -77,7 +86,12 @@ impl SettingsProgress {
     pub fn due(&self, tables: &State) -> Option<DecidedSettings> {
         let place = self.0.iter().position(|of| of.decided != of.applied)?;
         let adapters = Tables::new(tables).adapters().expect("governance has read and written the tables");
-        let settings = Bytes::copy_from_slice(&adapters[place].settings);
+        let Some(entry) = adapters.get(place) else {
+            let orders =
+                bonds::orders(tables, self.0[place].applied).expect("governance has written the rule for bonds");
+            return Some(DecidedSettings::of_bonds(self.0[place].decided, &orders));
+        };
+        let settings = Bytes::copy_from_slice(&entry.settings);
         let adapter = AdapterId(u8::try_from(place).expect("adapters' ids are bytes"));
         Some(DecidedSettings { adapter, at: self.0[place].decided, settings })
     }

@@ -94,11 +94,16 @@ impl Node {
         if self.ignored_leader.ignores(now, from, view) {
             self.suspects.add(now, from, view);
         }
-        let is_disturbing = view > consensus.view() || admitted.is_from_leader() && view == consensus.view();
-        is_disturbing && self.suspects.ignores(now, from, self.timeouts(TURN_TIMEOUTS))
+        let turn = self.timeouts(TURN_TIMEOUTS);
+        match admitted.is_from_leader() {
+            true => view >= consensus.view() && self.suspects.ignores(now, from, turn),
+            false => {
+                view > consensus.view() && !admitted.is_pre_vote() && !self.suspects.admits_response(now, from, turn)
+            }
+        }
     }
 
-    /// Notes what a message of `from` has changed. `before` is this node's view and leader before it.
+    /// Notes what a message of the leader or candidate `from` has changed. `before` is this node's view and leader before it.
     pub(super) fn note_election(&mut self, now: Time, from: NodeId, before: (View, Option<NodeId>)) {
         let Engine::Running(consensus) = &self.cx.engine else { return };
         if !self.cx.log.chain.is_cosigned() {

@@ -72,7 +72,7 @@ impl Node {
         if is_known && consensus.configuration().contains(from) {
             self.cx.channels.note_heard(now, from);
         }
-        let before = (consensus.view(), consensus.leader());
+        let before = admitted.is_from_leader().then(|| (consensus.view(), consensus.leader()));
         if self.ignores_suspect(now, from, &admitted)
             || admitted.view().is_some_and(|view| self.ignored_leader.ignores(now, from, view))
         {
@@ -119,7 +119,7 @@ impl Node {
         let Engine::Running(consensus) = &mut self.cx.engine else { unreachable!("the engine was running above") };
         consensus.step(admitted).expect("the state has not changed since the admission");
         self.drain_effects(now);
-        self.note_election(now, from, before);
+        before.into_iter().for_each(|before| self.note_election(now, from, before));
     }
 
     /// Checks the new entries of a message one after the other, from the point where they join the chain.

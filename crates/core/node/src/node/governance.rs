@@ -1,15 +1,16 @@
 //! The leader executes governance requests, and passes decided settings to the adapters. [`crate::governance`] has the rules.
 
-use synod_governance::Tables;
+use synod_governance::entries::Deposit;
+use synod_governance::{Request, Tables};
 use synod_kv::WriteSet;
 use synod_ledger::Content;
 use synod_types::{Encode, Time, TxId};
-use synod_worker::{ActorFacts, Apply, BlockEnv, Configure, DecidedSettings, Executed, ToWorker};
+use synod_worker::{ActorFacts, Apply, BlockEnv, BondTerms, Configure, DecidedSettings, Executed, ToWorker};
 
 use crate::event::Action;
 use crate::governance::settings::record;
 use crate::governance::{
-    Governance, admin_record, after, answer, carry_out, env_after, public_change, refusal, rotates,
+    Governance, admin_record, after, answer, bonds, carry_out, env_after, public_change, refusal, rotates,
 };
 use crate::membership::quorum_check::{self, quorum_unavailable};
 use crate::membership::{key_renewal, protocol};
@@ -112,6 +113,18 @@ impl Node {
         for (waiting, (key, seqno)) in done {
             self.replay_response(waiting, key, seqno);
         }
+    }
+
+    /// Reports a deposit that governance lacks. A leader also requests the steps of bonds that are due.
+    pub(super) fn on_deposits(&mut self, now: Time, terms: &BondTerms, deposits: &[Deposit]) {
+        if !self.cx.is_running() {
+            return;
+        }
+        let (tables, last) = (self.cx.committed_tables(), self.cx.log.chain.last());
+        let report = bonds::report(tables, (last.tip.network, self.cx.id, last.sealer.node_key()), terms, deposits);
+        let is_due = self.leader.is_leading() && tables.are_bonds_due(now) == Ok(true);
+        let due: Vec<_> = report.into_iter().chain(is_due.then_some(Request::AdvanceBonds)).collect();
+        self.request_one_of(now, &due);
     }
 
     /// Has the worker apply the next decision; `None` if no decision waits.

@@ -23,6 +23,8 @@ use crate::service::Service;
 pub enum GovernanceQuery {
     /// The constitution in force.
     Constitution,
+    /// The bonds of nodes.
+    Bonds,
     /// A list of proposals.
     Proposals(Listed),
     /// One proposal with all details.
@@ -63,6 +65,7 @@ impl GovernanceQuery {
                     snapshot.constitution.get_or_init(|| reply).clone()
                 }
             },
+            Self::Bonds => json(&view::bonds(tables)?),
             Self::Proposals(Listed { which, awaiting_mine, after, count_max }) => {
                 let awaiting = awaiting_mine.then_some(reader);
                 let wanted = Wanted { which: *which, awaiting, after: *after, count_max: *count_max };

@@ -138,6 +138,7 @@ impl Exchange {
             GovRoute::Requests => return self.submit_to_governance(body).await,
             GovRoute::DryRun => GovernanceQuery::DryRun { _permit: self.charge_waiting(&body)?, body },
             GovRoute::Constitution => GovernanceQuery::Constitution,
+            GovRoute::Bonds => GovernanceQuery::Bonds,
             GovRoute::Proposals(listed) => GovernanceQuery::Proposals(listed),
             GovRoute::Proposal(id) => GovernanceQuery::Proposal(id),
             GovRoute::Rules(member) => GovernanceQuery::Rules(member),

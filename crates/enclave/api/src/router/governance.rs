@@ -19,6 +19,8 @@ pub enum GovRoute {
     DryRun,
     /// `GET /gov/constitution`
     Constitution,
+    /// `GET /gov/bonds`
+    Bonds,
     /// `GET /gov/proposals?status=…&awaiting=mine&after=…&limit=…`
     Proposals(Listed),
     /// `GET /gov/proposals/<id>`
@@ -52,6 +54,7 @@ pub fn route(method: Method, path: &str, query: &str) -> Result<GovRoute, Failur
         "requests" => no_query(query, GovRoute::Requests)?,
         "dry-run" => no_query(query, GovRoute::DryRun)?,
         "constitution" => no_query(query, GovRoute::Constitution)?,
+        "bonds" => no_query(query, GovRoute::Bonds)?,
         "proposals" => GovRoute::Proposals(listed(query)?),
         "rules" => GovRoute::Rules(member(query)?),
         "events" => GovRoute::Events(after(query)?),
@@ -138,7 +141,7 @@ fn refused(status: u16, code: &'static str, message: &str) -> Failure {
 }
 
 fn no_such_path() -> Failure {
-    let hint = "paths are /gov/{requests,dry-run,constitution,proposals,proposals/<id>,rules,events}";
+    let hint = "paths are /gov/{requests,dry-run,constitution,proposals,proposals/<id>,rules,events,bonds}";
     Failure::new(404, "NoSuchPath", "no such path", hint)
 }
 

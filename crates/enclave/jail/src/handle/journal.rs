@@ -105,7 +105,7 @@ impl Journal {
             Command::Execute(execute, ..) => self.check_calls(execute, &outcomes)?,
             Command::Configure(configure) | Command::RefuseSettings(configure) => {
                 let [outcome] = &outcomes[..] else { return Err(WorkerMisbehaved::WrongCount) };
-                let writes = self.check_settings(configure.decided.adapter, outcome)?;
+                let writes = self.check_settings(configure.decided.recipient(), outcome)?;
                 if outcome.reply.status != 200 {
                     // The reason is private: authorized clients find it in the node's status.
                     tracing::warn!(

@@ -12,15 +12,15 @@ use std::thread::{self, Thread};
 use bytes::Bytes;
 use synod_payloads::{PAYLOAD_BYTES_MAX, Record};
 use synod_transport::Kept;
-use synod_types::{ActorId, AdapterId, Decode, Seqno, Time};
-use synod_worker::{ActorFacts, Due, Reply, SPECULATION_BYTES_MAX, SpeculationContext, Speculations};
+use synod_types::{ActorId, AdapterId, Decode, Digest, Seqno, Time};
+use synod_worker::{ActorFacts, BondTerms, Due, Reply, SPECULATION_BYTES_MAX, SpeculationContext, Speculations};
 
 use super::WorkerHandle;
 use super::link::QueryFailed;
 use crate::pipes::violation;
 use crate::protocol::queries::{
-    DueCalls, Effort, EncodedRequest, Health, MissingPayloads, Objection, PayloadIds, Planned, QUICK_REPLY_BYTES_MAX,
-    Query, Replied, Usage, Wants,
+    Deposits, DueCalls, Effort, EncodedRequest, Health, MissingPayloads, Objection, PayloadIds, Planned,
+    QUICK_REPLY_BYTES_MAX, Query, Replied, Usage, Wants,
 };
 
 /// An answer, and the state in which it holds.
@@ -99,6 +99,11 @@ impl WorkerHandle {
     pub async fn due(&self, now: Time) -> Result<Vec<(AdapterId, Due)>, QueryFailed> {
         let check = |DueCalls(calls)| calls.iter().all(|(adapter, _)| self.name(*adapter).is_some()).then_some(calls);
         self.value(&Query::Due(now), check).await
+    }
+
+    /// See [`Frontend::deposits`](synod_worker::Frontend::deposits).
+    pub async fn deposits(&self, terms: BondTerms) -> Result<Vec<(Digest, u128)>, QueryFailed> {
+        self.value(&Query::Deposits(terms), |Deposits(found)| Some(found)).await
     }
 
     /// The adapter's reason against these settings in a network with this protocol number. May take some tens of milliseconds.

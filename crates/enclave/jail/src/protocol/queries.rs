@@ -12,9 +12,11 @@ use bytes::Bytes;
 use synod_types::codec::field::{FieldCodec, List, ListOf, Optional};
 use synod_types::limits::BLOCK_TRANSACTIONS_MAX;
 use synod_types::{
-    ActorId, AdapterId, Decode, DecodeError, Decoder, Encode, Encoder, Time, encode_fields, encode_variants,
+    ActorId, AdapterId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, Time, encode_fields, encode_variants,
 };
-use synod_worker::{ActorFacts, ContentType, Due, Method, Reply, Request, SettingsRefused, SpeculationContext};
+use synod_worker::{
+    ActorFacts, BondTerms, ContentType, Due, Method, Reply, Request, SettingsRefused, SpeculationContext,
+};
 
 use super::storage::REASON;
 use super::{ANY, BYTES};
@@ -34,6 +36,8 @@ pub enum Query {
     Finish { adapter: AdapterId, actor: ActorFacts, token: Bytes, replies: Vec<Reply>, effort: Effort },
     /// [`DueCalls`].
     Due(Time),
+    /// [`Deposits`].
+    Deposits(BondTerms),
     /// [`Objection`].
     TrySettings { adapter: AdapterId, settings: Bytes, protocol: u32 },
     /// [`Usage`].
@@ -149,6 +153,8 @@ pub struct Replied(pub Option<Reply>);
 
 pub struct DueCalls(pub Vec<(AdapterId, Due)>);
 
+pub struct Deposits(pub Vec<(Digest, u128)>);
+
 /// Why settings should not be proposed.
 pub struct Objection(pub Option<String>);
 
@@ -212,6 +218,7 @@ encode_fields! {
     Finish { token: BYTES, may_be_quick, effort }
     Replied as "reply" { 0: Optional(ForClient) }
     DueCalls as "due calls" { 0: List(ANSWER_CALLS_MAX) }
+    Deposits as "deposits" { 0: List(ANY) }
     Objection as "objection" { 0: Optional(REASON) }
     Usage as "usage" { own, total, near_quota, largest: List(ACTORS_LISTED_MAX) }
     Health as "health" { refused: List(u8::MAX.into()), is_history_damaged }
@@ -236,6 +243,7 @@ encode_variants! {
         10 => DeletedPayloads(ids),
         11 => MissingPayloads { holder, stored },
         12 => Speculate { adapter, context, calls: ListOf(ANY, BYTES) },
+        13 => Deposits(terms),
     }
     Planned as "plan" {
         0 => Answer(reply: ForClient),

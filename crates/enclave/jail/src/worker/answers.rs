@@ -16,8 +16,8 @@ use synod_worker::{
 };
 
 use crate::protocol::queries::{
-    ACTORS_LISTED_MAX, ANSWER_CALLS_MAX, DueCalls, Effort, Finish, Health, MissingPayloads, Objection, PayloadIds,
-    Planned, QUICK_REPLY_BYTES_MAX, Query, Replied, Usage, Wants,
+    ACTORS_LISTED_MAX, ANSWER_CALLS_MAX, Deposits, DueCalls, Effort, Finish, Health, MissingPayloads, Objection,
+    PayloadIds, Planned, QUICK_REPLY_BYTES_MAX, Query, Replied, Usage, Wants,
 };
 
 /// What queries can read.
@@ -49,6 +49,7 @@ impl Sources {
                 Replied(read(state, effort, finish)).encode(out);
             }
             Query::Due(now) => DueCalls(self.reader.due(now).into_iter().take(ANSWER_CALLS_MAX).collect()).encode(out),
+            Query::Deposits(terms) => Deposits(self.frontend(terms.adapter).deposits(state, &terms)).encode(out),
             Query::TrySettings { adapter, settings, protocol } => {
                 self.objection(adapter, &settings, protocol).encode(out)
             }

@@ -110,6 +110,7 @@ impl Dispatcher {
         Some(match query {
             Query::Plan { effort: Effort::Quick, .. }
             | Query::Due(_)
+            | Query::Deposits(_)
             | Query::Usage { .. }
             | Query::Health
             | Query::HasPayloads

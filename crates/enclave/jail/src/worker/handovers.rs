@@ -48,9 +48,8 @@ pub fn reexecute(
         reexecutor.reset(base.unwrap_or_default());
         loop {
             match manager.receive()? {
-                Reexecute::Execute { env, calls, packed, is_bounded } => {
-                    manager.send(&reexecutor.execute_as(env, &calls, packed.as_ref(), is_bounded).map(within_a_block))?
-                }
+                Reexecute::Execute { env, calls, packed, is_bounded } => manager
+                    .send(&reexecutor.execute_as(env, &calls, packed.as_ref(), is_bounded).map(within_a_block))?,
                 Reexecute::Configure(configure) => manager.send(&reexecutor.configure(configure).map(Outcomes))?,
                 Reexecute::DryRun(execute) => manager.send(&reexecutor.dry_run(execute).map(Outcomes))?,
                 Reexecute::Verify { calls, requests, provenance } => {

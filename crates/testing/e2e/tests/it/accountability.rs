@@ -6,20 +6,13 @@ use std::time::Instant;
 
 use serde_json::{Value, json};
 use synod_e2e::{
-    Acknowledged, Client, Finished, Load, RunningNode, Sandbox, decide, free_ports, leader, run, shell, status,
-    wait_until,
+    Acknowledged, Client, Finished, Load, RunningNode, Sandbox, free_ports, leader, run, shell, status, wait_until,
 };
 
 const WRITERS: u64 = 4;
 
 /// The place of the validator, after four voters.
 const VALIDATOR: usize = 4;
-
-fn set(sandbox: &Sandbox, action: &str) {
-    let file = sandbox.dir.join("proposal.toml");
-    fs::write(&file, format!("[[action]]\n{action}")).unwrap();
-    decide(&sandbox.dir, &file);
-}
 
 fn await_writes(load: &Load) {
     let enough = load.count() + 100;
@@ -46,7 +39,7 @@ struct Ejected {
 impl Ejected {
     /// Lets the leader, or a follower, lie. `provoke` gives it the occasion.
     fn after(sandbox: Sandbox, lie: &str, offence: &str, as_leader: bool, provoke: impl FnOnce(&Sandbox)) -> Self {
-        set(&sandbox, "action = 'set_consequences'\nvalue = { contradiction = 'eject', invalid_block = 'eject' }");
+        sandbox.decide("action = 'set_consequences'\nvalue = { contradiction = 'eject', invalid_block = 'eject' }");
         let load = Load::start(&sandbox, WRITERS);
         await_writes(&load);
         let liar = if as_leader { leader(&sandbox).id } else { leader(&sandbox).id % 4 + 1 };
@@ -138,7 +131,7 @@ fn a_forger_is_ejected_and_its_transaction_stays() {
 #[test]
 fn a_follower_with_a_wrong_result_is_ejected_in_place_of_the_leader() {
     let sandbox = Sandbox::with_liars(4, 1);
-    set(&sandbox, "action = 'set_speculation'\ngas_min = 0");
+    sandbox.decide("action = 'set_speculation'\ngas_min = 0");
     let write = |sandbox: &Sandbox| {
         let liar = leader(sandbox).id as usize % 4;
         let (mut client, proofs) = (sandbox.client(liar), || sandbox.synod(&["node", "proofs", "--json"]).json());
@@ -155,9 +148,9 @@ fn a_follower_with_a_wrong_result_is_ejected_in_place_of_the_leader() {
 
 #[test]
 fn a_leader_that_admits_a_node_by_itself_is_ejected() {
-    let govern = |sandbox: &Sandbox| set(sandbox, "action = 'begin_epoch'");
+    let govern = |sandbox: &Sandbox| sandbox.decide("action = 'begin_epoch'");
     let sandbox = Sandbox::with_liars(4, 1);
-    set(&sandbox, "action = 'set_tee_rule'\nplatform = 'software'\nvalue = { allowed = true }");
+    sandbox.decide("action = 'set_tee_rule'\nplatform = 'software'\nvalue = { allowed = true }");
     let ejected = Ejected::after(sandbox, "forge-admission", "wrong_admission", true, govern);
     let key = ejected.sandbox.dir.join("auditor.key");
     ejected.assert_proves(
@@ -169,7 +162,7 @@ fn a_leader_that_admits_a_node_by_itself_is_ejected() {
 #[test]
 fn a_forger_can_be_suspended_instead() {
     let sandbox = Sandbox::with_liars(4, 1);
-    set(&sandbox, "action = 'set_consequences'\nvalue = { contradiction = 'suspend', invalid_block = 'suspend' }");
+    sandbox.decide("action = 'set_consequences'\nvalue = { contradiction = 'suspend', invalid_block = 'suspend' }");
     let load = Load::start(&sandbox, 1);
     let liar = leader(&sandbox).id;
     sandbox.lie(liar, "forge-write-set");
@@ -222,7 +215,7 @@ fn members_choose_one_of_two_committed_histories() {
 #[test]
 fn validators_samples_and_replays_confirm_honest_blocks() {
     let sandbox = Sandbox::with_arguments(&["--validators", "1"]);
-    set(&sandbox, "action = 'set_sample'\npercent = 100");
+    sandbox.decide("action = 'set_sample'\npercent = 100");
     for workload in ["log", "erc20"] {
         sandbox.synod(&["bench", workload, "--transactions", "500"]).succeeded();
     }
@@ -256,7 +249,7 @@ fn nodes_renew_their_leases_or_are_suspended() {
     let pid = status(&sandbox)[2].pid.unwrap();
     let log = |place: usize| fs::read_to_string(sandbox.nodes[place].dir.join("log")).unwrap();
     let load = Load::start(&sandbox, 1);
-    set(&sandbox, "action = 'set_lease'\nseconds = 12");
+    sandbox.decide("action = 'set_lease'\nseconds = 12");
     for place in 0..3 {
         wait_until("the node renews its lease", || log(place).contains("restarting to renew the lease").then_some(()));
     }

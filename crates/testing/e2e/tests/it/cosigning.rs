@@ -5,17 +5,11 @@ use std::path::Path;
 use std::process::Command;
 
 use serde_json::{Value, json};
-use synod_e2e::{Finished, Load, Sandbox, decide, leader, status, synod, wait_until};
+use synod_e2e::{Finished, Load, Sandbox, leader, status, synod, wait_until};
 use synod_ledger::{AdminRecord, CertifiedReceipt, Content, GenesisParts, Receipt, open, seal_genesis};
 use synod_types::{Seqno, Time};
 
 use crate::wall::keys::restored_keys;
-
-fn set(sandbox: &Sandbox, action: &str) {
-    let file = sandbox.dir.join("proposal.toml");
-    fs::write(&file, format!("[[action]]\n{action}")).unwrap();
-    decide(&sandbox.dir, &file);
-}
 
 fn await_writes(load: &Load) {
     let enough = load.count() + 50;
@@ -126,9 +120,9 @@ fn members_switch_the_mode_on_and_change_the_voters_under_load() {
     let load = Load::start(&sandbox, 2);
     let before = sandbox.put(1_000_000, "before");
     assert_refused(&sandbox.synod(&["receipt", "get", &before, "--certified"]), "has no certificate");
-    set(&sandbox, "action = 'set_cosigning'\nvalue = true");
+    sandbox.decide("action = 'set_cosigning'\nvalue = true");
     await_writes(&load);
-    set(&sandbox, &format!("action = 'remove_node'\nnode = {}", leader(&sandbox).id.max(2)));
+    sandbox.decide(&format!("action = 'remove_node'\nnode = {}", leader(&sandbox).id.max(2)));
     await_writes(&load);
     let file = certified(&sandbox, &sandbox.put(1_000_001, "after"));
     assert_eq!(verify_from_genesis(&sandbox, &file).succeeded().json()["certified"]["voters"], 4);
@@ -138,7 +132,7 @@ fn members_switch_the_mode_on_and_change_the_voters_under_load() {
     let file = certified(&sandbox, &sandbox.put(1_000_002, "after a restart"));
     verify_from_genesis(&sandbox, &file).succeeded();
     sandbox.synod(&["ledger", "replay", sandbox.nodes[0].dir.to_str().unwrap()]).succeeded();
-    set(&sandbox, "action = 'set_cosigning'");
+    sandbox.decide("action = 'set_cosigning'");
     let running = status(&sandbox).into_iter().filter(|node| node.role.as_deref() == Some("follower"));
     running.take(1).for_each(|node| node.kill());
     sandbox.put(1_000_003, "without co-signatures");

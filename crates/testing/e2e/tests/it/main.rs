@@ -7,6 +7,7 @@ mod attestation;
 mod auditors;
 mod backup;
 mod bad_input;
+mod bonds;
 mod client_api;
 mod clients;
 mod confidential;

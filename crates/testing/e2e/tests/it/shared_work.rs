@@ -1,15 +1,7 @@
 //! Followers take work off the leader: as relays, as replicas, and by speculation.
 
-use std::fs;
-
 use serde_json::json;
-use synod_e2e::{Load, Sandbox, decide, leader, run, status, wait_until};
-
-fn set(sandbox: &Sandbox, action: &str) {
-    let file = sandbox.dir.join("proposal.toml");
-    fs::write(&file, format!("[[action]]\n{action}")).unwrap();
-    decide(&sandbox.dir, &file);
-}
+use synod_e2e::{Load, Sandbox, leader, run, status, wait_until};
 
 fn metric(sandbox: &Sandbox, node: u64, name: &str) -> u64 {
     let metrics = sandbox.client(node as usize - 1).get("/node/metrics").unwrap().text();
@@ -34,7 +26,7 @@ fn replicas_serve_clients_through_relays_and_can_become_validators() {
     }
 
     assert_eq!(metric(&sandbox, 8, "synod_transactions_reexecuted_total"), 0);
-    set(&sandbox, "action = 'set_role'\nnodes = [8]\nrole = 'validator'");
+    sandbox.decide("action = 'set_role'\nnodes = [8]\nrole = 'validator'");
     wait_until("the validator executes blocks again", || {
         sandbox.client(0).put("/app/log/1", "checked").unwrap();
         (metric(&sandbox, 8, "synod_transactions_reexecuted_total") > 0).then_some(())
@@ -45,7 +37,7 @@ fn replicas_serve_clients_through_relays_and_can_become_validators() {
 #[test]
 fn speculated_calls_give_the_results_of_serial_execution() {
     let sandbox = Sandbox::with_arguments(&["--validators", "1"]);
-    set(&sandbox, "action = 'set_speculation'\ngas_min = 0");
+    sandbox.decide("action = 'set_speculation'\ngas_min = 0");
     let follower = (leader(&sandbox).id % 3 + 1).to_string();
     let used = || (1..=3).map(|node| metric(&sandbox, node, "synod_speculations_used_total")).sum::<u64>();
     let bench = |workload: &[&str]| {

@@ -149,12 +149,12 @@ fn unmodified_cast_works() {
 }
 
 /// A funded development account of the sandbox.
-struct Account {
-    address: String,
-    key: String,
+pub struct Account {
+    pub address: String,
+    pub key: String,
 }
 
-fn account(sandbox: &Sandbox, number: usize) -> Account {
+pub fn account(sandbox: &Sandbox, number: usize) -> Account {
     let text = fs::read(sandbox.dir.join("accounts.json")).expect("the sandbox leaves accounts.json");
     let accounts: Value = serde_json::from_slice(&text).expect("accounts.json is JSON");
     assert_eq!(accounts.as_array().map(Vec::len), Some(10), "ten funded accounts");
@@ -162,7 +162,7 @@ fn account(sandbox: &Sandbox, number: usize) -> Account {
     Account { address: field("address"), key: field("private_key") }
 }
 
-fn cast(sandbox: &Sandbox, arguments: &[&str]) -> Finished {
+pub fn cast(sandbox: &Sandbox, arguments: &[&str]) -> Finished {
     let mut cast = Command::new(synod_tools::npm().join("node_modules/.bin/cast"));
     cast.args(arguments).env("ETH_RPC_URL", &sandbox.rpc_url);
     cast.output().expect("cast runs").into()

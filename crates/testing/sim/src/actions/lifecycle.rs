@@ -20,7 +20,8 @@ impl World {
                 self.machine(node).fate = Fate::Refused;
                 self.machine(node).refusal = Some(reason);
             }
-            _ if matches!(reason, StopReason::Suspended { .. }) => {
+            // A liar has claimed views that it never had.
+            _ if matches!(reason, StopReason::Suspended { .. }) || rolled_back && self.liars.contains_key(&node) => {
                 self.switch_off(node, Ending::Process);
                 self.machine(node).fate = Fate::Refused;
             }

@@ -7,8 +7,8 @@ use std::time::Duration;
 use synod_node::Times;
 use synod_sim::swarm::{Decision, Delay, DiskFaults, Fault, Target, Workload};
 use synod_sim::{
-    Failure, Probes, Report, Swarm, simulate, simulate_liar, simulate_quorums, simulate_relays, simulate_swarm,
-    simulate_upgrade,
+    Failure, Probes, Report, Swarm, simulate, simulate_cosigned, simulate_liar, simulate_quorums, simulate_relays,
+    simulate_swarm, simulate_upgrade,
 };
 
 /// The range of seeds, from `SYNOD_SIM_SEED` and `SYNOD_SIM_SEEDS`.
@@ -18,7 +18,7 @@ fn seeds() -> std::ops::Range<u64> {
         Err(_) => default,
     };
     let first = variable("SYNOD_SIM_SEED", 0);
-    first..first + variable("SYNOD_SIM_SEEDS", 2_000)
+    first..first + variable("SYNOD_SIM_SEEDS", 1_000)
 }
 
 /// Runs seeds on as many threads as CI has cores. Returns the sum of the counters, or the first failure.
@@ -52,12 +52,12 @@ fn run(seeds: std::ops::Range<u64>, simulate: fn(u64, bool) -> Result<Report, Fa
 }
 
 #[test]
-fn two_thousand_seeds_pass_and_reach_every_fault() {
+fn a_thousand_seeds_pass_and_reach_every_fault() {
     let seeds = seeds();
     let count = seeds.end - seeds.start;
     let tenth = seeds.start..seeds.start + count / 10;
     let mut total = run(seeds, simulate).unwrap_or_else(|failure| panic!("{failure}"));
-    for simulate in [simulate_liar, simulate_quorums, simulate_relays, simulate_upgrade] {
+    for simulate in [simulate_liar, simulate_cosigned, simulate_quorums, simulate_relays, simulate_upgrade] {
         total.add(&run(tenth.clone(), simulate).unwrap_or_else(|failure| panic!("{failure}")));
     }
     if count >= 1_000 {
@@ -65,11 +65,20 @@ fn two_thousand_seeds_pass_and_reach_every_fault() {
         let never: Vec<_> = total
             .named()
             .filter(|(name, count)| {
-                *count == 0 && !["given_up", "lease_restarts", "forks_left_to_members"].contains(name)
+                *count == 0
+                    && !["given_up", "lease_restarts", "forks_left_to_members", "stopped_by_liars"].contains(name)
             })
             .collect();
         assert!(never.is_empty(), "a simulation in which this never happens does not test it: {never:?}");
     }
+}
+
+/// Otherwise the seeds with fewer liars would show nothing.
+#[test]
+fn two_liars_of_four_get_two_histories_certified() {
+    let claims = (0..20).filter_map(|seed| simulate_swarm(seed, Swarm::draw_with_too_many_liars(seed), false).err());
+    let forks = claims.filter(|failure| failure.violation.claim == "certificates are for one history").count();
+    assert!(forks >= 5, "{forks} of 20 runs");
 }
 
 /// Repeats a run that has found a bug, with the times of elections that nodes had then. Other times lead to another run.

@@ -1,0 +1,37 @@
+//! A node's part in bonds. [`synod_governance::DepositReport`] and its module have the rules.
+
+use synod_crypto::NodeKey;
+use synod_governance::entries::{BondStatus, Deposit};
+use synod_governance::{BOND_ADAPTER, DepositReport, Request, Tables, bonds_ended};
+use synod_kv::State;
+use synod_types::{AdapterId, Digest, NodeId, Seqno};
+use synod_worker::{BondOrders, BondTerms};
+
+/// The terms in `tables`, if they have a rule for bonds.
+pub fn bond_terms(tables: Tables<'_>) -> Option<BondTerms> {
+    let rule = tables.bond_rule().ok()??;
+    let place = tables.adapters().ok()?.iter().position(|adapter| adapter.name.as_str() == BOND_ADAPTER)?;
+    let (adapter, instance) = (AdapterId(place.try_into().ok()?), rule.instance.as_str().into());
+    Some(BondTerms { adapter, instance, token: rule.token.0, amount: rule.amount.0 })
+}
+
+/// The orders for an adapter that has had those up to the transaction `applied`.
+pub fn orders(tables: &State, applied: Seqno) -> Option<BondOrders> {
+    let fund = Tables(tables).bond_rule().ok()??.fund.0;
+    let payee = |(key, status)| (key, (status == BondStatus::Forfeited).then_some(fund));
+    let payees = bonds_ended(tables, applied).ok()?.into_iter().map(payee).collect();
+    Some(BondOrders { terms: bond_terms(Tables(tables))?, payees })
+}
+
+/// The next report of `node`, whose state has these `deposits` under `terms`.
+pub fn report(
+    tables: Tables<'_>,
+    (network, node, key): (Digest, NodeId, &NodeKey),
+    terms: &BondTerms,
+    deposits: &[Deposit],
+) -> Option<Request> {
+    // Members may have changed the token meanwhile.
+    let rule = tables.bond_rule().ok()?.filter(|_| bond_terms(tables).as_ref() == Some(terms))?;
+    let deposit = tables.deposit_to_report(node, deposits).ok()??;
+    Some(Request::ReportDeposit(DepositReport::new(network, &rule, node, deposit, key)))
+}
