@@ -78,6 +78,7 @@ GET /gov/proposals?status=all&after=0&limit=10
 GET /gov/proposals?awaiting=mine
 GET /gov/proposals/{proposal}
 GET /gov/rules
+GET /gov/bonds
 GET /gov/events?after=0
 PUT /app/log/2 hello
 GET /app/log/2

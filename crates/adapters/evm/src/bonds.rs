@@ -21,6 +21,8 @@ use crate::store::{self, Store};
 /// The address of the contract. It has code once members have set a bond.
 pub const BONDS_ADDRESS: Address = address!("0xb0d0000000000000000000000000000000000000");
 
+const CONTRACT: &str = include_str!("../contracts/Bonds.json");
+
 /// The slots of the contract's variables.
 const TOKEN: U256 = U256::ZERO;
 const AMOUNT: U256 = U256::ONE;
@@ -40,7 +42,7 @@ enum Field {
 pub(crate) fn settle(tx: &mut Tx<'_>, BondOrders { terms, payees }: &BondOrders) -> Result<(), String> {
     let maps = live_maps(&*tx, terms).ok_or_else(|| format!("there is no live instance {}", terms.instance))?;
     let damaged = |_| format!("the records of instance {} cannot be read", terms.instance);
-    let code = compiled(include_str!("../contracts/Bonds.json"));
+    let code = compiled(CONTRACT);
     let code_hash = keccak256(&code);
     let account = with_store(&*tx, &maps, |store| store.account(BONDS_ADDRESS)).map_err(damaged)?;
     if account.as_ref().is_none_or(|account| account.code_hash.is_none()) {
@@ -92,4 +94,16 @@ fn with_store<L: Lookup, T>(view: &L, maps: &Maps, read: impl FnOnce(Store<'_, L
 /// Where Solidity stores a field of `bonds[key]`.
 fn slot(key: B256, field: Field) -> U256 {
     U256::from_be_bytes(keccak256([key.0, BONDS.to_be_bytes()].concat()).0).wrapping_add(U256::from(field as u8))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Other nodes and auditors execute the block that installs it again.
+    #[test]
+    fn the_contract_is_unchanged() {
+        let digest = synod_crypto::sha256(&[&compiled(CONTRACT)]).to_hex();
+        assert_eq!(digest, "3700ff1605bffd4dfa0baef7260dbd9c6e2e433cc31e9b2e759a1c0135d61a77");
+    }
 }

@@ -64,3 +64,19 @@ impl std::fmt::Debug for BondOrders {
         f.debug_struct("BondOrders").field("payees", &self.payees.len()).finish_non_exhaustive()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn orders_match_their_vector() {
+        let terms = BondTerms { adapter: AdapterId(2), instance: "m".into(), token: [3; 20], amount: 4 };
+        let orders = BondOrders { terms, payees: vec![(Digest([5; 32]), Some([6; 20]))] };
+        let decided = DecidedSettings::of_bonds(Seqno(9), &orders);
+        let vector: [&[u8]; 8] =
+            [b"\x01\x02\x01\0\0\0m", &[3; 20], &[4], &[0; 15], b"\x01\0\0\0", &[5; 32], &[1], &[6; 20]];
+        assert_eq!(decided.settings, vector.concat());
+        assert_eq!((decided.bonds(), decided.recipient()), (Some(orders), AdapterId(2)));
+    }
+}

@@ -52,7 +52,9 @@ impl World {
     }
 
     fn settle(&mut self) -> Checked {
-        if self.run_while_not(RECOVERY_MAX, Self::is_settled)? {
+        // A leader may serve each client just before another node would complain.
+        let patience = if self.liars.is_empty() { RECOVERY_MAX } else { 2 * RECOVERY_MAX };
+        if self.run_while_not(patience, Self::is_settled)? {
             return Ok(());
         }
         violated(SERVES_EVERYONE, self.summary())

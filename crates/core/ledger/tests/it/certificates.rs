@@ -126,3 +126,13 @@ fn the_signed_text_of_a_request_is_unchanged() {
     let expected = format!("synod signed request v1\n{network}\n{hello}\n{id}\n17\nPUT /app/log/7?a=b\n{hello}");
     assert_eq!(String::from_utf8(text).unwrap(), expected);
 }
+
+/// Signatures differ from run to run, so they are left out.
+#[test]
+fn certified_receipts_match_their_vector() {
+    let (mut proof, _) = proof();
+    let certificates = [&mut proof.certificate, &mut proof.handovers[0].certificate];
+    certificates.into_iter().flat_map(|it| &mut it.signatures).for_each(|(_, signature)| signature.0.fill(9));
+    let file = CertifiedReceipt { receipt: "receipt".into(), proof }.to_file();
+    assert_eq!(sha256(&[&file]).to_hex(), "022b4a8e8b745909b00424b1a9779e763db9dedb51b223e9e8efb4ca1238c7c9");
+}

@@ -72,8 +72,13 @@ impl Complaints {
         }
     }
 
-    /// Forgets what concerns the last leader.
-    pub fn clear(&mut self) {
+    /// Ends the complaints, and returns the leader that they were about.
+    pub fn take_accused(&mut self) -> Option<NodeId> {
+        self.clear();
+        self.leader
+    }
+
+    fn clear(&mut self) {
         self.waiting.clear();
         self.due = None;
     }

@@ -13,11 +13,14 @@ use crate::node::Node;
 use crate::peer::PeerMessage;
 use crate::peer::cosigning::Cosign;
 
-/// How long a leader has to hand over, and how long the others have to elect one before suspects are let in, in maximum election timeouts.
+/// How long a leader has to hand over, in maximum election timeouts.
+const HAND_OVER_TIMEOUTS: u32 = 2;
+
+/// How long the nodes have to elect a leader before suspects are let in, in the same unit.
 const TURN_TIMEOUTS: u32 = 3;
 
 /// The least time that an actor may wait for a leader, in maximum election timeouts: these grow with the round trips.
-const PATIENCE_TIMEOUTS: u32 = 5;
+const PATIENCE_TIMEOUTS: u32 = 3;
 
 impl Node {
     pub(super) fn on_cosign(&mut self, from: NodeId, message: Cosign) {
@@ -147,16 +150,16 @@ impl Node {
     }
 
     fn note_complaint(&mut self, now: Time, from: NodeId) -> bool {
-        self.complaints.note_complaint(now, from, now.after(self.timeouts(TURN_TIMEOUTS)))
+        self.complaints.note_complaint(now, from, now.after(self.timeouts(HAND_OVER_TIMEOUTS)))
     }
 
     /// The leader has not handed over in time.
     pub(super) fn depose(&mut self, now: Time) {
-        self.complaints.clear();
-        if let Engine::Running(consensus) = &self.cx.engine
-            && let Some(leader) = consensus.leader().filter(|leader| *leader != self.cx.id)
+        // A leader could hide in a pause of its heartbeats, so it need not be the current one.
+        if let (Some(leader), Engine::Running(consensus)) = (self.complaints.take_accused(), &self.cx.engine)
+            && leader != self.cx.id
         {
-            self.ignored_leader.ignore(now, leader, consensus.view());
+            self.suspects.add(now, leader, consensus.view());
         }
     }
 

@@ -2,6 +2,7 @@
 
 mod accountability;
 mod catching_up;
+mod cosigning;
 mod disks;
 mod hostile;
 mod leaders;
