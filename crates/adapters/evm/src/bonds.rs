@@ -3,6 +3,8 @@
 //! Orders of governance arrive between blocks, where no transaction can run. So they only write the contract's storage, and anyone can
 //! then make it pay.
 
+use std::collections::BTreeMap;
+
 use alloy_primitives::{Address, B256, U256, address, keccak256};
 use synod_kv::{Lookup, State, Tx};
 use synod_types::Digest;
@@ -12,7 +14,7 @@ use crate::account::Account;
 use crate::code_cache::CodeCache;
 use crate::error::StateError;
 use crate::instance::Instance;
-use crate::maps::Maps;
+use crate::maps::{BONDS_INSTANCE, Maps};
 use crate::meter::Meter;
 use crate::predeploys::compiled;
 use crate::settle::{put_account, put_slot};
@@ -38,53 +40,113 @@ enum Field {
     Payee,
 }
 
+/// Checks a proposed rule. With the amount 0, the token may be anything, so that members can always end bonds.
+pub(crate) fn review(state: &State, terms: &BondTerms, fund: Address) -> Result<(), String> {
+    let (maps, token) = (live_maps(state, &terms.instance)?, Address::from(terms.token));
+    if terms.amount > 0 && !with_store(state, &maps, |store| has_code(store, token)).map_err(damaged)? {
+        return Err(format!("the token {token:#x} has no code on instance {}", terms.instance));
+    }
+    if [BONDS_ADDRESS, token].contains(&fund) {
+        Err("the fund is the token, or the contract for bonds".into())
+    } else {
+        Ok(())
+    }
+}
+
 /// Installs the contract if it is missing, and writes the terms and the payees.
+///
+/// Members change the instance or the token only while governance knows of no open bond. Deposits that it has not learned of by then
+/// go back to their depositors.
 pub(crate) fn settle(tx: &mut Tx<'_>, BondOrders { terms, payees }: &BondOrders) -> Result<(), String> {
-    let maps = live_maps(&*tx, terms).ok_or_else(|| format!("there is no live instance {}", terms.instance))?;
-    let damaged = |_| format!("the records of instance {} cannot be read", terms.instance);
-    let code = compiled(CONTRACT);
-    let code_hash = keccak256(&code);
-    let account = with_store(&*tx, &maps, |store| store.account(BONDS_ADDRESS)).map_err(damaged)?;
+    let (maps, token) = (live_maps(&*tx, &terms.instance)?, U256::from_be_slice(&terms.token));
+    let former = tx.get(&BONDS_INSTANCE, b"").map(|name| String::from_utf8_lossy(name.as_slice()).into_owned());
+    if let Some(former) = former.filter(|former| *former != terms.instance) {
+        let former = live_maps(&*tx, &former)?;
+        put_slot(tx, &former, BONDS_ADDRESS, AMOUNT, U256::ZERO);
+        end_bonds(tx, &former, payees, None).map_err(damaged)?;
+    }
+    tx.put(&BONDS_INSTANCE, *b"", terms.instance.as_bytes());
+    install(tx, &maps).map_err(damaged)?;
+    put_slot(tx, &maps, BONDS_ADDRESS, TOKEN, token);
+    put_slot(tx, &maps, BONDS_ADDRESS, AMOUNT, U256::from(terms.amount));
+    end_bonds(tx, &maps, payees, Some(token)).map_err(damaged)
+}
+
+fn install(tx: &mut Tx<'_>, maps: &Maps) -> Result<(), StateError> {
+    let account = with_store(&*tx, maps, |store| store.account(BONDS_ADDRESS))?;
     if account.as_ref().is_none_or(|account| account.code_hash.is_none()) {
-        let balance = account.map_or(U256::ZERO, |account| account.balance);
+        let (code, balance) = (compiled(CONTRACT), account.map_or(U256::ZERO, |account| account.balance));
+        let code_hash = keccak256(&code);
         if !tx.has(&maps.code, code_hash.as_slice()) {
             tx.put(&maps.code, code_hash.as_slice(), code.as_ref());
         }
-        put_account(tx, &maps, BONDS_ADDRESS, &Account { nonce: 1, balance, code_hash: Some(code_hash) });
+        put_account(tx, maps, BONDS_ADDRESS, &Account { nonce: 1, balance, code_hash: Some(code_hash) });
     }
-    put_slot(tx, &maps, BONDS_ADDRESS, TOKEN, U256::from_be_slice(&terms.token));
-    put_slot(tx, &maps, BONDS_ADDRESS, AMOUNT, U256::from(terms.amount));
-    for (key, payee) in payees {
-        let key = B256::new(key.0);
-        let depositor = with_store(&*tx, &maps, |store| store.slot(BONDS_ADDRESS, slot(key, Field::Depositor)));
-        let payee = payee.map_or(depositor.map_err(damaged)?, |fund| U256::from_be_slice(&fund));
-        put_slot(tx, &maps, BONDS_ADDRESS, slot(key, Field::Payee), payee);
+    Ok(())
+}
+
+/// Gives a payee to each open bond that is among `payees`, or not in the `current` token.
+fn end_bonds(
+    tx: &mut Tx<'_>,
+    maps: &Maps,
+    payees: &[(Digest, Option<[u8; 20]>)],
+    current: Option<U256>,
+) -> Result<(), StateError> {
+    let payees: BTreeMap<_, _> = payees.iter().copied().collect();
+    for OpenBond { key, depositor, token, .. } in with_store(&*tx, maps, open_bonds)? {
+        let payee = match payees.get(&Digest(key.0)) {
+            Some(Some(fund)) => U256::from_be_slice(fund),
+            None if Some(token) == current => continue,
+            _ => depositor,
+        };
+        put_slot(tx, maps, BONDS_ADDRESS, slot(key, Field::Payee), payee);
     }
     Ok(())
 }
 
 /// The open bonds in the token of `terms`, oldest first.
 pub(crate) fn deposits(state: &State, terms: &BondTerms) -> Vec<(Digest, u128)> {
-    let Some(maps) = live_maps(state, terms) else { return Vec::new() };
-    let read = |store: Store<'_, State>| -> Result<_, StateError> {
-        let (word, mut found) = (|slot| store.slot(BONDS_ADDRESS, slot), Vec::new());
-        let first = U256::from_be_bytes(keccak256(B256::from(KEYS)).0);
-        for place in 0..word(KEYS)?.saturating_to::<u64>() {
-            let key = B256::from(word(first.wrapping_add(U256::from(place)))?);
-            if word(slot(key, Field::Payee))?.is_zero()
-                && word(slot(key, Field::Token))? == U256::from_be_slice(&terms.token)
-            {
-                found.push((Digest(key.0), word(slot(key, Field::Held))?.saturating_to()));
-            }
-        }
-        Ok(found)
-    };
-    with_store(state, &maps, read).unwrap_or_default()
+    let open = live_maps(state, &terms.instance).ok().and_then(|maps| with_store(state, &maps, open_bonds).ok());
+    let own = open.into_iter().flatten().filter(|bond| bond.token == U256::from_be_slice(&terms.token));
+    own.map(|bond| (Digest(bond.key.0), bond.held.saturating_to())).collect()
 }
 
-fn live_maps(view: &impl Lookup, terms: &BondTerms) -> Option<Maps> {
-    let instance = store::instance(view, &terms.instance).ok().flatten().filter(Instance::is_live)?;
-    Some(Maps::of(&terms.instance, &instance))
+/// A bond without a payee.
+struct OpenBond {
+    key: B256,
+    depositor: U256,
+    token: U256,
+    held: U256,
+}
+
+fn open_bonds<L: Lookup>(store: Store<'_, L>) -> Result<Vec<OpenBond>, StateError> {
+    let (first, mut open) = (U256::from_be_bytes(keccak256(B256::from(KEYS)).0), Vec::new());
+    for place in 0..store.slot(BONDS_ADDRESS, KEYS)?.saturating_to::<u64>() {
+        let key = B256::from(store.slot(BONDS_ADDRESS, first.wrapping_add(U256::from(place)))?);
+        let read = |field| store.slot(BONDS_ADDRESS, slot(key, field));
+        if read(Field::Payee)?.is_zero() {
+            open.push(OpenBond {
+                key,
+                depositor: read(Field::Depositor)?,
+                token: read(Field::Token)?,
+                held: read(Field::Held)?,
+            });
+        }
+    }
+    Ok(open)
+}
+
+fn has_code<L: Lookup>(store: Store<'_, L>, address: Address) -> Result<bool, StateError> {
+    Ok(store.account(address)?.is_some_and(|account| account.code_hash.is_some()))
+}
+
+fn live_maps(view: &impl Lookup, name: &str) -> Result<Maps, String> {
+    let instance = store::instance(view, name).map_err(damaged)?.filter(Instance::is_live);
+    Ok(Maps::of(name, &instance.ok_or_else(|| format!("there is no live instance {name}"))?))
+}
+
+fn damaged(_: StateError) -> String {
+    "the records of the instance cannot be read".into()
 }
 
 fn with_store<L: Lookup, T>(view: &L, maps: &Maps, read: impl FnOnce(Store<'_, L>) -> T) -> T {

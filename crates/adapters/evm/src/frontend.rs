@@ -70,6 +70,10 @@ impl Frontend for EvmFrontend {
         trailing::due(state)
     }
 
+    fn review_bonds(&self, state: &State, terms: &BondTerms, fund: [u8; 20]) -> Option<String> {
+        crate::bonds::review(state, terms, fund.into()).err()
+    }
+
     fn deposits(&self, state: &State, terms: &BondTerms) -> Vec<(Digest, u128)> {
         crate::bonds::deposits(state, terms)
     }

@@ -126,3 +126,6 @@ pub(crate) const SETTINGS: MapName = MapName::from_static("evm.settings");
 
 /// Instance name to [`Instance`].
 pub(crate) const INSTANCES: MapName = MapName::from_static("evm.instances");
+
+/// Under the empty key: the name of the instance that holds the bonds of nodes.
+pub(crate) const BONDS_INSTANCE: MapName = MapName::from_static("evm.bonds");

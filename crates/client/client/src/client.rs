@@ -2,6 +2,7 @@
 
 mod queries;
 mod sending;
+mod signing;
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
@@ -15,11 +16,12 @@ use tokio::sync::Semaphore;
 use crate::attestation::Requirement;
 use crate::hedge::HEDGES_MAX;
 use crate::nodes::{Node, Nodes};
-use crate::signing::{SignFor, Signer};
 use crate::{
     ClientError, Identity, Link, LinkError, Network, NodeEntry, NodeStatus, Purpose, RequestIds, encapsulated,
     tls_config,
 };
+
+use self::signing::{SignFor, Signer};
 
 pub(crate) use self::sending::is_unavailable;
 
@@ -271,7 +273,7 @@ impl Client {
             let (address, stream) = addresses.dial(node).await?;
             Link::handshake(purpose, address, stream, &tls).await?
         };
-        link.signer = Some(signer);
+        link.encoder = Some(signer);
         Ok(link)
     }
 

@@ -44,7 +44,6 @@ mod receipt;
 mod request;
 mod response;
 mod service;
-mod signing;
 mod status;
 mod tls;
 

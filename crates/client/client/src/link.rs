@@ -19,7 +19,6 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-use crate::signing::Signer;
 use crate::{Request, Response, https, response};
 
 /// The reason why a link failed. The outcome of its requests in flight is unknown.
@@ -125,7 +124,7 @@ pub struct Link {
     /// `None` over a stream of the caller.
     pub(crate) channel: Option<Channel>,
     /// `None` unless a client has opened the link.
-    pub(crate) signer: Option<Box<Signer>>,
+    pub(crate) encoder: Option<Box<dyn RequestEncoder>>,
     output: BytesMut,
     flushed: bool,
     input: BytesMut,
@@ -136,6 +135,11 @@ pub struct Link {
 pub trait Transport: AsyncRead + AsyncWrite + Unpin + Send + std::fmt::Debug {}
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send + std::fmt::Debug> Transport for S {}
+
+/// Stands in for [`Request::encode`], to add a signature.
+pub(crate) trait RequestEncoder: Send + std::fmt::Debug {
+    fn encode(&mut self, request: &Request, out: &mut BytesMut);
+}
 
 /// What a node's evidence is bound to.
 #[derive(Clone, Debug)]
@@ -239,7 +243,7 @@ impl Link {
         Self {
             stream,
             channel: None,
-            signer: None,
+            encoder: None,
             output: BytesMut::new(),
             flushed: true,
             input: BytesMut::new(),
@@ -249,8 +253,8 @@ impl Link {
 
     /// Queues a request; [`Link::exchange`] sends it.
     pub fn push(&mut self, request: &Request) {
-        match &mut self.signer {
-            Some(signer) => signer.encode(request, &mut self.output),
+        match &mut self.encoder {
+            Some(encoder) => encoder.encode(request, &mut self.output),
             None => request.encode(&mut self.output),
         }
         self.in_flight += 1;

@@ -7,39 +7,24 @@
 //! The tokens are in a contract, which governance cannot read: an audit has only these tables. So voters report what their own state
 //! shows, and sign it. In the other direction, the adapter gets the rule and the ended bonds like decided settings.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use synod_crypto::{NodeKey, SIGNATURE_SIZE, Signature, VerifyingKey, labels, sha256};
-use synod_kv::{KeyCodec, State, Tx};
+use synod_crypto::{NodeKey, Signature, VerifyingKey, labels, sha256};
+use synod_kv::{KeyCodec, State};
 use synod_misbehaviour::Offence;
 use synod_types::{Digest, Encode, NodeId, Quorums, Seqno, Time};
 
 use crate::actions::reason::Reason;
-use crate::actions::{Action, AddNode, ReplaceNode, SettleBond};
+use crate::actions::{Action, AddNode, ReplaceNode, SettleBond, put_bond};
 use crate::context::Work;
 use crate::entries::{Bond, BondRule, BondStatus, Deposit, NodeEntry};
 use crate::event::Event;
 use crate::format::bounded::Blob;
-use crate::format::macros::record;
 use crate::refused::Refused;
-use crate::tables::{BOND_DEADLINES, BOND_ORDERS, BOND_RULE, BONDS, DEPOSITS, Mark, NODES, Read, Tables};
-
-/// The adapter that holds bonds.
-pub const BOND_ADAPTER: &str = "evm";
-
-record! {
-    /// A voter's statement that its committed state has a deposit.
-    #[derive(PartialOrd, Ord)]
-    pub struct DepositReport {
-        /// The voter.
-        pub node: NodeId,
-        /// What it has found.
-        pub deposit: Deposit,
-        /// Its signature over the other fields, the network, the instance and the token.
-        pub signature: Blob<SIGNATURE_SIZE>,
-    }
-}
+use crate::request::DepositReport;
+use crate::tables::{BOND_DEADLINES, BOND_ORDERS, BOND_RULE, BONDS, DEPOSITS, NODES, Read, Tables};
 
 impl DepositReport {
     /// Signs a report.
@@ -128,7 +113,7 @@ impl Tables<'_> {
                 (None, Some(at)) if now.0 < at || self.is_proposed(key, &bond)? => bond,
                 (None, Some(_)) => Bond { status: BondStatus::Released, release_at: None, ..bond },
             };
-            steps.extend((next != bond).then_some(Step::Bond(key, next)));
+            steps.extend((next != bond && steps.len() < ENDED_MAX).then_some(Step::Bond(key, next)));
         }
         let mut suspension = None;
         for (node, entry) in nodes {
@@ -143,11 +128,12 @@ impl Tables<'_> {
                 _ => {}
             }
         }
-        Ok(steps.into_iter().chain(suspension).collect())
+        // A leader refuses a suspension while too few nodes run, and that must not hold up the other steps.
+        Ok(if steps.is_empty() { Vec::from_iter(suspension) } else { steps })
     }
 
     /// Whether a quorum remains without `node`. With co-signatures, each lost voter also lowers the number of liars that do no harm.
-    fn may_lose(&self, node: NodeId) -> Read<bool> {
+    pub(crate) fn may_lose(&self, node: NodeId) -> Read<bool> {
         let nodes = self.nodes()?;
         let others = nodes.iter().filter(|(slot, entry)| **slot != node && entry.is_active_voter()).count();
         let tolerates_a_liar = others >= 4 || !nodes[&node].role.is_voter();
@@ -194,26 +180,23 @@ pub fn bonds_decided(tables: &State) -> Option<Seqno> {
     tables.version(BOND_ORDERS.name(), &().key_bytes())
 }
 
-/// The bonds that have ended after the transaction `after`.
+/// The bonds that have ended last. The adapter gets them again and again, in case it has failed on earlier orders.
 ///
 /// # Errors
 /// If another version of the code wrote the tables.
-pub fn bonds_ended(tables: &State, after: Seqno) -> Read<Vec<(Digest, BondStatus)>> {
-    let is_new = |key: &Digest| tables.version(BONDS.name(), &key.key_bytes()) > Some(after);
+pub fn bonds_ended(tables: &State) -> Read<Vec<(Digest, BondStatus)>> {
     let all = Tables(tables).bonds()?.into_iter().map(|(key, bond)| (key, bond.status));
-    Ok(all.filter(|(key, status)| status.has_ended() && is_new(key)).collect())
+    let mut ended: Vec<_> = all.filter(|(_, status)| status.has_ended()).collect();
+    ended.sort_by_cached_key(|(key, _)| Reverse(tables.version(BONDS.name(), &key.key_bytes())));
+    ended.truncate(ENDED_MAX);
+    Ok(ended)
 }
 
-/// Stores a bond, and has the adapter told if it has ended.
-pub(crate) fn put(tx: &mut Tx<'_>, key: Digest, bond: &Bond) {
-    BONDS.put(tx, &key, bond);
-    if bond.status.has_ended() {
-        BOND_ORDERS.put(tx, &(), &Mark {});
-    }
-}
+/// The most bonds in one order: 0.5 MB.
+const ENDED_MAX: usize = 10_000;
 
 fn announce(work: &mut Work<'_>, key: Digest, bond: Bond) {
-    put(&mut work.tx, key, &bond);
+    put_bond(&mut work.tx, key, &bond);
     work.events.push(Event::BondChanged { key, bond });
 }
 
@@ -265,7 +248,7 @@ pub(crate) fn freeze(work: &mut Work<'_>, node: NodeId, entry: &NodeEntry, offen
     for (key, bond, holder) in work.tables().open_bonds()? {
         if holder == Some(node) && bond.status != status {
             let bond = Bond { status, node: holder, owner: Some(entry.owner), release_at: None, ..bond };
-            put(&mut work.tx, key, &bond);
+            put_bond(&mut work.tx, key, &bond);
             events.push(Event::BondChanged { key, bond });
         }
     }

@@ -50,7 +50,7 @@ mod warnings;
 pub use actions::reason::{ActionReason, Reason};
 pub use actions::*;
 pub use admission::Admission;
-pub use bonds::{BOND_ADAPTER, DepositReport, bonds_decided, bonds_ended};
+pub use bonds::{bonds_decided, bonds_ended};
 pub use constitution::{Constitution, ConstitutionError, Location};
 pub use context::Env;
 pub use entries::{ActorEntry, NodeEntry, NodeRole, Pins, Role, Rules, Settings, Status};
@@ -65,7 +65,7 @@ pub use proposals::standing::{Condition, Predicate, RuleRefused, StandingRule, S
 pub use proposals::tally::{Choice, Tally};
 pub use recovery::RecoveryBody;
 pub use refused::Refused;
-pub use request::{KeyRenewal, Request, Statement, SubCaChain};
+pub use request::{DepositReport, KeyRenewal, Request, Statement, SubCaChain};
 pub use statement::{BallotBody, ProposalBody, RuleBody, RuleRemovalBody, StatementRefused, WithdrawalBody};
 pub use tables::{ProposalId, PublicKeyDer, Read, Tables, settings_decided};
 pub use unchanged::UnchangedTables;

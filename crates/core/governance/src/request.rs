@@ -3,8 +3,7 @@
 use synod_crypto::SIGNATURE_SIZE;
 use synod_types::NodeId;
 
-use crate::bonds::DepositReport;
-use crate::entries::EncodedProof;
+use crate::entries::{Deposit, EncodedProof};
 use crate::format::bounded::{Blob, List};
 use crate::format::macros::{record, tagged};
 use crate::lease::Renewal;
@@ -76,6 +75,19 @@ record! {
         /// Evidence of what it runs, as in [`crate::ReplaceNode`].
         pub evidence: Blob<EVIDENCE_BYTES_MAX>,
         /// The signature of the operator key over the other fields, the network and [`KeyRenewal::challenge`].
+        pub signature: Blob<SIGNATURE_SIZE>,
+    }
+}
+
+record! {
+    /// A voter's statement that its committed state has a deposit.
+    #[derive(PartialOrd, Ord)]
+    pub struct DepositReport {
+        /// The voter.
+        pub node: NodeId,
+        /// What it has found.
+        pub deposit: Deposit,
+        /// Its signature over the other fields, the network, the instance and the token.
         pub signature: Blob<SIGNATURE_SIZE>,
     }
 }

@@ -15,8 +15,6 @@ use synod_types::codec::field::List;
 use synod_types::limits::NODES_MAX;
 use synod_types::{Decode, DecodeError, Decoder, Digest, Encode, Encoder, LogIndex, NodeId, Seqno, encode_fields};
 
-use crate::tip::Tip;
-
 /// The voters whose co-signatures count. Cheap to clone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cosigners {
@@ -130,12 +128,6 @@ impl Cosigners {
 }
 
 impl Cosigned {
-    /// The statement about the last entry of the log with this tip.
-    pub fn new(tip: &Tip, by: &Cosigners, next: Option<&Cosigners>) -> Self {
-        let Tip { index, chain, seqno, root, .. } = *tip;
-        Self { index, chain, seqno, root, by: by.digest, next: next.map(Cosigners::digest) }
-    }
-
     /// The co-signature of the node with `key`.
     pub fn sign(&self, key: &NodeKey) -> Signature {
         key.sign_labelled(labels::SIGN_COSIGNATURE, &self.to_bytes())

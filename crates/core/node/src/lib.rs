@@ -61,7 +61,7 @@ pub use event::opening::{Found, Opening};
 pub use event::reexecution::{Reexecuted, Reexecution};
 pub use event::{Action, EntryFault, Event, GovernanceCommitted, OldKeys, Report, RestoredHistory};
 pub use governance::audit::{Audit, AuditRefused, Audited, Replayed};
-pub use governance::bonds::bond_terms;
+pub use governance::bonds::{bond_terms, terms_of};
 pub use governance::genesis::{Genesis, GenesisRefused, adapters_named};
 pub use governance::{refusal as governance_refusal, tables as governance_tables};
 pub use key_manager::forgetting::SHARES_TIMEOUT;

@@ -3,17 +3,13 @@
 //! A write passes [`clients`], then [`leader`] or [`governance`], then [`follower`] on the other nodes, and [`commit`] on all.
 //! Only this module and its children can reach the fields of a node.
 
-mod answers;
 mod broadcast;
 mod clients;
 mod commit;
-mod cosigning;
 mod follower;
 mod governance;
 mod layers;
 mod leader;
-#[cfg(feature = "adversary")]
-mod lies;
 mod lifecycle;
 mod pacing;
 mod peers;
@@ -39,7 +35,8 @@ use crate::clocks::HostClocks;
 use crate::context::{Context, Engine};
 use crate::continuity::Continuity;
 use crate::cosigning::Cosigning;
-use crate::cosigning::progress::{Complaints, Suspects};
+use crate::cosigning::answers::Unverified;
+use crate::cosigning::oversight::Oversight;
 use crate::cosigning::witnesses::Witnesses;
 use crate::event::{Action, Event};
 use crate::governance::tables::GovernanceTables;
@@ -49,7 +46,6 @@ use crate::log::quorums;
 use crate::membership::ignored_leader::IgnoredLeader;
 use crate::membership::unlisted_peers::UnlistedPeers;
 use crate::membership::{self, Membership, protocol};
-use crate::node::answers::Unverified;
 use crate::node::broadcast::Outgoing;
 use crate::node::leader::Leader;
 use crate::probe::Probe;
@@ -83,8 +79,7 @@ pub struct Node {
     validation: Validation,
     cosigning: Cosigning,
     unverified: Unverified,
-    complaints: Complaints,
-    suspects: Suspects,
+    oversight: Oversight,
     witnesses: Witnesses,
     ignored_leader: IgnoredLeader,
     host_clocks: HostClocks,
@@ -122,7 +117,7 @@ enum Timer {
     Review,
     /// A co-signature or a certificate is missing, or one must be recorded: see [`crate::cosigning`].
     Cosign,
-    /// The leader has not handed over after a complaint: see [`crate::cosigning::progress`].
+    /// The leader has not handed over after a complaint: see [`crate::cosigning::oversight`].
     Depose,
 }
 
@@ -222,7 +217,7 @@ impl Node {
             Timer::Stop => self.stopping.map(|(at, _)| at),
             Timer::AnnounceSynced => self.cx.log.synced.announce_at(),
             Timer::Cosign => self.cosigning.deadline(),
-            Timer::Depose => self.complaints.deadline(),
+            Timer::Depose => self.oversight.deadline(),
             Timer::Review => self
                 .accountability
                 .review_at(&self.cx)
@@ -346,7 +341,7 @@ impl Node {
         match timer {
             // Every event advances the engine first, and does what is due for these at its end.
             Timer::Consensus | Timer::BeginEpoch | Timer::CloseBlock | Timer::Cosign => {}
-            Timer::Depose => self.depose(now),
+            Timer::Depose => self.oversight.depose(now, &self.cx),
             Timer::OldKeys => self.on_old_keys_timer(now),
             Timer::ExpireRequests => self.expire(now),
             Timer::Stop => {
@@ -450,7 +445,7 @@ impl Node {
             }
             let Some(effect) = effect else {
                 if std::mem::take(&mut has_new_entries) {
-                    self.limit_commits();
+                    self.cosigning.limit_commits(&mut self.cx);
                     continue;
                 }
                 let Engine::Running(consensus) = &mut self.cx.engine else { return };
@@ -494,7 +489,6 @@ impl Node {
     fn on_role_changed(&mut self, now: Time, role: synod_consensus::Role, view: View, leader: Option<NodeId>) {
         self.stop_leading();
         self.cosigning.on_role_changed();
-        leader.into_iter().for_each(|leader| self.complaints.note_leader(leader));
         if let (Some(unconfirmed_peers), Some(_)) = (&mut self.promises.unconfirmed_peers, leader) {
             unconfirmed_peers.note_view(view);
         }

@@ -188,6 +188,11 @@ pub trait Frontend: Send + Sync {
         Vec::new()
     }
 
+    /// Why members should not vote on these terms, with this address for forfeited bonds.
+    fn review_bonds(&self, _state: &State, _terms: &crate::BondTerms, _fund: [u8; 20]) -> Option<String> {
+        None
+    }
+
     /// The key and the amount of each bond that has no payee yet, oldest first: see [`Adapter::settle_bonds`].
     fn deposits(&self, _state: &State, _terms: &crate::BondTerms) -> Vec<(Digest, u128)> {
         Vec::new()

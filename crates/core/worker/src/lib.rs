@@ -10,6 +10,7 @@ mod abridged;
 mod adapter;
 mod block;
 mod bonds;
+mod doubt;
 mod expansion;
 mod failure;
 mod message;

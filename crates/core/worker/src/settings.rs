@@ -12,7 +12,7 @@ use synod_types::{AdapterId, Decode, DecodeError, Decoder, Encode, Encoder, Seqn
 use crate::block::CALL_BYTES_MAX;
 use crate::failure::{AdapterFailed, guard};
 use crate::slot::{Slot, assert_own};
-use crate::{BlockEnv, Outcome, Reply, SetupError};
+use crate::{BlockEnv, BondOrders, Outcome, Reply, SetupError};
 
 /// New settings for an adapter, executed as a block with one transaction.
 #[derive(Clone, Debug)]
@@ -32,6 +32,23 @@ pub struct DecidedSettings {
     pub at: Seqno,
     /// The settings in the adapter's own format.
     pub settings: Bytes,
+}
+
+impl DecidedSettings {
+    /// `orders`, which are complete up to the transaction `at`, in the form of governance's own settings.
+    pub fn of_bonds(at: Seqno, orders: &BondOrders) -> Self {
+        Self { adapter: AdapterId::GOVERNANCE, at, settings: orders.to_bytes().into() }
+    }
+
+    /// The orders, if these are the result of [`Self::of_bonds`].
+    pub fn bonds(&self) -> Option<BondOrders> {
+        (self.adapter == AdapterId::GOVERNANCE).then(|| BondOrders::from_bytes(&self.settings).ok()).flatten()
+    }
+
+    /// The adapter that gets them.
+    pub fn recipient(&self) -> AdapterId {
+        self.bonds().map_or(self.adapter, |orders| orders.terms.adapter)
+    }
 }
 
 /// The settings of an adapter.
@@ -266,6 +283,17 @@ mod tests {
         }
         assert!(T::from_bytes(&[&[FORMAT + 1], &vector[1..]].concat()).is_err(), "a later form is not guessed at");
         assert_eq!(T::from_bytes(vector), Ok(value));
+    }
+
+    #[test]
+    fn orders_match_their_vector() {
+        let terms = crate::BondTerms { adapter: AdapterId(2), instance: "m".into(), token: [3; 20], amount: 4 };
+        let orders = BondOrders { terms, payees: vec![(synod_types::Digest([5; 32]), Some([6; 20]))] };
+        let decided = DecidedSettings::of_bonds(Seqno(9), &orders);
+        let vector: [&[u8]; 8] =
+            [b"\x01\x02\x01\0\0\0m", &[3; 20], &[4], &[0; 15], b"\x01\0\0\0", &[5; 32], &[1], &[6; 20]];
+        assert_eq!(decided.settings, vector.concat());
+        assert_eq!((decided.bonds(), decided.recipient()), (Some(orders), AdapterId(2)));
     }
 
     #[test]

@@ -2,8 +2,7 @@
 
 use synod_kv::{MapName, WriteSet};
 
-use crate::failure::guard;
-use crate::{Adapter, AdapterKit, Call};
+use crate::{Adapter, AdapterKit};
 
 /// The names of the maps with notes begin with this, and end with the name of an adapter.
 pub const ABRIDGED_PREFIX: &str = "worker.abridged.";
@@ -37,12 +36,4 @@ pub fn assert_own(adapter: &str, writes: &WriteSet) {
 /// Whether all `writes` go to the maps of `adapter`.
 pub fn is_own(adapter: &str, writes: &WriteSet) -> bool {
     writes.maps().all(|map| map.as_str().strip_prefix(adapter).is_some_and(|rest| rest.starts_with('.')))
-}
-
-/// Whether the adapters can repeat all these calls; `None` if an adapter is unknown.
-pub fn are_repeatable(slots: &[Slot], calls: &[Call]) -> Option<bool> {
-    calls.iter().try_fold(true, |all, call| {
-        let slot = slots.get(usize::from(call.adapter.0))?;
-        Some(all && guard(|| slot.adapter.is_repeatable(&call.input)).ok()?)
-    })
 }

@@ -7,9 +7,10 @@ use synod_kv::{DiskMaps, Layers, State, Tx, WriteSet};
 use synod_types::{AdapterId, Seqno};
 
 use crate::block::{Block, failed};
+use crate::doubt::are_repeatable;
 use crate::expansion::Expansion;
 use crate::failure::AdapterFailed;
-use crate::slot::{Slot, are_repeatable};
+use crate::slot::Slot;
 use crate::usage::{Payers, Usage};
 use crate::{
     AdapterKit, AdapterSettings, Apply, BlockEnv, Call, Committed, Configure, DecidedSettings, Execute, Executed,

@@ -125,6 +125,12 @@ fn process(connection: &Arc<Connection>, incoming: IncomingRequest<'_>) -> Resul
         Route::App { adapter, path, query } => {
             service.admission.serving.application_refusal().map_or(Ok(()), Err)?;
             let request = Request { method, path, query, body, now: service.committed.calendar.now() };
+            if options.signature.is_some() && options.request_id.is_none() {
+                let hint = "send the ID that the signature covers";
+                return Err(
+                    Failure::new(400, "HeaderNotValid", "synod-signature needs a synod-request-id", hint).into()
+                );
+            }
             let signed = options.signature.map(|header| signed(connection, target, &request, &header));
             later(Exchange { signed, ..exchange }.call_adapter(adapter, &request))
         }

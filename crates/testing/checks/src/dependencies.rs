@@ -66,6 +66,7 @@ const MAY_NAME: &[(&str, &[&str])] = &[
             "synod-types",
             "synod-crypto",
             "synod-kv",
+            "synod-ledger",
             "synod-misbehaviour",
             "synod-governance",
             "synod-worker",

@@ -64,6 +64,18 @@ pub fn decide(dir: &Path, proposal: &Path) {
     panic!("the ballots of all members are enough: {}", synod(1, &["proposal", "show", &id]).stdout);
 }
 
+impl Sandbox {
+    /// Has the members accept one action, given as the lines of its TOML table.
+    ///
+    /// # Panics
+    /// If they do not.
+    pub fn decide(&self, action: &str) {
+        let file = self.dir.join("proposal.toml");
+        fs::write(&file, format!("[[action]]\n{action}")).expect("a file can be written");
+        decide(&self.dir, &file);
+    }
+}
+
 /// Two free ports. Other programs may take them at any time.
 ///
 /// # Panics

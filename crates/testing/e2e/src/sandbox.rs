@@ -248,16 +248,6 @@ impl Sandbox {
         put.stdout.trim().to_owned()
     }
 
-    /// Has the members accept one action, given as the lines of its TOML table.
-    ///
-    /// # Panics
-    /// If they do not.
-    pub fn decide(&self, action: &str) {
-        let file = self.dir.join("proposal.toml");
-        fs::write(&file, format!("[[action]]\n{action}")).expect("a file can be written");
-        crate::decide(&self.dir, &file);
-    }
-
     /// Runs `synod` against this network.
     pub fn synod(&self, arguments: &[&str]) -> Finished {
         let mut command = Command::new(&self.program);

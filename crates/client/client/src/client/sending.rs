@@ -10,10 +10,10 @@ use synod_types::{Digest, NodeId};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
+use super::signing::lacks_signature;
 use super::{Client, PAUSE_FIRST, lock};
 use crate::hedge::Failed;
 use crate::nodes::Node;
-use crate::signing::lacks_signature;
 use crate::{ClientError, LinkError, Method, Request, Response};
 
 impl Client {

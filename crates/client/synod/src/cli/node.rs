@@ -67,7 +67,7 @@ pub enum NodeCommand {
     /// List the bonds of nodes, and the nodes that lack one.
     ///
     /// With --json: {"contract", "rule": null or as in the constitution, "bonds": [{"key", "amount", "status", "node",
-    /// "release_at"}], "missing": [{"node", "key", "deadline"}]}. Times are in microseconds since 1970.
+    /// "release_at"}], "missing": [{"node", "key", "deadline", "is_needed"}]}. Times are in microseconds since 1970.
     Bonds(NetworkArgs),
     /// Show the role, view, last and committed transaction of every node.
     ///

@@ -26,30 +26,58 @@ pub async fn list(args: NetworkArgs, json: bool) -> Result<(), Failure> {
     let Some(BondRule { instance, token, amount, .. }) = rule else {
         return output::text("nodes need no bond; members require one with set_bond\n");
     };
-    output::text(&format!(
-        "each node needs {amount} of the token {token}, in the contract {contract} on {instance}\n"
-    ))?;
-    output::text("\nnode  status     amount  key\n")?;
-    for BondView { key, amount, status, node, release_at } in &bonds {
-        let node = node.map_or("-".into(), |node| node.to_string());
-        let notice = release_at.map_or(String::new(), |at| format!(", released {}", from_now(at)));
-        output::text(&format!("{node:>4}  {:<9}  {amount:>6}  0x{key}{notice}\n", status.name()))?;
+    let needed = if amount.0 == 0 { "nodes need none".into() } else { format!("each node needs {amount}") };
+    output::text(&format!("{needed} of the token {token}, in the contract {contract} on {instance}\n"))?;
+    let width = bonds.iter().map(|bond| bond.amount.to_string().len()).fold("amount".len(), usize::max);
+    let row = |node: &str, status: &str, amount: &str, key: &str, remark: &str| {
+        output::text(&format!(
+            "{}\n",
+            format!("{node:>4}  {status:<9}  {amount:>width$}  {key:<64}  {remark}").trim_end()
+        ))
+    };
+    output::text("\n")?;
+    row("node", "status", "amount", "key", "")?;
+    for BondView { key, amount: held, status, node, release_at } in &bonds {
+        let remark = match (missing.iter().find(|it| it.key == *key && !status.has_ended()), release_at) {
+            (Some(missing), _) => format!("{} short; {}", amount.0.saturating_sub(held.0), consequence(missing)),
+            (None, Some(at)) => format!("released {}", from_now(*at)),
+            (None, None) => String::new(),
+        };
+        row(
+            &node.map_or("-".into(), |node| node.to_string()),
+            status.name(),
+            &held.to_string(),
+            &key.to_hex(),
+            &remark,
+        )?;
     }
-    for MissingBond { node, key, deadline } in &missing {
-        output::text(&format!("{:>4}  missing         -  0x{key}, suspended {}\n", node.0, from_now(*deadline)))?;
+    let has_none = |missing: &&MissingBond| bonds.iter().all(|bond| bond.key != missing.key || bond.status.has_ended());
+    for missing in missing.iter().filter(has_none) {
+        row(&missing.node.to_string(), "missing", "-", &missing.key.to_hex(), &consequence(missing))?;
     }
-    if !missing.is_empty() {
-        eprintln!("hint: approve the amount for the contract, then call its lock(bytes32) with the key");
-    }
-    if bonds.iter().any(|bond| bond.status == BondStatus::Frozen) {
-        eprintln!("hint: members decide on a frozen bond with the action settle_bond");
-    }
+    let has = |is_wanted: fn(BondStatus) -> bool| bonds.iter().any(|bond| is_wanted(bond.status));
+    let hints = [
+        (!missing.is_empty(), "approve the amount for the contract, then call its lock(bytes32) with the key"),
+        (has(|status| status == BondStatus::Frozen), "members decide on a frozen bond with the action settle_bond"),
+        (
+            has(BondStatus::has_ended),
+            "the contract's payOut(bytes32) pays a released or forfeited bond once; it stays listed",
+        ),
+    ];
+    hints.iter().filter(|(applies, _)| *applies).for_each(|(_, hint)| eprintln!("hint: {hint}"));
     Ok(())
+}
+
+fn consequence(missing: &MissingBond) -> String {
+    match missing.is_needed {
+        true => "not suspended while too few voters would remain".into(),
+        false => format!("suspended {}", from_now(missing.deadline)),
+    }
 }
 
 fn from_now(at: u64) -> String {
     match Time(at).since(now()).as_secs() {
-        0 => "as soon as the rules allow".into(),
+        0 => "now, unless an open proposal or a failed node prevents that".into(),
         seconds => format!("in {}", duration(seconds)),
     }
 }

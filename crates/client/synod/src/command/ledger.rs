@@ -129,13 +129,13 @@ pub fn walk_blocks(
     walk(dir, |entry| entry.block.map_or(Ok(()), &mut on_block))
 }
 
-/// The genesis block of a ledger, and the ID of its network. Only the first file is read.
+/// The genesis block of a ledger, and the ID of its network. Only the first file is read, which `dir` may also name.
 ///
 /// # Errors
 /// If that is missing or damaged.
 pub fn genesis(dir: &Path) -> Result<(SealedBlock, Digest), Failure> {
     let (name, mut first) = (file_name(LogIndex(1)), None);
-    let path = dir.join(&name);
+    let path = if dir.is_file() { dir.to_owned() } else { dir.join(&name) };
     let hint = "name the directory `ledger` of a node, or a copy with its first file";
     let bytes = fs::read(&path).map_err(cannot_read(&path, hint))?;
     let keep_first = |entry: &VerifiedEntry<'_>| {

@@ -231,7 +231,12 @@ fn refused(error: ReceiptError) -> Failure {
             "fetch it with synod receipt get --certified; if the nodes cannot provide that, do not rely on it"
         }
         ReceiptError::NotCertified(CertificateRefused::OtherVoters) => {
-            "after a recovery, or if voters have changed without co-signatures, agree with the members on --cosigners; otherwise do not rely on it"
+            "name voters of this network from before the transaction, and from after any recovery or change of voters without \
+            co-signatures before it. If that fails, do not rely on the receipt"
+        }
+        ReceiptError::Receipt(ReceiptRefused::Malformed { .. })
+        | ReceiptError::NotCertified(CertificateRefused::Malformed) => {
+            "the file is no receipt, is incomplete, or was altered: do not rely on it, and fetch it again"
         }
         _ => "the receipt belongs to another service or was altered: do not rely on it",
     };

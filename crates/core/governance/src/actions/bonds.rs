@@ -3,9 +3,8 @@
 use synod_kv::Tx;
 use synod_types::{ActorId, Digest};
 
-use super::{Action, ActionContext, ActionHandler, ActionKind};
+use super::{Action, ActionContext, ActionHandler, ActionKind, PolicyKey};
 use crate::actions::reason::Reason;
-use crate::bonds::{self, BOND_ADAPTER};
 use crate::context::Env;
 use crate::document::short;
 use crate::entries::{Bond, BondRule, BondStatus};
@@ -13,6 +12,9 @@ use crate::format::bounded::Name;
 use crate::format::macros::record;
 use crate::limits::PERIOD_SECONDS_MAX;
 use crate::tables::{BOND_ORDERS, BOND_RULE, BONDS, DEPOSITS, Mark, Read, Tables};
+
+/// The adapter that holds bonds.
+pub const BOND_ADAPTER: &str = "evm";
 
 record! {
     /// Sets the bond that nodes need. The rule cannot be removed, because locked bonds depend on it: its amount can be 0.
@@ -40,6 +42,9 @@ impl ActionHandler for SetBond {
         }
         if !(1..=PERIOD_SECONDS_MAX).contains(&seconds) {
             reasons.push(Reason::PeriodOutOfRange { what: "the notice for bonds", seconds });
+        }
+        if self.value.fund.0 == [0; 20] {
+            reasons.push(Reason::BondTermsRefused { why: "the fund is the zero address".into() });
         }
         if self.changes_token(tables)? && tables.bonds()?.values().any(|bond| !bond.status.has_ended()) {
             reasons.push(Reason::BondsAreOpen);
@@ -72,10 +77,18 @@ record! {
 }
 
 impl SettleBond {
-    /// The actor that has no vote on `actions`: the owner of the node, if they do nothing but settle its bond.
-    pub(crate) fn interested_party(actions: &[Action], tables: Tables<'_>) -> Read<Option<ActorId>> {
+    /// The actor that has no vote on `actions`: the owner of the node, if they do nothing but settle its bond. It keeps its vote if the
+    /// other `members` could never decide without it.
+    pub(crate) fn interested_party<'m>(
+        actions: &[Action],
+        members: impl Iterator<Item = &'m ActorId>,
+        tables: Tables<'_>,
+    ) -> Read<Option<ActorId>> {
         let [Action::SettleBond(settle)] = actions else { return Ok(None) };
-        Ok(BONDS.get(tables.0, &settle.bond)?.and_then(|bond| bond.owner))
+        let owner = BONDS.get(tables.0, &settle.bond)?.and_then(|bond| bond.owner);
+        let others: Vec<_> = members.copied().filter(|member| Some(*member) != owner).collect();
+        let (_, policy) = tables.policy_in_force(PolicyKey::Kind(ActionKind::SettleBond))?;
+        Ok(owner.filter(|_| !others.is_empty() && policy.is_reachable(others)))
     }
 }
 
@@ -94,11 +107,19 @@ impl ActionHandler for SettleBond {
     fn apply(&self, _kind: ActionKind, _env: &Env, tx: &mut Tx<'_>) -> Read<()> {
         let bond = BONDS.get(tx, &self.bond)?.expect("checked: there is this bond");
         let status = if self.forfeit { BondStatus::Forfeited } else { BondStatus::Locked };
-        bonds::put(tx, self.bond, &Bond { status, release_at: None, ..bond });
+        put_bond(tx, self.bond, &Bond { status, release_at: None, ..bond });
         Ok(())
     }
 
     fn summary(&self, _kind: ActionKind) -> String {
         format!("{} the bond for the key {}", if self.forfeit { "forfeit" } else { "unfreeze" }, self.bond)
+    }
+}
+
+/// Stores a bond, and has the adapter told if it has ended.
+pub(crate) fn put_bond(tx: &mut Tx<'_>, key: Digest, bond: &Bond) {
+    BONDS.put(tx, &key, bond);
+    if bond.status.has_ended() {
+        BOND_ORDERS.put(tx, &(), &Mark {});
     }
 }

@@ -33,7 +33,8 @@ pub use add_actor::AddActor;
 pub use add_node::AddNode;
 pub(crate) use add_node::{check_node, states_cloud, violation};
 pub use begin_epoch::BeginEpoch;
-pub use bonds::{SetBond, SettleBond};
+pub(crate) use bonds::put_bond;
+pub use bonds::{BOND_ADAPTER, SetBond, SettleBond};
 pub(crate) use code::UNNAMED;
 pub use code::{ApproveCode, DenyCode, ForgetCode};
 pub use firmware::{ApproveFirmware, RemoveFirmware};
@@ -455,8 +456,6 @@ impl Action {
             return Ok(vec![Reason::KindNeedsProtocol { kind, needed: kind.protocol() }]);
         }
         handler.check(&ActionContext { tables: Tables(tx), env, kind, roster }, &mut reasons)?;
-        // A recovery does not pass here: its node gets a deadline.
-        reasons.extend(Tables(tx).missing_bond(self)?);
         if reasons.is_empty() {
             handler.apply(kind, env, tx)?;
             roster.follow(&handler.actors(), Tables(tx))?;

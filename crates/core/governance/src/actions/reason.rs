@@ -238,7 +238,7 @@ coded! {
             range: String,
         } => "choose a value within the range",
         /// Members require a bond for each node.
-        #[error("no bond of {amount} is locked for the node key 0x{key}")]
+        #[error("no bond of {amount} is locked for the node key {key}")]
         NoBond {
             /// The digest of the key.
             key: synod_types::Digest,
@@ -250,7 +250,13 @@ coded! {
         BondNotFrozen {
             /// The digest of the key.
             key: synod_types::Digest,
-        } => "see `synod node bonds`, and write the key without 0x",
+        } => "see `synod node bonds`; without a conviction, only the bond of a removed node can be forfeited",
+        /// No bond could be locked or paid under the rule.
+        #[error("bonds cannot be held under this rule: {why}")]
+        BondTermsRefused {
+            /// The reason.
+            why: String,
+        } => "name a live instance, an ERC-20 token that is deployed there, and a fund that can spend it",
         /// The open bonds are in the old token.
         #[error("the instance and the token cannot change while bonds are open")]
         BondsAreOpen => "set the amount to \"0\", and wait until all bonds are released",

@@ -151,7 +151,11 @@ pub(crate) fn apply_actions(tx: &mut Tx<'_>, env: &Env, actions: &[Action]) -> R
             Action::ReplaceNode(change) if !nodes.contains_key(&change.node) => {
                 vec![Reason::NoSuchNode { node: change.node }]
             }
-            _ => action.check_and_apply(tx, env, &mut roster)?,
+            // Only votes need the bond. A node that renews its key or recovers the network has a deadline for it.
+            _ => {
+                let missing_bond = Tables(tx).missing_bond(action)?;
+                action.check_and_apply(tx, env, &mut roster)?.into_iter().chain(missing_bond).collect()
+            }
         };
         all.extend(reasons.into_iter().map(|reason| ActionReason { action: Some(place), reason }));
     }

@@ -124,7 +124,7 @@ impl<'t> Facts<'t> {
             }
             said.insert(member, ballot.choice);
         }
-        let excluded = SettleBond::interested_party(&proposal.actions, self.tables)?;
+        let excluded = SettleBond::interested_party(&proposal.actions, self.members(), self.tables)?;
         Ok(Tally::new(
             self.members()
                 .filter(|member| Some(**member) != excluded)

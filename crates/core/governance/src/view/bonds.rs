@@ -42,6 +42,8 @@ pub struct MissingBond {
     pub key: Digest,
     /// The ledger time of its suspension.
     pub deadline: u64,
+    /// Whether the network cannot spare it, so that it stays after its deadline.
+    pub is_needed: bool,
 }
 
 impl BondView {
@@ -61,7 +63,9 @@ pub fn bonds(tables: Tables<'_>) -> Read<BondList> {
     for (node, entry) in tables.nodes()? {
         let open = bonds.iter().find(|bond| bond.node == Some(node) && !bond.status.has_ended());
         let key = open.map_or_else(|| sha256(&[&entry.public_key]), |bond| bond.key);
-        missing.extend(tables.bond_deadline(node)?.map(|deadline| MissingBond { node, key, deadline }));
+        if let Some(deadline) = tables.bond_deadline(node)? {
+            missing.push(MissingBond { node, key, deadline, is_needed: !tables.may_lose(node)? });
+        }
     }
     Ok(BondList { rule: tables.bond_rule()?, bonds, missing })
 }

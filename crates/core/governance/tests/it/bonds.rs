@@ -6,7 +6,7 @@ use synod_governance::document::{Document, to_toml};
 use synod_governance::entries::{Account, AdapterEntry, Amount, BondRule, BondStatus, Deposit};
 use synod_governance::protocol::SHARED_WORK;
 use synod_governance::*;
-use synod_types::{Digest, NodeId, Seqno};
+use synod_types::{Digest, NodeId};
 
 use crate::accountability::{convict, equivocation};
 use crate::attestation::refusals;
@@ -132,20 +132,27 @@ fn a_conviction_freezes_the_bond_and_the_others_decide() {
     assert_eq!(status(&world, 2), Some(BondStatus::Frozen));
 
     assert_eq!(world.decide(&[&beta, &alpha], settle(2, false)), Status::Open, "the owner's ballot does not count");
-    let before = world.seqno;
     assert_eq!(world.decide(&[&alpha, &gamma], settle(2, true)), Status::Accepted);
     assert_eq!(bonds_decided(&world.state), Some(world.seqno));
-    assert_eq!(bonds_ended(&world.state, before), Ok(vec![(key(2), BondStatus::Forfeited)]));
-    assert_eq!(bonds_ended(&world.state, world.seqno), Ok(vec![]));
+    assert_eq!(bonds_ended(&world.state), Ok(vec![(key(2), BondStatus::Forfeited)]));
     assert_eq!(refusals(world.propose(&alpha, settle(2, true))), ["BondNotFrozen"]);
     assert_eq!(world.request(&alpha, &report(&world, 1, 2, 200)), Err(Refused::NotDue));
+}
+
+#[test]
+fn an_owner_keeps_its_vote_if_the_policy_needs_it() {
+    let (mut world, [alpha, beta, gamma]) = bonded(rule(100));
+    let all_three = toml::from_str("action = 'set_policy'\nkind = 'settle_bond'\nvalue = { m_of_n = 3 }").unwrap();
+    assert_eq!(world.decide(&[&alpha, &beta, &gamma], vec![all_three]), Status::Accepted);
+    world.request(&alpha, &convict(&equivocation())).unwrap();
+    assert_eq!(world.decide(&[&alpha, &gamma, &beta], settle(2, false)), Status::Accepted);
 }
 
 #[test]
 fn members_can_make_the_forfeit_automatic() {
     let (mut world, [alpha, ..]) = bonded(BondRule { forfeit_contradictions: true, ..rule(100) });
     world.request(&alpha, &convict(&equivocation())).unwrap();
-    assert_eq!(bonds_ended(&world.state, Seqno(0)), Ok(vec![(key(2), BondStatus::Forfeited)]));
+    assert_eq!(bonds_ended(&world.state), Ok(vec![(key(2), BondStatus::Forfeited)]));
 }
 
 #[test]

@@ -7,6 +7,8 @@
 pub mod adversary;
 mod entries;
 pub mod peers;
+#[cfg(feature = "adversary")]
+mod request_lies;
 pub mod routes;
 
 use std::collections::VecDeque;

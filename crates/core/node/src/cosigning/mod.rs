@@ -14,19 +14,22 @@
 //!
 //! `synod-model` checks these rules. [`crate::log::certification`] has those for the log.
 
-pub mod progress;
+pub mod answers;
+pub mod oversight;
+mod progress;
 pub mod witnesses;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use synod_consensus::Role;
+use synod_consensus::{Admitted, Role};
 use synod_crypto::Signature;
 use synod_ledger::{Certificate, Cosigned};
 use synod_types::boundary::Ticket;
 use synod_types::{LogIndex, NodeId, Time};
 
 use crate::context::{Context, Engine};
+use crate::log::chain::{Position, commit_limit};
 use crate::log::cosign_lock::CosignLock;
 use crate::peer::PeerMessage;
 use crate::peer::cosigning::Cosign;
@@ -88,8 +91,12 @@ impl Cosigning {
         self.latest.as_ref().map_or(LogIndex(0), |latest| latest.statement.index)
     }
 
-    /// Handles a message of `from`. `is_leader` says whether this node follows it.
-    pub fn on_message(&mut self, cx: &mut Context, from: NodeId, is_leader: bool, message: Cosign) {
+    /// Handles a message of `from`.
+    pub fn on_message(&mut self, cx: &mut Context, from: NodeId, message: Cosign) {
+        let Engine::Running(consensus) = &cx.engine else { return };
+        let is_leader = consensus.leader() == Some(from);
+        #[cfg(feature = "adversary")]
+        let Some(message) = cx.collude(from, message) else { return };
         match message {
             Cosign::Request(statement) if is_leader => {
                 // A new leader may lack the certificate of a handover, and the former voters may be gone.
@@ -137,6 +144,29 @@ impl Cosigning {
         if let Some(newest) = std::iter::from_fn(|| self.early.pop_front_if(|it| it.statement.index <= last)).last() {
             self.accept(cx, newest);
         }
+    }
+
+    /// Commits what is certified, and keeps the engine from committing what needs a certificate.
+    pub fn limit_commits(&self, cx: &mut Context) {
+        let (Engine::Running(consensus), chain) = (&mut cx.engine, &cx.log.chain) else { return };
+        let (certified, limit) = commit_limit(chain.positions(), self.certified());
+        consensus.limit_commits(limit);
+        if chain.last().certification.was_active() {
+            consensus.commit(certified);
+        }
+    }
+
+    /// Like [`Self::limit_commits`] for the log after a message, whose entries were checked. They may switch co-signatures on.
+    pub fn limit_commits_for(&self, cx: &mut Context, admitted: &Admitted) {
+        let (Engine::Running(consensus), chain) = (&mut cx.engine, &cx.log.chain) else { return };
+        let entries = admitted.entries();
+        if entries.records.is_empty() {
+            return;
+        }
+        let kept = chain.positions().take_while(|position| position.tip.index <= entries.after);
+        let new = entries.records.iter().filter_map(|record| chain.checked(record.index, record.view));
+        let positions: Vec<&Position> = kept.chain(new).collect();
+        consensus.limit_commits(commit_limit(positions.into_iter(), self.certified()).1);
     }
 
     /// Forgets what concerns the last leader.

@@ -162,7 +162,7 @@ impl Certification {
     pub fn statement(&self, tip: &Tip) -> Option<(Cosigned, &Cosigners)> {
         match self.open_handover() {
             Some(open) => (open.0.index == tip.index).then_some(open),
-            None => self.cosigners().map(|cosigners| (Cosigned::new(tip, cosigners, Some(cosigners)), cosigners)),
+            None => self.cosigners().map(|cosigners| (statement_about(tip, cosigners, Some(cosigners)), cosigners)),
         }
     }
 
@@ -276,7 +276,7 @@ impl Certification {
         let next = self.cosigners_of(tip.network, tables);
         match self.cosigners.take() {
             Some(from) if must_be_recorded || next.as_ref() != Some(&from) => {
-                let statement = Cosigned::new(tip, &from, next.as_ref());
+                let statement = statement_about(tip, &from, next.as_ref());
                 Arc::make_mut(&mut self.records).open = Some(OpenHandover { from, statement });
             }
             None if next.is_some() => {
@@ -287,6 +287,12 @@ impl Certification {
         }
         Self { cosigners: next, ..self }
     }
+}
+
+/// What `by` co-sign about the last entry of the log with this `tip`.
+fn statement_about(tip: &Tip, by: &Cosigners, next: Option<&Cosigners>) -> Cosigned {
+    let Tip { index, chain, seqno, root, .. } = *tip;
+    Cosigned { index, chain, seqno, root, by: by.digest(), next: next.map(Cosigners::digest) }
 }
 
 /// The listed voters for which `votes` is true, unless they are suspended.

@@ -4,6 +4,7 @@ use synod_governance::protocol::{SHARED_WORK, WIDE_AREA};
 use synod_types::{NodeId, Seqno, Time, TxId, View};
 
 use crate::context::{Context, Engine};
+use crate::cosigning::answers::doubts;
 use crate::event::Action;
 use crate::key_manager::forgetting::RoundEnded;
 use crate::node::{Node, speculation};
@@ -24,7 +25,12 @@ impl Node {
     /// Admits a request or refuses it immediately.
     pub(super) fn admit(&mut self, now: Time, origin: Origin, request: ClientRequest, signed: Option<Box<SignedBy>>) {
         #[cfg(feature = "adversary")]
-        let Some(request) = self.lie_about(now, origin, request) else { return };
+        let request = {
+            let (kept, forged) = self.cx.lie_about(&mut self.requests, origin, request);
+            forged.into_iter().for_each(|forged| self.admit(now, Origin::Client(forged.token), forged, None));
+            let Some(request) = kept else { return };
+            request
+        };
         let refused = if self.stopping.is_some() {
             Some(Refusal::Stopping)
         } else if self.membership.is_removed() {
@@ -116,12 +122,12 @@ impl Node {
         let is_cosigned = self.cx.log.chain.is_cosigned();
         match result {
             Err(Refusal::NoLeader | Refusal::Stopping | Refusal::NodeRemoved) => {}
-            Ok(answer) if is_cosigned => self.note_answered(token, answer),
-            Err(refusal) if is_cosigned && self.doubts(token, refusal) => {}
+            Ok(answer) if is_cosigned => self.unverified.note_answered(&self.requests, token, answer),
+            Err(refusal) if is_cosigned && doubts(&self.cx, &mut self.requests, token, refusal) => {}
             result => {
                 let Some(waiting) = self.requests.inbox.take_forwarded(from, token) else { return };
                 if is_cosigned {
-                    self.note_waiting(now, waiting.request.actor);
+                    self.oversight.note_waiting(now, &mut self.cx, waiting.request.actor);
                 }
                 self.requests.respond(waiting, result);
             }
@@ -161,6 +167,15 @@ impl Node {
             },
         };
         self.cx.actions.push_back(Action::Answer { token, result });
+    }
+
+    /// Verifies the leader's answers whose state is committed here.
+    pub(super) fn verify_answers(&mut self, now: Time) {
+        while let Some((waiting, key, seqno)) =
+            self.unverified.verify(now, &mut self.cx, &mut self.requests, &mut self.oversight)
+        {
+            self.replay_response(waiting, key, seqno);
+        }
     }
 
     /// Answers a retry of a request that was executed as transaction `seqno`. The transaction is committed or in a
@@ -204,7 +219,11 @@ impl Node {
             Engine::Idle | Engine::Resuming { .. } => None,
         };
         if self.cx.log.chain.is_cosigned() {
-            self.requests.inbox.forwarding_actors().into_iter().for_each(|actor| self.note_waiting(now, actor));
+            self.requests
+                .inbox
+                .forwarding_actors()
+                .into_iter()
+                .for_each(|actor| self.oversight.note_waiting(now, &mut self.cx, actor));
         }
         self.requests.inbox.recall(now, leader);
         // A leader that commits has merely not reached them.

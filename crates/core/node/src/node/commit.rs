@@ -11,6 +11,7 @@ use synod_types::{ConfigurationChange, Decode, LogIndex, Time};
 use synod_worker::ToWorker;
 
 use crate::context::Engine;
+use crate::cosigning::answers::answer_from_block;
 use crate::event::{Action, GovernanceCommitted};
 use crate::log::NewService;
 use crate::log::chain::Position;
@@ -21,6 +22,36 @@ use crate::requests::inbox::Waiting;
 use crate::snapshot::Snapshot;
 
 impl Node {
+    /// Takes the steps towards the next certificate that are due.
+    pub(super) fn cosign(&mut self, now: Time) {
+        if !self.cx.is_running() || !self.cx.log.chain.last().certification.was_active() {
+            // The entry that began it may have been replaced.
+            return self.cosigning.on_role_changed();
+        }
+        self.cosigning.accept_early(&self.cx);
+        self.commit_certified(now);
+        self.cosigning.ask(now, &mut self.cx);
+        if let Some((index, may_try)) = self.cosigning.due(&self.cx) {
+            if self.validation.has_executed(&self.cx, index) {
+                self.cosigning.sign(&mut self.cx);
+            } else if may_try && self.validation.execute_log(&mut self.cx, &mut self.requests.table, index) {
+                self.cosigning.note_tried();
+            }
+        }
+        self.commit_certified(now);
+        if self.leader.is_leading() && self.cosigning.record(now, &mut self.cx) {
+            self.drain_effects(now);
+        }
+        // This node's own co-signature may have ended a round.
+        self.cosigning.ask(now, &mut self.cx);
+        self.oversight.note_leader(now, &self.cx);
+    }
+
+    fn commit_certified(&mut self, now: Time) {
+        self.cosigning.limit_commits(&mut self.cx);
+        self.drain_effects(now);
+    }
+
     /// Writes entries and the vote to disk.
     pub(super) fn on_append(&mut self, append: Append) {
         for record in &append.records {
@@ -158,7 +189,7 @@ impl Node {
         self.cx.actions.push_back(Action::Worker(ToWorker::Commit { upto: upto.seqno }));
         self.cx.actions.push_back(Action::Committed { txid: upto, time: position.tip.time });
         self.commit_governance(position);
-        self.answer_from_block(position);
+        answer_from_block(&mut self.requests, &mut self.oversight, position);
         if let Some(layer) = layer {
             for done in layer.requests {
                 // Only retries need a copy.

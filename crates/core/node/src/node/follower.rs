@@ -73,9 +73,8 @@ impl Node {
             self.cx.channels.note_heard(now, from);
         }
         let before = admitted.is_from_leader().then(|| (consensus.view(), consensus.leader()));
-        if self.ignores_suspect(now, from, &admitted)
-            || admitted.view().is_some_and(|view| self.ignored_leader.ignores(now, from, view))
-        {
+        let is_ignored = admitted.view().is_some_and(|view| self.ignored_leader.ignores(now, from, view));
+        if self.oversight.ignores(now, &self.cx, from, &admitted, is_ignored) || is_ignored {
             return;
         }
         if is_unlisted
@@ -115,11 +114,11 @@ impl Node {
         if is_known {
             self.promises.of_peers.note(from, admitted.promise());
         }
-        self.limit_commits_for(&admitted);
+        self.cosigning.limit_commits_for(&mut self.cx, &admitted);
         let Engine::Running(consensus) = &mut self.cx.engine else { unreachable!("the engine was running above") };
         consensus.step(admitted).expect("the state has not changed since the admission");
         self.drain_effects(now);
-        before.into_iter().for_each(|before| self.note_election(now, from, before));
+        before.into_iter().for_each(|before| self.oversight.note_election(now, &self.cx, from, before));
     }
 
     /// Checks the new entries of a message one after the other, from the point where they join the chain.
@@ -190,7 +189,7 @@ impl Node {
     /// Accuses the nodes that have made blocks invalid, and continues with the appends that have waited.
     pub(super) fn on_reexecuted(&mut self, now: Time, result: Reexecuted) {
         if result.purpose == Purpose::Answer {
-            return self.on_dry_run(result.outcomes);
+            return self.unverified.on_dry_run(&mut self.requests, &mut self.oversight, result.outcomes);
         }
         for (block, computed) in &result.invalid {
             match *computed {

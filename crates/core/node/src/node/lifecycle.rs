@@ -32,7 +32,7 @@ impl Node {
             consensus.stop_campaigning();
         }
         self.cx.engine = Engine::Running(consensus);
-        self.limit_commits();
+        self.cosigning.limit_commits(&mut self.cx);
         // A node on another branch accepts no append, so only the repeated announcement shows its log to the peers.
         self.cx.log.synced.announce_by(now.after(REPEAT_DELAY));
         // The next start should not have to apply as much of the ledger as this one.

@@ -114,8 +114,12 @@ impl Node {
             PeerMessage::ForwardSigned { is_light, requests } => {
                 self.admit_forwarded(now, from, if is_light { Priority::Light } else { Priority::Heavy }, requests)
             }
-            PeerMessage::Cosign(message) => self.on_cosign(from, *message),
-            PeerMessage::Complaint(view) => self.on_complaint(now, from, view),
+            PeerMessage::Cosign(message) => self.cosigning.on_message(&mut self.cx, from, *message),
+            PeerMessage::Complaint(view) => {
+                if self.oversight.on_complaint(now, &mut self.cx, from, view) {
+                    membership::transfer_leadership(&mut self.cx);
+                }
+            }
             PeerMessage::ForwardSpeculated(speculated) => {
                 let (origin, request, signed) = speculation::verify(&mut self.cx, from, *speculated);
                 self.admit(now, origin, request, signed);
@@ -142,7 +146,7 @@ impl Node {
                 }
             }
             PeerMessage::Relayed(relayed) => self.on_relayed(now, from, relayed),
-            PeerMessage::Removed if !self.witnesses.confirm(&self.cx, from, Claim::Removed) => {}
+            PeerMessage::Removed if !self.witnesses.confirm(&self.cx, from, &Claim::Removed) => {}
             PeerMessage::Removed => self.leave(),
             PeerMessage::RequestKeys(check) => self.keys.on_request_keys(now, &mut self.cx, from, check),
             PeerMessage::Keys(keys) => {
@@ -185,7 +189,11 @@ impl Node {
     fn on_remembered(&mut self, now: Time, from: NodeId, seen: Promise, known_nodes: KnownNodes) {
         let (was_unconfirmed, is_unlisted) = (self.promises.is_unconfirmed(from), self.cx.is_unlisted(from));
         let is_believed = known_nodes.known_at <= self.cx.log.chain.committed().tip.index
-            || self.witnesses.confirm(&self.cx, from, Claim::OtherVoters);
+            || self.witnesses.confirm(
+                &self.cx,
+                from,
+                &Claim::Voters(known_nodes.voters.clone(), known_nodes.commit_size),
+            );
         let known_nodes = if is_believed { known_nodes } else { KnownNodes::default() };
         let checked = match (&mut self.cx.engine, &mut self.promises.unconfirmed_peers) {
             (Engine::Resuming { resuming, .. }, _) => {
@@ -201,7 +209,7 @@ impl Node {
             (Engine::Idle | Engine::Running(_), _) => Ok(()),
         };
         match checked {
-            Err(_) if !self.witnesses.confirm(&self.cx, from, Claim::RolledBack) => {}
+            Err(_) if !self.witnesses.confirm(&self.cx, from, &Claim::RolledBack) => {}
             Err(reason) => self.stop(reason),
             // An unlisted peer stays unconfirmed, and could mistake this for a memory from before this node's start.
             Ok(()) if was_unconfirmed && !self.promises.is_unconfirmed(from) => self.announce_to(&[from]),

@@ -28,7 +28,8 @@ use crate::context::routes::Routes;
 use crate::context::{Context, Engine};
 use crate::continuity::Continuity;
 use crate::cosigning::Cosigning;
-use crate::cosigning::progress::{Complaints, Suspects};
+use crate::cosigning::answers::Unverified;
+use crate::cosigning::oversight::Oversight;
 use crate::cosigning::witnesses::Witnesses;
 use crate::event::Action;
 use crate::governance::settings::SettingsProgress;
@@ -46,7 +47,6 @@ use crate::membership::ignored_leader::IgnoredLeader;
 use crate::membership::unlisted_peers::UnlistedPeers;
 use crate::membership::{self, Membership};
 use crate::node::Node;
-use crate::node::answers::Unverified;
 use crate::node::leader::Leader;
 use crate::peer::KnownNodes;
 use crate::probe::NoProbe;
@@ -239,8 +239,7 @@ impl Start {
             validation: Validation::default(),
             cosigning: Cosigning::default(),
             unverified: Unverified::default(),
-            complaints: Complaints::default(),
-            suspects: Suspects::default(),
+            oversight: Oversight::default(),
             witnesses: Witnesses::default(),
             ignored_leader: IgnoredLeader::default(),
             host_clocks: HostClocks::default(),

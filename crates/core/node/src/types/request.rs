@@ -124,7 +124,7 @@ pub enum Refusal {
     #[error("the network is paused, because all nodes were stopped")]
     NetworkPaused = 15,
     /// The transaction was committed without co-signatures.
-    #[error("the transaction has no certificate, because the network did not require co-signatures at its time")]
+    #[error("the transaction has no certificate, because the network does not require co-signatures, or did not then")]
     NotCertified = 16,
     /// The leader has not recorded the transaction's certificate yet.
     #[error("the certificate of the transaction is not in the ledger yet")]

@@ -9,9 +9,9 @@ use bytes::Bytes;
 use synod_attest::VendorRoots;
 use synod_governance::document::{Change, dry_run};
 use synod_governance::statement::{proposal_digest, proposed};
-use synod_governance::{Action, ActionReason, Env, Read, Reason, Refused, SetAdapter, Tables};
+use synod_governance::{Action, ActionReason, Env, Read, Reason, Refused, SetAdapter, SetBond, Tables};
 use synod_jail::block_on;
-use synod_node::governance_refusal;
+use synod_node::{governance_refusal, terms_of};
 use synod_worker::Reply;
 
 use crate::committed::governance_tables::GovernanceSnapshot;
@@ -24,7 +24,7 @@ pub fn try_out(
     snapshot: &GovernanceSnapshot,
     actions: &[Action],
 ) -> Read<Result<Vec<Change>, Vec<ActionReason>>> {
-    let refused = refused(service, Tables(&snapshot.state).protocol()?, actions);
+    let refused = refused(service, Tables(&snapshot.state), actions)?;
     let tried = dry_run(&snapshot.state, &next_env(service, snapshot), actions)?;
     if refused.is_empty() {
         return Ok(tried);
@@ -51,7 +51,8 @@ pub fn next_env(service: &Service, snapshot: &GovernanceSnapshot) -> Env {
 /// The response to a proposal whose settings an adapter rejects. Proposals that already exist are submitted, and get
 /// the response of the existing one. May take some tens of milliseconds.
 pub fn refusal(service: &Service, request: &[u8]) -> Option<Reply> {
-    let body = proposed(request).filter(|body| body.actions.iter().any(|action| settings_of(action).is_some()))?;
+    let is_for_adapters = |action: &Action| matches!(action, Action::SetAdapter(_) | Action::SetBond(_));
+    let body = proposed(request).filter(|body| body.actions.iter().any(is_for_adapters))?;
     let snapshot = service.committed.tables.latest();
     let digest = proposal_digest(&service.committed.governance.network, &body);
     if Tables(&snapshot.state).proposal_by_digest(&digest).ok()?.is_some() {
@@ -59,26 +60,28 @@ pub fn refusal(service: &Service, request: &[u8]) -> Option<Reply> {
     }
     let reasons = try_out(service, &snapshot, &body.actions).ok()?.err()?;
     // The leader reports governance's own reasons when it orders the request.
-    let is_adapters = |reason: &ActionReason| matches!(reason.reason, Reason::AdapterRefuses { .. });
+    let is_adapters = |reason: &ActionReason| {
+        matches!(reason.reason, Reason::AdapterRefuses { .. } | Reason::BondTermsRefused { .. })
+    };
     reasons.iter().any(is_adapters).then(|| governance_refusal(&Refused::Actions { reasons }))
 }
 
-/// The adapters' reasons against the settings in these actions.
-fn refused(service: &Service, protocol: u32, actions: &[Action]) -> Vec<ActionReason> {
-    let settings = actions.iter().enumerate().filter_map(|(place, action)| Some((place, settings_of(action)?)));
-    let reason = |(place, set): (usize, &SetAdapter)| {
-        let worker = &service.committed.worker;
-        let tried =
-            worker.try_settings(worker.find(set.name.as_str())?, Bytes::copy_from_slice(&set.settings), protocol);
-        let why = block_on(tried).unwrap_or_else(|failed| Some(format!("they could not be checked: {failed}")))?;
-        Some(ActionReason { action: Some(place), reason: Reason::AdapterRefuses { name: set.name.clone(), why } })
-    };
-    settings.filter_map(reason).collect()
-}
-
-const fn settings_of(action: &Action) -> Option<&SetAdapter> {
-    match action {
-        Action::SetAdapter(set) => Some(set),
+/// The adapters' reasons against the settings and the rules for bonds in these actions.
+fn refused(service: &Service, tables: Tables<'_>, actions: &[Action]) -> Read<Vec<ActionReason>> {
+    let (worker, protocol) = (&service.committed.worker, tables.protocol()?);
+    let objection =
+        |tried: Result<_, _>| tried.unwrap_or_else(|failed| Some(format!("they could not be checked: {failed}")));
+    let reason = |action: &Action| match action {
+        Action::SetAdapter(SetAdapter { name, settings }) => {
+            let tried = worker.try_settings(worker.find(name.as_str())?, Bytes::copy_from_slice(settings), protocol);
+            Some(Reason::AdapterRefuses { name: name.clone(), why: objection(block_on(tried))? })
+        }
+        Action::SetBond(SetBond { value }) => {
+            let tried = worker.review_bonds(terms_of(value, tables)?, value.fund.0);
+            Some(Reason::BondTermsRefused { why: objection(block_on(tried))? })
+        }
         _ => None,
-    }
+    };
+    let reasons = actions.iter().enumerate().filter_map(|(place, action)| Some((Some(place), reason(action)?)));
+    Ok(reasons.map(|(action, reason)| ActionReason { action, reason }).collect())
 }

@@ -80,7 +80,9 @@ impl From<Refusal> for Failure {
                 "NetworkPaused",
                 "wait until members have checked the ledger and resumed the network; synod node status shows how",
             ),
-            Refusal::NotCertified => (404, "NotCertified", "ask for the ordinary receipt, without /certified"),
+            Refusal::NotCertified => {
+                (404, "NotCertified", "ask for the ordinary receipt, without --certified or /certified")
+            }
             Refusal::CertificatePending => (503, "CertificatePending", "wait a moment, then retry"),
             Refusal::SignatureRequired => (
                 401,
@@ -96,7 +98,7 @@ impl From<Refusal> for Failure {
             Refusal::SignatureNotCurrent => (
                 503,
                 "SignatureNotCurrent",
-                "check the client's clock, then sign again and retry with the same request id",
+                "check the client's clock, and that the time is in microseconds; then sign again and retry with the same request id",
             ),
             Refusal::TooLarge => (413, "TooLarge", "split the request"),
             Refusal::NoSuchAdapter => (404, "NoSuchAdapter", "use /app/<adapter>/… with an adapter of this network"),

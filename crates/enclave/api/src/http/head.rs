@@ -79,8 +79,11 @@ impl ReadOptions {
             }
             self.linearizable = true;
         } else if name.eq_ignore_ascii_case(b"synod-signature") {
-            let refused =
-                || header_refused("synod-signature is not microseconds:signature, with r || s in hexadecimal digits");
+            let refused = || {
+                header_refused(
+                    "synod-signature is not microseconds:signature, with 128 or 192 hexadecimal digits: r || s, not DER",
+                )
+            };
             self.signature = Some(SignatureHeader::parse(text).ok_or_else(refused)?);
         } else if name.eq_ignore_ascii_case(b"last-event-id") {
             let place = event_place(text);

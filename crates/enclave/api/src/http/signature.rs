@@ -20,7 +20,12 @@ impl SignatureHeader {
         let ((time, digits), mut bytes) = (text.split_once(':')?, [0; REQUEST_SIGNATURE_BYTES_MAX]);
         let room = bytes.get_mut(..HEXLOWER_PERMISSIVE.decode_len(digits.len()).ok()?)?;
         let size = HEXLOWER_PERMISSIVE.decode_mut(digits.as_bytes(), room).ok()?;
-        Some(Self { signed_at: Time(time.parse().ok()?), size: size.try_into().ok()?, bytes })
+        // Those of P-256 and Ed25519, and of P-384. DER has other sizes.
+        [64, REQUEST_SIGNATURE_BYTES_MAX].contains(&size).then_some(Self {
+            signed_at: Time(time.parse().ok()?),
+            size: size.try_into().ok()?,
+            bytes,
+        })
     }
 
     /// The signature.
@@ -35,11 +40,14 @@ mod tests {
 
     #[test]
     fn a_value_is_a_time_and_a_signature_that_fits() {
-        let parsed = SignatureHeader::parse("17:0aFf").unwrap();
-        assert_eq!((parsed.signed_at, &parsed.signature()[..]), (Time(17), &[10, 255][..]));
-        assert!(SignatureHeader::parse(&format!("1:{}", "00".repeat(96))).is_some());
-        for malformed in ["", "17", ":0a", "-1:0a", "17:0", "17:0g", &format!("1:{}", "00".repeat(97))] {
-            assert_eq!(SignatureHeader::parse(malformed), None, "{malformed}");
+        let value = |time: &str, byte: &str, size| SignatureHeader::parse(&format!("{time}:{}", byte.repeat(size)));
+        let parsed = value("17", "fF", 64).unwrap();
+        assert_eq!((parsed.signed_at, &parsed.signature()[..]), (Time(17), &[255; 64][..]));
+        assert!(value("1", "00", 96).is_some());
+        for (time, byte, size) in
+            [("", "00", 64), ("-1", "00", 64), ("1", "0g", 64), ("1", "0", 127), ("1", "00", 71), ("1", "00", 97)]
+        {
+            assert_eq!(value(time, byte, size), None, "{time} {byte} {size}");
         }
     }
 }

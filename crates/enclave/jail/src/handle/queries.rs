@@ -101,6 +101,11 @@ impl WorkerHandle {
         self.value(&Query::Due(now), check).await
     }
 
+    /// See [`Frontend::review_bonds`](synod_worker::Frontend::review_bonds).
+    pub async fn review_bonds(&self, terms: BondTerms, fund: [u8; 20]) -> Result<Option<String>, QueryFailed> {
+        self.value(&Query::TryBonds { terms, fund }, |Objection(reason)| Some(reason)).await
+    }
+
     /// See [`Frontend::deposits`](synod_worker::Frontend::deposits).
     pub async fn deposits(&self, terms: BondTerms) -> Result<Vec<(Digest, u128)>, QueryFailed> {
         self.value(&Query::Deposits(terms), |Deposits(found)| Some(found)).await

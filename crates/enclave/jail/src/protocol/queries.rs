@@ -39,6 +39,8 @@ pub enum Query {
     /// [`Deposits`].
     Deposits(BondTerms),
     /// [`Objection`].
+    TryBonds { terms: BondTerms, fund: [u8; 20] },
+    /// [`Objection`].
     TrySettings { adapter: AdapterId, settings: Bytes, protocol: u32 },
     /// [`Usage`].
     Usage { reader: ActorFacts, quota: u64 },
@@ -244,6 +246,7 @@ encode_variants! {
         11 => MissingPayloads { holder, stored },
         12 => Speculate { adapter, context, calls: ListOf(ANY, BYTES) },
         13 => Deposits(terms),
+        14 => TryBonds { terms, fund },
     }
     Planned as "plan" {
         0 => Answer(reply: ForClient),

@@ -50,6 +50,9 @@ impl Sources {
             }
             Query::Due(now) => DueCalls(self.reader.due(now).into_iter().take(ANSWER_CALLS_MAX).collect()).encode(out),
             Query::Deposits(terms) => Deposits(self.frontend(terms.adapter).deposits(state, &terms)).encode(out),
+            Query::TryBonds { terms, fund } => {
+                Objection(self.frontend(terms.adapter).review_bonds(state, &terms, fund)).encode(out)
+            }
             Query::TrySettings { adapter, settings, protocol } => {
                 self.objection(adapter, &settings, protocol).encode(out)
             }

@@ -110,7 +110,7 @@ impl Dispatcher {
         Some(match query {
             Query::Plan { effort: Effort::Quick, .. }
             | Query::Due(_)
-            | Query::Deposits(_)
+            | Query::TryBonds { .. }
             | Query::Usage { .. }
             | Query::Health
             | Query::HasPayloads
@@ -127,7 +127,7 @@ impl Dispatcher {
                     allowance => Assignment { allowance, ..to(&self.reads, Lane::Reads, actor.id) },
                 },
             },
-            Query::TrySettings { .. } => to(&self.settings, Lane::Plans, ActorId::default()),
+            Query::TrySettings { .. } | Query::Deposits(_) => to(&self.settings, Lane::Plans, ActorId::default()),
             Query::HeldPayloads { .. } | Query::DeletedPayloads(_) | Query::MissingPayloads { .. } => {
                 to(&self.payloads, Lane::Reads, ActorId::default())
             }

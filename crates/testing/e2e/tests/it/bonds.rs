@@ -117,13 +117,21 @@ fn a_node_needs_a_bond_to_join_and_gets_it_back_after_the_notice() {
     let (file, member) = (proposal.display().to_string(), sandbox.dir.join("members/member-1").display().to_string());
     let refused = sandbox.synod(&["proposal", "submit", &file, "--identity", &member]).stderr;
     let (_, rest) =
-        refused.split_once("no bond of 100 is locked for the node key 0x").unwrap_or_else(|| panic!("{refused}"));
+        refused.split_once("no bond of 100 is locked for the node key ").unwrap_or_else(|| panic!("{refused}"));
     let key = &rest[..64];
     bonded.lock(key);
     synod_e2e::decide(&sandbox.dir, &proposal);
     wait_until("the bond is the node's", || (bonded.listed()["bonds"][0]["node"] == 5).then_some(()));
     bonded.assert_not_paid(key, "neither released nor forfeited");
 
+    for (instance, token, reason) in [("mian", &*bonded.token, "no live instance mian"), ("main", FUND, "has no code")]
+    {
+        let rule =
+            format!("instance = '{instance}', token = '{token}', amount = '1', notice_seconds = 1, fund = '{FUND}'");
+        fs::write(&proposal, format!("[[action]]\naction = 'set_bond'\nvalue = {{ {rule} }}")).unwrap();
+        let refused = sandbox.synod(&["proposal", "submit", &file, "--identity", &member]).stderr;
+        assert!(refused.contains(reason), "{refused}");
+    }
     bonded.set_rule(2);
     sandbox.decide("action = 'remove_node'\nnode = 5");
     bonded.await_status(key, "released");

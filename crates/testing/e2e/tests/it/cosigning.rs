@@ -149,7 +149,8 @@ fn only_signed_writes_are_executed() {
         (Some(format!("1:{zeros}")), 503, "SignatureNotCurrent"),
         (Some(zeros.clone()), 400, "HeaderNotValid"),
     ] {
-        let headers = Vec::from_iter(signature.as_deref().map(|value| ("synod-signature", value)));
+        let signature = signature.as_deref().map(|value| ("synod-signature", value));
+        let headers = Vec::from_iter(signature.into_iter().chain([("synod-request-id", &zeros[..32])]));
         let refused = client.send("PUT", "/app/log/1", &headers, b"unsigned").unwrap();
         assert_eq!((refused.status, refused.error_code()), (status, code.to_owned()));
     }

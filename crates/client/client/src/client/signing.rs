@@ -11,7 +11,8 @@ use data_encoding::HEXLOWER;
 use synod_ledger::{SignedMessage, SignedRequest};
 use synod_types::{Digest, NodeId};
 
-use crate::client::lock;
+use super::lock;
+use crate::link::RequestEncoder;
 use crate::{Identity, LinkError, Method, NodeStatus, Request, RequestIds, Response};
 
 /// The network for which writes must be signed, if any. All links of a client share it.
@@ -53,9 +54,11 @@ impl Signer {
     pub(crate) fn new(identity: Identity, network: SignFor) -> Self {
         Self { identity, network, ids: RequestIds::default() }
     }
+}
 
-    /// Appends `request` as HTTP/1.1, signed if it needs that. If the key cannot sign, the node's refusal says which keys can.
-    pub(crate) fn encode(&mut self, request: &Request, out: &mut BytesMut) {
+impl RequestEncoder for Signer {
+    /// If the key cannot sign, the node's refusal says which keys can.
+    fn encode(&mut self, request: &Request, out: &mut BytesMut) {
         let may_write = request.method != Method::Get && request.path.starts_with("/app/");
         let Some(network) = may_write.then(|| self.network.get()).flatten() else { return request.encode(out) };
         let (id, signed_at) = (request.id.unwrap_or_else(|| self.ids.next_id()), crate::now());

@@ -1,0 +1,132 @@
+//! Applies the rules of [`super::progress`] to the engine's messages and to forwarded requests.
+
+use std::time::Duration;
+
+use synod_consensus::Admitted;
+use synod_types::{ActorId, NodeId, Time, View};
+
+use super::progress::{Complaints, PATIENCE, Suspects};
+use crate::context::{Context, Engine};
+use crate::peer::PeerMessage;
+
+/// What a node thinks of its leader, and of those that want to lead.
+#[derive(Debug, Default)]
+pub struct Oversight {
+    complaints: Complaints,
+    suspects: Suspects,
+}
+
+/// How long a leader has to hand over, in maximum election timeouts.
+const HAND_OVER_TIMEOUTS: u32 = 2;
+
+/// How long the nodes have to elect a leader before suspects are let in, in the same unit.
+const TURN_TIMEOUTS: u32 = 3;
+
+/// The least time that an actor may wait for a leader, in maximum election timeouts: these grow with the round trips.
+const PATIENCE_TIMEOUTS: u32 = 3;
+
+impl Oversight {
+    /// When to call [`Self::depose`].
+    pub const fn deadline(&self) -> Option<Time> {
+        self.complaints.deadline()
+    }
+
+    /// Notes the current leader, if there is one.
+    pub fn note_leader(&mut self, now: Time, cx: &Context) {
+        if let Engine::Running(consensus) = &cx.engine
+            && let Some(leader) = consensus.leader()
+        {
+            self.complaints.note_leader(leader);
+            self.suspects.note_leader(now, leader);
+        }
+    }
+
+    /// Notes a result for `actor` that this node has verified.
+    pub fn note_served(&mut self, actor: &ActorId) {
+        self.complaints.note_served(actor);
+    }
+
+    /// Whether to drop a message with which a suspect would lead, or raise the view. A leader that `is_ignored` becomes one.
+    pub fn ignores(&mut self, now: Time, cx: &Context, from: NodeId, admitted: &Admitted, is_ignored: bool) -> bool {
+        let (Engine::Running(consensus), Some(view)) = (&cx.engine, admitted.view()) else { return false };
+        if !cx.log.chain.is_cosigned() {
+            return false;
+        }
+        if is_ignored {
+            self.suspects.add(now, from, view);
+        }
+        let turn = timeouts(cx, TURN_TIMEOUTS);
+        match admitted.is_from_leader() {
+            true => view >= consensus.view() && self.suspects.ignores(now, from, turn),
+            false => {
+                view > consensus.view() && !admitted.is_pre_vote() && !self.suspects.admits_response(now, from, turn)
+            }
+        }
+    }
+
+    /// Notes what a message of the leader or candidate `from` has changed. `before` is this node's view and leader before it.
+    pub fn note_election(&mut self, now: Time, cx: &Context, from: NodeId, before: (View, Option<NodeId>)) {
+        let Engine::Running(consensus) = &cx.engine else { return };
+        if !cx.log.chain.is_cosigned() {
+            return;
+        }
+        if consensus.view() > before.0 {
+            self.suspects.note_raised(now, from, consensus.view());
+        } else if before.1.is_none() && consensus.leader() == Some(from) {
+            self.suspects.pardon(now, from);
+        }
+    }
+
+    /// Notes that a forwarded request of `actor` is open, and complains if the actor has waited for too long.
+    pub fn note_waiting(&mut self, now: Time, cx: &mut Context, actor: ActorId) {
+        let Engine::Running(consensus) = &cx.engine else { return };
+        // No other leader would serve the request either.
+        let is_up = |node| node == cx.id || cx.channels.is_open(node);
+        let can_certify = cx.log.chain.last().certification.cosigners().is_none_or(|all| all.suffice(is_up));
+        if cx.governance.actor(&actor).is_none() || cx.governance.is_paused() || !can_certify {
+            return;
+        }
+        let (view, patience) = (consensus.view(), PATIENCE.max(timeouts(cx, PATIENCE_TIMEOUTS)));
+        if self.complaints.note_waiting(now, actor, patience) && self.note_complaint(now, cx, cx.id) {
+            cx.peers().into_iter().for_each(|peer| cx.send(peer, &PeerMessage::Complaint(view)));
+        }
+    }
+
+    /// Handles a complaint. Returns whether this node leads, and must hand over. A follower passes the complaint on, because a liar could
+    /// hide it from an honest leader.
+    #[must_use]
+    pub fn on_complaint(&mut self, now: Time, cx: &mut Context, from: NodeId, view: View) -> bool {
+        let Engine::Running(consensus) = &cx.engine else { return false };
+        let Some(leader) = consensus.leader().filter(|_| consensus.view() == view) else { return false };
+        if !cx.log.chain.is_cosigned() || cx.is_unlisted(from) || !self.note_complaint(now, cx, from) {
+            return false;
+        }
+        if leader != cx.id {
+            cx.send(leader, &PeerMessage::Complaint(view));
+        }
+        #[cfg(feature = "adversary")]
+        if cx.adversary.lie.is_some() {
+            return false;
+        }
+        leader == cx.id
+    }
+
+    fn note_complaint(&mut self, now: Time, cx: &Context, from: NodeId) -> bool {
+        self.complaints.note_complaint(now, from, now.after(timeouts(cx, HAND_OVER_TIMEOUTS)))
+    }
+
+    /// The leader has not handed over in time.
+    pub fn depose(&mut self, now: Time, cx: &Context) {
+        // A leader could hide in a pause of its heartbeats, so it need not be the current one.
+        if let (Some(leader), Engine::Running(consensus)) = (self.complaints.take_accused(), &cx.engine)
+            && leader != cx.id
+        {
+            self.suspects.add(now, leader, consensus.view());
+        }
+    }
+}
+
+fn timeouts(cx: &Context, count: u32) -> Duration {
+    let Engine::Running(consensus) = &cx.engine else { return Duration::ZERO };
+    consensus.election_timeout().1 * count
+}
