@@ -251,7 +251,10 @@ impl World {
                 self.trace.note(self.now, node, "refuses", &[("client", client as u64), ("why", *refusal as u64)]);
                 let actor = self.clients[client].actor.id;
                 let is_actor = self.consortium.is_actor(actor) && self.governor.has_left_alone(&actor);
-                self.history.refused(node, request, *refusal, is_actor)?;
+                // A liar may have used the ID for a request of its own.
+                if *refusal != Refusal::RequestIdReused || !self.liars.contains_key(&node) {
+                    self.history.refused(node, request, *refusal, is_actor)?;
+                }
                 self.probes.refused += 1;
                 self.probes.refused_for_space += u64::from(*refusal == Refusal::DiskSpaceLow);
             }

@@ -270,7 +270,7 @@ impl View {
     }
 }
 
-/// The least gas of a call whose result a follower may compute. With co-signatures there is none: a wrong result would stop an honest leader.
+/// The least gas of a call whose result a follower may compute. With co-signatures, followers compute nothing: a wrong result would stop an honest leader.
 /// A signed request is forwarded without any.
 pub fn speculation_gas_min(tables: Tables<'_>) -> Result<Option<u64>, EntryRefused> {
     Ok(if tables.is_cosigned()? || tables.requires_signatures()? { None } else { tables.speculation_gas_min()? })

@@ -217,7 +217,7 @@ fn validators_samples_and_replays_confirm_honest_blocks() {
     let sandbox = Sandbox::with_arguments(&["--validators", "1"]);
     sandbox.decide("action = 'set_sample'\npercent = 100");
     for workload in ["log", "erc20"] {
-        sandbox.synod(&["bench", workload, "--transactions", "500"]).succeeded();
+        sandbox.synod(&["bench", workload, "--transactions", "500", "--depth", "50", "--duration", "120"]).succeeded();
     }
     let leader = leader(&sandbox).id;
     for (place, _) in sandbox.nodes.iter().enumerate().filter(|(_, node)| node.id != leader) {
