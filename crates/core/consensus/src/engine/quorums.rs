@@ -48,7 +48,8 @@ impl Raft {
     /// As leader, commits what the quorums of the rules have stored.
     pub(crate) fn commit_by_rules(&mut self) {
         let raft = &self.raw.raft;
-        let committed = raft.raft_log.committed;
+        // Under a limit, the same entries would be committed, announced and taken back without end.
+        let committed = self.replicated_index().0;
         if self.quorums.rules.is_empty() || raft.state != StateRole::Leader || committed == raft.raft_log.last_index() {
             return;
         }

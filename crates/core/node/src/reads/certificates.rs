@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use synod_ledger::{BlockKind, Certificate, RootProof, SealedBlock, TREES_MAX};
+use synod_ledger::{BlockHeader, BlockKind, Certificate, RootProof, SealedBlock, TREES_MAX};
 use synod_types::boundary::{EntryKind, LedgerRange, LogRecord, Ticket};
 use synod_types::{Decode, Digest, Encode, LogIndex, Seqno, Time, Untrusted};
 
@@ -122,7 +122,9 @@ impl Search {
             let block = (record.kind == EntryKind::Block).then(|| decode(&record)).transpose();
             let block = block.map_err(|_| Refusal::LedgerUnreadable)?;
             match (&mut self.found, block) {
-                (None, Some(block)) => self.found = Some((block.header.root, record.index)),
+                (None, Some(SealedBlock { header, .. })) if contains(&header, self.wanted.seqno) => {
+                    self.found = Some((header.root, record.index));
+                }
                 (Some((root, last)), block) if record.index == last.next() => {
                     let root = *root;
                     *last = record.index;
@@ -164,4 +166,8 @@ impl Search {
         proof.verify(root, statement.by).map_err(|_| Refusal::LedgerUnreadable)?;
         Ok(Some(proof))
     }
+}
+
+fn contains(block: &BlockHeader, seqno: Seqno) -> bool {
+    seqno.0.checked_sub(block.first_seqno.0).is_some_and(|place| place < u64::from(block.count))
 }

@@ -2,7 +2,7 @@
 
 use synod_node::Lie;
 
-use super::decisions::decision;
+use super::decisions::{decision, quorums};
 use super::faults::faults;
 use super::{Decision, Delay, Fault, RuleSet, Swarm, Target, Workload};
 use crate::consortium::RESERVE;
@@ -70,6 +70,9 @@ impl Swarm {
         for _ in 0..prng.between(1, 4) {
             let next = if prng.chance(200_000) { Decision::ToggleCosigning } else { decision(prng) };
             self.decisions.push((prng.between(500_000, self.faults_last), next));
+        }
+        if prng.chance(300_000) {
+            self.decisions.push((0, quorums(prng)));
         }
     }
 
