@@ -7,6 +7,7 @@ use bytes::Bytes;
 use serde_json::json;
 use synod_kv::{Lookup, Tx, WriteSet};
 use synod_types::{ActorId, Decode};
+use synod_worker::sources::{Answer, Question};
 use synod_worker::{
     Abridged, AbridgedCall, Adapter, BlockEnv, BondOrders, CallContext, ContentType, Reply, SetupError,
 };
@@ -31,8 +32,10 @@ use crate::refusal::TxRefused;
 use crate::rpc::error::RpcError;
 use crate::rpc::render;
 use crate::settings;
+use crate::sources::{self, Callback};
 use crate::speculation::Speculated;
 use crate::steps::Stepped;
+use crate::store;
 use crate::trailing::Trailing;
 
 /// The EVM adapter's ordered part.
@@ -88,6 +91,19 @@ impl Adapter for EvmAdapter {
             Err(_) => HttpError::bad_request("the call does not decode").reply(),
         };
         reply.with_gas(self.meter.take())
+    }
+
+    fn answer(&mut self, tx: &mut Tx<'_>, context: &CallContext<'_>, question: &Question, answer: &Answer) -> Reply {
+        self.meter.take();
+        let mut deliver = |callback: Callback| {
+            let chain = self.live_chain(tx, &callback.instance).ok()?;
+            let transaction = callback.transaction(&chain, answer);
+            let reply = self.transact(tx, context, &callback.instance, Submission::Public(&transaction)).ok()?;
+            sources::reset_sender(tx, &chain.maps);
+            Some(reply)
+        };
+        let reply = Callback::of(question).and_then(&mut deliver);
+        reply.unwrap_or_else(|| Reply::text(422, "the instance refuses the transaction")).with_gas(self.meter.take())
     }
 
     fn complete(&mut self, tx: &mut Tx<'_>, context: &CallContext<'_>, input: &[u8], reply: Reply) -> Option<Reply> {
@@ -331,7 +347,7 @@ impl EvmAdapter {
         let chain = self.chain(tx, name)?.ok_or_else(|| HttpError::instance_unknown(name))?;
         check_importer(&chain.instance, context.actor.id)?;
         match action {
-            Action::Step(_) | Action::HashState if settings::revision(tx) < 2 => Err(HttpError::new(
+            Action::Step(_) | Action::HashState if store::revision(tx) < 2 => Err(HttpError::new(
                 403,
                 "RevisionTooOld",
                 "this network imports one block at a time, and none of proof of authority",

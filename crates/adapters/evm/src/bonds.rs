@@ -10,14 +10,13 @@ use synod_kv::{Lookup, State, Tx};
 use synod_types::Digest;
 use synod_worker::{BondOrders, BondTerms};
 
-use crate::account::Account;
 use crate::code_cache::CodeCache;
 use crate::error::StateError;
 use crate::instance::Instance;
 use crate::maps::{BONDS_INSTANCE, Maps};
 use crate::meter::Meter;
-use crate::predeploys::compiled;
-use crate::settle::{put_account, put_slot};
+use crate::predeploys::install;
+use crate::settle::put_slot;
 use crate::store::{self, Store};
 
 /// The address of the contract. It has code once members have set a bond.
@@ -66,23 +65,10 @@ pub(crate) fn settle(tx: &mut Tx<'_>, BondOrders { terms, payees }: &BondOrders)
         end_bonds(tx, &former, payees, None).map_err(damaged)?;
     }
     tx.put(&BONDS_INSTANCE, *b"", terms.instance.as_bytes());
-    install(tx, &maps).map_err(damaged)?;
+    install(tx, &maps, BONDS_ADDRESS, CONTRACT).map_err(damaged)?;
     put_slot(tx, &maps, BONDS_ADDRESS, TOKEN, token);
     put_slot(tx, &maps, BONDS_ADDRESS, AMOUNT, U256::from(terms.amount));
     end_bonds(tx, &maps, payees, Some(token)).map_err(damaged)
-}
-
-fn install(tx: &mut Tx<'_>, maps: &Maps) -> Result<(), StateError> {
-    let account = with_store(&*tx, maps, |store| store.account(BONDS_ADDRESS))?;
-    if account.as_ref().is_none_or(|account| account.code_hash.is_none()) {
-        let (code, balance) = (compiled(CONTRACT), account.map_or(U256::ZERO, |account| account.balance));
-        let code_hash = keccak256(&code);
-        if !tx.has(&maps.code, code_hash.as_slice()) {
-            tx.put(&maps.code, code_hash.as_slice(), code.as_ref());
-        }
-        put_account(tx, maps, BONDS_ADDRESS, &Account { nonce: 1, balance, code_hash: Some(code_hash) });
-    }
-    Ok(())
 }
 
 /// Gives a payee to each open bond that is among `payees`, or not in the `current` token.
@@ -165,7 +151,7 @@ mod tests {
     /// Other nodes and auditors execute the block that installs it again.
     #[test]
     fn the_contract_is_unchanged() {
-        let digest = synod_crypto::sha256(&[&compiled(CONTRACT)]).to_hex();
+        let digest = synod_crypto::sha256(&[&crate::predeploys::compiled(CONTRACT)]).to_hex();
         assert_eq!(digest, "3700ff1605bffd4dfa0baef7260dbd9c6e2e433cc31e9b2e759a1c0135d61a77");
     }
 }

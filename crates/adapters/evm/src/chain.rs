@@ -140,23 +140,10 @@ impl Chain {
         Store { view, maps: &self.maps, codes, meter, before: None }
     }
 
-    /// Executes a signed transaction as the next one of `block`, and writes what changed, the
-    /// transaction itself and its receipt.
+    /// Executes a signed transaction as the next one of `block`. Writes accounts, storage and code, but leaves the transaction and its receipt
+    /// to [`Self::record`].
     ///
     /// Does not verify the sender's signature again. The transaction is public unless it is `private_to` a submitter.
-    pub(crate) fn take(
-        &self,
-        tx: &mut Tx<'_>,
-        runtime: Runtime<'_>,
-        block: &OpenBlock,
-        transaction: &SignedTransaction,
-        private_to: Option<ActorId>,
-    ) -> Result<AcceptedTransaction, TxRefused> {
-        let ran = self.run(tx, runtime, block, transaction, private_to)?;
-        self.record(tx, block, transaction, &placed(ran.receipt, block))
-    }
-
-    /// The first half of [`Self::take`]: it writes accounts, storage and code, but nothing about the block.
     pub(crate) fn run(
         &self,
         tx: &mut Tx<'_>,

@@ -11,6 +11,7 @@ use crate::instance::Instance;
 use crate::maps::Maps;
 use crate::meter::Meter;
 use crate::settings::{LiveInstance, Settings};
+use crate::sources;
 use crate::store::{self, Store};
 
 /// Changes the settings from `old` to `new`. An error lists all reasons.
@@ -23,11 +24,12 @@ pub(crate) fn configure(tx: &mut Tx<'_>, old: &[u8], new: &[u8]) -> Result<(), S
     let mut known: BTreeMap<_, _> = old.instances.into_iter().map(|live| (live.name.clone(), live)).collect();
     let mut reasons = Vec::new();
     for live in new.instances {
+        let name = live.name.clone();
         let done = match known.remove(&live.name) {
             Some(before) => follow(tx, &before, &live, new.policy),
             None => live.write(tx, new.policy),
         };
-        reasons.extend(done.err());
+        reasons.extend(done.and_then(|()| sources::install(tx, &name)).err());
     }
     reasons
         .extend(known.into_keys().map(|name| format!("instance {name} is missing, but instances cannot be removed")));

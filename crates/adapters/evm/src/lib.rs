@@ -62,6 +62,7 @@ mod rpc;
 mod settings;
 mod settle;
 mod signed;
+mod sources;
 mod speculation;
 mod state_root;
 mod state_trie;

@@ -11,13 +11,14 @@ use synod_worker::{BlockEnv, CallContext};
 use crate::block::{Ancestor, Position};
 use crate::block_extras::BlockExtras;
 use crate::call::SignedTransaction;
-use crate::chain::{AcceptedTransaction, Chain, OpenBlock, Progress, Runtime};
+use crate::chain::{AcceptedTransaction, Chain, OpenBlock, Progress, Runtime, placed};
 use crate::error::StateError;
 use crate::instance::Instance;
 use crate::privacy::group::Groups;
 use crate::privacy::quorum::QuorumTransaction;
 use crate::refusal::TxRefused;
 use crate::settle::put_slot;
+use crate::sources;
 
 /// The block of a live instance within the ledger block that is being executed.
 #[derive(Debug)]
@@ -89,7 +90,10 @@ impl LiveBlock {
                 chain.take_quorum(tx, &Groups::of(name), &self.block, (actor, quorum), salt(), runtime.meter)?
             }
             Submission::Public(_) => {
-                chain.take(tx, runtime, &self.block, transaction, chain.instance.is_confidential().then_some(actor))?
+                let private_to = chain.instance.is_confidential().then_some(actor);
+                let receipt = chain.run(tx, runtime, &self.block, transaction, private_to)?.receipt;
+                sources::ask_all(tx, context, name, &receipt)?;
+                chain.record(tx, &self.block, transaction, &placed(receipt, &self.block))?
             }
         };
         Ok(self.advance(taken, actor))

@@ -4,11 +4,16 @@
 //! therefore part of genesis. `contracts/` contains their sources.
 
 use alloy_eips::eip2935::{HISTORY_STORAGE_ADDRESS, HISTORY_STORAGE_CODE};
-use alloy_primitives::{Address, Bytes, address, bytes};
+use alloy_primitives::{Address, Bytes, address, bytes, keccak256};
 use serde::Deserialize;
+use synod_kv::{Lookup, Tx};
 
+use crate::account::Account;
 use crate::alloc::Alloc;
+use crate::error::StateError;
 use crate::hex;
+use crate::maps::Maps;
+use crate::settle::put_account;
 
 /// The deterministic deployment proxy: the call data is a salt and init code for CREATE2.
 const CREATE2_PROXY: Address = address!("0x4e59b44847b379578588920cA78FbF26c0B4956C");
@@ -42,6 +47,21 @@ pub(crate) fn add(alloc: &mut Alloc) {
     }
 }
 
+/// Gives a running instance the compiled `contract` at `address`, unless that has code.
+pub(crate) fn install(tx: &mut Tx<'_>, maps: &Maps, address: Address, contract: &str) -> Result<(), StateError> {
+    let account = tx.get(&maps.accounts, address.as_slice()).map(|record| Account::decode(record.as_slice()));
+    let account = account.transpose()?.unwrap_or_default();
+    if account.code_hash.is_none() {
+        let code = compiled(contract);
+        let code_hash = keccak256(&code);
+        if !tx.has(&maps.code, code_hash.as_slice()) {
+            tx.put(&maps.code, code_hash.as_slice(), code.as_ref());
+        }
+        put_account(tx, maps, address, &Account { nonce: 1, code_hash: Some(code_hash), ..account });
+    }
+    Ok(())
+}
+
 /// The runtime code that the compiler made.
 pub(crate) fn compiled(json: &str) -> Bytes {
     #[derive(Deserialize)]
@@ -55,7 +75,7 @@ pub(crate) fn compiled(json: &str) -> Bytes {
 
 #[cfg(test)]
 mod tests {
-    use alloy_primitives::{b256, keccak256};
+    use alloy_primitives::b256;
 
     use super::*;
 

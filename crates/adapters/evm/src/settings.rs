@@ -29,6 +29,7 @@ use crate::predeploys;
 use crate::privacy::party::{self, ACTOR_KEYS_MAX, PartyKey};
 use crate::rpc::Word;
 use crate::trailing::EMPTY_BLOCKS_DEFAULT;
+use crate::{sources, store};
 
 /// The settings: the network's live instances, and permission for historic ones.
 #[derive(Debug, Deserialize)]
@@ -133,7 +134,11 @@ const INSTANCES_MAX: usize = 64;
 pub(crate) fn write_genesis(tx: &mut Tx<'_>, settings: &[u8]) -> Result<(), String> {
     let settings = Settings::parse(settings)?;
     settings.write_permissions(tx);
-    settings.instances.into_iter().try_for_each(|live| live.write(tx, settings.policy))
+    for live in settings.instances {
+        let name = live.name.clone();
+        live.write(tx, settings.policy).and_then(|()| sources::install(tx, &name))?;
+    }
+    Ok(())
 }
 
 /// Whether the settings in force allow imports.
@@ -152,22 +157,14 @@ pub(crate) fn caps_gas(view: &impl Lookup) -> bool {
 /// Key in the map of settings, there if gas is capped.
 const CAP_GAS: &[u8] = b"cap gas";
 
-/// The [revision](REVISION) in force.
-pub(crate) fn revision(view: &impl Lookup) -> u8 {
-    view.get(&SETTINGS, REVISION_KEY).and_then(|value| value.as_slice().first().copied()).unwrap_or(1)
-}
-
-/// Key in the map of settings, there once the revision has changed.
-const REVISION_KEY: &[u8] = b"revision";
-
 impl Settings {
     /// Writes the revision, whether imports are allowed and gas is capped, who the auditors are, and who has which party key.
     pub(crate) fn write_permissions(&self, tx: &mut Tx<'_>) {
         audit::auditors().set(tx, &self.auditors.iter().map(|Actor(id)| *id).collect::<Vec<_>>());
         party::assign(tx, &self.parties.iter().map(|(key, Actor(id))| (*key, *id)).collect());
         let wanted = self.revision.unwrap_or(1);
-        if wanted != revision(tx) {
-            tx.put(&SETTINGS, REVISION_KEY, [wanted]);
+        if wanted != store::revision(tx) {
+            tx.put(&SETTINGS, store::REVISION_KEY, [wanted]);
         }
         for (key, is_set) in [(IMPORT, self.import), (CAP_GAS, self.cap_gas)] {
             match (is_set, tx.has(&SETTINGS, key)) {

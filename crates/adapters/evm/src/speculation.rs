@@ -62,7 +62,7 @@ pub(crate) fn speculate(
     store::instance(&tx, &name).ok()?;
     let private_to = chain.instance.is_confidential().then_some(context.actor);
     let ran = chain.run(&mut tx, runtime, &block, &transaction, private_to).ok()?;
-    if ran.has_seen_randomness || ran.has_seen_history {
+    if ran.has_seen_randomness || ran.has_seen_history || crate::sources::has_asked(&ran.receipt) {
         return None;
     }
     let speculated = Speculated {

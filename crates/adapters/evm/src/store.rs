@@ -15,7 +15,7 @@ use crate::call::SignedTransaction;
 use crate::code_cache::CodeCache;
 use crate::error::StateError;
 use crate::instance::Instance;
-use crate::maps::{INSTANCES, Maps};
+use crate::maps::{INSTANCES, Maps, SETTINGS};
 use crate::meter::Meter;
 use crate::receipt::Receipt;
 
@@ -43,6 +43,14 @@ impl<L> Clone for Store<'_, L> {
 }
 
 impl<L> Copy for Store<'_, L> {}
+
+/// The [revision](crate::REVISION) in force.
+pub(crate) fn revision(view: &impl Lookup) -> u8 {
+    view.get(&SETTINGS, REVISION_KEY).and_then(|value| value.as_slice().first().copied()).unwrap_or(1)
+}
+
+/// Key in the map of settings, there once the revision has changed.
+pub(crate) const REVISION_KEY: &[u8] = b"revision";
 
 /// The instance with this name.
 pub(crate) fn instance(view: &impl Lookup, name: &str) -> Result<Option<Instance>, StateError> {

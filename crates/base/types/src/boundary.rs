@@ -182,6 +182,13 @@ pub enum ToHost {
         /// The connection.
         connection: ConnectionId,
     },
+    /// Like [`ToHost::Connect`], to a source that members have approved.
+    ConnectSource {
+        /// The id of the new connection, odd.
+        connection: ConnectionId,
+        /// `host:port`.
+        authority: String,
+    },
 }
 
 /// Whether a stopped node may be restarted from the same disk.

@@ -41,3 +41,12 @@ pub const NODES_MAX: usize = 64;
 pub const fn is_near_state_quota(used: u64, quota: u64) -> bool {
     used > quota / 100 * STATE_QUOTA_WARNING_PERCENT
 }
+
+/// The largest response of a source, in bytes. The ledger stores it once for each node that fetches it.
+pub const SOURCE_RESPONSE_BYTES_MAX: usize = 64 << 10;
+
+/// The largest certificate of a source's server, in bytes: one with some hundred names fits.
+pub const SOURCE_CERTIFICATE_BYTES_MAX: usize = 16 << 10;
+
+/// The longest time that a source may take, in milliseconds.
+pub const SOURCE_TIMEOUT_MS_MAX: u32 = 30_000;

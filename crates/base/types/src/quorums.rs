@@ -7,6 +7,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::NodeId;
 
+/// Whether the voters that count are more than two thirds of the nodes, and of their organisations. Each item is a node's organisation, and
+/// whether the node counts. An organisation counts with a majority of its nodes.
+pub fn are_two_thirds<O: Ord>(voters: impl IntoIterator<Item = (O, bool)>) -> bool {
+    let (mut margins, mut all, mut counting) = (BTreeMap::<O, isize>::new(), 0, 0);
+    for (organisation, counts) in voters {
+        *margins.entry(organisation).or_default() += if counts { 1 } else { -1 };
+        (all, counting) = (all + 1, counting + usize::from(counts));
+    }
+    3 * counting > 2 * all && 3 * margins.values().filter(|margin| **margin > 0).count() > 2 * margins.len()
+}
+
 /// The quorum sizes of a set of voters.
 ///
 /// The methods differ in the property that the caller relies on.

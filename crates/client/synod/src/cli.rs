@@ -24,6 +24,7 @@ mod receipt;
 mod recover;
 mod release;
 mod sandbox;
+mod source;
 mod verify;
 
 use std::path::PathBuf;
@@ -50,6 +51,7 @@ pub use receipt::*;
 pub use recover::*;
 pub use release::*;
 pub use sandbox::*;
+pub use source::*;
 pub use verify::*;
 
 /// Confidential consortium networks: run one, talk to one, check its ledger.
@@ -108,6 +110,9 @@ pub enum Command {
     /// Vote automatically, within the constitution's limits.
     #[command(subcommand)]
     Rule(RuleCommand),
+    /// Prepare the approval of an HTTPS service that transactions may ask.
+    #[command(subcommand)]
+    Source(SourceCommand),
     /// Register a revocation list. Nodes refuse the certificates in it from then on.
     Revoke(RevokeArgs),
     /// Watch proposals, votes and decisions as they happen.

@@ -134,6 +134,7 @@ fn run(command: Command, kits: &[AdapterKit], json: bool) -> Result<ExitCode, Fa
         Command::Proposal(command) => wait_for(governance::proposal(command, json))?,
         Command::Ballot(command) => wait_for(governance::ballot(command, json))?,
         Command::Rule(command) => wait_for(governance::rule(command, json))?,
+        Command::Source(command) => wait_for(command::source::source(command, json))?,
         Command::Revoke(args) => wait_for(governance::revoke(args, json))?,
         Command::Gov(command) => wait_for(governance::gov(command, json))?,
     }

@@ -18,7 +18,7 @@ use crate::context::Env;
 use crate::entries::{
     AdapterEntry, AdminPart, AuditorEntry, AutoVote, BondRule, CodeEntry, CodeVerdict, Consequences, Epochs,
     FirmwareEntry, Measurement, NetworkEntry, NodeEntry, Platform, Proposers, QuorumSettings, ReleaseRule, Restart,
-    Role, Rules, ServiceEntry, Tee, TeeRule,
+    Role, Rules, ServiceEntry, SourceEntry, Tee, TeeRule,
 };
 use crate::format::bounded::{List, Name};
 use crate::limits::ADAPTERS_MAX;
@@ -55,6 +55,8 @@ pub struct Constitution {
     pub other_tees: BTreeMap<Tee, TeeRule>,
     /// The approved firmware.
     pub firmware: Vec<FirmwareEntry>,
+    /// The HTTPS services that transactions may ask.
+    pub sources: Vec<SourceEntry>,
     /// The voting policies.
     pub policies: BTreeMap<PolicyKey, Policy>,
     /// The allowed proposers.
@@ -141,6 +143,8 @@ pub enum Location {
     ElectionTimeout,
     /// The quorums.
     Quorums,
+    /// The source at this index.
+    Source(usize),
 }
 
 impl Constitution {
@@ -158,6 +162,7 @@ impl Constitution {
             tees: BTreeMap::new(),
             other_tees: BTreeMap::new(),
             firmware: Vec::new(),
+            sources: Vec::new(),
             policies: BTreeMap::new(),
             proposers: BTreeMap::new(),
             auto_votes: BTreeMap::new(),
@@ -272,6 +277,7 @@ impl Constitution {
         constitution.quorums = tables.quorums()?.map(|quorums| quorums.only_of(&constitution.nodes));
         constitution.speculation_gas_min = tables.speculation_gas_min()?;
         constitution.cosigning = COSIGNING.get(tables.0, &())?;
+        constitution.sources = tables.sources()?;
         constitution.bond = tables.bond_rule()?;
         constitution.signed_requests = SIGNED_REQUESTS.get(tables.0, &())?;
         constitution.replicas = tables.replicas()?;
@@ -474,6 +480,9 @@ impl Constitution {
             self.consequences.map(|value| Action::SetConsequences(SetConsequences { value: Some(value) })),
         ];
         actions.iter().flatten().try_for_each(|action| genesis.act(Location::Whole, action))?;
+        for (place, source) in self.sources.iter().enumerate() {
+            genesis.act(Location::Source(place), &Action::ApproveSource(source.clone()))?;
+        }
         if let milliseconds @ Some(_) = self.election_timeout_ms {
             genesis.act(Location::ElectionTimeout, &Action::SetElectionTimeout(SetElectionTimeout { milliseconds }))?;
         }

@@ -103,6 +103,21 @@ pub const RULE_STEPS_MAX: usize = 4_096;
 /// The most approved and denied measurements: builds of some years.
 pub const CODE_ENTRIES_MAX: usize = 1_000;
 
+/// The most sources. Each may take 150 KiB of the constitution.
+pub const SOURCES_MAX: usize = 64;
+
+/// The most paths, askers or actors of a source.
+pub const SOURCE_RULES_MAX: usize = 64;
+
+/// The most roots of a source: those of its present authorities, and of the next.
+pub const SOURCE_ROOTS_MAX: usize = 8;
+
+/// The highest rate of a source, per node. Each request costs a TLS handshake.
+pub const SOURCE_REQUESTS_PER_MINUTE_MAX: u32 = 6_000;
+
+/// The largest encrypted credential, in bytes: a long JSON Web Token fits.
+pub const CREDENTIAL_BYTES_MAX: usize = 4 << 10;
+
 /// The most approved firmware ids: four for each node. Every recovery record repeats them.
 pub const FIRMWARE_ENTRIES_MAX: usize = 256;
 

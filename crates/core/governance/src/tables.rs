@@ -13,7 +13,7 @@ use crate::entries::{
     ActorEntry, AdapterEntry, AuditorEntry, AutoVote, BallotRecord, Bond, BondRule, CodeEntry, Consequences,
     Conviction, CrlEntry, Decision, Deposit, Epochs, FirmwareEntry, KeyRenewals, Lease, Measurement, NetworkEntry,
     NodeEntry, Pause, Proposal, Proposers, QuorumSettings, ReleaseRule, Restart, Role, RuleRecord, Rules, ServiceEntry,
-    Settings, Status, Tee, TeeRule,
+    Settings, SourceEntry, Status, Tee, TeeRule,
 };
 use crate::format::bounded::{Blob, List};
 use crate::format::macros::record;
@@ -79,6 +79,8 @@ pub(crate) const CONSEQUENCES: Map<(), Consequences> = Map::from_static("gov.con
 pub(crate) const CONVICTIONS: Map<(NodeId, u8), Conviction> = Map::from_static("gov.convictions");
 /// Empty unless a convicted node knows the service key.
 pub(crate) const ROTATION_DUE: Map<(), Mark> = Map::from_static("gov.rotation_due");
+/// By name.
+pub(crate) const SOURCES: Map<String, SourceEntry> = Map::from_static("gov.sources");
 pub(crate) const BOND_RULE: Map<(), BondRule> = Map::from_static("gov.bond_rule");
 /// By the digest of the node key.
 pub(crate) const BONDS: Map<Digest, Bond> = Map::from_static("gov.bonds");
@@ -297,6 +299,16 @@ impl<'s> Tables<'s> {
             tees.extend(self.tee_rule(platform)?.map(|rule| (platform, rule)));
         }
         Ok(tees)
+    }
+
+    /// The approved sources, by name.
+    pub fn sources(&self) -> Read<Vec<SourceEntry>> {
+        SOURCES.range(self.0, ..).map(|entry| Ok(entry?.1)).collect()
+    }
+
+    /// The source with this name.
+    pub fn source(&self, name: &str) -> Read<Option<SourceEntry>> {
+        SOURCES.get(self.0, &name.to_owned())
     }
 
     /// The approved firmware, by platform and id.

@@ -102,13 +102,7 @@ impl Cosigners {
     ///
     /// An organisation counts with a majority of its nodes. With fewer, two of its honest nodes could sign different histories.
     pub fn suffice(&self, signs: impl Fn(NodeId) -> bool) -> bool {
-        let mut margins = BTreeMap::<NodeId, isize>::new();
-        for voter in &*self.voters {
-            *margins.entry(voter.organisation).or_default() += if signs(voter.node) { 1 } else { -1 };
-        }
-        let nodes = self.nodes().filter(|node| signs(*node)).count();
-        let organisations = margins.values().filter(|margin| **margin > 0).count();
-        3 * nodes > 2 * self.voters.len() && 3 * organisations > 2 * margins.len()
+        synod_types::are_two_thirds(self.voters.iter().map(|voter| (voter.organisation, signs(voter.node))))
     }
 
     /// Whether `node` is one of them, and has made `signature`.

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use aws_lc_rs::agreement::{self, ECDH_P256, ParsedPublicKey, UnparsedPublicKey};
-use synod_crypto::{NodeKey, VerifyingKey, sha256};
+use synod_crypto::{Purpose, SigningKey, VerifyingKey, sha256};
 use zeroize::Zeroizing;
 
 use crate::hpke;
@@ -94,14 +94,14 @@ impl PrivateKey {
     }
 }
 
-/// The key of a node's slot also decrypts the node's shares. One key is enough for both: ECDSA and ECIES-like encryption
+/// The key of a node's slot also decrypts the node's shares, and that of the service the credentials of sources. One key is enough for both: ECDSA and ECIES-like encryption
 /// on one curve are secure together (J. P. Degabriele et al., "On the Joint Security of Encryption and Signature in EMV",
 /// CT-RSA 2012).
-impl From<&NodeKey> for PrivateKey {
-    fn from(key: &NodeKey) -> Self {
+impl<P: Purpose> From<&SigningKey<P>> for PrivateKey {
+    fn from(key: &SigningKey<P>) -> Self {
         let scalar = key.expose_scalar();
         let key = agreement::PrivateKey::from_private_key(&ECDH_P256, &*scalar);
-        Self::new(key.expect("a node's key is on P-256"))
+        Self::new(key.expect("a signing key is on P-256"))
     }
 }
 

@@ -40,6 +40,7 @@
 //!
 //! This crate reads no clock. Randomness comes from the caller's generator, which must be seeded with 32 random bytes.
 
+mod credential;
 mod dealing;
 mod feldman;
 mod history;
@@ -49,6 +50,7 @@ mod network;
 mod secret;
 mod share;
 
+pub use credential::{CredentialUse, is_header_value};
 pub use dealing::{Dealing, KEYS_MAX, ThresholdRefused, TooFewShares};
 pub use history::SplitHistoryKey;
 pub use key::{KeyAgreement, KeyUnavailable, PrivateKey, PublicKey, PublicKeyInvalid};

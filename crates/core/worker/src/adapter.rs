@@ -19,6 +19,7 @@ use synod_types::{
 
 pub use self::abridged::{Abridged, AbridgedCall};
 pub use self::speculation::{Speculation, SpeculationContext};
+use crate::sources::{Answer, Question};
 
 /// The ordered part of a ledger protocol. One value lives in each node's worker.
 ///
@@ -85,6 +86,18 @@ pub trait Adapter: Send {
 
     /// Executes a call. Its writes through `tx` are kept if [`Reply::writes`] is set.
     fn execute(&mut self, tx: &mut Tx<'_>, context: &CallContext<'_>, input: &[u8]) -> Reply;
+
+    /// Gets the answer to a question that an earlier call has [asked](crate::sources::ask), once, as a call of the same actor. No client
+    /// gets the reply. [`Adapter::is_repeatable`] gets an input that [is a report](crate::sources::is_report).
+    fn answer(
+        &mut self,
+        _tx: &mut Tx<'_>,
+        _context: &CallContext<'_>,
+        _question: &Question,
+        _answer: &Answer,
+    ) -> Reply {
+        Reply::text(200, "")
+    }
 
     /// Finishes a call in place of [`Adapter::execute`]. The reads of its [speculation](Frontend::speculate) hold, and `tx` has the
     /// writes. Add what depends on the block or the seqno. With `None`, the worker drops `tx` and executes the call.

@@ -13,6 +13,7 @@ use synod_types::{ActorId, Decode, Digest, Seqno};
 use crate::abridged::{abridge_call, abridge_closing};
 use crate::failure::{AdapterFailed, guard};
 use crate::slot::{Slot, assert_own, is_own};
+use crate::sources::{self, is_report};
 use crate::usage::Usage;
 use crate::{AbridgedCall, Adapter, BlockEnv, Call, CallContext, Executed, Outcome, Reply, Speculation, Speculations};
 
@@ -167,8 +168,11 @@ impl<'w> Block<'w> {
         }
         let opened = self.opened[place].as_mut().expect("it was just opened");
 
+        // Only packed blocks have reports. They are neither speculated nor abridged.
+        let is_report = self.packed.is_some() && is_report(&call.input);
+        let packed = self.packed.filter(|_| !is_report);
         let begin = || Tx::resume(self.tip, opened.pending.clone());
-        let speculation = self.packed.and_then(|all| all.0.get(self.done.len())).filter(|encoded| !encoded.is_empty());
+        let speculation = packed.and_then(|all| all.0.get(self.done.len())).filter(|encoded| !encoded.is_empty());
         let mut is_completed = false;
         let context = CallContext { block: &self.env, seqno: self.next, actor: &call.actor, request_gas };
         let (reply, writes) = guard(|| {
@@ -181,7 +185,10 @@ impl<'w> Block<'w> {
                 reply
             });
             is_completed = completed.is_some();
-            let reply = completed.unwrap_or_else(|| adapter.execute(&mut tx, &context, &call.input));
+            let reply = completed.unwrap_or_else(|| match is_report {
+                true => sources::receive((slot.name, adapter), (&mut tx, begin), &context, &call.input),
+                false => adapter.execute(&mut tx, &context, &call.input),
+            });
             let writes = (reply.writes && tx.has_written()).then(|| tx.into_write_set());
             writes.iter().for_each(|writes| assert_own(slot.name, writes));
             (reply, writes.map(|writes| (EncodedWriteSet::from(&writes), writes)))
@@ -208,7 +215,7 @@ impl<'w> Block<'w> {
         };
         let (seqno, claims) = (self.next, reply.claims);
         let known = AbridgedCall { seqno, actor: call.actor.id, input: &call.input };
-        let abridged = guard(|| self.packed.and_then(|_| abridge_call(slot, known, &writes, &reply)))?;
+        let abridged = guard(|| packed.and_then(|_| abridge_call(slot, known, &writes, &reply)))?;
         opened.pending = WriteSet::default();
         self.completed.extend(u32::try_from(self.done.len()).ok().filter(|_| is_completed));
         opened.last_writing = Some((self.done.len(), call.actor.id));

@@ -2,6 +2,7 @@
 
 use crate::failure::guard;
 use crate::slot::Slot;
+use crate::sources::is_report;
 use crate::{Call, Frontend, OwnedRequest, Plan, Provenance, Reader, Reply, Request, Source};
 
 /// Why a worker does not execute a request.
@@ -28,6 +29,8 @@ impl Source {
         let explains = || {
             match self {
             Self::Own => true,
+            // The node checks where a report comes from.
+            Self::Peer | Self::Scheduled if matches!(calls, [call] if is_report(&call.input)) => true,
             Self::Peer => calls.iter().all(|call| frontend.verify(&call.input)),
             Self::Scheduled => calls.iter().all(|call| frontend.may_be_due(&call.input)),
             Self::Planned(request) => calls.first().is_some_and(|first| {

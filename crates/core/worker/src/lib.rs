@@ -24,6 +24,7 @@ mod reexecutor;
 mod settings;
 mod slot;
 mod snapshot;
+pub mod sources;
 mod speculation;
 mod usage;
 mod wire;

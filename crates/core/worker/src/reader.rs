@@ -7,6 +7,7 @@ use synod_types::{AdapterId, Seqno, Time};
 
 use crate::settings::{review, try_settings};
 use crate::slot::Slot;
+use crate::sources::{Asked, open_questions};
 use crate::{AdapterKit, AdapterSettings, Due, Frontend, SettingsRefused, SetupError};
 
 /// An immutable snapshot of the committed state.
@@ -67,6 +68,11 @@ impl Reader {
         let state = &self.latest().state;
         let adapters = (0..).map(AdapterId).zip(&self.shared.adapters);
         adapters.flat_map(|(id, kit)| kit.frontend.due(state, now).into_iter().map(move |due| (id, due))).collect()
+    }
+
+    /// The questions that nodes should fetch in `state`.
+    pub fn questions(&self, state: &State) -> Vec<(AdapterId, Asked)> {
+        open_questions(&self.shared.adapters, state)
     }
 
     /// The settings of each adapter by name, as far as they are readable.

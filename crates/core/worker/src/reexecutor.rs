@@ -107,7 +107,8 @@ impl Reexecutor {
     /// # Panics
     /// If the block does not follow the state, or an adapter is unknown.
     pub fn dry_run(&mut self, execute: Execute) -> Result<Vec<Outcome>, Inconclusive> {
-        let message = ToWorker::ExecuteChecked(execute, None, Provenance { sources: Vec::new(), must_repeat: true });
+        let provenance = Provenance { sources: Vec::new(), must_repeat: true };
+        let message = ToWorker::ExecuteChecked(execute, Some(Speculations::default()), provenance);
         self.without_effect(|worker| worker.handle(message).map_or_else(Vec::new, |done| done.outcomes))
     }
 

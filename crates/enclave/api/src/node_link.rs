@@ -3,9 +3,10 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use synod_node::{Answer, ClientRequest, Event as NodeEvent, Query, QueryAnswer, Refusal, Response};
+use bytes::Bytes;
+use synod_node::{Answer, ClientRequest, Event as NodeEvent, Query, QueryAnswer, Refusal, Response, SessionValidity};
 use synod_transport::{Calls, Kept, Lock, ManagerPort};
-use synod_types::TxId;
+use synod_types::{ActorId, AdapterId, RequestId, TxId};
 use tokio::sync::{oneshot, watch};
 
 /// Writes that the node is processing.
@@ -78,6 +79,19 @@ impl NodeLink {
         self.leads.subscribe()
     }
 
+    /// Whether this node believes that it is the leader.
+    pub fn leads(&self) -> bool {
+        *self.leads.borrow()
+    }
+
+    /// Submits a call that this node has made itself in the name of `actor`, and waits until it is committed or refused.
+    pub async fn submit_own(&self, actor: ActorId, adapter: AdapterId, call: Bytes) {
+        let result = self.submissions.open(None);
+        let request = own_request(actor, adapter, call, RequestId(synod_crypto::random_bytes()));
+        self.manager.event(NodeEvent::Requests(vec![ClientRequest { token: result.token, ..request }]));
+        result.await;
+    }
+
     /// Sets whether this node is the leader.
     pub fn set_leads(&self, leads: bool) {
         self.leads.send_if_modified(|led| std::mem::replace(led, leads) != leads);
@@ -140,6 +154,13 @@ impl NodeLink {
             self.manager.event(NodeEvent::Query { token: READ_INDEX_TOKEN, query: Query::ReadIndex });
         }
     }
+}
+
+/// A request that no client has sent. No session has its token, so the response is dropped.
+pub(crate) fn own_request(actor: ActorId, adapter: AdapterId, call: Bytes, request_id: RequestId) -> ClientRequest {
+    let (validity, calls) = (SessionValidity::OF_NODE, vec![call]);
+    let (speculations, signed) = (Vec::new(), None);
+    ClientRequest { token: 0, connection: 0, actor, validity, request_id, adapter, calls, speculations, signed }
 }
 
 /// The token of read-index queries.

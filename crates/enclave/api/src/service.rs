@@ -86,6 +86,12 @@ impl Service {
         self.committed.tables.replace(snapshot);
     }
 
+    /// Waits until this node has all that the network had committed at the call. Returns false if it cannot find out.
+    pub async fn catch_up(&self) -> bool {
+        let Ok(committed) = self.node.read_index(None).await else { return false };
+        self.committed.reached(committed.seqno).await.is_ok()
+    }
+
     /// The payloads, if this node stores any.
     pub(crate) fn payloads(&self) -> Option<Arc<dyn PayloadStore>> {
         self.payloads.get()?.upgrade()

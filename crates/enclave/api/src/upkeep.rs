@@ -6,11 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use synod_crypto::RequestIds;
-use synod_node::{ClientRequest, Event, SessionValidity};
+use synod_node::{ClientRequest, Event};
 use synod_types::AdapterId;
 use synod_worker::Due;
 use tokio::time::sleep;
 
+use crate::node_link::own_request;
 use crate::service::Service;
 
 /// Submits due calls while this node is the leader, until the task is dropped.
@@ -36,21 +37,8 @@ async fn submit_due_calls(service: &Service, ids: &mut RequestIds) {
 }
 
 fn request((adapter, Due { actor, call }): (AdapterId, Due), ids: &mut RequestIds) -> ClientRequest {
-    ClientRequest {
-        token: NO_SESSION,
-        connection: 0,
-        actor,
-        validity: SessionValidity::OF_NODE,
-        request_id: ids.next_id(),
-        adapter,
-        calls: vec![call],
-        speculations: Vec::new(),
-        signed: None,
-    }
+    own_request(actor, adapter, call, ids.next_id())
 }
-
-/// No request of a session has this token, so responses are dropped.
-const NO_SESSION: u64 = 0;
 
 /// How often adapters are asked. Ethereum tools wait for up to five empty blocks after a transaction, which arrive at
 /// this interval. A shorter one would add blocks between the transactions of a quiet network, and each takes state.

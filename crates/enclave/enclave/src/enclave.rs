@@ -19,7 +19,7 @@ use synod_peers::{
 };
 use synod_tee::{Platform, UnsealError};
 use synod_transport::{
-    Attester, Calendar, Clock, Connections, Credentials, HostSink, ManagerPort, TaskThread, TlsSetupError,
+    Attester, Calendar, Clock, Connections, Credentials, HostSink, Lock, ManagerPort, TaskThread, TlsSetupError,
 };
 use synod_types::boundary::{LogRecord, Restart, SealedFiles, SessionLimits, ToEnclave, ToHost};
 use synod_types::{Decode, Digest, LogIndex, NodeId, TxId, Untrusted, redacted_debug};
@@ -33,6 +33,7 @@ use crate::payloads::Payloads;
 use crate::publisher::Publisher;
 use crate::sessions::{Sessions, ToSessions};
 use crate::snapshots::{self, SnapshotSettings};
+use crate::sources::Sources;
 use crate::supervisor::{self, Supervisor};
 
 /// The inputs of an enclave.
@@ -219,6 +220,17 @@ impl Enclave {
             Some(files) => Payloads::start(Arc::clone(&service), Arc::clone(&network), Arc::clone(&transfers), files),
             None => Weak::new(),
         };
+        let fetches = start("sources")?;
+        let sources = Sources {
+            service: Arc::clone(&service),
+            connections: Arc::clone(&connections),
+            nodes: Arc::clone(&publisher.nodes),
+            identities: Arc::clone(&publisher.identities),
+            network: publisher.keys.network,
+            node: own.node,
+            key: publisher.keys.own.clone(),
+        };
+        fetches.spawn(sources.run());
         let sessions = Arc::new(Sessions {
             service: Arc::clone(&service),
             connections,
@@ -229,6 +241,7 @@ impl Enclave {
             channels,
             handshakes,
             transfers,
+            fetches,
         });
         let (to_sessions, sessions_inbox) = unbounded_channel();
         let port = EnclavePort { manager, sessions: Arc::clone(&sessions) };
@@ -358,6 +371,7 @@ fn resume(
     let attester = Attester::new(setup.platform, tip.network, Digest(own.key.0), calendar.clone());
     let committed = CommittedState::new(handle.clone(), calendar, governance);
     let service = Arc::new(Service::new(committed, manager.clone(), pools, attester));
+    let identities = Arc::new(Lock::new(vec![Arc::clone(&first)]));
     let rotation = Rotation::new(RotationSetup {
         node: id,
         slot: certificate,
@@ -370,7 +384,7 @@ fn resume(
     let state = start.governance_tables().committed().clone();
     nodes.govern(&state);
     service.govern(GovernanceSnapshot::new(TxId::new(tip.tx_view, tip.seqno), tip.time, state));
-    let mut publisher = Publisher { service, nodes, keys: Arc::new(keys), rotation };
+    let mut publisher = Publisher { service, nodes, keys: Arc::new(keys), rotation, identities };
     let restored = snapshots::restore(&mut start, &mut worker, &snapshots, setup.snapshots.as_ref());
     worker.check().map_err(EnclaveError::Worker)?;
     restored.map_err(EnclaveError::LedgerUnreadable)?;

@@ -26,6 +26,7 @@
 //! | `channels` | peer connections, whose heartbeats must not wait for clients |
 //! | `handshakes` | TLS handshakes of both listeners, and checks of certificates and evidence |
 //! | `transfers` | sends, receives and repairs payloads |
+//! | `sources` | fetches from sources, and reports the results |
 //! | `errands` | slow jobs of the node: opens blocks from disk, and gets evidence for leases |
 //! | `reexecution` | has the worker execute the blocks of other nodes again, and compares |
 //! | `snapshots` | seals and writes snapshots |
@@ -51,6 +52,7 @@ mod payloads;
 mod publisher;
 mod sessions;
 mod snapshots;
+mod sources;
 mod supervisor;
 
 pub use enclave::{Enclave, EnclaveError, EnclavePort, SLOT_KEY, Setup, redact_panics};

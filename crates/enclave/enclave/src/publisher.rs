@@ -3,8 +3,10 @@
 use std::sync::Arc;
 
 use synod_api::{Contents, Service};
-use synod_node::{Action, RestoredHistory};
+use synod_ledger::ServiceIdentity;
+use synod_node::{Action, NewService, RestoredHistory};
 use synod_peers::{KeyProvider, NodeKeys, Rotation};
+use synod_transport::Lock;
 use synod_types::{Decode, Seqno};
 
 use crate::snapshots;
@@ -19,6 +21,8 @@ pub struct Publisher {
     pub keys: Arc<KeyProvider>,
     /// The service keys.
     pub rotation: Rotation,
+    /// The same keys, for the credentials of sources.
+    pub identities: Arc<Lock<Vec<Arc<ServiceIdentity>>>>,
 }
 
 impl Publisher {
@@ -27,12 +31,16 @@ impl Publisher {
     /// # Panics
     /// On any other action.
     pub fn publish(&mut self, action: Action) {
-        let Self { service, nodes, keys, rotation } = self;
+        let Self { service, nodes, keys, rotation, identities } = self;
+        let mut rotate = |next: NewService| {
+            identities.lock().push(Arc::clone(&next.identity));
+            rotation.rotated(next);
+        };
         match action {
             Action::Restored(restored) => {
                 let RestoredHistory { views, governed, services, session_keys, events } = *restored;
                 keys.session.extend(&session_keys);
-                services.into_iter().for_each(|next| rotation.rotated(next));
+                services.into_iter().for_each(rotate);
                 nodes.govern(&governed.state);
                 // Another version may have written them. Older events are then reconstructed from the tables.
                 let last = views.last().map_or(Seqno(0), |last| last.seqno);
@@ -40,7 +48,7 @@ impl Publisher {
                 service.restored(&views, governed, events);
             }
             Action::Committed { txid, time } => service.committed.record_block(txid, time),
-            Action::ServiceRotated(next) => rotation.rotated(next),
+            Action::ServiceRotated(next) => rotate(next),
             Action::EpochBegan(session) => keys.session.extend(&[session]),
             Action::GovernanceCommitted(governed) => {
                 keys.copy.note_committed(governed.committed);

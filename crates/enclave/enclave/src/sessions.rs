@@ -53,6 +53,8 @@ pub struct Sessions {
     pub handshakes: Arc<TaskThread>,
     /// The thread that transfers payloads.
     pub transfers: Arc<TaskThread>,
+    /// The thread that asks sources.
+    pub fetches: TaskThread,
 }
 
 impl Sessions {
@@ -107,6 +109,7 @@ impl Sessions {
         let _ = self.channels.run(written).await;
         self.channels.stop();
         self.transfers.stop();
+        self.fetches.stop();
         self.handshakes.stop();
     }
 

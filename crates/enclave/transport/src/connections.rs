@@ -90,10 +90,22 @@ impl Connections {
     /// # Errors
     /// If the node is unreachable.
     pub async fn dial(self: &Arc<Self>, node: NodeId) -> io::Result<(Stream, Registration)> {
+        self.connect(|connection| ToHost::Connect { connection, node }).await
+    }
+
+    /// Asks the host for a connection to a source at `host:port`.
+    ///
+    /// # Errors
+    /// If the source is unreachable.
+    pub async fn dial_source(self: &Arc<Self>, authority: String) -> io::Result<(Stream, Registration)> {
+        self.connect(|connection| ToHost::ConnectSource { connection, authority }).await
+    }
+
+    async fn connect(self: &Arc<Self>, ask: impl FnOnce(ConnectionId) -> ToHost) -> io::Result<(Stream, Registration)> {
         let connection = ConnectionId(2 * self.dialled.fetch_add(1, Ordering::Relaxed) + 1);
         let (sender, connected) = oneshot::channel();
         let (stream, registration) = self.open(connection, Some(sender));
-        (self.host)(ToHost::Connect { connection, node });
+        (self.host)(ask(connection));
         // The host has its own connect timeout. It drops the sender if it cannot connect.
         timeout(HANDSHAKE_TIME_MAX, connected).await?.map_err(|_| io::ErrorKind::NotConnected)?;
         Ok((stream, registration))

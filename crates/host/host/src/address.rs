@@ -128,7 +128,11 @@ pub async fn resolve(address: &str) -> io::Result<Vec<SocketAddr>> {
 /// # Errors
 /// If the address is malformed or unknown, or no IP address answers in time.
 pub async fn dial(address: &str) -> io::Result<TcpStream> {
-    let addresses = resolve(address).await?;
+    dial_any(resolve(address).await?).await
+}
+
+/// Connects to the first of `addresses` that answers.
+pub async fn dial_any(addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
     first_success(addresses.into_iter().map(connect).collect()).await
 }
 

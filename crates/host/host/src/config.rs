@@ -8,6 +8,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use synod_types::{Digest, NodeId};
 
 use crate::HostError;
+use crate::address::Flaw;
 use crate::sync::Fsync;
 
 /// The settings of one node's host. Unknown keys are rejected, so that a typo does not silently select a default.
@@ -83,6 +84,9 @@ pub struct NodeConfig {
     /// The idle timeout of client connections, in seconds.
     #[serde(default = "idle_seconds_max_default")]
     pub idle_seconds_max: u64,
+    /// The HTTP proxy through which the node reaches sources, as `host:port`. It must allow `CONNECT` without a login.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source_proxy: Option<String>,
     /// A file to record every byte that crosses the host boundary, for tests that search it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub record_boundary: Option<PathBuf>,
@@ -154,6 +158,7 @@ impl NodeConfig {
             connections_per_address_max: connections_per_address_max_default(),
             connections_per_second_max: connections_per_second_max_default(),
             idle_seconds_max: idle_seconds_max_default(),
+            source_proxy: None,
             record_boundary: None,
             peers: BTreeMap::new(),
             file: None,
@@ -201,6 +206,9 @@ impl NodeConfig {
             if count == 0 {
                 return Err(format!("{name} must be at least 1"));
             }
+        }
+        if let Some(flaw) = config.source_proxy.as_deref().and_then(Flaw::of) {
+            return Err(format!("source_proxy is not an address: {flaw}"));
         }
         Ok(config)
     }

@@ -20,7 +20,7 @@ use crate::connection_limits::{ConnectionLimits, Permit, Phase};
 use crate::lock::Lock;
 use crate::outbox::{Outbox, Outboxes};
 use crate::peer_addresses::{ChangedFile, PeerAddresses};
-use crate::{NodeConfig, address, kernel_queue};
+use crate::{NodeConfig, address, kernel_queue, sources};
 
 /// Sends messages to the enclave.
 pub type Sink = Arc<dyn Fn(ToEnclave) + Send + Sync>;
@@ -33,6 +33,7 @@ pub struct Network {
     /// Notified when the addresses have changed.
     moved: Notify,
     idle_ticks_max: u64,
+    source_proxy: Option<String>,
     tick: Arc<AtomicU64>,
     entries: Lock<HashMap<ConnectionId, Entry>>,
     limits: Arc<Lock<ConnectionLimits>>,
@@ -42,8 +43,15 @@ struct Entry {
     /// Dropping it closes the connection at once.
     commands: UnboundedSender<Command>,
     activity: Arc<Activity>,
-    /// `None` for a dialled connection.
-    listener: Option<Listener>,
+    kind: Kind,
+}
+
+/// Who is at the other end.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Accepted(Listener),
+    Node,
+    Source,
 }
 
 impl Network {
@@ -55,6 +63,7 @@ impl Network {
             addresses: Lock::new(PeerAddresses::new(config)),
             moved: Notify::new(),
             idle_ticks_max: config.idle_seconds_max / TICK.as_secs(),
+            source_proxy: config.source_proxy.clone(),
             tick: Arc::default(),
             entries: Lock::default(),
             limits,
@@ -71,7 +80,7 @@ impl Network {
 
     fn begin(self: &Arc<Self>, stream: TcpStream, mut permit: Permit, listener: Listener) {
         let (network, connection) = (Arc::clone(self), permit.connection);
-        let (commands, activity) = self.enter(connection, Some(listener));
+        let (commands, activity) = self.enter(connection, Kind::Accepted(listener));
         let pump = self.pump(connection, stream, commands, activity, listener);
         (self.sink)(ToEnclave::Accepted { connection, listener });
         (self.sink)(ToEnclave::Located { connection, origin: origin(permit.origin) });
@@ -87,7 +96,19 @@ impl Network {
     /// Handles a message from the enclave about a connection.
     pub fn handle(self: &Arc<Self>, message: ToHost) {
         match message {
-            ToHost::Connect { connection, node } => self.connect(connection, node),
+            ToHost::Connect { connection, node } => {
+                let network = Arc::clone(self);
+                self.connect(connection, Kind::Node, async move { network.reach(node).await });
+            }
+            ToHost::ConnectSource { connection, authority } => {
+                let proxy = self.source_proxy.clone();
+                self.connect(connection, Kind::Source, async move {
+                    let reached = sources::reach(&authority, proxy.as_deref()).await;
+                    reached
+                        .inspect_err(|error| tracing::warn!(authority, proxy, %error, "cannot reach this source"))
+                        .ok()
+                });
+            }
             ToHost::Consumed { connection, size } => self.command(connection, Command::Consumed(size)),
             ToHost::Authenticated { connection } => self.limits.lock().enter(connection, Phase::Authenticated),
             ToHost::Close { connection } => {
@@ -151,11 +172,16 @@ impl Network {
         self.entries.lock().values().any(|entry| entry.activity.stage() == Stage::Waiting)
     }
 
-    fn connect(self: &Arc<Self>, connection: ConnectionId, node: NodeId) {
+    fn connect(
+        self: &Arc<Self>,
+        connection: ConnectionId,
+        kind: Kind,
+        reach: impl Future<Output = Option<TcpStream>> + Send + 'static,
+    ) {
         let network = Arc::clone(self);
-        let (commands, activity) = self.enter(connection, None);
+        let (commands, activity) = self.enter(connection, kind);
         tokio::spawn(async move {
-            match network.reach(node).await {
+            match reach.await {
                 Some(stream) => {
                     let pump = network.pump(connection, stream, commands, activity, Listener::Peer);
                     (network.sink)(ToEnclave::Connected { connection });
@@ -229,6 +255,9 @@ impl Network {
 
     fn command(&self, connection: ConnectionId, command: Command) {
         if let Some(entry) = self.entries.lock().get(&connection) {
+            // A source that never ends would keep the host reading.
+            let is_abandoned = matches!(command, Command::Close) && entry.kind == Kind::Source;
+            let command = if is_abandoned { Command::Kill } else { command };
             if matches!(command, Command::Close) && entry.activity.stage() == Stage::Quiet {
                 // A stopping host waits for the task to execute this.
                 entry.activity.set_stage(Stage::Waiting);
@@ -238,14 +267,10 @@ impl Network {
         }
     }
 
-    fn enter(
-        &self,
-        connection: ConnectionId,
-        listener: Option<Listener>,
-    ) -> (UnboundedReceiver<Command>, Arc<Activity>) {
+    fn enter(&self, connection: ConnectionId, kind: Kind) -> (UnboundedReceiver<Command>, Arc<Activity>) {
         let (commands, receiver) = mpsc::unbounded_channel();
         let activity = Arc::new(Activity::new(Arc::clone(&self.tick)));
-        self.entries.lock().insert(connection, Entry { commands, activity: Arc::clone(&activity), listener });
+        self.entries.lock().insert(connection, Entry { commands, activity: Arc::clone(&activity), kind });
         (receiver, activity)
     }
 
@@ -258,8 +283,8 @@ impl Network {
 impl Entry {
     /// Whether the connection was idle for longer than allowed.
     fn is_overdue(&self, idle_ticks_max: u64) -> bool {
-        let allowed = match (self.activity.stage(), self.listener) {
-            (Stage::Quiet, Some(Listener::Client)) => idle_ticks_max,
+        let allowed = match (self.activity.stage(), self.kind) {
+            (Stage::Quiet, Kind::Accepted(Listener::Client)) => idle_ticks_max,
             // Peers exchange heartbeats, and the enclave closes silent channels itself.
             (Stage::Quiet, _) => return false,
             (Stage::Waiting, _) => STALL_TICKS_MAX,

@@ -10,7 +10,7 @@ use crate::repository;
 const TOLERATED: &[(&str, &str)] = &[
     (
         "crates/adapters/evm",
-        "access alloc call chain continuation evm historic import instance live log_index maps predeploys privacy receipt refusal rpc settings settle store trailing",
+        "access alloc call chain continuation evm historic import instance live log_index maps predeploys privacy receipt refusal rpc settings settle sources store trailing",
     ),
     ("crates/adapters/log", "private refusal"),
     ("crates/adapters/sawtooth", "chain execution"),

@@ -105,6 +105,7 @@ const MAY_NAME: &[(&str, &[&str])] = &[
             "synod-governance",
             "synod-worker",
             "synod-node",
+            "synod-threshold",
             "synod-tee",
             "synod-payloads",
             "synod-transport",

@@ -226,7 +226,9 @@ const NPM_INPUTS: &[&str] = &[
     "old-chain.mjs",
     "payments.mjs",
     "websocket.test.mjs",
+    "contracts/Asker.sol",
     "contracts/Notes.sol",
+    "contracts/SynodSources.sol",
     "contracts/Token.sol",
     "contracts/Vault.sol",
 ];

@@ -38,7 +38,6 @@ use crate::meter::{self, Meter};
 use crate::precompiles::Precompiles;
 use crate::receipt::Receipt;
 use crate::refusal::{Facts, TxRefused};
-use crate::settings;
 use crate::settle::settle;
 use crate::signed::{self, Envelope, Fees};
 use crate::store::{self, Store};
@@ -132,7 +131,7 @@ impl Chain {
         env.gas_limit = gas_cap(&*tx, &self.instance, env.gas_limit).unwrap_or(env.gas_limit);
         let (cfg, facts) = (block.cfg.clone(), Facts::of(envelope));
         let public = Store { maps: &self.maps, ..store };
-        let public = (settings::revision(&*tx) >= 2).then_some(PublicState { database: &public, refusal: None });
+        let public = (store::revision(&*tx) >= 2).then_some(PublicState { database: &public, refusal: None });
         let marks = Marks { public, ..Marks::new(meter, PERMUTATIONS_MAX) };
         let (outcome, _) =
             evm::run(store.database(), cfg.clone(), block.env.clone(), Precompiles::new(cfg.spec), env, marks);

@@ -23,8 +23,7 @@ use crate::error::StateError;
 use crate::instance::{Instance, Kind};
 use crate::maps::Maps;
 use crate::receipt::Receipt;
-use crate::settings;
-use crate::store::Store;
+use crate::store::{self, Store};
 
 /// The record size at which decoding and hashing take as long as finding the record.
 const READ_BYTES: u64 = 256;
@@ -96,7 +95,7 @@ impl<'a> Reader<'a> {
         let viewer = Ok(Viewer::new(&instance, self.actor.id));
         let public = (Store { codes: store.codes, ..self.store }, Viewer::new(self.instance, self.actor.id));
         let group = Reader {
-            public: (settings::revision(self.store.view) >= 2).then_some(public),
+            public: (store::revision(self.store.view) >= 2).then_some(public),
             gas_left: self.gas_left.clone(),
             reads_left: self.reads_left.clone(),
             written: self.written.clone(),

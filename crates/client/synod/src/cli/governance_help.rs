@@ -50,6 +50,9 @@ Other actions, with their keys:
   set_signed_requests  value: true if actors must sign their writes
   set_bond             value: { instance, token, amount, notice_seconds, fund }
   settle_bond          bond: its key in `synod node bonds`; forfeit: true or false
+  approve_source       name, origin, paths, askers, roots_file; optional: methods, actors, credential,
+                       response_bytes_max, timeout_ms, requests_per_minute, agreement
+  remove_source        name
   set_restart          value: \"automatic\", or \"vote\" to pause after a stop of all nodes
   resume_network       after, root: as `synod node status` prints them
   set_blocks, set_epochs: value
@@ -63,7 +66,7 @@ Other actions, with their keys:
   set_release_rule     issuer, feed, value: { svn_min }
   rotate_service_identity, begin_epoch
 
-Actor ids (id, owner, required, proposer_is) can be replaced by names.";
+Actor ids (id, owner, actors, required, proposer_is) can be replaced by names.";
 
 /// How to sign with an HSM.
 pub(super) const HSM: &str = "\

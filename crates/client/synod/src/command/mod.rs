@@ -32,5 +32,6 @@ pub mod replay;
 pub mod service;
 pub mod share;
 mod share_backup;
+pub mod source;
 pub mod verify;
 pub mod vouch;

@@ -28,6 +28,7 @@ mod set_role;
 mod set_share_key;
 mod set_tee_rule;
 mod settings;
+mod sources;
 
 pub use add_actor::AddActor;
 pub use add_node::AddNode;
@@ -63,6 +64,7 @@ pub use settings::{
     SetBlocks, SetConsequences, SetCosigning, SetElectionTimeout, SetEpochs, SetLease, SetProposalExpiry, SetRestart,
     SetSample, SetShareThreshold, SetSignedRequests, SetSpeculation, SetStateQuota,
 };
+pub use sources::{ApproveSource, RemoveSource};
 
 use synod_kv::{KeyBuffer, KeyCodec, Tx};
 use synod_types::{ActorId, Decode, DecodeError, Decoder, Encode, Encoder, encode_variants};
@@ -313,6 +315,8 @@ registry! {
     45 => SetSignedRequests(SetSignedRequests), "set_signed_requests", "Sets whether actors must sign their writes; without a value, they need not.";
     46 => SetBond(SetBond), "set_bond", "Sets the bond that each node needs; with the amount 0, none.";
     47 => SettleBond(SettleBond), "settle_bond", "Forfeits or unfreezes the bond of a convicted node.";
+    48 => ApproveSource(ApproveSource), "approve_source", "Lets transactions ask an HTTPS service, or changes its rules.";
+    49 => RemoveSource(RemoveSource), "remove_source", "Withdraws the approval of a source.";
 }
 
 impl ActionKind {
@@ -327,7 +331,9 @@ impl ActionKind {
             | Self::SetCosigning
             | Self::SetSignedRequests
             | Self::SetBond
-            | Self::SettleBond => protocol::SHARED_WORK,
+            | Self::SettleBond
+            | Self::ApproveSource
+            | Self::RemoveSource => protocol::SHARED_WORK,
             _ => protocol::FIRST,
         }
     }
@@ -342,6 +348,8 @@ impl ActionKind {
             Self::SetQuorums | Self::SetRole | Self::SetCosigning | Self::SetSignedRequests => Some(Self::RemoveNode),
             // Both can take a node out.
             Self::SetBond | Self::SettleBond => Some(Self::RemoveNode),
+            // Both decide what leaves the enclaves.
+            Self::ApproveSource | Self::RemoveSource => Some(Self::SetAdapter),
             Self::SetSpeculation => Some(Self::SetSample),
             _ => None,
         }

@@ -353,6 +353,12 @@ coded! {
             missing: usize,
         } => "let each owner of such nodes run `synod share new`, and register the keys with set_share_key, or under [share_keys] in a new \
               constitution; or lower the share threshold",
+        /// The entry of a source is invalid.
+        #[error("the source is invalid: {why}")]
+        SourceMalformed {
+            /// The rule that it breaks.
+            why: &'static str,
+        } => "see `synod proposal submit --help` for the keys of approve_source",
     }
 }
 

@@ -64,6 +64,8 @@ struct Parsed {
     #[serde(default)]
     firmware: Vec<Spanned<FirmwareEntry>>,
     #[serde(default)]
+    source: Vec<Spanned<crate::entries::SourceEntry>>,
+    #[serde(default)]
     policies: BTreeMap<Spanned<String>, NamedPolicy>,
     #[serde(default)]
     proposers: BTreeMap<Spanned<String>, Proposers>,
@@ -341,6 +343,10 @@ impl Reader<'_> {
         for (place, firmware) in parsed.firmware.into_iter().enumerate() {
             self.document.places.insert(Location::Firmware(place), firmware.span().start);
             self.document.constitution.firmware.push(firmware.into_inner());
+        }
+        for (place, source) in parsed.source.into_iter().enumerate() {
+            self.document.places.insert(Location::Source(place), source.span().start);
+            self.document.constitution.sources.push(source.into_inner());
         }
         self.voting(parsed.policies, parsed.proposers, parsed.auto_votes);
         let (settings, constitution) = (parsed.settings, &mut self.document.constitution);

@@ -25,6 +25,7 @@ pub fn to_toml(constitution: &Constitution) -> String {
     out.actors(constitution);
     out.nodes(constitution);
     out.adapters(constitution);
+    out.sources(constitution);
     out.manifests(constitution);
     out.voting(constitution);
     out.settings(constitution);
@@ -101,6 +102,27 @@ impl Writer<'_> {
             self.section("[adapter]");
             self.key("name", &adapter.name);
             self.key("settings", &adapter.settings);
+        }
+    }
+
+    fn sources(&mut self, constitution: &Constitution) {
+        if !constitution.sources.is_empty() {
+            self.heading("The HTTPS services that transactions may ask");
+        }
+        for source in &constitution.sources {
+            self.section("[source]");
+            self.key("name", &source.name);
+            self.key("origin", &source.origin);
+            self.key("paths", &source.paths);
+            self.key("methods", &source.methods);
+            self.key("askers", &source.askers);
+            self.key_if("actors", source.actors.as_ref());
+            self.key("response_bytes_max", &source.response_bytes_max);
+            self.key("timeout_ms", &source.timeout_ms);
+            self.key("requests_per_minute", &source.requests_per_minute);
+            self.key("agreement", &source.agreement);
+            self.key_if("credential", source.credential.as_ref());
+            self.line(&format!("roots = [{}]", source.roots.iter().map(value).collect::<Vec<_>>().join(", ")));
         }
     }
 

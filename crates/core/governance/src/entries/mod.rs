@@ -8,6 +8,7 @@ mod node;
 mod proposal;
 mod quorums;
 mod settings;
+mod source;
 mod standing;
 
 pub use accountability::{Challenge, Consequence, Consequences, Conviction, EncodedProof, KeyRenewals, Lease};
@@ -25,5 +26,7 @@ pub use settings::{
     AdapterEntry, AdminPart, Epochs, NetworkEntry, Pause, Proposers, Restart, Rules, ServiceEntry, Settings,
     shares_needed,
 };
+pub(crate) use source::is_plain;
+pub use source::{Agreement, Credential, HttpMethod, SourceEntry, host_and_port};
 pub use standing::{AutoVote, RuleRecord};
 pub use synod_attest::{Platform, TcbStatus, Tee};

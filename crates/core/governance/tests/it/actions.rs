@@ -96,6 +96,8 @@ fn each_kind_of_action_changes_only_its_own_entries() {
         ActionKind::SetCosigning,
         ActionKind::SetSignedRequests,
     ]);
+    // See `sources.rs`.
+    executed.extend([ActionKind::ApproveSource, ActionKind::RemoveSource]);
     // See `bonds.rs`.
     executed.extend([ActionKind::SetBond, ActionKind::SettleBond]);
     let all: BTreeSet<_> = ActionKind::ALL.iter().copied().collect();

@@ -60,6 +60,7 @@ fn full() -> Constitution {
     Constitution {
         operator_keys: Default::default(),
         firmware: Default::default(),
+        sources: Default::default(),
         protocol: None,
         share_keys: [(a.id(), node("share", a.id()).public_key)].into(),
         network: NetworkEntry { name: name("harbour"), admin: AdminPart::Public },

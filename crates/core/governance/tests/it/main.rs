@@ -21,6 +21,7 @@ mod robustness;
 mod room;
 mod rules;
 mod shared_work;
+mod sources;
 mod story;
 mod views;
 mod wide_area;

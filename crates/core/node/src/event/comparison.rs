@@ -12,6 +12,7 @@ use synod_worker::{
 };
 
 use crate::governance::settings;
+use crate::requests::reports::are_reports_genuine;
 use crate::requests::signatures::{Place, Signers, source_of};
 
 /// A [`Reexecutor`], in this process or in another. The methods are the same.
@@ -108,7 +109,12 @@ pub(crate) fn first_fault(
         return difference;
     }
     let signing = tables.filter(|tables| Tables::new(*tables).requires_signatures() == Ok(true));
-    let doubted = match sources(adapters, header, content, signing) {
+    let has_forged_report = |request: &RequestRecord| {
+        let (place, calls) = ((header.network, request.adapter), request.calls.iter().map(|call| &call.input));
+        tables.is_some_and(|tables| !are_reports_genuine(Tables::new(tables), place, header.signer, calls))
+    };
+    let forged = content.requests.iter().position(has_forged_report);
+    let doubted = match forged.map_or_else(|| sources(adapters, header, content, signing), Err) {
         Err(place) => Some(place),
         Ok(sources) => {
             let calls = content

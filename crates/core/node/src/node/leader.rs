@@ -13,6 +13,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use rand_chacha::rand_core::Rng;
+use synod_governance::Tables;
 use synod_governance::protocol::SHARED_WORK;
 use synod_ledger::{SignedRequest, Speculated};
 use synod_types::{AdapterId, NodeId, Time, TxId, View};
@@ -27,6 +28,7 @@ use crate::node::tree::Tree;
 use crate::node::{Node, speculation};
 use crate::requests::digest::RequestDigest;
 use crate::requests::inbox::{GOVERNANCE_RUN_MAX, Lane, Origin, REQUEST_TIMEOUT, Waiting};
+use crate::requests::reports::are_reports_genuine;
 use crate::requests::signatures::{Place, source_of};
 use crate::requests::table::{Known, RequestKey};
 use crate::types::{ClientRequest, Refusal, SessionValidity, answer_of};
@@ -328,9 +330,13 @@ impl Node {
     }
 
     /// What the actor of `request` has signed, if members require that. Governance has signatures of its own, and adapters schedule
-    /// calls without any.
+    /// calls without any. A report always needs that of its node.
     fn check_signature(&mut self, request: &ClientRequest, time: Time) -> Result<Option<Arc<SignedRequest>>, Refusal> {
-        let governance = &self.cx.governance;
+        let (governance, network) = (&self.cx.governance, self.cx.log.seals.network());
+        if !are_reports_genuine(Tables::new(governance.state()), (network, request.adapter), self.cx.id, &request.calls)
+        {
+            return Err(Refusal::SignatureInvalid);
+        }
         let adapter = governance.adapters().get(usize::from(request.adapter.0));
         let Some(adapter) = adapter.filter(|_| governance.requires_signatures()) else { return Ok(None) };
         let Some(signed) = &request.signed else {
@@ -340,7 +346,7 @@ impl Node {
                 Err(Refusal::SignatureRequired)
             };
         };
-        let place = Place { network: self.cx.log.seals.network(), tables: governance.state(), time };
+        let place = Place { network, tables: governance.state(), time };
         self.requests.signers.verify(place, request.actor, request.request_id, signed)?;
         source_of(signed, adapter).map(|_| Some(Arc::clone(signed))).ok_or(Refusal::SignatureInvalid)
     }

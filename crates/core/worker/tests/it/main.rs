@@ -5,4 +5,5 @@ mod blocks;
 mod common;
 mod messages;
 mod settings;
+mod sources;
 mod usage;

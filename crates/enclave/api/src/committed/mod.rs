@@ -89,4 +89,9 @@ impl CommittedState {
     pub async fn reached(&self, seqno: Seqno) -> Result<(), Expired> {
         self.waits.reached(seqno, || self.latest_seqno()).await
     }
+
+    /// Whether `actor` is a member or a participant.
+    pub fn is_actor(&self, actor: &synod_types::ActorId) -> bool {
+        self.actors.find(*actor).is_some()
+    }
 }

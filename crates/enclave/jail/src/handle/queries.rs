@@ -13,6 +13,7 @@ use bytes::Bytes;
 use synod_payloads::{PAYLOAD_BYTES_MAX, Record};
 use synod_transport::Kept;
 use synod_types::{ActorId, AdapterId, Decode, Digest, Seqno, Time};
+use synod_worker::sources::Asked;
 use synod_worker::{ActorFacts, BondTerms, Due, Reply, SPECULATION_BYTES_MAX, SpeculationContext, Speculations};
 
 use super::WorkerHandle;
@@ -20,7 +21,7 @@ use super::link::QueryFailed;
 use crate::pipes::violation;
 use crate::protocol::queries::{
     Deposits, DueCalls, Effort, EncodedRequest, Health, MissingPayloads, Objection, PayloadIds, Planned,
-    QUICK_REPLY_BYTES_MAX, Query, Replied, Usage, Wants,
+    QUICK_REPLY_BYTES_MAX, Query, Questions, Replied, Usage, Wants,
 };
 
 /// An answer, and the state in which it holds.
@@ -99,6 +100,12 @@ impl WorkerHandle {
     pub async fn due(&self, now: Time) -> Result<Vec<(AdapterId, Due)>, QueryFailed> {
         let check = |DueCalls(calls)| calls.iter().all(|(adapter, _)| self.name(*adapter).is_some()).then_some(calls);
         self.value(&Query::Due(now), check).await
+    }
+
+    /// The questions to fetch now. None is of governance.
+    pub async fn questions(&self) -> Result<Vec<(AdapterId, Asked)>, QueryFailed> {
+        let check = |Questions(open)| open.iter().all(|(adapter, _)| self.name(*adapter).is_some()).then_some(open);
+        self.value(&Query::Questions, check).await
     }
 
     /// See [`Frontend::review_bonds`](synod_worker::Frontend::review_bonds).

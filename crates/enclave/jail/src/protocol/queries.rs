@@ -14,6 +14,7 @@ use synod_types::limits::BLOCK_TRANSACTIONS_MAX;
 use synod_types::{
     ActorId, AdapterId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, Time, encode_fields, encode_variants,
 };
+use synod_worker::sources::{Asked, QUESTIONS_LISTED_MAX};
 use synod_worker::{
     ActorFacts, BondTerms, ContentType, Due, Method, Reply, Request, SettingsRefused, SpeculationContext,
 };
@@ -36,6 +37,8 @@ pub enum Query {
     Finish { adapter: AdapterId, actor: ActorFacts, token: Bytes, replies: Vec<Reply>, effort: Effort },
     /// [`DueCalls`].
     Due(Time),
+    /// [`Questions`].
+    Questions,
     /// [`Deposits`].
     Deposits(BondTerms),
     /// [`Objection`].
@@ -155,6 +158,8 @@ pub struct Replied(pub Option<Reply>);
 
 pub struct DueCalls(pub Vec<(AdapterId, Due)>);
 
+pub struct Questions(pub Vec<(AdapterId, Asked)>);
+
 pub struct Deposits(pub Vec<(Digest, u128)>);
 
 /// Why settings should not be proposed.
@@ -220,6 +225,7 @@ encode_fields! {
     Finish { token: BYTES, may_be_quick, effort }
     Replied as "reply" { 0: Optional(ForClient) }
     DueCalls as "due calls" { 0: List(ANSWER_CALLS_MAX) }
+    Questions as "questions" { 0: List(QUESTIONS_LISTED_MAX) }
     Deposits as "deposits" { 0: List(ANY) }
     Objection as "objection" { 0: Optional(REASON) }
     Usage as "usage" { own, total, near_quota, largest: List(ACTORS_LISTED_MAX) }
@@ -246,6 +252,7 @@ encode_variants! {
         11 => MissingPayloads { holder, stored },
         12 => Speculate { adapter, context, calls: ListOf(ANY, BYTES) },
         13 => Deposits(terms),
+        15 => Questions,
         14 => TryBonds { terms, fund },
     }
     Planned as "plan" {

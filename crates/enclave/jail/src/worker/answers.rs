@@ -17,7 +17,7 @@ use synod_worker::{
 
 use crate::protocol::queries::{
     ACTORS_LISTED_MAX, ANSWER_CALLS_MAX, Deposits, DueCalls, Effort, Finish, Health, MissingPayloads, Objection,
-    PayloadIds, Planned, QUICK_REPLY_BYTES_MAX, Query, Replied, Usage, Wants,
+    PayloadIds, Planned, QUICK_REPLY_BYTES_MAX, Query, Questions, Replied, Usage, Wants,
 };
 
 /// What queries can read.
@@ -49,6 +49,7 @@ impl Sources {
                 Replied(read(state, effort, finish)).encode(out);
             }
             Query::Due(now) => DueCalls(self.reader.due(now).into_iter().take(ANSWER_CALLS_MAX).collect()).encode(out),
+            Query::Questions => Questions(self.reader.questions(state)).encode(out),
             Query::Deposits(terms) => Deposits(self.frontend(terms.adapter).deposits(state, &terms)).encode(out),
             Query::TryBonds { terms, fund } => {
                 Objection(self.frontend(terms.adapter).review_bonds(state, &terms, fund)).encode(out)

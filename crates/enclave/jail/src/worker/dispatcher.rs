@@ -128,9 +128,10 @@ impl Dispatcher {
                 },
             },
             Query::TrySettings { .. } | Query::Deposits(_) => to(&self.settings, Lane::Plans, ActorId::default()),
-            Query::HeldPayloads { .. } | Query::DeletedPayloads(_) | Query::MissingPayloads { .. } => {
-                to(&self.payloads, Lane::Reads, ActorId::default())
-            }
+            Query::Questions
+            | Query::HeldPayloads { .. }
+            | Query::DeletedPayloads(_)
+            | Query::MissingPayloads { .. } => to(&self.payloads, Lane::Reads, ActorId::default()),
         })
     }
 }

@@ -51,6 +51,7 @@ mod shared_work;
 mod slow_reports;
 mod snapshots;
 mod soak;
+mod sources;
 mod stock_tools;
 mod tampering;
 mod unresponsive_nodes;

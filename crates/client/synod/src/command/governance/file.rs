@@ -65,8 +65,11 @@ pub fn rule(path: &Path, constitution: &Constitution) -> Result<StandingRule, Fa
 }
 
 fn action(mut table: Table, base: &Path, constitution: &Constitution) -> Result<Action, String> {
-    take_file(&mut table, "certificate", base, |file| synod_files::certificate(file).map(|read| read.to_pem()))?;
-    take_file(&mut table, "settings", base, |file| synod_files::text(file, ADAPTER_SETTINGS_BYTES_MAX))?;
+    take_file(&mut table, "certificate", base, |file| synod_files::certificate(file).map(|read| read.to_pem().into()))?;
+    take_file(&mut table, "roots", base, roots)?;
+    take_file(&mut table, "settings", base, |file| {
+        synod_files::text(file, ADAPTER_SETTINGS_BYTES_MAX).map(Value::from)
+    })?;
     list_pins(&mut table);
     let kind = table.remove("action").ok_or("missing field `action`")?;
     let kind: ActionKind = kind.try_into().map_err(|error: toml::de::Error| error.message().to_owned())?;
@@ -93,18 +96,23 @@ fn take_file(
     table: &mut Table,
     key: &str,
     base: &Path,
-    read: fn(&Path) -> Result<String, FileError>,
+    read: fn(&Path) -> Result<Value, FileError>,
 ) -> Result<(), String> {
     let Some(file) = table.remove(&format!("{key}_file")) else { return Ok(()) };
     let file = base.join(file.as_str().ok_or_else(|| format!("{key}_file must be a path"))?);
-    let text = read(&file).map_err(|error| match error {
+    let content = read(&file).map_err(|error| match error {
         FileError::Unreadable { error, .. } => format!("cannot read {key} {}: {error}", file.display()),
         invalid => invalid.to_string(),
     })?;
-    match table.insert(key.into(), Value::String(text)) {
+    match table.insert(key.into(), content) {
         Some(_) => Err(format!("give {key} or {key}_file, not both")),
         None => Ok(()),
     }
+}
+
+/// All certificates in a file.
+fn roots(file: &Path) -> Result<Value, FileError> {
+    Ok(Vec::from_iter(synod_files::certificates(file)?.iter().map(|root| root.to_pem())).into())
 }
 
 /// Accepts a single text where pins need a list.
@@ -122,7 +130,7 @@ fn resolve(value: &mut Value, constitution: &Constitution) -> Result<(), String>
             for (key, value) in table.iter_mut() {
                 match value {
                     Value::String(name) if ["id", "owner"].contains(&key.as_str()) => *name = id(name, constitution)?,
-                    Value::Array(names) if ["required", "proposer_is"].contains(&key.as_str()) => {
+                    Value::Array(names) if ["required", "proposer_is", "actors"].contains(&key.as_str()) => {
                         for name in names {
                             if let Value::String(name) = name {
                                 *name = id(name, constitution)?;

@@ -143,6 +143,7 @@ impl MemoryHost {
             }
             ToHost::Authenticated { connection } => self.authenticated.lock().unwrap().push(connection),
             ToHost::Connect { connection, node } => self.dial(connection, node),
+            ToHost::ConnectSource { connection, .. } => self.send(ToEnclave::Closed { connection }),
             ToHost::Append(append) => {
                 let mut log = self.log.lock().unwrap();
                 if let Some(from) = append.truncate_from {

@@ -146,7 +146,9 @@ fn cloud_rows() -> [Row; 3] {
 }
 
 /// The actions that are tested with the features that they control.
-const WITH_OWN_TESTS: [&str; 12] = [
+const WITH_OWN_TESTS: [&str; 14] = [
+    "approve_source",
+    "remove_source",
     "set_bond",
     "settle_bond",
     "set_role",

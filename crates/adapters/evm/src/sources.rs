@@ -1,0 +1,159 @@
+//! Questions of contracts to the outside world, through the contract `contracts/Sources.sol`.
+//!
+//! The answer is an Ethereum transaction to the asking contract, so it has a receipt, logs and a trace. Its sender has no key, and always the
+//! nonce 0: a counter would show how often others ask. No key can make its signature, so no client can submit the same bytes.
+
+use std::sync::LazyLock;
+
+use alloy_consensus::{SignableTransaction, TxLegacy};
+use alloy_eips::eip2718::Encodable2718;
+use alloy_primitives::{Address, B256, I256, Log, Signature, U256, address, keccak256};
+use bytes::Bytes;
+use synod_kv::{Lookup, Tx};
+use synod_types::codec::field::{Array, Text};
+use synod_types::{Decode, Encode, encode_fields};
+use synod_worker::sources::{Answer, Question, ask};
+use synod_worker::{CallContext, Method};
+
+use crate::account::Account;
+use crate::call::SignedTransaction;
+use crate::chain::Chain;
+use crate::instance::NAME_SIZE_MAX;
+use crate::maps::Maps;
+use crate::receipt::Receipt;
+use crate::refusal::TxRefused;
+use crate::settle::put_account;
+use crate::{predeploys, signed, store};
+
+/// The address of the contract. Live instances have it from revision 2 on.
+const SOURCES: Address = address!("0x0000000000000000000000000000000000005050");
+
+/// The sender of answers.
+const SENDER: Address = address!("0x0000000000000000000000000000000000005051");
+
+const CONTRACT: &str = include_str!("../contracts/Sources.json");
+
+static ASKED: LazyLock<B256> = LazyLock::new(|| keccak256("Asked(bytes32,address,uint8,string,string,bytes,string)"));
+
+/// The most gas of an answer's transaction: the limit of mainnet transactions since Osaka (EIP-7825).
+const ANSWER_GAS_MAX: u64 = 1 << 24;
+
+/// Who gets an answer: the token of a question.
+pub(crate) struct Callback {
+    pub(crate) instance: String,
+    contract: Address,
+    id: B256,
+}
+
+encode_fields! { Callback { instance: Text(NAME_SIZE_MAX), contract: Array::<20>, id: Array::<32> } }
+
+/// Gives the contract to the live instance `name`, if the revision has it.
+pub(crate) fn install(tx: &mut Tx<'_>, name: &str) -> Result<(), String> {
+    if store::revision(tx) < 2 {
+        return Ok(());
+    }
+    let instance = store::instance(&*tx, name).ok().flatten();
+    let installed = instance.and_then(|it| predeploys::install(tx, &Maps::of(name, &it), SOURCES, CONTRACT).ok());
+    installed.ok_or_else(|| format!("the records of instance {name} cannot be read"))
+}
+
+/// Whether the transaction with this receipt may have asked.
+pub(crate) fn has_asked(receipt: &Receipt) -> bool {
+    receipt.logs.iter().any(|log| log.address == SOURCES)
+}
+
+/// Stores the questions in the logs of a transaction on the instance `name`.
+pub(crate) fn ask_all(
+    tx: &mut Tx<'_>,
+    context: &CallContext<'_>,
+    name: &str,
+    receipt: &Receipt,
+) -> Result<(), TxRefused> {
+    if !has_asked(receipt) || store::revision(tx) < 2 {
+        return Ok(());
+    }
+    let mut questions = receipt.logs.iter().filter_map(|log| question(name, log));
+    let asked = questions.try_for_each(|question| ask(tx, crate::NAME, context, question));
+    asked.map_err(|refused| TxRefused::Invalid(refused.to_string()))
+}
+
+fn question(instance: &str, log: &Log) -> Option<Question> {
+    let &[event, id, contract] = log.topics() else { return None };
+    let (data, contract) = (&log.data.data[..], Address::from_word(contract));
+    let word = |at: usize| usize::try_from(U256::from_be_slice(data.get(at..)?.get(..32)?)).ok();
+    let bytes = |field: usize| {
+        let at = word(32 * field)?;
+        let size = word(at)?;
+        data.get(at + 32..)?.get(..size)
+    };
+    // No source, path or pointer has this character, so the asker gets a failure.
+    let text = |field| bytes(field).map(|text| std::str::from_utf8(text).unwrap_or("\0").to_owned());
+    (log.address == SOURCES && event == *ASKED).then_some(Question {
+        method: *[Method::Get, Method::Post, Method::Put, Method::Delete].get(word(0)?)?,
+        source: text(1)?,
+        path: text(2)?,
+        body: Bytes::copy_from_slice(bytes(3)?),
+        pointer: text(4)?,
+        asker: format!("{instance}/{contract:#x}"),
+        token: Callback { instance: instance.into(), contract, id }.to_bytes().into(),
+    })
+}
+
+impl Callback {
+    pub(crate) fn of(question: &Question) -> Option<Self> {
+        Self::from_bytes(&question.token).ok()
+    }
+
+    /// The transaction that calls `onAnswer`. Every fork has its type.
+    pub(crate) fn transaction(&self, chain: &Chain, answer: &Answer) -> SignedTransaction {
+        let (limits, chain_id) = (chain.instance.limits, Some(chain.instance.chain_id));
+        let gas_limit = ANSWER_GAS_MAX.min(limits.gas_limit).min(limits.block_gas_limit);
+        let (to, input) = (self.contract.into(), self.input(answer).into());
+        let unsigned = TxLegacy { chain_id, gas_limit, to, input, ..TxLegacy::default() };
+        // No point of the curve has x = 5. go-ethereum would refuse a block with r = 0.
+        let signature = Signature::new(U256::from(5), U256::ONE, false);
+        let envelope = signed::Envelope::from(unsigned.into_signed(signature));
+        SignedTransaction { sender: SENDER, raw: envelope.encoded_2718().into() }
+    }
+
+    /// The call in Solidity's ABI.
+    fn input(&self, answer: &Answer) -> Vec<u8> {
+        let (value, number) = (answer.value.as_deref().unwrap_or_default(), answer.number());
+        let words = [
+            U256::from(32),
+            self.id.into(),
+            U256::from(answer.value.as_ref().err().map_or(0, |failure| *failure as u8)),
+            U256::from(answer.status),
+            U256::from(answer.time.seconds()),
+            U256::from(7 * 32),
+            U256::from(number.is_some()),
+            I256::unchecked_from(number.unwrap_or(0)).into_raw(),
+            U256::from(value.len()),
+        ];
+        let mut input = keccak256("onAnswer((bytes32,uint8,uint16,uint64,bytes,bool,int256))")[..4].to_vec();
+        input.extend(words.iter().flat_map(U256::to_be_bytes::<32>).chain(value.iter().copied()));
+        input.resize(4 + (input.len() - 4).next_multiple_of(32), 0);
+        input
+    }
+}
+
+/// Sets the nonce of the sender of answers to 0. It keeps what others have sent to it.
+pub(crate) fn reset_sender(tx: &mut Tx<'_>, maps: &Maps) {
+    match tx.get(&maps.accounts, SENDER.as_slice()).and_then(|record| Account::decode(record.as_slice()).ok()) {
+        Some(Account { balance: U256::ZERO, code_hash: None, .. }) => tx.remove(&maps.accounts, SENDER.as_slice()),
+        Some(account) => put_account(tx, maps, SENDER, &Account { nonce: 0, ..account }),
+        None => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Other nodes and auditors execute the block that installs it again.
+    #[test]
+    fn the_contract_is_unchanged() {
+        let digest = synod_crypto::sha256(&[&predeploys::compiled(CONTRACT)]).to_hex();
+        assert_eq!(digest, "0acd370f4a020458eda9d747ac0493901562ea6eed678a0b2df8e5b86f396659");
+    }
+}

@@ -1,0 +1,120 @@
+//! Approves a source, and withdraws the approval.
+
+use synod_kv::Tx;
+use synod_types::limits::{SOURCE_RESPONSE_BYTES_MAX, SOURCE_TIMEOUT_MS_MAX};
+
+use super::{ActionContext, ActionHandler, ActionKind};
+use crate::actions::reason::Reason;
+use crate::context::Env;
+use crate::entries::{Credential, SourceEntry, host_and_port, is_plain};
+use crate::format::bounded::Name;
+use crate::format::macros::record;
+use crate::limits::{SOURCE_REQUESTS_PER_MINUTE_MAX, SOURCES_MAX};
+use crate::proposals::standing::Subject;
+use crate::tables::{Read, SOURCES, Tables};
+
+/// Lets transactions ask a source. It replaces one with the same name.
+pub type ApproveSource = SourceEntry;
+
+record! {
+    /// Withdraws the approval of a source. Questions that are not fetched yet fail.
+    pub struct RemoveSource {
+        /// Its name.
+        pub name: Name,
+    }
+}
+
+impl ActionHandler for ApproveSource {
+    fn check(&self, context: &ActionContext<'_>, reasons: &mut Vec<Reason>) -> Read<()> {
+        reasons.extend(self.flaws(context.tables)?.map(|why| Reason::SourceMalformed { why }));
+        for (what, value, max) in [
+            ("response_bytes_max", self.response_bytes_max, SOURCE_RESPONSE_BYTES_MAX as u32),
+            ("timeout_ms", self.timeout_ms, SOURCE_TIMEOUT_MS_MAX),
+            ("requests_per_minute", self.requests_per_minute, SOURCE_REQUESTS_PER_MINUTE_MAX),
+        ] {
+            if !(1..=max).contains(&value) {
+                reasons.push(Reason::RuleOutOfRange { what, value: value.into(), range: format!("from 1 to {max}") });
+            }
+        }
+        match context.tables.source(self.name.as_str())? {
+            Some(known) if known == *self => reasons.push(Reason::NothingChanges),
+            None if context.tables.sources()?.len() >= SOURCES_MAX => {
+                reasons.push(Reason::TooManyEntries { what: "sources" });
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn apply(&self, _kind: ActionKind, _env: &Env, tx: &mut Tx<'_>) -> Read<()> {
+        SOURCES.put(tx, &self.name.as_str().to_owned(), self);
+        Ok(())
+    }
+
+    fn summary(&self, _kind: ActionKind) -> String {
+        let credential = if self.credential.is_some() { ", with a credential" } else { "" };
+        format!("approve source {:?} at {:?}{credential}", self.name.as_str(), self.origin.as_str())
+    }
+
+    fn subject(&self, _tables: Tables<'_>) -> Read<Subject> {
+        Ok(Subject { name: Some(self.name.clone()), ..Subject::default() })
+    }
+}
+
+impl SourceEntry {
+    fn flaws(&self, tables: Tables<'_>) -> Read<impl Iterator<Item = &'static str> + use<>> {
+        let adapters = tables.adapters()?;
+        let is_path = |path: &Name| is_plain(path.as_str()) && !path.as_str().contains('?');
+        let is_asker = |asker: &Name| {
+            let mut parts = asker.as_str().split('/');
+            let adapter = parts.next();
+            adapters.iter().any(|it| Some(it.name.as_str()) == adapter) && parts.all(|part| !part.is_empty())
+        };
+        let rules = [
+            (
+                host_and_port(self.origin.as_str()).is_some(),
+                "its origin must be https://host or https://host:port, in lower case and without a path",
+            ),
+            (
+                !self.paths.is_empty() && self.paths.iter().all(is_path),
+                "it needs paths that begin with a slash, and have no query, spaces, dot segments or semicolons",
+            ),
+            (!self.methods.is_empty(), "it needs a method"),
+            (
+                !self.askers.is_empty() && self.askers.iter().all(is_asker),
+                "it needs askers that begin with the name of an adapter, such as \"evm\" or \"evm/main/0x…\"",
+            ),
+            (
+                !self.roots.is_empty() && self.roots.iter().all(|root| root.read().is_ok()),
+                "it needs the certificate of an authority in roots",
+            ),
+            (
+                self.credential.as_ref().is_none_or(|credential| Credential::may_use(credential.header.as_str())),
+                "its credential must be as `synod source credential` prints it",
+            ),
+        ];
+        Ok(rules.into_iter().filter(|(holds, _)| !holds).map(|(_, why)| why))
+    }
+}
+
+impl ActionHandler for RemoveSource {
+    fn check(&self, context: &ActionContext<'_>, reasons: &mut Vec<Reason>) -> Read<()> {
+        if context.tables.source(self.name.as_str())?.is_none() {
+            reasons.push(Reason::NoSuchEntry { what: "source" });
+        }
+        Ok(())
+    }
+
+    fn apply(&self, _kind: ActionKind, _env: &Env, tx: &mut Tx<'_>) -> Read<()> {
+        SOURCES.remove(tx, &self.name.as_str().to_owned());
+        Ok(())
+    }
+
+    fn summary(&self, _kind: ActionKind) -> String {
+        format!("remove source {:?}", self.name.as_str())
+    }
+
+    fn subject(&self, _tables: Tables<'_>) -> Read<Subject> {
+        Ok(Subject { name: Some(self.name.clone()), ..Subject::default() })
+    }
+}

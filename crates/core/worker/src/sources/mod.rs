@@ -1,0 +1,148 @@
+//! Questions to the outside world: HTTPS requests to *sources* that members have approved.
+//!
+//! ```text
+//! a call      ask(question)                      the question is in the state
+//! nodes       fetch it once that is committed    no call waits for the source
+//! each node   submits a report                   a call whose input has the response, its time and the server's certificate
+//! the worker  Adapter::answer(answer)            with the report that decides it, which also removes the question
+//! ```
+//! So each question gets one answer, and a replay needs no network. Only the leader fetches, unless blocks need co-signatures: then all
+//! voters do, and their reports must [agree](Panel).
+//!
+//! The worker has neither keys nor the constitution. Nodes check the signature and the panel of each report before they order it, and when they
+//! check a block.
+
+mod agreement;
+mod json;
+mod queue;
+mod report;
+
+use bytes::Bytes;
+use synod_types::codec::field::{Blob, Text};
+use synod_types::{Time, encode_fields, encode_variants, redacted_debug};
+
+pub use self::agreement::{AGREEMENT_WAIT, Panel};
+pub use self::queue::{Asked, QUESTIONS_LISTED_MAX, QuestionId, QuestionRefused, ask};
+pub(crate) use self::queue::{open_questions, receive};
+pub use self::report::{Fetched, Observation, Report, Response, is_report};
+use crate::Method;
+
+/// A request to a source.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Question {
+    /// The source's name in the constitution.
+    pub source: String,
+    /// The method. A source may get a request more than once, each time with the same header `Idempotency-Key`.
+    pub method: Method,
+    /// Path and query, percent-encoded.
+    pub path: String,
+    /// JSON, or nothing.
+    pub body: Bytes,
+    /// The JSON pointer (RFC 6901) to the wanted value. The empty one selects the whole body, which need not be JSON.
+    pub pointer: String,
+    /// Who asks within the adapter, such as a contract. Sources list their askers as `adapter/asker`.
+    pub asker: String,
+    /// What the adapter needs to use the answer. It does not leave the network.
+    pub token: Bytes,
+}
+
+/// The result of a question.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Answer {
+    /// When the response arrived, or the attempt failed, by the clock of a node.
+    pub time: Time,
+    /// The HTTP status; 0 without a response.
+    pub status: u16,
+    /// The selected value: a string without its quotes and escapes, or else the JSON as it was sent.
+    pub value: Result<Bytes, Failure>,
+}
+
+impl Answer {
+    /// The value times 10^18, rounded towards zero, if it is a decimal number and that fits.
+    pub fn number(&self) -> Option<i128> {
+        json::decimal(self.value.as_ref().ok()?)
+    }
+}
+
+/// Why a question has no value. The ledger stores the numbers, and contracts see them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[repr(u8)]
+pub enum Failure {
+    /// No request was sent.
+    #[error("members have approved no source with this name")]
+    SourceUnknown = 1,
+    /// No request was sent.
+    #[error("the source does not allow this asker, actor, method or path")]
+    NotAllowed = 2,
+    /// No request was sent.
+    #[error("the host has made no connection to the source")]
+    Unreachable = 3,
+    /// No request was sent.
+    #[error("the server's certificate is not for the origin, or not from one of its roots")]
+    CertificateRefused = 4,
+    /// No request was sent.
+    #[error("the server's certificate has expired, or is not valid yet")]
+    CertificateExpired = 5,
+    /// The server may have got the request.
+    #[error("the response took longer than the source allows")]
+    TimedOut = 6,
+    /// The server has got the request.
+    #[error("the response is larger than the source allows")]
+    TooLarge = 7,
+    /// The server may have got the request. This is also the result if the host changes any byte.
+    #[error("the connection broke, or the response is not HTTP/1.1")]
+    Interrupted = 8,
+    /// The status is from 300 to 399.
+    #[error("the server has sent a redirect, and nodes follow none")]
+    Redirected = 9,
+    /// The status is 400 or more.
+    #[error("the server has reported an error")]
+    ServerRefused = 10,
+    /// The status is from 200 to 299.
+    #[error("the response is not JSON, or has no value at the pointer")]
+    ValueMissing = 11,
+    /// Only where blocks need co-signatures.
+    #[error("too few nodes have got the same result")]
+    Disagreed = 12,
+    /// No request was sent.
+    #[error("the credential was not encrypted for this network, origin and header")]
+    CredentialUnusable = 13,
+    /// The node has dropped the response.
+    #[error("the response contains the credential")]
+    CredentialEchoed = 14,
+}
+
+/// The longest name of a source, asker, token or pointer in a question, in bytes.
+pub const QUESTION_FIELD_BYTES_MAX: usize = 256;
+
+/// The longest path and query of a question, in bytes: what servers commonly accept.
+pub const QUESTION_PATH_BYTES_MAX: usize = 2 << 10;
+
+/// The largest body of a question, in bytes. Each report repeats it.
+pub const QUESTION_BODY_BYTES_MAX: usize = 4 << 10;
+
+const BODY: Blob = Blob(synod_types::limits::SOURCE_RESPONSE_BYTES_MAX);
+
+encode_fields! {
+    Question as "question" {
+        source: Text(QUESTION_FIELD_BYTES_MAX),
+        method,
+        path: Text(QUESTION_PATH_BYTES_MAX),
+        body: Blob(QUESTION_BODY_BYTES_MAX),
+        pointer: Text(QUESTION_FIELD_BYTES_MAX),
+        asker: Text(QUESTION_FIELD_BYTES_MAX),
+        token: Blob(QUESTION_FIELD_BYTES_MAX),
+    }
+}
+
+encode_variants! {
+    Failure {
+        SourceUnknown, NotAllowed, Unreachable, CertificateRefused, CertificateExpired, TimedOut, TooLarge, Interrupted,
+        Redirected, ServerRefused, ValueMissing, Disagreed, CredentialUnusable, CredentialEchoed
+    }
+}
+
+redacted_debug! {
+    Question { method }
+    Answer { time }
+}

@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: Apache-2.0
+pragma solidity ^0.8.20;
+
+import {ISources, SynodSources} from "./SynodSources.sol";
+
+/// Asks what it is told, and logs each answer under the tag of its question.
+contract Asker is SynodSources {
+    mapping(bytes32 => uint256) private tags;
+
+    event Got(uint256 indexed tag, ISources.Outcome outcome, uint16 status, int256 number, bytes value);
+
+    function ask(uint256 tag, string memory source, ISources.Method method, string memory path, string memory pointer)
+        public
+    {
+        tags[SOURCES.ask(source, method, path, method == ISources.Method.Post ? bytes("[1]") : bytes(""), pointer)] = tag;
+    }
+
+    /// Each answer with the tag 0 reverts.
+    function askMany(uint256 firstTag, uint256 count, string memory source, string memory path) external {
+        for (uint256 tag = firstTag; tag < firstTag + count; tag++) ask(tag, source, ISources.Method.Get, path, "");
+    }
+
+    function _onAnswer(ISources.Answer calldata answer) internal override {
+        require(tags[answer.id] != 0, "as it was told");
+        emit Got(tags[answer.id], answer.outcome, answer.status, answer.number, answer.value);
+    }
+}
