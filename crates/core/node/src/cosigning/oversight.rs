@@ -38,6 +38,9 @@ impl Oversight {
         {
             self.complaints.note_leader(leader);
             self.suspects.note_leader(now, leader);
+            if consensus.view_at(consensus.committed()) == Some(consensus.view()) {
+                self.suspects.note_success(leader);
+            }
         }
     }
 

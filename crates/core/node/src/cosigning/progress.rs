@@ -4,7 +4,7 @@
 //! accuses no one, and needs no proof: the leader hands over, which takes a round trip. Each node may complain once a minute.
 //!
 //! A leader that does not hand over, or whose blocks are invalid, becomes a *suspect*. So does a node that raises the view again and
-//! again. A suspect cannot lead or raise this node's view, unless the other nodes fail to elect a leader.
+//! again without committing. A suspect cannot lead or raise this node's view, unless the other nodes fail to elect a leader.
 //!
 //! A response from a later view ends this node's view too. An honest node needs that rarely, so a node must wait twice as long each time.
 
@@ -133,6 +133,11 @@ impl Suspects {
         self.suspects.remove(&node).is_some_and(|(until, _)| now < until)
     }
 
+    /// Notes that `leader` has got an entry of its own view certified. One liar can cause so many elections that all others would be suspects.
+    pub fn note_success(&mut self, leader: NodeId) {
+        self.raised.remove(&leader);
+    }
+
     /// Notes this node's current leader.
     pub fn note_leader(&mut self, now: Time, leader: NodeId) {
         if !self.contains(now, leader) {
@@ -228,5 +233,15 @@ mod tests {
         assert!(suspects.ignores(second(10), NODE, TURN));
         suspects.note_leader(second(63), NodeId(1));
         assert!(!suspects.ignores(second(63), NODE, TURN));
+    }
+
+    #[test]
+    fn elections_that_lead_to_commits_make_no_suspect() {
+        let mut suspects = Suspects::default();
+        for view in 1..10 {
+            suspects.note_raised(Time(view), NODE, View(view));
+            assert!(!suspects.ignores(Time(view), NODE, TURN));
+            suspects.note_success(NODE);
+        }
     }
 }
