@@ -74,7 +74,8 @@ fn field(value: &Value, constitution: &Constitution) -> String {
 fn string(text: &str, constitution: &Constitution) -> String {
     if let Ok(certificate) = Certificate::from_pem(text) {
         let (id, digest) = (certificate.actor_id().to_hex(), sha256(&[certificate.der()]).to_hex());
-        return format!("certificate of key {id}, SHA-256 {digest}");
+        let name = certificate.common_name().map(|name| format!(", named {name:?}")).unwrap_or_default();
+        return format!("certificate of key {id}, SHA-256 {digest}{name}");
     }
     if let Some(name) = ActorId::from_hex(text).and_then(|id| constitution.name_of(&id).map(str::to_owned)) {
         return format!("{text:?} ({name:?})");

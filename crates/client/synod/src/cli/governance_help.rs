@@ -50,8 +50,8 @@ Other actions, with their keys:
   set_signed_requests  value: true if actors must sign their writes
   set_bond             value: { instance, token, amount, notice_seconds, fund }
   settle_bond          bond: its key in `synod node bonds`; forfeit: true or false
-  approve_source       name, origin, paths, askers, roots_file; optional: methods, actors, credential,
-                       response_bytes_max, timeout_ms, requests_per_minute, agreement
+  approve_source       name, origin, paths, askers, roots or roots_file; optional: methods, actors,
+                       credential, response_bytes_max, timeout_ms, requests_per_minute, agreement
   remove_source        name
   set_restart          value: \"automatic\", or \"vote\" to pause after a stop of all nodes
   resume_network       after, root: as `synod node status` prints them

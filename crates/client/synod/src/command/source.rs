@@ -5,7 +5,9 @@ use std::path::Path;
 use synod_crypto::random_bytes;
 use synod_governance::bounded::{Blob, Name};
 use synod_governance::entries::{Credential, host_and_port};
+use synod_governance::limits::CREDENTIAL_BYTES_MAX;
 use synod_threshold::{CredentialUse, is_header_value};
+use zeroize::Zeroizing;
 
 use crate::cli::{SourceCommand, SourceCredentialArgs};
 use crate::failure::{Failure, Hint};
@@ -28,16 +30,23 @@ pub async fn source(SourceCommand::Credential(args): SourceCommand, json: bool) 
             "name a header such as authorization or x-api-key",
         )
     })?;
-    let hint = "the file has the value of the header on one line";
-    let text = synod_files::secret(if file == Path::new("-") { Path::new("/dev/stdin") } else { &file }).hint(hint)?;
+    let hint = "the file has only the value of the header, on one line";
+    let path = if file == Path::new("-") { Path::new("/dev/stdin") } else { &file };
+    let text = Zeroizing::new(synod_files::text(path, KEY_FILE_BYTES_MAX).hint(hint)?);
     let value = text.trim().as_bytes();
     if !is_header_value(value) {
-        return Err(Failure::new(format!("{} is not one line of printable ASCII", file.display()), hint));
+        let flaw = if value.is_empty() { "is empty" } else { "is not one line of printable ASCII" };
+        return Err(Failure::new(format!("{} {flaw}", file.display()), hint));
     }
     let service = network.client()?.service().await?.certificates;
     let key = &service.history.in_force().key;
     let encrypted = CredentialUse { origin: &origin, header: &lower }.encrypt(key, value, &random_bytes());
-    let encrypted = Blob::new(encrypted).map_err(|_| Failure::new(format!("{} is too long", file.display()), hint))?;
-    let line = format!("credential = {{ header = \"{lower}\", encrypted = \"{}\" }}\n", encrypted.to_hex());
+    let encrypted = Blob::new(encrypted).expect("the file's limit leaves room for padding and encryption");
+    // The file to which this is appended may lack its last line break.
+    let digits = encrypted.to_hex();
+    let line = format!("\ncredential = {{ header = \"{lower}\", encrypted = \"{digits}\" }} # for {origin}\n");
     output::json_or_text(json, &Credential { header: name, encrypted }, || line)
 }
+
+/// The largest file with a credential, in bytes.
+const KEY_FILE_BYTES_MAX: usize = CREDENTIAL_BYTES_MAX - (1 << 10);

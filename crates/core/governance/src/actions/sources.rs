@@ -64,7 +64,7 @@ impl ActionHandler for ApproveSource {
 impl SourceEntry {
     fn flaws(&self, tables: Tables<'_>) -> Read<impl Iterator<Item = &'static str> + use<>> {
         let adapters = tables.adapters()?;
-        let is_path = |path: &Name| is_plain(path.as_str()) && !path.as_str().contains('?');
+        let is_path = |path: &Name| is_plain(path.as_str()) && !path.as_str().contains(['?', '*']);
         let is_asker = |asker: &Name| {
             let mut parts = asker.as_str().split('/');
             let adapter = parts.next();
@@ -77,7 +77,12 @@ impl SourceEntry {
             ),
             (
                 !self.paths.is_empty() && self.paths.iter().all(is_path),
-                "it needs paths that begin with a slash, and have no query, spaces, dot segments or semicolons",
+                "it needs paths that begin with a slash, and have no query, spaces, dot segments, semicolons or stars; one that \
+                 ends in a slash allows all below it",
+            ),
+            (
+                self.actors.as_ref().is_none_or(|actors| !actors.is_empty()),
+                "its list of actors is empty; omit it to allow all",
             ),
             (!self.methods.is_empty(), "it needs a method"),
             (

@@ -59,6 +59,8 @@ fn a_flawed_source_is_refused_with_its_reason() {
         ("paths = []", "paths"),
         ("paths = ['/v1/../']", "paths"),
         ("paths = ['/v1?a']", "paths"),
+        ("paths = ['/v1/*']", "paths"),
+        ("actors = []", "actors"),
         ("methods = []", "a method"),
         ("askers = ['0xab']", "askers"),
         ("askers = ['evm/']", "askers"),

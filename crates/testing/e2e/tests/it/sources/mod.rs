@@ -115,6 +115,10 @@ fn only_what_members_have_approved_is_sent() {
     let of_members = world.approval("members", &server, "actors = ['member-1']");
     let stolen = world.approval("stolen", &server, &world.credential(&elsewhere.origin, "secret"));
     world.decide(&[world.approval("s", &server, ""), foreign, of_members, stolen]);
+    for (key, flaw) in [("# a comment\\nsecret", "is not one line"), ("", "is empty")] {
+        let refused = world.sandbox.shell(&format!("printf '{key}' | synod source credential --origin https://a -"));
+        assert!(refused.status == 1 && refused.stderr.contains(flaw), "{}", refused.stderr);
+    }
     let other = elsewhere.address();
     let targets = [
         "/v2/".into(),
