@@ -166,6 +166,22 @@ groups:
           summary: "The node {{ $labels.instance }} has almost no free memory."
           description: "Add memory to its machine."
 
+      - alert: SynodBitcoinVaultOld
+        expr: max by (job) (synod_bitcoin_vault_age_seconds) > 48 * 3600
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "The vault of bitcoin has not moved for two days. After seven, the council can spend it."
+          description: "Run synod bitcoin status. Check the relays, the reserve, and the nodes that hold the key."
+
+      - alert: SynodBitcoinNeedsAttention
+        expr: max by (job) (synod_bitcoin_alerts) > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "The custody of bitcoin needs attention."
+          description: "Run synod bitcoin status."
+
       - alert: SynodStateQuota
         expr: max by (job) (synod_state_quota_warnings) > 0
         for: 5m

@@ -110,6 +110,8 @@ tests:
       - { series: 'synod_disk_low{job="synod", instance="a"}', values: '1x400' }
       - { series: 'synod_memory_low{job="synod", instance="a"}', values: '1x400' }
       - { series: 'synod_state_quota_warnings{job="synod", instance="a"}', values: '1x400' }
+      - { series: 'synod_bitcoin_vault_age_seconds{job="synod", instance="a"}', values: '160000+60x400' }
+      - { series: 'synod_bitcoin_alerts{job="synod", instance="a"}', values: '1x400' }
       - { series: 'synod_actor_expiry_timestamp_seconds{job="synod", instance="a"}', values: '90000x400' }
       - { series: 'synod_client_expiry_timestamp_seconds{job="synod", instance="a"}', values: '90000x400' }
     promql_expr_test:
@@ -119,6 +121,8 @@ tests:
           - { labels: '{alertname="SynodDiskFillsUp"}', value: 1 }
           - { labels: '{alertname="SynodDiskLow"}', value: 1 }
           - { labels: '{alertname="SynodMemoryLow"}', value: 1 }
+          - { labels: '{alertname="SynodBitcoinVaultOld"}', value: 1 }
+          - { labels: '{alertname="SynodBitcoinNeedsAttention"}', value: 1 }
           - { labels: '{alertname="SynodStateQuota"}', value: 1 }
           - { labels: '{alertname="SynodActorCertificateExpires"}', value: 1 }
           - { labels: '{alertname="SynodMonitorCertificateExpires"}', value: 1 }

@@ -15,7 +15,8 @@ use synod_worker::{
 use crate::abridged::{self, Transacted};
 use crate::access::audit;
 use crate::access::login::Login;
-use crate::call::{Action, Call};
+use crate::bridge;
+use crate::call::{Action, Call, SignedTransaction};
 use crate::chain::{AcceptedTransaction, Chain, Runtime};
 use crate::claims::{Origin, claims};
 use crate::code_cache::CodeCache;
@@ -32,7 +33,7 @@ use crate::refusal::TxRefused;
 use crate::rpc::error::RpcError;
 use crate::rpc::render;
 use crate::settings;
-use crate::sources::{self, Callback};
+use crate::sources::Callback;
 use crate::speculation::Speculated;
 use crate::steps::Stepped;
 use crate::store;
@@ -97,10 +98,9 @@ impl Adapter for EvmAdapter {
         self.meter.take();
         let mut deliver = |callback: Callback| {
             let chain = self.live_chain(tx, &callback.instance).ok()?;
-            let transaction = callback.transaction(&chain, answer);
-            let reply = self.transact(tx, context, &callback.instance, Submission::Public(&transaction)).ok()?;
-            sources::reset_sender(tx, &chain.maps);
-            Some(reply)
+            let taken =
+                self.take_own(tx, context, &callback.instance, &chain, &callback.transaction(&chain, answer)).ok()?;
+            Some(accepted_reply(&callback.instance, Origin::Live, &taken))
         };
         let reply = Callback::of(question).and_then(&mut deliver);
         reply.unwrap_or_else(|| Reply::text(422, "the instance refuses the transaction")).with_gas(self.meter.take())
@@ -199,6 +199,7 @@ impl EvmAdapter {
             Action::CloseEmpty => {
                 Ok(self.close_empty(tx, &instance).unwrap_or_else(|damaged| HttpError::from(damaged).reply()))
             }
+            Action::Mint(number) => self.mint(tx, context, &instance, number),
             Action::Login(login) => self.login(tx, context, &instance, &login),
             Action::Revoke(token) => match token.revoke(tx, context, &instance) {
                 true => Ok(render::call_result("true").with_writes().private()),
@@ -262,6 +263,32 @@ impl EvmAdapter {
             live.take(&chain, tx, runtime, context, name, submission)
         };
         Ok(accepted_reply(name, Origin::Live, &self.in_live_block(tx, context.block, name, &chain, take)??))
+    }
+
+    /// Executes a transaction [of the nodes](crate::system).
+    fn take_own(
+        &mut self,
+        tx: &mut Tx<'_>,
+        context: &CallContext<'_>,
+        name: &str,
+        chain: &Chain,
+        transaction: &SignedTransaction,
+    ) -> Result<AcceptedTransaction, RpcError> {
+        let take = |live: &mut LiveBlock, tx: &mut Tx<'_>, runtime: Runtime<'_>| {
+            live.take(chain, tx, runtime, context, name, Submission::Public(transaction))
+        };
+        let taken = self.in_live_block(tx, context.block, name, chain, take)??;
+        crate::system::reset_sender(tx, &chain.maps);
+        Ok(taken)
+    }
+
+    fn mint(&mut self, tx: &mut Tx<'_>, context: &CallContext<'_>, name: &str, number: u64) -> Result<Reply, RpcError> {
+        let next = bridge::NextMint::of(tx).filter(|next| next.allows(name, number, context));
+        let Some(next) = next else { return Ok(Reply::text(409, "no mint is due")) };
+        let chain = self.live_chain(tx, name)?;
+        let taken = self.take_own(tx, context, name, &chain, &next.transaction(&chain))?;
+        next.record(tx, taken.success);
+        Ok(accepted_reply(name, Origin::Live, &taken))
     }
 
     /// Lets `take` add a transaction to the block of the instance `name`, which this opens if necessary.

@@ -122,6 +122,11 @@ fn open_bonds<L: Lookup>(store: Store<'_, L>) -> Result<Vec<OpenBond>, StateErro
     Ok(open)
 }
 
+/// Whether the live instance `name` has code at `address`.
+pub(crate) fn is_contract(view: &impl Lookup, name: &str, address: Address) -> bool {
+    live_maps(view, name).is_ok_and(|maps| with_store(view, &maps, |store| has_code(store, address)).unwrap_or(false))
+}
+
 fn has_code<L: Lookup>(store: Store<'_, L>, address: Address) -> Result<bool, StateError> {
     Ok(store.account(address)?.is_some_and(|account| account.code_hash.is_some()))
 }

@@ -79,6 +79,8 @@ pub(crate) enum Action {
     Step(Step),
     /// Continue to compute the root of an import's state: see [`crate::state_root`].
     HashState,
+    /// Run the mint for bitcoin with this number, if it is the next: see [`crate::bridge`].
+    Mint(u64),
 }
 
 /// One [step](crate::steps) of an import. The ledger stores the encoding.
@@ -148,6 +150,7 @@ impl Encode for Call {
             Action::TransactQuorum(transaction) => put_tagged(out, 15, transaction),
             Action::Step(step) => put_tagged(out, 16, step),
             Action::HashState => 17u8.encode(out),
+            Action::Mint(number) => put_tagged(out, 18, number),
         }
     }
 }
@@ -190,6 +193,7 @@ impl Decode for Call {
             15 => Action::TransactQuorum(QuorumTransaction::decode(input)?),
             16 => Action::Step(Step::decode(input)?),
             17 => Action::HashState,
+            18 => Action::Mint(u64::decode(input)?),
             _ => return Err(refused),
         };
         Ok(Self { instance, action })
@@ -295,6 +299,7 @@ mod tests {
             )),
             Action::Step(Step::Close(at, B256::repeat_byte(6))),
             Action::HashState,
+            Action::Mint(7),
             Action::Import(transaction),
             Action::PendingNonce(Address::repeat_byte(4)),
             Action::Create {

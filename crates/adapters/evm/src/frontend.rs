@@ -44,7 +44,7 @@ impl Frontend for EvmFrontend {
     }
 
     fn may_be_due(&self, input: &[u8]) -> bool {
-        Call::from_bytes(input).is_ok_and(|call| call.action == Action::CloseEmpty)
+        Call::from_bytes(input).is_ok_and(|call| matches!(call.action, Action::CloseEmpty | Action::Mint(_)))
     }
 
     fn read(&self, state: &State, actor: &ActorFacts, query: &[u8]) -> Reply {
@@ -66,8 +66,8 @@ impl Frontend for EvmFrontend {
         speculation::speculate(&self.codes, state, context, input)
     }
 
-    fn due(&self, state: &State, _: Time) -> Vec<Due> {
-        trailing::due(state)
+    fn due(&self, state: &State, now: Time) -> Vec<Due> {
+        trailing::due(state).into_iter().chain(crate::bridge::due(state, now)).collect()
     }
 
     fn review_bonds(&self, state: &State, terms: &BondTerms, fund: [u8; 20]) -> Option<String> {

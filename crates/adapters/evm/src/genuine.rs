@@ -30,6 +30,7 @@ pub(crate) fn is_genuine(input: &[u8]) -> bool {
         | Action::CloseBlock
         | Action::Complete
         | Action::CloseEmpty
+        | Action::Mint(_)
         | Action::Revoke(_)
         | Action::Audit(_)
         | Action::CreateGroup(_)

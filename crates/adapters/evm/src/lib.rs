@@ -26,6 +26,7 @@ pub mod authority;
 mod block;
 mod block_extras;
 mod bonds;
+mod bridge;
 mod call;
 mod chain;
 mod claims;
@@ -68,6 +69,7 @@ mod state_root;
 mod state_trie;
 mod steps;
 mod store;
+mod system;
 mod trailing;
 mod varint;
 

@@ -1,42 +1,31 @@
 //! Questions of contracts to the outside world, through the contract `contracts/Sources.sol`.
 //!
-//! The answer is an Ethereum transaction to the asking contract, so it has a receipt, logs and a trace. Its sender has no key, and always the
-//! nonce 0: a counter would show how often others ask. No key can make its signature, so no client can submit the same bytes.
+//! The answer is a [transaction of the nodes](crate::system) to the asking contract.
 
 use std::sync::LazyLock;
 
-use alloy_consensus::{SignableTransaction, TxLegacy};
-use alloy_eips::eip2718::Encodable2718;
-use alloy_primitives::{Address, B256, I256, Log, Signature, U256, address, keccak256};
+use alloy_primitives::{Address, B256, I256, Log, U256, address, keccak256};
 use bytes::Bytes;
-use synod_kv::{Lookup, Tx};
+use synod_kv::Tx;
 use synod_types::codec::field::{Array, Text};
 use synod_types::{Decode, Encode, encode_fields};
 use synod_worker::sources::{Answer, Question, ask};
 use synod_worker::{CallContext, Method};
 
-use crate::account::Account;
 use crate::call::SignedTransaction;
 use crate::chain::Chain;
 use crate::instance::NAME_SIZE_MAX;
 use crate::maps::Maps;
 use crate::receipt::Receipt;
 use crate::refusal::TxRefused;
-use crate::settle::put_account;
-use crate::{predeploys, signed, store};
+use crate::{predeploys, store, system};
 
 /// The address of the contract. Live instances have it from revision 2 on.
 const SOURCES: Address = address!("0x0000000000000000000000000000000000005050");
 
-/// The sender of answers.
-const SENDER: Address = address!("0x0000000000000000000000000000000000005051");
-
 const CONTRACT: &str = include_str!("../contracts/Sources.json");
 
 static ASKED: LazyLock<B256> = LazyLock::new(|| keccak256("Asked(bytes32,address,uint8,string,string,bytes,string)"));
-
-/// The most gas of an answer's transaction: the limit of mainnet transactions since Osaka (EIP-7825).
-const ANSWER_GAS_MAX: u64 = 1 << 24;
 
 /// Who gets an answer: the token of a question.
 pub(crate) struct Callback {
@@ -104,16 +93,9 @@ impl Callback {
         Self::from_bytes(&question.token).ok()
     }
 
-    /// The transaction that calls `onAnswer`. Every fork has its type.
+    /// The transaction that calls `onAnswer`.
     pub(crate) fn transaction(&self, chain: &Chain, answer: &Answer) -> SignedTransaction {
-        let (limits, chain_id) = (chain.instance.limits, Some(chain.instance.chain_id));
-        let gas_limit = ANSWER_GAS_MAX.min(limits.gas_limit).min(limits.block_gas_limit);
-        let (to, input) = (self.contract.into(), self.input(answer).into());
-        let unsigned = TxLegacy { chain_id, gas_limit, to, input, ..TxLegacy::default() };
-        // No point of the curve has x = 5. go-ethereum would refuse a block with r = 0.
-        let signature = Signature::new(U256::from(5), U256::ONE, false);
-        let envelope = signed::Envelope::from(unsigned.into_signed(signature));
-        SignedTransaction { sender: SENDER, raw: envelope.encoded_2718().into() }
+        system::transaction(chain, self.contract, self.input(answer))
     }
 
     /// The call in Solidity's ABI.
@@ -134,15 +116,6 @@ impl Callback {
         input.extend(words.iter().flat_map(U256::to_be_bytes::<32>).chain(value.iter().copied()));
         input.resize(4 + (input.len() - 4).next_multiple_of(32), 0);
         input
-    }
-}
-
-/// Sets the nonce of the sender of answers to 0. It keeps what others have sent to it.
-pub(crate) fn reset_sender(tx: &mut Tx<'_>, maps: &Maps) {
-    match tx.get(&maps.accounts, SENDER.as_slice()).and_then(|record| Account::decode(record.as_slice()).ok()) {
-        Some(Account { balance: U256::ZERO, code_hash: None, .. }) => tx.remove(&maps.accounts, SENDER.as_slice()),
-        Some(account) => put_account(tx, maps, SENDER, &Account { nonce: 0, ..account }),
-        None => {}
     }
 }
 

@@ -66,6 +66,10 @@ pub const SIGN_DEPOSIT: &str = "synod deposit v1";
 pub const SIGN_REPORT: &str = "synod report v1";
 /// The `info` of HPKE for the credential of a source.
 pub const SOURCE_CREDENTIAL: &str = "synod source credential v1";
+/// The prefix of the messages with which nodes generate and use a key for bitcoin.
+pub const SIGN_FROST: &str = "synod frost message v1";
+/// The `info` of HPKE for a share of such a key.
+pub const FROST_SHARE: &str = "synod frost share v1";
 /// The prefix of a voter's co-signature.
 pub const SIGN_COSIGNATURE: &str = "synod co-signature v1";
 /// The prefix of a node's signed finding that another node has signed an invalid block.

@@ -100,7 +100,11 @@ impl Client {
         Ok(self.send_json(Request::new(crate::Method::Delete, format!("/app/payloads/{id}"), "")).await?.0)
     }
 
-    async fn send_json<T: serde::de::DeserializeOwned>(
+    /// Sends a request to an adapter that speaks JSON. Also returns the transaction that the response reflects.
+    ///
+    /// # Errors
+    /// If no node responds, the network refuses, or the response is not a `T`.
+    pub async fn send_json<T: serde::de::DeserializeOwned>(
         &self,
         request: Request,
     ) -> Result<(T, Option<TxId>), ClientError> {

@@ -9,6 +9,7 @@
 
 mod abi;
 mod audit;
+mod bitcoin;
 mod constitution;
 mod format;
 mod ledger;
@@ -124,6 +125,7 @@ impl Console {
             ["proposals"] => proposals::list(self, query.optional("before")?).await,
             ["proposals", id] => proposals::one(self, response::parse(id)?).await,
             ["proposals", id, "actions"] => proposals::actions(self, response::parse(id)?).await,
+            ["bitcoin"] => bitcoin::page(self).await,
             ["constitution"] => constitution::page(self).await,
             ["constitution.toml"] => constitution::file(self).await,
             ["transactions", txid] => ledger::transaction(self, response::parse(txid)?).await,

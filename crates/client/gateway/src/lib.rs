@@ -33,6 +33,7 @@
 mod access;
 mod answer;
 mod api;
+mod bitcoind;
 mod console;
 mod corda;
 mod error;
@@ -41,6 +42,7 @@ mod front;
 mod idle;
 mod probes;
 mod quota;
+mod relay;
 mod reload;
 mod request;
 mod sawtooth;
@@ -67,6 +69,7 @@ use tokio_rustls::TlsAcceptor;
 
 pub use access::{Access, Origins, Token};
 pub use api::{ApiPart, openapi};
+pub use bitcoind::Bitcoind;
 use console::GuardedConsole;
 pub use error::GatewayError;
 use ethereum::filters::Filters;
@@ -120,6 +123,7 @@ pub struct Gateway {
     network_file: Option<PathBuf>,
     /// The identity, if it differs from the network file's.
     identity: Option<PathBuf>,
+    bitcoind: Option<Bitcoind>,
 }
 
 impl Gateway {
@@ -139,7 +143,7 @@ impl Gateway {
         let options = ClientOptions { connections: UPSTREAM_CONNECTIONS, ..ClientOptions::default() };
         let state = GatewayState::new(Client::with_options(network, options)?, access);
         let ports = vec![(Protocol::Ethereum, port)];
-        Ok(Self { ports, state, certificate: None, network_file: None, identity: None })
+        Ok(Self { ports, state, certificate: None, network_file: None, identity: None, bitcoind: None })
     }
 
     /// Serves another port too.
@@ -170,6 +174,12 @@ impl Gateway {
     pub fn with_console(mut self, token: Option<Token>, options: synod_console::Options) -> Self {
         self.state.console = Some(GuardedConsole::new(self.state.client.clone(), token, options));
         self
+    }
+
+    /// Relays between the adapter `bitcoin` and this node of Bitcoin, if one is given.
+    #[must_use]
+    pub fn with_bitcoind(self, bitcoind: Option<Bitcoind>) -> Self {
+        Self { bitcoind, ..self }
     }
 
     /// Uses TLS on all ports, if there is a certificate.
@@ -230,6 +240,9 @@ impl Gateway {
         let state = Arc::new(GatewayState { tls, ..self.state });
         let mut servers = JoinSet::new();
         servers.spawn(sawtooth::run(Arc::clone(&state.sawtooth)));
+        if let Some(bitcoind) = self.bitcoind {
+            servers.spawn(relay::run(state.client.clone(), bitcoind));
+        }
         for (protocol, Port { listener, .. }) in self.ports {
             match protocol {
                 Protocol::SawtoothComponent => servers.spawn(sawtooth::serve(listener, Arc::clone(&state.sawtooth))),

@@ -7,7 +7,14 @@ use synod_worker::{AdapterKit, SetupError};
 
 /// The built-in adapters. A network's genesis block lists the ones that it uses.
 pub fn kits() -> Vec<AdapterKit> {
-    vec![synod_log::kit(), synod_evm::kit(), synod_payloads::kit(), synod_sawtooth::kit(), synod_corda::kit()]
+    vec![
+        synod_log::kit(),
+        synod_evm::kit(),
+        synod_payloads::kit(),
+        synod_sawtooth::kit(),
+        synod_corda::kit(),
+        synod_bitcoin::kit(),
+    ]
 }
 
 /// Rewrites new settings where nodes would read them differently from their author, adds the defaults of the `protocol`, and prints
@@ -45,6 +52,9 @@ pub fn review(constitution: &Constitution, kits: &[AdapterKit]) -> Result<(), Se
     for kit in kits {
         if let Some(entry) = constitution.adapters.iter().find(|entry| entry.name.as_str() == kit.name) {
             (kit.adapter)().review(b"", &entry.settings)?;
+            if kit.name == synod_bitcoin::NAME && constitution.cosigning != Some(true) {
+                return Err(SetupError { adapter: kit.name, reason: "it needs `cosigning = true`".into() });
+            }
             let needed = protocol_needed(entry, kits);
             if needed > constitution.protocol_number() {
                 return Err(SetupError { adapter: kit.name, reason: format!("they need protocol {needed}") });

@@ -6,6 +6,7 @@
 mod accountability;
 mod audit;
 mod bench;
+mod bitcoin;
 mod evm;
 mod gateway;
 mod governance;
@@ -32,6 +33,7 @@ use std::path::PathBuf;
 use clap::{Args, Parser, Subcommand};
 use synod_client::{Client, ClientError, Network};
 
+pub use self::bitcoin::*;
 pub use accountability::*;
 pub use audit::*;
 pub use bench::*;
@@ -98,6 +100,9 @@ pub enum Command {
     /// Store files on the nodes of chosen organisations only, with their digests in the ledger.
     #[command(subcommand)]
     Payload(PayloadCommand),
+    /// Deposit bitcoin, follow its custody, and recover it as the council.
+    #[command(subcommand)]
+    Bitcoin(BitcoinCommand),
     /// Show the constitution, compare it with a file, or check a new one.
     #[command(subcommand)]
     Constitution(ConstitutionCommand),

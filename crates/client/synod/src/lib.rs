@@ -128,6 +128,7 @@ fn run(command: Command, kits: &[AdapterKit], json: bool) -> Result<ExitCode, Fa
         Command::Gateway(args) => wait_for(command::gateway::gateway(args, json))?,
         Command::Log(command) => wait_for(command::log::log(command, json))?,
         Command::Evm(command) => wait_for(command::evm::evm(command, json))?,
+        Command::Bitcoin(command) => wait_for(command::bitcoin::bitcoin(command, json))?,
         Command::Payload(command) => wait_for(command::payload::payload(command, json))?,
         Command::Receipt(command) => wait_for(command::receipt::receipt(command, json))?,
         Command::Constitution(command) => wait_for(governance::constitution(command, kits, json))?,

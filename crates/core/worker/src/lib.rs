@@ -10,6 +10,8 @@ mod abridged;
 mod adapter;
 mod block;
 mod bonds;
+#[doc(hidden)]
+pub mod bridge;
 mod doubt;
 mod expansion;
 mod failure;
@@ -27,6 +29,8 @@ mod snapshot;
 pub mod sources;
 mod speculation;
 mod usage;
+#[doc(hidden)]
+pub mod voters;
 mod wire;
 mod worker;
 

@@ -28,6 +28,7 @@ use tokio::runtime::Builder;
 use tokio::sync::mpsc::unbounded_channel;
 use zeroize::Zeroizing;
 
+use crate::custody::Custody;
 use crate::manager::{Job, Manager};
 use crate::payloads::Payloads;
 use crate::publisher::Publisher;
@@ -231,6 +232,10 @@ impl Enclave {
             key: publisher.keys.own.clone(),
         };
         fetches.spawn(sources.run());
+        if let Some(adapter) = service.committed.worker.find(synod_bitcoin::NAME) {
+            let (service, nodes) = (Arc::clone(&service), Arc::clone(&publisher.nodes));
+            fetches.spawn(Custody { service, nodes, adapter, node: own.node }.run(publisher.keys.own.clone()));
+        }
         let sessions = Arc::new(Sessions {
             service: Arc::clone(&service),
             connections,

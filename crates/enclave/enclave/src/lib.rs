@@ -45,6 +45,7 @@
 
 #[cfg(feature = "adversary")]
 mod adversary;
+mod custody;
 mod enclave;
 mod link_meter;
 mod manager;

@@ -53,7 +53,7 @@ pub struct Sessions {
     pub handshakes: Arc<TaskThread>,
     /// The thread that transfers payloads.
     pub transfers: Arc<TaskThread>,
-    /// The thread that asks sources.
+    /// The thread that asks sources, and signs for bitcoin.
     pub fetches: TaskThread,
 }
 

@@ -22,6 +22,7 @@ const MAY_NAME: &[(&str, &[&str])] = &[
     ("synod-governance", &["synod-types", "synod-crypto", "synod-kv", "synod-attest", "synod-misbehaviour"]),
     ("synod-attest", &["synod-types", "synod-crypto"]),
     ("synod-threshold", &["synod-types", "synod-crypto"]),
+    ("synod-frost", &["synod-types", "synod-crypto", "synod-threshold"]),
     (
         "synod-node",
         &[
@@ -43,6 +44,7 @@ const MAY_NAME: &[(&str, &[&str])] = &[
     ("synod-payloads", &["synod-types", "synod-crypto", "synod-kv", "synod-worker"]),
     ("synod-sawtooth", &["synod-types", "synod-crypto", "synod-kv", "synod-worker"]),
     ("synod-corda", &["synod-types", "synod-crypto", "synod-kv", "synod-worker"]),
+    ("synod-bitcoin", &["synod-types", "synod-crypto", "synod-kv", "synod-worker", "synod-frost"]),
     ("synod-tee", &["synod-types", "synod-crypto", "synod-attest"]),
     ("synod-encapsulation", &["synod-types", "synod-crypto"]),
     ("synod-transport", &["synod-types", "synod-crypto", "synod-node", "synod-attest", "synod-tee"]),
@@ -108,6 +110,7 @@ const MAY_NAME: &[(&str, &[&str])] = &[
             "synod-threshold",
             "synod-tee",
             "synod-payloads",
+            "synod-bitcoin",
             "synod-transport",
             "synod-jail",
             "synod-api",
@@ -151,7 +154,15 @@ const MAY_NAME: &[(&str, &[&str])] = &[
     ),
     (
         "synod-console",
-        &["synod-types", "synod-crypto", "synod-attest", "synod-governance", "synod-client", "synod-describe"],
+        &[
+            "synod-types",
+            "synod-crypto",
+            "synod-attest",
+            "synod-governance",
+            "synod-bitcoin",
+            "synod-client",
+            "synod-describe",
+        ],
     ),
     (
         "synod-gateway",
@@ -161,6 +172,7 @@ const MAY_NAME: &[(&str, &[&str])] = &[
             "synod-governance",
             "synod-evm",
             "synod-sawtooth",
+            "synod-bitcoin",
             "synod-files",
             "synod-client",
             "synod-console",
@@ -197,6 +209,7 @@ const MAY_NAME: &[(&str, &[&str])] = &[
             "synod-payloads",
             "synod-sawtooth",
             "synod-corda",
+            "synod-bitcoin",
             "synod-attest",
             "synod-tee",
             "synod-daemon",
@@ -230,6 +243,7 @@ const MAY_NAME: &[(&str, &[&str])] = &[
     ("synod-bench", &["synod-types", "synod-crypto", "synod-client"]),
     ("synod-e2e", &["synod-types", "synod-kv", "synod-worker", "synod", "synod-tools"]),
     ("synod-pki", &["synod-types", "synod-crypto", "synod-attest", "synod-tools"]),
+    ("synod-regtest", &["synod-types", "synod-crypto", "synod-kv", "synod-worker", "synod-frost", "synod-bitcoin"]),
     ("synod-model", &[]),
     ("synod-scripts", &[]),
     ("synod-tools", &[]),
@@ -256,6 +270,8 @@ const CORE: &[&str] = &[
     "synod-payloads",
     "synod-sawtooth",
     "synod-corda",
+    "synod-frost",
+    "synod-bitcoin",
 ];
 
 /// Crates that the core must not use: runtimes, sockets, clocks, entropy.

@@ -227,7 +227,11 @@ const NPM_INPUTS: &[&str] = &[
     "payments.mjs",
     "websocket.test.mjs",
     "contracts/Asker.sol",
+    "contracts/ConfidentialERC20.sol",
+    "contracts/ISynodAccess.sol",
     "contracts/Notes.sol",
+    "contracts/SynodAccess.sol",
+    "contracts/SynodBitcoin.sol",
     "contracts/SynodSources.sol",
     "contracts/Token.sol",
     "contracts/Vault.sol",
@@ -249,4 +253,4 @@ const SAWTOOTH_INPUTS: &[&str] = &[
     "zeromq/package.json",
 ];
 
-const PYTHON_INPUTS: &[&str] = &["requirements.txt", "verify-receipt.py"];
+const PYTHON_INPUTS: &[&str] = &["requirements.txt", "judge-blocks.py", "verify-receipt.py"];

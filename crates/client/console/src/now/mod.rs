@@ -10,6 +10,7 @@ mod samples;
 
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use askama::Template;
@@ -38,6 +39,8 @@ pub(crate) struct Live {
     /// HTML in one line; `None` while the console does not sample.
     dashboard: watch::Sender<Option<Arc<str>>>,
     subscribed: Notify,
+    /// Whether the constitution has that adapter, once a sample has shown it.
+    has_bitcoin: AtomicBool,
 }
 
 impl Live {
@@ -65,6 +68,10 @@ impl Live {
             let sample = Sample::take(console.governance()).await;
             samples.add(&sample);
             let html = response::render(&Dashboard::new(&sample, &samples, &facts.borrow()));
+            if let Some(in_force) = &facts.borrow().in_force {
+                let mut names = in_force.constitution.adapters.iter().map(|adapter| adapter.name.as_str());
+                self.has_bitcoin.store(names.any(|name| name == synod_bitcoin::NAME), Ordering::Relaxed);
+            }
             // A line break would end the event.
             self.dashboard.send_replace(Some(html.replace(['\r', '\n'], " ").into()));
             unwatched = if self.dashboard.receiver_count() == 0 { unwatched + 1 } else { 0 };
@@ -98,12 +105,13 @@ pub(crate) async fn page(console: &Console) -> Reply {
         page: Page<'p>,
         dashboard: &'p str,
         is_loaded: bool,
+        has_bitcoin: bool,
     }
     let mut dashboards = console.live.subscribe()?;
     let dashboard = dashboards.wait_for(Option::is_some).await.expect("the console owns the sender").clone();
     let is_loaded = console.options.sandbox.as_ref().is_some_and(|sandbox| sandbox.is_loaded());
-    let page = console.page("", "Now");
-    Ok(response::html(&NowPage { page, dashboard: dashboard.as_deref().unwrap_or_default(), is_loaded }))
+    let (page, has_bitcoin) = (console.page("", "Now"), console.live.has_bitcoin.load(Ordering::Relaxed));
+    Ok(response::html(&NowPage { page, dashboard: dashboard.as_deref().unwrap_or_default(), is_loaded, has_bitcoin }))
 }
 
 /// The moving part of the page.

@@ -31,6 +31,12 @@ pub struct GatewayArgs {
     /// Also serve Corda 5's uniqueness service on this port; 0 selects a free one.
     #[arg(long, value_name = "PORT")]
     pub corda_port: Option<u16>,
+    /// Relay between the adapter bitcoin and the JSON-RPC of this bitcoind, such as http://127.0.0.1:8332.
+    #[arg(long, value_name = "URL", requires = "bitcoind_cookie")]
+    pub bitcoind: Option<String>,
+    /// The file .cookie of that bitcoind, or another file with USER:PASSWORD.
+    #[arg(long, value_name = "FILE", requires = "bitcoind")]
+    pub bitcoind_cookie: Option<PathBuf>,
     /// The address to listen on. Addresses other than loopback need --token-file or --users.
     #[arg(long, default_value = "127.0.0.1", value_name = "ADDRESS")]
     pub listen: IpAddr,

@@ -66,6 +66,9 @@ pub struct SandboxArgs {
     /// It has four nodes unless --nodes is set, and at least one member for each.
     #[arg(long)]
     pub cosigned: bool,
+    /// Create a network with the adapter bitcoin, which members then configure. examples/bitcoin/run shows how.
+    #[arg(long, requires = "cosigned")]
+    pub bitcoin: bool,
     /// Create a network in which actors sign their writes, so that no node can invent them.
     #[arg(long)]
     pub signed_requests: bool,

@@ -7,7 +7,9 @@ use serde_json::json;
 use synod_console::{Abis, Options};
 use synod_daemon::file;
 use synod_files::{FileError, LARGE_FILE_BYTES_MAX, SMALL_FILE_BYTES_MAX};
-use synod_gateway::{Access, ApiPart, Gateway, GatewayError, Origins, Port, Protocol, ServerCertificate, Token, Users};
+use synod_gateway::{
+    Access, ApiPart, Bitcoind, Gateway, GatewayError, Origins, Port, Protocol, ServerCertificate, Token, Users,
+};
 
 use crate::cli::{AbiArgs, GatewayArgs};
 use crate::failure::{Failure, Hint};
@@ -46,6 +48,9 @@ pub async fn gateway(args: GatewayArgs, json: bool) -> Result<(), Failure> {
         None => None,
     };
     users.iter().flat_map(Users::doubts).for_each(|doubt| eprintln!("warning: --users: {doubt}"));
+    let bitcoind = args.bitcoind.zip(args.bitcoind_cookie).map(|(url, cookie)| Bitcoind::new(&url, cookie));
+    let bitcoind =
+        bitcoind.transpose().hint("write --bitcoind http://127.0.0.1:8332, and the login in --bitcoind-cookie")?;
     let network = args.network.load()?;
     let mut gateway = Gateway::bind((args.listen, args.rpc_port).into(), network.clone(), access).await?;
     let on_listen = |port: Option<u16>| port.map(|port| (args.listen, port).into());
@@ -72,10 +77,14 @@ pub async fn gateway(args: GatewayArgs, json: bool) -> Result<(), Failure> {
         gateway = gateway.with_console(Some(token), Options { abis, sandbox: None });
     }
     let requirement = args.trust.requirement(&network).await?;
-    for (name, port) in [(synod_sawtooth::NAME, args.sawtooth_port), (synod_corda::NAME, args.corda_port)] {
-        if port.is_some() && !requirement.constitution.adapters.iter().any(|adapter| adapter.name.as_str() == name) {
+    for (name, option, is_set) in [
+        (synod_sawtooth::NAME, "--sawtooth-port", args.sawtooth_port.is_some()),
+        (synod_corda::NAME, "--corda-port", args.corda_port.is_some()),
+        (synod_bitcoin::NAME, "--bitcoind", bitcoind.is_some()),
+    ] {
+        if is_set && !requirement.constitution.adapters.iter().any(|adapter| adapter.name.as_str() == name) {
             return Err(Failure::new(
-                format!("--{name}-port needs the adapter {name}, which this network lacks"),
+                format!("{option} needs the adapter {name}, which this network lacks"),
                 "only the founding constitution can list adapters",
             ));
         }
@@ -87,7 +96,7 @@ pub async fn gateway(args: GatewayArgs, json: bool) -> Result<(), Failure> {
         parts => parts.unwrap_or_default(),
     };
     let gateway = gateway.with_api(&api).requiring(requirement).with_users(users).with_tls(certificate);
-    let gateway = gateway.following(args.network.network).acting_as(args.network.identity);
+    let gateway = gateway.with_bitcoind(bitcoind).following(args.network.network).acting_as(args.network.identity);
     print_urls(&gateway, json)?;
     tokio::select! {
         () = gateway.serve() => {}

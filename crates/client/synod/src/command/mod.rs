@@ -3,6 +3,7 @@
 pub mod audit;
 pub mod backup;
 pub mod bench;
+pub mod bitcoin;
 pub mod bonds;
 pub mod decrypt;
 pub mod doctor;

@@ -104,12 +104,12 @@ fn first_voters(dir: &Path) -> Result<Digest, Failure> {
 }
 
 /// The statement that a receipt with these claims proves.
-struct Statement {
-    claims: Digest,
+pub struct Statement {
+    pub claims: Digest,
     /// The statement as text, after "proves that".
-    words: String,
+    pub words: String,
     /// The statement as JSON.
-    facts: Value,
+    pub facts: Value,
 }
 
 /// The statement about the content in the arguments, if the receipt proves it. `None` without content.
@@ -127,6 +127,11 @@ fn proven(args: &ReceiptVerifyArgs, receipt: &VerifiedReceipt) -> Result<Option<
             transaction_executed(&args.instance, hash),
             format!("anything about the transaction {hash} on instance {}", args.instance),
             "check the hash, and set the transaction's instance with --instance",
+        ),
+        _ if let Some(file) = &args.bitcoin => (
+            vec![super::bitcoin::statement(file)?],
+            format!("what {} states", file.display()),
+            "fetch the receipt of the transaction that the file names as \"txid\"",
         ),
         _ => match (&args.batch, &args.corda_transaction, &args.notary, &args.group) {
             (Some(batch), ..) => (

@@ -68,7 +68,7 @@ pub fn create(dir: &NetworkDir, args: &SandboxArgs, kits: &[AdapterKit]) -> Resu
     genesis.constitution.replicas = (args.nodes + args.validators + 1..=args.node_count()).map(NodeId).collect();
     let claims = platform::own_claims()?;
     genesis.constitution.nodes.values_mut().for_each(|node| node.claims = Some(claims.clone()));
-    for kit in kits {
+    for kit in kits.iter().filter(|kit| args.bitcoin || kit.name != synod_bitcoin::NAME) {
         let settings = adapter_settings(kit.name, &genesis, args);
         genesis.add_adapter(kit.name, &settings).hint(OWN_SETTINGS)?;
     }

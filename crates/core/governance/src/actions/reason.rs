@@ -359,6 +359,9 @@ coded! {
             /// The rule that it breaks.
             why: &'static str,
         } => "see `synod proposal submit --help` for the keys of approve_source",
+        /// The network has the adapter `bitcoin`.
+        #[error("the custody of bitcoin needs co-signatures")]
+        CustodyNeedsCosigning => "keep them: otherwise one broken node could invent a withdrawal",
     }
 }
 

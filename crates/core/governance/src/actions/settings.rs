@@ -17,7 +17,7 @@ use crate::tables::{
 macro_rules! setting {
     (
         $(#[$meta:meta])*
-        $name:ident { $field:ident: $type:ty } in $map:ident, $set:expr, $removed:literal
+        $name:ident { $field:ident: $type:ty } in $map:ident, $set:expr, $removed:literal $(, $check:ident)?
     ) => {
         record! {
             $(#[$meta])*
@@ -33,6 +33,7 @@ macro_rules! setting {
                 if $map.get(context.tables.0, &())? == self.$field {
                     reasons.push(Reason::NothingChanges);
                 }
+                $( reasons.extend($check(self, context)?); )?
                 Ok(())
             }
 
@@ -133,7 +134,14 @@ setting! {
     /// Sets whether every voter executes each block, and more than two thirds must co-sign it. Without a value, they do not.
     SetCosigning { value: bool } in COSIGNING,
     |is_on| if *is_on { COSIGNING_ON } else { COSIGNING_OFF }.into(),
-    "commit blocks without co-signatures (the default). One broken node can then lie until it is caught"
+    "commit blocks without co-signatures (the default). One broken node can then lie until it is caught",
+    check_custody
+}
+
+/// What a broken leader has invented meanwhile would be signed for good once co-signatures are back.
+fn check_custody(action: &SetCosigning, context: &ActionContext<'_>) -> Read<Option<Reason>> {
+    let has_custody = context.tables.adapters()?.iter().any(|adapter| adapter.name.as_str() == "bitcoin");
+    Ok((has_custody && action.value != Some(true)).then_some(Reason::CustodyNeedsCosigning))
 }
 
 const COSIGNING_ON: &str = "commit a block only when more than two thirds of the voters, and of their organisations, have executed and co-signed it";

@@ -89,4 +89,10 @@ fn cosigning_and_signed_requests_are_settings_with_warnings() {
     assert_eq!(Document::parse(&to_toml(&shown(&world))).unwrap().constitution(), &shown(&world));
     world.decide(&[&alpha], vec![switch("cosigning", false)]);
     assert_eq!((new_warnings(&world), Tables::new(&world.state).is_cosigned()), (vec![], Ok(false)));
+
+    let mut custody = Constitution { protocol: Some(SHARED_WORK), cosigning: Some(true), ..constitution(&[&alpha]) };
+    custody.adapters.push(entries::AdapterEntry { name: crate::world::name("bitcoin"), settings: Default::default() });
+    crate::world::set_rules(&mut custody);
+    let refused = World::of(&custody).propose(&alpha, vec![switch("cosigning", false)]).unwrap_err();
+    assert!(format!("{refused:?}").contains("CustodyNeedsCosigning"), "{refused:?}");
 }

@@ -1,4 +1,7 @@
-//! What the worker cannot check of a [`Report`]: that a voter has signed it, and that its panel follows from the constitution.
+//! What the worker cannot check of a [`Report`]: that a voter has signed it, and that its panel follows from the constitution. The same
+//! goes for a call with the [`Voters`].
+
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use synod_crypto::{NodeKey, Signature, VerifyingKey, labels};
@@ -7,6 +10,7 @@ use synod_governance::entries::Agreement;
 use synod_governance::protocol::SHARED_WORK;
 use synod_types::{AdapterId, Digest, Encode, NodeId};
 use synod_worker::sources::{Fetched, Panel, Report, is_report};
+use synod_worker::voters::Voters;
 
 /// The call with which a node reports what it has `fetched`; `None` if it is not a voter under `tables`.
 pub fn report_call(
@@ -20,7 +24,19 @@ pub fn report_call(
     Some(Report { fetched, signature, panel }.to_call())
 }
 
-/// Whether each report among `calls` is what [`report_call`] makes under `tables`, and belongs in a block of `leader`.
+/// The voters under `tables`, for an adapter.
+pub fn voters(tables: Tables<'_>) -> Option<Voters> {
+    let (is_cosigned, mut first) = (tables.is_cosigned().ok()?, BTreeMap::new());
+    let mut nodes = Vec::from_iter(tables.nodes().ok()?.into_values());
+    // What is encrypted to a node lasts as long as its key.
+    nodes.sort_by_key(|node| !node.seals_keys());
+    for node in nodes.iter().filter(|node| is_cosigned && node.is_active_voter()) {
+        first.entry(node.owner).or_insert(*VerifyingKey::from_spki_der(&node.public_key).ok()?.point());
+    }
+    Some(Voters(first.into_iter().collect()))
+}
+
+/// Whether each report among `calls` is what [`report_call`] or [`voters`] makes under `tables`, and belongs in a block of `leader`.
 pub fn are_reports_genuine<'c>(
     tables: Tables<'_>,
     (network, adapter): (Digest, AdapterId),
@@ -34,11 +50,15 @@ pub fn are_reports_genuine<'c>(
         let key = VerifyingKey::from_spki_der(&tables.node(fetched.node).ok()??.public_key).ok()?;
         key.verify_labelled(labels::SIGN_REPORT, &to_be_signed(network, adapter, &fetched), &Signature(signature)).ok()
     };
-    let mut reports = calls.into_iter().filter(|call| is_report(call));
+    let mut reports = calls.into_iter().filter(|call| is_report(call) || Voters::is_call(call));
     let Some(call) = reports.next() else { return true };
     // Before protocol 5, it is an input like any other. A second one would only cost a signature check.
     tables.protocol().is_ok_and(|protocol| protocol < SHARED_WORK)
-        || reports.next().is_none() && Report::of_call(call).and_then(is_genuine).is_some()
+        || reports.next().is_none()
+            && match Voters::of_call(call) {
+                Some(claimed) => voters(tables) == Some(claimed),
+                None => Report::of_call(call).and_then(is_genuine).is_some(),
+            }
 }
 
 /// Those who fetch a question to `source` together with `node`.
@@ -96,6 +116,25 @@ mod tests {
         let asked = Asked { id: QuestionId { actor: ActorId([2; 32]), seqno: Seqno(3), place: 0 }, question };
         let fetched = Fetched { node: NodeId(node), asked, time: Time(4), observation: Err(Failure::TimedOut) };
         report_call(Tables::new(tables), PLACE, fetched, &key(signer))
+    }
+
+    #[test]
+    fn only_the_true_voters_reach_an_adapter() {
+        let (ordinary, cosigned) = (tables(false), tables(true));
+        let is_genuine = |state, call: Bytes| are_reports_genuine(Tables::new(state), PLACE, NodeId(1), [&call]);
+        let mut named = voters(Tables::new(&cosigned)).unwrap();
+        assert_eq!(
+            Vec::from_iter(named.0.iter().map(|(_, key)| key)),
+            [key(1).verifying_key().point()],
+            "one for each owner"
+        );
+        assert!(is_genuine(&cosigned, named.to_call()) && !is_genuine(&ordinary, named.to_call()));
+        assert!(
+            is_genuine(&ordinary, Voters::default().to_call()) && !is_genuine(&cosigned, Voters::default().to_call())
+        );
+        assert!(!is_genuine(&cosigned, named.to_call().slice(..20)));
+        named.0[0].1 = *key(9).verifying_key().point();
+        assert!(!is_genuine(&cosigned, named.to_call()));
     }
 
     #[test]

@@ -14,6 +14,7 @@ mod confidential;
 mod console;
 mod corporate_pki;
 mod cosigning;
+mod custody;
 mod disk_space;
 mod documents;
 mod execution_apis;

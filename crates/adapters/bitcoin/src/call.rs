@@ -1,0 +1,79 @@
+//! The calls of the ordered part. The ledger stores their encoding.
+
+use bitcoin::block::Header;
+use synod_crypto::sha256;
+use synod_frost::{Message, Refused};
+use synod_kv::Tx;
+use synod_types::codec::field::ListOf;
+use synod_types::{Digest, encode_variants};
+use synod_worker::{CallContext, Reply};
+
+use crate::books::{self, Relay};
+use crate::headers::{self, HEADERS_PER_REQUEST_MAX};
+use crate::proof::Proof;
+use crate::refusal::Refusal;
+use crate::settings::Settings;
+use crate::stored::Consensus;
+use crate::{addresses, keys, status, vault, withdrawals};
+
+pub enum Call {
+    /// Do what is due. The leader schedules it.
+    Advance,
+    /// A message of a holder.
+    Message(Message),
+    Headers(Vec<Header>),
+    Prove(Proof),
+    Relay {
+        fee_rate: Option<u64>,
+        scanned: u32,
+    },
+    Address([u8; 20]),
+    Reserves,
+}
+
+impl Call {
+    pub fn execute(self, tx: &mut Tx<'_>, context: &CallContext<'_>, settings: &Settings) -> Result<Reply, Refusal> {
+        let (now, actor) = (context.block.time, context.actor.id);
+        match self {
+            Self::Advance => vault::advance(tx, now, id(context), settings),
+            Self::Message(message) => match keys::receive(tx, now, &message) {
+                Err(Refused::NotAwaited) => vault::receive(tx, now, &message),
+                other => other,
+            }
+            .map_err(|_| Refusal::MessageNotAwaited)?,
+            Self::Headers(all) => all.into_iter().try_for_each(|it| headers::add(tx, now, settings.network(), it))?,
+            Self::Prove(proof) => vault::prove(tx, settings, &proof)?,
+            Self::Relay { fee_rate, scanned } => books::put_relay(tx, actor, &Relay { at: now, fee_rate, scanned }),
+            Self::Address(account) => {
+                let address = addresses::of_owner(tx, (actor, account))?;
+                let address = status::address(tx, settings, &address);
+                return Ok(status::reply(&address).with_writes().private().with_claims(address.claims()));
+            }
+            Self::Reserves => {
+                withdrawals::take_burns(tx, now, settings);
+                let reserves = status::reserves(tx, now, settings)?;
+                // Only a transaction has a receipt.
+                status::STATED.put(tx, &(), &context.seqno);
+                return Ok(status::reply(&reserves).with_writes().with_claims(reserves.claims()));
+            }
+        }
+        Ok(Reply::json(200, "{}").with_writes())
+    }
+}
+
+/// Differs for each transaction, whatever seed the leader chooses.
+fn id(context: &CallContext<'_>) -> Digest {
+    sha256(&[b"synod bitcoin id v1", &context.block.seed, &context.seqno.0.to_be_bytes()])
+}
+
+encode_variants! {
+    Call as "call" {
+        0 => Advance,
+        1 => Message(message),
+        2 => Headers(all: ListOf(HEADERS_PER_REQUEST_MAX, Consensus)),
+        3 => Prove(proof),
+        4 => Relay { fee_rate, scanned },
+        5 => Address(account),
+        6 => Reserves,
+    }
+}

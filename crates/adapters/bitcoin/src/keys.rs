@@ -1,0 +1,119 @@
+//! The keys of the vault. Other voters or another council get a new key, because dealing the old one again would revoke no share.
+
+use std::time::Duration;
+
+use synod_frost::{Ceremony, Message, Refused};
+use synod_kv::{Lookup, Map, Tx};
+use synod_types::codec::field::Text;
+use synod_types::{ActorId, Digest, Time, encode_fields};
+use synod_worker::voters::Voters;
+
+use crate::addresses;
+use crate::descriptor::descriptor;
+use crate::settings::Settings;
+use crate::stored::Records as _;
+
+/// A key that all its holders have used once.
+pub struct Key {
+    pub ceremony: Ceremony,
+    council: String,
+    pub descriptor: String,
+}
+
+impl Key {
+    /// Whether enough of its holders still vote. After a recovery, none do.
+    pub fn is_held(&self, view: &impl Lookup) -> bool {
+        let left = voters(view).0.into_iter().filter(|(_, key)| self.ceremony.holders().contains(key));
+        left.count() >= self.ceremony.threshold().into()
+    }
+}
+
+/// A key in the making.
+pub struct Generation {
+    pub ceremony: Ceremony,
+    council: String,
+    began: Time,
+    /// How often the same holders have begun before.
+    pub attempts: u32,
+}
+
+pub fn set_voters(tx: &mut Tx<'_>, new: &Voters) {
+    if voters(tx) != *new {
+        VOTERS.put(tx, &(), new);
+    }
+}
+
+pub fn voters(view: &impl Lookup) -> Voters {
+    VOTERS.find(view, &()).unwrap_or_default()
+}
+
+/// The organisations that pay for what no client has asked for.
+pub fn payers(view: &impl Lookup) -> Vec<ActorId> {
+    voters(view).0.into_iter().map(|(owner, _)| owner).collect()
+}
+
+/// The key for new outputs, and its number.
+pub fn newest(view: &impl Lookup) -> Option<(u32, Key)> {
+    KEYS.last(view)
+}
+
+pub fn key(view: &impl Lookup, number: u32) -> Key {
+    KEYS.find(view, &number).expect("records name only keys that exist")
+}
+
+pub fn generation(view: &impl Lookup) -> Option<Generation> {
+    GENERATION.find(view, &())
+}
+
+/// Begins, repeats or ends the generation of a key. `id` is that of a new ceremony.
+pub fn advance(tx: &mut Tx<'_>, now: Time, id: Digest, settings: &Settings) {
+    let (holders, council) = (Vec::from_iter(voters(tx).0.into_iter().map(|(_, key)| key)), settings.council.script());
+    let is_wanted = |ceremony: &Ceremony, its_council: &str| ceremony.holders() == holders && its_council == council;
+    let running = generation(tx);
+    if holders.len() < HOLDERS_MIN || newest(tx).is_some_and(|(_, key)| is_wanted(&key.ceremony, &key.council)) {
+        running.iter().for_each(|_| GENERATION.remove(tx, &()));
+        return;
+    }
+    let attempts = match running.filter(|running| is_wanted(&running.ceremony, &running.council)) {
+        Some(running) if now.since(running.began) < CEREMONY_TIMEOUT * (running.attempts + 1).min(20) => return,
+        Some(running) => running.attempts + 1,
+        None => 0,
+    };
+    GENERATION.put(tx, &(), &Generation { ceremony: Ceremony::new(id, holders), council, began: now, attempts });
+}
+
+/// Passes a holder's message to the running ceremony. The last one makes its key the newest.
+pub fn receive(tx: &mut Tx<'_>, now: Time, message: &Message) -> Result<(), Refused> {
+    let mut running = generation(tx).ok_or(Refused::NotAwaited)?;
+    running.ceremony.receive(now, message)?;
+    let Some(public_key) = running.ceremony.public_key() else {
+        GENERATION.put(tx, &(), &running);
+        return Ok(());
+    };
+    let Generation { ceremony, council, .. } = running;
+    let descriptor = descriptor(public_key, &council).expect("the settings had a valid council");
+    let (number, key) = (newest(tx).map_or(0, |(number, _)| number + 1), Key { ceremony, council, descriptor });
+    GENERATION.remove(tx, &());
+    KEYS.put(tx, &number, &key);
+    addresses::issue(tx, number, &key, None);
+    Ok(())
+}
+
+encode_fields! {
+    #[format(1u8)]
+    Key { ceremony, council: TEXT, descriptor: TEXT }
+    #[format(1u8)]
+    Generation { ceremony, council: TEXT, began, attempts }
+}
+
+const TEXT: Text = Text(synod_types::limits::VALUE_BYTES_MAX);
+
+static VOTERS: Map<(), Voters> = Map::from_static("bitcoin.voters");
+static KEYS: Map<u32, Key> = Map::from_static("bitcoin.keys");
+static GENERATION: Map<(), Generation> = Map::from_static("bitcoin.generation");
+
+/// The fewest organisations that hold a key. With three, each could block it.
+pub const HOLDERS_MIN: usize = 4;
+
+/// How long the first ceremony may take. Each repetition gets that much longer, up to twenty times.
+const CEREMONY_TIMEOUT: Duration = Duration::from_secs(30);

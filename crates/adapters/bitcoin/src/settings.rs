@@ -1,0 +1,187 @@
+//! What members decide. Amounts are in satoshis, and fee rates in satoshis for each virtual byte.
+
+use bitcoin::block::Header;
+use bitcoin::consensus::encode::deserialize_hex;
+use bitcoin::constants::genesis_block;
+use bitcoin::hex::FromHex as _;
+use bitcoin::{CompactTarget, Network, OutPoint, Target};
+use serde::Deserialize;
+use synod_kv::{Lookup, Map, Tx};
+use synod_types::codec::field::Blob;
+use synod_types::encode_fields;
+use synod_types::limits::VALUE_BYTES_MAX;
+use synod_worker::bridge::MINTED;
+
+use crate::descriptor::Council;
+use crate::stored::Records as _;
+use crate::{headers, spend, vault};
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Settings {
+    network: Chain,
+    #[serde(default)]
+    accept_unaudited_code: bool,
+    checkpoint: Option<Checkpoint>,
+    pub token: Token,
+    pub council: Council,
+    #[serde(default = "default::<100_000>")]
+    pub deposit_min: u64,
+    #[serde(default = "default::<2>")]
+    pub fee_rate_min: u64,
+    #[serde(default = "default::<200>")]
+    pub fee_rate_max: u64,
+    #[serde(default = "default::<1_000_000_000>")]
+    pub vault_max: u64,
+    #[serde(default = "default::<100_000_000>")]
+    pub deposits_per_day: u64,
+    #[serde(default = "default::<100_000_000>")]
+    pub withdrawals_per_day: u64,
+    #[serde(default)]
+    pub paused: bool,
+    new_vault: Option<String>,
+}
+
+/// Test networks have other rules for the target, and the security of signet is not in its headers.
+#[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Chain {
+    Main,
+    Regtest,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Checkpoint {
+    height: u32,
+    header: String,
+}
+
+#[derive(PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Token {
+    pub instance: String,
+    address: String,
+}
+
+/// `None` until members have given any.
+pub fn in_force(view: &impl Lookup) -> Option<Settings> {
+    SETTINGS.find(view, &()).map(|json| serde_json::from_slice(&json.0).expect("`configure` has parsed them"))
+}
+
+/// Checks and stores new settings. They may be empty at first, because the token needs a running network.
+pub fn configure(tx: &mut Tx<'_>, json: &[u8]) -> Result<(), String> {
+    let (json, old) = (without_mark(json), in_force(tx));
+    if old.is_none() && json.trim_ascii().is_empty() {
+        return Ok(());
+    }
+    let new: Settings = serde_json::from_slice(json).map_err(|error| error.to_string())?;
+    new.check()?;
+    if old.as_ref().is_some_and(|old| !old.token.is_same(&new.token)) && MINTED.last(tx).is_some() {
+        return Err("the token cannot change after its first mint".into());
+    }
+    let (height, header) = new.checkpoint()?;
+    headers::begin(tx, new.network(), height, header)?;
+    SETTINGS.put(tx, &(), &Json(json.to_vec()));
+    vault::publish_token(tx, &new);
+    Ok(())
+}
+
+/// Refuses an early checkpoint of the main network. The first relay could continue it with cheap headers, and lock the real chain out.
+pub fn review(json: &[u8]) -> Result<(), String> {
+    let settings = serde_json::from_slice::<Settings>(without_mark(json)).ok().filter(|it| it.network == Chain::Main);
+    match settings.map(|settings| settings.checkpoint()) {
+        Some(Ok((_, header)))
+            if header.target() > Target::from_compact(CompactTarget::from_consensus(CHECKPOINT_BITS_MAX)) =>
+        {
+            Err("the checkpoint is too easy to continue: choose one of the last weeks".into())
+        }
+        _ => Ok(()),
+    }
+}
+
+fn without_mark(json: &[u8]) -> &[u8] {
+    json.strip_prefix("\u{feff}".as_bytes()).unwrap_or(json)
+}
+
+impl Settings {
+    pub const fn network(&self) -> Network {
+        match self.network {
+            Chain::Main => Network::Bitcoin,
+            Chain::Regtest => Network::Regtest,
+        }
+    }
+
+    /// The payment with which members replace a lost vault.
+    pub fn new_vault(&self) -> Option<OutPoint> {
+        self.new_vault.as_ref()?.parse().ok()
+    }
+
+    /// What the vault needs beyond its debts to take deposits: a week of rotations at the highest rate.
+    pub const fn reserve_min(&self) -> u64 {
+        spend::VAULT_DUST + 7 * spend::BASE_VBYTES * self.fee_rate_max
+    }
+
+    fn check(&self) -> Result<(), String> {
+        let amounts = [self.deposit_min, self.vault_max, self.deposits_per_day, self.withdrawals_per_day];
+        if self.network == Chain::Main && !self.accept_unaudited_code {
+            Err("this code has had no audit; to use it on the main network, set \"accept_unaudited_code\": true".into())
+        } else if self.token.address().is_none() || !(1..=32).contains(&self.token.instance.len()) {
+            Err("the token needs the name of an instance, and an address of 0x and 40 hexadecimal digits".into())
+        } else if !(1..=self.fee_rate_max).contains(&self.fee_rate_min) || self.fee_rate_max > FEE_RATE_MAX {
+            Err(format!("fee rates must satisfy 1 <= fee_rate_min <= fee_rate_max <= {FEE_RATE_MAX}"))
+        } else if amounts.iter().any(|amount| *amount > bitcoin::Amount::MAX_MONEY.to_sat()) {
+            Err("an amount exceeds 21 million bitcoin; amounts are in satoshis".into())
+        } else if self.deposit_min <= spend::deposit_fee(self.fee_rate_max) {
+            let fee = spend::deposit_fee(self.fee_rate_max);
+            Err(format!("deposit_min must exceed {fee}, the fee of a deposit at fee_rate_max"))
+        } else if self.new_vault.is_some() && self.new_vault().is_none() {
+            Err("new_vault must have the form TXID:INDEX".into())
+        } else {
+            self.council.check(self.network())
+        }
+    }
+
+    fn checkpoint(&self) -> Result<(u32, Header), String> {
+        match (&self.checkpoint, self.network) {
+            (None, Chain::Regtest) => Ok((0, genesis_block(Network::Regtest).header)),
+            (None, Chain::Main) => Err("the main network needs a recent checkpoint: {\"height\", \"header\"}".into()),
+            (Some(Checkpoint { height, header }), _) => {
+                deserialize_hex(header).map(|header| (*height, header)).map_err(|_| {
+                    "the checkpoint's header must be 160 hexadecimal digits, as from getblockheader HASH false".into()
+                })
+            }
+        }
+    }
+}
+
+impl Token {
+    pub fn address(&self) -> Option<[u8; 20]> {
+        parse_account(&self.address)
+    }
+
+    fn is_same(&self, other: &Self) -> bool {
+        (&self.instance, self.address()) == (&other.instance, other.address())
+    }
+}
+
+/// An Ethereum address other than zero, to which no token can be minted.
+pub fn parse_account(text: &str) -> Option<[u8; 20]> {
+    <[u8; 20]>::from_hex(text.strip_prefix("0x")?).ok().filter(|address| *address != [0; 20])
+}
+
+const fn default<const VALUE: u64>() -> u64 {
+    VALUE
+}
+
+struct Json(Vec<u8>);
+
+encode_fields! { Json { 0: Blob(VALUE_BYTES_MAX) } }
+
+static SETTINGS: Map<(), Json> = Map::from_static("bitcoin.settings");
+
+/// The highest cap of the fee rate, in satoshis for each virtual byte. Bitcoin Core takes more for a mistake.
+const FEE_RATE_MAX: u64 = 10_000;
+
+/// The easiest target of a checkpoint on the main network: a difficulty of about 5 * 10^13.
+const CHECKPOINT_BITS_MAX: u32 = 0x1705_a000;

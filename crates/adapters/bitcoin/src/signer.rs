@@ -1,0 +1,89 @@
+//! A node's part in the key. It runs outside the worker, which has no secrets.
+//!
+//! The signer gets transactions from its own node's committed state, and computes their signature hashes itself. With co-signatures, more than two
+//! thirds of the voters have executed what led to them.
+
+use bytes::Bytes;
+use synod_crypto::{NodeKey, sha256};
+use synod_frost::{Ceremony, Fault, Holder, ITEMS_MAX, Message, Round};
+use synod_kv::Lookup;
+use synod_types::codec::field::List;
+use synod_types::{Encode, Time, encode_fields};
+use synod_worker::voters::Voters;
+
+use crate::call::Call;
+use crate::frontend::Query;
+use crate::settings::Settings;
+use crate::spend::Spend;
+use crate::{keys, status, vault};
+
+/// What the state asks of holders, and what their operators should know.
+pub struct Duties {
+    /// The voters as the adapter knows them. The leader sends newer ones.
+    pub voters: Voters,
+    /// The age of the vault in seconds, or 0.
+    pub vault_age: u64,
+    /// The number of alerts in the status.
+    pub alerts: u64,
+    generation: Option<Ceremony>,
+    spend: Option<Spend>,
+    /// The open rounds for that transaction, each with the number and the record of its key.
+    rounds: Vec<(u32, (Ceremony, Round))>,
+}
+
+impl Duties {
+    /// The query whose reply is an encoding of the duties.
+    pub fn query(now: Time) -> Bytes {
+        Query::Duties(now).to_bytes().into()
+    }
+
+    pub(crate) fn of(view: &impl Lookup, now: Time, settings: &Settings) -> Self {
+        let vault = vault::vault(view);
+        let is_unspent = vault.as_ref().is_some_and(|vault| vault.halt(view).is_none() && vault.spent(view).is_none());
+        let flight = vault::flight(view).filter(|(flight, _)| is_unspent && flight.signed_at.is_none());
+        let (rounds, spend) = flight.map(|(flight, latest)| (flight.rounds, latest.spend)).unzip();
+        Self {
+            voters: keys::voters(view),
+            vault_age: vault.map_or(0, |vault| vault.age(view, now)),
+            alerts: status::alerts(view, now, settings).len() as u64,
+            generation: keys::generation(view).map(|generation| generation.ceremony),
+            spend,
+            rounds: rounds
+                .into_iter()
+                .flatten()
+                .map(|(key, round)| (key, (keys::key(view, key).ceremony, round)))
+                .collect(),
+        }
+    }
+}
+
+/// The holder in one node.
+#[derive(Debug)]
+pub struct Signer(Holder);
+
+impl Signer {
+    /// The signer of the node with this key.
+    pub const fn new(key: NodeKey) -> Self {
+        Self(Holder::new(key))
+    }
+
+    /// The messages that this node owes, or why it cannot send one. `entropy` must be fresh: see [`Holder`].
+    pub fn step(&mut self, duties: &Duties, entropy: &[u8; 32]) -> Vec<Result<Message, Fault>> {
+        let mut results = Vec::from_iter(duties.generation.iter().map(|ceremony| self.0.generate(ceremony, entropy)));
+        if let Some(spend) = &duties.spend {
+            for (place, (key, (ceremony, round))) in duties.rounds.iter().enumerate() {
+                let entropy = sha256(&[b"synod bitcoin nonces v1", entropy, &[place as u8]]);
+                results.push(self.0.sign(ceremony, round, &spend.items(*key), &entropy.0));
+            }
+        }
+        self.0.forget_finished();
+        results.into_iter().filter_map(Result::transpose).collect()
+    }
+}
+
+/// The call that writes a holder's message to the ledger.
+pub fn message_call(message: Message) -> Bytes {
+    Call::Message(message).to_bytes().into()
+}
+
+encode_fields! { Duties as "duties" { voters, vault_age, alerts, generation, spend, rounds: List(ITEMS_MAX) } }

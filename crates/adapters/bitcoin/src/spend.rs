@@ -1,0 +1,113 @@
+//! A transaction of the network, with what its signatures cover.
+//!
+//! Its first input and its first output are the vault. It has version 3, so a recipient cannot make its replacement dear with a large child (BIP 431).
+
+use std::collections::BTreeSet;
+
+use bitcoin::absolute::LockTime;
+use bitcoin::hashes::Hash as _;
+use bitcoin::sighash::{Prevouts, SighashCache};
+use bitcoin::transaction::Version;
+use bitcoin::{Amount, OutPoint, ScriptBuf, Sequence, TapSighashType, Transaction, TxIn, TxOut, Witness};
+use synod_frost::{ITEMS_MAX, Item};
+use synod_types::codec::field::List;
+use synod_types::encode_fields;
+
+use crate::addresses::Address;
+use crate::stored::Consensus;
+
+#[derive(Clone)]
+pub struct Spend {
+    pub inputs: Vec<Coin>,
+    pub outputs: Vec<TxOut>,
+}
+
+/// An output that the network can spend.
+#[derive(Clone)]
+pub struct Coin {
+    outpoint: OutPoint,
+    output: TxOut,
+    pub key: u32,
+    merkle_root: [u8; 32],
+}
+
+impl Coin {
+    pub fn new(outpoint: OutPoint, value: u64, Address { key, script, merkle_root, .. }: Address) -> Self {
+        Self { outpoint, output: output(script, value), key, merkle_root }
+    }
+
+    pub fn value(&self) -> u64 {
+        self.output.value.to_sat()
+    }
+}
+
+impl Spend {
+    pub fn unsigned(&self) -> Transaction {
+        let sequence = Sequence::ENABLE_RBF_NO_LOCKTIME;
+        let input = self.inputs.iter().map(|coin| TxIn { previous_output: coin.outpoint, sequence, ..TxIn::default() });
+        Transaction {
+            version: Version(3),
+            lock_time: LockTime::ZERO,
+            input: input.collect(),
+            output: self.outputs.clone(),
+        }
+    }
+
+    /// `signature` gets the key of each input in turn.
+    pub fn signed(&self, mut signature: impl FnMut(u32) -> Option<[u8; 64]>) -> Option<Transaction> {
+        let mut transaction = self.unsigned();
+        for (input, coin) in transaction.input.iter_mut().zip(&self.inputs) {
+            input.witness = Witness::from_slice(&[signature(coin.key)?]);
+        }
+        Some(transaction)
+    }
+
+    /// The size with signatures.
+    pub fn vbytes(&self) -> u64 {
+        self.signed(|_| Some([0; 64])).expect("each input has got a signature").vsize() as u64
+    }
+
+    pub fn keys(&self) -> BTreeSet<u32> {
+        self.inputs.iter().map(|coin| coin.key).collect()
+    }
+
+    /// What the holders of `key` sign, in the order of the inputs (BIP 341).
+    pub fn items(&self, key: u32) -> Vec<Item> {
+        let spent: Vec<_> = self.inputs.iter().map(|coin| &coin.output).collect();
+        let unsigned = self.unsigned();
+        let mut hashes = SighashCache::new(&unsigned);
+        let item = |(index, coin): (usize, &Coin)| {
+            let digest =
+                hashes.taproot_key_spend_signature_hash(index, &Prevouts::All(&spent), TapSighashType::Default);
+            Item { digest: digest.expect("each input has its output").to_byte_array(), merkle_root: coin.merkle_root }
+        };
+        self.inputs.iter().enumerate().filter(|(_, coin)| coin.key == key).map(item).collect()
+    }
+}
+
+pub const fn output(script_pubkey: ScriptBuf, value: u64) -> TxOut {
+    TxOut { value: Amount::from_sat(value), script_pubkey }
+}
+
+/// Each user pays as if the transaction were for that user alone. What a batch saves goes to the reserve.
+pub const fn deposit_fee(rate: u64) -> u64 {
+    (BASE_VBYTES + 58) * rate
+}
+
+pub const fn withdrawal_fee(script_bytes: usize, rate: u64) -> u64 {
+    (BASE_VBYTES + 9 + script_bytes as u64) * rate
+}
+
+/// The size of a transaction in which the vault only pays itself.
+pub const BASE_VBYTES: u64 = 111;
+
+/// The smallest Taproot output that nodes relay, in satoshis.
+pub const VAULT_DUST: u64 = 330;
+
+/// The smallest output of any standard kind that nodes relay, in satoshis.
+pub const DUST: u64 = 546;
+
+encode_fields! {
+    Spend { inputs: List(ITEMS_MAX), outputs: Consensus }
+    Coin { outpoint: Consensus, output: Consensus, key, merkle_root }
+}

@@ -1,0 +1,134 @@
+use synod_crypto::{NodeKey, random_bytes};
+use synod_types::{Decode, Digest, Encode, Time};
+
+use super::*;
+
+const ITEMS: [Item; 2] =
+    [Item { digest: [1; 32], merkle_root: [2; 32] }, Item { digest: [3; 32], merkle_root: [4; 32] }];
+const NOW: Time = Time(0);
+
+fn key(place: usize) -> NodeKey {
+    NodeKey::from_seed(&[place as u8; 32])
+}
+
+fn holders() -> Vec<Holder> {
+    (0..4).map(|place| Holder::new(key(place))).collect()
+}
+
+/// Runs a ceremony, in which `change` may alter the bodies of the last holder. Also returns the faults.
+fn ceremony(change: impl Fn(Step, &mut Vec<u8>)) -> (Ceremony, Vec<Fault>) {
+    let points = (0..4).map(|place| *key(place).verifying_key().point()).collect();
+    let (mut ceremony, mut holders, mut faults) = (Ceremony::new(Digest([9; 32]), points), holders(), Vec::new());
+    for place in (0..4).cycle().take(16) {
+        match holders[place].generate(&ceremony, &random_bytes()) {
+            Ok(Some(Message { id, holder, step, mut body, .. })) => {
+                if place == 3 {
+                    change(step, &mut body);
+                }
+                let _ = ceremony.receive(NOW, &Message::new(id, holder, step, body, &key(place)));
+            }
+            other => faults.extend(other.err()),
+        }
+    }
+    (Ceremony::from_bytes(&ceremony.to_bytes()).unwrap(), faults)
+}
+
+fn honest() -> Ceremony {
+    ceremony(|_, _| ()).0
+}
+
+fn next(holder: &mut Holder, ceremony: &Ceremony, round: &Round) -> Option<Message> {
+    holder.sign(ceremony, round, &ITEMS, &random_bytes()).ok().flatten()
+}
+
+/// Lets each of `places` send one message.
+fn turn(holders: &mut [Holder], places: &[usize], ceremony: &Ceremony, round: &mut Round) {
+    for place in places {
+        if let Some(message) = next(&mut holders[*place], ceremony, round) {
+            round.receive(NOW, ceremony, &ITEMS, &message).unwrap();
+        }
+    }
+}
+
+#[test]
+fn holders_sign_after_all_have_restarted() {
+    let ceremony = honest();
+    assert!(ceremony.public_key().is_some());
+    let mut round = Round::new(NOW, Digest([1; 32]), &ceremony);
+    turn(&mut holders(), &[3, 1, 2, 0, 0, 1, 2, 3], &ceremony, &mut round);
+    assert_eq!(round.signatures().map(<[_]>::len), Some(2));
+}
+
+#[test]
+fn fewer_holders_than_the_threshold_sign_nothing() {
+    let ceremony = honest();
+    for needed in [2, 3] {
+        let mut round = Round::among(NOW, Digest([1; 32]), &ceremony, needed);
+        turn(&mut holders(), &[0, 1, 0, 1, 0, 1], &ceremony, &mut round);
+        assert_eq!(round.signatures(), None);
+    }
+}
+
+#[test]
+fn a_ceremony_with_a_lie_gives_no_key() {
+    // The proof's scalar, the share of the first holder, and the test signature.
+    for (step, place, faults) in
+        [(Step::Commitment, 63, true), (Step::KeyShares, 70, true), (Step::SignatureShares, 31, false)]
+    {
+        let (ceremony, found) = ceremony(|now, body| {
+            if now == step {
+                body[place] ^= 1;
+            }
+        });
+        assert_eq!((ceremony.public_key(), found.contains(&Fault::Cheated(3))), (None, faults), "{step:?}");
+    }
+    let (longer, _) = ceremony(|_, body| body.extend_from_within(64..97));
+    assert_eq!((longer.public_key(), longer.awaited()), (None, vec![3]));
+}
+
+#[test]
+fn a_round_goes_on_without_a_silent_or_lying_signer() {
+    let ceremony = honest();
+    for lies in [false, true] {
+        let (mut round, mut holders) = (Round::new(NOW, Digest([1; 32]), &ceremony), holders());
+        turn(&mut holders, &[0, 1, 2, 1, 2], &ceremony, &mut round);
+        if lies {
+            let wrong = Message::new(round.id, 0, Step::SignatureShares, vec![1; 64], &key(0));
+            round.receive(NOW, &ceremony, &ITEMS, &wrong).unwrap();
+        } else {
+            assert!(!round.expire(NOW) && round.expire(NOW.after(ROUND_TIMEOUT)));
+        }
+        assert_eq!(round.awaited(), [1, 2, 3]);
+        turn(&mut holders, &[0, 1, 2, 3, 1, 2, 3], &ceremony, &mut round);
+        assert!(round.signatures().is_some() && !round.expire(Time(u64::MAX)));
+    }
+}
+
+#[test]
+fn nonces_sign_once_although_the_ledger_forks() {
+    let (ceremony, mut holders) = (honest(), holders());
+    let mut one = Round::new(NOW, Digest([1; 32]), &ceremony);
+    let mut other = one.clone();
+    turn(&mut holders, &[0, 1, 2], &ceremony, &mut one);
+    turn(&mut holders, &[0, 1, 3], &ceremony, &mut other);
+    let first = next(&mut holders[0], &ceremony, &one).unwrap();
+    assert_eq!(next(&mut holders[0], &ceremony, &other), Some(first));
+    // Neither a restart nor forgetting brings them back.
+    (0..2).for_each(|_| holders[0].forget_finished());
+    for holder in [&mut holders[0], &mut Holder::new(key(0))] {
+        assert_eq!(holder.sign(&ceremony, &other, &ITEMS, &random_bytes()), Err(Fault::Outdated));
+    }
+}
+
+#[test]
+fn every_changed_message_is_refused() {
+    let ceremony = honest();
+    let mut round = Round::new(NOW, Digest([1; 32]), &ceremony);
+    let genuine = next(&mut holders()[0], &ceremony, &round).unwrap().to_bytes();
+    for place in 0..genuine.len() {
+        let mut changed = genuine.clone();
+        changed[place] ^= 1;
+        let received = Message::from_bytes(&changed).map(|message| round.receive(NOW, &ceremony, &ITEMS, &message));
+        assert_ne!(received, Ok(Ok(())), "byte {place}");
+    }
+}

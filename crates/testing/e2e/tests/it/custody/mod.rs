@@ -1,0 +1,155 @@
+//! Bitcoin in the custody of real nodes, with the token and the gateway's relay.
+
+mod rpc;
+
+use std::fs;
+use std::sync::{Arc, Mutex};
+
+use bitcoin::{Address, Network, ScriptBuf};
+use serde_json::{Value, json};
+use synod_e2e::{Sandbox, leader, wait_until};
+use synod_regtest::{Chain, recipient, settings};
+
+use crate::gateway::Gateway;
+use crate::stock_tools::{account, cast};
+
+struct Custody {
+    sandbox: Sandbox,
+    chain: Arc<Mutex<Chain>>,
+}
+
+impl Custody {
+    fn bitcoin(&self, arguments: &[&str]) -> Value {
+        serde_json::from_str(&self.sandbox.synod(&[&["bitcoin", "--json"], arguments].concat()).stdout)
+            .unwrap_or_default()
+    }
+
+    /// Waits until the value at `pointer` in the output of a command is not null.
+    fn wait_for(&self, command: &str, pointer: &str) -> Value {
+        wait_until(pointer, || self.bitcoin(&[command]).pointer(pointer).filter(|value| !value.is_null()).cloned())
+    }
+
+    fn pay(&self, address: &Value, value: u64) {
+        let script = address.as_str().unwrap().parse::<Address<_>>().unwrap().assume_checked().script_pubkey();
+        self.chain.lock().unwrap().pay(&[(script, value)]);
+    }
+
+    fn mine(&self, count: usize) {
+        (0..count).for_each(|_| self.chain.lock().unwrap().mine(now(), |_, _| true));
+    }
+
+    /// Mines the transaction in flight until it is final.
+    fn confirm(&self) {
+        let before = self.bitcoin(&["status"])["vault"]["outpoint"].clone();
+        let signed = self.wait_for("status", "/transaction/signed");
+        let txid = bitcoin::consensus::encode::deserialize_hex::<bitcoin::Transaction>(signed.as_str().unwrap())
+            .unwrap()
+            .compute_txid();
+        wait_until("the relay broadcasts", || self.chain.lock().unwrap().has_seen(txid).then_some(()));
+        self.mine(6);
+        wait_until("the vault moves", || {
+            self.bitcoin(&["status"])["vault"]["outpoint"].as_str().filter(|now| before != *now).map(drop)
+        });
+    }
+
+    fn paid_to(&self, script: &ScriptBuf) -> Vec<u64> {
+        self.chain.lock().unwrap().paid_to(script)
+    }
+}
+
+fn now() -> u32 {
+    std::time::UNIX_EPOCH.elapsed().unwrap().as_secs() as u32
+}
+
+#[test]
+fn a_deposit_is_minted_and_withdrawn_under_two_keys() {
+    let sandbox = Sandbox::with_arguments(&["--cosigned", "--signed-requests", "--bitcoin", "--nodes", "5"]);
+    let it = Custody { sandbox, chain: Arc::new(Mutex::new(Chain::new(now()))) };
+    let sandbox = &it.sandbox;
+    assert!(sandbox.synod(&["bitcoin", "status"]).stderr.contains("members have not configured"));
+
+    let contracts: Value =
+        serde_json::from_slice(&fs::read(synod_tools::npm().join("contracts.json")).unwrap()).unwrap();
+    let (owner, code) = (account(sandbox, 0), contracts["SynodBitcoin"]["bytecode"].as_str().unwrap());
+    let send =
+        |arguments: &[&str]| cast(sandbox, &[&["send", "--json", "--private-key", &owner.key], arguments].concat());
+    let token = send(&["--create", code]).succeeded().json()["contractAddress"].as_str().unwrap().to_owned();
+    sandbox.decide(&format!("action = 'set_adapter'\nname = 'bitcoin'\nsettings = '{}'", settings(&token)));
+    let cookie = sandbox.dir.join("cookie");
+    fs::write(&cookie, "user:password\r\n").unwrap();
+    let (url, member) = (rpc::serve(Arc::clone(&it.chain)), sandbox.dir.join("members/member-1").display().to_string());
+    let _relay = Gateway::start(
+        sandbox,
+        &["--bitcoind", &url, "--bitcoind-cookie", cookie.to_str().unwrap(), "--identity", &member],
+    );
+
+    it.pay(&it.wait_for("status", "/keys/0/vault_address"), 1_000_000);
+    it.mine(6);
+    it.wait_for("status", "/vault");
+    let address = it.bitcoin(&["address", &owner.address]);
+    it.pay(&address["address"], 5_000_000);
+    it.mine(1);
+    it.wait_for("deposits", "/deposits/1");
+    it.chain.lock().unwrap().undo(1);
+    it.mine(2);
+    it.confirm();
+    wait_until("the mint", || (it.bitcoin(&["deposits"])["deposits"][0]["status"] == "minted").then_some(()));
+    let balance = || {
+        cast(
+            sandbox,
+            &["call", "--json", "--from", &owner.address, &token, "balanceOf(address)(uint256)", &owner.address],
+        )
+    };
+    assert!(balance().succeeded().stdout.contains(&(5_000_000 - 5 * 169).to_string()));
+
+    // The leader's successor goes on, and the restarted node opens its share from the ledger.
+    let killed = leader(sandbox);
+    killed.kill();
+    wait_until("another leader", || (leader(sandbox).view > killed.view).then_some(()));
+    assert_ne!(send(&[&token, "mint(address,uint64,uint64)", &owner.address, "1", "9"]).status, 0);
+    assert_ne!(send(&[&token, "withdraw(bytes,uint64,uint64)", "0x6a00", "10000", "1000"]).status, 0);
+    let script = it.bitcoin(&["script", &Address::from_script(&recipient(1), Network::Regtest).unwrap().to_string()]);
+    for fee_max in ["1", "1000"] {
+        send(&[&token, "withdraw(bytes,uint64,uint64)", script["script"].as_str().unwrap(), "2000000", fee_max])
+            .succeeded();
+    }
+    it.confirm();
+    assert_eq!(it.paid_to(&recipient(1)), [2_000_000 - 5 * 142]);
+    let statuses = it.bitcoin(&["withdrawals"])["withdrawals"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|it| it["status"].clone())
+        .collect::<Value>();
+    assert_eq!(statuses, json!(["paid", "returned"]));
+    assert!(balance().succeeded().stdout.contains(&(3_000_000 - 5 * 169).to_string()));
+
+    sandbox.decide(&format!("action = 'remove_node'\nnode = {}", if leader(sandbox).id == 5 { 4 } else { 5 }));
+    let second = it.wait_for("status", "/keys/1");
+    it.confirm();
+    assert_eq!(
+        (&second["holders"], &it.bitcoin(&["status"])["vault"]["address"]),
+        (&json!(4), &second["vault_address"])
+    );
+
+    fs::write(sandbox.dir.join("address.json"), address.to_string()).unwrap();
+    let told = sandbox.shell(
+        r#"set -e; cd "$SYNOD_DIR"; synod bitcoin reserves --json > reserves.json
+        for name in address reserves; do
+            synod receipt get $(jq -r .txid $name.json) --certified --out $name.receipt
+            synod receipt verify $name.receipt --bitcoin $name.json --genesis node-1/ledger
+        done
+        jq '.supply += 1' reserves.json > changed.json
+        if synod receipt verify reserves.receipt --bitcoin changed.json; then exit 1; fi
+        synod ledger replay node-1"#,
+    );
+    assert!(told.succeeded().stdout.contains("for 0.02999155 BTC of tokens and 0.00000000 BTC of unpaid withdrawals"));
+
+    let console = sandbox.shell(&format!("curl -sf {0}/console/bitcoin", sandbox.rpc_url)).succeeded().stdout;
+    assert!(
+        ["<b>minted</b>", "<b>paid</b>", "<b>returned</b>", "3 of 4 organisations"]
+            .iter()
+            .all(|part| console.contains(part)),
+        "{console}"
+    );
+}

@@ -1,0 +1,371 @@
+//! One seed: random deposits, withdrawals and changes of holders, under faults. Then the faults end, and everything must be minted and paid.
+//!
+//! Nodes crash, lag, and start from old disks. Their hosts show them forks, in which other holders sign. Fewer than a third lie. Miners undo up to
+//! five blocks, spend deposits twice, and mine any version that was ever signed.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bitcoin::{OutPoint, ScriptBuf};
+use rand_chacha::rand_core::Rng as _;
+use serde_json::json;
+use synod_bitcoin::Signer;
+use synod_bitcoin::api::RelayReport;
+use synod_frost::{Message, Step};
+use synod_kv::State;
+use synod_types::{ActorId, Digest};
+
+use crate::world::script;
+use crate::{World, recipient};
+
+/// How often each kind of event has happened.
+pub type Counts = BTreeMap<&'static str, u64>;
+
+struct Simulation {
+    world: World,
+    voters: Vec<u8>,
+    liars: BTreeSet<u8>,
+    /// Earlier states of the ledger.
+    disks: Vec<State>,
+    /// By account, which has one deposit: the outpoint, the value, and the tokens that it has burnt.
+    deposits: BTreeMap<u8, (OutPoint, u64, u64)>,
+    /// By recipient, who has one withdrawal: the account and the amount.
+    withdrawals: Vec<(u8, u64)>,
+    /// Every commitment to nonces of an honest node, with its round.
+    nonces: BTreeMap<Vec<u8>, Digest>,
+    /// By round and node: its latest commitments.
+    committed: BTreeMap<(Digest, u8), Vec<u8>>,
+    /// What each of those has signed.
+    signed: BTreeMap<Vec<u8>, Vec<u8>>,
+    /// The nodes that have given shares for each transaction.
+    signers: BTreeMap<String, BTreeSet<u8>>,
+    last_signed: Option<String>,
+    sent: Vec<Message>,
+    counts: Counts,
+}
+
+/// Runs one seed.
+///
+/// # Panics
+/// If an invariant is violated.
+pub fn simulate(seed: u64) -> Counts {
+    let nodes = if seed % 10 == 9 { 7 } else { 4 };
+    let mut it = Simulation {
+        world: World::funded(seed, nodes),
+        voters: (1..=nodes).collect(),
+        liars: BTreeSet::new(),
+        disks: Vec::new(),
+        deposits: BTreeMap::new(),
+        withdrawals: Vec::new(),
+        nonces: BTreeMap::new(),
+        committed: BTreeMap::new(),
+        signed: BTreeMap::new(),
+        signers: BTreeMap::new(),
+        last_signed: None,
+        sent: Vec::new(),
+        counts: Counts::new(),
+    };
+    it.liars = (0..(nodes - 1) / 3).map(|_| 1 + it.below(nodes.into()) as u8).collect();
+    it.deposit();
+    for _ in 0..STEPS {
+        it.step();
+        it.check();
+    }
+    it.heal();
+    it.counts
+}
+
+impl Simulation {
+    fn step(&mut self) {
+        let node = self.any_node();
+        match self.below(200) {
+            0..4 => self.deposit(),
+            4..14 => self.withdraw(),
+            14..54 => self.mine(1),
+            54..58 => self.reorganise(),
+            58..62 => self.count_if("crashes", |it| it.world.signers.remove(&node).is_some()),
+            62..76 => _ = self.world.signers.insert(node, Signer::new(World::key(node))),
+            76..80 => self.start_from_old_disk(node),
+            80..84 => self.fork(),
+            84..88 => self.disturb(),
+            88..91 => (self.world.fee_rate, self.world.mined_from) = (Some(1 + self.below(30)), self.below(12)),
+            91 if self.below(3) == 0 => self.replace_holder(),
+            92 => {
+                let paused = self.below(3) == 0;
+                self.world.configure(&json!({"paused": paused})).expect("the settings are valid");
+            }
+            93 => self.world.wait(24 * 3_600),
+            94..104 => self.world.wait(11),
+            _ => self.turn(false),
+        }
+    }
+
+    /// The relay, the leader and the nodes each do one step, in which messages may be lost.
+    fn turn(&mut self, is_healed: bool) {
+        self.world.relay();
+        self.world.advance();
+        let state = self.world.state.clone();
+        self.exchange(&state, is_healed);
+        self.world.broadcast();
+        if self.below(8) == 0 {
+            self.disks.push(state);
+        }
+    }
+
+    /// Lets the nodes read `state`, in a random order, and submits their messages.
+    fn exchange(&mut self, state: &State, is_healed: bool) {
+        let (duties, status) = (self.world.duties(state), self.world.status());
+        let mut nodes = Vec::from_iter(self.world.signers.keys().copied());
+        while !nodes.is_empty() {
+            let node = nodes.swap_remove(self.below(nodes.len() as u64) as usize);
+            for mut message in self.world.messages(node, &duties) {
+                self.observe(node, &message);
+                // A liar can block a ceremony until members remove it.
+                if self.liars.contains(&node) && !(is_healed && status.key_awaits.is_some()) && self.below(2) == 0 {
+                    self.count("lies of holders");
+                    let place = self.below(2 * message.body.len() as u64) as usize;
+                    let Some(byte) = message.body.get_mut(place) else { continue };
+                    *byte ^= 1;
+                    message = Message::new(message.id, message.holder, message.step, message.body, &World::key(node));
+                }
+                self.sent.push(message.clone());
+                let is_share = message.step == Step::SignatureShares;
+                if (is_healed || self.below(10) > 0) && self.world.submit(message) && is_share {
+                    self.signers
+                        .entry(status.transaction.iter().map(|it| &*it.txid).collect())
+                        .or_default()
+                        .insert(node);
+                }
+            }
+        }
+    }
+
+    /// Checks that no nonce is chosen twice, or signs twice.
+    fn observe(&mut self, node: u8, Message { id, step, body, .. }: &Message) {
+        if *step == Step::Nonces {
+            for nonce in body.chunks(33) {
+                assert_eq!(self.nonces.entry(nonce.to_vec()).or_insert(*id), id, "a nonce belongs to one round");
+            }
+            self.committed.insert((*id, node), body.clone());
+        } else if *step == Step::SignatureShares {
+            let nonces = self.committed[&(*id, node)].clone();
+            assert_eq!(self.signed.entry(nonces).or_insert_with(|| body.clone()), body, "nonces sign once");
+        }
+    }
+
+    fn start_from_old_disk(&mut self, node: u8) {
+        let place = self.below(self.disks.len().max(1) as u64) as usize;
+        let Some(old) = self.disks.get(place).map(|disk| self.world.duties(disk)) else { return };
+        self.count("starts from old disks");
+        self.world.signers.insert(node, Signer::new(World::key(node)));
+        for message in self.world.messages(node, &old) {
+            self.observe(node, &message);
+            self.world.submit(message);
+        }
+    }
+
+    /// Shows the nodes a ledger in which other holders have come first.
+    fn fork(&mut self) {
+        let (kept, signers) = (self.world.state.clone(), self.signers.clone());
+        for _ in 0..2 {
+            self.exchange(&self.world.state.clone(), false);
+        }
+        self.count_if("forks with signature shares", |it| it.signers != signers);
+        // Whoever has seen the shares can complete the transaction.
+        self.world.broadcast();
+        self.world.state = kept;
+    }
+
+    /// A lying relay names any fee, and a lying leader repeats an old message.
+    fn disturb(&mut self) {
+        let report = RelayReport { fee_rate: Some([0, u64::MAX][self.below(2) as usize]), scanned: u32::MAX };
+        self.world
+            .request(
+                ActorId([self.liars.first().copied().unwrap_or_default(); 32]),
+                "relay",
+                Some(json!(report).to_string().as_bytes()),
+            )
+            .expect("any actor may relay");
+        let place = self.below(self.sent.len().max(1) as u64) as usize;
+        if let Some(old) = self.sent.get(place).cloned()
+            && old.step != Step::SignatureShares
+        {
+            self.world.submit(old);
+        }
+    }
+
+    /// The old node keeps running until the end, because late deposits may need its share.
+    fn replace_holder(&mut self) {
+        let (place, new) = (self.below(self.voters.len() as u64) as usize, self.highest_node() + 1);
+        self.count("changes of voters");
+        self.voters[place] = new;
+        self.world.set_voters(self.voters.clone());
+    }
+
+    fn deposit(&mut self) {
+        let (account, value) = (self.deposits.len() as u8 + 1, 100_000 + self.below(5_000_000));
+        // While too many holders have left, there are no addresses.
+        let is_held = self.world.status().key_awaits.is_none();
+        if account <= 8 && is_held {
+            self.deposits.insert(account, (self.world.deposit(account, value), value, 0));
+        }
+    }
+
+    fn withdraw(&mut self) {
+        let place = self.below(self.world.balances.len().max(1) as u64) as usize;
+        let Some((&account, &balance)) = self.world.balances.iter().nth(place) else { return };
+        let (amount, fee_max) = (self.below(balance + 1), [500, 5_000, u64::MAX][self.below(3) as usize]);
+        self.world.withdraw(account, recipient(self.withdrawals.len() as u8), amount, fee_max);
+        self.withdrawals.push((account, amount));
+        self.deposits.entry(account).and_modify(|deposit| deposit.2 += amount);
+    }
+
+    fn mine(&mut self, count: u64) {
+        for _ in 0..count {
+            self.world.wait(600);
+            let World { chain, rng, now, mined_from, .. } = &mut self.world;
+            chain.mine(now.seconds() as u32, |_, rate| rate >= *mined_from && rng.next_u32() % 4 > 0);
+        }
+    }
+
+    fn reorganise(&mut self) {
+        let depth = 1 + self.below(5);
+        self.world.relay();
+        self.world.chain.undo(depth as usize);
+        self.count("reorganisations");
+        if let Some((_, (payment, ..))) = self.deposits.last_key_value().map(|(account, it)| (*account, *it))
+            && self.below(2) == 0
+        {
+            self.world.chain.double_spend(payment.txid);
+        }
+        self.mine(depth + 1);
+        self.world.relay();
+    }
+
+    fn check(&mut self) {
+        let status = self.world.status();
+        let scripts: Vec<ScriptBuf> = status.keys.iter().map(|key| script(&key.vault_address)).collect();
+        let real: u64 = scripts.iter().flat_map(|script| self.world.chain.paid_to(script)).sum();
+        let tokens: u64 = self.world.balances.values().sum();
+        assert!(tokens <= real, "{tokens} tokens exist, but Bitcoin has {real} in the vault");
+        let vault = status.vault.expect("the vault stays");
+        assert!(tokens <= status.supply && status.supply + status.unpaid <= vault.value, "the vault covers its debts");
+        assert!(!status.alerts.iter().any(|alert| alert.starts_with("Nothing moves")), "{:?}", status.alerts);
+        for (number, (_, amount)) in (0..).zip(&self.withdrawals) {
+            let paid = self.world.chain.paid_to(&recipient(number));
+            assert!(
+                paid.len() <= 1 && paid.iter().all(|paid| paid < amount),
+                "a withdrawal is paid once, less its fee"
+            );
+        }
+        let signed = status.transaction.and_then(|transaction| transaction.signed);
+        if let Some(new) = signed.as_ref().filter(|_| signed != self.last_signed) {
+            let txid = bitcoin::consensus::encode::deserialize_hex::<bitcoin::Transaction>(new)
+                .map(|it| it.compute_txid().to_string());
+            let signers = self.signers.get(&txid.expect("it decodes")).map_or(0, BTreeSet::len);
+            assert!(signers >= status.keys[0].threshold.into(), "only {signers} nodes have signed");
+            self.count(if self.last_signed.is_some() { "later versions" } else { "transactions" });
+        }
+        self.last_signed = signed;
+    }
+
+    /// Ends the faults other than the liars, and checks the final accounts.
+    fn heal(&mut self) {
+        (1..=self.highest_node())
+            .for_each(|node| _ = self.world.signers.entry(node).or_insert_with(|| Signer::new(World::key(node))));
+        self.world.configure(&json!({"paused": false})).expect("the settings are valid");
+        self.world.mined_from = 0;
+        let mut quiet = 0;
+        for block in 0.. {
+            assert!(block < 400, "the network does not catch up: {:?}", self.world.status());
+            self.mine(1);
+            for turn in 0..12 {
+                self.world.wait(if turn % 4 == 3 { 11 } else { 0 });
+                self.turn(true);
+                self.check();
+                let status = self.world.status();
+                if status.key_awaits.is_none() && status.transaction.is_none_or(|it| it.confirmations > 0) && turn > 0 {
+                    break;
+                }
+            }
+            let status = self.world.status();
+            let waits = self.world.deposits().iter().any(|deposit| deposit.status == "waiting");
+            if waits && status.transaction.is_none() {
+                self.world.wait(24 * 3_600);
+            }
+            quiet = if status.transaction.is_none() && status.key_awaits.is_none() && !waits { quiet + 1 } else { 0 };
+            if quiet == 6 && self.are_accounts_final() {
+                return self.check_accounts();
+            }
+            quiet %= 6;
+        }
+    }
+
+    fn are_accounts_final(&mut self) -> bool {
+        let deposits = Vec::from_iter(self.deposits.keys().copied());
+        let scripts = self.world.status().keys.into_iter().map(|key| script(&key.vault_address));
+        let vaults: usize = scripts.map(|script| self.world.chain.paid_to(&script).len()).sum();
+        assert_eq!(vaults, 1, "all funds lie in one output");
+        deposits
+            .iter()
+            .all(|account| self.world.chain.unspent().all(|(outpoint, _)| outpoint != self.deposits[account].0))
+    }
+
+    fn check_accounts(&mut self) {
+        let (deposits, withdrawals) = (self.world.deposits(), self.world.withdrawals());
+        let mut returned = BTreeMap::<u8, u64>::new();
+        assert_eq!(withdrawals.len(), self.withdrawals.len());
+        for it in withdrawals {
+            let (account, amount) = self.withdrawals[it.number as usize];
+            assert_eq!(self.world.chain.paid_to(&recipient(it.number as u8)), Vec::from_iter(it.paid), "{it:?}");
+            assert_eq!(it.status, if it.paid.is_some() { "paid" } else { "returned" });
+            *returned.entry(account).or_default() += if it.paid.is_some() { 0 } else { amount };
+            self.count(if it.paid.is_some() { "withdrawals paid" } else { "withdrawals returned" });
+        }
+        for (account, (outpoint, value, burnt)) in self.deposits.clone() {
+            let mined = self
+                .world
+                .chain
+                .blocks
+                .iter()
+                .flat_map(|block| &block.txdata)
+                .any(|it| it.compute_txid() == outpoint.txid);
+            let minted = self.world.balances.get(&account).unwrap_or(&0) + burnt - returned.get(&account).unwrap_or(&0);
+            let credit =
+                deposits.iter().find(|deposit| deposit.outpoint == outpoint.to_string()).and_then(|it| it.credit);
+            assert!(
+                minted < value && minted == credit.unwrap_or(0) && mined == credit.is_some(),
+                "a real deposit mints once"
+            );
+            self.count(if mined { "deposits minted" } else { "deposits undone" });
+        }
+        let status = self.world.status();
+        assert_eq!((status.supply, status.unpaid), (self.world.balances.values().sum(), 0));
+        assert_eq!(status.vault.map(|vault| vault.address), status.keys.last().map(|key| key.vault_address.clone()));
+        *self.counts.entry("new keys").or_default() += status.keys.len() as u64 - 1;
+    }
+
+    fn highest_node(&self) -> u8 {
+        self.voters.iter().copied().max().unwrap_or_default()
+    }
+
+    fn any_node(&mut self) -> u8 {
+        1 + self.below(self.highest_node().into()) as u8
+    }
+
+    fn below(&mut self, end: u64) -> u64 {
+        self.world.rng.next_u64() % end
+    }
+
+    fn count(&mut self, event: &'static str) {
+        *self.counts.entry(event).or_default() += 1;
+    }
+
+    fn count_if(&mut self, event: &'static str, happens: impl FnOnce(&mut Self) -> bool) {
+        if happens(self) {
+            self.count(event);
+        }
+    }
+}
+
+/// The random steps of a seed: some forty blocks.
+const STEPS: usize = 200;
