@@ -5,7 +5,6 @@ use synod_kv::{Lookup, Map, Tx};
 use synod_types::{ActorId, encode_fields};
 
 use crate::descriptor::Outputs;
-use crate::keys::{self, Key};
 use crate::refusal::Refusal;
 use crate::stored::{Consensus, Records as _};
 
@@ -23,10 +22,8 @@ pub struct Address {
 /// The actor that has asked for an address, and the account that gets the tokens.
 pub type Owner = (ActorId, [u8; 20]);
 
-/// The address of `owner` under the newest key. Each actor gets its own, so it cannot learn that of another.
-pub fn of_owner(tx: &mut Tx<'_>, owner: Owner) -> Result<Address, Refusal> {
-    // A recovery may also have forgotten who has the next numbers.
-    let (number, key) = keys::newest(tx).filter(|(_, key)| key.is_held(tx)).ok_or(Refusal::KeyNotReady)?;
+/// The address of `owner` under the key with this number and descriptor. Each actor gets its own, so it cannot learn that of another.
+pub fn of_owner(tx: &mut Tx<'_>, number: u32, descriptor: &str, owner: Owner) -> Result<Address, Refusal> {
     if let Some(place) = OWNED.find(tx, &(owner.0, number, owner.1)) {
         return Ok(at(tx, place));
     }
@@ -34,17 +31,17 @@ pub fn of_owner(tx: &mut Tx<'_>, owner: Owner) -> Result<Address, Refusal> {
     if count == ADDRESSES_PER_ACTOR_MAX {
         return Err(Refusal::TooManyAddresses);
     }
-    let address = issue(tx, number, &key, Some(owner));
+    let address = issue(tx, number, descriptor, Some(owner));
     COUNTS.put(tx, &owner.0, &(count + 1));
     OWNED.put(tx, &(owner.0, number, owner.1), &address.number);
     Ok(address)
 }
 
 /// Adds the next address to the list. An account's number is its place there.
-pub fn issue(tx: &mut Tx<'_>, key_number: u32, key: &Key, owner: Option<Owner>) -> Address {
+pub fn issue(tx: &mut Tx<'_>, key_number: u32, descriptor: &str, owner: Option<Owner>) -> Address {
     let place = count(tx);
     let number = if owner.is_some() { place } else { 0 };
-    let output = Outputs::parse(&key.descriptor).ok().and_then(|outputs| outputs.derive(number));
+    let output = Outputs::parse(descriptor).ok().and_then(|outputs| outputs.derive(number));
     let output = output.expect("the descriptor was checked, and the state has no room for 2^31 addresses");
     let address = Address { key: key_number, number, script: output.script, merkle_root: output.merkle_root, owner };
     ADDRESSES.put(tx, &place, &address);
@@ -97,4 +94,4 @@ static OWNED: Map<(ActorId, u32, [u8; 20]), u32> = Map::from_static("bitcoin.add
 static COUNTS: Map<ActorId, u32> = Map::from_static("bitcoin.addresses.counts");
 
 /// The most deposit addresses of one actor. Each relay keeps all in memory, and the council has to search them.
-pub const ADDRESSES_PER_ACTOR_MAX: u32 = 100_000;
+const ADDRESSES_PER_ACTOR_MAX: u32 = 100_000;

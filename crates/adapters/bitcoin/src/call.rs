@@ -14,7 +14,7 @@ use crate::proof::Proof;
 use crate::refusal::Refusal;
 use crate::settings::Settings;
 use crate::stored::Consensus;
-use crate::{addresses, keys, status, vault, withdrawals};
+use crate::{addresses, keys, status, transitions, withdrawals};
 
 pub enum Call {
     /// Do what is due. The leader schedules it.
@@ -35,17 +35,19 @@ impl Call {
     pub fn execute(self, tx: &mut Tx<'_>, context: &CallContext<'_>, settings: &Settings) -> Result<Reply, Refusal> {
         let (now, actor) = (context.block.time, context.actor.id);
         match self {
-            Self::Advance => vault::advance(tx, now, id(context), settings),
+            Self::Advance => transitions::advance(tx, now, id(context), settings),
             Self::Message(message) => match keys::receive(tx, now, &message) {
-                Err(Refused::NotAwaited) => vault::receive(tx, now, &message),
+                Err(Refused::NotAwaited) => transitions::receive(tx, now, &message),
                 other => other,
             }
             .map_err(|_| Refusal::MessageNotAwaited)?,
             Self::Headers(all) => all.into_iter().try_for_each(|it| headers::add(tx, now, settings.network(), it))?,
-            Self::Prove(proof) => vault::prove(tx, settings, &proof)?,
+            Self::Prove(proof) => transitions::prove(tx, settings, &proof)?,
             Self::Relay { fee_rate, scanned } => books::put_relay(tx, actor, &Relay { at: now, fee_rate, scanned }),
             Self::Address(account) => {
-                let address = addresses::of_owner(tx, (actor, account))?;
+                // A recovery may also have forgotten who has the next numbers.
+                let (number, key) = keys::newest(tx).filter(|(_, key)| key.is_held(tx)).ok_or(Refusal::KeyNotReady)?;
+                let address = addresses::of_owner(tx, number, &key.descriptor, (actor, account))?;
                 let address = status::address(tx, settings, &address);
                 return Ok(status::reply(&address).with_writes().private().with_claims(address.claims()));
             }

@@ -3,7 +3,7 @@
 use bitcoin::consensus::deserialize;
 use serde::Deserialize;
 use synod_kv::{State, Tx};
-use synod_types::{Decode, Digest, Encode, Time, encode_variants};
+use synod_types::{Decode, Digest, Encode, Time};
 use synod_worker::voters::Voters;
 use synod_worker::{ActorFacts, ContentType, Due, Frontend, Method, Plan, Reply, Request, Then};
 
@@ -11,28 +11,13 @@ use crate::api::{RelayReport, Watched};
 use crate::call::Call;
 use crate::headers::HEADERS_PER_REQUEST_MAX;
 use crate::proof::Proof;
+use crate::query::Query;
 use crate::refusal::Refusal;
 use crate::settings::{self, parse_account};
 use crate::signer::Duties;
-use crate::{addresses, deposits, keys, status, vault, withdrawals};
+use crate::{addresses, deposits, keys, status, transitions, vault, withdrawals};
 
 pub struct CustodyFrontend;
-
-pub enum Query {
-    Status(Time),
-    Deposits {
-        now: Time,
-        before: u64,
-    },
-    Withdrawals {
-        before: u64,
-    },
-    Watched {
-        from: u32,
-    },
-    /// Only a node asks this.
-    Duties(Time),
-}
 
 impl Frontend for CustodyFrontend {
     fn plan(&self, _actor: &ActorFacts, request: &Request<'_>) -> Plan {
@@ -83,7 +68,7 @@ impl Frontend for CustodyFrontend {
     fn due(&self, state: &State, now: Time) -> Vec<Due> {
         let (payers, mut trial) = (keys::payers(state), Tx::new(state));
         let Some(settings) = settings::in_force(state).filter(|_| !payers.is_empty()) else { return Vec::new() };
-        vault::advance(&mut trial, now, Digest([0; 32]), &settings);
+        transitions::advance(&mut trial, now, Digest([0; 32]), &settings);
         let actor = payers[now.seconds() as usize % payers.len()];
         Vec::from_iter(trial.has_written().then(|| Due { actor, call: Call::Advance.to_bytes().into() }))
     }
@@ -133,16 +118,6 @@ fn call(&Request { path, query, body, .. }: &Request<'_>) -> Result<Call, Refusa
         _ => None,
     };
     call.ok_or(Refusal::RequestNotValid)
-}
-
-encode_variants! {
-    Query {
-        0 => Status(now),
-        1 => Deposits { now, before },
-        2 => Withdrawals { before },
-        3 => Watched { from },
-        4 => Duties(now),
-    }
 }
 
 /// The most deposits or withdrawals in one response.

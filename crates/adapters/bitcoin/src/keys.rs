@@ -95,7 +95,7 @@ pub fn receive(tx: &mut Tx<'_>, now: Time, message: &Message) -> Result<(), Refu
     let (number, key) = (newest(tx).map_or(0, |(number, _)| number + 1), Key { ceremony, council, descriptor });
     GENERATION.remove(tx, &());
     KEYS.put(tx, &number, &key);
-    addresses::issue(tx, number, &key, None);
+    addresses::issue(tx, number, &key.descriptor, None);
     Ok(())
 }
 

@@ -25,12 +25,14 @@ mod keys;
 mod mined;
 mod plan;
 mod proof;
+mod query;
 mod refusal;
 mod settings;
 mod signer;
 mod spend;
 mod status;
 mod stored;
+mod transitions;
 mod vault;
 mod withdrawals;
 
@@ -61,7 +63,9 @@ struct Custody;
 
 impl Adapter for Custody {
     fn genesis(&mut self, tx: &mut Tx<'_>, settings: &[u8]) -> Result<(), SetupError> {
-        settings::configure(tx, settings).map_err(|reason| SetupError { adapter: NAME, reason })
+        settings::configure(tx, settings).map_err(|reason| SetupError { adapter: NAME, reason })?;
+        settings::in_force(tx).iter().for_each(|settings| transitions::publish_token(tx, settings));
+        Ok(())
     }
 
     fn configure(&mut self, tx: &mut Tx<'_>, _old: &[u8], new: &[u8]) -> Result<(), SetupError> {

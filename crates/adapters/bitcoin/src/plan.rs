@@ -12,7 +12,7 @@ use synod_types::Time;
 
 use crate::deposits::{self, Deposit, QUEUE_SEARCH_MAX, State};
 use crate::settings::Settings;
-use crate::spend::{self, Coin, Spend, VAULT_DUST};
+use crate::spend::{self, Coin, DEPOSITS_MAX, Spend, VAULT_DUST, WITHDRAWALS_MAX};
 use crate::vault::{Flight, Vault, Version};
 use crate::{addresses, books, headers, mined, withdrawals};
 
@@ -168,12 +168,6 @@ impl Planner<'_> {
         (version.fee >= vbytes).then_some(version)
     }
 }
-
-/// The most deposits of a transaction. With the withdrawals, it has 7,300 of the 10,000 virtual bytes that version 3 allows.
-pub const DEPOSITS_MAX: usize = 50;
-
-/// The most withdrawals of a transaction.
-pub const WITHDRAWALS_MAX: usize = 100;
 
 /// The age at which an idle vault pays itself, and so locks the council out again.
 const DAY: Duration = Duration::from_secs(24 * 3_600);

@@ -3,8 +3,6 @@
 use serde_json::json;
 use synod_worker::Reply;
 
-use crate::addresses::ADDRESSES_PER_ACTOR_MAX;
-
 /// Why a request was refused. The response is `{"error":{"code","message","hint"}}`, with the variant as the code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
@@ -18,7 +16,7 @@ pub enum Refusal {
     KeyNotReady,
     #[error("there is no vault yet")]
     VaultNotFunded,
-    #[error("an actor may have at most {ADDRESSES_PER_ACTOR_MAX} deposit addresses")]
+    #[error("this actor has too many deposit addresses")]
     TooManyAddresses,
     #[error("the block before a header is unknown")]
     ParentUnknown,

@@ -14,7 +14,7 @@ use synod_worker::bridge::MINTED;
 
 use crate::descriptor::Council;
 use crate::stored::Records as _;
-use crate::{headers, spend, vault};
+use crate::{headers, spend};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -83,7 +83,6 @@ pub fn configure(tx: &mut Tx<'_>, json: &[u8]) -> Result<(), String> {
     let (height, header) = new.checkpoint()?;
     headers::begin(tx, new.network(), height, header)?;
     SETTINGS.put(tx, &(), &Json(json.to_vec()));
-    vault::publish_token(tx, &new);
     Ok(())
 }
 

@@ -12,7 +12,7 @@ use synod_types::{Encode, Time, encode_fields};
 use synod_worker::voters::Voters;
 
 use crate::call::Call;
-use crate::frontend::Query;
+use crate::query::Query;
 use crate::settings::Settings;
 use crate::spend::Spend;
 use crate::{keys, status, vault};

@@ -98,6 +98,12 @@ pub const fn withdrawal_fee(script_bytes: usize, rate: u64) -> u64 {
     (BASE_VBYTES + 9 + script_bytes as u64) * rate
 }
 
+/// The most deposits of a transaction. With the withdrawals, it has 7,300 of the 10,000 virtual bytes that version 3 allows.
+pub const DEPOSITS_MAX: usize = 50;
+
+/// The most withdrawals of a transaction.
+pub const WITHDRAWALS_MAX: usize = 100;
+
 /// The size of a transaction in which the vault only pays itself.
 pub const BASE_VBYTES: u64 = 111;
 

@@ -15,7 +15,6 @@ use synod_worker::{
 use crate::abridged::{self, Transacted};
 use crate::access::audit;
 use crate::access::login::Login;
-use crate::bridge;
 use crate::call::{Action, Call, SignedTransaction};
 use crate::chain::{AcceptedTransaction, Chain, Runtime};
 use crate::claims::{Origin, claims};
@@ -27,6 +26,7 @@ use crate::instance::{Instance, Kind, Limits, is_name};
 use crate::live::{LiveBlock, Submission};
 use crate::maps::INSTANCES;
 use crate::meter::{self, Meter};
+use crate::mints::NextMint;
 use crate::privacy::group::{GroupId, Groups};
 use crate::proposed;
 use crate::refusal::TxRefused;
@@ -98,8 +98,8 @@ impl Adapter for EvmAdapter {
         self.meter.take();
         let mut deliver = |callback: Callback| {
             let chain = self.live_chain(tx, &callback.instance).ok()?;
-            let taken =
-                self.take_own(tx, context, &callback.instance, &chain, &callback.transaction(&chain, answer)).ok()?;
+            let transaction = crate::system::transaction(&chain, callback.contract, callback.input(answer));
+            let taken = self.take_own(tx, context, &callback.instance, &chain, &transaction).ok()?;
             Some(accepted_reply(&callback.instance, Origin::Live, &taken))
         };
         let reply = Callback::of(question).and_then(&mut deliver);
@@ -283,7 +283,7 @@ impl EvmAdapter {
     }
 
     fn mint(&mut self, tx: &mut Tx<'_>, context: &CallContext<'_>, name: &str, number: u64) -> Result<Reply, RpcError> {
-        let next = bridge::NextMint::of(tx).filter(|next| next.allows(name, number, context));
+        let next = NextMint::of(tx).filter(|next| next.allows(name, number, context));
         let Some(next) = next else { return Ok(Reply::text(409, "no mint is due")) };
         let chain = self.live_chain(tx, name)?;
         let taken = self.take_own(tx, context, name, &chain, &next.transaction(&chain))?;

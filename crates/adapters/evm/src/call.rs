@@ -79,7 +79,7 @@ pub(crate) enum Action {
     Step(Step),
     /// Continue to compute the root of an import's state: see [`crate::state_root`].
     HashState,
-    /// Run the mint for bitcoin with this number, if it is the next: see [`crate::bridge`].
+    /// Run the mint for bitcoin with this number, if it is the next: see [`crate::mints`].
     Mint(u64),
 }
 

@@ -67,7 +67,7 @@ impl Frontend for EvmFrontend {
     }
 
     fn due(&self, state: &State, now: Time) -> Vec<Due> {
-        trailing::due(state).into_iter().chain(crate::bridge::due(state, now)).collect()
+        trailing::due(state).into_iter().chain(crate::mints::due(state, now)).collect()
     }
 
     fn review_bonds(&self, state: &State, terms: &BondTerms, fund: [u8; 20]) -> Option<String> {

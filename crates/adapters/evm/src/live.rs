@@ -93,7 +93,7 @@ impl LiveBlock {
                 let private_to = chain.instance.is_confidential().then_some(actor);
                 let receipt = chain.run(tx, runtime, &self.block, transaction, private_to)?.receipt;
                 sources::ask_all(tx, context, name, &receipt)?;
-                crate::bridge::record_burns(tx, actor, name, &receipt);
+                crate::burns::record(tx, actor, name, (receipt.hash, &receipt.logs));
                 chain.record(tx, &self.block, transaction, &placed(receipt, &self.block))?
             }
         };

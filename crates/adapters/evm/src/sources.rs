@@ -12,13 +12,11 @@ use synod_types::{Decode, Encode, encode_fields};
 use synod_worker::sources::{Answer, Question, ask};
 use synod_worker::{CallContext, Method};
 
-use crate::call::SignedTransaction;
-use crate::chain::Chain;
 use crate::instance::NAME_SIZE_MAX;
 use crate::maps::Maps;
 use crate::receipt::Receipt;
 use crate::refusal::TxRefused;
-use crate::{predeploys, store, system};
+use crate::{predeploys, store};
 
 /// The address of the contract. Live instances have it from revision 2 on.
 const SOURCES: Address = address!("0x0000000000000000000000000000000000005050");
@@ -30,7 +28,7 @@ static ASKED: LazyLock<B256> = LazyLock::new(|| keccak256("Asked(bytes32,address
 /// Who gets an answer: the token of a question.
 pub(crate) struct Callback {
     pub(crate) instance: String,
-    contract: Address,
+    pub(crate) contract: Address,
     id: B256,
 }
 
@@ -93,13 +91,8 @@ impl Callback {
         Self::from_bytes(&question.token).ok()
     }
 
-    /// The transaction that calls `onAnswer`.
-    pub(crate) fn transaction(&self, chain: &Chain, answer: &Answer) -> SignedTransaction {
-        system::transaction(chain, self.contract, self.input(answer))
-    }
-
-    /// The call in Solidity's ABI.
-    fn input(&self, answer: &Answer) -> Vec<u8> {
+    /// The call of `onAnswer` in Solidity's ABI.
+    pub(crate) fn input(&self, answer: &Answer) -> Vec<u8> {
         let (value, number) = (answer.value.as_deref().unwrap_or_default(), answer.number());
         let words = [
             U256::from(32),

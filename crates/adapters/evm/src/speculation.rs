@@ -62,7 +62,8 @@ pub(crate) fn speculate(
     store::instance(&tx, &name).ok()?;
     let private_to = chain.instance.is_confidential().then_some(context.actor);
     let ran = chain.run(&mut tx, runtime, &block, &transaction, private_to).ok()?;
-    let has_effects_outside = crate::sources::has_asked(&ran.receipt) || crate::bridge::may_have_burnt(&ran.receipt);
+    let has_effects_outside =
+        crate::sources::has_asked(&ran.receipt) || crate::burns::may_have_burnt(&ran.receipt.logs);
     if ran.has_seen_randomness || ran.has_seen_history || has_effects_outside {
         return None;
     }

@@ -1,5 +1,7 @@
 //! The public record of a key's generation. Afterwards, it is all that anyone stores of the key.
 
+pub mod round;
+
 use std::collections::BTreeMap;
 
 use frost_secp256k1_tr::keys::dkg::round1::Package;

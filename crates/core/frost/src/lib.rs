@@ -18,11 +18,10 @@
 mod ceremony;
 mod holder;
 mod message;
-mod round;
 #[cfg(test)]
 mod tests;
 
 pub use ceremony::Ceremony;
+pub use ceremony::round::{ITEMS_MAX, Item, ROUND_TIMEOUT, Round};
 pub use holder::{Fault, Holder};
 pub use message::{Message, Refused, Step};
-pub use round::{ITEMS_MAX, Item, ROUND_TIMEOUT, Round};

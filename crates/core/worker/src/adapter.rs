@@ -6,6 +6,7 @@
 //! [`Frontend::read`] uses a committed snapshot on the node that received the request.
 
 mod abridged;
+pub mod sources;
 mod speculation;
 
 use std::sync::Arc;
@@ -18,8 +19,8 @@ use synod_types::{
 };
 
 pub use self::abridged::{Abridged, AbridgedCall};
+use self::sources::{Answer, Question};
 pub use self::speculation::{Speculation, SpeculationContext};
-use crate::sources::{Answer, Question};
 
 /// The ordered part of a ledger protocol. One value lives in each node's worker.
 ///

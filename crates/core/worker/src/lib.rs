@@ -26,7 +26,6 @@ mod reexecutor;
 mod settings;
 mod slot;
 mod snapshot;
-pub mod sources;
 mod speculation;
 mod usage;
 #[doc(hidden)]
@@ -36,7 +35,7 @@ mod worker;
 
 pub use adapter::{
     Abridged, AbridgedCall, ActorFacts, ActorKind, Adapter, AdapterKit, BlockEnv, CallContext, ContentType, Due,
-    Frontend, Method, Plan, Reply, Request, SetupError, Speculation, SpeculationContext, Then,
+    Frontend, Method, Plan, Reply, Request, SetupError, Speculation, SpeculationContext, Then, sources,
 };
 pub use block::{
     BLOCK_BYTES_FULL, BLOCK_GAS_FULL, CALL_BYTES_MAX, CALL_GAS, CALL_GAS_MAX, REQUEST_BYTES_MAX, REQUEST_GAS_FULL,

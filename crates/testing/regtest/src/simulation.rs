@@ -170,7 +170,7 @@ impl Simulation {
             self.exchange(&self.world.state.clone(), false);
         }
         self.count_if("forks with signature shares", |it| it.signers != signers);
-        // Whoever has seen the shares can complete the transaction.
+        // A liar that has seen the shares can complete the transaction.
         self.world.broadcast();
         self.world.state = kept;
     }

@@ -93,9 +93,9 @@ fn old_proofs_change_nothing() {
     assert_eq!(world.state.digest(), before);
 }
 
-/// tBTC, 2023: a stranger's payments stopped all redemptions.
+/// tBTC, 2023: an outsider's payments stopped all redemptions.
 #[test]
-fn payments_of_strangers_delay_nothing() {
+fn unexpected_payments_delay_nothing() {
     let mut world = world();
     let (vault, address) = (world.vault_script(), world.address(1));
     world.chain.pay(&[(vault.clone(), 330), (address, 330), (vault, 200_000), (recipient(9), 5_000)]);

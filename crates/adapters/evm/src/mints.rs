@@ -1,22 +1,16 @@
-//! The token for bitcoin, `SynodBitcoin.sol` in the package of contracts: mints what the adapter `bitcoin` [orders](synod_worker::bridge), and records
-//! the burns for it.
+//! Mints what the adapter `bitcoin` [orders](synod_worker::bridge). The token is `SynodBitcoin.sol` in the package of contracts.
 
-use std::sync::LazyLock;
 use std::time::Duration;
 
-use alloy_primitives::{Address, B256, Log, U256, keccak256};
-use bytes::Bytes;
+use alloy_primitives::{Address, U256, keccak256};
 use synod_kv::{Lookup, State, Tx};
-use synod_types::{ActorId, Encode, Time};
-use synod_worker::bridge::{BURNS, Burn, MINTED, MINTS, Mint, SCRIPT_BYTES_MAX, TOKEN, Token, next_number};
+use synod_types::{Encode, Time};
+use synod_worker::bridge::{MINTED, MINTS, Mint, TOKEN, Token, next_number};
 use synod_worker::{CallContext, Due};
 
 use crate::call::{Action, Call, SignedTransaction};
 use crate::chain::Chain;
-use crate::receipt::Receipt;
 use crate::{bonds, system};
-
-static WITHDRAWAL: LazyLock<B256> = LazyLock::new(|| keccak256("Withdrawal(address,bytes,uint64,uint64)"));
 
 /// The first mint that has not run.
 pub(crate) struct NextMint {
@@ -71,38 +65,6 @@ pub(crate) fn due(state: &State, now: Time) -> Vec<Due> {
         call: Call { instance: instance.clone(), action: Action::Mint(number) }.to_bytes().into(),
     };
     own.chain(other.map(|payer| (next.number, *payer))).map(due).collect()
-}
-
-/// Whether the transaction with this receipt may have burnt tokens.
-pub(crate) fn may_have_burnt(receipt: &Receipt) -> bool {
-    receipt.logs.iter().any(|log| log.topics().first() == Some(&WITHDRAWAL))
-}
-
-/// Records the burns in the logs of a transaction that `actor` has sent to the instance `name`.
-pub(crate) fn record_burns(tx: &mut Tx<'_>, actor: ActorId, name: &str, receipt: &Receipt) {
-    let token = may_have_burnt(receipt).then(|| TOKEN.get(tx, &()).ok()?).flatten();
-    let Some(token) = token.filter(|token| token.instance == name) else { return };
-    let logs = receipt.logs.iter().filter(|log| log.address == token.address);
-    for burn in logs.filter_map(|log| burn(actor, receipt.hash, log)) {
-        BURNS.put(tx, &next_number(&BURNS, tx), &burn);
-    }
-}
-
-fn burn(actor: ActorId, transaction: B256, log: &Log) -> Option<Burn> {
-    let &[event, account] = log.topics() else { return None };
-    let data = &log.data.data[..];
-    let word = |place: usize| u64::try_from(U256::from_be_slice(data.get(32 * place..)?.get(..32)?)).ok();
-    // The owner gets the tokens back if the script is not valid.
-    let size = word(3).and_then(|size| usize::try_from(size).ok()).filter(|size| *size <= SCRIPT_BYTES_MAX);
-    let script = size.and_then(|size| data.get(128..)?.get(..size)).unwrap_or_default();
-    (event == *WITHDRAWAL).then_some(Burn {
-        actor,
-        transaction: transaction.0,
-        account: Address::from_word(account).into_array(),
-        script: Bytes::copy_from_slice(script),
-        amount: word(1)?,
-        fee_max: word(2)?,
-    })
 }
 
 /// The most mints that a leader orders at a time.
