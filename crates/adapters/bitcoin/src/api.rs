@@ -27,6 +27,7 @@ pub struct Status {
     pub key_awaits: Option<Vec<String>>,
     /// No deposit address has this number or a higher one.
     pub addresses: u32,
+    pub instance: String,
     pub token: String,
     pub vault: Option<Vault>,
     pub supply: u64,

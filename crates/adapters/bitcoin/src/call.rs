@@ -3,9 +3,9 @@
 use bitcoin::block::Header;
 use synod_crypto::sha256;
 use synod_frost::{Message, Refused};
-use synod_kv::Tx;
+use synod_kv::{Map, Tx};
 use synod_types::codec::field::ListOf;
-use synod_types::{Digest, encode_variants};
+use synod_types::{Digest, Seqno, encode_variants};
 use synod_worker::{CallContext, Reply};
 
 use crate::books::{self, Relay};
@@ -49,19 +49,25 @@ impl Call {
                 let (number, key) = keys::newest(tx).filter(|(_, key)| key.is_held(tx)).ok_or(Refusal::KeyNotReady)?;
                 let address = addresses::of_owner(tx, number, &key.descriptor, (actor, account))?;
                 let address = status::address(tx, settings, &address);
-                return Ok(status::reply(&address).with_writes().private().with_claims(address.claims()));
+                return Ok(stated(tx, context, status::reply(&address).private(), address.claims()));
             }
             Self::Reserves => {
                 withdrawals::take_burns(tx, now, settings);
                 let reserves = status::reserves(tx, now, settings)?;
-                // Only a transaction has a receipt.
-                status::STATED.put(tx, &(), &context.seqno);
-                return Ok(status::reply(&reserves).with_writes().with_claims(reserves.claims()));
+                return Ok(stated(tx, context, status::reply(&reserves), reserves.claims()));
             }
         }
         Ok(Reply::json(200, "{}").with_writes())
     }
 }
+
+/// Makes a transaction of a call that may have written nothing, because only that has a receipt.
+fn stated(tx: &mut Tx<'_>, context: &CallContext<'_>, reply: Reply, claims: Digest) -> Reply {
+    STATED.put(tx, &(), &context.seqno);
+    reply.with_writes().with_claims(claims)
+}
+
+static STATED: Map<(), Seqno> = Map::from_static("bitcoin.stated");
 
 /// Differs for each transaction, whatever seed the leader chooses.
 fn id(context: &CallContext<'_>) -> Digest {

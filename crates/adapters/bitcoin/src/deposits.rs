@@ -93,6 +93,14 @@ pub fn forget_lost(tx: &mut Tx<'_>) {
     }
 }
 
+/// Lets the deferred deposits try again, because members may have removed the cause.
+pub fn end_deferrals(tx: &mut Tx<'_>) {
+    let deferred = |group| QUEUE.range(tx, (group, 1, 0)..(group + 1, 0, 0)).flatten().take(QUEUE_SEARCH_MAX);
+    for ((.., number), _) in Vec::from_iter(deferred(0).chain(deferred(1))) {
+        set_state(tx, number, State::Open { deferred_until: Time(0) });
+    }
+}
+
 pub fn add(tx: &mut Tx<'_>, deposit: &Deposit) {
     let number = DEPOSITS.last(tx).map_or(0, |(number, _)| number + 1);
     NUMBERS.put(tx, &serialize(&deposit.outpoint), &number);

@@ -81,6 +81,7 @@ impl Council {
                 {
                     continue;
                 }
+                _ if key.contains("xprv") || key.contains("tprv") => "is a private key, which must stay with its owner",
                 _ => "is not an extended public key (xpub or tpub) with one path of unhardened steps",
             };
             return Err(format!("key {number} of the council {flaw}"));

@@ -64,6 +64,7 @@ struct Custody;
 impl Adapter for Custody {
     fn genesis(&mut self, tx: &mut Tx<'_>, settings: &[u8]) -> Result<(), SetupError> {
         settings::configure(tx, settings).map_err(|reason| SetupError { adapter: NAME, reason })?;
+        deposits::end_deferrals(tx);
         settings::in_force(tx).iter().for_each(|settings| transitions::publish_token(tx, settings));
         Ok(())
     }

@@ -16,6 +16,8 @@ pub enum Refusal {
     KeyNotReady,
     #[error("there is no vault yet")]
     VaultNotFunded,
+    #[error("the vault is undone or spent, so it proves no reserves")]
+    VaultHalted,
     #[error("this actor has too many deposit addresses")]
     TooManyAddresses,
     #[error("the block before a header is unknown")]
@@ -44,7 +46,9 @@ impl Refusal {
             Self::RequestNotValid => (400, "the manual's page on bitcoin lists the requests"),
             Self::AccountNotValid => (400, "write 0x and 40 hexadecimal digits, not all of them 0"),
             Self::CustodyNotConfigured => (409, "members set the settings of the adapter bitcoin (action set_adapter)"),
-            Self::KeyNotReady | Self::VaultNotFunded => (409, "synod bitcoin status shows what is missing"),
+            Self::KeyNotReady | Self::VaultNotFunded | Self::VaultHalted => {
+                (409, "synod bitcoin status shows what is missing")
+            }
             Self::TooManyAddresses => (409, "use an existing address"),
             Self::ParentUnknown => (409, "send the earlier headers first; they must lead to the checkpoint"),
             Self::ForkTooDeep | Self::WrongTarget | Self::TooLittleWork | Self::HeaderTooOld => {

@@ -134,6 +134,8 @@ impl Settings {
         } else if self.deposit_min <= spend::deposit_fee(self.fee_rate_max) {
             let fee = spend::deposit_fee(self.fee_rate_max);
             Err(format!("deposit_min must exceed {fee}, the fee of a deposit at fee_rate_max"))
+        } else if amounts.iter().any(|amount| *amount < self.deposit_min) {
+            Err("a cap is below deposit_min; amounts are in satoshis, and \"paused\": true stops everything".into())
         } else if self.new_vault.is_some() && self.new_vault().is_none() {
             Err("new_vault must have the form TXID:INDEX".into())
         } else {

@@ -4,8 +4,8 @@ use bitcoin::Script;
 use bitcoin::consensus::encode::serialize_hex;
 use bitcoin::hex::DisplayHex as _;
 use serde::Serialize;
-use synod_kv::{Lookup, Map};
-use synod_types::{ActorId, Seqno, Time};
+use synod_kv::Lookup;
+use synod_types::{ActorId, Time};
 use synod_worker::Reply;
 use synod_worker::bridge::{MINTED, MINTS, next_number};
 
@@ -49,6 +49,7 @@ pub fn status(view: &impl Lookup, now: Time, settings: &Settings, actor: ActorId
         keys: addresses::of_newest_vault(view).into_iter().flat_map(|(newest, _)| 0..=newest).map(key).collect(),
         key_awaits: key_awaits(view),
         addresses: addresses::count(view),
+        instance: settings.token.instance.clone(),
         token: account_text(settings.token.address().unwrap_or_default()),
         vault: vault.map(|vault| api::Vault {
             outpoint: vault.outpoint.to_string(),
@@ -85,7 +86,7 @@ pub fn alerts(view: &impl Lookup, now: Time, settings: &Settings) -> Vec<String>
         headers::is_stale(view, now),
         "The last header is more than three hours old, so nothing is minted. Check the relays.",
     );
-    let overdue = MINTS.find(view, &next_number(&MINTED, view)).filter(|mint| now.since(mint.since).as_secs() > 600);
+    let overdue = MINTS.find(view, &next_number(&MINTED, view)).filter(|mint| now.since(mint.since).as_secs() > 120);
     alert(overdue.is_some() && !settings.paused, "Mints are overdue. Check that the token has code on its instance.");
     let unswept = deposits::waiting(view, QUEUE_SEARCH_MAX).into_iter().map(|(_, deposit)| deposit.outpoint);
     let is_old = unswept
@@ -94,8 +95,7 @@ pub fn alerts(view: &impl Lookup, now: Time, settings: &Settings) -> Vec<String>
     alert(is_old, "A deposit has waited for two days. After seven, the council can spend it. Check the caps.");
     let reserve_min = btc(settings.reserve_min());
     let Some(vault) = vault else {
-        let text =
-            format!("There is no vault. It begins with a payment of at least {reserve_min} to the vault's address.");
+        let text = format!("There is no vault. Pay to the vault's address: deposits need a reserve of {reserve_min}.");
         alert(addresses::count(view) > 0, &text);
         return alerts;
     };
@@ -135,6 +135,9 @@ pub fn address(view: &impl Lookup, settings: &Settings, address: &Address) -> ap
 pub fn reserves(view: &impl Lookup, now: Time, settings: &Settings) -> Result<api::Reserves, Refusal> {
     let (tip, debts, vault) =
         (headers::tip(view), books::debts(view), vault::vault(view).ok_or(Refusal::VaultNotFunded)?);
+    if vault.halt(view).is_some() {
+        return Err(Refusal::VaultHalted);
+    }
     Ok(api::Reserves {
         network: settings.network().to_core_arg().into(),
         block: tip.header.block_hash().to_string(),
@@ -164,7 +167,10 @@ pub fn deposits(view: &impl Lookup, now: Time, settings: &Settings, numbers: Vec
             (State::Swept { txid, mint: Some(mint) }, ..) => match MINTED.find(view, mint) {
                 Some(true) => ("minted", format!("Transaction {txid} has moved it to the vault.")),
                 Some(false) => ("refused", "It is in the vault, but the token has refused the mint.".into()),
-                None => ("minting", "It is in the vault, and the mint follows unless members have paused.".into()),
+                None => (
+                    "minting",
+                    "It is in the vault, and waits for its mint. The status shows a pause or an alert.".into(),
+                ),
             },
             (_, Some(taken), _) => ("taken", format!("Transaction {taken} has spent it, and is not the network's.")),
             (_, _, Some(sweep)) => ("sweeping", progress(sweep)),
@@ -177,7 +183,7 @@ pub fn deposits(view: &impl Lookup, now: Time, settings: &Settings, numbers: Vec
             _ if !deposit.is_spendable(view, now) => {
                 ("waiting", "It could not be swept, and is tried again daily.".into())
             }
-            _ => ("waiting", why_waiting(settings, "the reserve, and the caps of the vault and the day")),
+            _ => ("waiting", why_waiting(settings, "the caps of the vault and the day, if the reserve suffices")),
         };
         api::Deposit {
             number,
@@ -247,7 +253,7 @@ fn why_waiting(settings: &Settings, limits: &str) -> String {
     if settings.paused {
         "Members have paused.".into()
     } else {
-        format!("The next transaction takes it, as far as {limits} allow.")
+        format!("The next transaction takes it, within {limits}.")
     }
 }
 
@@ -266,9 +272,6 @@ fn address_text(settings: &Settings, script: &Script) -> Option<String> {
 fn account_text(account: [u8; 20]) -> String {
     format!("0x{}", account.as_hex())
 }
-
-/// The transaction of the last statement of reserves.
-pub static STATED: Map<(), Seqno> = Map::from_static("bitcoin.stated");
 
 /// The age of an output that raises an alert: one rotation has failed, and five days are left.
 const AGE_ALERT_SECONDS: u64 = 48 * 3_600;

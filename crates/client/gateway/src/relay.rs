@@ -35,6 +35,12 @@ pub(crate) async fn run(client: Client, bitcoind: Bitcoind) {
             .iter()
             .filter(|it| !last.contains(*it))
             .for_each(|problem| eprintln!("warning: the relay for bitcoin: {problem}"));
+        if problems.is_empty() && !last.is_empty() {
+            eprintln!("the relay for bitcoin works again");
+        } else if !problems.is_empty() {
+            // bitcoind may be restarting, and lose its mempool.
+            relay.broadcast = None;
+        }
         last = problems;
         tokio::time::sleep(INTERVAL).await;
     }

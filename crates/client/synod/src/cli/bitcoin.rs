@@ -38,7 +38,16 @@ pub struct BitcoinAddressArgs {
     #[command(flatten)]
     pub network: NetworkArgs,
     /// The Ethereum account.
+    #[arg(value_parser = account)]
     pub account: Address,
+}
+
+/// Tokens for a mistyped account would be lost, so mixed case must be the checksum of EIP-55.
+fn account(text: &str) -> Result<Address, &'static str> {
+    let address: Address = text.parse().map_err(|_| "write 0x and 40 hexadecimal digits")?;
+    let digits = text.trim_start_matches("0x");
+    let is_mixed = digits != digits.to_lowercase() && digits != digits.to_uppercase();
+    if is_mixed && !address.to_checksum(None).ends_with(digits) { Err("its checksum is wrong") } else { Ok(address) }
 }
 
 /// A page of a list.

@@ -83,7 +83,7 @@ pub struct ReceiptVerifyArgs {
     /// Check that the transaction has decided on the Corda transaction with this ID, such as SHA-256D:4F….
     #[arg(long, value_name = "ID", conflicts_with_all = ["key", "transaction", "batch"], requires_all = ["notary", "group"])]
     pub corda_transaction: Option<String>,
-    /// Check that the transaction has stated what this file has: the JSON of synod bitcoin reserves, or of synod bitcoin address.
+    /// Check the JSON of synod bitcoin reserves, or the fields address and account in that of synod bitcoin address.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["key", "transaction", "batch", "corda_transaction"])]
     pub bitcoin: Option<PathBuf>,
     /// The X.500 name of the Corda notary.

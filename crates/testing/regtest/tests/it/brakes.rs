@@ -64,6 +64,7 @@ fn a_deep_reorganisation_halts_until_the_vault_is_final_again() {
     world.withdraw(1, recipient(1), 1_000_000, 1_000);
     world.mine(5);
     assert!(has_alert(&mut world, "reorganisation") && world.status().transaction.is_none());
+    assert_eq!(world.request(synod_regtest::ACTOR, "reserves", Some(b"")), Err("VaultHalted".into()));
     world.mine(7);
     assert_eq!(withdrawal_statuses(&mut world), ["paid"]);
 }
@@ -153,6 +154,10 @@ fn deposits_that_must_wait_hide_no_others() {
     );
     world.wait(48 * 3_600);
     assert!(has_alert(&mut world, "A deposit has waited"));
+    world.mine(1);
+    world.configure(&json!({"deposits_per_day": 100_000_000})).unwrap();
+    world.mine(13);
+    assert!(world.balances.contains_key(&2), "a higher cap counts at once");
 }
 
 #[test]

@@ -32,7 +32,8 @@ fn wrong_settings_are_refused_with_their_cause() {
         (council(1, &[&format!("{key}/0h/*")]), "unhardened"),
         (council(1, &[&format!("{key}/<0;1>/*")]), "one path"),
         (council(1, &[&format!("{key}/*),pk({key}")]), "not an extended public key"),
-        (council(1, &[&private]), "not an extended public key"),
+        (council(1, &[&private]), "is a private key"),
+        (json!({"vault_max": 10}), "below deposit_min"),
     ] {
         let reason = world.configure(&change).unwrap_err();
         assert!(reason.contains(words) && !reason.contains(&private), "{change}: {reason}");
@@ -68,6 +69,9 @@ fn an_actor_reads_only_its_own_deposits_and_withdrawals() {
     let body = json!({"account": format!("0x{}", "01".repeat(20))}).to_string();
     let mut number = |actor| world.request(actor, "addresses", Some(body.as_bytes())).unwrap()["number"].clone();
     assert_eq!([number(ACTOR), number(other), number(other)], [1, 2, 2]);
+    let before = world.state.digest();
+    world.address(1);
+    assert_ne!(world.state.digest(), before, "a repeated request has a receipt too");
 }
 
 #[test]
@@ -99,5 +103,5 @@ fn the_stored_state_is_unchanged() {
     world.set_voters(2..=5);
     world.advance();
     world.sign();
-    assert_eq!(world.state.digest().to_hex(), "7dcd374202ac9286b2c2469623884d199e096899abc76d14d55f902e494b1192");
+    assert_eq!(world.state.digest().to_hex(), "2e924d1d208cc1f12e1309a909008a7458b63c3f72a1387d78b15f7ef7540d81");
 }

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use synod_bitcoin::api::{Deposit, DepositAddress, Reserves, Status, Withdrawal, btc};
 use synod_bitcoin::descriptor::Outputs;
-use synod_client::Request;
+use synod_client::{ClientError, Request};
 use synod_files::SMALL_FILE_BYTES_MAX;
 use synod_ledger::adapter_claims;
 
@@ -110,6 +110,9 @@ async fn address(BitcoinAddressArgs { network, account }: &BitcoinAddressArgs, j
             "report the node to the members",
         ));
     }
+    let status: Status = get(network, "status").await?;
+    let paused = status.paused.then_some("Members have paused deposits.");
+    paused.into_iter().chain(status.alerts.iter().map(String::as_str)).for_each(|alert| eprintln!("warning: {alert}"));
     if !json {
         let (least, most) = (btc(*deposit_min), btc(*deposit_max));
         eprintln!("pay {least} to {most} at a time: a smaller deposit mints nothing, and is not returned");
@@ -165,7 +168,7 @@ fn describe(status: &Status) -> String {
         row("vault", format!("{} in {}, {} hours old", btc(vault.value), vault.outpoint, vault.age_seconds / 3_600));
         row("reserve", btc(vault.reserve));
     }
-    row("tokens", format!("{} of {}", btc(status.supply), status.token));
+    row("tokens", format!("{} of {} on instance {}", btc(status.supply), status.token, status.instance));
     row("unpaid", btc(status.unpaid));
     row("fee rate", format!("{} sat/vB", status.fee_rate));
     if let Some(it) = &status.transaction {
@@ -202,10 +205,22 @@ fn words(Reserves { network, block, height, vault, value, spent_by, supply, unpa
 
 async fn get<T: DeserializeOwned>(network: &NetworkArgs, path: &str) -> Result<T, Failure> {
     let request = Request { linearizable: true, ..Request::get(format!("/app/bitcoin/{path}")) };
-    Ok(network.client()?.send_json(request).await?.0)
+    Ok(network.client()?.send_json(request).await.map_err(explain)?.0)
 }
 
 async fn post<T: DeserializeOwned>(network: &NetworkArgs, path: &str, body: String) -> Result<Stated<T>, Failure> {
-    let (value, txid) = network.client()?.send_json(Request::post(format!("/app/bitcoin/{path}"), body)).await?;
+    let (value, txid) =
+        network.client()?.send_json(Request::post(format!("/app/bitcoin/{path}"), body)).await.map_err(explain)?;
     Ok(Stated { value, txid: txid.map(|txid| txid.to_string()).unwrap_or_default() })
+}
+
+/// The adapter itself never answers with status 404.
+fn explain(error: ClientError) -> Failure {
+    match error {
+        ClientError::Refused { status: 404, .. } => Failure::new(
+            "this network lacks the adapter bitcoin",
+            "only the founding constitution can list it; to try it, run synod sandbox --cosigned --bitcoin",
+        ),
+        other => other.into(),
+    }
 }

@@ -16,6 +16,7 @@ use crate::output;
 /// The result of `scantxoutset`.
 #[derive(Deserialize)]
 struct Scan {
+    success: Option<bool>,
     unspents: Vec<Unspent>,
 }
 
@@ -38,7 +39,10 @@ pub fn recover(args: &BitcoinRecoverArgs, json: bool) -> Result<(), Failure> {
         return Err(Failure::new("the address and the descriptor are of different networks", "check --to"));
     }
     let hint = "the file has the result of bitcoin-cli scantxoutset: see --help";
-    let Scan { unspents } = synod_files::json(&args.coins, LARGE_FILE_BYTES_MAX).hint(hint)?;
+    let Scan { success, unspents } = synod_files::json(&args.coins, LARGE_FILE_BYTES_MAX).hint(hint)?;
+    if success == Some(false) {
+        return Err(Failure::new("the scan was aborted, so coins may be missing", "scan again"));
+    }
     let coins = unspents.iter().map(coin).collect::<Option<_>>().ok_or("a coin is malformed").hint(hint)?;
     let psbt = psbt(&outputs, args.range, &coins, recipient, args.fee_rate).map_err(|error| {
         let hint = match error {
@@ -52,7 +56,13 @@ pub fn recover(args: &BitcoinRecoverArgs, json: bool) -> Result<(), Failure> {
     let (text, value) = (BASE64_STANDARD.encode(psbt.serialize()), psbt.unsigned_tx.output[0].value.to_sat());
     let fee = psbt.fee().map_or(0, Amount::to_sat);
     if !json {
-        eprintln!("the PSBT pays {} of {} coins to {}, and a fee of {}", btc(value), unspents.len(), args.to, btc(fee));
+        eprintln!(
+            "the PSBT pays {} of {} coins to {}, and a fee of {}",
+            btc(value),
+            psbt.inputs.len(),
+            args.to,
+            btc(fee)
+        );
     }
     output::json_or_text(json, &json!({"psbt": text, "value": value, "fee": fee}), || format!("{text}\n"))
 }

@@ -86,6 +86,8 @@ fn a_deposit_is_minted_and_withdrawn_under_two_keys() {
     it.pay(&it.wait_for("status", "/keys/0/vault_address"), 1_000_000);
     it.mine(6);
     it.wait_for("status", "/vault");
+    assert!(sandbox.synod(&["bitcoin", "address", &owner.address.replacen('f', "F", 1)]).stderr.contains("checksum"));
+    it.bitcoin(&["address", &owner.address]);
     let address = it.bitcoin(&["address", &owner.address]);
     it.pay(&address["address"], 5_000_000);
     it.mine(1);
