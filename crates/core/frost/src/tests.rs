@@ -132,3 +132,15 @@ fn every_changed_message_is_refused() {
         assert_ne!(received, Ok(Ok(())), "byte {place}");
     }
 }
+
+#[test]
+fn holders_that_have_signed_in_a_fork_get_a_new_round() {
+    let (ceremony, mut holders) = (honest(), holders());
+    let mut round = Round::new(NOW, Digest([1; 32]), &ceremony);
+    turn(&mut holders, &[0, 1, 2, 0, 1, 2], &ceremony, &mut round.clone());
+    turn(&mut holders, &[0, 1, 2, 3], &ceremony, &mut round);
+    assert_eq!(round.awaited(), [0, 1, 2]);
+    assert!(!round.expire(NOW.after(ROUND_TIMEOUT)) && round.expire(NOW.after(60 * ROUND_TIMEOUT)));
+    turn(&mut holders, &[0, 1, 2, 0, 1, 2], &ceremony, &mut round);
+    assert!(round.signatures().is_some());
+}

@@ -103,8 +103,10 @@ impl Round {
 
     /// Begins again if signers are late, or if too few are left without the excluded ones. Returns whether it did.
     pub fn expire(&mut self, now: Time) -> bool {
-        let is_open = self.step() == Step::Nonces;
-        if self.signatures().is_some() || now.since(self.since) < ROUND_TIMEOUT || is_open && self.excluded.is_empty() {
+        // Holders that are off can still join an open round. But one that has seen this ID in another ledger never will.
+        let is_open_to_all = self.step() == Step::Nonces && self.excluded.is_empty();
+        let timeout = if is_open_to_all { 60 * ROUND_TIMEOUT } else { ROUND_TIMEOUT };
+        if self.signatures().is_some() || now.since(self.since) < timeout {
             return false;
         }
         // Excluding all that are awaited leaves too few for an open round, so everyone gets another chance.
