@@ -150,7 +150,7 @@ static BEST: Map<u32, [u8; 32]> = Map::from_static("bitcoin.best");
 /// The blocks between two changes of the target.
 const PERIOD: u32 = 2_016;
 
-/// The most headers of one request: some 30 ms of work.
+/// The most headers of one request: one period, whose gas is about that of a full block.
 pub const HEADERS_PER_REQUEST_MAX: usize = 2_016;
 
 /// How far below the tip a fork may begin, in blocks. Older targets may be cheap to meet.

@@ -9,7 +9,7 @@
 //! All funds lie in one output, the *vault*. Each transaction spends it, and so all versions of a transaction exclude each other. Only the
 //! version that is final on Bitcoin changes the accounts. Every output has the same [descriptor]: a threshold key, or the council after a week.
 //!
-//! Each call proves itself, or changes only what members have bounded. So any actor may be a relay, and a node that invents calls gains nothing.
+//! Each call proves itself, or changes only what members have bounded. So any actor may be a relay, and invented calls move no funds.
 //! [`api`] has the requests.
 
 mod addresses;

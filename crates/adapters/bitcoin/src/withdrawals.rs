@@ -115,5 +115,5 @@ static STATES: Map<u64, State> = Map::from_static("bitcoin.withdrawals");
 static WAITING: Map<u64, bool> = Map::from_static("bitcoin.withdrawals.waiting");
 static READERS: Map<(ActorId, u64), bool> = Map::from_static("bitcoin.withdrawals.readers");
 
-/// The most burns that one call records: a millisecond of work.
+/// The most burns that one call records. The leader tries that call on the thread of its sessions.
 const BURNS_PER_CALL_MAX: usize = 256;

@@ -171,7 +171,7 @@ fn commitments(part: &[u8]) -> Option<SigningCommitments> {
 const NONCES_SIZE: usize = 66;
 const SHARE_SIZE: usize = 32;
 
-/// The most items of a round. With the most nodes, their signatures take half a second to combine.
+/// The most items of a round. One call combines and verifies all their signatures.
 pub const ITEMS_MAX: usize = 64;
 
 /// How long a round waits for a signer: several elections.
