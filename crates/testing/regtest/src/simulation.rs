@@ -30,8 +30,10 @@ struct Simulation {
     deposits: BTreeMap<u8, (OutPoint, u64, u64)>,
     /// By recipient, who has one withdrawal: the account and the amount.
     withdrawals: Vec<(u8, u64)>,
-    /// Every commitment to nonces of an honest node, with its round.
-    nonces: BTreeMap<Vec<u8>, Digest>,
+    /// How often each node has started again.
+    restarts: BTreeMap<u8, u32>,
+    /// Every commitment to nonces of an honest node, with its round and the node's restarts.
+    nonces: BTreeMap<Vec<u8>, (Digest, u32)>,
     /// By round and node: its latest commitments.
     committed: BTreeMap<(Digest, u8), Vec<u8>>,
     /// What each of those has signed.
@@ -56,6 +58,7 @@ pub fn simulate(seed: u64) -> Counts {
         disks: Vec::new(),
         deposits: BTreeMap::new(),
         withdrawals: Vec::new(),
+        restarts: BTreeMap::new(),
         nonces: BTreeMap::new(),
         committed: BTreeMap::new(),
         signed: BTreeMap::new(),
@@ -83,7 +86,7 @@ impl Simulation {
             14..54 => self.mine(1),
             54..58 => self.reorganise(),
             58..62 => self.count_if("crashes", |it| it.world.signers.remove(&node).is_some()),
-            62..76 => _ = self.world.signers.insert(node, Signer::new(World::key(node))),
+            62..76 => self.restart(node),
             76..80 => self.start_from_old_disk(node),
             80..84 => self.fork(),
             84..88 => self.disturb(),
@@ -142,8 +145,9 @@ impl Simulation {
     /// Checks that no nonce is chosen twice, or signs twice.
     fn observe(&mut self, node: u8, Message { id, step, body, .. }: &Message) {
         if *step == Step::Nonces {
+            let origin = (*id, self.restarts.get(&node).copied().unwrap_or(0));
             for nonce in body.chunks(33) {
-                assert_eq!(self.nonces.entry(nonce.to_vec()).or_insert(*id), id, "a nonce belongs to one round");
+                assert_eq!(*self.nonces.entry(nonce.to_vec()).or_insert(origin), origin, "no nonce is chosen twice");
             }
             self.committed.insert((*id, node), body.clone());
         } else if *step == Step::SignatureShares {
@@ -152,11 +156,16 @@ impl Simulation {
         }
     }
 
+    fn restart(&mut self, node: u8) {
+        *self.restarts.entry(node).or_default() += 1;
+        self.world.signers.insert(node, Signer::new(World::key(node)));
+    }
+
     fn start_from_old_disk(&mut self, node: u8) {
         let place = self.below(self.disks.len().max(1) as u64) as usize;
         let Some(old) = self.disks.get(place).map(|disk| self.world.duties(disk)) else { return };
         self.count("starts from old disks");
-        self.world.signers.insert(node, Signer::new(World::key(node)));
+        self.restart(node);
         for message in self.world.messages(node, &old) {
             self.observe(node, &message);
             self.world.submit(message);
