@@ -31,7 +31,7 @@ impl Failure {
 
     /// Prints the error, its causes and the hint to standard error.
     pub fn report(&self) -> ExitCode {
-        self.0.report()
+        self.0.report().into()
     }
 }
 

@@ -57,6 +57,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 /// Runs the command line of this process with these adapters, and returns the exit status.
 ///
 /// Call this first in `main`, always with the same adapters: sandboxes and virtual machines start the program again for each node.
+/// The process of a node ends inside this function.
 pub fn main(kits: &[AdapterKit]) -> ExitCode {
     if let Some(status) = synod_daemon::run_if_worker(kits).or_else(vm::run_if_shutdown) {
         return status;
@@ -77,6 +78,14 @@ pub fn main(kits: &[AdapterKit]) -> ExitCode {
     status.unwrap_or_else(|failure| failure.report())
 }
 
+/// Runs a node, and ends the process without the exit handlers of C libraries.
+///
+/// Threads of the node may still be at work. After its handlers have run, AWS-LC aborts in a thread's first call for random bytes.
+fn run_node(options: &RunOptions, kits: &[AdapterKit]) -> ! {
+    let status = synod_daemon::run(options, kits).map_or_else(|failure| failure.report(), |()| 0);
+    signal_hook::low_level::exit(status.into())
+}
+
 fn run(command: Command, kits: &[AdapterKit], json: bool) -> Result<ExitCode, Failure> {
     formats::check(&command, json)?;
     match command {
@@ -92,7 +101,7 @@ fn run(command: Command, kits: &[AdapterKit], json: bool) -> Result<ExitCode, Fa
 
         // A node has its own runtimes and threads.
         Command::Node(NodeCommand::Run(NodeRunArgs { dir, supervised, vm_disk })) => {
-            synod_daemon::run(&RunOptions { dir: NodeDir::new(dir), supervised, vm_disk }, kits)?;
+            run_node(&RunOptions { dir: NodeDir::new(dir), supervised, vm_disk }, kits)
         }
         Command::Node(NodeCommand::Init(args)) => command::init::init(&args, json)?,
         Command::Node(NodeCommand::Join(args)) => command::join::join(&args, json)?,

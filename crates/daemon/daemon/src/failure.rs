@@ -2,7 +2,6 @@
 
 use std::error::Error;
 use std::path::Path;
-use std::process::ExitCode;
 use std::{fmt, io};
 
 use crate::terminal::printable;
@@ -51,10 +50,10 @@ impl Failure {
         &self.hint
     }
 
-    /// Prints the error, its causes and the hint to standard error.
-    pub fn report(&self) -> ExitCode {
+    /// Prints the error, its causes and the hint to standard error. Returns the exit status.
+    pub fn report(&self) -> u8 {
         eprint!("{self}");
-        ExitCode::from(self.exit)
+        self.exit
     }
 }
 
