@@ -1,11 +1,10 @@
 //! The commands of members: add nodes, propose and vote.
 
 use std::fs;
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::{Finished, Sandbox, run, synod};
+use crate::{Finished, Sandbox, free_ports, run, synod};
 
 /// Makes the directory node-`id` for a node of member 1, beside those of the sandbox, and adds the node to the network
 /// file. Gives the directory, and the file with the proposal that adds the node at `address`.
@@ -74,13 +73,4 @@ impl Sandbox {
         fs::write(&file, format!("[[action]]\n{action}")).expect("a file can be written");
         decide(&self.dir, &file);
     }
-}
-
-/// Two free ports. Other programs may take them at any time.
-///
-/// # Panics
-/// If there are none.
-pub fn free_ports() -> [u16; 2] {
-    let listeners = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").expect("a port is free"));
-    listeners.map(|listener| listener.local_addr().expect("it has one").port())
 }
