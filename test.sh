@@ -67,4 +67,9 @@ cargo test --locked --workspace --doc || status=$?
 # .ci/run holds this lock while it builds beside the tests.
 flock "$target/busy.lock" true
 "${nextest[@]}" --profile alone || status=$?
+if [ $status != 0 ]; then
+    # Thousands of lines follow a failure, so the start of each is repeated.
+    awk -F '"' '/<testcase / { name = $4 " " $2 } /<(failure|error) / { print "\nFailed: " name; left = 4 } left-- > 0' \
+        target/nextest/{waiting,computing,alone}/junit.xml | cut -c 1-400
+fi
 exit $status
