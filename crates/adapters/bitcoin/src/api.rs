@@ -25,6 +25,8 @@ pub struct Status {
     pub keys: Vec<Key>,
     /// While a key is generated, the IDs of the organisations whose nodes it waits for.
     pub key_awaits: Option<Vec<String>>,
+    /// The same, while a node with a new key gets the shares of its organisation.
+    pub repair_awaits: Option<Vec<String>>,
     /// No deposit address has this number or a higher one.
     pub addresses: u32,
     pub instance: String,

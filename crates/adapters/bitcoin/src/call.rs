@@ -2,7 +2,7 @@
 
 use bitcoin::block::Header;
 use synod_crypto::sha256;
-use synod_frost::{Message, Refused};
+use synod_frost::Message;
 use synod_kv::{Map, Tx};
 use synod_types::codec::field::ListOf;
 use synod_types::{Digest, Seqno, encode_variants};
@@ -14,7 +14,7 @@ use crate::proof::Proof;
 use crate::refusal::Refusal;
 use crate::settings::Settings;
 use crate::stored::Consensus;
-use crate::{addresses, keys, status, transitions, withdrawals};
+use crate::{addresses, keys, repairs, status, transitions, withdrawals};
 
 pub enum Call {
     /// Do what is due. The leader schedules it.
@@ -36,11 +36,12 @@ impl Call {
         let (now, actor) = (context.block.time, context.actor.id);
         match self {
             Self::Advance => transitions::advance(tx, now, id(context), settings),
-            Self::Message(message) => match keys::receive(tx, now, &message) {
-                Err(Refused::NotAwaited) => transitions::receive(tx, now, &message),
-                other => other,
+            Self::Message(message) => {
+                let records = [keys::receive, repairs::receive, transitions::receive];
+                if !records.into_iter().any(|receive| receive(tx, now, &message).is_ok()) {
+                    return Err(Refusal::MessageNotAwaited);
+                }
             }
-            .map_err(|_| Refusal::MessageNotAwaited)?,
             Self::Headers(all) => all.into_iter().try_for_each(|it| headers::add(tx, now, settings.network(), it))?,
             Self::Prove(proof) => transitions::prove(tx, settings, &proof)?,
             Self::Relay { fee_rate, scanned } => books::put_relay(tx, actor, &Relay { at: now, fee_rate, scanned }),

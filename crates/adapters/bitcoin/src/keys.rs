@@ -16,6 +16,8 @@ use crate::stored::Records as _;
 /// A key that all its holders have used once.
 pub struct Key {
     pub ceremony: Ceremony,
+    /// Those that have generated it, in the order of the holders. A [repair](crate::repairs) does not change them.
+    pub voters: Voters,
     council: String,
     pub descriptor: String,
 }
@@ -31,6 +33,7 @@ impl Key {
 /// A key in the making.
 pub struct Generation {
     pub ceremony: Ceremony,
+    pub voters: Voters,
     council: String,
     began: Time,
     /// How often the same holders have begun before.
@@ -61,25 +64,30 @@ pub fn key(view: &impl Lookup, number: u32) -> Key {
     KEYS.find(view, &number).expect("records name only keys that exist")
 }
 
+pub fn put(tx: &mut Tx<'_>, number: u32, key: &Key) {
+    KEYS.put(tx, &number, key);
+}
+
 pub fn generation(view: &impl Lookup) -> Option<Generation> {
     GENERATION.find(view, &())
 }
 
 /// Begins, repeats or ends the generation of a key. `id` is that of a new ceremony.
 pub fn advance(tx: &mut Tx<'_>, now: Time, id: Digest, settings: &Settings) {
-    let (holders, council) = (Vec::from_iter(voters(tx).0.into_iter().map(|(_, key)| key)), settings.council.script());
-    let is_wanted = |ceremony: &Ceremony, its_council: &str| ceremony.holders() == holders && its_council == council;
+    let (voters, council) = (voters(tx), settings.council.script());
+    let is_wanted = |its_voters: &Voters, its_council: &str| *its_voters == voters && its_council == council;
     let running = generation(tx);
-    if holders.len() < HOLDERS_MIN || newest(tx).is_some_and(|(_, key)| is_wanted(&key.ceremony, &key.council)) {
+    if voters.0.len() < HOLDERS_MIN || newest(tx).is_some_and(|(_, key)| is_wanted(&key.voters, &key.council)) {
         running.iter().for_each(|_| GENERATION.remove(tx, &()));
         return;
     }
-    let attempts = match running.filter(|running| is_wanted(&running.ceremony, &running.council)) {
+    let attempts = match running.filter(|running| is_wanted(&running.voters, &running.council)) {
         Some(running) if now.since(running.began) < CEREMONY_TIMEOUT * (running.attempts + 1).min(20) => return,
         Some(running) => running.attempts + 1,
         None => 0,
     };
-    GENERATION.put(tx, &(), &Generation { ceremony: Ceremony::new(id, holders), council, began: now, attempts });
+    let ceremony = Ceremony::new(id, voters.0.iter().map(|(_, node)| *node).collect());
+    GENERATION.put(tx, &(), &Generation { ceremony, voters, council, began: now, attempts });
 }
 
 /// Passes a holder's message to the running ceremony. The last one makes its key the newest.
@@ -90,20 +98,20 @@ pub fn receive(tx: &mut Tx<'_>, now: Time, message: &Message) -> Result<(), Refu
         GENERATION.put(tx, &(), &running);
         return Ok(());
     };
-    let Generation { ceremony, council, .. } = running;
+    let Generation { ceremony, voters, council, .. } = running;
     let descriptor = descriptor(public_key, &council).expect("the settings had a valid council");
-    let (number, key) = (newest(tx).map_or(0, |(number, _)| number + 1), Key { ceremony, council, descriptor });
+    let (number, key) = (newest(tx).map_or(0, |(number, _)| number + 1), Key { ceremony, voters, council, descriptor });
     GENERATION.remove(tx, &());
-    KEYS.put(tx, &number, &key);
+    put(tx, number, &key);
     addresses::issue(tx, number, &key.descriptor, None);
     Ok(())
 }
 
 encode_fields! {
     #[format(1u8)]
-    Key { ceremony, council: TEXT, descriptor: TEXT }
+    Key { ceremony, voters, council: TEXT, descriptor: TEXT }
     #[format(1u8)]
-    Generation { ceremony, council: TEXT, began, attempts }
+    Generation { ceremony, voters, council: TEXT, began, attempts }
 }
 
 const TEXT: Text = Text(synod_types::limits::VALUE_BYTES_MAX);

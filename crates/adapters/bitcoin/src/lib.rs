@@ -27,6 +27,7 @@ mod plan;
 mod proof;
 mod query;
 mod refusal;
+mod repairs;
 mod settings;
 mod signer;
 mod spend;

@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 use synod_crypto::{NodeKey, sha256};
-use synod_frost::{Ceremony, Fault, Holder, ITEMS_MAX, Message, Round};
+use synod_frost::{Ceremony, Fault, Holder, ITEMS_MAX, Message, Repair, Round};
 use synod_kv::Lookup;
 use synod_types::codec::field::List;
 use synod_types::{Encode, Time, encode_fields};
@@ -15,7 +15,7 @@ use crate::call::Call;
 use crate::query::Query;
 use crate::settings::Settings;
 use crate::spend::Spend;
-use crate::{keys, status, vault};
+use crate::{keys, repairs, status, vault};
 
 /// What the state asks of holders, and what their operators should know.
 pub struct Duties {
@@ -26,6 +26,7 @@ pub struct Duties {
     /// The number of alerts in the status.
     pub alerts: u64,
     generation: Option<Ceremony>,
+    repair: Option<(Ceremony, Repair)>,
     spend: Option<Spend>,
     /// The open rounds for that transaction, each with the number and the record of its key.
     rounds: Vec<(u32, (Ceremony, Round))>,
@@ -42,11 +43,13 @@ impl Duties {
         let is_unspent = vault.as_ref().is_some_and(|vault| vault.halt(view).is_none() && vault.spent(view).is_none());
         let flight = vault::flight(view).filter(|(flight, _)| is_unspent && flight.signed_at.is_none());
         let (rounds, spend) = flight.map(|(flight, latest)| (flight.rounds, latest.spend)).unzip();
+        let repair = repairs::repairs(view).and_then(|repairs| repairs.running);
         Self {
             voters: keys::voters(view),
             vault_age: vault.map_or(0, |vault| vault.age(view, now)),
             alerts: status::alerts(view, now, settings).len() as u64,
             generation: keys::generation(view).map(|generation| generation.ceremony),
+            repair: repair.map(|(key, repair)| (keys::key(view, key).ceremony, repair)),
             spend,
             rounds: rounds
                 .into_iter()
@@ -68,8 +71,14 @@ impl Signer {
     }
 
     /// The messages that this node owes, or why it cannot send one. `entropy` must be fresh: see [`Holder`].
-    pub fn step(&mut self, duties: &Duties, entropy: &[u8; 32]) -> Vec<Result<Message, Fault>> {
+    ///
+    /// `voters` must come from the node's own tables, not from its worker: see [`Holder::repair`].
+    pub fn step(&mut self, duties: &Duties, voters: &Voters, entropy: &[u8; 32]) -> Vec<Result<Message, Fault>> {
         let mut results = Vec::from_iter(duties.generation.iter().map(|ceremony| self.0.generate(ceremony, entropy)));
+        if let Some((ceremony, repair)) = &duties.repair {
+            let nodes = Vec::from_iter(voters.0.iter().map(|(_, node)| *node));
+            results.push(self.0.repair(ceremony, repair, &nodes, &sha256(&[b"synod bitcoin repair v1", entropy]).0));
+        }
         if let Some(spend) = &duties.spend {
             for (place, (key, (ceremony, round))) in duties.rounds.iter().enumerate() {
                 let entropy = sha256(&[b"synod bitcoin nonces v1", entropy, &[place as u8]]);
@@ -86,4 +95,4 @@ pub fn message_call(message: Message) -> Bytes {
     Call::Message(message).to_bytes().into()
 }
 
-encode_fields! { Duties as "duties" { voters, vault_age, alerts, generation, spend, rounds: List(ITEMS_MAX) } }
+encode_fields! { Duties as "duties" { voters, vault_age, alerts, generation, repair, spend, rounds: List(ITEMS_MAX) } }

@@ -12,13 +12,13 @@ use synod_worker::bridge::{MINTED, MINTS, next_number};
 use crate::addresses::{self, Address};
 use crate::api::{self, btc};
 use crate::deposits::{QUEUE_SEARCH_MAX, State};
-use crate::keys::HOLDERS_MIN;
+use crate::keys::{Generation, HOLDERS_MIN};
 use crate::refusal::Refusal;
 use crate::settings::Settings;
 use crate::stored::Records as _;
 use crate::vault::{self, FINAL_CONFIRMATIONS, Halt, Version};
 use crate::withdrawals::{self, Reason};
-use crate::{books, deposits, headers, keys, mined};
+use crate::{books, deposits, headers, keys, mined, repairs};
 
 pub fn reply(value: &impl Serialize) -> Reply {
     Reply::json(200, serde_json::to_vec(value).expect("these types have JSON"))
@@ -48,6 +48,7 @@ pub fn status(view: &impl Lookup, now: Time, settings: &Settings, actor: ActorId
         tip: api::Tip { height: tip.height, hash: tip.header.block_hash().to_string() },
         keys: addresses::of_newest_vault(view).into_iter().flat_map(|(newest, _)| 0..=newest).map(key).collect(),
         key_awaits: key_awaits(view),
+        repair_awaits: repair_awaits(view),
         addresses: addresses::count(view),
         instance: settings.token.instance.clone(),
         token: account_text(settings.token.address().unwrap_or_default()),
@@ -82,6 +83,8 @@ pub fn alerts(view: &impl Lookup, now: Time, settings: &Settings) -> Vec<String>
     alert(keys::voters(view).0.len() < HOLDERS_MIN, &holders);
     let is_late = keys::generation(view).is_some_and(|generation| generation.attempts > 0);
     alert(is_late, "The generation of a key does not end. It needs a running node of every organisation.");
+    let is_late = repairs::repairs(view).is_some_and(|repairs| repairs.running.is_some() && repairs.failures > 0);
+    alert(is_late, "The repair of a share does not end. Keep all voters running, and give no other one a new key.");
     alert(
         headers::is_stale(view, now),
         "The last header is more than three hours old, so nothing is minted. Check the relays.",
@@ -258,11 +261,12 @@ fn why_waiting(settings: &Settings, limits: &str) -> String {
 }
 
 fn key_awaits(view: &impl Lookup) -> Option<Vec<String>> {
-    let (ceremony, voters) = (keys::generation(view)?.ceremony, keys::voters(view).0);
-    let owner = |place: usize| {
-        voters.iter().find(|(_, key)| *key == ceremony.holders()[place]).map(|(owner, _)| owner.to_hex())
-    };
-    Some(ceremony.awaited().into_iter().filter_map(owner).collect())
+    let Generation { ceremony, voters, .. } = keys::generation(view)?;
+    Some(ceremony.awaited().into_iter().map(|place| voters.0[place].0.to_hex()).collect())
+}
+
+fn repair_awaits(view: &impl Lookup) -> Option<Vec<String>> {
+    Some(repairs::repairs(view)?.awaited(view)?.into_iter().map(|owner| owner.to_hex()).collect())
 }
 
 fn address_text(settings: &Settings, script: &Script) -> Option<String> {

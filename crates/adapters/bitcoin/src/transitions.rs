@@ -15,7 +15,7 @@ use crate::settings::Settings;
 use crate::spend::VAULT_DUST;
 use crate::stored::Records as _;
 use crate::vault::{FLIGHT, Flight, Halt, VAULT, VERSIONS, Vault, flight, is_final, is_version, vault, version};
-use crate::{addresses, books, headers, keys, mined, withdrawals};
+use crate::{addresses, books, headers, keys, mined, repairs, withdrawals};
 
 /// Records what a transaction of the best chain pays to the network, and what it spends of it.
 pub fn prove(tx: &mut Tx<'_>, settings: &Settings, proof: &Proof) -> Result<(), Refusal> {
@@ -41,6 +41,7 @@ pub fn prove(tx: &mut Tx<'_>, settings: &Settings, proof: &Proof) -> Result<(), 
 /// Does whatever is due, and writes nothing otherwise. No earlier call has had this `id`.
 pub fn advance(tx: &mut Tx<'_>, now: Time, id: Digest, settings: &Settings) {
     keys::advance(tx, now, id, settings);
+    repairs::advance(tx, now, id);
     withdrawals::take_burns(tx, now, settings);
     deposits::forget_lost(tx);
     match vault(tx) {

@@ -1,5 +1,6 @@
 //! The public record of a key's generation. Afterwards, it is all that anyone stores of the key.
 
+pub mod repair;
 pub mod round;
 
 use std::collections::BTreeMap;
@@ -13,6 +14,7 @@ use synod_types::codec::field::List;
 use synod_types::limits::NODES_MAX;
 use synod_types::{Digest, Encode, Time, encode_fields};
 
+use self::repair::Repaired;
 use crate::message::{BODIES, Bodies};
 use crate::{Item, Message, Refused, Round, Step};
 
@@ -20,7 +22,7 @@ use crate::{Item, Message, Refused, Round, Step};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ceremony {
     pub(crate) id: Digest,
-    /// The keys of the holders' nodes.
+    /// The keys of the holders' nodes. A repair replaces one.
     pub(crate) holders: Vec<[u8; 65]>,
     pub(crate) commitments: Bodies,
     pub(crate) key_shares: Bodies,
@@ -28,6 +30,8 @@ pub struct Ceremony {
     points: Vec<[u8; 33]>,
     /// Begins when all have dealt.
     pub(crate) test: Option<Round>,
+    /// By holder: what replaces its key shares.
+    pub(crate) repaired: Vec<Option<Repaired>>,
 }
 
 impl Ceremony {
@@ -37,8 +41,16 @@ impl Ceremony {
     /// If there are fewer than two, or more than a network has.
     pub fn new(id: Digest, holders: Vec<[u8; 65]>) -> Self {
         assert!((2..=NODES_MAX).contains(&holders.len()), "a key has several holders");
-        let nothing = vec![None; holders.len()];
-        Self { id, holders, commitments: nothing.clone(), key_shares: nothing, points: Vec::new(), test: None }
+        let (nothing, repaired) = (vec![None; holders.len()], vec![None; holders.len()]);
+        Self {
+            id,
+            holders,
+            commitments: nothing.clone(),
+            key_shares: nothing,
+            points: Vec::new(),
+            test: None,
+            repaired,
+        }
     }
 
     /// The keys of the holders' nodes.
@@ -93,6 +105,11 @@ impl Ceremony {
             return Err(Refused::Malformed);
         }
         Ok(())
+    }
+
+    /// Undoes the repairs of the share at `place`. It was dealt to `first_holder`, who can still open it.
+    pub fn restore(&mut self, place: usize, first_holder: [u8; 65]) {
+        (self.holders[place], self.repaired[place]) = (first_holder, None);
     }
 
     pub(crate) const fn size(&self) -> u16 {
@@ -156,5 +173,7 @@ pub(crate) const KEY_SHARE_SIZE: usize = 32 + hpke::OVERHEAD;
 
 encode_fields! {
     #[format(1u8)]
-    Ceremony as "ceremony" { id, holders: List(NODES_MAX), commitments: BODIES, key_shares: BODIES, points: List(NODES_MAX + 1), test }
+    Ceremony as "ceremony" {
+        id, holders: List(NODES_MAX), commitments: BODIES, key_shares: BODIES, points: List(NODES_MAX + 1), test, repaired: List(NODES_MAX)
+    }
 }

@@ -1,5 +1,7 @@
 //! The secret side: one node's polynomials, shares and nonces.
 
+mod repair;
+
 use std::collections::BTreeMap;
 
 use frost_secp256k1_tr::keys::dkg::{self, round1, round2};
@@ -17,7 +19,7 @@ use zeroize::Zeroizing;
 use crate::ceremony::KEY_SHARE_SIZE;
 use crate::{Ceremony, Item, Message, Round, Step};
 
-/// A node that has shares. Its methods return the same message until the record contains it.
+/// A node that has shares. Its methods return a message until the record contains it.
 ///
 /// Each `entropy` must be 32 fresh random bytes. Never derive them from anything that a host can restore: three signatures with the same nonces
 /// reveal a share.
@@ -38,6 +40,9 @@ pub enum Fault {
     /// The record does not fit what this holder has sent.
     #[error("the record has another message of this holder")]
     Outdated,
+    /// Some helper has lied.
+    #[error("the repaired share is wrong")]
+    WrongRepair,
 }
 
 struct Sent {
@@ -69,7 +74,7 @@ impl Holder {
         }
         let has_all = ceremony.commitments.iter().all(Option::is_some);
         let step = if has_all { Step::KeyShares } else { Step::Commitment };
-        let mut rng = Rng(ChaCha20Rng::from_seed(*entropy));
+        let mut rng = Rng::new(entropy);
         self.take_step(ceremony, (ceremony.id, step), &ceremony.awaited(), |_, place, before| match before {
             None if !has_all => begin(ceremony, place, &mut rng).map_err(|error| fault(ceremony, &error)),
             Some((body, Secret::Polynomial(secret))) if ceremony.commitments[place].as_ref() == Some(&body) => {
@@ -90,7 +95,7 @@ impl Holder {
         items: &[Item],
         entropy: &[u8; 32],
     ) -> Result<Option<Message>, Fault> {
-        let (step, mut rng) = (round.step(), Rng(ChaCha20Rng::from_seed(*entropy)));
+        let (step, mut rng) = (round.step(), Rng::new(entropy));
         self.take_step(ceremony, (round.id, step), &round.awaited(), |holder, place, before| {
             let share = holder.share(ceremony, place)?;
             match before {
@@ -143,7 +148,12 @@ impl Holder {
 
     fn share(&mut self, ceremony: &Ceremony, place: usize) -> Result<&KeyPackage, Fault> {
         if !self.shares.contains_key(&ceremony.id) {
-            self.shares.insert(ceremony.id, open_share(ceremony, place, &PrivateKey::from(&self.key))?);
+            let key = PrivateKey::from(&self.key);
+            let share = match ceremony.repaired.get(place) {
+                Some(Some(repaired)) => repair::open_repaired(ceremony, place, repaired, &key)?,
+                _ => open_share(ceremony, place, &key)?,
+            };
+            self.shares.insert(ceremony.id, share);
         }
         Ok(&self.shares[&ceremony.id])
     }
@@ -169,35 +179,29 @@ fn deal(ceremony: &Ceremony, own: usize, secret: round1::SecretPackage, rng: &mu
             Some(package) => package.signing_share().serialize(),
             None => Secp256K1ScalarField::serialize(&kept.secret_share()).to_vec(),
         });
-        let (recipient, mut seed) =
-            (PublicKey::from_point(holder).map_err(|_| Fault::Cheated(place))?, Zeroizing::new([0; 32]));
-        rng.0.fill_bytes(&mut *seed);
-        body.extend(hpke::seal(
-            &recipient,
-            labels::FROST_SHARE.as_bytes(),
-            &route(ceremony, own, place),
-            &value,
-            &seed,
-        ));
+        body.extend(seal(holder, (ceremony.id, own, place), &value, rng).ok_or(Fault::Cheated(place))?);
     }
     Ok(body)
 }
 
 /// Decrypts what each holder has dealt to this one, verifies it, and adds it up.
 fn open_share(ceremony: &Ceremony, own: usize, key: &PrivateKey) -> Result<KeyPackage, Fault> {
-    let open = |dealer: usize| {
-        let sealed = ceremony.key_shares.get(dealer)?.as_ref()?.chunks(KEY_SHARE_SIZE).nth(own)?;
-        let value = hpke::open(key, labels::FROST_SHARE.as_bytes(), &route(ceremony, dealer, own), sealed).ok()??;
-        Some(Zeroizing::new(<[u8; 32]>::try_from(&value[..]).ok()?))
+    let dealt_by = |dealer: usize| {
+        open(
+            key,
+            (ceremony.id, dealer, own),
+            ceremony.key_shares.get(dealer)?.as_ref()?.chunks(KEY_SHARE_SIZE).nth(own)?,
+        )
     };
     let mut received = BTreeMap::new();
     for dealer in (0..ceremony.holders.len()).filter(|dealer| *dealer != own) {
-        let share = open(dealer).and_then(|value| SigningShare::deserialize(&*value).ok());
+        let share = dealt_by(dealer).and_then(|value| SigningShare::deserialize(&*value).ok());
         received.insert(ceremony.identifier(dealer), round2::Package::new(share.ok_or(Fault::Cheated(dealer))?));
     }
     let (identifier, mut others) = (ceremony.identifier(own), ceremony.packages().ok_or(Fault::Outdated)?);
     let commitment = others.remove(&identifier).ok_or(Fault::Outdated)?.commitment().clone();
-    let value = open(own).and_then(|value| Secp256K1ScalarField::deserialize(&value).ok()).ok_or(Fault::Outdated)?;
+    let value =
+        dealt_by(own).and_then(|value| Secp256K1ScalarField::deserialize(&value).ok()).ok_or(Fault::Outdated)?;
     let kept = round2::SecretPackage::new(identifier, commitment, value, ceremony.threshold(), ceremony.size());
     Ok(dkg::part3(&kept, &others, &received).map_err(|error| fault(ceremony, &error))?.0)
 }
@@ -213,9 +217,25 @@ fn choose_nonces(share: &KeyPackage, count: usize, rng: &mut Rng) -> Option<Made
     Some((body, Some(Secret::Nonces(all))))
 }
 
-/// What the encryption of a share authenticates.
-fn route(ceremony: &Ceremony, dealer: usize, recipient: usize) -> Vec<u8> {
-    (ceremony.id, (dealer as u16, recipient as u16)).to_bytes()
+/// What the encryption of a scalar authenticates: the ID of the record, the sender and the recipient.
+type Route = (Digest, usize, usize);
+
+fn seal(recipient: &[u8; 65], (id, from, to): Route, value: &[u8], rng: &mut Rng) -> Option<Vec<u8>> {
+    let (recipient, mut seed) = (PublicKey::from_point(recipient).ok()?, Zeroizing::new([0; 32]));
+    rng.0.fill_bytes(&mut *seed);
+    Some(hpke::seal(
+        &recipient,
+        labels::FROST_SHARE.as_bytes(),
+        &(id, (from as u16, to as u16)).to_bytes(),
+        value,
+        &seed,
+    ))
+}
+
+fn open(key: &PrivateKey, (id, from, to): Route, sealed: &[u8]) -> Option<Zeroizing<[u8; 32]>> {
+    let value =
+        hpke::open(key, labels::FROST_SHARE.as_bytes(), &(id, (from as u16, to as u16)).to_bytes(), sealed).ok()??;
+    Some(Zeroizing::new(value[..].try_into().ok()?))
 }
 
 fn fault(ceremony: &Ceremony, error: &Error) -> Fault {
@@ -224,6 +244,12 @@ fn fault(ceremony: &Ceremony, error: &Error) -> Fault {
 
 /// Our generator, for the older `rand_core` of the library.
 struct Rng(ChaCha20Rng);
+
+impl Rng {
+    fn new(entropy: &[u8; 32]) -> Self {
+        Self(ChaCha20Rng::from_seed(*entropy))
+    }
+}
 
 impl rand_core::RngCore for Rng {
     fn next_u32(&mut self) -> u32 {

@@ -5,10 +5,10 @@ use synod_types::codec::field::{Blob, ListOf, Optional};
 use synod_types::limits::NODES_MAX;
 use synod_types::{Digest, Encode, encode_fields, encode_variants};
 
-/// A holder's signed part of a ceremony or a round.
+/// A holder's signed part of a ceremony, a round or a repair.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Message {
-    /// The ID of the ceremony or the round.
+    /// The ID of that record.
     pub id: Digest,
     /// The sender's place among the holders.
     pub holder: u16,
@@ -30,6 +30,12 @@ pub enum Step {
     Nonces = 2,
     /// A signature share for each item.
     SignatureShares = 3,
+    /// A helper's part of a lost share, split among the helpers, and encrypted to each.
+    Deltas = 4,
+    /// The sum of the deltas for one helper, encrypted to the new key.
+    Sigma = 5,
+    /// The new key has checked its share. The body is empty.
+    Confirmation = 6,
 }
 
 /// Why a message changes nothing.
@@ -77,4 +83,4 @@ pub(crate) const BODIES: ListOf<Optional<Blob>> = ListOf(NODES_MAX, Optional(Blo
 const BODY_BYTES_MAX: usize = 16 << 10;
 
 encode_fields! { Message as "message of a holder" { id, holder, step, body: Blob(BODY_BYTES_MAX), signature } }
-encode_variants! { Step { Commitment, KeyShares, Nonces, SignatureShares } }
+encode_variants! { Step { Commitment, KeyShares, Nonces, SignatureShares, Deltas, Sigma, Confirmation } }

@@ -144,3 +144,86 @@ fn holders_that_have_signed_in_a_fork_get_a_new_round() {
     turn(&mut holders, &[0, 1, 2, 0, 1, 2], &ceremony, &mut round);
     assert!(round.signatures().is_some());
 }
+
+/// Lets the keys of `nodes` repair the share of the first holder for key 4. `change` may alter each message of the last helper.
+fn repair(ceremony: &mut Ceremony, nodes: &[usize], change: impl Fn(&Repair, &mut Message)) -> (bool, Vec<Fault>) {
+    let nodes = Vec::from_iter(nodes.iter().map(|node| *key(*node).verifying_key().point()));
+    let mut repair = Repair::new(Digest([2; 32]), 0, *key(4).verifying_key().point(), vec![2, 1, 3]);
+    let (mut is_done, mut faults) = (false, Vec::new());
+    for node in [0, 1, 2, 3, 0, 1, 2, 3, 0, 4] {
+        match Holder::new(key(node)).repair(ceremony, &repair, &nodes, &random_bytes()) {
+            Ok(Some(mut message)) => {
+                if node == 3 {
+                    change(&repair, &mut message);
+                }
+                let message = Message::new(message.id, message.holder, message.step, message.body, &key(node));
+                is_done = repair.receive(ceremony, &message) == Ok(true);
+                repair = Repair::from_bytes(&repair.to_bytes()).unwrap();
+            }
+            other => faults.extend(other.err()),
+        }
+    }
+    (is_done, faults)
+}
+
+#[test]
+fn a_new_key_signs_with_a_repaired_share() {
+    let mut ceremony = honest();
+    let public_key = ceremony.public_key();
+    assert_eq!(repair(&mut ceremony, &[1, 2, 3, 4], |_, _| ()), (true, vec![]));
+    let ceremony = Ceremony::from_bytes(&ceremony.to_bytes()).unwrap();
+    let (mut round, mut holders) = (Round::new(NOW, Digest([1; 32]), &ceremony), holders());
+    assert_eq!(next(&mut holders[0], &ceremony, &round), None, "the old key has no place");
+    holders[0] = Holder::new(key(4));
+    turn(&mut holders, &[0, 1, 2, 0, 1, 2], &ceremony, &mut round);
+    assert!(round.signatures().is_some() && ceremony.public_key() == public_key);
+}
+
+#[test]
+fn a_repair_with_a_lie_changes_no_holder() {
+    let before = honest();
+    for (step, fault) in [(Step::Deltas, Fault::Cheated(3)), (Step::Sigma, Fault::WrongRepair)] {
+        let mut ceremony = before.clone();
+        let damage = |_: &Repair, message: &mut Message| message.body[70] ^= u8::from(message.step == step);
+        assert_eq!((repair(&mut ceremony, &[1, 2, 3, 4], damage), &ceremony), ((false, vec![fault]), &before));
+    }
+    // The ciphertext is valid, but the sum is not.
+    let other_sigma = |repair: &Repair, message: &mut Message| {
+        if message.step == Step::Sigma {
+            let (nodes, mut other) = (repair.holders_afterwards(&before), repair.clone());
+            other.deltas[2] = None;
+            let again = Holder::new(key(3)).repair(&before, &other, &nodes, &random_bytes());
+            other.deltas[2] = Some(again.unwrap().unwrap().body);
+            *message = Holder::new(key(3)).repair(&before, &other, &nodes, &random_bytes()).unwrap().unwrap();
+        }
+    };
+    assert_eq!(repair(&mut before.clone(), &[1, 2, 3, 4], other_sigma), (false, vec![Fault::WrongRepair]));
+}
+
+#[test]
+fn helpers_encrypt_only_to_known_nodes() {
+    let mut ceremony = honest();
+    for nodes in [[0, 1, 2, 3], [0, 1, 3, 4]] {
+        assert_eq!(repair(&mut ceremony, &nodes, |_, _| panic!("a helper has sent something")), (false, vec![]));
+    }
+}
+
+#[test]
+fn helpers_refuse_a_record_that_sends_all_deltas_to_one_node() {
+    let (mut ceremony, voters) = (honest(), [1, 2, 3, 4].map(|node| *key(node).verifying_key().point()));
+    let repair = Repair::new(Digest([2; 32]), 0, voters[3], vec![1, 2, 3]);
+    let sends = |ceremony: &Ceremony| Holder::new(key(1)).repair(ceremony, &repair, &voters, &random_bytes()).unwrap();
+    assert!(sends(&ceremony).is_some());
+    ceremony.holders[2..].fill(voters[3]);
+    assert_eq!(sends(&ceremony), None);
+}
+
+#[test]
+fn only_the_new_key_confirms_a_repair() {
+    let mut ceremony = honest();
+    let mut repair = Repair::new(Digest([2; 32]), 0, *key(4).verifying_key().point(), vec![]);
+    for signer in [0, 1] {
+        let message = Message::new(repair.id(&ceremony), 0, Step::Confirmation, Vec::new(), &key(signer));
+        assert_eq!(repair.receive(&mut ceremony, &message), Err(Refused::NotGenuine));
+    }
+}

@@ -52,11 +52,12 @@ impl Custody {
         let state = self.nodes.tables();
         let tables = Tables::new(&state);
         let owner = tables.node(self.node).ok()??.owner;
-        let voters = self.service.node.leads().then(|| synod_node::voters(tables)).flatten();
-        let mut calls = Vec::from_iter(voters.filter(|voters| *voters != duties.voters).map(|voters| voters.to_call()));
+        let voters = synod_node::voters(tables)?;
+        let mut calls =
+            Vec::from_iter((self.service.node.leads() && voters != duties.voters).then(|| voters.to_call()));
         // Without co-signatures, one broken leader could invent a burn.
         if tables.is_cosigned() == Ok(true) {
-            for result in signer.step(duties, &Zeroizing::new(random_bytes())) {
+            for result in signer.step(duties, &voters, &Zeroizing::new(random_bytes())) {
                 match result.map_err(|fault| fault.to_string()) {
                     Ok(message) => calls.push(message_call(message)),
                     Err(fault) if reported.as_ref() == Some(&fault) => {}

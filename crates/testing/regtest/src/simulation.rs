@@ -1,7 +1,7 @@
 //! One seed: random deposits, withdrawals and changes of holders, under faults. Then the faults end, and everything must be minted and paid.
 //!
-//! Nodes crash, lag, and start from old disks. Their hosts show them forks, in which other holders sign. Fewer than a third lie. Miners undo up to
-//! five blocks, spend deposits twice, and mine any version that was ever signed.
+//! Nodes crash, lag, lose their keys, and start from old disks. Their hosts show them forks, in which other holders sign. Fewer than a third lie.
+//! Miners undo up to five blocks, spend deposits twice, and mine any version that was ever signed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use bitcoin::{OutPoint, ScriptBuf};
 use rand_chacha::rand_core::Rng as _;
 use serde_json::json;
 use synod_bitcoin::Signer;
-use synod_bitcoin::api::RelayReport;
+use synod_bitcoin::api::{RelayReport, Status};
 use synod_frost::{Message, Step};
 use synod_kv::State;
 use synod_types::{ActorId, Digest};
@@ -24,6 +24,8 @@ struct Simulation {
     world: World,
     voters: Vec<u8>,
     liars: BTreeSet<u8>,
+    /// Whether organisations get new keys for their nodes. Otherwise they are replaced: together, both could leave an old key too few holders.
+    renews_keys: bool,
     /// Earlier states of the ledger.
     disks: Vec<State>,
     /// By account, which has one deposit: the outpoint, the value, and the tokens that it has burnt.
@@ -55,6 +57,7 @@ pub fn simulate(seed: u64) -> Counts {
         world: World::funded(seed, nodes),
         voters: (1..=nodes).collect(),
         liars: BTreeSet::new(),
+        renews_keys: seed.is_multiple_of(3),
         disks: Vec::new(),
         deposits: BTreeMap::new(),
         withdrawals: Vec::new(),
@@ -91,6 +94,7 @@ impl Simulation {
             80..84 => self.fork(),
             84..88 => self.disturb(),
             88..91 => (self.world.fee_rate, self.world.mined_from) = (Some(1 + self.below(30)), self.below(12)),
+            91 | 104..110 if self.renews_keys => self.renew_key(),
             91 if self.below(3) == 0 => self.replace_holder(),
             92 => {
                 let paused = self.below(3) == 0;
@@ -122,17 +126,19 @@ impl Simulation {
             let node = nodes.swap_remove(self.below(nodes.len() as u64) as usize);
             for mut message in self.world.messages(node, &duties) {
                 self.observe(node, &message);
-                // A liar can block a ceremony until members remove it.
-                if self.liars.contains(&node) && !(is_healed && status.key_awaits.is_some()) && self.below(2) == 0 {
+                // A liar can block a ceremony or a repair until members remove it.
+                if self.liars.contains(&node) && !(is_healed && deals_shares(&status)) && self.below(2) == 0 {
                     self.count("lies of holders");
-                    let place = self.below(2 * message.body.len() as u64) as usize;
+                    let place = self.below(2 * message.body.len().max(1) as u64) as usize;
                     let Some(byte) = message.body.get_mut(place) else { continue };
                     *byte ^= 1;
                     message = Message::new(message.id, message.holder, message.step, message.body, &World::key(node));
                 }
                 self.sent.push(message.clone());
-                let is_share = message.step == Step::SignatureShares;
-                if (is_healed || self.below(10) > 0) && self.world.submit(message) && is_share {
+                let step = message.step;
+                let is_taken = (is_healed || self.below(10) > 0) && self.world.submit(message);
+                self.count_if("repairs", |_| is_taken && step == Step::Confirmation);
+                if is_taken && step == Step::SignatureShares {
                     self.signers
                         .entry(status.transaction.iter().map(|it| &*it.txid).collect())
                         .or_default()
@@ -210,6 +216,19 @@ impl Simulation {
         self.world.set_voters(self.voters.clone());
     }
 
+    /// As the manual asks, only when the last one has its shares.
+    fn renew_key(&mut self) {
+        let (place, new) = (self.below(self.voters.len() as u64) as usize, self.highest_node() + 1);
+        if self.world.status().repair_awaits.is_none() {
+            let old = std::mem::replace(&mut self.voters[place], new);
+            self.count("lost keys");
+            self.liars.extend(self.liars.contains(&old).then_some(new));
+            self.world.replace_node(old, new);
+            self.world.set_voters(self.voters.clone());
+            self.world.advance();
+        }
+    }
+
     fn deposit(&mut self) {
         let (account, value) = (self.deposits.len() as u8 + 1, 100_000 + self.below(5_000_000));
         // While too many holders have left, there are no addresses.
@@ -279,8 +298,9 @@ impl Simulation {
 
     /// Ends the faults other than the liars, and checks the final accounts.
     fn heal(&mut self) {
-        (1..=self.highest_node())
-            .for_each(|node| _ = self.world.signers.entry(node).or_insert_with(|| Signer::new(World::key(node))));
+        for node in self.nodes() {
+            self.world.signers.entry(node).or_insert_with(|| Signer::new(World::key(node)));
+        }
         self.world.configure(&json!({"paused": false})).expect("the settings are valid");
         self.world.mined_from = 0;
         let mut quiet = 0;
@@ -292,7 +312,7 @@ impl Simulation {
                 self.turn(true);
                 self.check();
                 let status = self.world.status();
-                if status.key_awaits.is_none() && status.transaction.is_none_or(|it| it.confirmations > 0) && turn > 0 {
+                if !deals_shares(&status) && status.transaction.is_none_or(|it| it.confirmations > 0) && turn > 0 {
                     break;
                 }
             }
@@ -301,7 +321,7 @@ impl Simulation {
             if waits && status.transaction.is_none() {
                 self.world.wait(24 * 3_600);
             }
-            quiet = if status.transaction.is_none() && status.key_awaits.is_none() && !waits { quiet + 1 } else { 0 };
+            quiet = if status.transaction.is_none() && !deals_shares(&status) && !waits { quiet + 1 } else { 0 };
             if quiet == 6 && self.are_accounts_final() {
                 return self.check_accounts();
             }
@@ -357,8 +377,14 @@ impl Simulation {
         self.voters.iter().copied().max().unwrap_or_default()
     }
 
+    /// Those that have their keys.
+    fn nodes(&self) -> Vec<u8> {
+        if self.renews_keys { self.voters.clone() } else { (1..=self.highest_node()).collect() }
+    }
+
     fn any_node(&mut self) -> u8 {
-        1 + self.below(self.highest_node().into()) as u8
+        let nodes = self.nodes();
+        nodes[self.below(nodes.len() as u64) as usize]
     }
 
     fn below(&mut self, end: u64) -> u64 {
@@ -374,6 +400,10 @@ impl Simulation {
             self.count(event);
         }
     }
+}
+
+const fn deals_shares(status: &Status) -> bool {
+    status.key_awaits.is_some() || status.repair_awaits.is_some()
 }
 
 /// The random steps of a seed: some forty blocks.

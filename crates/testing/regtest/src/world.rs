@@ -48,6 +48,8 @@ pub struct World {
     pub mined_from: u64,
     /// The randomness of the test and of the nodes.
     pub rng: ChaCha20Rng,
+    /// The organisation of each node that has replaced another. Otherwise it has the number of its node.
+    owners: BTreeMap<u8, u8>,
     settings: Value,
     seqno: Seqno,
     kit: AdapterKit,
@@ -84,6 +86,7 @@ impl World {
             fee_rate: None,
             mined_from: 0,
             rng: ChaCha20Rng::seed_from_u64(seed),
+            owners: BTreeMap::new(),
             settings: settings(&account_text(0xee)),
             seqno: Seqno(0),
             kit: synod_bitcoin::kit(),
@@ -120,10 +123,20 @@ impl World {
     pub fn set_voters(&mut self, nodes: impl IntoIterator<Item = u8>) {
         let mut voters = Voters::default();
         for node in nodes {
-            voters.0.push((ActorId([node; 32]), *Self::key(node).verifying_key().point()));
+            voters.0.push((ActorId([self.owner(node); 32]), *Self::key(node).verifying_key().point()));
             self.signers.entry(node).or_insert_with(|| Signer::new(Self::key(node)));
         }
         self.execute(ACTOR, &voters.to_call());
+    }
+
+    /// Stops the node `old` for good, and gives its organisation the node `new`, which still has to become a voter.
+    pub fn replace_node(&mut self, old: u8, new: u8) {
+        self.signers.remove(&old);
+        self.owners.insert(new, self.owner(old));
+    }
+
+    fn owner(&self, node: u8) -> u8 {
+        self.owners.get(&node).copied().unwrap_or(node)
     }
 
     /// The key of a node.
@@ -253,7 +266,8 @@ impl World {
     pub fn messages(&mut self, node: u8, duties: &Duties) -> Vec<Message> {
         let mut entropy = [0; 32];
         self.rng.fill_bytes(&mut entropy);
-        self.signers.get_mut(&node).into_iter().flat_map(|signer| signer.step(duties, &entropy)).flatten().collect()
+        let results = self.signers.get_mut(&node).map(|signer| signer.step(duties, &duties.voters, &entropy));
+        results.into_iter().flatten().flatten().collect()
     }
 
     /// Returns whether the ledger takes the message.

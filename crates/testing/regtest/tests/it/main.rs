@@ -5,6 +5,7 @@ mod brakes;
 mod incidents;
 mod judge;
 mod light_client;
+mod repairs;
 mod requests;
 
 use synod_regtest::{Counts, World, simulate};
@@ -42,6 +43,7 @@ fn twenty_seeds_keep_the_accounts() {
         "later versions",
         "lies of holders",
         "new keys",
+        "repairs",
         "forks with signature shares",
     ] {
         assert!(events.contains_key(event), "{event}");

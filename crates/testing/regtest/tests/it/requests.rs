@@ -97,11 +97,14 @@ fn only_the_owners_of_nodes_estimate_fees() {
 fn the_stored_state_is_unchanged() {
     let mut world = world();
     world.withdraw(1, recipient(1), 1_000_000, 1_000);
-    world.mine(6);
+    world.replace_node(1, 5);
+    world.set_voters(2..=5);
+    world.mine(7);
     world.withdraw(1, recipient(2), 1_000_000, 1_000);
     world.withdraw(1, recipient(3), 1_000_000, 1);
-    world.set_voters(2..=5);
+    world.replace_node(2, 6);
+    world.set_voters(3..=6);
     world.advance();
     world.sign();
-    assert_eq!(world.state.digest().to_hex(), "2e924d1d208cc1f12e1309a909008a7458b63c3f72a1387d78b15f7ef7540d81");
+    assert_eq!(world.state.digest().to_hex(), "be81f8870a6c3c1a07357ff366f0e09dede9b3b5e549a766277ceddba9e2143a");
 }

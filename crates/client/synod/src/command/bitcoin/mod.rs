@@ -182,10 +182,9 @@ fn describe(status: &Status) -> String {
         row("  descriptor", key.descriptor.clone());
     }
     row("addresses", status.addresses.to_string());
-    status
-        .key_awaits
-        .iter()
-        .for_each(|awaited| row("new key", format!("waits for the nodes of {}", awaited.join(", "))));
+    for (name, awaited) in [("new key", &status.key_awaits), ("repair", &status.repair_awaits)] {
+        awaited.iter().for_each(|awaited| row(name, format!("waits for the nodes of {}", awaited.join(", "))));
+    }
     if status.paused {
         row("paused", "by the members".into());
     }

@@ -2,12 +2,13 @@
 
 mod rpc;
 
-use std::fs;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use std::{fs, thread};
 
 use bitcoin::{Address, Network, ScriptBuf};
 use serde_json::{Value, json};
-use synod_e2e::{Sandbox, leader, wait_until};
+use synod_e2e::{Sandbox, decide, leader, wait_until, wait_within};
 use synod_regtest::{Chain, recipient, settings};
 
 use crate::gateway::Gateway;
@@ -30,8 +31,7 @@ impl Custody {
     }
 
     fn pay(&self, address: &Value, value: u64) {
-        let script = address.as_str().unwrap().parse::<Address<_>>().unwrap().assume_checked().script_pubkey();
-        self.chain.lock().unwrap().pay(&[(script, value)]);
+        self.chain.lock().unwrap().pay(&[(script_of(address), value)]);
     }
 
     fn mine(&self, count: usize) {
@@ -55,6 +55,10 @@ impl Custody {
     fn paid_to(&self, script: &ScriptBuf) -> Vec<u64> {
         self.chain.lock().unwrap().paid_to(script)
     }
+}
+
+fn script_of(address: &Value) -> ScriptBuf {
+    address.as_str().unwrap().parse::<Address<_>>().unwrap().assume_checked().script_pubkey()
 }
 
 fn now() -> u32 {
@@ -154,4 +158,20 @@ fn a_deposit_is_minted_and_withdrawn_under_two_keys() {
             .all(|part| console.contains(part)),
         "{console}"
     );
+
+    // Half of the holders lose their keys. A late payment to the old address is still swept.
+    for node in [1, 2] {
+        sandbox.shell(&format!("synod node renew --dir net/node-{node} > renewal.toml")).succeeded();
+        decide(&sandbox.dir, &sandbox.dir.with_file_name("renewal.toml"));
+        wait_within(Duration::from_secs(120), "the node has its shares", || {
+            let status = it.bitcoin(&["status"]);
+            (status["keys"][1 + node].is_object() && status["repair_awaits"].is_null()).then_some(())
+        });
+    }
+    it.pay(&second["vault_address"], 200_000);
+    wait_within(Duration::from_secs(120), "all funds have left the old key", || {
+        it.mine(1);
+        thread::sleep(Duration::from_millis(500));
+        it.paid_to(&script_of(&second["vault_address"])).is_empty().then_some(())
+    });
 }
