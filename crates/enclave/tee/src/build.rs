@@ -4,6 +4,7 @@ use std::fmt;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 
 use aws_lc_rs::digest::{Context, SHA384};
 
@@ -12,12 +13,16 @@ use aws_lc_rs::digest::{Context, SHA384};
 pub struct Build(pub [u8; 48]);
 
 impl Build {
-    /// Measures the binary of this process. Takes about a tenth of a second.
+    /// Measures the binary of this process. The first call takes about a tenth of a second.
     ///
     /// # Errors
     /// If the binary cannot be read.
     pub fn of_this_process() -> io::Result<Self> {
-        Self::of_file(&Self::own_file()?)
+        static MEASURED: OnceLock<Build> = OnceLock::new();
+        match MEASURED.get() {
+            Some(build) => Ok(*build),
+            None => Self::of_file(&Self::own_file()?).map(|build| *MEASURED.get_or_init(|| build)),
+        }
     }
 
     /// The binary of this process. On Linux, the path leads to the file that was started, even if another one has replaced it since.
