@@ -176,7 +176,7 @@ pub fn deposits(view: &impl Lookup, now: Time, settings: &Settings, numbers: Vec
                 ),
             },
             (_, Some(taken), _) => ("taken", format!("Transaction {taken} has spent it, and is not the network's.")),
-            (_, _, Some(sweep)) => ("sweeping", progress(sweep)),
+            (_, _, Some(sweep)) => ("sweeping", progress(view, sweep)),
             _ if confirmations < deposit.confirmations_min => {
                 ("confirming", format!("It has {confirmations} of {} confirmations.", deposit.confirmations_min))
             }
@@ -208,7 +208,7 @@ pub fn withdrawals(view: &impl Lookup, settings: &Settings, numbers: Vec<u64>) -
         let (burn, state) = (withdrawals::burn(view, number), withdrawals::state(view, number));
         let payment = in_flight.as_ref().filter(|(version, _)| version.withdrawals.iter().any(|it| it.0 == number));
         let (status, detail) = match (state, payment) {
-            (State::Open, Some(payment)) => ("paying", progress(payment)),
+            (State::Open, Some(payment)) => ("paying", progress(view, payment)),
             (State::Open, None) => ("waiting", why_waiting(settings, "the cap of the day")),
             (State::Paid { txid, .. }, _) => ("paid", format!("Transaction {txid} has paid it.")),
             (State::Unbacked, _) => ("unbacked", "The token has burnt more than the network has minted.".into()),
@@ -247,8 +247,11 @@ fn in_flight(view: &impl Lookup) -> Option<(Version, u32)> {
     mined.or_else(|| vault::flight(view).map(|(_, latest)| (latest, 0)))
 }
 
-fn progress((version, confirmations): &(Version, u32)) -> String {
+fn progress(view: &impl Lookup, (version, confirmations): &(Version, u32)) -> String {
     let txid = version.spend.unsigned().compute_txid();
+    if *confirmations == 0 && vault::flight(view).is_some_and(|(flight, _)| flight.signed_at.is_none()) {
+        return format!("Transaction {txid} waits for the signatures of the nodes.");
+    }
     format!("Transaction {txid} has {confirmations} of {FINAL_CONFIRMATIONS} confirmations.")
 }
 

@@ -8,12 +8,16 @@ use synod_e2e::{Sandbox, wait_until};
 use synod_tools::kill;
 
 /// Continues the process when it is dropped, so that the sandbox can stop it.
-struct PausedProcess(u32);
+pub struct PausedProcess(u32);
 
 impl PausedProcess {
-    fn new(pid: u32) -> Self {
+    pub fn new(pid: u32) -> Self {
         kill("-STOP", [pid]);
         Self(pid)
+    }
+
+    pub fn kill(self) {
+        kill("-KILL", [std::mem::ManuallyDrop::new(self).0]);
     }
 }
 

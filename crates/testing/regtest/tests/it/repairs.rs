@@ -2,7 +2,7 @@
 
 use synod_bitcoin::Signer;
 use synod_frost::{Message, Step};
-use synod_regtest::World;
+use synod_regtest::{World, recipient};
 
 use crate::{deposit_statuses, has_alert, world};
 
@@ -50,8 +50,10 @@ fn another_organisation_gets_no_share() {
 fn two_of_four_cannot_repair() {
     let (mut world, mut voters) = (world(), [1, 2, 3, 4]);
     [1, 2].into_iter().for_each(|old| renew(&mut world, &mut voters, old));
+    world.withdraw(1, recipient(1), 1_000_000, 1_000);
     world.run();
     assert!(world.status().repair_awaits.is_none() && has_alert(&mut world, "Too few voters have a share"));
+    assert!(world.withdrawals()[0].detail.contains("waits for the signatures"));
 }
 
 #[test]

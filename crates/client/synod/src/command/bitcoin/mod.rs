@@ -12,8 +12,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use synod_bitcoin::api::{Deposit, DepositAddress, Reserves, Status, Withdrawal, btc};
 use synod_bitcoin::descriptor::Outputs;
-use synod_client::{ClientError, Request};
+use synod_client::{Client, ClientError, Request};
 use synod_files::SMALL_FILE_BYTES_MAX;
+use synod_governance::{Action, Constitution};
 use synod_ledger::adapter_claims;
 
 use super::receipt::Statement;
@@ -68,6 +69,20 @@ pub async fn bitcoin(command: BitcoinCommand, json: bool) -> Result<(), Failure>
             })
         }
         BitcoinCommand::Recover(args) => recover::recover(&args, json),
+    }
+}
+
+/// Warns if `actions` take away the key of a node while a repair needs it. It is no error, because that key may be stolen.
+pub async fn warn_of_repair(client: &Client, constitution: &Constitution, actions: &[Action]) {
+    if constitution.adapters.iter().any(|adapter| adapter.name.as_str() == synod_bitcoin::NAME)
+        && actions.iter().any(|action| matches!(action, Action::ReplaceNode(_) | Action::RemoveNode(_)))
+        && let Ok((Status { repair_awaits: Some(_), .. }, _)) =
+            client.send_json(Request { linearizable: true, ..Request::get("/app/bitcoin/status") }).await
+    {
+        eprintln!(
+            "warning: a node still lacks its share of the key for bitcoin; if another loses its own, the vault may be locked"
+        );
+        eprintln!("hint: wait until synod bitcoin status shows no repair");
     }
 }
 
@@ -178,7 +193,11 @@ fn describe(status: &Status) -> String {
     }
     for (number, key) in status.keys.iter().enumerate().rev() {
         row(&format!("key {number}"), format!("{} of {} organisations sign", key.threshold, key.holders));
-        row("  address", format!("{} (of the vault)", key.vault_address));
+        let has_vault = status.vault.as_ref().is_some_and(|vault| vault.address == key.vault_address);
+        row(
+            "  address",
+            format!("{} (for the vault{})", key.vault_address, if has_vault { ", which is here" } else { "" }),
+        );
         row("  descriptor", key.descriptor.clone());
     }
     row("addresses", status.addresses.to_string());

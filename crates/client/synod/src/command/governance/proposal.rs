@@ -15,6 +15,7 @@ use synod_types::Digest;
 use crate::cli::{
     ProposalCommand, ProposalIdArgs, ProposalListArgs, ProposalPrepareArgs, ProposalSubmitArgs, ProposalTerms,
 };
+use crate::command::bitcoin::warn_of_repair;
 use crate::failure::{Failure, Hint};
 use crate::output;
 
@@ -48,6 +49,7 @@ async fn submit(args: ProposalSubmitArgs, json: bool) -> Result<(), Failure> {
             let signer = session.signer(None).await?;
             let body = body(&file, &args.terms, &signer)?;
             check_protocol(&session, &body.actions).await?;
+            warn_of_repair(&session.client, &signer.constitution, &body.actions).await;
             session.sign(&body, &signer)?
         }
         _ => unreachable!("the command line has either"),
@@ -99,6 +101,7 @@ async fn dry_run(args: ProposalSubmitArgs, json: bool) -> Result<(), Failure> {
     let signer = session.signer(None).await?;
     let body = body(path, &args.terms, &signer)?;
     check_protocol(&session, &body.actions).await?;
+    warn_of_repair(&session.client, &signer.constitution, &body.actions).await;
     // The signature shows that the key works and that the proposal fits. It does not leave this process.
     let size = session.sign(&body, &signer)?.len();
     let answer = match session.governance.dry_run_proposal(&body, size).await {

@@ -21,6 +21,8 @@ use synod_types::ActorId;
 /// The governance API and the client's identity.
 pub struct Session {
     pub governance: Governance,
+    /// For adapters, which the connections of governance do not serve.
+    pub client: Client,
     identity: Identity,
 }
 
@@ -32,7 +34,8 @@ impl Session {
     pub fn open(args: &NetworkArgs) -> Result<Self, Failure> {
         let network = args.load()?;
         let identity = network.identity.clone();
-        Ok(Self { governance: Governance::new(&Client::with_options(network, output::client_options())?), identity })
+        let client = Client::with_options(network, output::client_options())?;
+        Ok(Self { governance: Governance::new(&client), client, identity })
     }
 
     /// The actor that the identity authenticates as, or that of the certificates in the file `signer`.

@@ -13,6 +13,7 @@ use synod_regtest::{Chain, recipient, settings};
 
 use crate::gateway::Gateway;
 use crate::stock_tools::{account, cast};
+use crate::unresponsive_nodes::PausedProcess;
 
 struct Custody {
     sandbox: Sandbox,
@@ -160,14 +161,27 @@ fn a_deposit_is_minted_and_withdrawn_under_two_keys() {
     );
 
     // Half of the holders lose their keys. A late payment to the old address is still swept.
-    for node in [1, 2] {
-        sandbox.shell(&format!("synod node renew --dir net/node-{node} > renewal.toml")).succeeded();
-        decide(&sandbox.dir, &sandbox.dir.with_file_name("renewal.toml"));
+    let renew = |node: u64| sandbox.shell(&format!("synod node renew --dir net/node-{node} > {node}.toml")).succeeded();
+    let accept = |node: u64| decide(&sandbox.dir, &sandbox.dir.with_file_name(format!("{node}.toml")));
+    let wait_for_shares = |key: usize| {
         wait_within(Duration::from_secs(120), "the node has its shares", || {
             let status = it.bitcoin(&["status"]);
-            (status["keys"][1 + node].is_object() && status["repair_awaits"].is_null()).then_some(())
+            (status["keys"][key].is_object() && status["repair_awaits"].is_null()).then_some(())
         });
-    }
+    };
+    let follower = if leader(sandbox).id == 3 { 2 } else { 3 };
+    renew(follower);
+    renew(1);
+    let paused = PausedProcess::new(sandbox.nodes[follower as usize - 1].pid());
+    accept(follower);
+    it.wait_for("status", "/repair_awaits");
+    let early = sandbox.shell("synod proposal submit 1.toml --dry-run --identity net/members/member-1").stderr;
+    assert!(early.contains("the vault may be locked"), "{early}");
+    // It has missed the decision, and learns of it at its next start.
+    paused.kill();
+    wait_for_shares(2);
+    accept(1);
+    wait_for_shares(3);
     it.pay(&second["vault_address"], 200_000);
     wait_within(Duration::from_secs(120), "all funds have left the old key", || {
         it.mine(1);
