@@ -39,6 +39,22 @@ fn all_nodes_get_new_keys_before_the_vault_moves() {
 }
 
 #[test]
+fn a_key_that_the_vault_has_left_is_repaired_too() {
+    let (mut world, mut voters) = (world(), [1, 2, 3, 4]);
+    let first_address = world.address(2);
+    for old in 1..=3 {
+        renew(&mut world, &mut voters, old);
+        world.run();
+        world.mine(7);
+        let status = world.status();
+        assert_eq!(status.vault.unwrap().address, status.keys[usize::from(old)].vault_address);
+    }
+    world.chain.pay(&[(first_address, 200_000)]);
+    world.mine(8);
+    assert_eq!(deposit_statuses(&mut world), ["minted"; 2]);
+}
+
+#[test]
 fn another_organisation_gets_no_share() {
     let mut world = world();
     world.set_voters([1, 2, 3, 5]);
