@@ -25,7 +25,7 @@ fn all_methods_for_common_tools_exist() {
     let rows = [
         ("eth_chainId", json!([]), json!("0x539")),
         ("net_version", json!([]), json!("1337")),
-        ("web3_clientVersion", json!([]), json!("synod/v0.1.0/rust")),
+        ("web3_clientVersion", json!([]), json!(concat!("synod/v", env!("CARGO_PKG_VERSION"), "/rust"))),
         ("web3_sha3", json!(["0x"]), json!(keccak256(""))),
         ("eth_blockNumber", json!([]), json!("0x1")),
         ("eth_getBlockByHash", json!([block["hash"], true]), block.clone()),
