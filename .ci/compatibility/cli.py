@@ -21,7 +21,7 @@ ROOT = Path(__file__).resolve().parents[2]
 RECORDED = ROOT / ".ci/compatibility/recorded"
 
 HINT = """\
-hint: keep what was released, and add the new form beside it. FORMAT.md, "Compatibility", has the rules.
+hint: keep what was released, and add the new form beside it. docs/src/reference/stability.md has the rules.
 If no program can notice the difference, correct the line in the list, and say why in the commit."""
 
 

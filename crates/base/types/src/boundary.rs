@@ -1,8 +1,8 @@
 //! Messages between the untrusted host and the enclave.
 //!
 //! Messages contain only data that the host may see: TLS records, sealed blocks and other sealed data, and the
-//! numbers needed to transport and store them. DISCLOSURE.md lists what the host learns. Both directions have flow
-//! control: a connection never has more than [`CONNECTION_WINDOW_BYTES`] of unacknowledged data.
+//! numbers needed to transport and store them. `docs/src/concepts/disclosure.md` lists what the host learns. Both
+//! directions have flow control: a connection never has more than [`CONNECTION_WINDOW_BYTES`] of unacknowledged data.
 
 mod shares;
 

@@ -10,7 +10,7 @@
 //! worker has published the writes. [`synod_jail`] describes the worker's process, with its threads and pools.
 //!
 //! [`Enclave::start`] replays the ledger and starts the threads. [`Enclave::port`] receives the host's messages. The
-//! host learns the sizes and times of what crosses the boundary; DISCLOSURE.md lists them.
+//! host learns the sizes and times of what crosses the boundary; `docs/src/concepts/disclosure.md` lists them.
 //!
 //! This crate connects [`synod_api`], which serves clients, and [`synod_peers`], which serves other nodes. Both build on
 //! [`synod_transport`], and neither depends on the other. All log under targets that begin with `synod_enclave`.

@@ -130,11 +130,11 @@ fn every_invariant_names_an_existing_test() {
 #[test]
 fn format_md_names_existing_tests() {
     let sources: String = repository::files_below("crates", ".rs").iter().map(repository::read).collect();
-    let page = repository::read("FORMAT.md");
+    let page = repository::read("docs/src/internals/formats.md");
     let is_test = |name: &&str| name.matches('_').count() > 1 && name.chars().all(|c| !c.is_uppercase());
     let names = page.split('`').skip(1).step_by(2).filter(is_test);
     let missing: Vec<_> = names.filter(|name| !sources.contains(&format!("fn {name}("))).collect();
-    assert!(missing.is_empty(), "FORMAT.md names tests that do not exist: {missing:#?}");
+    assert!(missing.is_empty(), "formats.md names tests that do not exist: {missing:#?}");
 }
 
 #[test]

@@ -1,8 +1,8 @@
 //! Metrics of this node in the Prometheus text format.
 //!
 //! Fixed counters and histograms need no library. A client library would add a registry, dynamic labels and a dozen
-//! crates to the trusted computing base; here, the metrics are an array of atomics. DISCLOSURE.md lists what they
-//! disclose: only actors and their monitors may read them.
+//! crates to the trusted computing base; here, the metrics are an array of atomics. `docs/src/concepts/disclosure.md`
+//! lists what they disclose: only actors and their monitors may read them.
 
 use std::fmt::Write;
 use std::sync::atomic::{AtomicU64, Ordering};

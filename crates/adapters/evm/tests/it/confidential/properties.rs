@@ -233,7 +233,8 @@ proptest! {
     }
 }
 
-/// The gas of a reader's own transaction depends on the storage that it overwrites: DISCLOSURE.md lists that.
+/// The gas of a reader's own transaction depends on the storage that it overwrites.
+/// `docs/src/concepts/disclosure.md` lists that.
 fn without_own_gas(body: &str) -> Value {
     let mut answer: Value = serde_json::from_str(body).unwrap();
     if let Some(root) = answer["result"].get_mut("receiptsRoot") {
