@@ -4,7 +4,7 @@
 //! and on disk as the earlier release does. Members raise the number with [`SetProtocol`](crate::SetProtocol), and a leader
 //! orders that only if every node knows it. So a network upgrades one node at a time.
 
-/// The protocol of networks whose constitution has no number: that of release 0.1.0.
+/// The protocol of networks whose constitution has no number: that of release 3541c2ab.
 pub const FIRST: u32 = 1;
 
 /// Revocation lists and platform certificates with every algorithm that authenticates, revocation lists of sub-CAs, and no

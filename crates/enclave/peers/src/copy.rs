@@ -48,7 +48,7 @@ use crate::stored::Stored;
 /// A request, in place of a recovery record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Asked {
-    /// A copy with the whole ledger. Release 0.1.0 knows only this.
+    /// A copy with the whole ledger. Release 3541c2ab knows only this.
     Whole,
     /// A copy with an outline, if the ledger before the snapshot is large.
     Outlined {

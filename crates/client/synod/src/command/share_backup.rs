@@ -52,7 +52,7 @@ pub fn restore(args: &ShareCopyArgs, json: bool) -> Result<(), Failure> {
     let sealed = pem::decode(TAG, &text).ok_or_else(|| format!("{file} contains no backup of a share key"));
     let (sealed, passphrase) =
         (sealed.hint("use the file from synod share backup")?, synod_files::secret(&args.passphrase_file)?);
-    // In backups of release 0.1.0, the byte order mark of the file is part of the passphrase.
+    // In backups of release 3541c2ab, the byte order mark of the file is part of the passphrase.
     let key = open(&sealed, &passphrase).or_else(|| open(&sealed, &Zeroizing::new(["\u{feff}", &passphrase].concat())));
     let key = key.ok_or_else(|| format!("cannot decrypt {file}: the passphrase is wrong, or the file is damaged"));
     let key = key.hint("check the first line of --passphrase-file, or use another copy of the backup")?;

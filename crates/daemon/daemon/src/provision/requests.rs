@@ -139,7 +139,7 @@ impl<'a> KeyRequests<'a> {
         // Only peers that the operator has configured: a removed node could send a ledger with a false end.
         let mut peers = self.config.peers.clone();
         let peers: Vec<_> = peers.remove_entry(&first).into_iter().chain(peers).collect();
-        // Nodes of release 0.1.0 send only whole ledgers.
+        // Nodes of release 3541c2ab send only whole ledgers.
         let limits = host.whole_copy_bytes().map(Some).into_iter().chain([None]);
         let attempts = limits.flat_map(|limit| peers.iter().map(move |peer| (limit, peer)));
         for (whole_bytes, (peer, address)) in attempts {

@@ -9,7 +9,7 @@ use synod_types::{Decode, Encode};
 /// The evidence about nodes, to verify it later or elsewhere. Programs rely on the field names.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Bundle {
-    /// The ID of the network. Files of release 0.1.0 lack it.
+    /// The ID of the network. Files of release 3541c2ab lack it.
     #[serde(default)]
     pub network: Option<String>,
     /// The constitution that the nodes showed, TOML.
