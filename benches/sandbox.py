@@ -7,9 +7,10 @@ import subprocess
 import tempfile
 import time
 
-# The blocks are where the tests look for them.
-BLOCKS = os.environ.get("SYNOD_MAINNET", pathlib.Path(__file__).resolve().parents[2] / "shared/mainnet")
-MAINNET = sorted(map(str, pathlib.Path(BLOCKS).glob("*.json.gz")))
+# The blocks are where the tests look for them. On a machine without the data, the script prints no folder.
+FIND_DATA = pathlib.Path(__file__).resolve().parents[1] / ".ci/data"
+BLOCKS = subprocess.check_output([FIND_DATA, "mainnet"], text=True).rstrip("\n")
+MAINNET = sorted(map(str, pathlib.Path(BLOCKS).glob("*.json.gz"))) if BLOCKS else []
 
 # Each takes a second or two. The machine's speed drifts, so many short rounds in turn compare better than a few long ones.
 WORKLOADS = {

@@ -1,21 +1,15 @@
 //! Finds genuine evidence. It is not part of the repository; tests that need it say so and succeed without it.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 use synod_crypto::Certificate;
 
-/// A file of recorded evidence: below `SYNOD_ATTESTATION`, or `shared/attestation` beside the repository.
+/// A file of recorded evidence, below `attestation` in the folder `SYNOD_DATA`.
 pub fn read(name: &str) -> Option<Vec<u8>> {
-    let beside = || Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../../shared/attestation");
-    let directory = std::env::var_os("SYNOD_ATTESTATION").map_or_else(beside, PathBuf::from);
-    let file = directory.join(name);
-    let found = fs::read(&file).ok();
-    if found.is_none() {
-        synod_tools::skip(&format!("no {}; SYNOD_ATTESTATION names another directory", file.display()));
-    }
-    found
+    let file = synod_tools::data(&format!("attestation/{name}"))?;
+    Some(fs::read(file).unwrap())
 }
 
 /// The first certificate of a PEM file, DER.

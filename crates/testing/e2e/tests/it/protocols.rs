@@ -1,6 +1,6 @@
 //! Sawtooth and Corda beside Ethereum: one network, one order, one audit.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::{fs, thread};
 
@@ -10,11 +10,6 @@ use synod_e2e::{Finished, Sandbox, decide, run, synod};
 use crate::confidential::quoted;
 
 const LONDON: &str = "O=Notary, L=London, C=GB";
-
-/// Files of other projects, in `shared` beside the repository.
-fn shared(path: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../../shared").join(path)
-}
 
 fn participant(sandbox: &Sandbox, number: u8) -> String {
     format!("{}/participants/participant-{number}", sandbox.dir.display())
@@ -45,7 +40,7 @@ impl Drop for Gateway {
 }
 
 /// The gateway of one organisation and a direct connection of another use the same notaries.
-fn run_corda(sandbox: &Sandbox) {
+fn run_corda(sandbox: &Sandbox, schemas: &Path) {
     let mut command = Command::new(synod());
     command.args(["gateway", "--json", "--rpc-port", "0", "--corda-port", "0", "--identity", &participant(sandbox, 1)]);
     let mut gateway =
@@ -54,7 +49,7 @@ fn run_corda(sandbox: &Sandbox) {
     let url = output.next().unwrap().unwrap()["corda_url"].as_str().unwrap().to_owned();
 
     let mut java = synod_tools::corda();
-    java.arg(shared("corda")).args([&url, &format!("https://{}", sandbox.nodes[0].address), &participant(sandbox, 2)]);
+    java.arg(schemas).args([&url, &format!("https://{}", sandbox.nodes[0].address), &participant(sandbox, 2)]);
     let scenarios = Finished::from(java.arg(sandbox.dir.join("service.crt")).output().unwrap()).succeeded().stdout;
     let transaction = scenarios.split_once("\n50 scenarios passed\n").expect(&scenarios).1.trim();
 
@@ -69,11 +64,10 @@ fn run_corda(sandbox: &Sandbox) {
     assert_eq!((&verify("g").json()["proves"]["result"], verify("h").status), (&json!("Success"), 1));
 }
 
-fn run_sawtooth(sandbox: &Sandbox) {
-    if !shared("sawtooth/openapi.yaml").exists() {
-        synod_tools::skip(&format!("no description of Sawtooth's REST API in {}", shared("sawtooth").display()));
-    }
-    let (tools, openapi) = (quoted(&synod_tools::sawtooth()), quoted(&shared("sawtooth/openapi.yaml")));
+/// Without `openapi`, the description of Sawtooth's REST API, the script skips the one test that needs it.
+fn run_sawtooth(sandbox: &Sandbox, openapi: Option<&Path>) {
+    let tools = quoted(&synod_tools::sawtooth());
+    let openapi = openapi.map(quoted).unwrap_or_default();
     let tests = format!("cd {tools} && SAWTOOTH_OPENAPI={openapi} timeout 600 node --test-reporter spec sdk.test.mjs");
     eprintln!("{}", sandbox.shell(&tests).succeeded().stdout);
 }
@@ -82,13 +76,12 @@ fn run_sawtooth(sandbox: &Sandbox) {
 fn unmodified_programs_of_three_protocols_share_a_ledger() {
     let sandbox = Sandbox::with_arguments(&["--participants", "3"]);
     configure(&sandbox);
-    let has_schemas = shared("corda").is_dir();
+    let openapi = synod_tools::data("sawtooth/openapi.yaml");
+    let schemas = synod_tools::data("corda");
     thread::scope(|scope| {
-        scope.spawn(|| run_sawtooth(&sandbox));
-        if has_schemas {
-            run_corda(&sandbox);
-        } else {
-            synod_tools::skip(&format!("no Avro schemas of Corda at {}", shared("corda").display()));
+        scope.spawn(|| run_sawtooth(&sandbox, openapi.as_deref()));
+        if let Some(schemas) = &schemas {
+            run_corda(&sandbox, schemas);
         }
         sandbox.synod(&["bench", "erc20", "--transactions", "100"]).succeeded();
     });

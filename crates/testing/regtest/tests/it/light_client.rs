@@ -1,6 +1,6 @@
-//! Headers and proofs: those of the main network, and forged ones. The real data is in `SYNOD_BITCOIN`, or in `shared/bitcoin` beside the repository.
+//! Headers and proofs: those of the main network, and forged ones. The real data is in the folder `SYNOD_DATA`.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use bitcoin::block::Header;
 use bitcoin::consensus::encode::{deserialize, deserialize_hex, serialize, serialize_hex};
@@ -14,12 +14,7 @@ use synod_types::{Encode, Time};
 use crate::{deposit_statuses, has_alert, world};
 
 fn real(name: &str) -> Option<PathBuf> {
-    let beside = || Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../../shared/bitcoin");
-    let path = std::env::var_os("SYNOD_BITCOIN").map_or_else(beside, PathBuf::from).join(name);
-    if !path.exists() {
-        synod_tools::skip(&format!("no data of Bitcoin at {}; SYNOD_BITCOIN names another directory", path.display()));
-    }
-    path.exists().then_some(path)
+    synod_tools::data(&format!("bitcoin/{name}"))
 }
 
 fn real_headers(name: &str) -> Option<Vec<Header>> {

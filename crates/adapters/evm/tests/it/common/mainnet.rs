@@ -20,18 +20,9 @@ pub struct BlockFile {
     pub block_hashes: Value,
 }
 
-/// The directory with the files: `SYNOD_MAINNET`, or `shared/mainnet` beside the repository.
+/// The directory with the files, unless the machine has no data.
 pub fn directory() -> Option<PathBuf> {
-    let beside = || Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../../shared/mainnet");
-    let directory = std::env::var_os("SYNOD_MAINNET").map_or_else(beside, PathBuf::from);
-    if directory.is_dir() {
-        return Some(directory);
-    }
-    synod_tools::skip(&format!(
-        "no blocks of Ethereum mainnet at {}; SYNOD_MAINNET names another place",
-        directory.display()
-    ));
-    None
+    synod_tools::data("mainnet")
 }
 
 impl BlockFile {

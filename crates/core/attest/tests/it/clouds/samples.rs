@@ -38,18 +38,28 @@ pub fn azure_tdx(year: u32) -> Option<Evidence> {
 
 pub fn google_tdx(name: &str) -> Option<Evidence> {
     let td_quote = read(&format!("gcp-tdx/{name}-quote.bin"))?;
-    let report = CloudReport::GcpTdx { td_quote, gpt_event: google_gpt_event(), image: google_image()? };
+    let report = CloudReport::GcpTdx { td_quote, gpt_event: google_gpt_event(), image: google_image() };
     Some(Evidence::of_cloud(&report, vec![collateral("gcp-tdx/uki-collateral.yaml")?]))
 }
 
-/// The image of the sample `uki`, from the table in its README. Its stub measured no sections.
-fn google_image() -> Option<ImageDigests> {
-    let readme = String::from_utf8(read("gcp-tdx/README.md")?).unwrap();
-    let [uki, kernel, command_line, initrd] = ["| UKI", "| kernel", "| command line", "| initrd"].map(|part| {
-        let row = readme.lines().find(|row| row.starts_with(part)).unwrap();
-        Digests { sha256: [0; 32], sha384: hex(row.split('|').nth(2).unwrap().trim()).try_into().unwrap() }
-    });
-    Some(ImageDigests { uki, kernel, sections: Vec::new(), command_line, initrd })
+/// The image of the sample `uki`: RTMR1 and RTMR2 follow from these digests. Its stub measured no sections.
+fn google_image() -> ImageDigests {
+    let digests = |sha384: &str| Digests { sha256: [0; 32], sha384: hex(sha384).try_into().unwrap() };
+    ImageDigests {
+        uki: digests(
+            "82500f977e16a1e3fd47db792ac9c9fdd69caa73d8e719fe4489416355f23f5d0863ad796febfc1241bc3e868c3649a6",
+        ),
+        kernel: digests(
+            "b2a6076ae199d325e553a5102cf1f4a18b5e67e36b33261ef20352052199ec5853b5133c0231b16f1198bb086f1cbfac",
+        ),
+        sections: Vec::new(),
+        command_line: digests(
+            "e03b89abf354a38976537b7a9138fd312e4cbf73b61eebc44086491701b1d167b9f6cb97a922325866c93e0834723d87",
+        ),
+        initrd: digests(
+            "99251a9997f552ce98364e3f7311ca47471e299b6fdb31226d738a10577959ab741cc2e7b8c268236153de568265d3f2",
+        ),
+    }
 }
 
 /// Only the digest of this event was recorded. It is that of a disk of 1 GiB with a partition of 260 MiB.
