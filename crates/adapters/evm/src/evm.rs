@@ -188,12 +188,12 @@ fn instructions<'m, D: Database<Error = StateError>>(fork: SpecId) -> Instructio
 }
 
 fn caller<D: Database>(context: Step<'_, '_, D>) -> Result<(), InstructionResult> {
-    context.host.chain.has_seen_zero_sender |= context.interpreter.input.caller_address.is_zero();
+    context.host.chain.has_seen_sender |= context.interpreter.input.caller_address == context.host.tx.caller;
     system::caller(context)
 }
 
 fn origin<D: Database>(context: Step<'_, '_, D>) -> Result<(), InstructionResult> {
-    context.host.chain.has_seen_zero_sender |= context.host.tx.caller.is_zero();
+    context.host.chain.has_seen_sender = true;
     tx_info::origin(context)
 }
 

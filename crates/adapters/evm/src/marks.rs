@@ -18,8 +18,8 @@ pub(crate) struct Marks<'m> {
     pub(crate) meter: &'m Meter,
     /// The permutations of KECCAK256 that the run may still use.
     pub(crate) permutations_left: u64,
-    /// Whether a contract has asked for its sender, and got the zero address.
-    pub(crate) has_seen_zero_sender: bool,
+    /// Whether a contract has read the sender of the run, with CALLER or ORIGIN.
+    pub(crate) has_seen_sender: bool,
     /// Whether a contract has executed PREVRANDAO.
     pub(crate) has_seen_randomness: bool,
     /// Whether one has executed NUMBER or BLOCKHASH.
@@ -40,7 +40,7 @@ impl<'m> Marks<'m> {
         Self {
             meter,
             permutations_left: permutations_max,
-            has_seen_zero_sender: false,
+            has_seen_sender: false,
             has_seen_randomness: false,
             has_seen_number: false,
             has_seen_time: false,
@@ -55,6 +55,8 @@ impl<'m> Marks<'m> {
 #[derive(Clone, Copy)]
 pub(crate) struct PublicState<'a> {
     pub(crate) database: &'a dyn DatabaseRef<Error = StateError>,
+    /// What public contracts see as `msg.sender` and `tx.origin`.
+    pub(crate) sender: Address,
     /// If set, a call ends the whole run with this error.
     pub(crate) refusal: Option<&'static str>,
 }

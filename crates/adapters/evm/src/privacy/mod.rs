@@ -131,7 +131,8 @@ impl Chain {
         env.gas_limit = gas_cap(&*tx, &self.instance, env.gas_limit).unwrap_or(env.gas_limit);
         let (cfg, facts) = (block.cfg.clone(), Facts::of(envelope));
         let public = Store { maps: &self.maps, ..store };
-        let public = (store::revision(&*tx) >= 2).then_some(PublicState { database: &public, refusal: None });
+        let public = PublicState { database: &public, sender: public::TRANSACTION_SENDER, refusal: None };
+        let public = (store::revision(&*tx) >= 2).then_some(public);
         let marks = Marks { public, ..Marks::new(meter, PERMUTATIONS_MAX) };
         let (outcome, _) =
             evm::run(store.database(), cfg.clone(), block.env.clone(), Precompiles::new(cfg.spec), env, marks);

@@ -1,8 +1,11 @@
 //! Calls from a privacy group to the public contracts of its instance.
 //!
-//! Such a call runs on the public state alone, from the zero address, and fails if it changes anything. So it has the
-//! rights of a reader without a login. The two states cannot be merged into one view: a private contract may have the address of a
-//! public one. It could then pose as that contract, or answer in its place when another one asks who has access.
+//! Such a call runs on the public state alone, and fails if it changes anything. The two states cannot be merged into one view: a
+//! private contract may have the address of a public one. It could then pose as that contract, or answer in its place when another
+//! one asks who has access.
+//!
+//! For the same reason, public contracts do not see the private caller. In a read, they see the sender of a reader without a login.
+//! In a transaction, they see [`TRANSACTION_SENDER`].
 
 use alloy_primitives::{Address, Bytes, TxKind, U256};
 use revm::Database;
@@ -18,6 +21,12 @@ use crate::marks::{Marks, PublicState, Step};
 use crate::meter::{CALL_GAS, Meter};
 use crate::precompiles::Precompiles;
 use crate::signed::intrinsic_gas;
+
+/// The sender that public contracts see in a private transaction.
+///
+/// Unlike the sender of reads, it has the rights that a contract leaves to the zero address by mistake. But validators and audits
+/// execute stored transactions again, so only a new [revision](crate::REVISION) can change it.
+pub(crate) const TRANSACTION_SENDER: Address = Address::ZERO;
 
 /// The price of a byte of input. The public run gets the floor of EIP-7623 as gas, and this pays for it.
 const INPUT_BYTE_GAS: u64 = 40;
@@ -51,7 +60,8 @@ impl PublicState<'_> {
         };
         let (mut cfg, block, data) = (context.cfg().clone(), context.block().clone(), inputs.input.bytes(context));
         let outer = context.chain_mut();
-        let tx = TxEnv { kind: TxKind::Call(inputs.bytecode_address), data, chain_id: None, ..TxEnv::default() };
+        let kind = TxKind::Call(inputs.bytecode_address);
+        let tx = TxEnv { caller: self.sender, kind, data, chain_id: None, ..TxEnv::default() };
         let (intrinsic, floor) = intrinsic_gas(&tx, cfg.spec);
         let tx = TxEnv { gas_limit: (intrinsic + available).max(floor), ..tx };
         evm::for_question(&mut cfg);
@@ -66,7 +76,7 @@ impl PublicState<'_> {
             _ if !gas.record_regular_cost(price + spent.saturating_sub(intrinsic)) => {
                 halted(InstructionResult::OutOfGas)
             }
-            _ if has_changed(&outcome) => halted(InstructionResult::StateChangeDuringStaticCall),
+            _ if has_changed(&outcome, self.sender) => halted(InstructionResult::StateChangeDuringStaticCall),
             ExecutionResult::Success { output, .. } => {
                 InterpreterResult::new(InstructionResult::Return, output.data().clone(), gas)
             }
@@ -80,11 +90,11 @@ impl PublicState<'_> {
 }
 
 /// Whether a run has changed more than the nonce of its sender.
-fn has_changed(ResultAndState { result, state }: &ResultAndState) -> bool {
+fn has_changed(ResultAndState { result, state }: &ResultAndState, sender: Address) -> bool {
     let mut touched = state.iter().filter(|(_, account)| account.is_touched());
     !result.logs().is_empty()
         || touched.any(|(address, account)| {
-            !address.is_zero() && account.is_changed()
+            *address != sender && account.is_changed()
                 || account.is_created()
                 || account.changed_storage_slots().next().is_some()
         })

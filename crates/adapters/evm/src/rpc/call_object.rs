@@ -76,12 +76,12 @@ impl CallObject {
     pub(super) fn sender(&self, viewer: Viewer) -> Result<(Address, Option<Address>), RpcError> {
         // Some tools send the zero address when the user has named no sender.
         let Some(AddressParam(from)) = self.from.filter(|from| !from.0.is_zero()) else {
-            return Ok((viewer.account.unwrap_or_default(), None));
+            return Ok((viewer.default_sender(), None));
         };
         match viewer.account {
             account if viewer.sees_all || account == Some(from) => Ok((from, None)),
             Some(account) => Err(RpcError::unauthorized(format!("`from` is {from}, but the login is for {account}"))),
-            None => Ok((Address::ZERO, Some(from))),
+            None => Ok((viewer.default_sender(), Some(from))),
         }
     }
 

@@ -1,8 +1,8 @@
 //! `eth_call`, `eth_estimateGas` and `eth_createAccessList`: simulated transactions.
 //!
 //! On a confidential instance, contracts protect their views with `msg.sender`, so a caller must prove its `from`. Tools
-//! also send `from` without any proof. Such a call runs from the zero address, and is refused if a contract looks at the
-//! sender. Such an estimate is a constant, because gas is free.
+//! also send `from` without any proof. Such a call runs from an [address without a key](super::viewer::Viewer::default_sender),
+//! and is refused if a contract looks at the sender. Such an estimate is a constant, because gas is free.
 
 use std::collections::BTreeSet;
 
@@ -164,10 +164,17 @@ pub(super) struct Simulation<'a> {
     pub(super) cfg: CfgEnv,
     pub(super) precompiles: Precompiles,
     pub(super) tx: TxEnv,
-    /// The `from` that the caller has not proven. The call then runs from the zero address.
+    /// The `from` that the caller has not proven. The call then runs from the default sender of the viewer.
     unproven: Option<Address>,
-    /// Within a privacy group, the state of the public contracts that it may call, and why it may not do so now.
-    public: Option<(Scratch<'a>, Option<&'static str>)>,
+    /// Set within a privacy group that may call public contracts.
+    public: Option<PublicContracts<'a>>,
+}
+
+/// The owned form of a [`PublicState`].
+struct PublicContracts<'a> {
+    scratch: Scratch<'a>,
+    sender: Address,
+    refusal: Option<&'static str>,
 }
 
 /// What an inspector sees.
@@ -194,8 +201,10 @@ impl<'a> Simulation<'a> {
         let is_limited = reader.public.is_some_and(|(_, viewer)| !viewer.sees_all);
         let is_beyond =
             is_limited && (!overrides.is_empty() || store.before.is_some() && check_recent(reader, id).is_err());
-        let public = reader.public.map(|(public, viewer)| {
-            (Scratch::new(Store { before: store.before, ..public }, viewer), is_beyond.then_some(BEYOND_LIMITS))
+        let public = reader.public.map(|(public, viewer)| PublicContracts {
+            scratch: Scratch::new(Store { before: store.before, ..public }, viewer),
+            sender: viewer.default_sender(),
+            refusal: is_beyond.then_some(BEYOND_LIMITS),
         });
         let mut scratch = Scratch::new(store, viewer);
         let mut header = header(reader, &mut scratch, id)?;
@@ -307,12 +316,16 @@ impl<'a> Simulation<'a> {
         let tx = TxEnv { gas_limit, ..self.tx.clone() };
         let run = if self.reader.instance.is_confidential() { evm::run_confidential } else { evm::run };
         let (cfg, block, precompiles) = (self.cfg.clone(), self.block.clone(), self.precompiles.clone());
-        let public = self.public.as_ref().map(|(database, refusal)| PublicState { database, refusal: *refusal });
+        let public = self.public.as_ref().map(|public| PublicState {
+            database: &public.scratch,
+            sender: public.sender,
+            refusal: public.refusal,
+        });
         let marks = Marks { public, ..Marks::new(meter, permutations_max) };
         let (outcome, marks) = run(self.scratch.database(), cfg, block, precompiles, tx, marks);
         self.reader.spend_gas(meter.take().max(TRANSFER_GAS));
         if let Some(from) = self.unproven
-            && (marks.has_seen_zero_sender || !self.tx.value.is_zero())
+            && (marks.has_seen_sender || !self.tx.value.is_zero())
         {
             return Err(RpcError::unauthorized(format!(
                 "the call depends on its sender, and {from} is not proven; log in with synod_login, sign the query, or omit `from`"

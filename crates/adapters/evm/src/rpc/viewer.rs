@@ -56,6 +56,18 @@ impl Viewer {
         }
     }
 
+    /// The sender of a call that names no `from`, or an unproven one.
+    ///
+    /// Ethereum's default is the zero address, and a viewer that sees all keeps it. Contracts assume that no call comes from
+    /// there: it equals an unset owner, and some tokens skip their approvals for it. So other viewers must never get it.
+    pub(crate) fn default_sender(&self) -> Address {
+        match self.account {
+            Some(account) => account,
+            None if self.sees_all => Address::ZERO,
+            None => anonymous_sender(self.actor),
+        }
+    }
+
     /// The account at `address`. The balances of other users are zero; those of contracts are open.
     pub(crate) fn info(&self, store: &Store<'_, State>, address: Address) -> Result<Option<AccountInfo>, StateError> {
         let Some(info) = store.info(address)? else { return Ok(None) };
@@ -83,6 +95,15 @@ impl Viewer {
             None => Ok(U256::ZERO),
         }
     }
+}
+
+/// The sender of an organisation's calls without a proven account. It is a digest, so it has no key, no code, and the nonce 0.
+///
+/// Each organisation has its own, so a right that a contract gives to one serves no other. It also differs from the argument
+/// `reader` of [rules](super::rules): a contract that shows events to that address has not agreed to take calls from it.
+fn anonymous_sender(actor: ActorId) -> Address {
+    let digest = synod_crypto::sha256(&[b"synod evm anonymous sender", &actor.0]);
+    Address::from_word(digest.0.into())
 }
 
 /// Implementation, beacon and admin of ERC-1967. Then the older slots for implementation and admin, which OpenZeppelin's tools read if

@@ -3,6 +3,7 @@
 #![allow(dead_code, reason = "each test binary uses a part of this")]
 #![allow(clippy::unwrap_used, reason = "a failing helper is a failing test")]
 
+pub mod deed;
 pub mod mainnet;
 pub mod token;
 pub mod wallet;

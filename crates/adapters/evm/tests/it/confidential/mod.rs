@@ -6,6 +6,7 @@ mod logins;
 mod policy;
 mod properties;
 mod rules;
+mod senders;
 mod traces;
 
 use std::collections::BTreeMap;

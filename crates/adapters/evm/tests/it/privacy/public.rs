@@ -1,6 +1,7 @@
 //! Calls from private contracts to public ones.
 
 use super::*;
+use crate::common::{deed, token};
 
 const GROUP: To = To::Parties(Vec::new());
 
@@ -25,6 +26,9 @@ fn relay(target: Address, call: &str) -> Bytes {
 const CALL: &str = "f1";
 const DELEGATECALL: &str = "f4";
 const STATICCALL: &str = "fa";
+
+const RETURNS_CALLER: &str = "335f5260205ff3";
+const RETURNS_ORIGIN: &str = "325f5260205ff3";
 
 fn words(numbers: [u64; 3]) -> Value {
     json!(Bytes::from(numbers.map(word).concat()))
@@ -73,15 +77,62 @@ fn members_decide_when_this_begins() {
 #[test]
 fn a_private_contract_poses_as_no_public_one() {
     let mut network = network("confidential", 2);
-    let (returns_seven, returns_caller) = (deploying("60075f5260205ff3"), deploying("335f5260205ff3"));
+    let returns_seven = deploying("60075f5260205ff3");
     network.result("eth_sendRawTransaction", json!([Wallet::new(1).send(0, TxKind::Create, 0, returns_seven)]));
     let (id, twin) = network.deploy_cell(1, &GROUP);
     assert_eq!((twin, network.read_cell(1, &id, twin)), (account(1).create(0), word(0)));
 
     let asks_twin = network.send_public(0, TxKind::Create, relay(twin, STATICCALL));
     assert_eq!(network.read_cell(1, &id, asks_twin)[..32], word(7)[..]);
-    let mirror = network.send_public(1, TxKind::Create, returns_caller);
-    assert_eq!(network.ask_privately(relay(mirror, CALL), Bytes::new()), words([0, 1, 7]));
+}
+
+#[test]
+fn reads_call_as_a_reader_without_a_login() {
+    for policy in ["transparent", "confidential"] {
+        for code in [RETURNS_CALLER, RETURNS_ORIGIN] {
+            let mut network = network(policy, 2);
+            let mirror = network.send_public(0, TxKind::Create, deploying(code));
+            let deployed = network.send_private(1, &GROUP, TxKind::Create, relay(mirror, CALL));
+            let outside = network.result("eth_call", json!([{"to": mirror}]));
+            assert_eq!(outside == json!(word(0)), policy == "transparent");
+
+            // A group accepts any `from`, so that must not reach the public contract.
+            let call = json!({"from": account(9), "to": deployed["contractAddress"]});
+            let inside = network.result("priv_call", json!([deployed["privacyGroupId"], call]));
+            let expected = format!("{}{:064x}{:064x}", outside.as_str().unwrap(), 1, 7);
+            assert_eq!(inside, expected, "{policy}");
+        }
+    }
+}
+
+#[test]
+fn a_read_cannot_skip_an_approval() {
+    for (policy, is_reached) in [("transparent", true), ("confidential", false)] {
+        let mut network = network(policy, 2);
+        let contract = network.send_public(0, TxKind::Create, deed::creation_code());
+        // Asks its caller for the rate, and reverts with it. So the whole call changes nothing.
+        let selector = hex::encode(token::input("rate()", &[]));
+        let code = deploying(&format!("63{selector}5f5260205f6004601c335afa60205ffd"));
+        let recipient = network.send_public(1, TxKind::Create, code);
+
+        let call = json!({"to": contract, "data": token::input("giveAndNotify(address)", &[token::word(recipient)])});
+        let group = network.create_group(1, &[1]);
+        let error = network.rpc("priv_call", json!([group, call]))["error"].take();
+        assert_eq!(error["message"], "execution reverted", "{policy}: {error}");
+        assert_eq!(error["data"] == json!(word(deed::RATE)), is_reached, "{policy}: {error}");
+    }
+}
+
+/// Validators and audits execute the stored transactions of this revision again.
+#[test]
+fn transactions_of_revision_2_call_from_the_zero_address() {
+    for policy in ["transparent", "confidential"] {
+        let mut network = network(policy, 2);
+        let mirror = network.send_public(0, TxKind::Create, deploying(RETURNS_CALLER));
+        let deployed = network.send_private(1, &GROUP, TxKind::Create, relay(mirror, CALL));
+        let to: Address = serde_json::from_value(deployed["contractAddress"].clone()).unwrap();
+        assert_eq!(network.send_private(1, &GROUP, to.into(), Bytes::new())["output"], words([0, 1, 7]), "{policy}");
+    }
 }
 
 #[test]
