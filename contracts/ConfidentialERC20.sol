@@ -90,7 +90,7 @@ abstract contract ConfidentialERC20 is ERC20, SynodAccess {
         if (left >= target) _consumeGas(left - target);
     }
 
-    /// Calls without a sender come from the zero address, which would match every address that is not set.
+    /// Privacy groups can call from the zero address, which would match every address that is not set.
     function _checkReader(bool isParty) private view {
         address reader = _msgSender();
         if (reader == address(0) || !(isParty || _canReadAll(reader))) revert ReadDenied();

@@ -92,7 +92,7 @@ contract SupplyChain is SynodAccess {
         return account == shipments[id].supplier || account == shipments[id].carrier || account == customs;
     }
 
-    /// Calls without a sender come from the zero address, which would match the parties of an unused ID.
+    /// Privacy groups can call from the zero address, which would match the parties of an unused ID.
     function caller() private view returns (address) {
         require(msg.sender != address(0), ReadDenied());
         return msg.sender;
