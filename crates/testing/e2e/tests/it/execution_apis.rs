@@ -1,7 +1,7 @@
 //! The conformance cases of ethereum/execution-apis, and their chain as an import.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use serde_json::{Value, json};
 use synod_e2e::{Sandbox, decide};
@@ -11,23 +11,11 @@ use crate::confidential::quoted;
 /// The cases that fail, by design. The page on compatibility gives the reasons.
 const KNOWN_FAILURES: [&str; 3] = ["eth_sendRawTransaction/", "testing_buildBlockV1/", "txpool_content/"];
 
-/// `SYNOD_EVM_CASES`, or `shared/evm` beside the repository.
-fn directory() -> Option<PathBuf> {
-    let beside = || Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../../shared/evm");
-    let directory = std::env::var_os("SYNOD_EVM_CASES").map_or_else(beside, PathBuf::from);
-    if !directory.is_dir() {
-        synod_tools::skip(&format!(
-            "no cases of execution-apis at {}; SYNOD_EVM_CASES names another place",
-            directory.display()
-        ));
-    }
-    directory.is_dir().then_some(directory)
-}
-
 #[test]
 fn only_the_known_cases_fail() {
-    let Some(directory) = directory() else { return };
-    let run = Sandbox::start().shell(&format!("python3 {}", quoted(&directory.join("rpc_compat.py"))));
+    let Some(suite) = synod_tools::data("evm/rpc-compat") else { return };
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tools/execution-apis/replay.py");
+    let run = Sandbox::start().shell(&format!("python3 -B {} {}", quoted(&script), quoted(&suite)));
     let is_known = |case: &&str| KNOWN_FAILURES.iter().any(|known| case.starts_with(known));
     let failed: Vec<_> =
         run.stdout.lines().filter_map(|line| line.strip_prefix("FAIL ")).filter(|case| !is_known(case)).collect();
@@ -36,7 +24,7 @@ fn only_the_known_cases_fail() {
 
 #[test]
 fn an_imported_chain_continues_and_can_be_explored() {
-    let Some(files) = directory().map(|directory| directory.join("rpc-compat")) else { return };
+    let Some(files) = synod_tools::data("evm/rpc-compat") else { return };
     let sandbox = Sandbox::start();
     let import = |genesis: &Path| {
         let files = format!("--genesis {} --chain {}", quoted(genesis), quoted(&files.join("chain.rlp")));
