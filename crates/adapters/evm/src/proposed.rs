@@ -67,6 +67,7 @@ pub fn normalize_settings(in_force: &[u8], proposed: &[u8]) -> Result<Normalized
 impl NormalizedSettings {
     /// Adds the settings that a network with this protocol number should have, unless the author has decided them.
     pub fn add_defaults(&mut self, protocol: u32) {
+        // The first default of a key that the protocol allows is added. Its other defaults then find the key in the text.
         for (key, value, since) in LATER_SETTINGS {
             let end = self.settings.iter().rposition(|byte| *byte == b'}');
             if let Some(end) = end.filter(|_| protocol >= since && has_key(&self.settings, key) == Some(false)) {
@@ -78,12 +79,42 @@ impl NormalizedSettings {
 }
 
 /// The settings that the first release lacks: the key, its default in new settings, and the first protocol whose nodes all know it.
-const LATER_SETTINGS: [(&str, &str, u32); 2] = [("cap_gas", "true", 2), ("revision", "2", 5)];
+/// The latest default of a key comes first.
+const LATER_SETTINGS: [(&str, &str, u32); 3] = [
+    ("cap_gas", "true", CAP_GAS_PROTOCOL),
+    ("revision", "3", REVISION_3_PROTOCOL),
+    ("revision", "2", REVISION_KEY_PROTOCOL),
+];
+
+/// The first protocol whose nodes all know the key `cap_gas`.
+const CAP_GAS_PROTOCOL: u32 = 2;
+
+/// The first protocol whose nodes all know the key `revision`, with the values 1 and 2.
+const REVISION_KEY_PROTOCOL: u32 = 5;
+
+/// The first protocol whose nodes all know revision 3.
+const REVISION_3_PROTOCOL: u32 = 6;
 
 /// The lowest protocol whose nodes all know these settings.
+///
+/// A revision that does not exist needs only the protocol of its key. [`Settings::parse`] refuses it, and names the valid ones.
 pub(crate) fn protocol_needed(settings: &[u8]) -> u32 {
-    let named = LATER_SETTINGS.into_iter().filter(|(key, ..)| has_key(settings, key) == Some(true));
-    named.map(|(.., since)| since).max().unwrap_or(1)
+    if has_key(settings, "revision") == Some(true) {
+        return if named_revision(settings) == Some(3) { REVISION_3_PROTOCOL } else { REVISION_KEY_PROTOCOL };
+    }
+    if has_key(settings, "cap_gas") == Some(true) {
+        return CAP_GAS_PROTOCOL;
+    }
+    1
+}
+
+/// The value of the key `revision`, read as [`Settings::parse`] reads it.
+fn named_revision(settings: &[u8]) -> Option<u8> {
+    #[derive(Deserialize)]
+    struct Named {
+        revision: Option<u8>,
+    }
+    serde_json::from_slice::<Named>(settings).ok()?.revision
 }
 
 /// Whether settings have `key`. `None` unless they are an object with instances.

@@ -60,8 +60,9 @@ pub(crate) struct Settings {
 
 /// The latest revision of what calls do. Validators that lack one would accuse a leader that follows it, so members must decide it.
 ///
-/// Revision 2 adds imports in steps, and calls from private contracts to public ones.
-pub const REVISION: u8 = 2;
+/// Revision 2 adds imports in steps, and calls from private contracts to public ones. Revision 3 makes those calls from an address of the
+/// privacy group, instead of the zero address.
+pub const REVISION: u8 = 3;
 
 #[derive(Debug, Deserialize)]
 #[serde(try_from = "String")]

@@ -101,7 +101,10 @@ impl Consortium {
             .chain(others.iter().map(|other| other.facts(ActorKind::Participant)))
             .collect();
         let mut genesis = Genesis::new(&format!("{MARKER} network"), EPOCH).expect("a name");
-        genesis.constitution.protocol = Some(synod_governance::protocol::LATEST - u32::from(rules == RuleSet::Earlier));
+        genesis.constitution.protocol = Some(match rules {
+            RuleSet::Earlier => synod_governance::protocol::WIDE_AREA,
+            _ => synod_governance::protocol::LATEST,
+        });
         genesis.constitution.rules = Some(rules.into());
         genesis.constitution.epochs = rules.epochs();
         let roles = members.iter().map(|actor| (Role::Member, actor));

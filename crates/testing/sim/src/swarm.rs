@@ -50,7 +50,7 @@ pub enum RuleSet {
     Leased,
     /// The defaults, and followers speculate. So they do with a validator.
     Speculated,
-    /// The defaults, with the protocol before the latest one.
+    /// The defaults, with protocol 4: the last one before the formats of blocks and messages change.
     Earlier,
     /// Voters co-sign, and every convicted node is ejected.
     Cosigned,

@@ -130,9 +130,9 @@ impl Chain {
         let mut env = signed::tx_env(envelope, stored.sender, Fees::Free, meter);
         env.gas_limit = gas_cap(&*tx, &self.instance, env.gas_limit).unwrap_or(env.gas_limit);
         let (cfg, facts) = (block.cfg.clone(), Facts::of(envelope));
-        let public = Store { maps: &self.maps, ..store };
-        let public = PublicState { database: &public, sender: public::TRANSACTION_SENDER, refusal: None };
-        let public = (store::revision(&*tx) >= 2).then_some(public);
+        let public_store = Store { maps: &self.maps, ..store };
+        let sender = public::transaction_sender(store::revision(&*tx), group);
+        let public = sender.map(|sender| PublicState { database: &public_store, sender, refusal: None });
         let marks = Marks { public, ..Marks::new(meter, PERMUTATIONS_MAX) };
         let (outcome, _) =
             evm::run(store.database(), cfg.clone(), block.env.clone(), Precompiles::new(cfg.spec), env, marks);

@@ -4,8 +4,8 @@
 //! private contract may have the address of a public one. It could then pose as that contract, or answer in its place when another
 //! one asks who has access.
 //!
-//! For the same reason, public contracts do not see the private caller. In a read, they see the sender of a reader without a login.
-//! In a transaction, they see [`TRANSACTION_SENDER`].
+//! For the same reason, public contracts do not see the private caller. From revision 3 on, they see the [`group_sender`], in
+//! transactions and in reads. In revision 2, they see the zero address in a transaction, and the sender of a reader without a login in a read.
 
 use alloy_primitives::{Address, Bytes, TxKind, U256};
 use revm::Database;
@@ -15,6 +15,7 @@ use revm::database::WrapDatabaseRef;
 use revm::interpreter::instructions::host;
 use revm::interpreter::{CallInputs, CallScheme, Gas, InstructionResult, InterpreterResult};
 
+use super::group::GroupId;
 use crate::error::StateError;
 use crate::evm;
 use crate::marks::{Marks, PublicState, Step};
@@ -22,11 +23,37 @@ use crate::meter::{CALL_GAS, Meter};
 use crate::precompiles::Precompiles;
 use crate::signed::intrinsic_gas;
 
-/// The sender that public contracts see in a private transaction.
+/// The sender that public contracts see in a private transaction of `group`. `None` if the revision has no such calls.
+pub(crate) fn transaction_sender(revision: u8, group: GroupId) -> Option<Address> {
+    match revision {
+        0 | 1 => None,
+        // It has the rights that a contract leaves to the zero address by mistake. But validators and audits execute stored
+        // transactions again, so it must stay.
+        2 => Some(Address::ZERO),
+        _ => Some(group_sender(group)),
+    }
+}
+
+/// The sender that public contracts see in a read. `None` if the revision has no such calls.
 ///
-/// Unlike the sender of reads, it has the rights that a contract leaves to the zero address by mistake. But validators and audits
-/// execute stored transactions again, so only a new [revision](crate::REVISION) can change it.
-pub(crate) const TRANSACTION_SENDER: Address = Address::ZERO;
+/// `group` is `None` unless the reader is a member: any actor can name a group, but only members may use its rights. `own` is the
+/// sender of the reader's calls without a login.
+pub(crate) fn read_sender(revision: u8, group: Option<GroupId>, own: Address) -> Option<Address> {
+    match (revision, group) {
+        (0 | 1, _) => None,
+        (2, _) | (_, None) => Some(own),
+        (_, Some(group)) => Some(group_sender(group)),
+    }
+}
+
+/// The address from which a group calls public contracts. It is a digest, so it has no key, no code, and the nonce 0.
+///
+/// It belongs to the group, and not to the organisation that sends the transaction. All members read the result, and any of them
+/// may have written the private contract. With the sender's rights, that contract could copy the sender's secrets into the group.
+fn group_sender(group: GroupId) -> Address {
+    let digest = synod_crypto::sha256(&[b"synod evm group sender", &group.0]);
+    Address::from_word(digest.0.into())
+}
 
 /// The price of a byte of input. The public run gets the floor of EIP-7623 as gas, and this pays for it.
 const INPUT_BYTE_GAS: u64 = 40;

@@ -139,7 +139,7 @@ impl Private<'_> {
     fn within<T>(&self, id: GroupId, read: impl FnOnce(&Reader<'_>) -> Result<T, RpcError>) -> Result<T, RpcError> {
         let Reader { store, actor, .. } = self.reader;
         let is_member = self.groups.has_member(store.view, &party::keys_of(store.view, actor.id), id);
-        self.reader.in_group(&store.maps.of_group(is_member.then(|| self.groups.prefix(id))), read)
+        self.reader.in_group(is_member.then_some(id), read)
     }
 
     fn nonce(&self, id: GroupId, AddressParam(address): AddressParam) -> Result<u64, RpcError> {

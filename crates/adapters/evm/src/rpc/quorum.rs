@@ -113,7 +113,7 @@ fn keys(reader: &Reader<'_>) -> Vec<PartyKey> {
 }
 
 fn within<T>(reader: &Reader<'_>, id: GroupId, read: impl FnOnce(&Reader<'_>) -> T) -> T {
-    reader.in_group(&reader.store.maps.of_group(Some(Groups::of(reader.name).prefix(id))), read)
+    reader.in_group(Some(id), read)
 }
 
 /// The groups of the private contracts that a request names, and whether it also names other addresses.

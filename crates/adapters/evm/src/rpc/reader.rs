@@ -21,7 +21,8 @@ use crate::call::SignedTransaction;
 use crate::code_cache::CodeCache;
 use crate::error::StateError;
 use crate::instance::{Instance, Kind};
-use crate::maps::Maps;
+use crate::privacy::group::{GroupId, Groups};
+use crate::privacy::public::read_sender;
 use crate::receipt::Receipt;
 use crate::store::{self, Store};
 
@@ -56,10 +57,21 @@ pub(crate) struct Reader<'a> {
     pub(crate) written: Cell<usize>,
     /// Whether the events of a contract are public, for the contracts that the current lookup has met.
     pub(super) public_contracts: RefCell<BTreeMap<Address, bool>>,
-    /// Within a privacy group that may call public contracts: the state of the instance, and who reads it.
-    pub(super) public: Option<(Store<'a, State>, Viewer)>,
+    /// Set within a privacy group that may call public contracts.
+    pub(super) public: Option<PublicAccess<'a>>,
     /// The last block that was read, because lists of logs and receipts use the same one repeatedly.
     latest_block: RefCell<Option<Rc<Block>>>,
+}
+
+/// How a read within a privacy group reaches public contracts.
+#[derive(Clone, Copy)]
+pub(super) struct PublicAccess<'a> {
+    /// The state of the instance.
+    pub(super) store: Store<'a, State>,
+    /// Who reads that state.
+    pub(super) viewer: Viewer,
+    /// What public contracts see as `msg.sender` and `tx.origin`.
+    pub(super) sender: Address,
 }
 
 impl<'a> Reader<'a> {
@@ -87,15 +99,21 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Runs `read` on the `maps` of a privacy group, without restrictions. It uses the budgets of this batch.
-    pub(super) fn in_group<T>(&self, maps: &Maps, read: impl FnOnce(&Reader<'_>) -> T) -> T {
+    /// Runs `read` on the state of a privacy group, without restrictions. It uses the budgets of this batch.
+    ///
+    /// The actor must be a member of the group `id`. With `None`, the state is empty.
+    pub(super) fn in_group<T>(&self, id: Option<GroupId>, read: impl FnOnce(&Reader<'_>) -> T) -> T {
+        let groups = Groups::of(self.name);
+        let maps = self.store.maps.of_group(id.map(|id| groups.prefix(id)));
         let instance =
             Instance { kind: Kind::Live { empty_blocks: 0, policy: Policy::Transparent }, ..self.instance.clone() };
-        let store = Store { maps, codes: &CodeCache::default(), ..self.store };
+        let store = Store { maps: &maps, codes: &CodeCache::default(), ..self.store };
         let viewer = Ok(Viewer::new(&instance, self.actor.id));
-        let public = (Store { codes: store.codes, ..self.store }, Viewer::new(self.instance, self.actor.id));
+        let public_store = Store { codes: store.codes, ..self.store };
+        let public_viewer = Viewer::new(self.instance, self.actor.id);
+        let sender = read_sender(store::revision(self.store.view), id, public_viewer.default_sender());
         let group = Reader {
-            public: (store::revision(self.store.view) >= 2).then_some(public),
+            public: sender.map(|sender| PublicAccess { store: public_store, viewer: public_viewer, sender }),
             gas_left: self.gas_left.clone(),
             reads_left: self.reads_left.clone(),
             written: self.written.clone(),

@@ -198,12 +198,12 @@ impl<'a> Simulation<'a> {
             check_recent(reader, id)?;
         }
         // A group must not get around the limits for calls on a confidential instance.
-        let is_limited = reader.public.is_some_and(|(_, viewer)| !viewer.sees_all);
+        let is_limited = reader.public.is_some_and(|public| !public.viewer.sees_all);
         let is_beyond =
             is_limited && (!overrides.is_empty() || store.before.is_some() && check_recent(reader, id).is_err());
-        let public = reader.public.map(|(public, viewer)| PublicContracts {
-            scratch: Scratch::new(Store { before: store.before, ..public }, viewer),
-            sender: viewer.default_sender(),
+        let public = reader.public.map(|public| PublicContracts {
+            scratch: Scratch::new(Store { before: store.before, ..public.store }, public.viewer),
+            sender: public.sender,
             refusal: is_beyond.then_some(BEYOND_LIMITS),
         });
         let mut scratch = Scratch::new(store, viewer);

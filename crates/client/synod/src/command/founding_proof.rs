@@ -101,7 +101,7 @@ impl FoundingProof {
 fn compare(genesis: &Constitution, agreed: &Path, kits: &[AdapterKit]) -> Result<(), Failure> {
     let mut expected =
         read_expected(agreed, &genesis.adapters, kits).map_err(|refused| refused.into_failure(agreed))?;
-    expected.protocol = expected.protocol.or(Some(protocol::LATEST));
+    expected.protocol = expected.protocol.or(Some(implied_protocol(genesis.protocol_number())));
     expected.nodes.clone_from(&genesis.nodes);
     expected.operator_keys.clone_from(&genesis.operator_keys);
     let changes: Vec<_> = diff(&expected, genesis).iter().map(ToString::to_string).collect();
@@ -110,6 +110,13 @@ fn compare(genesis: &Constitution, agreed: &Path, kits: &[AdapterKit]) -> Result
     }
     let what = format!("the network began with another constitution than {}\n{}", agreed.display(), changes.join("\n"));
     Err(Failure::new(what, "do not join: found the network again with the agreed file"))
+}
+
+/// The protocol that an agreed file without a number stands for, if the network began with `founded`.
+///
+/// Such a file founds a network with the latest protocol of the founder's program, which may be an earlier release than this one.
+fn implied_protocol(founded: u32) -> u32 {
+    if (protocol::SHARED_WORK..=protocol::LATEST).contains(&founded) { founded } else { protocol::LATEST }
 }
 
 /// The name of the file, in the network's directory.
