@@ -1,20 +1,24 @@
-"""Checks that programs written for the last release keep working.
+"""Checks that programs written for any release keep working.
 
-  .ci/promises sources           Rust items, JSON fields, codes, methods, metrics; needs no build
+  .ci/promises sources           Rust items, JSON fields, codes, methods, metrics, the OpenAPI document, and the
+                                 packages for Python, TypeScript and Solidity; needs Node.js, but no build
   .ci/promises program SYNOD     commands and options, and the answers of a sandbox
-  .ci/promises examples [..]     the release's examples against today's crates; takes the options of `cargo test`
+  .ci/promises examples [..]     the releases' examples against today's crates; takes the options of `cargo test`
   .ci/promises self-test         the tests of this check
 
 The lists are in .ci/compatibility/recorded. With --record, `sources` and `program` add what is new to them.
+The file `commit` there names the releases, one a line, oldest first.
 """
 
 import argparse
+import json
 import subprocess
 import sys
 import unittest
 from pathlib import Path
 
-from . import answers, api, commands, facts, names, programs
+from . import answers, api, commands, facts, names, openapi, programs
+from .packages import python, solidity, typescript
 from .rust.workspace import Workspace
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -49,7 +53,7 @@ def main() -> int:
 def _passes(arguments: argparse.Namespace, cargo_options: list[str]) -> bool:
     match arguments.check:
         case "examples":
-            programs.test(ROOT, (RECORDED / "commit").read_text().strip(), cargo_options)
+            programs.test(ROOT, (RECORDED / "commit").read_text().split(), cargo_options)
             return True
         case "self-test":
             tests = unittest.defaultTestLoader.discover(
@@ -58,7 +62,14 @@ def _passes(arguments: argparse.Namespace, cargo_options: list[str]) -> bool:
             return unittest.TextTestRunner().run(tests).wasSuccessful()
         case "sources":
             workspace = Workspace(ROOT)
-            lists = {"rust": api.facts(workspace, _recorded("rust")), "names": names.facts(workspace)}
+            lists = {
+                "rust": api.facts(workspace, _recorded("rust")),
+                "names": names.facts(workspace),
+                "openapi": openapi.facts(json.loads((ROOT / "docs/src/reference/openapi.json").read_text())),
+                "python": python.facts(ROOT / "clients/python"),
+                "typescript": typescript.facts(ROOT / "clients/typescript") | typescript.facts(ROOT / "contracts"),
+                "solidity": solidity.facts(ROOT / "contracts"),
+            }
         case _:
             methods = {line.split()[-1] for line in _recorded("names") if line.startswith("JSON-RPC: method ")}
             lists = {"commands": commands.facts(arguments.synod), "answers": answers.facts(arguments.synod, methods)}

@@ -11,8 +11,16 @@ Some facts list words, and can change in one direction:
 import difflib
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
+from enum import Enum
 
 _GROWING = ("has", "implements")
+
+
+class Direction(Enum):
+    """Whether users supply a value or get it."""
+
+    INPUT = "input"
+    OUTPUT = "output"
 
 
 def has(subject: str, words: Iterable[str]) -> str:
@@ -23,6 +31,11 @@ def has(subject: str, words: Iterable[str]) -> str:
 def needs(subject: str, words: Iterable[str]) -> str:
     """The line for a list that must not get longer."""
     return " ".join([f"{subject}: needs", *sorted(set(words))])
+
+
+def alternatives(subject: str, types: Iterable[str], direction: Direction) -> str:
+    """The line for the types that a value can have. An input must not lose one, and an output must not get one."""
+    return has(subject, types) if direction is Direction.INPUT else needs(subject, types)
 
 
 def parts(line: str) -> tuple[str, str]:

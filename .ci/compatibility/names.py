@@ -1,4 +1,4 @@
-"""The names in the sources that programs meet: JSON fields, error codes, JSON-RPC methods, metrics and variables.
+"""The names in the sources that programs meet: JSON fields, error codes, methods, events, metrics and variables.
 
 This covers what a short run never shows, such as rare errors. It knows where a name comes from only as "node" or
 "client", so code can move. `answers.py` ties the common names to their routes and commands.
@@ -35,10 +35,15 @@ def facts(workspace: Workspace) -> set[str]:
         lines.update(_names(item, crate, is_node=side == "node"))
         if side == "node":
             lines.update(f"node: code {code}" for code in _variants_as_codes(workspace, definition))
+            lines.update(_values(workspace, definition))
+        elif crate == "synod_daemon":
+            lines.update(_of_waiting_node(item))
     for side, found in objects.items():
         # A smaller object's line would hold as long as the larger one's does.
         largest = (keys for keys in found if keys and not any(keys < other for other in found))
         lines.update(f"{has(f'object of a {side}', keys)}  # {found[keys]}" for keys in largest)
+    actions = {line.split()[-1] for line in lines if line.startswith("governance: action ")}
+    lines -= {f"node: value {action}" for action in actions}
     return lines - {line.replace("node:", "gateway:") for line in lines if line.startswith("node:")}
 
 
@@ -60,10 +65,42 @@ def _names(item: Item, crate: str, *, is_node: bool) -> Iterator[str]:
                 yield f"JSON-RPC: method {text}"
             elif is_node and re.fullmatch(r"synod_[a-z_]+", text):
                 yield f"node: metric {text}"
+            elif not is_node and re.fullmatch(r"new[A-Z][A-Za-z]+s", text):
+                yield f"JSON-RPC: subscription {text}"
+            elif not is_node and re.fullmatch(r"(corda|sawtooth|tessera)_[a-z]+", text):
+                yield f"gateway: permission {text}"
             elif _CODE.fullmatch(text) and crate != "synod_attest":  # its words name processors
                 yield f"{server}: code {text}"
             else:
                 yield from (f"{server}: code {code}" for code in re.findall(r'"code":"(\w+)"', text))
+
+
+def _values(workspace: Workspace, definition: Definition) -> Iterator[str]:
+    """The names of events, and the names of an enum's variants in JSON, such as the roles of a node."""
+    item = definition.item
+    if item.kind == "fn" and "EventView" in spell(item.head):
+        yield from (f"governance: event {word}" for word in _words(item))
+    elif item.kind == "impl":
+        for member in workspace.members(definition):
+            if member.name == "name" and member.is_public and spell(member.head).endswith("-> &'static str"):
+                yield from (f"node: value {word}" for word in _words(member))
+
+
+def _words(item: Item) -> Iterator[str]:
+    texts = (string(token) for tokens in levels(item.content()) for token in tokens)
+    return (text for text in texts if text and re.fullmatch(r"[\w-]+", text))
+
+
+def _of_waiting_node(item: Item) -> Iterator[str]:
+    """The paths and codes of a node in a VM before it runs. A sandbox never shows them."""
+    for tokens in levels([*item.head, *item.content()]):
+        for index, token in enumerate(tokens):
+            text = string(token) or ""
+            follows_status = re.fullmatch(r"[45]\d\d", str(at(tokens, index - 2)))
+            if re.fullmatch(r"/setup(/[a-z]+)?", text):
+                yield f"waiting node: path {text}"
+            elif follows_status and _CODE.fullmatch(text):
+                yield f"waiting node: code {text}"
 
 
 def _variants_as_codes(workspace: Workspace, block: Definition) -> Iterator[str]:

@@ -1,4 +1,4 @@
-"""Compiles and tests the examples of the release against today's crates.
+"""Compiles and tests the examples of the releases against today's crates.
 
 rustc gets the libraries that cargo has built for the workspace's tests. A project of its own would select other
 features, and cargo would compile these libraries again.
@@ -27,31 +27,47 @@ DOCUMENTED = (
 EDITION = "2024"
 
 
-def test(root: Path, release: str, cargo_options: list[str]) -> None:
-    """Tests the example adapter as it was at `release` and as it is, and the doc examples of `release`."""
-    if subprocess.run(["git", "cat-file", "-e", release], cwd=root, stderr=subprocess.DEVNULL, check=False).returncode:
-        sys.exit(f"error: this clone lacks the released commit {release}\nhint: git fetch --unshallow")
+def test(root: Path, releases: list[str], cargo_options: list[str]) -> None:
+    """Tests the example adapter as it was at each release and as it is, and the doc examples of each release."""
+    for release in releases:
+        exists = subprocess.run(["git", "cat-file", "-e", release], cwd=root, stderr=subprocess.DEVNULL, check=False)
+        if exists.returncode:
+            sys.exit(f"error: this clone lacks the released commit {release}\nhint: git fetch --unshallow")
     libraries, search = _libraries(root, cargo_options)
     with tempfile.TemporaryDirectory() as name:
-        old = Path(name)
-        archive = subprocess.check_output(["git", "archive", release, ADAPTER, *DOCUMENTED], cwd=root)
-        subprocess.run(["tar", "--extract", "--directory", old], input=archive, check=True)
-        print(f"{ADAPTER} of {release}", flush=True)
-        _test_project(old / ADAPTER, old, libraries, search)
-        if _code(old / ADAPTER) == _code(root / ADAPTER):
-            print(f"today's {ADAPTER} has the same code")
-        else:
-            print(f"today's {ADAPTER}", flush=True)
-            _test_project(root / ADAPTER, old, libraries, search)
+        scratch = Path(name)
+        trees = {release[:8]: _extract(root, release, scratch / release) for release in releases}
+        for version, project in distinct_adapters(trees | {"today": root}):
+            print(f"{ADAPTER} of {version}", flush=True)
+            _test_project(project, scratch, libraries, search)
 
-        print(f"the doc examples of {release}", flush=True)
-        page = old / "examples.md"
-        files = sorted(file for folder in DOCUMENTED for file in (old / folder / "src").rglob("*.rs"))
-        examples = ((file.relative_to(old), example) for file in files for example in doc_examples(file.read_text()))
-        page.write_text("".join(f"# {file}\n\n{example}\n\n" for file, example in examples))
-        names = {name for folder in DOCUMENTED for name in _dependencies(old / folder, with_itself=True)}
+        print(f"the doc examples of {', '.join(trees)}", flush=True)
+        page = scratch / "examples.md"
+        page.write_text(page_of_examples(trees))
+        crates = (tree / folder for tree in trees.values() for folder in DOCUMENTED)
+        names = {name for crate in crates for name in _dependencies(crate, with_itself=True)}
         used = names & set(re.findall(r"(\w+)::", page.read_text()))
         subprocess.run(["rustdoc", "--test", page, *_options(used, libraries, search)], check=True)
+
+
+def distinct_adapters(trees: dict[str, Path]) -> Iterator[tuple[str, Path]]:
+    """The example adapter in each tree, by the name of the tree, unless another one has all of its code."""
+    codes = [set(_code(tree / ADAPTER).items()) for tree in trees.values()]
+    for index, (version, tree) in enumerate(trees.items()):
+        is_repeated = codes[index] in codes[:index]
+        is_part = any(codes[index] < other for other in codes)
+        if not is_repeated and not is_part:
+            yield version, tree / ADAPTER
+
+
+def page_of_examples(trees: dict[str, Path]) -> str:
+    """Markdown with the doc examples of all trees. An example appears once, under the first file that has it."""
+    headings: dict[str, str] = {}
+    for version, tree in trees.items():
+        for file in sorted(file for folder in DOCUMENTED for file in (tree / folder / "src").rglob("*.rs")):
+            for example in doc_examples(file.read_text()):
+                headings.setdefault(example, f"{version} {file.relative_to(tree)}")
+    return "".join(f"# {heading}\n\n{example}\n\n" for example, heading in headings.items())
 
 
 def doc_examples(source: str) -> Iterator[str]:
@@ -60,6 +76,14 @@ def doc_examples(source: str) -> Iterator[str]:
     for block in re.finditer(r"^```(\S*)\n.*?^```$", documentation, re.MULTILINE | re.DOTALL):
         if block[1] in ("", "rust", "no_run", "should_panic"):
             yield block[0]
+
+
+def _extract(root: Path, release: str, folder: Path) -> Path:
+    """Writes the folders with the examples of `release` to `folder`, and returns that."""
+    folder.mkdir()
+    archive = subprocess.check_output(["git", "archive", release, ADAPTER, *DOCUMENTED], cwd=root)
+    subprocess.run(["tar", "--extract", "--directory", folder], input=archive, check=True)
+    return folder
 
 
 def _libraries(root: Path, cargo_options: list[str]) -> tuple[dict[str, str], list[str]]:
@@ -113,5 +137,6 @@ def _options(names: set[str], libraries: dict[str, str], search: list[str]) -> l
 
 
 def _code(folder: Path) -> dict[Path, str]:
-    files = (file for file in folder.rglob("*.rs") if file.relative_to(folder).parts[0] != "target")
+    sources = [*folder.rglob("*.rs"), *folder.glob("*.sh")]
+    files = (file for file in sources if file.relative_to(folder).parts[0] != "target")
     return {file.relative_to(folder): file.read_text() for file in files}

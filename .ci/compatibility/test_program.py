@@ -1,6 +1,10 @@
 """Tests the lists that come from the program's output."""
 
+import json
+import re
+import tempfile
 import unittest
+from pathlib import Path
 
 from . import answers, commands, facts, programs
 
@@ -80,3 +84,25 @@ class Program(unittest.TestCase):
     def test_only_rust_counts_as_a_doc_example(self):
         source = "//! ```json\n//! {}\n//! ```\n    /// ```no_run\n    /// # a();\n    ///\n    /// ```\n"
         self.assertEqual(list(programs.doc_examples(source)), ["```no_run\n# a();\n\n```"])
+
+    def test_each_operation_of_the_json_api_is_asked(self) -> None:
+        document = json.loads((Path(__file__).parents[2] / "docs/src/reference/openapi.json").read_text())
+        for path, operations in document["paths"].items():
+            for method in operations:
+                pattern = re.sub(r"\{\w+\}", r"[^/\\s]+", path)
+                self.assertRegex(answers.JSON_API, rf"(?m)^{method.upper()} {pattern}([? ]|$)")
+
+    def test_an_example_of_several_releases_is_tested_once(self) -> None:
+        library, documented = f"{programs.ADAPTER}/src/lib.rs", f"{programs.DOCUMENTED[0]}/src/lib.rs"
+        first = {library: "fn a() {}", documented: "/// ```\n/// a();\n/// ```\n"}
+        extended = first | {f"{programs.ADAPTER}/src/main.rs": "fn main() {}"}
+        changed = {library: "fn b() {}", documented: "/// ```\n/// b();\n/// ```\n"}
+        versions = {"first": first, "extended": extended, "same": extended, "changed": changed}
+        with tempfile.TemporaryDirectory() as folder:
+            trees = {version: Path(folder, version) for version in versions}
+            for version, files in versions.items():
+                for name, text in files.items():
+                    (trees[version] / name).parent.mkdir(parents=True, exist_ok=True)
+                    (trees[version] / name).write_text(text)
+            self.assertEqual([version for version, _ in programs.distinct_adapters(trees)], ["extended", "changed"])
+            self.assertEqual(re.findall(r"\w\(\);", programs.page_of_examples(trees)), ["a();", "b();"])

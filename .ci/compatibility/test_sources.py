@@ -8,7 +8,8 @@ from . import api, facts, names
 from .rust.workspace import Workspace
 
 RELEASED = {
-    "Cargo.toml": 'workspace.members = ["crates/core/worker", "crates/core/ledger", "crates/client/client"]',
+    "Cargo.toml": 'workspace.members = ["crates/core/worker", "crates/core/ledger", "crates/client/client", '
+    '"crates/daemon/daemon"]',
     "crates/core/worker/Cargo.toml": 'package.name = "synod-worker"',
     "crates/core/worker/src/lib.rs": """
         mod call;
@@ -18,6 +19,8 @@ RELEASED = {
         const METRIC: &str = "synod_reads_total";
         fn answer(method: &str) -> bool { method == "eth_chainId" }
         #[derive(Serialize)] #[serde(rename_all = "camelCase")] struct Block { gas_used: u64 }
+        fn event() -> EventView { EventView::new("bond_changed") }
+        impl Role { pub const fn name(self) -> &'static str { "joining" } }
     """,
     "crates/core/worker/src/call.rs": """
         use std::time::Duration;
@@ -38,6 +41,11 @@ RELEASED = {
     """,
     "crates/client/client/Cargo.toml": 'package.name = "synod-client"',
     "crates/client/client/src/lib.rs": "#[derive(Serialize)] struct Status { view: u64, leader: u64 }",
+    "crates/daemon/daemon/Cargo.toml": 'package.name = "synod-daemon"',
+    "crates/daemon/daemon/src/lib.rs": """
+        const JOIN: &str = "/setup/join";
+        fn refuse() -> Reply { error(403, "OperatorOnly") }
+    """,
 }
 
 
@@ -83,6 +91,10 @@ class Sources(unittest.TestCase):
             ("synod_reads_total", "synod_reads", "metric synod_reads_total"),
             ("eth_chainId", "eth_chain", "method eth_chainId"),
             ("fn refuse", "#[cfg(test)] fn refuse", "code NoSuchPath"),
+            ("bond_changed", "bond", "event bond_changed"),
+            ("joining", "new", "value joining"),
+            ("/setup/join", "/setup/enter", "path /setup/join"),
+            ("OperatorOnly", "Forbidden", "code OperatorOnly"),
         ]:
             with self.subTest(new):
                 self.assertIn(message, broken((old, new)))

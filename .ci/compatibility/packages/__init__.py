@@ -1,0 +1,1 @@
+"""The lists of the packages for Python, TypeScript and Solidity."""
