@@ -1,7 +1,7 @@
 //! HPKE (RFC 9180) for single messages: base mode, DHKEM(P-256, HKDF-SHA256), HKDF-SHA256, AES-256-GCM.
 //!
 //! Libraries for HPKE need the private key itself, but an HSM only does ECDH with it. So this module takes any
-//! [`KeyAgreement`], and does the rest with AWS-LC. The tests compare it with the RFC and with the library `hpke`.
+//! [`KeyAgreement`], and does the rest with AWS-LC. The tests compare it with the RFC and with rustls.
 
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 use aws_lc_rs::hmac;
@@ -98,13 +98,9 @@ const HPKE: &[u8] = b"HPKE\x00\x10\x00\x01\x00\x02";
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ::hpke::aead::AesGcm256;
-    use ::hpke::kdf::HkdfSha256;
-    use ::hpke::kem::DhP256HkdfSha256;
-    use ::hpke::{Deserializable, Kem, OpModeR, OpModeS, Serializable, single_shot_open, single_shot_seal_with_rng};
     use data_encoding::HEXLOWER;
-    use rand_chacha::ChaCha20Rng;
-    use rand_chacha::rand_core::SeedableRng;
+    use rustls::crypto::aws_lc_rs::hpke::DH_KEM_P256_HKDF_SHA256_AES_256 as RUSTLS;
+    use rustls::crypto::hpke::{EncapsulatedSecret, Hpke, HpkePrivateKey, HpkePublicKey};
 
     fn hex<const N: usize>(digits: &str) -> [u8; N] {
         HEXLOWER.decode(digits.as_bytes()).unwrap().try_into().unwrap()
@@ -133,36 +129,20 @@ mod tests {
     }
 
     #[test]
-    fn the_library_hpke_opens_and_seals_the_same_messages() {
+    fn rustls_opens_and_seals_the_same_messages() {
         let seed = [7; 32];
         let ours = PrivateKey::from_seed(&seed);
-        let (private, public) = DhP256HkdfSha256::derive_keypair(&seed);
-        assert_eq!(public.to_bytes()[..], ours.public_key().point()[..]);
+        let private = HpkePrivateKey::from(private_key_candidates(&seed).next().unwrap().to_vec());
+        let public = HpkePublicKey(ours.public_key().point().to_vec());
 
         let sealed = seal(ours.public_key(), b"info", b"aad", b"plaintext", &[8; 32]);
         assert_eq!(sealed.len(), b"plaintext".len() + OVERHEAD);
         let (ephemeral, ciphertext) = sealed.split_at(PublicKey::SIZE);
-        let ephemeral = <DhP256HkdfSha256 as Kem>::EncappedKey::from_bytes(ephemeral).unwrap();
-        let opened = single_shot_open::<AesGcm256, HkdfSha256, DhP256HkdfSha256>(
-            &OpModeR::Base,
-            &private,
-            &ephemeral,
-            b"info",
-            ciphertext,
-            b"aad",
-        );
+        let opened = RUSTLS.open(&EncapsulatedSecret(ephemeral.to_vec()), b"info", b"aad", ciphertext, &private);
         assert_eq!(opened.unwrap(), b"plaintext");
 
-        let (ephemeral, ciphertext) = single_shot_seal_with_rng::<AesGcm256, HkdfSha256, DhP256HkdfSha256>(
-            &OpModeS::Base,
-            &public,
-            b"info",
-            b"plaintext",
-            b"aad",
-            &mut ChaCha20Rng::from_seed([9; 32]),
-        )
-        .unwrap();
-        let sealed = [&ephemeral.to_bytes()[..], &ciphertext].concat();
+        let (ephemeral, ciphertext) = RUSTLS.seal(b"info", b"aad", b"plaintext", &public).unwrap();
+        let sealed = [ephemeral.0, ciphertext].concat();
         let open = |info, aad| open(&ours, info, aad, &sealed).unwrap();
         assert_eq!(**open(b"info", b"aad").unwrap(), *b"plaintext");
         assert_eq!(open(b"other", b"aad"), None);
