@@ -134,6 +134,35 @@ fn gas_is_capped_from_the_second_protocol_on_unless_the_author_decides() {
 }
 
 #[test]
+fn new_settings_get_the_latest_revision_of_their_protocol() {
+    let revision = |text: &str, protocol| {
+        let mut normalized = normalize_settings(b"", text.as_bytes()).unwrap();
+        normalized.add_defaults(protocol);
+        let text = String::from_utf8(normalized.settings).unwrap();
+        assert!(text.matches("revision").count() <= 1, "{text}");
+        serde_json::from_str::<Value>(&text).unwrap()["revision"].as_u64()
+    };
+    assert_eq!([4, 5, 6].map(|protocol| revision(r#"{"instances": []}"#, protocol)), [None, Some(2), Some(3)]);
+    assert_eq!(revision(r#"{"instances": [], "revision": 2}"#, 6), Some(2));
+}
+
+#[test]
+fn only_revision_3_needs_protocol_6() {
+    let adapter = (synod_evm::kit().adapter)();
+    for (members, needed) in [
+        (r#""revision": null"#, 5),
+        (r#""revision": 1"#, 5),
+        (r#""revision": 2, "cap_gas": true"#, 5),
+        (r#""revision": 3"#, 6),
+        (r#""cap_gas": true, "revision":3"#, 6),
+        (r#""revisio\u006e": 3"#, 6),
+    ] {
+        let settings = format!(r#"{{"instances": [], {members}}}"#);
+        assert_eq!(adapter.protocol_needed(settings.as_bytes()), needed, "{settings}");
+    }
+}
+
+#[test]
 fn a_nonce_that_besu_reads_differently_gets_a_warning() {
     for (nonce, count) in [(r#""10""#, 1), (r#""9""#, 0), (r#""0x10""#, 0), ("10", 0)] {
         let alloc = format!(r#"{{"0x{:040}": {{"nonce": {nonce}}}}}"#, 1);

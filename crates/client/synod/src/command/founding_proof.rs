@@ -121,3 +121,17 @@ fn implied_protocol(founded: u32) -> u32 {
 
 /// The name of the file, in the network's directory.
 pub const FOUNDING_PROOF: &str = "founding.json";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_without_a_protocol_also_matches_protocol_5() {
+        assert_eq!(implied_protocol(protocol::LATEST), protocol::LATEST);
+        assert_eq!(implied_protocol(protocol::SHARED_WORK), protocol::SHARED_WORK);
+        for refused in [protocol::FIRST, protocol::WIDE_AREA, protocol::LATEST + 1] {
+            assert_ne!(implied_protocol(refused), refused);
+        }
+    }
+}

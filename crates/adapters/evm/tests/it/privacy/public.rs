@@ -5,10 +5,14 @@ use crate::common::{deed, token};
 
 const GROUP: To = To::Parties(Vec::new());
 
-fn network(policy: &str, revision: u8) -> Network {
+fn revised(policy: &str, revision: u8) -> Value {
     let mut settings = settings(policy);
     settings["revision"] = revision.into();
-    Network::new(&settings)
+    settings
+}
+
+fn network(policy: &str, revision: u8) -> Network {
+    Network::new(&revised(policy, revision))
 }
 
 /// The code that deploys `runtime`.
@@ -34,11 +38,33 @@ fn words(numbers: [u64; 3]) -> Value {
     json!(Bytes::from(numbers.map(word).concat()))
 }
 
+/// The address in the first word of an output.
+fn first_address(output: &Value) -> Address {
+    let bytes = hex::decode(output.as_str().unwrap()).unwrap();
+    Address::from_slice(&bytes[12..32])
+}
+
+/// The sender of the group `id`, as the manual defines it.
+fn group_sender(id: &Value) -> Address {
+    let id = BASE64_STANDARD.decode(id.as_str().unwrap()).unwrap();
+    Address::from_slice(&synod_crypto::sha256(&[b"synod evm group sender", &id]).0[12..])
+}
+
 impl Network {
     /// Sends a public transaction of the account 9. Returns the address that it would create.
     fn send_public(&mut self, nonce: u64, kind: impl Into<TxKind>, input: Bytes) -> Address {
         self.result("eth_sendRawTransaction", json!([Wallet::new(9).send(nonce, kind, 0, input)]));
         account(9).create(nonce)
+    }
+
+    /// Deploys a public `Deed`. Returns it, and an input that makes it revert with its rate if the sender is the zero address.
+    fn deploy_deed(&mut self) -> (Address, Bytes) {
+        let contract = self.send_public(0, TxKind::Create, deed::creation_code());
+        // Asks its caller for the rate, and reverts with it. So the whole call changes nothing.
+        let selector = hex::encode(token::input("rate()", &[]));
+        let code = deploying(&format!("63{selector}5f5260205f6004601c335afa60205ffd"));
+        let recipient = self.send_public(1, TxKind::Create, code);
+        (contract, token::input("giveAndNotify(address)", &[token::word(recipient)]))
     }
 
     /// What a new private contract returns for `input`, to a transaction and to a call.
@@ -53,8 +79,8 @@ impl Network {
 
 #[test]
 fn private_contracts_read_public_ones_and_change_nothing() {
-    for policy in ["transparent", "confidential"] {
-        let mut network = network(policy, 2);
+    for (policy, revision) in [("transparent", 2), ("confidential", 2), ("transparent", 3), ("confidential", 3)] {
+        let mut network = network(policy, revision);
         let cell = network.send_public(0, TxKind::Create, CELL.parse().unwrap());
         network.send_public(1, cell, word(5));
         for call in [STATICCALL, CALL] {
@@ -87,7 +113,7 @@ fn a_private_contract_poses_as_no_public_one() {
 }
 
 #[test]
-fn reads_call_as_a_reader_without_a_login() {
+fn reads_of_revision_2_call_as_a_reader_without_a_login() {
     for policy in ["transparent", "confidential"] {
         for code in [RETURNS_CALLER, RETURNS_ORIGIN] {
             let mut network = network(policy, 2);
@@ -109,13 +135,8 @@ fn reads_call_as_a_reader_without_a_login() {
 fn a_read_cannot_skip_an_approval() {
     for (policy, is_reached) in [("transparent", true), ("confidential", false)] {
         let mut network = network(policy, 2);
-        let contract = network.send_public(0, TxKind::Create, deed::creation_code());
-        // Asks its caller for the rate, and reverts with it. So the whole call changes nothing.
-        let selector = hex::encode(token::input("rate()", &[]));
-        let code = deploying(&format!("63{selector}5f5260205f6004601c335afa60205ffd"));
-        let recipient = network.send_public(1, TxKind::Create, code);
-
-        let call = json!({"to": contract, "data": token::input("giveAndNotify(address)", &[token::word(recipient)])});
+        let (contract, input) = network.deploy_deed();
+        let call = json!({"to": contract, "data": input});
         let group = network.create_group(1, &[1]);
         let error = network.rpc("priv_call", json!([group, call]))["error"].take();
         assert_eq!(error["message"], "execution reverted", "{policy}: {error}");
@@ -133,6 +154,91 @@ fn transactions_of_revision_2_call_from_the_zero_address() {
         let to: Address = serde_json::from_value(deployed["contractAddress"].clone()).unwrap();
         assert_eq!(network.send_private(1, &GROUP, to.into(), Bytes::new())["output"], words([0, 1, 7]), "{policy}");
     }
+}
+
+/// Revision 2 shows that this transaction would reach the secret.
+#[test]
+fn a_private_transaction_cannot_skip_an_approval() {
+    for (revision, reason) in [(2, json!(word(deed::RATE))), (3, Value::Null)] {
+        let mut network = network("confidential", revision);
+        let (contract, input) = network.deploy_deed();
+        let receipt = network.send_private(1, &GROUP, contract.into(), input);
+        assert_eq!(receipt["status"], "0x0", "revision {revision}: {receipt}");
+        assert_eq!(receipt["revertReason"], reason, "revision {revision}: {receipt}");
+    }
+}
+
+#[test]
+fn all_members_call_from_the_address_of_their_group() {
+    for policy in ["transparent", "confidential"] {
+        for code in [RETURNS_CALLER, RETURNS_ORIGIN] {
+            let mut network = network(policy, 3);
+            let mirror = network.send_public(0, TxKind::Create, deploying(code));
+            let id = network.create_group(1, &[1, 2]);
+            for member in [1, 2] {
+                let receipt = network.send_private(member, &To::Group(id.clone()), mirror.into(), Bytes::new());
+                assert_eq!(first_address(&receipt["output"]), group_sender(&id), "{policy}");
+                let called = network.result("priv_call", json!([id, {"from": account(9), "to": mirror}]));
+                assert_eq!(called, receipt["output"], "{policy}");
+            }
+        }
+    }
+}
+
+#[test]
+fn the_sender_of_one_group_serves_no_other() {
+    let mut network = network("confidential", 3);
+    let mirror = network.send_public(0, TxKind::Create, deploying(RETURNS_CALLER));
+    let ask = |network: &mut Network, party: u8, id: &Value| {
+        first_address(&network.as_party(party).result("priv_call", json!([id, {"to": mirror}])))
+    };
+    let alone = network.create_group(1, &[1]);
+    let shared = network.create_group(1, &[1, 2]);
+    let of_first = first_address(&network.as_party(1).result("eth_call", json!([{"to": mirror}])));
+    let of_second = first_address(&network.as_party(2).result("eth_call", json!([{"to": mirror}])));
+
+    // The second party may have written the contracts of the shared group, so they must not get the rights of the first.
+    let in_shared = ask(&mut network, 1, &shared);
+    assert_ne!(in_shared, ask(&mut network, 1, &alone));
+    assert_ne!(in_shared, of_first);
+
+    // Any actor can name a group of others.
+    assert_eq!(ask(&mut network, 2, &alone), of_second);
+}
+
+#[test]
+fn an_estimate_has_the_rights_of_its_transaction() {
+    for policy in ["transparent", "confidential"] {
+        let mut network = network(policy, 3);
+        let mirror = network.send_public(0, TxKind::Create, deploying(RETURNS_CALLER));
+        let deployed = network.send_quorum(1, &[2], TxKind::Create, &relay(mirror, CALL));
+        let sender = first_address(&network.result("eth_call", json!([{"to": deployed["contractAddress"]}])));
+
+        // The gate reverts unless its caller is that sender. The private contract calls it, and reverts if it does.
+        let gate = network.send_public(1, TxKind::Create, deploying(&format!("3373{sender:x}14601d575f5ffd5b00")));
+        let code = deploying(&format!("5f5f5f5f73{gate:x}5afa6021575f5ffd5b00"));
+        for (other, is_allowed) in [(2, true), (3, false)] {
+            let deployed = network.send_quorum(1, &[other], TxKind::Create, &code);
+            let to: Address = serde_json::from_value(deployed["contractAddress"].clone()).unwrap();
+            let estimate = network.rpc("eth_estimateGas", json!([{"to": to}]));
+            assert_eq!(estimate["result"].is_string(), is_allowed, "{policy}: {estimate}");
+            let receipt = network.send_quorum(1, &[other], to.into(), &[]);
+            assert_eq!(receipt["status"] == "0x1", is_allowed, "{policy}: {receipt}");
+        }
+    }
+}
+
+#[test]
+fn revision_3_changes_only_later_transactions() {
+    let mut network = network("confidential", 2);
+    let mirror = network.send_public(0, TxKind::Create, deploying(RETURNS_CALLER));
+    let before = network.send_private(1, &GROUP, mirror.into(), Bytes::new());
+    assert_eq!(first_address(&before["output"]), Address::ZERO);
+
+    network.configure(&revised("confidential", 3)).unwrap();
+    let after = network.send_private(1, &GROUP, mirror.into(), Bytes::new());
+    assert_eq!(first_address(&after["output"]), group_sender(&after["privacyGroupId"]));
+    assert_eq!(network.result("priv_getTransactionReceipt", json!([before["commitmentHash"]])), before);
 }
 
 #[test]
