@@ -4,7 +4,7 @@ use bytes::Bytes;
 use proptest::prelude::*;
 use synod_crypto::ServiceKey;
 use synod_ledger::{BlockRefused, DeferredChecks, Failure, FailureReason, Report, SealedBlock, TornTail, Verifier};
-use synod_types::boundary::LogRecord;
+use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::chunk::{FILE_HEADER_SIZE, RECORD_OVERHEAD, parse_file_name};
 use synod_types::{Decode, Encode, LogIndex, TxId, View};
 
@@ -227,19 +227,28 @@ fn removed_exchanged_and_replayed_records_are_found() {
         for (record, index) in records.iter_mut().zip(1..) {
             record.index = LogIndex(index);
         }
-        verify(&files(network.genesis.tip.network, &records, 3))
+        verify(&files(network.genesis.tip.network, &records, 3)).unwrap_err().reason
     };
     for place in 0..whole.len() - 1 {
+        // A block states its own index. The engine's entry states the next seqno, which a missing block changes.
+        let moved_up = match place {
+            0 => FailureReason::Refused(BlockRefused::NotAGenesisBlock),
+            _ => FailureReason::RecordDiffers,
+        };
         let mut removed = whole.clone();
         removed.remove(place);
-        assert!(renumbered(removed).is_err(), "record {place} removed");
-        let mut replayed = whole.clone();
-        replayed.insert(place + 1, whole[place].clone());
-        // An engine entry carries nothing, so that a second one is found by the next block.
-        assert!(renumbered(replayed).is_err(), "record {place} twice");
+        assert_eq!(renumbered(removed), moved_up, "record {place} removed");
         let mut exchanged = whole.clone();
         exchanged.swap(place, place + 1);
-        assert!(renumbered(exchanged).is_err(), "records {place} and the next exchanged");
+        assert_eq!(renumbered(exchanged), moved_up, "records {place} and the next exchanged");
+
+        let repeated = match whole[place].kind {
+            EntryKind::Engine => FailureReason::Refused(BlockRefused::ViewBegunTwice { view: whole[place].view }),
+            _ => FailureReason::RecordDiffers,
+        };
+        let mut replayed = whole.clone();
+        replayed.insert(place + 1, whole[place].clone());
+        assert_eq!(renumbered(replayed), repeated, "record {place} twice");
     }
 }
 

@@ -2,7 +2,7 @@
 
 use synod_crypto::x509::{Validity, applicant_certificate, organisation_certificate};
 use synod_crypto::{ActorKey, Certificate, NodeKey, ServiceKey, SessionKeys, VerifyingKey};
-use synod_enclave::{Answer, LockedNode, ProvisionError};
+use synod_enclave::{Answer, LockedError, LockedNode, ProvisionError};
 use synod_governance::Role;
 use synod_ledger::{SealedBlock, check_genesis};
 use synod_node::Genesis;
@@ -89,5 +89,6 @@ fn ledgers_of_other_networks_are_refused() {
     let (network, other) = (Network::new(), Network::new());
     let key = &network.nodes[0];
     let ledger = stored(vec![other.genesis.clone()]);
-    assert!(LockedNode::new(network.id, certificate(key), key.clone(), &[], platform().into(), &ledger).is_err());
+    let refused = LockedNode::new(network.id, certificate(key), key.clone(), &[], platform().into(), &ledger).err();
+    assert!(matches!(refused, Some(LockedError::Ledger)), "{refused:?}");
 }
