@@ -9,6 +9,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
 use crate::common::{Reaction, Server, World};
+use crate::virtual_time;
 
 #[tokio::test]
 async fn concurrent_requests_share_a_dial() {
@@ -24,6 +25,7 @@ async fn concurrent_requests_share_a_dial() {
 /// The node is behind a relay that accepts only the first connection.
 #[tokio::test]
 async fn a_failed_dial_keeps_open_connections() {
+    virtual_time::start();
     let world = World::new();
     let node = Server::start(&world, |_| Reaction::Answer(200, "", Vec::new())).await;
     let relay = TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -1,12 +1,16 @@
 //! Nodes that hang, and nodes that refuse the client.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use synod_client::{Client, ClientOptions, Connection, Link, LinkError, Request};
 use tokio::io::AsyncReadExt;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::common::{Reaction, Seen, Server, World};
+use crate::virtual_time;
+
+/// What a silent node may cost, in virtual time. The response timeout is five times as long.
+const DELAY_MAX: Duration = Duration::from_secs(2);
 
 fn echo(seen: &Seen) -> Reaction {
     Reaction::Answer(200, "synod-txid: 2.7\r\n", seen.body.clone())
@@ -14,6 +18,7 @@ fn echo(seen: &Seen) -> Reaction {
 
 #[tokio::test]
 async fn silent_nodes_are_avoided() {
+    virtual_time::start();
     let world = World::new();
     let silent = Server::start(&world, |_| Reaction::Ignore).await;
     let live = Server::start(&world, echo).await;
@@ -21,7 +26,7 @@ async fn silent_nodes_are_avoided() {
     let begun = Instant::now();
     let answer = client.send(Request::put("/app/log/1", "once")).await.unwrap();
     assert_eq!((answer.status, &answer.body[..]), (200, &b"once"[..]));
-    assert!(begun.elapsed() < Duration::from_secs(5), "{:?}", begun.elapsed());
+    assert!(begun.elapsed() < DELAY_MAX, "{:?}", begun.elapsed());
     let id = |server: &Server| server.seen()[0].header("synod-request-id").unwrap().to_owned();
     assert_eq!(id(&silent), id(&live), "retries keep the request id");
     for _ in 0..10 {
@@ -32,6 +37,7 @@ async fn silent_nodes_are_avoided() {
 
 #[tokio::test]
 async fn requests_move_away_from_hanging_nodes() {
+    virtual_time::start();
     let world = World::new();
     let silent = Server::start(&world, |_| Reaction::Ignore).await;
     let live = Server::start(&world, echo).await;
@@ -44,7 +50,7 @@ async fn requests_move_away_from_hanging_nodes() {
     for (number, answer) in (0..300).map(|number| (number, send(number))).collect::<Vec<_>>() {
         assert_eq!(answer.await.unwrap(), number.to_string());
     }
-    assert!(begun.elapsed() < Duration::from_secs(8), "{:?}", begun.elapsed());
+    assert!(begun.elapsed() < DELAY_MAX, "{:?}", begun.elapsed());
 }
 
 #[tokio::test]
@@ -75,6 +81,7 @@ async fn a_slow_request_delays_no_other_lane() {
 
 #[tokio::test]
 async fn refusing_nodes_are_not_avoided() {
+    virtual_time::start();
     let world = World::new();
     let refusal = br#"{"error":{"code":"CertificateExpired","message":"it has expired","hint":"renew it"}}"#;
     let refuses = Server::start(&world, |_| Reaction::Answer(403, "", refusal.to_vec())).await;
@@ -82,14 +89,14 @@ async fn refusing_nodes_are_not_avoided() {
     let client = Client::new(world.network(&[&refuses, &silent])).unwrap();
     let begun = Instant::now();
     let statuses = client.statuses().await;
-    assert!(begun.elapsed() < Duration::from_secs(5), "a silent node costs a second: {:?}", begun.elapsed());
+    assert!(begun.elapsed() < DELAY_MAX, "a silent node costs a second: {:?}", begun.elapsed());
     let Err(LinkError::Refused { message, hint }) = &statuses[0].1 else { panic!("{statuses:?}") };
     assert_eq!(message, "it has expired (CertificateExpired, status 403)");
     assert_eq!(hint.as_deref(), Some("renew it"));
     assert!(matches!(statuses[1].1, Err(LinkError::TimedOut)));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_program_is_notified_of_waiting_requests() {
     static HEARD: std::sync::Mutex<Vec<Duration>> = std::sync::Mutex::new(Vec::new());
     let world = World::new();
@@ -102,7 +109,7 @@ async fn the_program_is_notified_of_waiting_requests() {
     assert_eq!(*HEARD.lock().unwrap(), [retry_for]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn connections_close_after_the_last_caller_cancels() {
     let (near, mut far) = tokio::io::duplex(1 << 16);
     let connection = Connection::drive(Link::new(near));

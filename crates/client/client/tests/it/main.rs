@@ -7,3 +7,4 @@ mod dialling;
 mod governance;
 mod hedging;
 mod pipelining;
+mod virtual_time;

@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use crate::common::{Authority, Reaction, Server, World};
+use crate::virtual_time;
 use synod_client::{Client, Connection, Link, LinkError, Request, tls_config};
 
 fn echo() -> impl Fn(&crate::common::Seen) -> Reaction {
@@ -130,6 +131,7 @@ async fn lost_writes_are_retried_under_the_same_id() {
 
 #[tokio::test]
 async fn failures_name_the_reason_of_a_listed_node() {
+    virtual_time::start();
     let world = World::new();
     let refuse = |code: &'static str| {
         move |_: &_| Reaction::Answer(503, "", format!(r#"{{"error":{{"code":"{code}","message":"no"}}}}"#).into())
