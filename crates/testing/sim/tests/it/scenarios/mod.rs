@@ -5,6 +5,7 @@ mod catching_up;
 mod cosigning;
 mod disks;
 mod hostile;
+mod kills;
 mod leaders;
 mod membership;
 mod partitioned;
