@@ -48,9 +48,14 @@ struct Shared {
 }
 
 impl Load {
-    /// Begins to write.
+    /// Begins to write as fast as the nodes respond.
     pub fn start(sandbox: &Sandbox, writers: u64) -> Self {
         Self::at(&sandbox.nodes, &sandbox.identity, writers, Duration::ZERO)
+    }
+
+    /// Begins to write at a rate that leaves processor time to other tests.
+    pub fn paced(sandbox: &Sandbox, writers: u64) -> Self {
+        Self::at(&sandbox.nodes, &sandbox.identity, writers, PACED_INTERVAL)
     }
 
     /// Begins to write to nodes that no sandbox runs. Each writer begins at most one write in each `interval`.
@@ -179,6 +184,9 @@ const KEYS_PER_WRITER: u64 = 1_000_000;
 
 /// How long one write may take, restarts of all nodes included.
 const PATIENCE: Duration = Duration::from_secs(60);
+
+/// Between two writes of a paced writer: a few times as long as a commit takes.
+const PACED_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Between two attempts of one write.
 const PAUSE: Duration = Duration::from_millis(20);

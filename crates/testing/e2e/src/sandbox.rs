@@ -13,7 +13,6 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::client::{Client, Identity, Tls};
-use crate::machine::Turn;
 use crate::node::latest_worker;
 use crate::{Finished, shell, synod};
 
@@ -35,7 +34,6 @@ pub struct Sandbox {
     program: PathBuf,
     messages: PathBuf,
     folder: Option<TempDir>,
-    _turn: Turn,
 }
 
 /// A node of the sandbox, as the network file names it.
@@ -99,15 +97,6 @@ impl Sandbox {
         Self::with(Options::default())
     }
 
-    /// Starts three nodes when no other test runs any. For tests that generate load or measure time, because the nodes
-    /// of other tests would miss elections.
-    ///
-    /// # Panics
-    /// If the sandbox is not ready within `READY_TIME_MAX`.
-    pub fn alone() -> Self {
-        Self::begin(synod(), Options::default(), Turn::alone(), None)
-    }
-
     /// Starts a sandbox with more arguments than those every test needs.
     ///
     /// # Panics
@@ -122,7 +111,7 @@ impl Sandbox {
     /// If the sandbox is not ready within `READY_TIME_MAX`.
     pub fn of_program(program: &Path, arguments: &[&str]) -> Self {
         let options = Options { arguments: arguments.iter().map(Into::into).collect(), dir: None };
-        Self::begin(program, options, Turn::shared(), None)
+        Self::begin(program, options, None)
     }
 
     /// Starts a sandbox.
@@ -130,10 +119,10 @@ impl Sandbox {
     /// # Panics
     /// If the sandbox is not ready within `READY_TIME_MAX`.
     pub fn with(options: Options) -> Self {
-        Self::begin(synod(), options, Turn::shared(), None)
+        Self::begin(synod(), options, None)
     }
 
-    /// Starts nodes that [`Self::lie`] can corrupt. No other sandbox runs meanwhile.
+    /// Starts nodes that [`Self::lie`] can corrupt.
     ///
     /// # Panics
     /// If it does not become ready.
@@ -147,16 +136,16 @@ impl Sandbox {
     /// If it does not become ready.
     pub fn with_lying(arguments: &[&str]) -> Self {
         let arguments = arguments.iter().map(Into::into).collect();
-        Self::begin(synod(), Options { arguments, dir: None }, Turn::alone(), Some(("SYNOD_TEST_ADVERSARY", "")))
+        Self::begin(synod(), Options { arguments, dir: None }, Some(("SYNOD_TEST_ADVERSARY", "")))
     }
 
-    /// Starts nodes whose platforms take 3 s for each report. No other sandbox runs meanwhile.
+    /// Starts nodes whose platforms take 3 s for each report.
     ///
     /// # Panics
     /// If it does not become ready.
     pub fn with_slow_reports(nodes: usize) -> Self {
         let options = Options { arguments: vec![format!("--nodes={nodes}").into()], dir: None };
-        Self::begin(synod(), options, Turn::alone(), Some(("SYNOD_TEST_SLOW_REPORTS", "reports")))
+        Self::begin(synod(), options, Some(("SYNOD_TEST_SLOW_REPORTS", "reports")))
     }
 
     /// How many [slow reports](Self::with_slow_reports) the process of `node` has asked for.
@@ -165,18 +154,8 @@ impl Sandbox {
         lines.unwrap_or_default().lines().filter(|line| *line == pid).count()
     }
 
-    /// Makes a node begin to lie, for example with `equivocate`.
-    ///
-    /// # Panics
-    /// If the program was built without the feature `adversary`.
-    pub fn lie(&self, node: u64, lie: &str) {
-        let file = self.dir.join(node.to_string());
-        fs::write(&file, lie).expect("a file can be written");
-        crate::wait_until("the node begins to lie", || (!file.exists()).then_some(()));
-    }
-
     /// `variable` is an environment variable of test builds. Its value is the directory of the network with this extension.
-    fn begin(program: &Path, options: Options, turn: Turn, variable: Option<(&str, &str)>) -> Self {
+    fn begin(program: &Path, options: Options, variable: Option<(&str, &str)>) -> Self {
         let folder = options.dir.is_none().then(|| tempfile::tempdir().expect("a temporary folder can be made"));
         let dir = options.dir.unwrap_or_else(|| folder.as_ref().expect("made above").path().join("net"));
         let messages = dir.with_extension("stderr");
@@ -211,7 +190,6 @@ impl Sandbox {
             program: program.to_owned(),
             messages,
             folder,
-            _turn: turn,
         }
     }
 
@@ -305,7 +283,7 @@ impl Stopped {
     /// If the sandbox is not ready in time.
     pub fn resume(mut self) -> Sandbox {
         let options = Options { dir: Some(self.dir.clone()), arguments: Vec::new() };
-        let mut sandbox = Sandbox::begin(&self.program, options, Turn::shared(), None);
+        let mut sandbox = Sandbox::begin(&self.program, options, None);
         sandbox.folder = self.folder.take();
         sandbox
     }
@@ -341,12 +319,6 @@ fn read_network(file: &Path) -> (Vec<Node>, Identity) {
     });
     let identity = &network["identity"];
     (nodes.collect(), Identity::load(&path(&identity["certificate"]), &path(&identity["key"])))
-}
-
-/// Waits until no other test runs a sandbox, and keeps the machine for the caller. Do not start a sandbox before the
-/// result is dropped.
-pub fn reserve_machine() -> impl Sized {
-    Turn::alone()
 }
 
 /// Tells the environment, then waits until standard input ends.

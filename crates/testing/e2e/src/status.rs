@@ -40,6 +40,17 @@ impl NodeStatus {
     pub fn kill(&self) {
         synod_tools::kill("-9", [self.pid.expect("a running node has a process")]);
     }
+
+    /// Stops the process for longer than the election timeout. The node keeps its memory, and may lead again afterwards.
+    ///
+    /// # Panics
+    /// If it does not run.
+    pub fn pause_for_an_election(&self) {
+        let pid = self.pid.expect("a running node has a process");
+        synod_tools::kill("-STOP", [pid]);
+        thread::sleep(ELECTION_PAUSE);
+        synod_tools::kill("-CONT", [pid]);
+    }
 }
 
 /// Asks every node of the sandbox.
@@ -114,8 +125,11 @@ pub fn wait_within<T>(patience: Duration, what: &str, mut ask: impl FnMut() -> O
     }
 }
 
+/// Followers stand for election after at most a second of silence.
+const ELECTION_PAUSE: Duration = Duration::from_millis(1_500);
+
 /// The timeout of conditions, on a machine that is busy with other tests.
-const PATIENCE: Duration = Duration::from_secs(30);
+const PATIENCE: Duration = Duration::from_secs(60);
 
 /// The pause between queries: short compared with the conditions, and long enough to leave the processors to the nodes.
 const BETWEEN_QUESTIONS: Duration = Duration::from_millis(50);

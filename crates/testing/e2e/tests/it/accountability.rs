@@ -2,12 +2,16 @@
 
 use std::fs;
 use std::path::Path;
-use std::time::Instant;
+use std::time::Duration;
 
 use serde_json::{Value, json};
 use synod_e2e::{
-    Acknowledged, Client, Finished, Load, RunningNode, Sandbox, free_ports, leader, run, shell, status, wait_until,
+    Acknowledged, Client, Finished, LiarRole, Load, RunningNode, Sandbox, free_ports, leader, run, shell, status,
+    wait_until, write_until,
 };
+use synod_types::TxId;
+
+use crate::unresponsive_nodes::PausedProcess;
 
 const WRITERS: u64 = 4;
 
@@ -20,12 +24,19 @@ fn await_writes(load: &Load) {
 }
 
 fn assert_none_lost(sandbox: &Sandbox, node: usize, acknowledged: &[Acknowledged]) {
-    let (mut client, last) =
-        (sandbox.client(node), acknowledged.iter().map(|write| write.txid).max().unwrap().to_string());
-    for Acknowledged { key, message, .. } in acknowledged {
-        let read = client.send("GET", &format!("/app/log/{key}"), &[("synod-at-least", &last)], b"").unwrap();
-        assert_eq!((read.status, &read.text()), (200, message), "key {key}");
-    }
+    let last = acknowledged.iter().map(|write| write.txid).max().unwrap().to_string();
+    // The node may lag behind, or restart to renew its lease.
+    wait_until("the node serves all writes", || {
+        let mut client = Client::connect(&sandbox.nodes[node].address, &sandbox.identity).ok()?;
+        for Acknowledged { key, message, .. } in acknowledged {
+            let read = client.send("GET", &format!("/app/log/{key}"), &[("synod-at-least", &last)], b"").ok()?;
+            if read.status == 503 {
+                return None;
+            }
+            assert_eq!((read.status, &read.text()), (200, message), "key {key}");
+        }
+        Some(())
+    });
 }
 
 /// A network that has ejected a liar under load.
@@ -37,21 +48,17 @@ struct Ejected {
 }
 
 impl Ejected {
-    /// Lets the leader, or a follower, lie. `provoke` gives it the occasion.
-    fn after(sandbox: Sandbox, lie: &str, offence: &str, as_leader: bool, provoke: impl FnOnce(&Sandbox)) -> Self {
+    /// Lets the leader, or a follower, lie. `provoke` gets the liar's slot, and gives it an occasion.
+    fn after(sandbox: Sandbox, lie: &str, offence: &str, role: LiarRole, provoke: impl Fn(&Sandbox, u64)) -> Self {
         sandbox.decide("action = 'set_consequences'\nvalue = { contradiction = 'eject', invalid_block = 'eject' }");
-        let load = Load::start(&sandbox, WRITERS);
+        let load = Load::paced(&sandbox, WRITERS);
         await_writes(&load);
-        let liar = if as_leader { leader(&sandbox).id } else { leader(&sandbox).id % 4 + 1 };
-        let since = Instant::now();
-        sandbox.lie(liar, lie);
-        provoke(&sandbox);
+        let liar = sandbox.catch_liar(role, lie, |liar| provoke(&sandbox, liar));
         let out = sandbox.dir.join("proofs").display().to_string();
         let proof = wait_until("the liar is ejected", || {
             let listed = sandbox.synod(&["node", "proofs", "--json", "--out", &out]).json();
             Some(listed["proofs"][0].clone()).filter(|proof| proof["consequence"] == "eject")
         });
-        eprintln!("{lie}: node {liar} is ejected after {:?}", since.elapsed());
         assert_eq!((&proof["node"], &proof["offence"]), (&json!(liar), &json!(offence)));
         await_writes(&load);
         wait_until("the service has a new key", || {
@@ -60,8 +67,8 @@ impl Ejected {
         assert_none_lost(&sandbox, VALIDATOR, &load.stop());
 
         let warning = format!("node {liar} was ejected for {}", offence.replace('_', " "));
-        assert!(sandbox.synod(&["node", "status"]).stderr.contains(&warning));
-        assert!(sandbox.shell("curl -s $SYNOD_RPC_URL/console/").stdout.contains(&warning));
+        wait_until("the status warns", || sandbox.synod(&["node", "status"]).stderr.find(&warning));
+        wait_until("the console warns", || sandbox.shell("curl -s $SYNOD_RPC_URL/console/").stdout.find(&warning));
         let ledger = sandbox.nodes[VALIDATOR].dir.display().to_string();
         let key = sandbox.dir.join("auditor.key").display().to_string();
         sandbox.synod(&["node", "auditor-key", "--dir", &ledger, "--out", &key]).succeeded();
@@ -89,7 +96,7 @@ impl Ejected {
 
 #[test]
 fn a_leader_with_two_histories_is_ejected() {
-    let ejected = Ejected::after(Sandbox::with_liars(4, 1), "equivocate", "equivocation", true, |_| {});
+    let ejected = Ejected::after(Sandbox::with_liars(4, 1), "equivocate", "equivocation", LiarRole::Leader, |_, _| {});
     ejected.assert_proves(&[], "signed two different blocks");
     ejected.assert_proves(&["--ledger", ejected.ledger()], "signed two different blocks");
     wait_until("the deceived follower has the history of the others", || {
@@ -109,14 +116,22 @@ fn a_leader_with_two_histories_is_ejected() {
 
 #[test]
 fn a_follower_that_denies_its_acknowledgement_is_ejected() {
-    let elect = |sandbox: &Sandbox| drop(sandbox.shell(&format!("kill {}", leader(sandbox).pid.unwrap())).succeeded());
-    Ejected::after(Sandbox::with_liars(4, 1), "deny-acknowledgement", "denial", false, elect)
+    let elect = |sandbox: &Sandbox, liar: u64| {
+        let leading = leader(sandbox);
+        // The liar would forget its lie in a restart.
+        if leading.id != liar {
+            synod_tools::kill("-TERM", [leading.pid.unwrap()]);
+            wait_until("the election ends", || (leader(sandbox).view > leading.view).then_some(()));
+        }
+    };
+    Ejected::after(Sandbox::with_liars(4, 1), "deny-acknowledgement", "denial", LiarRole::Follower, elect)
         .assert_proves(&[], "denied in a vote");
 }
 
 #[test]
 fn a_forger_is_ejected_and_its_transaction_stays() {
-    let ejected = Ejected::after(Sandbox::with_liars(4, 1), "forge-write-set", "wrong_execution", true, |_| {});
+    let ejected =
+        Ejected::after(Sandbox::with_liars(4, 1), "forge-write-set", "wrong_execution", LiarRole::Leader, |_, _| {});
     assert_eq!(ejected.verify(&[]).status, 3);
     ejected.assert_proves(&["--ledger", ejected.ledger()], "signed results that");
     let forged = ejected.verify(&["--ledger", ejected.ledger(), "--json"]).json()["transaction"].clone();
@@ -132,15 +147,12 @@ fn a_forger_is_ejected_and_its_transaction_stays() {
 fn a_follower_with_a_wrong_result_is_ejected_in_place_of_the_leader() {
     let sandbox = Sandbox::with_liars(4, 1);
     sandbox.decide("action = 'set_speculation'\ngas_min = 0");
-    let write = |sandbox: &Sandbox| {
-        let liar = leader(sandbox).id as usize % 4;
-        let (mut client, proofs) = (sandbox.client(liar), || sandbox.synod(&["node", "proofs", "--json"]).json());
+    let write = |sandbox: &Sandbox, liar: u64| {
         // The liar may be ejected before it responds.
-        wait_until("the lie is noticed", || {
-            proofs()["proofs"].get(0).map(drop).or_else(|| client.put("/app/log/1000000", "a").ok().and(None))
-        });
+        let client = Client::connect(&sandbox.nodes[liar as usize - 1].address, &sandbox.identity);
+        let _ = client.and_then(|mut client| client.put("/app/log/1000000000", "a"));
     };
-    let ejected = Ejected::after(sandbox, "forge-speculation", "wrong_execution", false, write);
+    let ejected = Ejected::after(sandbox, "forge-speculation", "wrong_execution", LiarRole::Follower, write);
     ejected.assert_proves(&["--ledger", ejected.ledger()], "signed results that");
     let invalid = ejected.sandbox.synod(&["ledger", "replay", ejected.ledger(), "--json"]).json()["invalid"].clone();
     assert_eq!((&invalid[0]["node"], &invalid[1]), (&json!(ejected.liar), &Value::Null));
@@ -148,10 +160,10 @@ fn a_follower_with_a_wrong_result_is_ejected_in_place_of_the_leader() {
 
 #[test]
 fn a_leader_that_admits_a_node_by_itself_is_ejected() {
-    let govern = |sandbox: &Sandbox| sandbox.decide("action = 'begin_epoch'");
+    let govern = |sandbox: &Sandbox, _liar: u64| sandbox.decide("action = 'begin_epoch'");
     let sandbox = Sandbox::with_liars(4, 1);
     sandbox.decide("action = 'set_tee_rule'\nplatform = 'software'\nvalue = { allowed = true }");
-    let ejected = Ejected::after(sandbox, "forge-admission", "wrong_admission", true, govern);
+    let ejected = Ejected::after(sandbox, "forge-admission", "wrong_admission", LiarRole::Leader, govern);
     let key = ejected.sandbox.dir.join("auditor.key");
     ejected.assert_proves(
         &["--ledger", ejected.ledger(), "--key", key.to_str().unwrap()],
@@ -163,16 +175,15 @@ fn a_leader_that_admits_a_node_by_itself_is_ejected() {
 fn a_forger_can_be_suspended_instead() {
     let sandbox = Sandbox::with_liars(4, 1);
     sandbox.decide("action = 'set_consequences'\nvalue = { contradiction = 'suspend', invalid_block = 'suspend' }");
-    let load = Load::start(&sandbox, 1);
-    let liar = leader(&sandbox).id;
-    sandbox.lie(liar, "forge-write-set");
+    let load = Load::paced(&sandbox, WRITERS);
+    let liar = sandbox.catch_liar(LiarRole::Leader, "forge-write-set", |_| {});
     wait_until("the liar is suspended", || {
         (sandbox.synod(&["node", "proofs", "--json"]).json()["proofs"][0]["consequence"] == "suspend").then_some(())
     });
     await_writes(&load);
     assert_none_lost(&sandbox, VALIDATOR, &load.stop());
-    let warnings = sandbox.synod(&["node", "status"]).stderr;
-    assert!(warnings.contains(&format!("node {liar} is suspended")), "{warnings}");
+    let warning = format!("node {liar} is suspended");
+    wait_until("the status warns", || sandbox.synod(&["node", "status"]).stderr.find(&warning));
 }
 
 /// Of three voters, the leader can commit a history with each follower.
@@ -182,7 +193,17 @@ fn members_choose_one_of_two_committed_histories() {
     let liar = leader(&sandbox).id;
     let chosen = liar % 3 + 1;
     sandbox.lie(liar, "equivocate");
-    assert_eq!(sandbox.client(liar as usize - 1).put("/app/log/2", "in both histories").unwrap().status, 200);
+    write_until("the liar commits a write as the leader", || {
+        let leading = leader(&sandbox);
+        if leading.id != liar {
+            leading.pause_for_an_election();
+            return None;
+        }
+        let written = sandbox.client(liar as usize - 1).put("/app/log/2", "in both histories").unwrap();
+        assert_eq!(written.status, 200, "{}", written.text());
+        let txid: TxId = written.header("synod-txid").unwrap().parse().unwrap();
+        (Some(txid.view.0) == leading.view).then_some(())
+    });
     wait_until("a follower holds the proof", || {
         let log = fs::read_to_string(sandbox.nodes[chosen as usize - 1].dir.join("log")).unwrap();
         log.contains("equivocation").then_some(())
@@ -242,31 +263,29 @@ fn validators_samples_and_replays_confirm_honest_blocks() {
     assert!(refused.status == 1 && refused.stderr.contains("grant_auditor"), "{}", refused.stderr);
 }
 
+/// The third node is suspended first. The other two are then needed for a quorum, so their restarts may take any time.
+///
+/// The simulator's `nodes_renew_their_leases_one_at_a_time` shows that all three renew before their leases end.
 #[test]
 fn nodes_renew_their_leases_or_are_suspended() {
-    let sandbox = Sandbox::alone();
-    // A node keeps its process when it restarts.
-    let pid = status(&sandbox)[2].pid.unwrap();
-    let log = |place: usize| fs::read_to_string(sandbox.nodes[place].dir.join("log")).unwrap();
-    let load = Load::start(&sandbox, 1);
+    let sandbox = Sandbox::start();
+    let log = |place: usize| sandbox.nodes[place].log();
+    let load = Load::at(&sandbox.nodes[..2], &sandbox.identity, 2, Duration::from_millis(20));
     sandbox.decide("action = 'set_lease'\nseconds = 12");
-    for place in 0..3 {
-        wait_until("the node renews its lease", || log(place).contains("restarting to renew the lease").then_some(()));
+    let paused = PausedProcess::new(sandbox.nodes[2].pid());
+    for place in 0..2 {
+        wait_until("the node renews its lease", || log(place).find("restarting to renew the lease"));
     }
+    wait_until("the node is suspended", || sandbox.synod(&["node", "status"]).stderr.find("node 3 is suspended"));
     await_writes(&load);
     assert_none_lost(&sandbox, 0, &load.stop());
 
-    sandbox.shell(&format!("kill -STOP {pid}")).succeeded();
-    let is_suspended = || sandbox.synod(&["node", "status"]).stderr.contains("node 3 is suspended").then_some(());
-    wait_until("the node is suspended", is_suspended);
-    let written = wait_until("the others write", || {
-        sandbox.client(0).put("/app/log/7", "after the lease").ok().filter(|response| response.status == 200)
-    });
-    sandbox.shell(&format!("kill -CONT {pid}")).succeeded();
-    // If its lease was about to end, the block that suspends it was still delivered.
+    let written: TxId = sandbox.put(1_000_000_000, "after the lease").parse().unwrap();
+    drop(paused);
+    // The block that suspends it may still be delivered.
     let is_out = |log: String| log.contains("node identity not accepted") || log.contains("node 3 is suspended");
     wait_until("the node is refused, or stops", || is_out(log(2)).then_some(()));
     let ledger = sandbox.synod(&["ledger", "verify", "--json", sandbox.nodes[2].dir.to_str().unwrap()]).json();
-    let txid = |text: Option<&str>| text.unwrap().parse::<synod_types::TxId>().unwrap();
-    assert!(txid(ledger["last_signed"].as_str()) < txid(written.header("synod-txid")), "{ledger}");
+    let last_signed: TxId = ledger["last_signed"].as_str().unwrap().parse().unwrap();
+    assert!(last_signed < written, "{ledger}");
 }

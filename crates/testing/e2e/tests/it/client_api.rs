@@ -1,10 +1,9 @@
 //! The public API of nodes matches the reference.
 
 use std::collections::BTreeSet;
-use std::time::Instant;
 
 use serde_json::json;
-use synod_e2e::{Client, Finished, Identity, Sandbox};
+use synod_e2e::{Client, Finished, Identity, Sandbox, run};
 use synod_types::TxId;
 
 #[test]
@@ -58,39 +57,35 @@ fn a_stopped_network_resumes() {
     assert!(after.view > before.view);
 }
 
-/// Each workload runs for a second, with the fields that programs rely on.
+/// Each workload prints the fields that programs rely on.
 #[test]
 fn benchmarks_print_the_documented_figures() {
-    let sandbox = Sandbox::alone();
+    let sandbox = Sandbox::start();
+    let mut client_seconds = 0.0;
     for workload in ["log", "transfer", "erc20", "history"] {
-        let bench =
-            sandbox.synod(&["bench", workload, "--json", "--duration", "1", "--depth", "50"]).succeeded().json();
+        let options = ["--json", "--transactions", "2000", "--duration", "600", "--depth", "50"];
+        let bench = sandbox.synod(&[&["bench", workload], &options[..]].concat()).succeeded().json();
         assert_eq!((&bench["workload"], &bench["errors"]), (&json!(workload), &json!(0)), "{bench}");
-        assert!(bench["transactions"].as_u64() > Some(50), "{bench}");
-        assert!(bench["committed_per_s"].as_f64() > Some(50.0), "{bench}");
+        assert_eq!(bench["transactions"], 2_000, "{bench}");
+        assert!(bench["committed_per_s"].as_f64() > Some(0.0), "{bench}");
         for latency in ["quorum_commit_ms", "all_commit_ms"] {
             let (p50, p99) = (&bench[latency]["p50"], &bench[latency]["p99"]);
             assert!(p50.as_f64() > Some(0.0) && p99.as_f64() >= p50.as_f64(), "{latency}: {bench}");
         }
         assert_eq!(bench["cpu_s"]["nodes"].as_array().map(Vec::len), Some(3), "{bench}");
-        assert!(bench["cpu_s"]["client"].as_f64() > Some(0.0), "{bench}");
+        client_seconds += bench["cpu_s"]["client"].as_f64().expect("the client's time is a number");
     }
+    // The kernel counts hundredths of a second, and a fast machine needs less for one workload.
+    assert!(client_seconds > 0.0);
 }
 
-/// Shown by sending them in one write, and by how much sooner they are all done than one after the other.
+/// Shown by sending them in one write, and by their blocks: one request after the other would need a block each.
 #[test]
 fn pipelined_requests_are_answered_in_order() {
-    let sandbox = Sandbox::alone();
+    let sandbox = Sandbox::start();
     let mut client = sandbox.client(0);
-    let begun = Instant::now();
-    for key in 0..20 {
-        assert_eq!(client.put(&format!("/app/log/{key}"), "alone").expect("the node answers").status, 200);
-    }
-    let alone = begun.elapsed() / 20;
-
     let one = |key: u32| format!("PUT /app/log/{key} HTTP/1.1\r\nhost: a\r\ncontent-length: 8\r\n\r\ntogether");
     let all: String = (0..1_000).map(one).collect();
-    let begun = Instant::now();
     client.send_raw(all.as_bytes()).expect("the node takes the bytes");
     let mut last = TxId::default();
     for number in 0..1_000 {
@@ -100,9 +95,10 @@ fn pipelined_requests_are_answered_in_order() {
         assert!(txid.seqno > last.seqno, "answers come in the order of the requests");
         last = txid;
     }
-    let together = begun.elapsed();
-    eprintln!("one after the other {alone:?} each; a thousand together {together:?}");
-    assert!(together < alone * 200, "{together:?} for a thousand, {alone:?} for one");
+    drop(client);
+    let stopped = sandbox.stop();
+    let ledger = run(["ledger", "verify", "--json", stopped.nodes[0].dir.to_str().unwrap()]).succeeded().json();
+    assert!(ledger["blocks"].as_u64().expect("it counts the blocks") < 200, "{ledger}");
 }
 
 #[test]

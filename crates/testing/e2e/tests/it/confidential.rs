@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use synod_e2e::{Sandbox, reserve_machine, shell};
+use synod_e2e::{Sandbox, shell};
 
 #[test]
 fn the_contracts_package_enforces_its_rules() {
@@ -24,7 +24,6 @@ fn the_supply_chain_shows_each_reader_its_part() {
     // Fails with a hint if Chromium is not installed.
     synod_tools::command("chromium");
     let tests = node_tests("examples/supply-chain/test");
-    let _machine = reserve_machine();
     shell(&tests, synod_tools::npm(), &[]).succeeded();
 }
 

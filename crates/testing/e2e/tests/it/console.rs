@@ -1,6 +1,6 @@
 //! The web console in headless Chromium. The assertions are in `crates/testing/tools/console`.
 
-use synod_e2e::{reserve_machine, shell};
+use synod_e2e::shell;
 
 use crate::confidential::node_tests;
 
@@ -9,6 +9,5 @@ fn the_console_works_in_a_browser() {
     // Fails with a hint if Chromium is not installed.
     synod_tools::command("chromium");
     let tests = node_tests("crates/testing/tools/console");
-    let _machine = reserve_machine();
     shell(&tests, synod_tools::npm(), &[]).succeeded();
 }

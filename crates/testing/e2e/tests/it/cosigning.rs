@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Command;
 
 use serde_json::{Value, json};
-use synod_e2e::{Finished, Load, Sandbox, leader, status, synod, wait_until};
+use synod_e2e::{Finished, LiarRole, Load, Sandbox, leader, status, synod, wait_until};
 use synod_ledger::{AdminRecord, CertifiedReceipt, Content, GenesisParts, Receipt, open, seal_genesis};
 use synod_types::{Seqno, Time};
 
@@ -34,7 +34,6 @@ fn assert_refused(refused: &Finished, reason: &str) {
 
 #[test]
 fn the_example_robs_only_the_ordinary_network() {
-    let _machine = synod_e2e::reserve_machine();
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../examples/lying-leader/run");
     let finished: Finished = Command::new(script).env("SYNOD_BIN", synod()).output().unwrap().into();
     let told = finished.succeeded().stdout;
@@ -49,20 +48,25 @@ fn of_seven_nodes_none_shows_a_forged_transfer() {
         let request = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params});
         sandbox.client(node).post("/app/evm/main", request.to_string()).unwrap()
     };
-    let liar = leader(&sandbox).id;
-    sandbox.lie(liar, "forge-sender");
-    let (honest, raw) = (liar as usize % 7, format!("0xe1808082520894{}8080820a950101", "11".repeat(20)));
-    let answer = wait_until("the transfer is answered", || {
-        Some(rpc(honest, "eth_sendRawTransaction", json!([raw]))).filter(|answer| answer.status == 200)
-    });
     let victim = "0xf39fd6e51aad88f6f4ce6ab8827279cfffb92266";
-    let executed = rpc(honest, "eth_getTransactionReceipt", json!([answer.json()["result"]])).json();
-    assert!(executed["result"]["from"].as_str().is_some_and(|sender| sender != victim), "{executed}");
+    let mut txids = Vec::new();
+    let liar = sandbox.catch_liar(LiarRole::Leader, "forge-sender", |liar| {
+        // With another recipient, the same signature names another sender, whose nonce is still zero.
+        let recipient = format!("{}{:02x}", "11".repeat(19), txids.len());
+        let raw = format!("0xe1808082520894{recipient}8080820a950101");
+        let honest = liar as usize % 7;
+        let answer = wait_until("the transfer is answered", || {
+            Some(rpc(honest, "eth_sendRawTransaction", json!([raw]))).filter(|answer| answer.status == 200)
+        });
+        let executed = rpc(honest, "eth_getTransactionReceipt", json!([answer.json()["result"]])).json();
+        assert!(executed["result"]["from"].as_str().is_some_and(|sender| sender != victim), "{executed}");
+        txids.push(answer.header("synod-txid").unwrap().to_owned());
+    });
     for node in 0..7 {
         assert_eq!(rpc(node, "eth_getTransactionCount", json!([victim, "latest"])).json()["result"], "0x0");
     }
     assert_ne!(leader(&sandbox).id, liar);
-    let file = certified(&sandbox, answer.header("synod-txid").unwrap());
+    let file = certified(&sandbox, txids.last().unwrap());
     assert_eq!(verify_from_genesis(&sandbox, &file).succeeded().json()["certified"]["voters"], 7);
     wait_until("the liar is convicted", || {
         (sandbox.synod(&["node", "proofs", "--json"]).json()["proofs"][0]["node"] == liar).then_some(())
@@ -117,7 +121,7 @@ fn a_receipt_made_with_the_service_key_alone_is_refused() {
 #[test]
 fn members_switch_the_mode_on_and_change_the_voters_under_load() {
     let sandbox = Sandbox::with_arguments(&["--nodes", "5", "--members", "5"]);
-    let load = Load::start(&sandbox, 2);
+    let load = Load::paced(&sandbox, 2);
     let before = sandbox.put(1_000_000, "before");
     assert_refused(&sandbox.synod(&["receipt", "get", &before, "--certified"]), "has no certificate");
     sandbox.decide("action = 'set_cosigning'\nvalue = true");
@@ -157,7 +161,11 @@ fn only_signed_writes_are_executed() {
     let liar = leader(&sandbox).id;
     sandbox.lie(liar, "forge-call");
     let txid = sandbox.synod(&["log", "put", "--key", "1", "--message", "pay 100"]).succeeded().stdout;
-    let read = client.send("GET", "/app/log/1", &[("synod-at-least", txid.trim())], b"").unwrap();
+    let mut honest = sandbox.client(liar as usize % 4);
+    let read = wait_until("an honest node has the write", || {
+        let read = honest.send("GET", "/app/log/1", &[("synod-at-least", txid.trim())], b"").unwrap();
+        (read.status < 500).then_some(read)
+    });
     assert_eq!(read.text(), "pay 100");
     assert_ne!(leader(&sandbox).id, liar);
     sandbox.synod(&["ledger", "replay", sandbox.nodes[liar as usize % 4].dir.to_str().unwrap()]).succeeded();

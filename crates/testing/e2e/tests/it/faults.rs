@@ -1,12 +1,13 @@
 //! Killed nodes under load: acknowledged writes are neither lost nor duplicated.
+//!
+//! The simulator's `scenarios::kills` bound the time until writes continue.
 
 use std::collections::BTreeSet;
 use std::fs;
-
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use synod_e2e::{
-    Acknowledged, Load, NodeStatus, RunningNode, Sandbox, Volume, leader, reserve_machine, run, status, wait_until,
+    Acknowledged, Load, NodeStatus, RunningNode, Sandbox, Volume, leader, lock_heavy_tests, run, status, wait_until,
 };
 use synod_types::limits::RETRY_TIME_MAX;
 
@@ -35,7 +36,7 @@ fn twenty_power_losses_lose_and_duplicate_nothing() {
     let (before, identity) = (settled(&sandbox), sandbox.identity.clone());
     let stopped = sandbox.stop();
     stopped.nodes.iter().for_each(|node| volume.take_ledger(node));
-    let alone = reserve_machine();
+    let lock = lock_heavy_tests();
     let start = || stopped.nodes.iter().map(|node| RunningNode::start(&node.dir)).collect::<Vec<_>>();
     let (mut nodes, load) = (start(), Load::at(&stopped.nodes, &identity, WRITERS, Duration::ZERO));
     for round in 1..=20 {
@@ -47,19 +48,18 @@ fn twenty_power_losses_lose_and_duplicate_nothing() {
         volume.restore_power();
         assert_eq!(fs::read(&unsynced).unwrap_or_default(), b"", "the volume drops unsynced writes");
 
-        let (view, restored) = (load.view(), Instant::now());
+        let view = load.view();
         nodes = start();
         wait_until("a new leader acknowledges writes", || (load.view() > view).then_some(()));
-        eprintln!("round {round}: writes go on after {:?}", restored.elapsed());
     }
     let acknowledged = load.stop();
-    drop((nodes, alone));
+    drop((nodes, lock));
     assert_written_once(stopped.resume(), before, &acknowledged);
 }
 
 /// Kills `victims` under load, `rounds` times, each time after the last ones are back in the quorum.
 fn check(rounds: usize, victims: fn(&NodeStatus, &[NodeStatus]) -> Vec<NodeStatus>) {
-    let sandbox = Sandbox::alone();
+    let sandbox = Sandbox::start();
     let before = settled(&sandbox);
     let load = Load::start(&sandbox, WRITERS);
     for round in 1..=rounds {
@@ -71,11 +71,8 @@ fn check(rounds: usize, victims: fn(&NodeStatus, &[NodeStatus]) -> Vec<NodeStatu
         let view = leader.view.expect("a leader has a view").max(load.view());
 
         kill(&victims);
-        let killed = Instant::now();
+        eprintln!("round {round}: node(s) {:?} killed", ids(&victims));
         wait_until("a new leader acknowledges writes", || (load.view() > view).then_some(()));
-        let gap = killed.elapsed();
-        eprintln!("round {round}: node(s) {:?} killed, writes go on after {gap:?}", ids(&victims));
-        assert!(gap <= GAP_MAX, "writes went on only {gap:?} after the kill, {GAP_MAX:?} are allowed");
         wait_until("the killed nodes are back in the quorum", || are_back(&sandbox, &victims));
     }
     assert_written_once(sandbox, before, &load.stop());
@@ -174,9 +171,6 @@ fn kill(victims: &[NodeStatus]) {
 fn ids(nodes: &[NodeStatus]) -> Vec<u64> {
     nodes.iter().map(|node| node.id).collect()
 }
-
-/// How soon writes must go on, also where the supervisor has to start a majority again first.
-const GAP_MAX: Duration = Duration::from_secs(2);
 
 /// Enough to have writes in every stage when a node dies.
 const WRITERS: u64 = 6;

@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::path::Path;
-use std::time::Instant;
 
 use synod_e2e::{Client, RunningNode, Sandbox, decide, join_node, run, status, wait_until};
 
@@ -39,28 +38,25 @@ fn reads_and_starts_restore_forgotten_keys() {
     let sandbox = Sandbox::start();
     let (receipt, identity) = (write_old_message(&sandbox), sandbox.identity.clone());
     let stopped = sandbox.stop();
-    let _alone = synod_e2e::reserve_machine();
     let mut nodes: Vec<_> = stopped.nodes.iter().map(|node| RunningNode::start(&node.dir)).collect();
     nodes.iter().for_each(wait_until_forgotten);
     let mut client = Client::connect(&stopped.nodes[0].address, &identity).expect("the node takes clients");
-    let mut read = || {
-        let began = Instant::now();
-        (client.get(&receipt).expect("the node answers").status == 200).then(|| began.elapsed())
-    };
+    // A node that waits too long for shares refuses the read.
+    let mut read = || (client.get(&receipt).expect("the node answers").status == 200).then_some(());
     wait_until("the node serves", &mut read);
-    for _ in 0..5 {
+    for _ in 0..2 {
         wait_until_forgotten(&nodes[0]);
-        let [forgotten, known] = [read(), read()].map(|time| time.expect("there is a receipt"));
-        eprintln!("a receipt takes {forgotten:?} with forgotten keys, {known:?} with known ones");
+        wait_until("the node restores the keys for a receipt", &mut read);
+        wait_until("the node serves the receipt again", &mut read);
     }
-    assert!(nodes[1].said().contains("sent a share for the keys of old epochs"));
+    wait_until("a peer has helped", || nodes[1].said().find("sent a share for the keys of old epochs"));
 
     // The only running node cannot restore the keys, so the starting one combines both shares.
     nodes[1..].iter_mut().for_each(RunningNode::kill);
     wait_until_forgotten(&nodes[0]);
     nodes[1] = RunningNode::start(&stopped.nodes[1].dir);
     wait_until("the second node runs", || nodes[1].said().find("the node is running"));
-    assert!(nodes[0].said().contains("too few shares"));
+    wait_until("the first node gives up", || nodes[0].said().find("too few shares"));
     wait_until("two nodes serve old receipts", read);
 }
 

@@ -15,8 +15,8 @@ fn receipts_audits_replay_backup_and_recovery_span_the_switch() {
     // Only its constitution and its members are needed.
     let template = Sandbox::with_arguments(&["--validators", "1"]);
     let constitution = template.synod(&["constitution", "show"]).succeeded().stdout;
-    // The sandbox's revision needs protocol 5.
-    let constitution = constitution.replace(r#","revision":2"#, "");
+    // The sandbox's revision needs protocol 6.
+    let constitution = constitution.replace(r#","revision":3"#, "");
     let template = template.stop();
     let folder = template.dir.parent().unwrap();
     let lines = constitution.lines().filter(|line| !line.starts_with("public_key") && !line.starts_with("claims"));
@@ -37,7 +37,7 @@ fn receipts_audits_replay_backup_and_recovery_span_the_switch() {
     let proposal = folder.join("raise.toml");
     fs::write(&proposal, "[[action]]\naction = 'set_protocol'\nnumber = 5").unwrap();
     let run = |line: &str| shell(line, folder, &[]).succeeded();
-    let load = Load::start(&sandbox, 2);
+    let load = Load::paced(&sandbox, 2);
     thread::scope(|scope| {
         scope.spawn(|| sandbox.shell("synod bench transfer --rate 200 --duration 2").succeeded());
         wait_until("writes are acknowledged", || (load.count() >= 50).then_some(()));
@@ -48,6 +48,7 @@ fn receipts_audits_replay_backup_and_recovery_span_the_switch() {
     assert!(2 * packed < unpacked, "{packed} of {unpacked} bytes");
     compare_history(all_clients(&sandbox));
     assert_eq!(sandbox.synod(&["node", "proofs", "--json"]).json(), json!({"proofs": []}));
+    adopt_revision_3(&sandbox);
 
     let path = |name: &str| folder.join(name).display().to_string();
     for (txid, message) in [(&before, "before"), (&after, "after")] {
@@ -95,4 +96,29 @@ fn receipts_audits_replay_backup_and_recovery_span_the_switch() {
             synod_e2e::Client::connect(&client, &identity).ok()?.post("/app/evm/main", head.to_string()).ok()?;
         (answer.status == 200 && answer.json() == logs).then_some(())
     });
+}
+
+/// Takes a network of protocol 5 to revision 3 of the adapter `evm`. Nodes refuse that until members have raised the protocol.
+fn adopt_revision_3(sandbox: &Sandbox) {
+    let in_force = || sandbox.synod(&["constitution", "show", "--adapter", "evm"]).succeeded().json();
+    let mut settings = in_force();
+    settings["revision"] = json!(3);
+    fs::write(sandbox.dir.join("evm.json"), settings.to_string()).unwrap();
+    let proposal = sandbox.dir.join("revise.toml");
+    fs::write(&proposal, "[[action]]\naction = 'set_adapter'\nname = 'evm'\nsettings_file = 'evm.json'").unwrap();
+
+    let refused =
+        sandbox.shell(r#"synod proposal submit "$SYNOD_DIR/revise.toml" --identity "$SYNOD_DIR/members/member-1""#);
+    assert_ne!(refused.status, 0, "{}", refused.stdout);
+    let hint = "they need protocol 6: upgrade all nodes, and raise it first with set_protocol";
+    assert!(refused.stderr.contains(hint), "{}", refused.stderr);
+
+    sandbox.decide("action = 'set_protocol'\nnumber = 6");
+    wait_until("all nodes have protocol 6 in force", || {
+        let status = sandbox.synod(&["node", "status", "--json"]).json();
+        let nodes = status["nodes"].as_array()?;
+        nodes.iter().all(|node| node["protocol"]["in_force"] == 6).then_some(())
+    });
+    decide(&sandbox.dir, &proposal);
+    wait_until("revision 3 is in force", || (in_force() == settings).then_some(()));
 }

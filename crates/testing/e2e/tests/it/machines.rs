@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use synod_crypto::{PlatformKey, pem};
 use synod_e2e::{
-    Client, Finished, Node, Sandbox, Stopped, decide, free_ports, next_build, reserve_machine, run, synod, wait_within,
+    Client, Finished, Node, Sandbox, Stopped, decide, free_ports, lock_heavy_tests, next_build, run, synod, wait_within,
 };
 use synod_tee::{Build, Platform};
 
@@ -43,7 +43,7 @@ fn nodes_in_virtual_machines_keep_and_hide_their_data() {
     let mut stopped = sandbox.stop();
     // The disks of these machines are small.
     stopped.nodes[0].configure([("snapshot_interval_mib", 1.into()), ("disk_reserve_mib", 100.into())]);
-    let _alone = reserve_machine();
+    let _lock = lock_heavy_tests();
     let image = build_image(synod(), &stopped.dir.join("image"));
     let start = || {
         let machines: Vec<_> = stopped.nodes.iter().map(|node| Machine::start(node, &image)).collect();
@@ -137,7 +137,7 @@ fn a_machine_recovers_a_lost_network() {
     decide(&sandbox.dir, path("begin.toml").as_ref());
     let identity = sandbox.identity.clone();
     let stopped = sandbox.stop();
-    let _alone = reserve_machine();
+    let _lock = lock_heavy_tests();
     let path = |name: &str| stopped.dir.join(name).display().to_string();
     let rescue = new_node(&stopped, &[]);
     run(["backup", &path("copy"), "--node", &path("node-1")]).succeeded();
@@ -178,7 +178,7 @@ fn a_machine_recovers_a_lost_network() {
 /// Boots the image under `kernel_probe.c`, which asks the kernel for the cipher as the driver of SEV-SNP does.
 #[test]
 fn the_kernel_has_aes_gcm_and_stores_no_panic_log() {
-    let _alone = reserve_machine();
+    let _lock = lock_heavy_tests();
     let folder = tempfile::tempdir().expect("a directory can be created");
     let image = build_image(synod(), &folder.path().join("image"));
     let output = |command: &mut Command| {

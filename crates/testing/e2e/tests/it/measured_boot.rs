@@ -10,7 +10,7 @@ use memchr::memmem;
 use serde_json::Value;
 use synod_attest::boot::{Bank, BootRefused, Digests, ImageDigests, Pcrs, gpt_event};
 use synod_daemon::vm::steps::STARTED;
-use synod_e2e::{Finished, reserve_machine, synod, wait_within};
+use synod_e2e::{Finished, lock_heavy_tests, synod, wait_within};
 use tempfile::TempDir;
 
 #[test]
@@ -41,7 +41,7 @@ fn disks_are_reproducible_and_valid_for_other_tools() {
 #[test]
 #[ignore = "boots four emulated machines"]
 fn registers_equal_the_prediction() {
-    let _alone = reserve_machine();
+    let _lock = lock_heavy_tests();
     let image = Image::build(&[]);
     assert_eq!(image.measurement["code"], image.digests.code_id().to_string());
     let machine = image.machine();
@@ -66,7 +66,7 @@ fn registers_equal_the_prediction() {
 #[test]
 #[ignore = "boots six emulated machines"]
 fn changed_boots_are_refused() {
-    let _alone = reserve_machine();
+    let _lock = lock_heavy_tests();
     let image = Image::build(&[]);
     // Each of these bytes can change without stopping the boot.
     let find = |bytes: &[u8]| memmem::find(&image.disk, bytes).expect("the disk contains each part");

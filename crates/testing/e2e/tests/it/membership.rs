@@ -68,8 +68,8 @@ fn nodes_join_lead_and_leave_by_vote() {
 /// Kills the new node and the leader while the new node catches up, then removes the leader by vote, all under load.
 #[test]
 fn membership_changes_under_load_lose_nothing() {
-    let sandbox = Sandbox::alone();
-    let load = Load::start(&sandbox, 4);
+    let sandbox = Sandbox::start();
+    let load = Load::paced(&sandbox, 4);
     let written = |more: u64| {
         let enough = load.count() + more;
         wait_until("writes continue", || (load.count() >= enough).then_some(()));
@@ -80,7 +80,14 @@ fn membership_changes_under_load_lose_nothing() {
     decide(&sandbox.dir, &proposal);
     node_4.kill();
     node_4 = RunningNode::start(&dir);
-    leader(&sandbox).kill();
+    let leading = leader(&sandbox);
+    if leading.id == 4 {
+        // No supervisor starts this node again.
+        node_4.kill();
+        node_4 = RunningNode::start(&dir);
+    } else {
+        leading.kill();
+    }
     wait_until("the new node takes part", || role(&sandbox, 4).filter(|role| role == "follower" || role == "leader"));
     written(200);
 
@@ -166,8 +173,11 @@ fn role(sandbox: &Sandbox, id: u64) -> Option<String> {
 
 /// Reads at one node, once it has `at_least`.
 fn message(client: &mut Client, key: u64, at_least: &str) -> String {
-    let read = client.send("GET", &format!("/app/log/{key}"), &[("synod-at-least", at_least)], b"");
-    read.expect("the node answers").text()
+    wait_until("the node has the transaction", || {
+        let read = client.send("GET", &format!("/app/log/{key}"), &[("synod-at-least", at_least)], b"");
+        let read = read.expect("the node answers");
+        (read.status < 500).then(|| read.text())
+    })
 }
 
 fn address_of(sandbox: &Sandbox, id: u64) -> String {

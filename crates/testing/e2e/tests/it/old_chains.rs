@@ -1,9 +1,12 @@
 //! Chains of Besu and GoQuorum move in.
 
-use std::fs;
+use std::io::{Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::process::{Command, Stdio};
+use std::{fs, io, thread};
 
 use serde_json::json;
-use synod_e2e::{Finished, Sandbox, decide};
+use synod_e2e::{Client, Finished, Sandbox, decide, synod, write_until};
 
 use crate::confidential::quoted;
 
@@ -28,7 +31,7 @@ fn cast(sandbox: &Sandbox, instance: &str, line: &str) -> Finished {
 
 #[test]
 fn each_engine_keeps_its_hashes_fees_and_rewards() {
-    let sandbox = Sandbox::alone();
+    let sandbox = Sandbox::start();
     for engine in ["clique", "ibft2", "qbft", "quorum"] {
         let facts = generate(&sandbox, engine, 20, 10);
         let imported = run(&sandbox, &format!("{} --json", import(engine))).succeeded().json();
@@ -49,15 +52,9 @@ fn each_engine_keeps_its_hashes_fees_and_rewards() {
 
 #[test]
 fn a_killed_import_resumes_and_continues() {
-    let sandbox = Sandbox::alone();
+    let sandbox = Sandbox::start();
     let facts = generate(&sandbox, "qbft", 16_000, 4_000);
-    let block = json!({"jsonrpc": "2.0", "id": 1, "method": "eth_getBlockByNumber", "params": ["0x1", false]});
-    let has_begun = format!("curl -s --json '{block}' {}/old | grep -q stateRoot", sandbox.rpc_url);
-    let kill = format!(
-        "{} > /dev/null & pid=$!; until {has_begun}; do kill -0 $pid || exit; sleep 0.02; done; kill -9 $pid",
-        import("old")
-    );
-    run(&sandbox, &format!("({kill})")).succeeded();
+    kill_import_after_first_block(&sandbox);
 
     let resumed = run(&sandbox, &import("old")).succeeded();
     assert!(resumed.stderr.contains("resuming after block"), "{}", resumed.stderr);
@@ -68,4 +65,57 @@ fn a_killed_import_resumes_and_continues() {
 
     cast(&sandbox, "old", &format!("send --legacy --private-key {} --value 1 {}", facts["key"], facts["beneficiary"]));
     assert_eq!(cast(&sandbox, "old", "rpc eth_getBlockByNumber 0xfa1 false").json()["parentHash"], facts["head"]);
+}
+
+/// Imports the chain as `old` through a relay, so that the import cannot finish before the kill.
+fn kill_import_after_first_block(sandbox: &Sandbox) {
+    let mut network: serde_json::Value = serde_json::from_slice(&fs::read(&sandbox.network_file).unwrap()).unwrap();
+    network["nodes"] = json!([{"id": 1, "url": format!("https://{}", start_relay(sandbox))}]);
+    fs::write(sandbox.dir.join("relayed.json"), network.to_string()).unwrap();
+
+    let mut command = Command::new(synod());
+    command.args(import("old").split(' ').skip(1)).args(["--nodes", "relayed.json"]);
+    let mut importer = command.current_dir(&sandbox.dir).stdout(Stdio::null()).spawn().unwrap();
+    let mut client = sandbox.client(0);
+    write_until("the node has the first block", || {
+        assert_eq!(importer.try_wait().unwrap(), None, "the import has ended");
+        has_first_block(&mut client).then_some(())
+    });
+    importer.kill().unwrap();
+    importer.wait().unwrap();
+}
+
+/// Starts a relay to the first node, and returns its address. It passes on no more requests once that node has block 1 of `old`.
+fn start_relay(sandbox: &Sandbox) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let relay_address = listener.local_addr().unwrap().to_string();
+    let node_address = sandbox.nodes[0].address.clone();
+    let identity = sandbox.identity.clone();
+    let relay = move |mut importer: TcpStream| -> io::Result<()> {
+        let mut node = TcpStream::connect(&node_address)?;
+        let mut responses = node.try_clone()?;
+        let mut recipient = importer.try_clone()?;
+        thread::spawn(move || io::copy(&mut responses, &mut recipient));
+        let mut observer = Client::connect(&node_address, &identity)?;
+        let mut part = vec![0; 16 << 10];
+        loop {
+            let size = importer.read(&mut part)?;
+            if size == 0 || has_first_block(&mut observer) {
+                return Ok(());
+            }
+            node.write_all(&part[..size])?;
+        }
+    };
+    thread::spawn(move || {
+        while let Ok((importer, _)) = listener.accept() {
+            let relay = relay.clone();
+            thread::spawn(move || relay(importer));
+        }
+    });
+    relay_address
+}
+
+fn has_first_block(client: &mut Client) -> bool {
+    let request = json!({"jsonrpc": "2.0", "id": 1, "method": "eth_getBlockByNumber", "params": ["0x1", false]});
+    client.post("/app/evm/old", request.to_string()).unwrap().text().contains("stateRoot")
 }

@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-use synod_e2e::{Client, Node, RunningNode, Sandbox, Tls, reserve_machine, wait_until};
+use synod_e2e::{Client, Node, RunningNode, Sandbox, Tls, wait_until};
 
 /// The status of the answer; `None` without one.
 fn probe(node: &Node, path: &str) -> Option<u16> {
@@ -25,7 +25,6 @@ fn nodes_are_ready_only_with_keys_and_a_majority() {
     let sandbox = Sandbox::start();
     let identity = sandbox.identity.clone();
     let stopped = sandbox.stop();
-    let _alone = reserve_machine();
     let (node, others) = stopped.nodes.split_first().unwrap();
     let as_actor = |path: &str| Client::connect(&node.address, &identity).unwrap().get(path).map(|it| it.status).ok();
 

@@ -15,7 +15,7 @@ fn replicas_serve_clients_through_relays_and_can_become_validators() {
     assert!(roles().iter().all(|role| role.as_deref() == Some("replica")));
     assert!(sandbox.synod(&["constitution", "show"]).stdout.contains("role = \"replica\""));
 
-    let load = Load::start(&sandbox, 2);
+    let load = Load::paced(&sandbox, 2);
     wait_until("writes are acknowledged", || (load.count() >= 100).then_some(()));
     load.stop();
     let written = sandbox.client(7).put("/app/log/1000000", "through a replica").unwrap();

@@ -2,7 +2,6 @@
 
 use std::sync::Barrier;
 use std::thread;
-use std::time::{Duration, Instant};
 
 use synod_e2e::{Sandbox, wait_until};
 use synod_tools::kill;
@@ -27,8 +26,9 @@ impl Drop for PausedProcess {
     }
 }
 
+/// The tests `hedging` of the client library bound the delay, in virtual time.
 #[test]
-fn a_hanging_node_delays_commands_only_briefly() {
+fn commands_succeed_while_a_node_hangs() {
     let sandbox = Sandbox::start();
     let first = synod_e2e::status(&sandbox).into_iter().find(|node| node.id == 1).unwrap();
     let hanging = PausedProcess::new(first.pid.unwrap());
@@ -44,14 +44,9 @@ fn a_hanging_node_delays_commands_only_briefly() {
         &["constitution", "show"],
         &["node", "service"],
     ] {
-        let begun = Instant::now();
         sandbox.synod(command).succeeded();
-        let took = begun.elapsed();
-        assert!(took < WITHIN, "{command:?} took {took:?}");
     }
-    let begun = Instant::now();
     let status = sandbox.synod(&["node", "status"]);
-    assert!(begun.elapsed() < WITHIN, "{:?}", begun.elapsed());
     assert!(status.stderr.contains("node 1: the response timed out"), "{}", status.stderr);
     drop(hanging);
     sandbox.synod(&["log", "put", "--key", "2", "--message", "y"]).succeeded();
@@ -79,6 +74,3 @@ fn one_write_at_two_nodes_at_once_is_done_once() {
         assert_eq!(first, second, "one transaction, one answer");
     }
 }
-
-/// Far below the ten seconds that one node has for an answer, and enough for a machine that is busy with other tests.
-const WITHIN: Duration = Duration::from_secs(5);

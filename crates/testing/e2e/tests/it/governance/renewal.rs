@@ -1,5 +1,6 @@
 //! The certificates of all members expire at once, and the network continues.
 
+use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use std::{fs, thread};
 
@@ -18,11 +19,11 @@ fn now() -> Time {
 fn members_whose_certificates_expired_renew_each_other() {
     let folder = tempfile::tempdir().unwrap();
     let path = |name: &str| folder.path().join(name).display().to_string();
-    let until = now().after(VALID_FOR);
+    let keys = MEMBERS.map(|_| ActorKey::generate());
+    let until = now().after(Duration::from_secs(3_600));
     let mut constitution = "[network]\nname = 'ports'\n[[adapter]]\nname = 'log'\nsettings = ''\n".to_owned();
-    for name in MEMBERS {
-        let key = ActorKey::generate();
-        let certificate = actor_certificate(&key, name, Validity { from: Time(0), until });
+    for (name, key) in MEMBERS.into_iter().zip(&keys) {
+        let certificate = actor_certificate(key, name, Validity { from: Time(0), until });
         fs::write(path(&format!("{name}.crt")), certificate.to_pem()).unwrap();
         fs::write(path(&format!("{name}.key")), key.expose_pem().as_bytes()).unwrap();
         constitution += &format!("[[member]]\nname = '{name}'\ncertificate_file = '{name}.crt'\n");
@@ -40,9 +41,7 @@ fn members_whose_certificates_expired_renew_each_other() {
     put().succeeded();
     let status = sandbox.synod(&["node", "status"]).succeeded();
     assert!(status.stdout.contains("expires within a day  member north"), "{}", status.stdout);
-    while now() <= until.after(Duration::from_secs(1)) {
-        thread::sleep(Duration::from_millis(100));
-    }
+    let_certificates_expire(&sandbox, folder.path(), &keys);
 
     let by = |who: &str, arguments: &[&str]| -> Finished {
         sandbox.synod(&[arguments, &["--identity", &path(who)]].concat())
@@ -69,10 +68,11 @@ fn members_whose_certificates_expired_renew_each_other() {
     for refused in [put(), by("south", &["revoke", &lease])] {
         assert_eq!(refused.status, 1, "{}", refused.stderr);
     }
-    for (id, name) in (1..).zip(MEMBERS) {
-        by("south", &["proposal", "submit", &path(&format!("{name}.toml"))]).succeeded();
+    for name in MEMBERS {
+        let submitted = by("south", &["proposal", "submit", "--json", &path(&format!("{name}.toml"))]).succeeded();
+        let id = submitted.json()["proposal"].to_string();
         for voter in ["south", "east"] {
-            by(voter, &["ballot", "submit", &id.to_string(), "accept"]).succeeded();
+            by(voter, &["ballot", "submit", &id, "accept"]).succeeded();
         }
     }
     put().succeeded();
@@ -86,5 +86,41 @@ fn members_whose_certificates_expired_renew_each_other() {
     assert!(audit.succeeded().stderr.contains("all executed again with the same result"));
 }
 
-/// Long enough to begin a network on a busy machine.
-const VALID_FOR: Duration = Duration::from_secs(25);
+/// Lets the members register certificates that are about to expire, and waits for the expiry.
+///
+/// Governance refuses a certificate that has already expired. On a slow machine, the members therefore try again with longer ones.
+fn let_certificates_expire(sandbox: &Sandbox, folder: &Path, keys: &[ActorKey; 3]) {
+    let path = |name: &str| folder.join(name).display().to_string();
+    let by = |who: &str, arguments: &[&str]| sandbox.synod(&[arguments, &["--identity", &path(who)]].concat());
+    for seconds in [2, 4, 8, 16, 32, 64] {
+        let until = now().after(Duration::from_secs(seconds));
+        let mut proposal = String::new();
+        for (name, key) in MEMBERS.into_iter().zip(keys) {
+            let certificate = actor_certificate(key, name, Validity { from: Time(0), until });
+            fs::write(path(&format!("{name}.brief")), certificate.to_pem()).unwrap();
+            proposal += &format!("[[action]]\naction = 'replace_member'\nid = '{name}'\n");
+            proposal += &format!("certificate_file = '{name}.brief'\n");
+        }
+        fs::write(path("brief.toml"), proposal).unwrap();
+        let submitted = by("north", &["proposal", "submit", "--json", &path("brief.toml")]);
+        if submitted.status != 0 {
+            eprintln!("certificates for {seconds} s: {}", submitted.stderr);
+            continue;
+        }
+        let id = submitted.json()["proposal"].to_string();
+        for voter in ["north", "south"] {
+            // The expiry may cut off the response to a ballot that counts. So the write below shows the result.
+            by(voter, &["ballot", "submit", &id, "accept"]);
+        }
+        while now() <= until.after(Duration::from_secs(1)) {
+            thread::sleep(Duration::from_millis(100));
+        }
+        if by("north", &["log", "put", "--key", "1", "--message", "x"]).stderr.contains("CertificateExpired") {
+            for name in MEMBERS {
+                fs::rename(path(&format!("{name}.brief")), path(&format!("{name}.crt"))).unwrap();
+            }
+            return;
+        }
+    }
+    panic!("the members could not register certificates that expire soon");
+}

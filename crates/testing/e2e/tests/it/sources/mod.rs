@@ -30,7 +30,6 @@ fn replay(sandbox: &Sandbox) -> String {
 #[test]
 fn the_letter_of_credit_pays_at_the_rate_of_the_day() {
     let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../examples/letter-of-credit");
-    let _machine = synod_e2e::reserve_machine();
     let told = shell("./run", &example, &[]).succeeded().stdout;
     assert!(told.contains("paid 5421.0 USD, at the rate 1.0842 of 2026-12-28"), "{told}");
 }
