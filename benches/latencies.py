@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures delays under faults and load, and ends with status 1 if one misses its threshold: latencies.py SYNOD
 
-The tests assert order and counts, because they share their machine. This script needs an idle one, for about two minutes.
+Tests share their machine, so they assert only order and counts. This script needs an idle machine for two minutes.
 """
 
 import http.client
