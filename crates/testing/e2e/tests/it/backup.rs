@@ -12,7 +12,7 @@ const MESSAGE_BYTES: usize = 64 << 10;
 
 #[test]
 fn backups_of_running_nodes_add_only_what_is_new() {
-    let sandbox = Sandbox::start();
+    let sandbox = Sandbox::with_arguments(&["--nodes", "1"]);
     let copy = sandbox.dir.with_file_name("copy");
     let target = copy.to_string_lossy().into_owned();
     let mut client = sandbox.client(0);

@@ -110,7 +110,7 @@ fn ethereum_history_is_the_same_on_disk_and_in_memory() {
     let mut sandbox = stopped.resume();
     for _ in 0..2 {
         write_until("the other nodes have merged files", || {
-            sandbox.synod(&["bench", "erc20", "--duration", "1", "--batch", "50", "--depth", "20"]).succeeded();
+            transfer_tokens(&sandbox);
             sandbox.nodes[1..].iter().all(|node| sealed(&node.dir, "history").len() > 4).then_some(())
         });
         assert_eq!(sealed(&sandbox.nodes[0].dir, "history").len(), 0);
@@ -136,7 +136,7 @@ fn new_nodes_copy_the_state() {
     stopped.nodes.iter().for_each(|node| node.configure([("snapshot_interval_mib", 1.into())]));
     let sandbox = stopped.resume();
     write_until("nodes have history on disk", || {
-        sandbox.synod(&["bench", "erc20", "--duration", "1", "--batch", "50", "--depth", "20"]).succeeded();
+        transfer_tokens(&sandbox);
         (sealed(&sandbox.nodes[0].dir, "history").len() > 2).then_some(())
     });
     write_until_copies_are_offered(&sandbox);
@@ -161,7 +161,7 @@ fn new_nodes_copy_the_state() {
         run(["ledger", "verify", &dir.display().to_string()]).succeeded();
     }
     compare_history(clients);
-    sandbox.synod(&["bench", "erc20", "--duration", "1", "--batch", "50", "--depth", "20"]).succeeded();
+    transfer_tokens(&sandbox);
 }
 
 /// Only the last node has an undamaged ledger. The new node begins with the one that answers first, usually another one.
@@ -181,6 +181,11 @@ fn a_failed_copy_is_repeated_with_another_node() {
     let process = RunningNode::start(&dir);
     let said = wait_until("the node starts", || Some(process.said()).filter(|said| said.contains("from a snapshot")));
     assert!(said.contains("copied the ledger and the state") && !said.contains("the whole ledger"), "{said}");
+}
+
+/// Adds about two files of history to a node with the smallest interval between snapshots.
+fn transfer_tokens(sandbox: &Sandbox) {
+    sandbox.synod(&["bench", "erc20", "--transactions", "3000", "--batch", "50", "--depth", "20"]).succeeded();
 }
 
 /// Writes until all nodes have a snapshot whose digest is in the ledger. The leader adds the digest to a later block.

@@ -7,7 +7,7 @@ use synod_e2e::{Finished, Sandbox, run};
 
 #[test]
 fn flipped_bytes_are_located_by_file_and_offset() {
-    let sandbox = Sandbox::start();
+    let sandbox = Sandbox::with_arguments(&["--nodes", "1"]);
     let mut client = sandbox.client(0);
     for key in 0..20 {
         assert_eq!(client.put(&format!("/app/log/{key}"), "a message").expect("the node answers").status, 200);
@@ -38,7 +38,7 @@ fn flipped_bytes_are_located_by_file_and_offset() {
 /// A crash in the middle of a write leaves a torn tail, which is no tampering.
 #[test]
 fn a_torn_tail_is_not_tampering() {
-    let sandbox = Sandbox::start();
+    let sandbox = Sandbox::with_arguments(&["--nodes", "1"]);
     let mut client = sandbox.client(0);
     for key in 0..5 {
         assert_eq!(client.put(&format!("/app/log/{key}"), "a message").expect("the node answers").status, 200);
