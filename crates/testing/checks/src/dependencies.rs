@@ -248,6 +248,7 @@ const MAY_NAME: &[(&str, &[&str])] = &[
     ("synod-scripts", &[]),
     ("synod-tools", &[]),
     ("synod-checks", &[]),
+    ("synod-runner", &["synod-tools"]),
 ];
 
 /// Crates that are deterministic and use no clock, socket, file or thread.

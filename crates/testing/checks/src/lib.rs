@@ -10,6 +10,7 @@ mod imports;
 mod internal;
 mod libraries;
 mod limits;
+mod profiles;
 mod repository;
 mod sources;
 mod tokens;
