@@ -2,7 +2,7 @@
 """Measures Synod beside PostgreSQL, etcd and anvil, and draws its curves: race.py SYNOD DIRECTORY_FOR_PICTURES
 
 Prints the results as JSON, from which table.py writes the manual's tables.
-Takes five minutes. Needs Debian's postgresql-15, what etcd.py needs, and what ./test.sh installs.
+Takes five minutes. Needs Debian's postgresql-15, what etcd.py needs, and what ./test.sh --all installs.
 """
 
 import json

@@ -2,7 +2,7 @@
 """Measures what a hostile source costs other actors, in turns: sources.py ROUNDS SYNOD
 
 One participant asks at the default rate of a source while another transfers tokens.
-Needs openssl, and the tools that ./test.sh installs.
+Needs openssl, and the tools that ./test.sh --all installs.
 """
 
 import json

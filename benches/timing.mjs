@@ -3,7 +3,7 @@
 //     synod sandbox --policy confidential --exec 'node benches/timing.mjs'
 //
 // Reads each pair 1,000 times in random order, directly from a node, and prints the z of the Mann-Whitney U test. Below 3, the test
-// cannot distinguish the two. The last pair is a control: its times do differ. Needs ethers, which ./test.sh installs.
+// cannot distinguish the two. The last pair is a control: its times do differ. Needs ethers, which ./test.sh --all installs.
 import { execSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import https from "node:https";

@@ -2,7 +2,7 @@
 //
 //     node benches/transfers.mjs URL...
 //
-// The servers need the same chain ID and free gas. Needs ethers, which ./test.sh installs.
+// The servers need the same chain ID and free gas. Needs ethers, which ./test.sh --all installs.
 import assert from "node:assert/strict";
 import { createRequire } from "node:module";
 import { setTimeout } from "node:timers/promises";

@@ -30,7 +30,7 @@ fi
 triple=${CARGO_BUILD_TARGET:-}
 if [ "$profile" = test ]; then
     # To try these scripts without another build. The program of the tests can be told to lie, so never publish it.
-    synod=$target/debug/synod
+    synod=$target/tests/release/synod
 else
     cargo build --locked --profile "$profile"
     synod=$target/$triple/$profile/synod

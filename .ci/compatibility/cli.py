@@ -3,7 +3,7 @@
   .ci/promises sources           Rust items, JSON fields, codes, methods, metrics, the OpenAPI document, and the
                                  packages for Python, TypeScript and Solidity; needs Node.js, but no build
   .ci/promises program SYNOD     commands and options, and the answers of a sandbox
-  .ci/promises examples [..]     the releases' examples against today's crates; takes the options of `cargo test`
+  .ci/promises examples BUILD    the releases' examples against the crates in BUILD, which is target/tests/build.json
   .ci/promises self-test         the tests of this check
 
 The lists are in .ci/compatibility/recorded. With --record, `sources` and `program` add what is new to them.
@@ -37,23 +37,21 @@ def main() -> int:
     program = checks.add_parser("program")
     program.add_argument("synod", type=lambda path: Path(path).resolve())
     program.add_argument("--record", action="store_true")
-    checks.add_parser("examples")
+    checks.add_parser("examples").add_argument("build", type=Path)
     checks.add_parser("self-test")
-    arguments, others = parser.parse_known_args()
-    if others and arguments.check != "examples":
-        parser.error(f"unknown arguments: {' '.join(others)}")
+    arguments = parser.parse_args()
     try:
-        return 0 if _passes(arguments, others) else 1
+        return 0 if _passes(arguments) else 1
     except subprocess.CalledProcessError as error:
         sys.exit(f"error: {error.cmd[0]} failed with status {error.returncode}")
     except FileNotFoundError as error:
         sys.exit(f"error: cannot find {error.filename}")
 
 
-def _passes(arguments: argparse.Namespace, cargo_options: list[str]) -> bool:
+def _passes(arguments: argparse.Namespace) -> bool:
     match arguments.check:
         case "examples":
-            programs.test(ROOT, (RECORDED / "commit").read_text().split(), cargo_options)
+            programs.test(ROOT, (RECORDED / "commit").read_text().split(), arguments.build)
             return True
         case "self-test":
             tests = unittest.defaultTestLoader.discover(

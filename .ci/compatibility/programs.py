@@ -1,6 +1,6 @@
 """Compiles and tests the examples of the releases against today's crates.
 
-rustc gets the libraries that cargo has built for the workspace's tests. A project of its own would select other
+rustc gets the libraries that test.sh has built, as cargo's messages list them. A project of its own would select other
 features, and cargo would compile these libraries again.
 """
 
@@ -27,13 +27,13 @@ DOCUMENTED = (
 EDITION = "2024"
 
 
-def test(root: Path, releases: list[str], cargo_options: list[str]) -> None:
+def test(root: Path, releases: list[str], build: Path) -> None:
     """Tests the example adapter as it was at each release and as it is, and the doc examples of each release."""
     for release in releases:
         exists = subprocess.run(["git", "cat-file", "-e", release], cwd=root, stderr=subprocess.DEVNULL, check=False)
         if exists.returncode:
             sys.exit(f"error: this clone lacks the released commit {release}\nhint: git fetch --unshallow")
-    libraries, search = _libraries(root, cargo_options)
+    libraries, search = _libraries(build)
     with tempfile.TemporaryDirectory() as name:
         scratch = Path(name)
         trees = {release[:8]: _extract(root, release, scratch / release) for release in releases}
@@ -86,10 +86,9 @@ def _extract(root: Path, release: str, folder: Path) -> Path:
     return folder
 
 
-def _libraries(root: Path, cargo_options: list[str]) -> tuple[dict[str, str], list[str]]:
+def _libraries(build: Path) -> tuple[dict[str, str], list[str]]:
     """The file of each library by its name, and the options with which rustc finds what these need."""
-    cargo = ["cargo", "test", "--locked", "--workspace", "--no-run", "--message-format=json-render-diagnostics"]
-    messages = map(json.loads, subprocess.check_output([*cargo, *cargo_options], cwd=root).splitlines())
+    messages = map(json.loads, build.read_text().splitlines())
     files: dict[str, tuple[bool, str]] = {}
     search: set[str] = set()
     for message in messages:

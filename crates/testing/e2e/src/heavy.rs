@@ -7,7 +7,7 @@ use std::fs::File;
 
 /// Waits until no other test holds this lock, and holds it until the result is dropped.
 ///
-/// The lock is on a file, because nextest runs each test in a process of its own.
+/// The lock is on a file, because test.sh runs each test in a process of its own.
 ///
 /// # Panics
 /// If the file cannot be created or locked.

@@ -1,8 +1,11 @@
 //! External programs for tests: unmodified Ethereum tools from npm, the Python packages `ccf` and `web3`, and a few
 //! Debian packages.
 //!
-//! [`npm`] and [`python`] install pinned versions once, below `target/tools`. Debian packages are installed by
-//! `test.sh`. If a program is missing, the test fails with the command that installs it.
+//! [`npm`] and [`python`] install pinned versions once, below `target/tools`. `./test.sh --all` installs
+//! the Debian packages. If a program is missing, the test fails with the command that installs it.
+
+mod data;
+pub mod debian;
 
 use std::env;
 use std::fs::{self, File};
@@ -11,27 +14,28 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
 
+pub use data::data;
+
 /// A command that runs `program`, one of those in `debian.txt`.
 ///
 /// # Panics
 /// If the program is not in `PATH`, with the command that installs it.
 pub fn command(program: &str) -> Command {
-    let paths = env::var_os("PATH").unwrap_or_default();
-    if !env::split_paths(&paths).any(|folder| folder.join(program).is_file()) {
-        let line = PACKAGES.lines().find_map(|line| line.strip_prefix(program)?.strip_prefix(' '));
-        let package = line.unwrap_or(program);
-        panic!("this test needs {program}, which is not in PATH\nhint: sudo apt-get install {package}");
-    }
+    debian::require(program);
     Command::new(program)
 }
 
-/// Notes that the calling test skips a check, such as for lack of outside data. `test.sh` lists these notes at its end.
+/// Notes that the calling test skips a check, such as one that needs root. `test.sh` lists these notes at its end.
 ///
 /// # Panics
 /// In CI, where every check must run.
 pub fn skip(reason: &str) {
+    assert!(env::var_os("CI").is_none_or(|ci| ci.is_empty()), "this test would be skipped: {reason}");
+    note_skip(reason);
+}
+
+fn note_skip(reason: &str) {
     let test = std::thread::current().name().unwrap_or("a test").to_owned();
-    assert!(env::var_os("CI").is_none_or(|ci| ci.is_empty()), "{test} would be skipped: {reason}");
     eprintln!("skipped: {reason}");
     if let Some(list) = env::var_os("SYNOD_SKIPPED") {
         let list = File::options().create(true).append(true).open(list);
@@ -59,7 +63,7 @@ pub fn kill(signal: &str, pids: impl IntoIterator<Item = u32>) {
 pub fn npm() -> &'static Path {
     static FOLDER: OnceLock<PathBuf> = OnceLock::new();
     FOLDER.get_or_init(|| {
-        install("npm", NPM_INPUTS, |folder| {
+        install("npm", &["npm"], NPM_INPUTS, |folder| {
             let mut compile = command("node");
             compile.arg("compile.mjs").current_dir(folder);
             vec![npm_ci(folder), compile]
@@ -73,7 +77,7 @@ pub fn npm() -> &'static Path {
 /// If npm is missing or cannot install them.
 pub fn quorum() -> &'static Path {
     static FOLDER: OnceLock<PathBuf> = OnceLock::new();
-    FOLDER.get_or_init(|| install("quorum", QUORUM_INPUTS, |folder| vec![npm_ci(folder)]))
+    FOLDER.get_or_init(|| install("quorum", &["npm"], QUORUM_INPUTS, |folder| vec![npm_ci(folder)]))
 }
 
 /// The folder whose `node_modules` holds an OpenID provider.
@@ -81,7 +85,9 @@ pub fn quorum() -> &'static Path {
 /// # Panics
 /// If npm is missing or cannot install it.
 pub fn openid() -> PathBuf {
-    install("openid", &["package.json", "package-lock.json", "logins.test.mjs"], |folder| vec![npm_ci(folder)])
+    install("openid", &["npm"], &["package.json", "package-lock.json", "logins.test.mjs"], |folder| {
+        vec![npm_ci(folder)]
+    })
 }
 
 /// The folder with Sawtooth's SDKs: that for JavaScript in `node_modules`, and that for Python in `venv`, with schemathesis.
@@ -89,7 +95,9 @@ pub fn openid() -> PathBuf {
 /// # Panics
 /// If npm or pip cannot install them.
 pub fn sawtooth() -> PathBuf {
-    install("sawtooth", SAWTOOTH_INPUTS, |folder| [npm_ci(folder)].into_iter().chain(pip_install(folder)).collect())
+    install("sawtooth", &["npm", "python3"], SAWTOOTH_INPUTS, |folder| {
+        [npm_ci(folder)].into_iter().chain(pip_install(folder)).collect()
+    })
 }
 
 /// The folder with what it takes to build and test the packages in `clients/` offline: npm's packages in `node_modules`,
@@ -98,7 +106,7 @@ pub fn sawtooth() -> PathBuf {
 /// # Panics
 /// If npm or pip cannot fetch them.
 pub fn clients() -> PathBuf {
-    install("clients", &["package.json", "package-lock.json", "requirements.txt"], |folder| {
+    install("clients", &["npm", "python3"], &["package.json", "package-lock.json", "requirements.txt"], |folder| {
         // Wheels of earlier pins could otherwise be chosen.
         let _ = fs::remove_dir_all(folder.join("wheels"));
         let mut pip = Command::new(folder.join("venv/bin/pip"));
@@ -116,7 +124,7 @@ pub fn corda() -> Command {
     let jars = ["avro", "jackson-core-asl", "jackson-mapper-asl", "slf4j-api", "slf4j-nop"];
     let class_path = jars.map(|jar| format!("/usr/share/java/{jar}.jar:")).concat() + ".";
     let sources = ["Client.java", "Scenarios.java"];
-    let folder = install("corda", &sources, |folder| {
+    let folder = install("corda", &["javac"], &sources, |folder| {
         let mut javac = command("javac");
         javac.args(["-cp", &class_path]).args(sources).current_dir(folder);
         vec![javac]
@@ -143,7 +151,7 @@ fn npm_ci(folder: &Path) -> Command {
 /// If Python's venv is missing or pip cannot install the packages.
 pub fn python() -> &'static Path {
     static PYTHON: OnceLock<PathBuf> = OnceLock::new();
-    PYTHON.get_or_init(|| install("python", PYTHON_INPUTS, pip_install).join("venv/bin/python"))
+    PYTHON.get_or_init(|| install("python", &["python3"], PYTHON_INPUTS, pip_install).join("venv/bin/python"))
 }
 
 fn venv(folder: &Path) -> Command {
@@ -171,8 +179,9 @@ pub fn folder(name: &str) -> PathBuf {
 }
 
 /// Copies `inputs` (from this crate's folder `name`) to `target/tools/<name>` and runs the commands there, unless that
-/// was done with the same inputs.
-fn install(name: &str, inputs: &[&str], commands: impl FnOnce(&Path) -> Vec<Command>) -> PathBuf {
+/// was done with the same inputs. The commands use `programs`.
+fn install(name: &str, programs: &[&str], inputs: &[&str], commands: impl FnOnce(&Path) -> Vec<Command>) -> PathBuf {
+    programs.iter().for_each(|program| debian::require(program));
     let folder = folder(name);
     // Test processes may run side by side: one installs, the others wait.
     let lock = File::create(folder.join("lock")).expect("a lock file can be created");
@@ -193,7 +202,7 @@ fn install(name: &str, inputs: &[&str], commands: impl FnOnce(&Path) -> Vec<Comm
         let output = command.output().unwrap_or_else(|error| panic!("cannot run {command:?}: {error}"));
         assert!(
             output.status.success(),
-            "{command:?} failed\n{}{}\nhint: ./test.sh installs the Debian packages that tests need",
+            "{command:?} failed\n{}{}\nhint: ./test.sh --all installs the Debian packages that tests need",
             String::from_utf8_lossy(&output.stdout),
             String::from_utf8_lossy(&output.stderr)
         );
@@ -211,9 +220,6 @@ fn target() -> PathBuf {
 fn read(path: &Path) -> String {
     fs::read_to_string(path).unwrap_or_else(|error| panic!("cannot read {}: {error}", path.display()))
 }
-
-/// A line for each program or library that tests use: its name or path, and the Debian package that holds it. `test.sh` reads it too.
-const PACKAGES: &str = include_str!("../debian.txt");
 
 const NPM_INPUTS: &[&str] = &[
     "package.json",

@@ -1,0 +1,19 @@
+# shellcheck shell=bash
+# How test.sh and .ci/run build the tests. Source it in the root of the repository.
+#
+# The tests' `synod` can be told to lie, so it must never replace target/release/synod. Cargo therefore puts the programs
+# into target/tests/release, and shares only its intermediate files with `cargo run --release`.
+
+target=${CARGO_TARGET_DIR:-target}
+mkdir -p "$target/tests"
+target=$(cd "$target" && pwd)
+tests=$target/tests
+
+# Builds all tests, and sets the variables with which they run. $tests/build.json then lists what was built.
+build_tests() {
+    export CARGO_BUILD_BUILD_DIR=${CARGO_BUILD_BUILD_DIR:-$target} CARGO_TARGET_DIR=$tests
+    export SYNOD_RUSTC_WRAPPER=${RUSTC_WRAPPER:-} RUSTC_WRAPPER=$PWD/crates/testing/tools/rustc-for-tests
+    export SYNOD_BIN=${SYNOD_BIN:-$tests/release/synod}
+    cargo test --locked --release --workspace --no-run --message-format json-render-diagnostics >"$tests/build.$$"
+    mv "$tests/build.$$" "$tests/build.json"
+}
