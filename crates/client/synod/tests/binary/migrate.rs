@@ -5,11 +5,13 @@
 mod format1;
 
 use std::collections::BTreeMap;
+use std::fs;
+use std::io::{self, BufRead as _, BufReader, Write as _};
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
-use std::{env, fs};
+use std::process::{Child, Command, Output, Stdio};
 
-use serde_json::Value;
+use serde_json::{Value, json};
 use synod_types::AdapterId;
 
 use crate::text;
@@ -20,6 +22,13 @@ const SYNOD: &str = env!("CARGO_BIN_EXE_synod");
 /// Runs synod in `dir`.
 fn synod(dir: &Path, arguments: &[&str]) -> Output {
     Command::new(SYNOD).args(arguments).current_dir(dir).env_remove("SYNOD_NODES").output().unwrap()
+}
+
+/// Runs a command that must succeed, and returns its standard output.
+fn success(dir: &Path, arguments: &[&str]) -> String {
+    let output = synod(dir, arguments);
+    assert!(output.status.success(), "{arguments:?}: {}", text(&output.stderr));
+    text(&output.stdout)
 }
 
 /// Runs a command that must fail, and returns its standard error.
@@ -133,17 +142,92 @@ fn commands_name_another_format_and_the_step_to_take() {
     }
 }
 
-/// The outside data has a network that the program of block format 1 has written, and a script that checks its answers.
+/// The archive has a stopped sandbox and a receipt, which the released program of block format 1 has written. That format
+/// stores keys in the clear; these have never protected anything.
 #[test]
 fn a_released_network_gives_its_answers() {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../../shared/released/check.sh");
-    if !script.exists() {
-        synod_tools::skip("../shared/released is missing beside the checkout");
-        return;
+    const CONTRACT: &str = "0x8464135c8f25da09e49bc8782676a84730c318bc";
+    const DEPLOYMENT: &str = "0x7daf0bea4a8eec7431a9c6ec452df27da7c0a99535523df72cadf6c2f62d30ea";
+    let work = tempfile::tempdir().unwrap();
+    let dir = work.path();
+    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/releases/30008c7.tar.xz");
+    let extracted = Command::new("tar").args(["--extract", "--file"]).arg(archive).current_dir(dir).status();
+    assert!(extracted.unwrap().success());
+    let summary: Value = serde_json::from_str(&success(dir, &["--json", "migrate", "net", "new"])).unwrap();
+    // The actors' certificates end in December 2036.
+    if summary["warnings"].to_string().contains("has expired") {
+        renew_certificates(&dir.join("new"));
     }
-    let own = Path::new(SYNOD).parent().unwrap().to_owned();
-    let path = env::join_paths([own].into_iter().chain(env::split_paths(&env::var_os("PATH").unwrap()))).unwrap();
-    let output = Command::new("bash").arg(script).arg("30008c7").env("PATH", path).env_remove("SYNOD_NODES").output();
-    let output = output.unwrap();
-    assert!(output.status.success(), "{}{}", text(&output.stdout), text(&output.stderr));
+
+    let sandbox = Sandbox::resume(&dir.join("new"));
+    let ask = |arguments: &[&str]| success(dir, &[arguments, &["--nodes", "new/network.json"]].concat());
+    for (key, message) in [("1", "kept 1\n"), ("2", "kept 2\n"), ("3", "kept 3\n"), ("8", "sold\n")] {
+        assert_eq!(ask(&["log", "get", "--key", key]), message);
+    }
+    assert_eq!(sandbox.rpc("eth_call", json!([{"to": CONTRACT}, "latest"])), format!("0x{:064x}", 42));
+    assert_eq!(sandbox.rpc("eth_getTransactionReceipt", json!([DEPLOYMENT]))["contractAddress"], CONTRACT);
+    let constitution: toml::Table = ask(&["constitution", "show"]).parse().unwrap();
+    assert_eq!(constitution["settings"]["proposal_expiry_seconds"].as_integer(), Some(604_800));
+    ask(&["receipt", "verify", "receipt.cose", "--service", "net/service.crt"]);
+    ask(&["log", "put", "--key", "9", "--message", "later"]);
+    sandbox.stop();
+}
+
+/// Renews the certificates of the participant and of two members, whose ballots are enough.
+fn renew_certificates(network: &Path) {
+    let actors = [&["members/member-1"][..], &["members/member-2"], &["participants/participant-1", "--participant"]];
+    for (number, actor) in (1..).zip(actors) {
+        let proposal = success(network, &[&["identity", "renew"], actor].concat());
+        fs::write(network.join(format!("renew-{number}.toml")), proposal).unwrap();
+    }
+    let script = "set -e
+        for number in 1 2 3; do
+            synod proposal submit renew-$number.toml --identity members/member-1
+            synod ballot submit $number accept --identity members/member-1
+            synod ballot submit $number accept --identity members/member-2
+        done";
+    success(network, &["sandbox", "--dir", ".", "--exec", script]);
+}
+
+/// A running sandbox. Its command reads from a pipe that this value holds, so it also stops if the test fails.
+struct Sandbox {
+    process: Child,
+    rpc_url: String,
+}
+
+impl Sandbox {
+    fn resume(network: &Path) -> Self {
+        let mut command = Command::new(SYNOD);
+        command.args(["sandbox", "--exec", "echo $SYNOD_RPC_URL; exec cat", "--dir"]).arg(network);
+        command.env_remove("SYNOD_NODES").stdin(Stdio::piped()).stdout(Stdio::piped());
+        let mut sandbox = Self { process: command.spawn().unwrap(), rpc_url: String::new() };
+        let mut lines = BufReader::new(sandbox.process.stdout.as_mut().unwrap()).lines();
+        sandbox.rpc_url = lines.next().expect("the sandbox starts").unwrap();
+        sandbox
+    }
+
+    /// The result of an Ethereum method.
+    fn rpc(&self, method: &str, params: Value) -> Value {
+        let url = self.rpc_url.strip_prefix("http://").unwrap();
+        let (address, path) = url.split_once('/').unwrap_or((url, ""));
+        let body = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}).to_string();
+        let head = format!("POST /{path} HTTP/1.1\r\nhost: {address}\r\ncontent-type: application/json");
+        let mut socket = TcpStream::connect(address).unwrap();
+        write!(socket, "{head}\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{body}", body.len()).unwrap();
+        let response = io::read_to_string(socket).unwrap();
+        let (_, body) = response.split_once("\r\n\r\n").unwrap();
+        let answer: Value = serde_json::from_str(body).expect(&response);
+        answer.get("result").expect(&response).clone()
+    }
+
+    fn stop(mut self) {
+        // `wait` closes the pipe first.
+        assert!(self.process.wait().unwrap().success());
+    }
+}
+
+impl Drop for Sandbox {
+    fn drop(&mut self) {
+        let _ = self.process.wait();
+    }
 }
