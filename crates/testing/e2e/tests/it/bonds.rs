@@ -10,30 +10,30 @@ use crate::stock_tools::{Account, account, cast};
 const FUND: &str = "0x00000000000000000000000000000000000000f0";
 
 /// A network whose nodes need 100 of a token, all of which the first account has.
-struct Bonded {
-    sandbox: Sandbox,
-    depositor: Account,
-    token: String,
-    contract: String,
+pub struct Bonded {
+    pub sandbox: Sandbox,
+    pub depositor: Account,
+    pub token: String,
+    pub contract: String,
 }
 
 impl Bonded {
-    fn new(sandbox: Sandbox) -> Self {
+    pub fn new(sandbox: Sandbox) -> Self {
         let contracts: Value =
             serde_json::from_slice(&fs::read(synod_tools::npm().join("contracts.json")).unwrap()).unwrap();
         let (depositor, code) = (account(&sandbox, 0), contracts["Token"]["bytecode"].as_str().unwrap());
         let deployed = cast(&sandbox, &["send", "--json", "--private-key", &depositor.key, "--create", code]);
         let token = deployed.succeeded().json()["contractAddress"].as_str().unwrap().to_owned();
         let mut bonded = Self { sandbox, depositor, token, contract: String::new() };
-        bonded.set_rule(3_600);
+        bonded.set_rule(100, 3_600);
         bonded.contract = bonded.listed()["contract"].as_str().unwrap().to_owned();
         bonded.send(&bonded.token, &["approve(address,uint256)", &bonded.contract, "1000"]).succeeded();
         bonded
     }
 
-    fn set_rule(&self, notice: u64) {
+    pub fn set_rule(&self, amount: u64, notice: u64) {
         let rule = format!(
-            "instance = 'main', token = '{}', amount = '100', notice_seconds = {notice}, fund = '{FUND}'",
+            "instance = 'main', token = '{}', amount = '{amount}', notice_seconds = {notice}, fund = '{FUND}'",
             self.token
         );
         self.sandbox.decide(&format!("action = 'set_bond'\nvalue = {{ {rule} }}"));
@@ -43,27 +43,27 @@ impl Bonded {
         cast(&self.sandbox, &[&["send", "--private-key", &self.depositor.key, to], call].concat())
     }
 
-    fn balance(&self, owner: &str) -> String {
+    pub fn balance(&self, owner: &str) -> String {
         let read = cast(&self.sandbox, &["call", &self.token, "balanceOf(address)(uint256)", owner]);
         read.succeeded().stdout.trim().to_owned()
     }
 
-    fn listed(&self) -> Value {
+    pub fn listed(&self) -> Value {
         self.sandbox.synod(&["node", "bonds", "--json"]).succeeded().json()
     }
 
-    fn await_status(&self, key: &str, status: &str) {
+    pub fn await_status(&self, key: &str, status: &str) {
         let has_status = |bond: &Value| bond["key"] == key && bond["status"] == status;
         wait_until(status, || self.listed()["bonds"].as_array()?.iter().any(has_status).then_some(()));
     }
 
-    fn lock(&self, key: &str) {
+    pub fn lock(&self, key: &str) {
         self.send(&self.contract, &["lock(bytes32)", key]).succeeded();
         self.await_status(key, "locked");
     }
 
     /// Locks the bond of a founder, and returns its key.
-    fn lock_for(&self, node: u64) -> String {
+    pub fn lock_for(&self, node: u64) -> String {
         let key = wait_until("the node has a deadline", || {
             let listed = self.listed();
             Some(listed["missing"].as_array()?.iter().find(|it| it["node"] == node)?["key"].as_str()?.to_owned())
@@ -72,13 +72,13 @@ impl Bonded {
         key
     }
 
-    fn assert_not_paid(&self, key: &str, reason: &str) {
+    pub fn assert_not_paid(&self, key: &str, reason: &str) {
         let refused = self.send(&self.contract, &["payOut(bytes32)", key]);
         assert!(refused.status != 0 && refused.stderr.contains(reason), "{}", refused.stderr);
     }
 
     /// The contract learns of a decision in the block after it.
-    fn pay_out(&self, key: &str) {
+    pub fn pay_out(&self, key: &str) {
         wait_until("the bond is paid out", || {
             (self.send(&self.contract, &["payOut(bytes32)", key]).status == 0).then_some(())
         });
@@ -132,7 +132,7 @@ fn a_node_needs_a_bond_to_join_and_gets_it_back_after_the_notice() {
         let refused = sandbox.synod(&["proposal", "submit", &file, "--identity", &member]).stderr;
         assert!(refused.contains(reason), "{refused}");
     }
-    bonded.set_rule(2);
+    bonded.set_rule(100, 2);
     sandbox.decide("action = 'remove_node'\nnode = 5");
     bonded.await_status(key, "released");
     bonded.pay_out(key);

@@ -8,39 +8,80 @@ use std::{fs, thread};
 
 use bitcoin::{Address, Network, ScriptBuf};
 use serde_json::{Value, json};
-use synod_e2e::{Sandbox, decide, leader, wait_until, wait_within};
+use synod_e2e::{Finished, Sandbox, decide, leader, wait_until, wait_within};
 use synod_regtest::{Chain, recipient, settings};
 
 use crate::gateway::Gateway;
 use crate::stock_tools::{account, cast};
 use crate::unresponsive_nodes::PausedProcess;
 
-struct Custody {
-    sandbox: Sandbox,
-    chain: Arc<Mutex<Chain>>,
+/// A network with the adapter `bitcoin`, and the chain that its relay follows.
+pub struct Custody {
+    pub sandbox: Sandbox,
+    pub chain: Arc<Mutex<Chain>>,
 }
 
 impl Custody {
-    fn bitcoin(&self, arguments: &[&str]) -> Value {
+    /// Deploys the token, has members name it in the adapter's settings, and returns its address.
+    pub fn deploy_token(&self) -> String {
+        let contracts: Value =
+            serde_json::from_slice(&fs::read(synod_tools::npm().join("contracts.json")).unwrap()).unwrap();
+        let code = contracts["SynodBitcoin"]["bytecode"].as_str().unwrap();
+        let token = self.send(&["--create", code]).succeeded().json()["contractAddress"].as_str().unwrap().to_owned();
+        self.sandbox.decide(&format!("action = 'set_adapter'\nname = 'bitcoin'\nsettings = '{}'", settings(&token)));
+        token
+    }
+
+    /// Starts the relay of the first member. It stops when the result is dropped.
+    pub fn start_relay(&self) -> Gateway {
+        let cookie = self.sandbox.dir.join("cookie");
+        fs::write(&cookie, "user:password\r\n").unwrap();
+        let url = rpc::serve(Arc::clone(&self.chain));
+        let member = self.sandbox.dir.join("members/member-1").display().to_string();
+        let options = ["--bitcoind", &url, "--bitcoind-cookie", cookie.to_str().unwrap(), "--identity", &member];
+        Gateway::start(&self.sandbox, &options).0
+    }
+
+    /// Pays the reserve for fees, which becomes the vault.
+    pub fn fund_vault(&self) {
+        self.pay(&self.wait_for("status", "/keys/0/vault_address"), 1_000_000);
+        self.mine(6);
+        self.wait_for("status", "/vault");
+    }
+
+    /// Sends an Ethereum transaction from the first account.
+    pub fn send(&self, arguments: &[&str]) -> Finished {
+        let key = account(&self.sandbox, 0).key;
+        cast(&self.sandbox, &[&["send", "--json", "--private-key", &key], arguments].concat())
+    }
+
+    /// The first account's balance of `token`, in satoshis.
+    pub fn balance(&self, token: &str) -> u64 {
+        let owner = account(&self.sandbox, 0).address;
+        let word = cast(&self.sandbox, &["call", "--from", &owner, token, "balanceOf(address)", &owner]).succeeded();
+        u64::from_str_radix(word.stdout.trim().trim_start_matches("0x"), 16).unwrap()
+    }
+
+    pub fn bitcoin(&self, arguments: &[&str]) -> Value {
         serde_json::from_str(&self.sandbox.synod(&[&["bitcoin", "--json"], arguments].concat()).stdout)
             .unwrap_or_default()
     }
 
     /// Waits until the value at `pointer` in the output of a command is not null.
-    fn wait_for(&self, command: &str, pointer: &str) -> Value {
+    pub fn wait_for(&self, command: &str, pointer: &str) -> Value {
         wait_until(pointer, || self.bitcoin(&[command]).pointer(pointer).filter(|value| !value.is_null()).cloned())
     }
 
-    fn pay(&self, address: &Value, value: u64) {
+    pub fn pay(&self, address: &Value, value: u64) {
         self.chain.lock().unwrap().pay(&[(script_of(address), value)]);
     }
 
-    fn mine(&self, count: usize) {
+    pub fn mine(&self, count: usize) {
         (0..count).for_each(|_| self.chain.lock().unwrap().mine(now(), |_, _| true));
     }
 
     /// Mines the transaction in flight until it is final.
-    fn confirm(&self) {
+    pub fn confirm(&self) {
         let before = self.bitcoin(&["status"])["vault"]["outpoint"].clone();
         let signed = self.wait_for("status", "/transaction/signed");
         let txid = bitcoin::consensus::encode::deserialize_hex::<bitcoin::Transaction>(signed.as_str().unwrap())
@@ -53,7 +94,7 @@ impl Custody {
         });
     }
 
-    fn paid_to(&self, script: &ScriptBuf) -> Vec<u64> {
+    pub fn paid_to(&self, script: &ScriptBuf) -> Vec<u64> {
         self.chain.lock().unwrap().paid_to(script)
     }
 }
@@ -62,7 +103,7 @@ fn script_of(address: &Value) -> ScriptBuf {
     address.as_str().unwrap().parse::<Address<_>>().unwrap().assume_checked().script_pubkey()
 }
 
-fn now() -> u32 {
+pub fn now() -> u32 {
     std::time::UNIX_EPOCH.elapsed().unwrap().as_secs() as u32
 }
 
@@ -73,24 +114,11 @@ fn a_deposit_is_minted_and_withdrawn_under_two_keys() {
     let sandbox = &it.sandbox;
     assert!(sandbox.synod(&["bitcoin", "status"]).stderr.contains("members have not configured"));
 
-    let contracts: Value =
-        serde_json::from_slice(&fs::read(synod_tools::npm().join("contracts.json")).unwrap()).unwrap();
-    let (owner, code) = (account(sandbox, 0), contracts["SynodBitcoin"]["bytecode"].as_str().unwrap());
-    let send =
-        |arguments: &[&str]| cast(sandbox, &[&["send", "--json", "--private-key", &owner.key], arguments].concat());
-    let token = send(&["--create", code]).succeeded().json()["contractAddress"].as_str().unwrap().to_owned();
-    sandbox.decide(&format!("action = 'set_adapter'\nname = 'bitcoin'\nsettings = '{}'", settings(&token)));
-    let cookie = sandbox.dir.join("cookie");
-    fs::write(&cookie, "user:password\r\n").unwrap();
-    let (url, member) = (rpc::serve(Arc::clone(&it.chain)), sandbox.dir.join("members/member-1").display().to_string());
-    let _relay = Gateway::start(
-        sandbox,
-        &["--bitcoind", &url, "--bitcoind-cookie", cookie.to_str().unwrap(), "--identity", &member],
-    );
+    let owner = account(sandbox, 0);
+    let token = it.deploy_token();
+    let _relay = it.start_relay();
 
-    it.pay(&it.wait_for("status", "/keys/0/vault_address"), 1_000_000);
-    it.mine(6);
-    it.wait_for("status", "/vault");
+    it.fund_vault();
     assert!(sandbox.synod(&["bitcoin", "address", &owner.address.replacen('f', "F", 1)]).stderr.contains("checksum"));
     it.bitcoin(&["address", &owner.address]);
     let address = it.bitcoin(&["address", &owner.address]);
@@ -101,23 +129,17 @@ fn a_deposit_is_minted_and_withdrawn_under_two_keys() {
     it.mine(2);
     it.confirm();
     wait_until("the mint", || (it.bitcoin(&["deposits"])["deposits"][0]["status"] == "minted").then_some(()));
-    let balance = || {
-        cast(
-            sandbox,
-            &["call", "--json", "--from", &owner.address, &token, "balanceOf(address)(uint256)", &owner.address],
-        )
-    };
-    assert!(balance().succeeded().stdout.contains(&(5_000_000 - 5 * 169).to_string()));
+    assert_eq!(it.balance(&token), 5_000_000 - 5 * 169);
 
     // The leader's successor goes on, and the restarted node opens its share from the ledger.
     let killed = leader(sandbox);
     killed.kill();
     wait_until("another leader", || (leader(sandbox).view > killed.view).then_some(()));
-    assert_ne!(send(&[&token, "mint(address,uint64,uint64)", &owner.address, "1", "9"]).status, 0);
-    assert_ne!(send(&[&token, "withdraw(bytes,uint64,uint64)", "0x6a00", "10000", "1000"]).status, 0);
+    assert_ne!(it.send(&[&token, "mint(address,uint64,uint64)", &owner.address, "1", "9"]).status, 0);
+    assert_ne!(it.send(&[&token, "withdraw(bytes,uint64,uint64)", "0x6a00", "10000", "1000"]).status, 0);
     let script = it.bitcoin(&["script", &Address::from_script(&recipient(1), Network::Regtest).unwrap().to_string()]);
     for fee_max in ["1", "1000"] {
-        send(&[&token, "withdraw(bytes,uint64,uint64)", script["script"].as_str().unwrap(), "2000000", fee_max])
+        it.send(&[&token, "withdraw(bytes,uint64,uint64)", script["script"].as_str().unwrap(), "2000000", fee_max])
             .succeeded();
     }
     it.confirm();
@@ -129,7 +151,7 @@ fn a_deposit_is_minted_and_withdrawn_under_two_keys() {
         .map(|it| it["status"].clone())
         .collect::<Value>();
     assert_eq!(statuses, json!(["paid", "returned"]));
-    assert!(balance().succeeded().stdout.contains(&(3_000_000 - 5 * 169).to_string()));
+    assert_eq!(it.balance(&token), 3_000_000 - 5 * 169);
 
     sandbox.decide(&format!("action = 'remove_node'\nnode = {}", if leader(sandbox).id == 5 { 4 } else { 5 }));
     let second = it.wait_for("status", "/keys/1");

@@ -5,7 +5,7 @@ use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
+use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DistinguishedName, DnType, IsCa, KeyPair};
 use rustls::pki_types::PrivateKeyDer;
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
 
@@ -31,7 +31,25 @@ pub struct Server {
 impl Server {
     /// `respond` gets the request's target. TLS ends properly unless it fails.
     pub fn start(flaw: Flaw, respond: impl Fn(&str, &mut Tls) -> io::Result<()> + Send + Sync + 'static) -> Self {
-        let (config, root) = tls(flaw);
+        let name = if flaw == Flaw::OtherName { "other.example.org" } else { "127.0.0.1" };
+        Self::serve(tls(flaw, name, KeyPair::generate().unwrap()), respond)
+    }
+
+    /// A server with a certificate for `host`, to which only a [proxy] leads. With the same `authority_key`, the root of an
+    /// earlier run accepts it too.
+    #[allow(dead_code, reason = "the tests of stored networks include this file too, and use it")]
+    pub fn named(
+        host: &str,
+        authority_key: KeyPair,
+        respond: impl Fn(&str, &mut Tls) -> io::Result<()> + Send + Sync + 'static,
+    ) -> Self {
+        Self::serve(tls(Flaw::None, host, authority_key), respond)
+    }
+
+    fn serve(
+        (config, root): (Arc<ServerConfig>, String),
+        respond: impl Fn(&str, &mut Tls) -> io::Result<()> + Send + Sync + 'static,
+    ) -> Self {
         let requests = Arc::<Mutex<Vec<String>>>::default();
         let seen = Arc::clone(&requests);
         let address = listen(move |socket| {
@@ -63,11 +81,13 @@ pub fn ok(tls: &mut Tls, body: &str) -> io::Result<()> {
     tls.write_all(format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{body}", body.len()).as_bytes())
 }
 
-fn tls(flaw: Flaw) -> (Arc<ServerConfig>, String) {
+fn tls(flaw: Flaw, name: &str, authority_key: KeyPair) -> (Arc<ServerConfig>, String) {
     let mut authority = CertificateParams::default();
     authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    let authority = CertifiedIssuer::self_signed(authority, KeyPair::generate().unwrap()).unwrap();
-    let name = if flaw == Flaw::OtherName { "other.example.org" } else { "127.0.0.1" };
+    // The networks in `releases` have approved a root with this name.
+    authority.distinguished_name = DistinguishedName::new();
+    authority.distinguished_name.push(DnType::CommonName, "Test authority");
+    let authority = CertifiedIssuer::self_signed(authority, authority_key).unwrap();
     let (mut own, key) = (CertificateParams::new([name.to_owned()]).unwrap(), KeyPair::generate().unwrap());
     if flaw == Flaw::Expired {
         own.not_after = rcgen::date_time_ymd(2020, 1, 1);
@@ -146,11 +166,12 @@ pub fn proxy(tunnels: &Arc<Mutex<Tunnels>>) -> String {
             tunnels.targets.push(target.clone());
             (tunnels.trick.clone(), tunnels.recorded.clone())
         };
-        if matches!(trick, Trick::Refuse) || !target.starts_with("127.0.0.1:") {
+        let destination = if let Trick::Divert(other) = &trick { other } else { &target };
+        if matches!(trick, Trick::Refuse) || !destination.starts_with("127.0.0.1:") {
             return node.write_all(b"HTTP/1.1 403 Forbidden\r\n\r\n");
         }
         node.write_all(b"HTTP/1.1 200 Connection established\r\n\r\n")?;
-        let mut server = TcpStream::connect(if let Trick::Divert(other) = &trick { other } else { &target })?;
+        let mut server = TcpStream::connect(destination)?;
         server.write_all(&read_record(&mut node)?)?;
         let mut handshake = vec![0; 1 << 16];
         let size = server.read(&mut handshake)?;

@@ -31,7 +31,12 @@ impl World {
             serde_json::from_slice(&fs::read(synod_tools::npm().join("contracts.json")).unwrap()).unwrap();
         let (key, code) = (account(&sandbox, 0).key, contracts["Asker"]["bytecode"].as_str().unwrap());
         let deployed = cast(&sandbox, &["send", "--json", "--private-key", &key, "--create", code]).succeeded().json();
-        Self { sandbox, contract: deployed["contractAddress"].as_str().unwrap().into(), last_tag: 0.into() }
+        Self::resume(sandbox, deployed["contractAddress"].as_str().unwrap(), 0)
+    }
+
+    /// A network that already has the contract, whose last question had `last_tag`.
+    pub fn resume(sandbox: Sandbox, contract: &str, last_tag: u64) -> Self {
+        Self { sandbox, contract: contract.into(), last_tag: last_tag.into() }
     }
 
     /// The action that lets the contract ask `server` below `/v1/`.

@@ -1,0 +1,58 @@
+//! `answers.json`: the output of some commands, which every later release must repeat.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+
+use serde_json::{Value, json};
+use synod_e2e::Sandbox;
+
+use super::network::script;
+
+pub fn record(sandbox: &Sandbox, release: &Path) {
+    let answers: BTreeMap<_, _> = QUESTIONS.lines().map(|command| (command, ask(sandbox, command))).collect();
+    fs::write(release.join("answers.json"), format!("{:#}\n", json!(answers))).unwrap();
+}
+
+/// The commands come from the file, so later releases can record other ones.
+pub fn check(sandbox: &Sandbox, release: &Path) {
+    let answers: BTreeMap<String, Value> =
+        serde_json::from_slice(&fs::read(release.join("answers.json")).unwrap()).unwrap();
+    for (command, expected) in answers {
+        let answer = ask(sandbox, &command);
+        assert!(contains(&answer, &expected), "{}: {command}\n{answer:#}", release.display());
+    }
+}
+
+/// The output of a command, as JSON if it is that.
+fn ask(sandbox: &Sandbox, command: &str) -> Value {
+    let output = script(sandbox, command).succeeded().stdout;
+    serde_json::from_str(&output).unwrap_or(Value::String(output))
+}
+
+/// Whether the values are equal, except that a later version may add fields.
+fn contains(value: &Value, part: &Value) -> bool {
+    match (value, part) {
+        (Value::Object(value), Value::Object(part)) => {
+            part.iter().all(|(key, part)| value.get(key).is_some_and(|value| contains(value, part)))
+        }
+        (Value::Array(values), Value::Array(parts)) => {
+            values.len() == parts.len() && values.iter().zip(parts).all(|(value, part)| contains(value, part))
+        }
+        _ => value == part,
+    }
+}
+
+/// No answer may depend on the date.
+const QUESTIONS: &str = r#"synod log get --key 1
+member 2 log get --key 3 --author participant-1
+synod log get --key 2
+member 2 payload get "$(cat net/payload)"
+synod payload list --json
+synod receipt verify net/receipt.cose --key 1 --message public --json
+synod receipt verify net/certified.bin --key 1 --message public --genesis net/node-1/ledger --json
+synod proposal show 3 --json
+synod node bonds --json
+synod constitution show --adapter corda
+rpc eth_getBlockByNumber '"0x1", true'
+rpc eth_getBlockReceipts '"0x1"'"#;
