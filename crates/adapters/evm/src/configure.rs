@@ -20,6 +20,7 @@ use crate::store::{self, Store};
 pub(crate) fn configure(tx: &mut Tx<'_>, old: &[u8], new: &[u8]) -> Result<(), String> {
     let old = Settings::parse(old).map_err(|why| format!("the settings in force cannot be read: {why}"))?;
     let new = Settings::parse(new)?;
+    new.check_revision(tx)?;
     new.write_permissions(tx);
     let mut known: BTreeMap<_, _> = old.instances.into_iter().map(|live| (live.name.clone(), live)).collect();
     let mut reasons = Vec::new();

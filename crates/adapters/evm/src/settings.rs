@@ -159,6 +159,19 @@ pub(crate) fn caps_gas(view: &impl Lookup) -> bool {
 const CAP_GAS: &[u8] = b"cap gas";
 
 impl Settings {
+    /// Refuses to go back from revision 3, because earlier ones let private transactions call from the zero address.
+    ///
+    /// A member could propose that without noticing: the program of release 46d60007 adds revision 2 to settings that name none.
+    pub(crate) fn check_revision(&self, tx: &Tx<'_>) -> Result<(), String> {
+        let in_force = store::revision(tx);
+        if in_force >= 3 && self.revision.unwrap_or(1) < in_force {
+            return Err(format!(
+                "revision {in_force} is in force, and cannot be lowered; set \"revision\": {in_force}"
+            ));
+        }
+        Ok(())
+    }
+
     /// Writes the revision, whether imports are allowed and gas is capped, who the auditors are, and who has which party key.
     pub(crate) fn write_permissions(&self, tx: &mut Tx<'_>) {
         audit::auditors().set(tx, &self.auditors.iter().map(|Actor(id)| *id).collect::<Vec<_>>());

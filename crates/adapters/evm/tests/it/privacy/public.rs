@@ -272,3 +272,15 @@ fn a_long_input_buys_no_gas() {
     assert_eq!(ask(44_999), (0, 0));
     assert!(matches!(ask(60_000), (1..=15_000, 1)));
 }
+
+#[test]
+fn a_network_cannot_go_back_from_revision_3() {
+    let mut unnamed = revised("confidential", 3);
+    unnamed.as_object_mut().unwrap().remove("revision");
+    for settings in [revised("confidential", 2), revised("confidential", 1), unnamed] {
+        let refusal = network("confidential", 3).configure(&settings).unwrap_err();
+        assert!(refusal.contains("revision 3 is in force, and cannot be lowered"), "{refusal}");
+    }
+    // Stored ledgers may contain this step.
+    network("confidential", 2).configure(&revised("confidential", 1)).unwrap();
+}
