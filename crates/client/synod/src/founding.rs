@@ -160,6 +160,19 @@ type ReadCertificate<'r> = &'r dyn Fn(&Path) -> Result<CertificateDer, String>;
 /// # Errors
 /// If the file is unreadable, or contains no constitution.
 pub fn read_expected(path: &Path, in_force: &[AdapterEntry], kits: &[AdapterKit]) -> Result<Constitution, Refused> {
+    read_expected_since(path, in_force, kits, protocol::FIRST)
+}
+
+/// Like [`read_expected`], but settings get at least the defaults of `protocol_min`.
+///
+/// # Errors
+/// As [`read_expected`].
+pub fn read_expected_since(
+    path: &Path,
+    in_force: &[AdapterEntry],
+    kits: &[AdapterKit],
+    protocol_min: u32,
+) -> Result<Constitution, Refused> {
     let text = read(path)?;
     if let Ok(document) = Document::parse(&text) {
         return Ok(document.constitution().clone());
@@ -173,7 +186,7 @@ pub fn read_expected(path: &Path, in_force: &[AdapterEntry], kits: &[AdapterKit]
             .iter()
             .find(|own| own.name == adapter.name)
             .map_or(protocol::FIRST, |own| adapters::protocol_needed(own, kits));
-        let _ = adapters::normalize(adapter, in_force, protocol);
+        let _ = adapters::normalize(adapter, in_force, protocol.max(protocol_min));
     }
     Ok(expected)
 }

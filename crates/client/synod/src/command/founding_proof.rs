@@ -18,7 +18,7 @@ use synod_types::{ActorId, Digest, NodeId};
 use synod_worker::AdapterKit;
 
 use crate::failure::{Failure, Hint};
-use crate::founding::{GENESIS, Refused, read_expected};
+use crate::founding::{GENESIS, Refused, read_expected_since};
 
 /// The content of the file. Programs rely on the field names.
 #[derive(Serialize, Deserialize)]
@@ -99,9 +99,16 @@ impl FoundingProof {
 /// Compares all but the nodes. A comparison with the running network is weaker: the founder could begin with rules that give it
 /// the keys, and then change them.
 fn compare(genesis: &Constitution, agreed: &Path, kits: &[AdapterKit]) -> Result<(), Failure> {
-    let mut expected =
-        read_expected(agreed, &genesis.adapters, kits).map_err(|refused| refused.into_failure(agreed))?;
-    expected.protocol = expected.protocol.or(Some(implied_protocol(genesis.protocol_number())));
+    let founded = genesis.protocol_number();
+    // Otherwise the founder could choose an older revision of an adapter, where the agreed file leaves that to the default.
+    let protocol_min = if founded >= protocol::GROUP_SENDERS { founded } else { protocol::FIRST };
+    let expected = read_expected_since(agreed, &genesis.adapters, kits, protocol_min);
+    let mut expected = expected.map_err(|refused| refused.into_failure(agreed))?;
+    if expected.protocol.is_none() && founded < protocol::LATEST {
+        let latest = protocol::LATEST;
+        eprintln!("warning: the founder has chosen protocol {founded}, although this program knows protocol {latest}");
+    }
+    expected.protocol = expected.protocol.or(Some(implied_protocol(founded)));
     expected.nodes.clone_from(&genesis.nodes);
     expected.operator_keys.clone_from(&genesis.operator_keys);
     let changes: Vec<_> = diff(&expected, genesis).iter().map(ToString::to_string).collect();
