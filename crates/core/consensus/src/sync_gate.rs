@@ -29,7 +29,7 @@ impl SyncGate {
 
     /// Holds back `messages` until everything up to `number` is synced.
     pub fn hold(&mut self, number: u64, syncs: bool, messages: Vec<Message>) {
-        debug_assert!(syncs || !self.is_open(), "what needs no sync waits only behind what does");
+        assert!(syncs || !self.is_open(), "what needs no sync waits only behind what does");
         self.held.push_back(Held { number, syncs, messages });
     }
 

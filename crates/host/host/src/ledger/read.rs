@@ -22,7 +22,7 @@ impl Ledger {
     /// # Errors
     /// If the record does not exist or cannot be read.
     pub fn read(&self, range: LedgerRange) -> Result<Vec<LogRecord>, LedgerError> {
-        debug_assert!(self.buffer.is_empty(), "groups are flushed before reads");
+        assert!(self.buffer.is_empty(), "groups are flushed before reads");
         match range {
             LedgerRange::Indexes { from, to, bytes_max } => self.read_indexes(from, to, bytes_max),
             LedgerRange::Covering(seqno) => self.read_covering(seqno).map(|record| vec![record]),
