@@ -40,6 +40,7 @@ load=$!
 sleep 0.5
 mkdir copies
 cp -r "$SYNOD_DIR/node-1/ledger" copies/older
+synod log put --key 4 --message "written between the copies"
 sleep 0.5
 synod backup copies/newer --node "$SYNOD_DIR/node-2"
 wait "$load"

@@ -32,7 +32,6 @@ const TOLERATED: &[(&str, &str)] = &[
         "crates/host/host",
         "connection disk_space error kernel_queue ledger memory network outbox quarantine sealed sync vote",
     ),
-    ("crates/testing/e2e", "sandbox status"),
     (
         "crates/testing/sim",
         "accountability check client consortium copy corrupt disk governor machine network recovery report swarm world",

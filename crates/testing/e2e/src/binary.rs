@@ -25,14 +25,18 @@ fn build() -> PathBuf {
     let folder = profile_folder();
     let mut command = Command::new(env!("CARGO"));
     command.args(["test", "--locked", "--quiet", "--workspace", "--no-run", "--test", TEST_OF_THE_BINARY]);
-    if folder.file_name() == Some(OsStr::new("release")) {
+    let profile = folder.file_name().expect("a profile's folder has a name");
+    if profile == "release" {
         command.arg("--release");
     }
-    command.arg("--target-dir").arg(folder.parent().expect("the parent of a profile's folder is the target folder"));
+    // This program can be told to lie, so it must not replace that of `cargo build`.
+    let target = folder.parent().expect("the parent of a profile's folder is the target folder");
+    let programs = target.join("tests");
+    command.env("CARGO_BUILD_BUILD_DIR", target).arg("--target-dir").arg(&programs);
     command.current_dir(env!("CARGO_MANIFEST_DIR"));
     let output = command.output().expect("cargo runs");
     assert!(output.status.success(), "cargo could not build the binary: {}", String::from_utf8_lossy(&output.stderr));
-    folder.join("synod")
+    programs.join(profile).join("synod")
 }
 
 /// The integration test of the package `synod`, the only one in the workspace of this name.

@@ -30,11 +30,19 @@ impl Sandbox {
     ///
     /// # Panics
     /// If the lie is never proven.
-    pub fn catch_liar(&self, role: LiarRole, lie: &str, mut provoke: impl FnMut(u64)) -> u64 {
+    pub fn catch_liar(&self, role: LiarRole, lie: &str, provoke: impl FnMut(u64)) -> u64 {
         let liar = match role {
             LiarRole::Leader => leader(self).id,
             LiarRole::Follower => self.any_follower(),
         };
+        self.catch_node(liar, role, lie, provoke)
+    }
+
+    /// Like [`Self::catch_liar`], with a node that the caller has chosen.
+    ///
+    /// # Panics
+    /// If no node has a proof in time.
+    pub fn catch_node(&self, liar: u64, role: LiarRole, lie: &str, mut provoke: impl FnMut(u64)) -> u64 {
         self.lie(liar, lie);
         write_until("a node has a proof of the lie", || {
             provoke(liar);

@@ -1,23 +1,25 @@
 //! Runs tests side by side, each in a process of its own.
 //!
-//! There are two queues. Most tests with real processes wait much of the time, and may fail if they get no processor
+//! Most tests with real processes wait much of the time, and may fail if they get no processor
 //! when they need one. Tests that only compute have the lowest priority, and use the time that the others leave.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::{Child, Stdio};
-use std::sync::{Mutex, mpsc};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::mpsc::{self, Sender};
 use std::time::{Duration, Instant};
-use std::{env, io, iter, thread};
+use std::{env, io, thread};
 
+use rustix::process::{Pid, WaitId, WaitIdOptions, setpriority_process, waitid};
 use synod_tools::debian;
 use tempfile::TempDir;
 
 use crate::catalogue::Test;
-use crate::plan::Terms;
+use crate::plan::{Queue, Terms};
 
 /// What the tests of one run share: the installed tools, and a folder for outputs and for the list of skips.
 pub struct Environment {
@@ -25,11 +27,13 @@ pub struct Environment {
 }
 
 /// How a test has ended.
+#[derive(Default)]
 pub struct Outcome {
     pub id: String,
     /// Why it has failed.
     pub failure: Option<String>,
     pub time: Duration,
+    pub processor_time: Duration,
     /// Its standard output and standard error, in the order of writing.
     pub output: String,
 }
@@ -93,32 +97,36 @@ impl Environment {
 }
 
 /// Runs all tests, and passes each outcome to `report` as soon as it is known.
-pub fn run_all(tests: &[(Test, Terms)], environment: &Environment, mut report: impl FnMut(Outcome)) {
-    let mut ordered: Vec<_> = tests.iter().collect();
-    ordered.sort_by_key(|(_, terms)| !terms.starts_early);
-    let (computing, waiting): (VecDeque<_>, VecDeque<_>) =
-        ordered.into_iter().partition(|(test, terms)| terms.only_computes && !test.is_ignored);
-    let computing = Mutex::new(computing);
-    let waiting = Mutex::new(waiting);
-
+pub fn run_all(tests: &[(Test, Terms)], environment: &Environment, report: impl FnMut(Outcome)) {
     let cores = thread::available_parallelism().map_or(1, usize::from);
-    // Ignored tests boot machines or run for hours, and expect no other load.
-    let waiting_threads = if tests.iter().any(|(test, _)| test.is_ignored) { 1 } else { waiting_tests_max(cores) };
-    let queues = iter::repeat_n(&computing, cores).chain(iter::repeat_n(&waiting, waiting_threads));
-
     let (sender, outcomes) = mpsc::channel();
+    let run_queue = |queue, threads, sender: &Sender<Outcome>| {
+        let mut chosen: Vec<_> = tests.iter().filter(|(_, terms)| terms.queue == queue).collect();
+        chosen.sort_by_key(|(_, terms)| !terms.starts_early);
+        run_side_by_side(&chosen, threads, environment, sender);
+    };
     thread::scope(|scope| {
-        for queue in queues {
-            let sender = sender.clone();
-            scope.spawn(move || {
-                let next = || queue.lock().expect("no thread panics with the lock").pop_front();
-                while let Some((test, terms)) = next() {
+        let second_sender = sender.clone();
+        scope.spawn(move || run_queue(Queue::Computing, cores, &second_sender));
+        scope.spawn(move || {
+            run_queue(Queue::Alone, 1, &sender);
+            run_queue(Queue::Waiting, waiting_tests_max(cores), &sender);
+        });
+        outcomes.into_iter().for_each(report);
+    });
+}
+
+/// Starts the tests in their order, `threads` at a time.
+fn run_side_by_side(tests: &[&(Test, Terms)], threads: usize, environment: &Environment, sender: &Sender<Outcome>) {
+    let next = AtomicUsize::new(0);
+    thread::scope(|scope| {
+        for _ in 0..threads {
+            scope.spawn(|| {
+                while let Some((test, terms)) = tests.get(next.fetch_add(1, Ordering::Relaxed)) {
                     sender.send(run(test, terms, environment)).expect("the receiver outlives the threads");
                 }
             });
         }
-        drop(sender);
-        outcomes.into_iter().for_each(&mut report);
     });
 }
 
@@ -128,38 +136,57 @@ fn waiting_tests_max(cores: usize) -> usize {
 }
 
 fn run(test: &Test, terms: &Terms, environment: &Environment) -> Outcome {
-    let start = Instant::now();
-    let (failure, output) = match run_to_end(test, terms, environment) {
-        Ok(ended) => ended,
-        Err(error) => (Some(format!("cannot run it: {error}")), String::new()),
-    };
-    Outcome { id: test.id(), failure, time: start.elapsed(), output }
+    try_run(test, terms, environment).unwrap_or_else(|error| Outcome {
+        id: test.id(),
+        failure: Some(format!("cannot run it: {error}")),
+        ..Outcome::default()
+    })
 }
 
-/// Returns why the test has failed, if it has, and its output.
-fn run_to_end(test: &Test, terms: &Terms, environment: &Environment) -> io::Result<(Option<String>, String)> {
-    if terms.only_computes {
+fn try_run(test: &Test, terms: &Terms, environment: &Environment) -> io::Result<Outcome> {
+    if terms.queue == Queue::Computing {
         // On Linux, the priority belongs to the calling thread, and its children inherit it.
-        rustix::process::setpriority_process(None, LOWEST_PRIORITY)?;
+        setpriority_process(None, LOWEST_PRIORITY)?;
     }
     // A pipe would stay open as long as any process that the test has left behind.
     let output = tempfile::NamedTempFile::new_in(environment.folder.path())?;
-    let mut child = environment.start(test, terms, output.as_file())?;
     let start = Instant::now();
-    let failure = loop {
-        match child.try_wait()? {
-            Some(status) if status.success() => break None,
-            Some(status) => break Some(status.to_string()),
-            None if start.elapsed() > TEST_TIME_MAX && !test.is_ignored => {
-                child.kill()?;
-                child.wait()?;
-                break Some(format!("still running after {} minutes", TEST_TIME_MAX.as_secs() / 60));
-            }
-            // Most tests take a few milliseconds, and some take minutes.
-            None => thread::sleep((start.elapsed() / 8).clamp(Duration::from_millis(1), Duration::from_millis(100))),
-        }
+    let mut child = environment.start(test, terms, output.as_file())?;
+    let is_hung = !wait_for_end(&child, if test.is_ignored { Duration::MAX } else { TEST_TIME_MAX })?;
+    let processor_time = processor_time_of(&child).unwrap_or_default();
+    if is_hung {
+        child.kill()?;
+    }
+    let failure = match child.wait()? {
+        _ if is_hung => Some(format!("still running after {} minutes", TEST_TIME_MAX.as_secs() / 60)),
+        status if status.success() => None,
+        status => Some(status.to_string()),
     };
-    Ok((failure, String::from_utf8_lossy(&fs::read(output.path())?).into_owned()))
+    let output = String::from_utf8_lossy(&fs::read(output.path())?).into_owned();
+    Ok(Outcome { id: test.id(), failure, time: start.elapsed(), processor_time, output })
+}
+
+/// Returns whether `child` has ended within `limit`. It remains a zombie, whose times can still be read.
+fn wait_for_end(child: &Child, limit: Duration) -> io::Result<bool> {
+    let start = Instant::now();
+    let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+    while waitid(WaitId::Pid(Pid::from_child(child)), options)?.is_none() {
+        if start.elapsed() > limit {
+            return Ok(false);
+        }
+        // Most tests take a few milliseconds, and some take minutes.
+        thread::sleep((start.elapsed() / 8).clamp(Duration::from_millis(1), Duration::from_millis(100)));
+    }
+    Ok(true)
+}
+
+/// The processor time of `child`, and of the processes that it has waited for. `None` on a system without `/proc`.
+fn processor_time_of(child: &Child) -> Option<Duration> {
+    // proc_pid_stat(5): the name in parentheses is field 2, and fields 14 to 17 count hundredths of a second.
+    let stat = fs::read_to_string(format!("/proc/{}/stat", child.id())).ok()?;
+    let (_, after_name) = stat.rsplit_once(')')?;
+    let hundredths: u64 = after_name.split_whitespace().skip(11).take(4).flat_map(str::parse::<u64>).sum();
+    Some(Duration::from_millis(10 * hundredths))
 }
 
 /// The variable that names the file in which tests note what they skip.

@@ -72,6 +72,11 @@ fn run(options: &Options) -> Result<bool, String> {
 }
 
 fn choose(options: &Options, plan: &Plan, tests: Vec<Test>) -> Result<Vec<(Test, Terms)>, String> {
+    let matches_nothing = |text: &&String| !tests.iter().any(|test| test.id().contains(*text));
+    if let Some(text) = options.filters.iter().find(matches_nothing) {
+        return Err(format!("no test matches {text:?}\nhint: ./test.sh --all --list prints their names"));
+    }
+
     let mut chosen = Vec::new();
     let mut left_to_all = 0;
     for test in tests {
@@ -89,7 +94,7 @@ fn choose(options: &Options, plan: &Plan, tests: Vec<Test>) -> Result<Vec<(Test,
 
     let with_all = format!("./test.sh --all {}", options.filters.join(" "));
     match (chosen.len(), left_to_all) {
-        (0, 0) => return Err("no test matches\nhint: ./test.sh --all --list prints their names".into()),
+        (0, 0) => return Err("the options leave out every test that matches\nhint: run ./test.sh --help".into()),
         (0, _) => return Err(format!("only long tests or tests with outside tools match\nhint: run {with_all}")),
         (_, 0) => {}
         (_, _) => eprintln!("{left_to_all} more tests run with {}", with_all.trim_end()),

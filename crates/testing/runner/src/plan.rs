@@ -21,7 +21,7 @@ struct Rule {
 enum Word {
     Long,
     Quick,
-    Computes,
+    Queue(Queue),
     Early,
     Tool(&'static str),
 }
@@ -30,12 +30,23 @@ enum Word {
 #[derive(Default)]
 pub struct Terms {
     pub is_long: bool,
-    /// It waits for no clock, socket or other process, so a low priority cannot make it fail.
-    pub only_computes: bool,
+    pub queue: Queue,
     /// It takes minutes, and would hold up the end of a run if it started late.
     pub starts_early: bool,
     /// The outside tools that it needs, by their names in `debian.txt`.
     pub tools: BTreeSet<&'static str>,
+}
+
+/// What a test runs beside.
+#[derive(Clone, Copy, Default, PartialEq)]
+pub enum Queue {
+    /// It runs beside a few others of this queue.
+    #[default]
+    Waiting,
+    /// It waits for no clock, socket or other process, so a low priority cannot make it fail.
+    Computing,
+    /// It needs whole cores to meet the timeouts of its nodes. Only tests with a low priority run beside it.
+    Alone,
 }
 
 impl Terms {
@@ -80,12 +91,16 @@ impl Plan {
             match word {
                 Word::Long => terms.is_long = true,
                 Word::Quick => terms.is_long = false,
-                Word::Computes => terms.only_computes = true,
+                Word::Queue(queue) => terms.queue = *queue,
                 Word::Early => terms.starts_early = true,
                 Word::Tool(tool) => {
                     terms.tools.insert(tool);
                 }
             }
+        }
+        // Ignored tests boot machines or run for hours, and expect no other load.
+        if test.is_ignored {
+            terms.queue = Queue::Alone;
         }
         terms
     }
@@ -102,13 +117,14 @@ impl Word {
         match word {
             "long" => Ok(Self::Long),
             "quick" => Ok(Self::Quick),
-            "computes" => Ok(Self::Computes),
+            "computes" => Ok(Self::Queue(Queue::Computing)),
+            "alone" => Ok(Self::Queue(Queue::Alone)),
             "early" => Ok(Self::Early),
             _ => match synod_tools::debian::files().find(|file| file.tool == word) {
                 Some(file) => Ok(Self::Tool(file.tool)),
-                None => {
-                    Err(format!("{place}: {word} is neither long, quick, computes, early nor a tool of debian.txt"))
-                }
+                None => Err(format!(
+                    "{place}: {word} is neither long, quick, computes, alone, early nor a tool of debian.txt"
+                )),
             },
         }
     }

@@ -81,7 +81,8 @@ pub fn print_list(tests: &[(Test, Terms)]) {
 }
 
 fn time_and_id(outcome: &Outcome) -> String {
-    format!("{:7.2} s  {}", outcome.time.as_secs_f64(), outcome.id)
+    let [time, processor_time] = [outcome.time, outcome.processor_time].map(|time| time.as_secs_f64());
+    format!("{time:7.2} s {processor_time:7.2} s CPU  {}", outcome.id)
 }
 
 /// A passed test gets a line of its own from this time on.

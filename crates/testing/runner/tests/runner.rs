@@ -55,7 +55,8 @@ fn run(plan: &str, arguments: &str) -> Run {
     Run { status: output.status.code().unwrap(), printed, ran, skipped }
 }
 
-const PLAN: &str = "# a comment\nsynod-fake * long\nsynod-fake good:: quick computes  # another\n";
+const PLAN: &str =
+    "# a comment\nsynod-fake * long\nsynod-fake slow:: alone early\nsynod-fake good:: quick computes  # another\n";
 
 #[test]
 fn options_and_filters_choose_the_tests() {
@@ -103,7 +104,8 @@ fn a_wrong_plan_or_filter_runs_nothing() {
         ("\nsynod-fake gone:: long", "", "plan:2: no test matches this line"),
         ("synod-fake * lung", "", "plan:1: lung is neither"),
         ("synod-fake long", "", "plan:1: expected a package"),
-        (PLAN, "misspelt", "no test matches"),
+        (PLAN, "good:: misspelt", "no test matches \"misspelt\""),
+        (PLAN, "soak", "the options leave out every test"),
         (PLAN, "slow::", "hint: run ./test.sh --all slow::"),
     ];
     for (plan, arguments, message) in rows {

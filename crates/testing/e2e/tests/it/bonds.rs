@@ -3,7 +3,7 @@
 use std::fs;
 
 use serde_json::Value;
-use synod_e2e::{Finished, Sandbox, join_node, leader, wait_until, write_until};
+use synod_e2e::{Finished, LiarRole, Sandbox, join_node, leader, wait_until, write_until};
 
 use crate::stock_tools::{Account, account, cast};
 
@@ -91,9 +91,10 @@ fn the_bond_of_a_liar_is_frozen_and_forfeited_once() {
     let bonded = Bonded::new(Sandbox::with_lying(&["--nodes", "5", "--members", "5"]));
     let (sandbox, liar) = (&bonded.sandbox, leader(&bonded.sandbox).id);
     let key = bonded.lock_for(liar);
-    sandbox.lie(liar, "equivocate");
+    let write = |_liar| drop(sandbox.synod(&["log", "put", "--key", "1", "--message", "in two histories"]));
+    sandbox.catch_node(liar, LiarRole::Leader, "equivocate", write);
     write_until("the liar is convicted", || {
-        sandbox.synod(&["log", "put", "--key", "1", "--message", "in two histories"]);
+        write(liar);
         (sandbox.synod(&["node", "proofs", "--json"]).json()["proofs"][0]["consequence"] == "eject").then_some(())
     });
     bonded.await_status(&key, "frozen");

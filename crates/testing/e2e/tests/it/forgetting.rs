@@ -45,8 +45,10 @@ fn reads_and_starts_restore_forgotten_keys() {
     let mut read = || (client.get(&receipt).expect("the node answers").status == 200).then_some(());
     wait_until("the node serves", &mut read);
     for _ in 0..2 {
-        wait_until_forgotten(&nodes[0]);
-        wait_until("the node restores the keys for a receipt", &mut read);
+        wait_until("the first read after the keys are forgotten succeeds", || {
+            wait_until_forgotten(&nodes[0]);
+            read()
+        });
         wait_until("the node serves the receipt again", &mut read);
     }
     wait_until("a peer has helped", || nodes[1].said().find("sent a share for the keys of old epochs"));

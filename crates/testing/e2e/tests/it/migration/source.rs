@@ -3,13 +3,6 @@
 //! The secret is bound to the source's origin, so the origin cannot contain a port that the system chooses. It has a reserved
 //! name instead, and a proxy leads the nodes to the server of each run.
 
-#[allow(dead_code, clippy::duplicate_mod, reason = "the tests of sources use all of it")]
-#[path = "../sources/server.rs"]
-mod server;
-#[allow(dead_code, clippy::duplicate_mod, reason = "the tests of sources use all of it")]
-#[path = "../sources/world.rs"]
-mod world;
-
 use std::sync::{Arc, Mutex};
 
 use rcgen::KeyPair;
@@ -17,9 +10,9 @@ use serde_json::json;
 use synod_crypto::ActorKey;
 use synod_e2e::Sandbox;
 
-use self::server::{Server, Trick, Tunnels, ok, proxy};
-use self::world::World;
 use super::network::{read_notes, reconfigure, seed, write_notes};
+use crate::sources::server::{Server, Trick, Tunnels, ok, proxy};
+use crate::sources::world::World;
 
 pub fn record(sandbox: Sandbox) -> Sandbox {
     let server = start_server(r#"{"USD": 1.25}"#);

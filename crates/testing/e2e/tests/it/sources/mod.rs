@@ -1,7 +1,7 @@
 //! Contracts ask HTTPS servers that the tests start.
 
-mod server;
-mod world;
+pub mod server;
+pub mod world;
 
 use std::io::{Read, Write};
 use std::path::Path;

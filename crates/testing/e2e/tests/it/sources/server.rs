@@ -37,7 +37,6 @@ impl Server {
 
     /// A server with a certificate for `host`, to which only a [proxy] leads. With the same `authority_key`, the root of an
     /// earlier run accepts it too.
-    #[allow(dead_code, reason = "the tests of stored networks include this file too, and use it")]
     pub fn named(
         host: &str,
         authority_key: KeyPair,
