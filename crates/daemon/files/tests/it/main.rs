@@ -145,8 +145,9 @@ fn unusable_keys_name_the_cause() {
 
 #[test]
 fn the_limit_of_a_text_ignores_its_encoding() {
-    let pki = Pki::new();
-    let path = pki.made("head -c 1024 /dev/zero | tr '\\0' a | iconv -t UTF-16");
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("utf-16");
+    fs::write(&path, [&b"\xff\xfe"[..], &b"a\0".repeat(1024)].concat()).unwrap();
     assert_eq!(synod_files::text(&path, 1024).unwrap().len(), 1024);
     assert!(reason(synod_files::text(&path, 1023)).contains("too large"));
     assert!(reason(synod_files::text(Path::new("/dev/zero"), 1024)).contains("it may have 1 KiB"));
