@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 pragma solidity ^0.8.24;
 
-interface Recipient {
+// The tests tell a refusal from a leak by its empty revert data.
+// solhint-disable reason-string
+
+interface IRecipient {
     function onDeed() external;
 }
 
@@ -43,6 +46,6 @@ contract Deed {
 
     function giveAndNotify(address to) external {
         give(to);
-        Recipient(to).onDeed();
+        IRecipient(to).onDeed();
     }
 }
