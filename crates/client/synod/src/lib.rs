@@ -50,10 +50,6 @@ use crate::runtime::wait_for;
 
 pub use crate::adapters::kits;
 
-/// Most memory of a node is freed by another thread than the one that has allocated it, which is slow with glibc's allocator.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 /// Runs the command line of this process with these adapters, and returns the exit status.
 ///
 /// Call this first in `main`, always with the same adapters: sandboxes and virtual machines start the program again for each node.

@@ -66,3 +66,9 @@ pub use synod_peers::{
     StoredSnapshots, request_renewal, seal_auditor_shares, seal_shares,
 };
 pub use synod_transport::TlsSetupError;
+
+/// Most memory of a node is freed by another thread than the one that has allocated it, which is slow with glibc's allocator.
+///
+/// Every allocation runs code of the crate that names the allocator, and the profile `release` does not optimise the crate `synod`.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
