@@ -16,8 +16,6 @@ profile=${SYNOD_CARGO_PROFILE:-archive}
 if [ "$profile" = archive ]; then
     # With a target, the flags leave build scripts and macros alone.
     export CARGO_BUILD_TARGET=${CARGO_BUILD_TARGET:-$(rustc --print host-tuple)}
-    # Undoes .cargo/config.toml, which saves time in builds for trials and tests.
-    export AWS_LC_SYS_NO_JITTER_ENTROPY=0
     # The program must not depend on the time or the place of its build. pgo-profile explains -disable-vp.
     export SOURCE_DATE_EPOCH=0 RUSTFLAGS=${SYNOD_RUSTFLAGS:-${SYNOD_PGO:+-Cprofile-use=$SYNOD_PGO -Cllvm-args=-disable-vp}} CFLAGS=
     for place in "${CARGO_HOME:-$HOME/.cargo}=/cargo" "$(rustc --print sysroot)=/rust" "$target=/target"; do
