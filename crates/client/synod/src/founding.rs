@@ -154,24 +154,15 @@ impl Founding {
 
 type ReadCertificate<'r> = &'r dyn Fn(&Path) -> Result<CertificateDer, String>;
 
-/// Reads the constitution at `path`, to compare it with the one in force. The file may be a founding document. The constitution
-/// then has no nodes, because their keys are created with the network. Its adapters get the defaults that those `in_force` have.
+/// Reads the constitution at `path`, to compare it with that of a `network`. The file may be a founding document. The constitution
+/// then has no nodes, because their keys are created with the network. Its adapters get the defaults that those of the network have.
 ///
 /// # Errors
 /// If the file is unreadable, or contains no constitution.
-pub fn read_expected(path: &Path, in_force: &[AdapterEntry], kits: &[AdapterKit]) -> Result<Constitution, Refused> {
-    read_expected_since(path, in_force, kits, protocol::FIRST)
-}
-
-/// Like [`read_expected`], but settings get at least the defaults of `protocol_min`.
-///
-/// # Errors
-/// As [`read_expected`].
-pub fn read_expected_since(
+pub fn read_expected(
     path: &Path,
-    in_force: &[AdapterEntry],
+    network: Option<&Constitution>,
     kits: &[AdapterKit],
-    protocol_min: u32,
 ) -> Result<Constitution, Refused> {
     let text = read(path)?;
     if let Ok(document) = Document::parse(&text) {
@@ -180,13 +171,16 @@ pub fn read_expected_since(
     let document = parse_founding(&text, path, &|_| Blob::default()).map_err(Refused::sorted)?;
     let mut expected = document.constitution().clone();
     expected.nodes.clear();
+    let in_force: &[AdapterEntry] = network.map_or(&[], |network| &network.adapters);
+    // From protocol 6 on, the defaults follow the protocol. Otherwise a founder could choose an older revision of an adapter unnoticed.
+    let protocol_min = network.map(Constitution::protocol_number).filter(|number| *number >= protocol::GROUP_SENDERS);
     for adapter in &mut expected.adapters {
         // Settings that found no new network may have founded an older one. They are compared as they are.
         let protocol = in_force
             .iter()
             .find(|own| own.name == adapter.name)
             .map_or(protocol::FIRST, |own| adapters::protocol_needed(own, kits));
-        let _ = adapters::normalize(adapter, in_force, protocol.max(protocol_min));
+        let _ = adapters::normalize(adapter, in_force, protocol_min.unwrap_or(protocol));
     }
     Ok(expected)
 }

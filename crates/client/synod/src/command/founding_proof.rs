@@ -18,7 +18,7 @@ use synod_types::{ActorId, Digest, NodeId};
 use synod_worker::AdapterKit;
 
 use crate::failure::{Failure, Hint};
-use crate::founding::{GENESIS, Refused, read_expected_since};
+use crate::founding::{GENESIS, Refused, read_expected};
 
 /// The content of the file. Programs rely on the field names.
 #[derive(Serialize, Deserialize)]
@@ -100,10 +100,7 @@ impl FoundingProof {
 /// the keys, and then change them.
 fn compare(genesis: &Constitution, agreed: &Path, kits: &[AdapterKit]) -> Result<(), Failure> {
     let founded = genesis.protocol_number();
-    // Otherwise the founder could choose an older revision of an adapter, where the agreed file leaves that to the default.
-    let protocol_min = if founded >= protocol::GROUP_SENDERS { founded } else { protocol::FIRST };
-    let expected = read_expected_since(agreed, &genesis.adapters, kits, protocol_min);
-    let mut expected = expected.map_err(|refused| refused.into_failure(agreed))?;
+    let mut expected = read_expected(agreed, Some(genesis), kits).map_err(|refused| refused.into_failure(agreed))?;
     if expected.protocol.is_none() && founded < protocol::LATEST {
         let latest = protocol::LATEST;
         eprintln!("warning: the founder has chosen protocol {founded}, although this program knows protocol {latest}");

@@ -253,7 +253,7 @@ fn approve(args: &RecoverApproveArgs, kits: &[AdapterKit]) -> Result<(), Failure
         ));
     }
     let known = match &args.constitution {
-        Some(file) => read_expected(file, &[], kits).map_err(|refused| refused.into_failure(file))?,
+        Some(file) => read_expected(file, None, kits).map_err(|refused| refused.into_failure(file))?,
         None => Constitution::named(plan.body.node.name.clone()),
     };
     plan.show(&known);

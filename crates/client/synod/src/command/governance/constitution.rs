@@ -59,7 +59,7 @@ async fn compare(args: &ConstitutionDiffArgs, kits: &[AdapterKit], json: bool) -
     }
     let mut in_force = parse(&view.toml)?;
     let mut expected =
-        read_expected(&args.file, &in_force.adapters, kits).map_err(|refused| refused.into_failure(&args.file))?;
+        read_expected(&args.file, Some(&in_force), kits).map_err(|refused| refused.into_failure(&args.file))?;
     let mut nodes = Vec::new();
     if expected.nodes.is_empty() {
         // The program that founds a network chooses its protocol, unless the document does.

@@ -52,6 +52,20 @@ fn example() -> PathBuf {
 }
 
 #[test]
+fn a_founders_older_revision_shows_in_the_comparison() {
+    let founders = Founders::new();
+    let older = founders.example.replace(r#"{"instances""#, r#"{"revision": 2, "instances""#);
+    for (name, founded, differs) in [("agreed", &founders.example, false), ("older", &older, true)] {
+        let arguments = ["--constitution", &founders.write(founded), "--identity", &founders.path("north-desk")];
+        let dir = founders.folder.path().join(name);
+        let sandbox = Sandbox::with(Options { dir: Some(dir), arguments: arguments.map(Into::into).into() });
+        let compared = sandbox.synod(&["constitution", "diff", &founders.write(&founders.example)]);
+        assert_eq!(compared.status != 0, differs, "{compared:?}");
+        assert_eq!(compared.stdout.contains("revision"), differs, "{compared:?}");
+    }
+}
+
+#[test]
 fn invalid_constitutions_are_refused_with_line_numbers() {
     let founders = Founders::new();
     let said = founders.check(&founders.example).succeeded().stdout;
