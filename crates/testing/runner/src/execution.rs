@@ -152,18 +152,29 @@ fn try_run(test: &Test, terms: &Terms, environment: &Environment) -> io::Result<
     let output = tempfile::NamedTempFile::new_in(environment.folder.path())?;
     let start = Instant::now();
     let mut child = environment.start(test, terms, output.as_file())?;
-    let is_hung = !wait_for_end(&child, if test.is_ignored { Duration::MAX } else { TEST_TIME_MAX })?;
+    let limit = time_max(test, terms);
+    let is_hung = !wait_for_end(&child, limit)?;
     let processor_time = processor_time_of(&child).unwrap_or_default();
     if is_hung {
         child.kill()?;
     }
     let failure = match child.wait()? {
-        _ if is_hung => Some(format!("still running after {} minutes", TEST_TIME_MAX.as_secs() / 60)),
+        _ if is_hung => Some(format!("still running after {} minutes", limit.as_secs() / 60)),
         status if status.success() => None,
         status => Some(status.to_string()),
     };
     let output = String::from_utf8_lossy(&fs::read(output.path())?).into_owned();
     Ok(Outcome { id: test.id(), failure, time: start.elapsed(), processor_time, output })
+}
+
+/// When a test counts as hung.
+fn time_max(test: &Test, terms: &Terms) -> Duration {
+    match terms.queue {
+        _ if test.is_ignored => Duration::MAX,
+        // With the lowest priority, it may wait for all other tests.
+        Queue::Computing => Duration::from_hours(3),
+        Queue::Waiting | Queue::Alone => Duration::from_mins(20),
+    }
 }
 
 /// Returns whether `child` has ended within `limit`. It remains a zombie, whose times can still be read.
@@ -194,6 +205,3 @@ const SKIPPED: &str = "SYNOD_SKIPPED";
 
 /// The highest nice value.
 const LOWEST_PRIORITY: i32 = 19;
-
-/// When a test counts as hung. A test with the lowest priority may wait for nearly all others, on a slow machine.
-const TEST_TIME_MAX: Duration = Duration::from_secs(40 * 60);

@@ -62,7 +62,9 @@ fn networks_of_all_releases_continue() {
 #[test]
 #[ignore = "writes into the repository, once for each release"]
 fn record_the_network_of_this_release() {
-    assert!(env::var_os("SYNOD_BIN").is_some(), "set SYNOD_BIN to the released program");
+    let program = fs::read(synod_e2e::synod()).unwrap();
+    let can_lie = memchr::memmem::find(&program, b"SYNOD_TEST_ADVERSARY").is_some();
+    assert!(!can_lie, "set SYNOD_BIN to the released program");
     let commit = env::var("SYNOD_RELEASE").expect("set SYNOD_RELEASE to the first eight digits of the released commit");
     let release = releases().join(commit);
     assert!(!release.exists(), "{} is recorded, and must not change", release.display());
