@@ -20,14 +20,26 @@ Options:
 TEXT
 }
 
+refuse() {
+    printf 'error: %s\nhint: run ./test.sh --help\n' "$1" >&2
+    exit 2
+}
+
 # The options are checked here, because the build takes minutes.
 for argument; do
     case $argument in
     -h | --help) usage && exit ;;
     --all | --without-quick | --ignored | --list | --show-output | [!-]*) ;;
-    *) printf 'error: unknown option "%s"\nhint: run ./test.sh --help\n' "$argument" >&2 && exit 2 ;;
+    "") refuse "a filter is empty" ;;
+    *) refuse "unknown option $argument" ;;
     esac
+    if [[ $argument = --without-quick || $argument = --ignored ]] && [[ " $* " != *" --all "* ]]; then
+        refuse "$argument needs --all"
+    fi
 done
+if [[ " $* " = *" --ignored "* && " $* " != *" --list "* && ! " $*" =~ \ [^-] ]]; then
+    refuse "--ignored needs a filter, because some of these tests take hours"
+fi
 for program in cargo cc; do
     command -v $program >/dev/null ||
         { printf 'error: %s is not in PATH\nhint: install Rust 1.95 or later, and a C compiler\n' $program >&2 && exit 2; }

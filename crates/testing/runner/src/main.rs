@@ -17,16 +17,16 @@ use crate::catalogue::Test;
 use crate::execution::Environment;
 use crate::plan::{Plan, Terms};
 
-/// `test.sh --help` describes the options that are not hidden.
+/// `test.sh --help` describes the options that are not hidden, and that script checks their combinations.
 #[derive(Parser)]
 #[command(name = "./test.sh", override_usage = "./test.sh [OPTIONS] [FILTER...]")]
 struct Options {
     filters: Vec<String>,
     #[arg(long)]
     all: bool,
-    #[arg(long, requires = "all")]
+    #[arg(long)]
     without_quick: bool,
-    #[arg(long, requires_all = ["all", "filters"])]
+    #[arg(long)]
     ignored: bool,
     #[arg(long)]
     list: bool,
@@ -92,12 +92,16 @@ fn choose(options: &Options, plan: &Plan, tests: Vec<Test>) -> Result<Vec<(Test,
         }
     }
 
-    let with_all = format!("./test.sh --all {}", options.filters.join(" "));
+    let list = if options.list { " --list" } else { "" };
+    let with_all = format!("./test.sh --all{list} {}", options.filters.join(" "));
     match (chosen.len(), left_to_all) {
-        (0, 0) => return Err("the options leave out every test that matches\nhint: run ./test.sh --help".into()),
+        (0, 0) => return Err(
+            "the options leave out every test that matches\nhint: tests that are marked #[ignore] need --all --ignored"
+                .into(),
+        ),
         (0, _) => return Err(format!("only long tests or tests with outside tools match\nhint: run {with_all}")),
         (_, 0) => {}
-        (_, _) => eprintln!("{left_to_all} more tests run with {}", with_all.trim_end()),
+        (_, _) => eprintln!("{} runs {left_to_all} more", with_all.trim_end()),
     }
     Ok(chosen)
 }

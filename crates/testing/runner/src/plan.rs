@@ -60,7 +60,7 @@ impl Plan {
     pub fn read(file: &Path) -> Result<Self, String> {
         let text = fs::read_to_string(file).map_err(|error| format!("cannot read {}: {error}", file.display()))?;
         let mut rules = Vec::new();
-        for (index, line) in text.lines().enumerate() {
+        for (index, line) in text.trim_start_matches('\u{feff}').lines().enumerate() {
             let place = format!("{}:{}", file.display(), index + 1);
             let fields: Vec<_> = line.split_whitespace().take_while(|field| !field.starts_with('#')).collect();
             match fields[..] {

@@ -11,6 +11,13 @@ use crate::catalogue::Test;
 use crate::execution::Outcome;
 use crate::plan::Terms;
 
+/// Like `println`, but a closed pipe is no error: its reader has seen enough, as `head` does.
+macro_rules! show {
+    ($($arguments:tt)*) => {{
+        let _ = writeln!(io::stdout(), $($arguments)*);
+    }};
+}
+
 /// The outcomes of a run so far.
 pub struct Report {
     total: usize,
@@ -20,7 +27,7 @@ pub struct Report {
 
 impl Report {
     pub fn new(total: usize, shows_all_output: bool) -> Self {
-        println!("running {total} tests");
+        show!("running {total} tests");
         Self { total, shows_all_output, outcomes: Vec::new() }
     }
 
@@ -30,10 +37,10 @@ impl Report {
         let shows_output = outcome.failure.is_some() || self.shows_all_output;
         if shows_output || outcome.time >= NOTABLE_TIME || count.is_multiple_of(100) || self.total < 100 {
             let verdict = if outcome.failure.is_some() { "FAILED" } else { "ok" };
-            println!("[{count:4}/{}] {verdict:6} {}", self.total, time_and_id(&outcome));
+            show!("[{count:4}/{}] {verdict:6} {}", self.total, time_and_id(&outcome));
         }
         if shows_output {
-            println!("{}", outcome.output);
+            show!("{}", outcome.output);
         }
         self.outcomes.push(outcome);
     }
@@ -44,13 +51,17 @@ impl Report {
         let lines: Vec<_> = self.outcomes.iter().map(|outcome| time_and_id(outcome) + "\n").collect();
         fs::write(times, lines.concat()).map_err(|error| format!("cannot write {}: {error}", times.display()))?;
         if lines.len() > SLOWEST_SHOWN {
-            print!("\nThe slowest tests, of all in {}:\n{}", times.display(), lines[..SLOWEST_SHOWN].concat());
+            show!(
+                "\nThe slowest tests, of all in {}:\n{}",
+                times.display(),
+                lines[..SLOWEST_SHOWN].concat().trim_end()
+            );
         }
 
         let skips: BTreeSet<_> = skips.lines().collect();
         if !skips.is_empty() {
-            println!("\nSkipped, as a whole or in part:");
-            skips.iter().for_each(|line| println!("  {line}"));
+            show!("\nSkipped, as a whole or in part:");
+            skips.iter().for_each(|line| show!("  {line}"));
         }
 
         // Thousands of lines may follow a failure, so the start of each is repeated.
@@ -58,25 +69,21 @@ impl Report {
         for outcome in &self.outcomes {
             let Some(failure) = &outcome.failure else { continue };
             failed += 1;
-            println!("\nFailed: {} ({failure})", outcome.id);
+            show!("\nFailed: {} ({failure})", outcome.id);
             let from_panic = outcome.output.lines().skip_while(|line| !line.contains(" panicked at "));
-            from_panic.take(4).for_each(|line| println!("  {line:.400}"));
+            from_panic.take(4).for_each(|line| show!("  {line:.400}"));
         }
-        println!("\n{} passed, {failed} failed", self.outcomes.len() - failed);
+        show!("\n{} passed, {failed} failed", self.outcomes.len() - failed);
         Ok(failed == 0)
     }
 }
 
 /// Prints a line for each test: its package, its name, `quick` or `long`, and its tools.
 pub fn print_list(tests: &[(Test, Terms)]) {
-    let mut out = io::stdout().lock();
     for (test, terms) in tests {
         let mut words = vec![if terms.is_quick() { "quick" } else { "long" }];
         words.extend(&terms.tools);
-        if writeln!(out, "{} {}", test.id(), words.join(" ")).is_err() {
-            // The reader has seen enough, as `head` does.
-            return;
-        }
+        show!("{} {}", test.id(), words.join(" "));
     }
 }
 

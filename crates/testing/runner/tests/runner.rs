@@ -55,8 +55,7 @@ fn run(plan: &str, arguments: &str) -> Run {
     Run { status: output.status.code().unwrap(), printed, ran, skipped }
 }
 
-const PLAN: &str =
-    "# a comment\nsynod-fake * long\nsynod-fake slow:: alone early\nsynod-fake good:: quick computes  # another\n";
+const PLAN: &str = "\u{feff}# a comment\r\nsynod-fake * long\nsynod-fake slow:: alone early\nsynod-fake good:: quick computes  # another\n";
 
 #[test]
 fn options_and_filters_choose_the_tests() {
@@ -95,7 +94,11 @@ fn a_test_cannot_use_a_tool_that_the_plan_omits() {
 #[test]
 fn a_test_with_a_tool_is_not_quick() {
     let run = run("synod-fake bad::uses_jq jq", "--list bad::");
-    assert!(run.printed.starts_with("synod-fake bad::panics quick\n1 more tests"), "{}", run.printed);
+    assert!(
+        run.printed.starts_with("synod-fake bad::panics quick\n./test.sh --all --list bad:: runs 1 more"),
+        "{}",
+        run.printed
+    );
 }
 
 #[test]
