@@ -1,7 +1,6 @@
 """Runs the commands of containers as processes on loopback, with directories for their volumes."""
 
 import json
-import random
 import re
 import socket
 import ssl
@@ -49,22 +48,22 @@ class Host:
     def __init__(self, root: Path) -> None:
         self.root = root
         self.logs: dict[Process, Path] = {}
-        # Below the ports of outgoing connections, which could take that of a stopped node.
-        self.ports = iter(random.sample(range(20000, 32000), 200))
+        self.reservations: list[socket.socket] = []
 
     def directory(self, name: str) -> Path:
         (self.root / name).mkdir(parents=True, exist_ok=True)
         return self.root / name
 
     def free_port(self) -> int:
-        for port in self.ports:
-            with socket.socket() as probe:
-                try:
-                    probe.bind(("127.0.0.1", port))
-                except OSError:
-                    continue
-                return port
-        raise AssertionError("no port is free")
+        """A port that Linux gives to no other program, because a socket stays bound to it.
+
+        That socket never listens, so a server with SO_REUSEADDR can use the port, also after a restart.
+        """
+        reservation = socket.socket()
+        reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        reservation.bind(("127.0.0.1", 0))
+        self.reservations.append(reservation)
+        return int(reservation.getsockname()[1])
 
     def spawn(self, name: str, argv: Sequence[str], cwd: Path, env: Mapping[str, str] | None = None) -> Process:
         log = self.directory("logs") / f"{len(self.logs)}-{name}"

@@ -11,13 +11,20 @@ use socket2::{Domain, Socket, Type};
 /// # Panics
 /// If there are none.
 pub fn free_ports() -> [u16; 2] {
-    [(); 2].map(|()| reserve().expect("a port is free"))
+    [(); 2].map(|()| reserve(0).expect("a port is free"))
 }
 
-fn reserve() -> std::io::Result<u16> {
+/// Keeps sandboxes off the port of this address while this process runs. A node can still listen on it.
+pub(crate) fn keep_port(address: &str) {
+    let (_host, port) = address.rsplit_once(':').expect("an address has a port");
+    // The test may have started a program on that port, which then holds it.
+    let _ = reserve(port.parse().expect("a port is a number"));
+}
+
+fn reserve(port: u16) -> std::io::Result<u16> {
     let socket = Socket::new(Domain::IPV4, Type::STREAM, None)?;
     socket.set_reuse_address(true)?;
-    socket.bind(&SocketAddr::from((Ipv4Addr::LOCALHOST, 0)).into())?;
+    socket.bind(&SocketAddr::from((Ipv4Addr::LOCALHOST, port)).into())?;
     let address = socket.local_addr()?.as_socket().ok_or(std::io::ErrorKind::AddrNotAvailable)?;
     // Linux skips a bound port when it chooses one, but lets a listener share it with a socket that does not listen.
     std::mem::forget(socket);

@@ -14,6 +14,7 @@ use tempfile::TempDir;
 
 use crate::client::{Client, Identity, Tls};
 use crate::node::latest_worker;
+use crate::ports::keep_port;
 use crate::{Finished, shell, synod};
 
 /// A running `synod sandbox`. It stops when this is dropped, or when the test's process ends, because its command reads
@@ -76,6 +77,18 @@ impl Node {
         let mut table: toml::Table = text.parse().expect("it is TOML");
         table.extend(settings.map(|(key, value)| (String::from(key), value)));
         fs::write(file, table.to_string()).expect("a file can be written");
+    }
+
+    /// Keeps the sandboxes of other tests off its ports, so that the test can start it again.
+    fn keep_ports(&self) {
+        // Some tests remove or damage a node's files.
+        let settings = fs::read_to_string(self.dir.join("node.toml")).unwrap_or_default();
+        let settings: toml::Table = settings.parse().unwrap_or_default();
+        for key in ["client_address", "peer_address"] {
+            if let Some(address) = settings.get(key).and_then(toml::Value::as_str) {
+                keep_port(address);
+            }
+        }
     }
 }
 
@@ -246,6 +259,7 @@ impl Sandbox {
         self.hold.take();
         let status = self.child.wait().expect("the sandbox is our child");
         assert!(status.success(), "the sandbox ended with {status}: {}", self.said());
+        self.nodes.iter().for_each(Node::keep_ports);
         Stopped {
             dir: self.dir.clone(),
             nodes: self.nodes.clone(),

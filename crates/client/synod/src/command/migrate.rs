@@ -211,7 +211,9 @@ impl Job {
         write(&dir.network_file(), &serde_json::to_vec(&file).hint("use paths in UTF-8")?, Access::Public)?;
 
         let Command::Sandbox(defaults) = Command::sandbox() else { unreachable!("the command line names it") };
-        for node in dir.configure(nodes.iter().map(|node| dir.node(node.0)).collect(), &defaults)? {
+        let nodes: Vec<_> = nodes.iter().map(|node| dir.node(node.0)).collect();
+        dir.configure(&nodes, &defaults)?;
+        for node in nodes {
             let path = node.path().join(NODE_CONFIG);
             let text = fs::read_to_string(&path).map_err(unreadable(&path))?;
             let mut config: toml::Table = toml::from_str(&text).expect("it was written just now");

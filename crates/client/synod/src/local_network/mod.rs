@@ -29,6 +29,7 @@ use synod_host::NodeConfig;
 use synod_types::NodeId;
 
 use self::genesis::network_of;
+use self::ports::ReservedPort;
 use crate::cli::SandboxArgs;
 use crate::failure::{Failure, Hint, already_exists};
 use crate::founding::{GENESIS, has_ethereum};
@@ -121,12 +122,15 @@ impl NetworkDir {
     }
 
     /// Writes each node.toml and the network file. Keeps the ports of an earlier run if they are still free, and all settings
-    /// that the operator has added.
+    /// that the operator has added. Returns the nodes' ports, which a sandbox holds until its nodes have stopped.
     ///
     /// # Errors
     /// If there are no free ports, or a file is not writable.
-    pub fn configure(&self, nodes: Vec<LocalNode>, args: &SandboxArgs) -> Result<Vec<LocalNode>, Failure> {
-        let listen_addresses = listen_addresses(&nodes)?;
+    pub fn configure(&self, nodes: &[LocalNode], args: &SandboxArgs) -> Result<Vec<ReservedPort>, Failure> {
+        let (listen_addresses, ports) = match earlier_addresses(nodes) {
+            Some(earlier) => earlier,
+            None => new_addresses(nodes.len())?,
+        };
         let network = network_of(&nodes[0].path.join(LEDGER))?;
         for (node, place) in nodes.iter().zip(&listen_addresses) {
             let file = node.path.join(NODE_CONFIG);
@@ -142,8 +146,8 @@ impl NetworkDir {
                 write(&file, config.to_toml().as_bytes(), Access::Public)?;
             }
         }
-        self.write_network_file(&nodes, &listen_addresses, args.identity.as_deref().map(identity_files).transpose()?)?;
-        Ok(nodes)
+        self.write_network_file(nodes, &listen_addresses, args.identity.as_deref().map(identity_files).transpose()?)?;
+        Ok(ports)
     }
 
     fn write_network_file(
@@ -224,27 +228,29 @@ struct ListenAddresses {
     peer: String,
 }
 
-/// The previous addresses of all nodes if their ports are free, otherwise new ones.
-fn listen_addresses(nodes: &[LocalNode]) -> Result<Vec<ListenAddresses>, Failure> {
-    let earlier = |node: &LocalNode| {
+/// The addresses of an earlier run, if all nodes have some and no program listens on them.
+fn earlier_addresses(nodes: &[LocalNode]) -> Option<(Vec<ListenAddresses>, Vec<ReservedPort>)> {
+    let mut addresses = Vec::new();
+    let mut ports = Vec::new();
+    for node in nodes {
         let config = NodeConfig::load(&node.path.join(NODE_CONFIG)).ok()?;
-        Some(ListenAddresses { client: config.client_address, peer: config.peer_address })
-    };
-    let port = |address: &str| address.rsplit_once(':').and_then(|(_, port)| port.parse().ok());
-    let is_free = |place: &ListenAddresses| {
-        [&place.client, &place.peer].iter().all(|address| port(address).is_some_and(ports::is_free))
-    };
-    if let Some(listen_addresses) = nodes.iter().map(earlier).collect::<Option<Vec<_>>>()
-        && listen_addresses.iter().all(is_free)
-    {
-        return Ok(listen_addresses);
+        for address in [&config.client_address, &config.peer_address] {
+            let (_host, port) = address.rsplit_once(':')?;
+            ports.push(ReservedPort::again(port.parse().ok()?).ok()?);
+        }
+        addresses.push(ListenAddresses { client: config.client_address, peer: config.peer_address });
     }
-    let ports = ports::free(2 * nodes.len())?;
-    let place = |pair: &[u16]| ListenAddresses {
-        client: format!("127.0.0.1:{}", pair[0]),
-        peer: format!("127.0.0.1:{}", pair[1]),
+    Some((addresses, ports))
+}
+
+/// Addresses with unused ports for `node_count` nodes.
+fn new_addresses(node_count: usize) -> Result<(Vec<ListenAddresses>, Vec<ReservedPort>), Failure> {
+    let ports = ports::reserve(2 * node_count)?;
+    let addresses_of = |pair: &[ReservedPort]| ListenAddresses {
+        client: format!("127.0.0.1:{}", pair[0].number()),
+        peer: format!("127.0.0.1:{}", pair[1].number()),
     };
-    Ok(ports.chunks_exact(2).map(place).collect())
+    Ok((ports.chunks_exact(2).map(addresses_of).collect(), ports))
 }
 
 /// The settings in this `node.toml`, if it exists and is valid. An invalid one is kept beside it.
@@ -284,7 +290,7 @@ mod tests {
         let dir = NetworkDir::lock(made.path()).unwrap();
         let nodes = dir.nodes().unwrap();
         assert_eq!(nodes.iter().map(LocalNode::id).collect::<Vec<_>>(), [NodeId(2)]);
-        dir.configure(nodes, &crate::sandbox::args_for_test()).unwrap();
+        dir.configure(&nodes, &crate::sandbox::args_for_test()).unwrap();
         let after: NetworkFile = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
         let line = |line: &NodeLine| (line.id, line.url.clone(), line.dir.clone());
         assert_eq!(after.nodes.len(), 3);
@@ -301,7 +307,7 @@ mod tests {
         let mut args = crate::sandbox::args_for_test();
         for record_boundary in [false, true] {
             args.record_boundary = record_boundary;
-            dir.configure(dir.nodes().unwrap(), &args).unwrap();
+            dir.configure(&dir.nodes().unwrap(), &args).unwrap();
             let text = fs::read_to_string(&file).unwrap();
             assert_eq!(text.contains("# the new node"), !record_boundary, "rewritten only if something changes");
             let config = NodeConfig::parse(&text).unwrap();

@@ -1,43 +1,69 @@
-//! Selects free ports that are likely to stay free while a node restarts.
+//! Selects ports for local nodes, and keeps other sandboxes off them while a node starts or restarts.
 //!
-//! Ports in the system's ephemeral range are excluded. An outgoing connection could take such a port during a restart,
-//! or a dialler could even connect to itself.
+//! Ports in the system's ephemeral range are excluded. An outgoing connection could take such a port while the network
+//! is stopped, or a dialler could even connect to itself.
 
-use std::net::{Ipv4Addr, TcpListener};
+use std::io;
+use std::net::Ipv4Addr;
+
+use tokio::net::TcpSocket;
 
 use crate::failure::Failure;
 
-/// Finds `count` free ports of 127.0.0.1.
+/// A port of 127.0.0.1 that no other sandbox selects while this value exists.
+///
+/// Linux lets sockets share a port if all of them have `SO_REUSEADDR` and at most one listens. The reservation is a
+/// socket that has the option and never listens. So a node can listen on the port, and [`reserve`] cannot bind it.
+/// Other systems share no ports, so there the port is only known to have been free.
+pub struct ReservedPort {
+    number: u16,
+    _socket: Option<TcpSocket>,
+}
+
+impl ReservedPort {
+    /// Reserves a port of an earlier run, even if connections of that run are still in the state `TIME_WAIT`.
+    ///
+    /// # Errors
+    /// If a program listens on it.
+    pub fn again(number: u16) -> io::Result<Self> {
+        let socket = TcpSocket::new_v4()?;
+        socket.set_reuseaddr(cfg!(unix))?;
+        Self::bind(socket, number)
+    }
+
+    /// The number of the port.
+    pub fn number(&self) -> u16 {
+        self.number
+    }
+
+    /// Reserves a port to which no other socket is bound.
+    fn unused(number: u16) -> io::Result<Self> {
+        Self::bind(TcpSocket::new_v4()?, number)
+    }
+
+    fn bind(socket: TcpSocket, number: u16) -> io::Result<Self> {
+        socket.bind((Ipv4Addr::LOCALHOST, number).into())?;
+        socket.set_reuseaddr(true)?;
+        Ok(Self { number, _socket: cfg!(target_os = "linux").then_some(socket) })
+    }
+}
+
+/// Reserves `count` unused ports.
 ///
 /// # Errors
 /// If there are not enough.
-pub fn free(count: usize) -> Result<Vec<u16>, Failure> {
+pub fn reserve(count: usize) -> Result<Vec<ReservedPort>, Failure> {
     let top = outgoing_from().clamp(LOWEST + SPAN_MIN, u16::MAX);
-    let span = top - LOWEST;
-    let start = scatter() % u64::from(span);
-    let mut found: Vec<(u16, TcpListener)> = Vec::new();
-    for step in 0..u64::from(span) {
-        if found.len() == count {
-            break;
-        }
-        let port = LOWEST + u16::try_from((start + step * STRIDE) % u64::from(span)).expect("below span");
-        // Keep the ports bound until all are found, so that each is found once.
-        if let Ok(listener) = TcpListener::bind((Ipv4Addr::LOCALHOST, port)) {
-            found.push((port, listener));
-        }
-    }
+    let start = LOWEST + u16::from_be_bytes(synod_crypto::random_bytes()) % (top - LOWEST);
+    let candidates = (start..top).chain(LOWEST..start);
+    let found: Vec<_> = candidates.filter_map(|number| ReservedPort::unused(number).ok()).take(count).collect();
     if found.len() < count {
         return Err(Failure::new(
             format!("127.0.0.1 has no {count} free ports"),
             "stop the programs that use them, or wait a minute",
         ));
     }
-    Ok(found.into_iter().map(|(port, _)| port).collect())
-}
-
-/// Whether the port is free.
-pub fn is_free(port: u16) -> bool {
-    TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok()
+    Ok(found)
 }
 
 /// The start of the system's ephemeral port range.
@@ -46,34 +72,51 @@ fn outgoing_from() -> u16 {
     range.split_whitespace().next().and_then(|text| text.parse().ok()).unwrap_or(LINUX_DEFAULT)
 }
 
-/// A value that differs between calls, so that two sandboxes start at different ports.
-fn scatter() -> u64 {
-    u64::from_be_bytes(synod_crypto::random_bytes::<8>())
-}
-
 const LOWEST: u16 = 10_000;
 
 /// The minimum range, for systems whose ephemeral range covers nearly all ports.
 const SPAN_MIN: u16 = 10_000;
 
-/// A prime, so that every port in the range is visited.
-const STRIDE: u64 = 7_919;
-
 const LINUX_DEFAULT: u16 = 32_768;
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+    use std::io::Read;
+    use std::net::{TcpListener, TcpStream};
+
     use super::*;
 
     #[test]
-    fn ports_are_free_distinct_and_outside_the_ephemeral_range() {
-        let ports = free(20).unwrap();
-        let different: std::collections::BTreeSet<_> = ports.iter().collect();
-        assert_eq!(different.len(), 20);
+    fn ports_are_distinct_and_outside_the_ephemeral_range() {
+        let ports: BTreeSet<_> = reserve(20).unwrap().iter().map(ReservedPort::number).collect();
+        assert_eq!(ports.len(), 20);
         assert!(ports.iter().all(|port| *port < outgoing_from().max(LOWEST + SPAN_MIN)));
-        let taken = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap().local_addr().unwrap().port();
-        assert!(is_free(taken));
-        let held = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-        assert!(!is_free(held.local_addr().unwrap().port()));
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn a_reserved_port_goes_to_a_node_but_to_no_sandbox() {
+        let reserved = reserve(1).unwrap().remove(0);
+        for _restart in 0..2 {
+            assert_eq!(ReservedPort::unused(reserved.number).err().unwrap().kind(), io::ErrorKind::AddrInUse);
+            let _node = TcpListener::bind((Ipv4Addr::LOCALHOST, reserved.number)).unwrap();
+        }
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn an_earlier_port_is_kept_unless_a_program_listens() {
+        let reserved = reserve(1).unwrap().remove(0);
+        let address = (Ipv4Addr::LOCALHOST, reserved.number);
+        let node = TcpListener::bind(address).unwrap();
+        assert_eq!(ReservedPort::again(reserved.number).err().unwrap().kind(), io::ErrorKind::AddrInUse);
+
+        // The node closes first, so its end of the connection stays in TIME_WAIT.
+        let mut client = TcpStream::connect(address).unwrap();
+        drop(node.accept().unwrap());
+        assert_eq!(client.read(&mut [0]).unwrap(), 0);
+        drop((client, node));
+        ReservedPort::again(reserved.number).unwrap();
     }
 }

@@ -60,6 +60,7 @@ pub async fn sandbox(args: SandboxArgs, kits: &[AdapterKit], json: bool) -> Resu
         eprintln!("warning: with --dev, anvil serves the Ethereum URL from memory; nothing of it is in the ledger");
     }
     let nodes = prepare(&dir, &args, founding, kits)?;
+    let _reserved_ports = dir.configure(&nodes, &args)?;
     let network = Network::load(dir.path())?;
     let killer = Killer::default();
     let gateway = gateway(port, &dir, &network, abis, killer.clone())?;
@@ -188,7 +189,7 @@ fn prepare(
             "remove --nodes, --validators and --replicas to keep their number, or choose another --dir",
         ));
     }
-    dir.configure(nodes, args)
+    Ok(nodes)
 }
 
 /// The nodes of an earlier run. Their keys may be sealed for an earlier version of this program.
@@ -307,7 +308,7 @@ pub fn made_for_test(nodes: u64) -> tempfile::TempDir {
     let path = tempfile::tempdir().unwrap();
     let dir = NetworkDir::lock(path.path()).unwrap();
     create::create(&dir, &SandboxArgs { nodes, members: 2, ..args_for_test() }, &crate::kits()).unwrap();
-    dir.configure((1..=nodes).map(|id| dir.node(id)).collect(), &args_for_test()).unwrap();
+    dir.configure(&Vec::from_iter((1..=nodes).map(|id| dir.node(id))), &args_for_test()).unwrap();
     path
 }
 
