@@ -113,10 +113,10 @@ votes() {
     [ "$status" = "$wanted" ] || fail "proposal $id is $status, not $wanted"
 }
 
-# A free port below the ephemeral range.
+# A free port below those of sandboxes and of outgoing connections.
 free_port() {
     local port
-    while port=$((10000 + RANDOM % 20000)); do
+    while port=$((2000 + RANDOM % 5000)); do
         (: <>"/dev/tcp/127.0.0.1/$port") 2>/dev/null || break
     done
     printf '%s' "$port"
@@ -312,13 +312,13 @@ read_output
 [ "$status" = accepted ] || fail "proposal $id is $status"
 
 chapter 'Expired: no decision in time'
-propose echo 'blocks of two calls' --expires 3s <<TOML
+propose echo 'blocks of two calls' --expires 15s <<TOML
 [[action]]
 action = "set_blocks"
 value = { block_calls_max = 2, block_delay_us = 2000, blocks_uncommitted_max = 8 }
 TOML
 expiring=$id
-sleep 3.1
+sleep 15.1
 refused ProposalClosed "$two" ballot submit "$expiring" accept
 
 chapter 'An automatic vote: actors may add one node each'

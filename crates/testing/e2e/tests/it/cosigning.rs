@@ -5,9 +5,9 @@ use std::path::Path;
 use std::process::Command;
 
 use serde_json::{Value, json};
-use synod_e2e::{Finished, LiarRole, Load, Sandbox, leader, status, synod, wait_until};
+use synod_e2e::{Finished, LiarRole, Load, NodeStatus, Sandbox, leader, status, synod, wait_until};
 use synod_ledger::{AdminRecord, CertifiedReceipt, Content, GenesisParts, Receipt, open, seal_genesis};
-use synod_types::{Seqno, Time};
+use synod_types::{Seqno, Time, TxId};
 
 use crate::wall::keys::restored_keys;
 
@@ -30,6 +30,11 @@ fn verify_from_genesis(sandbox: &Sandbox, file: &str) -> Finished {
 
 fn assert_refused(refused: &Finished, reason: &str) {
     assert!(refused.status == 1 && refused.stderr.contains(reason), "{reason}: {}", refused.stderr);
+}
+
+/// Asserts that transaction `txid` belongs to a later view than the one that `liar` led.
+fn assert_deposed(liar: &NodeStatus, txid: &str) {
+    assert!(txid.parse::<TxId>().unwrap().view.0 > liar.view.unwrap(), "the liar has committed {txid}");
 }
 
 #[test]
@@ -77,7 +82,8 @@ fn of_seven_nodes_none_shows_a_forged_transfer() {
 fn leaders_that_censor_or_make_up_answers_are_replaced() {
     let sandbox = Sandbox::with_lying(&["--cosigned"]);
     for (key, lie) in [(1, "censor"), (2, "forge-answer")] {
-        let liar = leader(&sandbox).id;
+        let leading = leader(&sandbox);
+        let liar = leading.id;
         sandbox.lie(liar, lie);
         let (mut client, path) = (sandbox.client(liar as usize % 4), format!("/app/log/{key}"));
         let id = [("synod-request-id", &*format!("{key:032}"))];
@@ -85,7 +91,7 @@ fn leaders_that_censor_or_make_up_answers_are_replaced() {
             client.send("PUT", &path, &id, lie.as_bytes()).ok().filter(|answer| answer.status == 200)
         });
         assert_eq!((answer.text(), client.get(&path).unwrap().text()), (String::new(), lie.to_owned()));
-        assert_ne!(leader(&sandbox).id, liar);
+        assert_deposed(&leading, answer.header("synod-txid").unwrap());
         // One liar at a time. This lie is harmless to a follower whose clients do not write.
         sandbox.lie(liar, "forge-speculation");
     }
@@ -158,7 +164,8 @@ fn only_signed_writes_are_executed() {
         let refused = client.send("PUT", "/app/log/1", &headers, b"unsigned").unwrap();
         assert_eq!((refused.status, refused.error_code()), (status, code.to_owned()));
     }
-    let liar = leader(&sandbox).id;
+    let leading = leader(&sandbox);
+    let liar = leading.id;
     sandbox.lie(liar, "forge-call");
     let txid = sandbox.synod(&["log", "put", "--key", "1", "--message", "pay 100"]).succeeded().stdout;
     let mut honest = sandbox.client(liar as usize % 4);
@@ -167,6 +174,6 @@ fn only_signed_writes_are_executed() {
         (read.status < 500).then_some(read)
     });
     assert_eq!(read.text(), "pay 100");
-    assert_ne!(leader(&sandbox).id, liar);
+    assert_deposed(&leading, txid.trim());
     sandbox.synod(&["ledger", "replay", sandbox.nodes[liar as usize % 4].dir.to_str().unwrap()]).succeeded();
 }
