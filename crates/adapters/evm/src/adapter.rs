@@ -14,7 +14,12 @@ use synod_worker::{
 
 use crate::abridged::{self, Transacted};
 use crate::access::audit;
+use crate::access::contract_login::ContractLogin;
 use crate::access::login::Login;
+use crate::access::managers::{ManagerCall, ManagerRefused};
+use crate::access::siwe::MessageRefused;
+use crate::access::submitter::READ_ONLY;
+use crate::access_rules::records::Editor;
 use crate::call::{Action, Call, SignedTransaction};
 use crate::chain::{AcceptedTransaction, Chain, Runtime};
 use crate::claims::{Origin, claims};
@@ -183,6 +188,12 @@ impl EvmAdapter {
             Action::Transact(signed) => self.transact(tx, context, &instance, Submission::Public(&signed)),
             Action::TransactPrivately(signed) => self.transact(tx, context, &instance, Submission::Private(&signed)),
             Action::TransactQuorum(quorum) => self.transact(tx, context, &instance, Submission::Quorum(&quorum)),
+            Action::CreateGroup(_) | Action::DeleteGroup(_) | Action::Manage(_)
+                if self.is_regulator(tx, &instance, context.actor.id)? =>
+            {
+                Err(RpcError::unauthorized(READ_ONLY))
+            }
+            Action::Manage(call) => self.manage(tx, context, &instance, &call),
             Action::CreateGroup(group) => {
                 let seqno = context.seqno.0.to_be_bytes();
                 let id = GroupId(synod_crypto::sha256(&[b"synod evm group", &context.block.seed, &seqno]).0);
@@ -201,6 +212,7 @@ impl EvmAdapter {
             }
             Action::Mint(number) => self.mint(tx, context, &instance, number),
             Action::Login(login) => self.login(tx, context, &instance, &login),
+            Action::ContractLogin(login) => self.contract_login(tx, context, &instance, &login),
             Action::Revoke(token) => match token.revoke(tx, context, &instance) {
                 true => Ok(render::call_result("true").with_writes().private()),
                 false => Err(RpcError::token_invalid()),
@@ -344,6 +356,44 @@ impl EvmAdapter {
         let chain = self.live_chain(tx, name)?;
         let token = login.begin(tx, context, name, chain.instance.chain_id).map_err(RpcError::login_refused)?;
         Ok(render::call_result(&format!("\"{}\"", token.expose_secret())).with_writes().private())
+    }
+
+    fn contract_login(
+        &mut self,
+        tx: &mut Tx<'_>,
+        context: &CallContext<'_>,
+        name: &str,
+        login: &ContractLogin,
+    ) -> Result<Reply, RpcError> {
+        let chain = self.live_chain(tx, name)?;
+        if !login.is_accepted(&chain.instance, chain.store(&*tx, self.runtime()), context.block.time)? {
+            return Err(RpcError::login_refused(MessageRefused::SignatureInvalid));
+        }
+        self.login(tx, context, name, &login.login)
+    }
+
+    fn is_regulator(&mut self, view: &impl Lookup, name: &str, actor: ActorId) -> Result<bool, RpcError> {
+        let chain = self.live_chain(view, name)?;
+        let options = chain.store(view, self.runtime()).records().options()?;
+        Ok(options.is_some_and(|options| options.regulators.contains(&actor)))
+    }
+
+    fn manage(
+        &mut self,
+        tx: &mut Tx<'_>,
+        context: &CallContext<'_>,
+        name: &str,
+        call: &ManagerCall,
+    ) -> Result<Reply, RpcError> {
+        let chain = self.live_chain(tx, name)?;
+        match call.execute(&mut Editor { tx, map: &chain.maps.access, meter: &self.meter }, context.actor.id) {
+            // The writes that close a block may become part of this transaction, so its receipt is private.
+            Ok(()) => Ok(render::call_result("true").with_writes().private()),
+            Err(ManagerRefused::Change(refused)) => Err(RpcError::unauthorized(refused.to_string())),
+            Err(ManagerRefused::Rules(error)) => Err(error.into()),
+            Err(ManagerRefused::State(error)) => Err(error.into()),
+            Err(refused @ ManagerRefused::RevisionTooOld) => Err(RpcError::server(refused.to_string())),
+        }
     }
 
     fn administer(

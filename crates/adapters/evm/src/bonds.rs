@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use alloy_primitives::{Address, B256, U256, address, keccak256};
+use alloy_primitives::{Address, B256, U256, keccak256};
 use synod_kv::{Lookup, State, Tx};
 use synod_types::Digest;
 use synod_worker::{BondOrders, BondTerms};
@@ -15,12 +15,9 @@ use crate::error::StateError;
 use crate::instance::Instance;
 use crate::maps::{BONDS_INSTANCE, Maps};
 use crate::meter::Meter;
-use crate::predeploys::install;
+use crate::predeploys::{BONDS_ADDRESS, install};
 use crate::settle::put_slot;
 use crate::store::{self, Store};
-
-/// The address of the contract. It has code once members have set a bond.
-pub const BONDS_ADDRESS: Address = address!("0xb0d0000000000000000000000000000000000000");
 
 const CONTRACT: &str = include_str!("../contracts/Bonds.json");
 

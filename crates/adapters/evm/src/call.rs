@@ -9,7 +9,9 @@ use synod_types::limits::REQUEST_BODY_BYTES_MAX;
 use synod_types::{Decode, DecodeError, Decoder, Encode, Encoder, encode_fields};
 
 use crate::access::audit::AUDIT_BODY_BYTES_MAX;
+use crate::access::contract_login::ContractLogin;
 use crate::access::login::{Login, Token};
+use crate::access::managers::ManagerCall;
 use crate::alloc::Alloc;
 use crate::block::Position;
 use crate::block_extras::BlockExtras;
@@ -81,6 +83,10 @@ pub(crate) enum Action {
     HashState,
     /// Run the mint for bitcoin with this number, if it is the next: see [`crate::mints`].
     Mint(u64),
+    /// Change the access rules or the manager of a contract.
+    Manage(ManagerCall),
+    /// Like `Login`, if the account is a contract that accepts the signature.
+    ContractLogin(ContractLogin),
 }
 
 /// One [step](crate::steps) of an import. The ledger stores the encoding.
@@ -151,6 +157,8 @@ impl Encode for Call {
             Action::Step(step) => put_tagged(out, 16, step),
             Action::HashState => 17u8.encode(out),
             Action::Mint(number) => put_tagged(out, 18, number),
+            Action::Manage(call) => put_tagged(out, 19, call),
+            Action::ContractLogin(login) => put_tagged(out, 20, login),
         }
     }
 }
@@ -194,6 +202,8 @@ impl Decode for Call {
             16 => Action::Step(Step::decode(input)?),
             17 => Action::HashState,
             18 => Action::Mint(u64::decode(input)?),
+            19 => Action::Manage(ManagerCall::decode(input)?),
+            20 => Action::ContractLogin(ContractLogin::decode(input)?),
             _ => return Err(refused),
         };
         Ok(Self { instance, action })
@@ -300,6 +310,8 @@ mod tests {
             Action::Step(Step::Close(at, B256::repeat_byte(6))),
             Action::HashState,
             Action::Mint(7),
+            Action::Manage(ManagerCall::SetRules(Address::repeat_byte(3), "{}".into())),
+            Action::Manage(ManagerCall::SetManager(Address::repeat_byte(3), Address::repeat_byte(4).into())),
             Action::Import(transaction),
             Action::PendingNonce(Address::repeat_byte(4)),
             Action::Create {

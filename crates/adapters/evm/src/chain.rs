@@ -8,6 +8,10 @@ use synod_kv::{Lookup, Tx};
 use synod_types::{ActorId, Seqno};
 
 use crate::access::Parties;
+use crate::access::managers::AccessChanges;
+use crate::access::submitter::{check_submitter, initiator};
+use crate::access_rules::gate::Gate;
+use crate::access_rules::records::Editor;
 use crate::authority::Authority;
 use crate::block::{Position, block_env};
 use crate::call::SignedTransaction;
@@ -143,14 +147,14 @@ impl Chain {
     /// Executes a signed transaction as the next one of `block`. Writes accounts, storage and code, but leaves the transaction and its receipt
     /// to [`Self::record`].
     ///
-    /// Does not verify the sender's signature again. The transaction is public unless it is `private_to` a submitter.
+    /// Does not verify the sender's signature again. An imported transaction has no `submitter`.
     pub(crate) fn run(
         &self,
         tx: &mut Tx<'_>,
         runtime: Runtime<'_>,
         block: &OpenBlock,
         transaction: &SignedTransaction,
-        private_to: Option<ActorId>,
+        submitter: Option<ActorId>,
     ) -> Result<Ran, TxRefused> {
         let SignedTransaction { sender, raw } = transaction;
         let envelope = signed::decode(raw)?;
@@ -164,28 +168,40 @@ impl Chain {
         let gas_cap = gas_cap(&*tx, &self.instance, asked).or(block.gas_cap(asked));
         env.gas_limit = gas_cap.unwrap_or(env.gas_limit);
         let (cfg, precompiles) = (block.cfg.clone(), Precompiles::new(block.cfg.spec));
+        let private_to = submitter.filter(|_| self.instance.is_confidential());
         let run = if private_to.is_some() { evm::run_confidential } else { evm::run };
-        let marks = Marks::new(runtime.meter, PERMUTATIONS_MAX);
-        let (outcome, marks) = run(self.store(tx, runtime).database(), cfg, block.env.clone(), precompiles, env, marks);
+        let store = self.store(&*tx, runtime);
+        let gate = match submitter {
+            Some(actor) => Gate::new(store.records(), initiator(*sender, actor), block.header.timestamp)?,
+            None => None,
+        };
+        check_submitter(gate.as_ref(), &env)?;
+        let marks = Marks::new(runtime.meter, PERMUTATIONS_MAX, gate);
+        let (outcome, marks) = run(store.database(), cfg, block.env.clone(), precompiles, env, marks);
+        let Marks { has_seen_number, has_seen_time, has_seen_randomness, guarded, gate, .. } = marks;
+        let access = gate.map(AccessChanges::of);
         let outcome = outcome.map_err(|error| match TxRefused::from_run(error, &self.instance, *sender, &facts) {
             TxRefused::NonceTooLow { .. } if self.holds(tx, block, hash) => TxRefused::AlreadyKnown,
             refused => refused,
         })?;
         settle(tx, &self.maps, &outcome.state, runtime.meter);
+        if let Some(access) = access.filter(|_| outcome.result.is_success()) {
+            access.write(&mut Editor { tx, map: &self.maps.access, meter: runtime.meter }, &outcome)?;
+        }
         let parties = private_to.map(|submitter| Parties::of(submitter, *sender, &envelope));
-        let randomness = block.env.prevrandao.filter(|_| marks.has_seen_randomness);
+        let randomness = block.env.prevrandao.filter(|_| has_seen_randomness);
         // On its own chain, it has used up all that it has asked for.
         let is_used_up = block.is_of_authority && gas_cap.is_some() && outcome.result.is_halt();
         Ok(Ran {
-            has_seen_number: marks.has_seen_number,
-            has_seen_time: marks.has_seen_time,
-            has_seen_randomness: marks.has_seen_randomness,
+            has_seen_number,
+            has_seen_time,
+            has_seen_randomness,
             has_seen_history: outcome.state.contains_key(&HISTORY_STORAGE_ADDRESS),
             receipt: Receipt {
                 parties,
                 randomness,
                 gas_cap,
-                guarded: marks.guarded,
+                guarded,
                 gas_used: if is_used_up { asked } else { outcome.result.tx_gas_used() },
                 ..Receipt::new(hash, outcome.result)
             },

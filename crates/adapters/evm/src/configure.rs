@@ -1,10 +1,11 @@
-//! Changes of the settings: new instances, other limits, a later fork, the policy, and permissions.
+//! Changes of the settings: new instances, other limits, a later fork, the policy, permissions, and access rules.
 
 use std::collections::BTreeMap;
 
 use synod_kv::{Lookup, Tx};
 
-use crate::access::Policy;
+use crate::access::{Policy, setup};
+use crate::access_rules::settings::AccessSettings;
 use crate::code_cache::CodeCache;
 use crate::historic::put_instance;
 use crate::instance::Instance;
@@ -25,12 +26,11 @@ pub(crate) fn configure(tx: &mut Tx<'_>, old: &[u8], new: &[u8]) -> Result<(), S
     let mut known: BTreeMap<_, _> = old.instances.into_iter().map(|live| (live.name.clone(), live)).collect();
     let mut reasons = Vec::new();
     for live in new.instances {
-        let name = live.name.clone();
         let done = match known.remove(&live.name) {
             Some(before) => follow(tx, &before, &live, new.policy),
-            None => live.write(tx, new.policy),
+            None => live.create(tx, new.policy),
         };
-        reasons.extend(done.and_then(|()| sources::install(tx, &name)).err());
+        reasons.extend(done.err());
     }
     reasons
         .extend(known.into_keys().map(|name| format!("instance {name} is missing, but instances cannot be removed")));
@@ -58,7 +58,14 @@ fn follow(tx: &mut Tx<'_>, before: &LiveInstance, after: &LiveInstance, policy: 
     if next != instance {
         put_instance(tx, name, &next);
     }
-    Ok(())
+    sources::install(tx, name)?;
+    let silent = AccessSettings::default();
+    setup::configure(
+        tx,
+        name,
+        after.access.as_ref().unwrap_or(&silent),
+        Some(before.access.as_ref().unwrap_or(&silent)),
+    )
 }
 
 fn head(view: &impl Lookup, maps: &Maps) -> Option<u64> {

@@ -31,6 +31,7 @@ use crate::meter::Meter;
 use crate::precompiles::Precompiles;
 use crate::privacy::public;
 use crate::protocol::SystemCall;
+use crate::{constant_gas, frames};
 
 /// The reason why a transaction or call could not start, or an error during its execution.
 pub(crate) type RunError = EVMError<StateError>;
@@ -96,21 +97,19 @@ pub(crate) fn run(
     with_evm(database, cfg, block, (precompiles, ()), marks, |evm| evm.transact(tx))
 }
 
-/// Like [`run`], with an inspector, and the hashing of a transaction.
+/// Like [`run`], with an inspector. It is a trait object, because each type of inspector would compile the whole EVM again.
 pub(crate) fn inspect<'m, D: Database<Error = StateError>>(
     database: D,
     cfg: CfgEnv,
     block: BlockEnv,
-    extensions: (Precompiles, impl Inspector<MarkedContext<'m, D>>),
+    extensions: (Precompiles, &mut dyn Inspector<MarkedContext<'m, D>>),
     tx: TxEnv,
-    meter: &'m Meter,
-) -> Result<ResultAndState, RunError> {
-    let marks = Marks::new(meter, PERMUTATIONS_MAX);
-    let (outcome, _) = with_evm(database, cfg, block, extensions, marks, |evm| {
+    marks: Marks<'m>,
+) -> (Result<ResultAndState, RunError>, Marks<'m>) {
+    with_evm(database, cfg, block, extensions, marks, |evm| {
         let result = evm.inspect_one_tx(tx)?;
         Ok(ResultAndState::new(result, evm.finalize()))
-    });
-    outcome
+    })
 }
 
 /// Like [`run`], on a confidential instance. Also fills [`Marks::guarded`].
@@ -152,7 +151,7 @@ pub(crate) fn run_system_call(
     meter: &Meter,
 ) -> Result<(EvmState, Bytes), RunError> {
     let precompiles = Precompiles::new(cfg.spec);
-    let marks = Marks::new(meter, PERMUTATIONS_MAX);
+    let marks = Marks::new(meter, PERMUTATIONS_MAX, None);
     let (outcome, _) = with_evm(database, cfg, block, (precompiles, ()), marks, |evm| evm.system_call(contract, input));
     let outcome = outcome?;
     // A failed system call leaves the state unchanged. Whether such a block is valid is not checked here.
@@ -260,6 +259,25 @@ fn create<const IS_CREATE2: bool, D: Database>(context: Step<'_, '_, D>) -> Resu
 /// The longest code that makes a contract before Shanghai, in bytes: as much as go-ethereum takes in a transaction.
 const CREATION_CODE_MAX: u64 = 128 << 10;
 
+/// Adds the instructions and prices of a run with a gate. [`Precompiles`] checks the call frames.
+fn install_gate<D: Database<Error = StateError>, I>(evm: &mut MeteredEvm<'_, D, I>) {
+    let Some(gate) = &evm.ctx.chain.gate else { return };
+    // Older forks have other limits for creations. Their blocks are imported, and have no rules.
+    if evm.ctx.cfg.spec.is_enabled_in(SpecId::SHANGHAI) {
+        evm.instruction.insert_instruction(CREATE, Instruction::new(frames::create::<false, _>), 0);
+        evm.instruction.insert_instruction(CREATE2, Instruction::new(frames::create::<true, _>), 0);
+    }
+    if gate.options.has_constant_gas
+        && gate.is_public_state()
+        && let Some(parameters) = constant_gas::parameters(evm.ctx.cfg.spec)
+    {
+        evm.ctx.cfg.set_gas_params(parameters);
+        for (opcode, price) in constant_gas::INSTRUCTION_PRICES {
+            evm.instruction.insert_gas(opcode, price);
+        }
+    }
+}
+
 /// Calls `run` with a new EVM, and counts the gas of its outcome as work.
 fn with_evm<'m, D: Database<Error = StateError>, I>(
     database: D,
@@ -285,6 +303,7 @@ fn with_evm<'m, D: Database<Error = StateError>, I>(
         let gas = evm.instruction.gas_table()[usize::from(EXTCODESIZE)];
         evm.instruction.insert_instruction(EXTCODESIZE, Instruction::new(public::extcodesize), gas);
     }
+    install_gate(&mut evm);
     let outcome = run(&mut evm);
     evm.frame_stack.clear();
     FRAMES.set(evm.frame_stack);

@@ -31,6 +31,8 @@ pub(crate) fn is_genuine(input: &[u8]) -> bool {
         | Action::Complete
         | Action::CloseEmpty
         | Action::Mint(_)
+        | Action::Manage(_)
+        | Action::ContractLogin(_)
         | Action::Revoke(_)
         | Action::Audit(_)
         | Action::CreateGroup(_)

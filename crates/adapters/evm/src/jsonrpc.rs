@@ -190,6 +190,12 @@ pub const SEND_EEA: &str = "eea_sendRawTransaction";
 /// Sends a private transaction in GoQuorum's form, with the key of a payload.
 pub const SEND_QUORUM: &str = "eth_sendRawPrivateTransaction";
 
+/// The method with which an organisation sets the access rules of a contract that it manages.
+pub const SET_RULES: &str = "access_setRules";
+
+/// The method with which an organisation hands a contract to another manager.
+pub const SET_MANAGER: &str = "access_setManager";
+
 /// All methods that send transactions.
 pub const SENDING: [&str; 4] = [SEND, SEND_SYNC, SEND_EEA, SEND_QUORUM];
 

@@ -10,15 +10,17 @@
 //!
 //! The path of a request: `frontend` plans it (decoding, signature recovery); `adapter` executes its calls, in
 //! `live` or `historic` blocks through `chain`, `evm` and `settle`; `closing` ends a block; `rpc`
-//! responds from committed snapshots through `store`, with what `access` allows the reader to see. Groups of
-//! organisations can also have contracts of their own: see `privacy`.
+//! responds from committed snapshots through `store`, with what `access` allows the reader to see. The tables of
+//! [`access_rules`] protect contracts that know nothing of this. Groups of organisations can also have contracts of their own: see `privacy`.
 //!
 //! Sources: the Ethereum execution specifications (ethereum/execution-specs, execution-apis) and the EIPs cited in the
 //! code. Deviations: live headers have no state root, blocks may share a second, and limits on gas and code are the
 //! network's policy.
 
+mod abi;
 mod abridged;
 mod access;
+pub mod access_rules;
 mod account;
 mod adapter;
 mod alloc;
@@ -33,10 +35,12 @@ mod claims;
 mod closing;
 mod code_cache;
 mod configure;
+mod constant_gas;
 mod continuation;
 mod error;
 mod evm;
 mod fork;
+mod frames;
 mod frontend;
 mod genuine;
 pub mod geth;
@@ -60,6 +64,7 @@ mod protocol;
 mod query;
 mod receipt;
 mod refusal;
+mod registry;
 mod rpc;
 mod settings;
 mod settle;
@@ -81,12 +86,12 @@ use synod_worker::AdapterKit;
 pub use crate::access::siwe::LOGIN_STATEMENT;
 pub use crate::claims::{Origin, claims};
 pub use crate::instance::is_name as is_instance_name;
+pub use crate::predeploys::BONDS_ADDRESS;
 pub use crate::privacy::quorum::payload_key;
 pub use crate::proposed::{NormalizedSettings, normalize_settings};
 pub use crate::rpc::pending::PendingTransaction;
 pub use crate::rpc::{Sender, sender};
 pub use crate::settings::{CODE_SIZE_MAX, REVISION};
-pub use bonds::BONDS_ADDRESS;
 
 /// The adapter's name in paths, genesis documents and names of maps.
 pub const NAME: &str = "evm";

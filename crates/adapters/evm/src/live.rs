@@ -90,8 +90,7 @@ impl LiveBlock {
                 chain.take_quorum(tx, &Groups::of(name), &self.block, (actor, quorum), salt(), runtime.meter)?
             }
             Submission::Public(_) => {
-                let private_to = chain.instance.is_confidential().then_some(actor);
-                let receipt = chain.run(tx, runtime, &self.block, transaction, private_to)?.receipt;
+                let receipt = chain.run(tx, runtime, &self.block, transaction, Some(actor))?.receipt;
                 sources::ask_all(tx, context, name, &receipt)?;
                 crate::burns::record(tx, actor, name, (receipt.hash, &receipt.logs));
                 chain.record(tx, &self.block, transaction, &placed(receipt, &self.block))?

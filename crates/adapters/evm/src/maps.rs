@@ -27,6 +27,8 @@ pub(crate) struct Maps {
     pub(crate) has_full_words: bool,
     /// Keccak-256 to code.
     pub(crate) code: MapName,
+    /// Access rules: see [`crate::access_rules::records`].
+    pub(crate) access: MapName,
     /// Number (big-endian) to [`crate::block::Block`].
     pub(crate) blocks: AppendOnly,
     /// Block hash to number.
@@ -82,6 +84,7 @@ impl Maps {
             storage: map("storage_"),
             has_full_words: false,
             code: map("code"),
+            access: map("access_"),
             blocks: AppendOnly::new(map("_blocks")),
             numbers: AppendOnly::new(map("_numbers")),
             ancestors: map("ancestors_"),

@@ -9,6 +9,9 @@ use revm::interpreter::InstructionContext;
 use revm::interpreter::interpreter::EthInterpreter;
 use revm::{DatabaseRef, Journal};
 
+use crate::access_rules::caller::Caller;
+use crate::access_rules::gate::Gate;
+use crate::access_rules::records::RecordSource;
 use crate::error::StateError;
 use crate::meter::Meter;
 
@@ -32,11 +35,13 @@ pub(crate) struct Marks<'m> {
     pub(crate) searched: BTreeMap<B256, bool>,
     /// Set for a run in a privacy group that may call public contracts.
     pub(crate) public: Option<PublicState<'m>>,
+    /// `None` if the state has no access rules.
+    pub(crate) gate: Option<Gate<'m>>,
 }
 
 impl<'m> Marks<'m> {
     /// The marks at the start of a run that may hash up to `permutations_max`.
-    pub(crate) const fn new(meter: &'m Meter, permutations_max: u64) -> Self {
+    pub(crate) const fn new(meter: &'m Meter, permutations_max: u64, gate: Option<Gate<'m>>) -> Self {
         Self {
             meter,
             permutations_left: permutations_max,
@@ -47,7 +52,14 @@ impl<'m> Marks<'m> {
             guarded: BTreeSet::new(),
             searched: BTreeMap::new(),
             public: None,
+            gate,
         }
+    }
+
+    /// Notes what a decision of the gate has depended on. `is_sender` says whether `caller` is the sender of the run.
+    pub(crate) const fn note_decision(&mut self, caller: &Caller, is_sender: bool) {
+        self.has_seen_sender |= caller.has_used_account && is_sender;
+        self.has_seen_time |= caller.has_used_time;
     }
 }
 
@@ -55,6 +67,8 @@ impl<'m> Marks<'m> {
 #[derive(Clone, Copy)]
 pub(crate) struct PublicState<'a> {
     pub(crate) database: &'a dyn DatabaseRef<Error = StateError>,
+    /// The latest access rules of the instance.
+    pub(crate) access_rules: &'a dyn RecordSource,
     /// What public contracts see as `msg.sender` and `tx.origin`.
     pub(crate) sender: Address,
     /// If set, a call ends the whole run with this error.

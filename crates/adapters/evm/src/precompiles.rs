@@ -14,6 +14,7 @@ use revm::precompile::{PrecompileOutput, PrecompileStatus, modexp, u64_to_addres
 use revm::primitives::AddressSet;
 use revm::primitives::hardfork::SpecId;
 
+use crate::frames;
 use crate::marks::Marks;
 
 /// The precompiled contracts of one fork, for one run.
@@ -110,6 +111,9 @@ where
     }
 
     fn run(&mut self, context: &mut C, inputs: &CallInputs) -> Result<Option<InterpreterResult>, String> {
+        if let Some(result) = frames::intercept(context, inputs).map_err(|error| error.to_string())? {
+            return Ok(Some(result));
+        }
         let called = inputs.bytecode_address;
         let Some(address) = self.moved.get(&called).copied().unwrap_or(Some(called)) else { return Ok(None) };
         let Some(precompile) = self.of_fork.precompiles.get(&address) else { return self.call_public(context, inputs) };

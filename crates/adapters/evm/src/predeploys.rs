@@ -13,6 +13,7 @@ use crate::alloc::Alloc;
 use crate::error::StateError;
 use crate::hex;
 use crate::maps::Maps;
+use crate::registry::REGISTRY;
 use crate::settle::put_account;
 
 /// The deterministic deployment proxy: the call data is a salt and init code for CREATE2.
@@ -25,12 +26,30 @@ static CREATE2_PROXY_CODE: Bytes = bytes!(
 const SAFE_SINGLETON_FACTORY: Address = address!("0x914d7Fec6aaC8cd542e72Bca78B30650d45643d7");
 
 /// Many calls in one.
-const MULTICALL3: Address = address!("0xcA11bde05977b3631167028862bE2a173976CA11");
+pub(crate) const MULTICALL3: Address = address!("0xcA11bde05977b3631167028862bE2a173976CA11");
 const MULTICALL3_JSON: &str = include_str!("../contracts/Multicall3.json");
 
 /// The registry of interface implementers (ERC-1820).
 const ERC1820_REGISTRY: Address = address!("0x1820a4B7618BdE71Dce8cdc73aAB6C95905faD24");
 const ERC1820_REGISTRY_HEX: &str = include_str!("../contracts/Erc1820Registry.hex");
+
+/// The addresses of all contracts that the nodes install, in genesis or later.
+pub(crate) const ADDRESSES: [Address; 8] = [
+    CREATE2_PROXY,
+    SAFE_SINGLETON_FACTORY,
+    HISTORY_STORAGE_ADDRESS,
+    MULTICALL3,
+    ERC1820_REGISTRY,
+    SOURCES,
+    BONDS_ADDRESS,
+    REGISTRY,
+];
+
+/// The contract of [`crate::sources`]. Live instances have it from revision 2 on.
+pub(crate) const SOURCES: Address = address!("0x0000000000000000000000000000000000005050");
+
+/// The address of the contract that holds the bonds of nodes. It has code once members have set a bond.
+pub const BONDS_ADDRESS: Address = address!("0xb0d0000000000000000000000000000000000000");
 
 /// Adds the contracts whose addresses are missing in `alloc`.
 pub(crate) fn add(alloc: &mut Alloc) {
@@ -49,17 +68,21 @@ pub(crate) fn add(alloc: &mut Alloc) {
 
 /// Gives a running instance the compiled `contract` at `address`, unless that has code.
 pub(crate) fn install(tx: &mut Tx<'_>, maps: &Maps, address: Address, contract: &str) -> Result<(), StateError> {
+    install_code(tx, maps, address, &compiled(contract)).map(drop)
+}
+
+/// Like [`install`], with runtime code. Returns whether the address was free.
+pub(crate) fn install_code(tx: &mut Tx<'_>, maps: &Maps, address: Address, code: &[u8]) -> Result<bool, StateError> {
     let account = tx.get(&maps.accounts, address.as_slice()).map(|record| Account::decode(record.as_slice()));
     let account = account.transpose()?.unwrap_or_default();
     if account.code_hash.is_none() {
-        let code = compiled(contract);
-        let code_hash = keccak256(&code);
+        let code_hash = keccak256(code);
         if !tx.has(&maps.code, code_hash.as_slice()) {
-            tx.put(&maps.code, code_hash.as_slice(), code.as_ref());
+            tx.put(&maps.code, code_hash.as_slice(), code);
         }
         put_account(tx, maps, address, &Account { nonce: 1, code_hash: Some(code_hash), ..account });
     }
-    Ok(())
+    Ok(account.code_hash.is_none())
 }
 
 /// The runtime code that the compiler made.

@@ -10,7 +10,9 @@ use synod_types::limits::REQUEST_BODY_BYTES_MAX;
 use synod_types::{ActorId, Seqno};
 use synod_worker::CALL_GAS_MAX;
 
+use crate::access::setup::{self, ACCESS_RULES_REVISION};
 use crate::access::{Policy, audit};
+use crate::access_rules::settings::AccessSettings;
 use crate::alloc::Alloc;
 use crate::block::Block;
 use crate::block_extras::BlockExtras;
@@ -61,7 +63,7 @@ pub(crate) struct Settings {
 /// The latest revision of what calls do. Validators that lack one would accuse a leader that follows it, so members must decide it.
 ///
 /// Revision 2 adds imports in steps, and calls from private contracts to public ones. Revision 3 makes those calls from an address of the
-/// privacy group, instead of the zero address.
+/// privacy group, instead of the zero address, and adds [access rules](crate::access_rules).
 pub const REVISION: u8 = 3;
 
 #[derive(Debug, Deserialize)]
@@ -103,6 +105,8 @@ pub(crate) struct LiveInstance {
     pub(crate) alloc: Alloc,
     /// The hash of the last block of the import with this name: see [`crate::continuation`].
     continues: Option<Word>,
+    /// What members have decided about access rules.
+    pub(crate) access: Option<AccessSettings>,
 }
 
 /// The fork that the current Solidity compiler targets.
@@ -136,8 +140,7 @@ pub(crate) fn write_genesis(tx: &mut Tx<'_>, settings: &[u8]) -> Result<(), Stri
     let settings = Settings::parse(settings)?;
     settings.write_permissions(tx);
     for live in settings.instances {
-        let name = live.name.clone();
-        live.write(tx, settings.policy).and_then(|()| sources::install(tx, &name))?;
+        live.create(tx, settings.policy)?;
     }
     Ok(())
 }
@@ -210,6 +213,11 @@ impl Settings {
                 ));
             }
         }
+        if settings.revision < Some(ACCESS_RULES_REVISION)
+            && settings.instances.iter().any(|live| live.access.is_some())
+        {
+            return Err(format!("the setting access needs \"revision\": {ACCESS_RULES_REVISION}"));
+        }
         settings.check_parties()?;
         Ok(settings)
     }
@@ -225,8 +233,17 @@ impl Settings {
 }
 
 impl LiveInstance {
-    /// Creates the instance. Unless it continues an import of the same name, it hides that import; otherwise, any actor could block a name for members.
-    pub(crate) fn write(mut self, tx: &mut Tx<'_>, policy: Policy) -> Result<(), String> {
+    /// Creates the instance, with the contracts and the access rules of the revision in force.
+    pub(crate) fn create(mut self, tx: &mut Tx<'_>, policy: Policy) -> Result<(), String> {
+        let name = self.name.clone();
+        let access = self.access.take().unwrap_or_default();
+        self.write(tx, policy)?;
+        sources::install(tx, &name)?;
+        setup::configure(tx, &name, &access, None)
+    }
+
+    /// Writes the instance. Unless it continues an import of the same name, it hides that import; otherwise, any actor could block a name for members.
+    fn write(mut self, tx: &mut Tx<'_>, policy: Policy) -> Result<(), String> {
         if !is_name(&self.name) {
             return Err(format!(
                 "instance name {:?}: 1 to {NAME_SIZE_MAX} characters of a-z, 0-9 and hyphen",

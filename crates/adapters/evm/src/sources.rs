@@ -4,7 +4,7 @@
 
 use std::sync::LazyLock;
 
-use alloy_primitives::{Address, B256, I256, Log, U256, address, keccak256};
+use alloy_primitives::{Address, B256, I256, Log, U256, keccak256};
 use bytes::Bytes;
 use synod_kv::Tx;
 use synod_types::codec::field::{Array, Text};
@@ -14,12 +14,10 @@ use synod_worker::{CallContext, Method};
 
 use crate::instance::NAME_SIZE_MAX;
 use crate::maps::Maps;
+use crate::predeploys::SOURCES;
 use crate::receipt::Receipt;
 use crate::refusal::TxRefused;
 use crate::{predeploys, store};
-
-/// The address of the contract. Live instances have it from revision 2 on.
-const SOURCES: Address = address!("0x0000000000000000000000000000000000005050");
 
 const CONTRACT: &str = include_str!("../contracts/Sources.json");
 

@@ -16,6 +16,7 @@ use crate::call::{Action, Call, SignedTransaction};
 use crate::chain::{AcceptedTransaction, Chain, OpenBlock, RECEIPT_BYTES_MAX, Runtime, placed};
 use crate::code_cache::CodeCache;
 use crate::live::next_header;
+use crate::maps::Maps;
 use crate::meter::{self, Meter};
 use crate::receipt::Receipt;
 use crate::settle::put_account;
@@ -60,8 +61,7 @@ pub(crate) fn speculate(
     let mut tx = Tx::recording(&state);
     // The result depends on the instance's settings.
     store::instance(&tx, &name).ok()?;
-    let private_to = chain.instance.is_confidential().then_some(context.actor);
-    let ran = chain.run(&mut tx, runtime, &block, &transaction, private_to).ok()?;
+    let ran = chain.run(&mut tx, runtime, &block, &transaction, Some(context.actor)).ok()?;
     let has_effects_outside =
         crate::sources::has_asked(&ran.receipt) || crate::burns::may_have_burnt(&ran.receipt.logs);
     if ran.has_seen_randomness || ran.has_seen_history || has_effects_outside {
@@ -94,7 +94,8 @@ fn with_nonce_of(transaction: &SignedTransaction, chain: &Chain, runtime: Runtim
 impl Speculated {
     /// Whether `tx` has only the writes that a run of the EVM can make.
     pub(crate) fn are_writes_possible(chain: &Chain, tx: &Tx<'_>) -> bool {
-        tx.writes().maps().all(|map| [&chain.maps.accounts, &chain.maps.storage, &chain.maps.code].contains(&map))
+        let Maps { accounts, storage, code, access, .. } = &chain.maps;
+        tx.writes().maps().all(|map| [accounts, storage, code, access].contains(&map))
     }
 
     /// Records `transaction` as the next one of `block`; `None` if it has run in another environment, or is refused.

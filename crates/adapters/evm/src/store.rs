@@ -7,8 +7,9 @@ use revm::DatabaseRef;
 use revm::database::WrapDatabaseRef;
 use revm::state::{AccountInfo, Bytecode};
 use synod_kv::{Lookup, MapName, Value};
-use synod_types::{Decode, Seqno};
+use synod_types::{Decode, Digest, Seqno};
 
+use crate::access_rules::records::{RecordSource, Records};
 use crate::account::{self, Account};
 use crate::block::{Ancestor, Block, Position};
 use crate::call::SignedTransaction;
@@ -122,6 +123,25 @@ impl<'a, L: Lookup> Store<'a, L> {
         })
     }
 
+    /// The hash of the code that a call to `address` runs: its own, or that of its delegate (EIP-7702).
+    pub(crate) fn running_code_hash(&self, address: Address) -> Result<Option<B256>, StateError> {
+        let Some(hash) = self.account(address)?.and_then(|account| account.code_hash) else { return Ok(None) };
+        match self.code(hash)?.eip7702_address() {
+            Some(delegate) => Ok(self.account(delegate)?.and_then(|account| account.code_hash)),
+            None => Ok(Some(hash)),
+        }
+    }
+
+    /// The records of access rules.
+    pub(crate) fn records(&self) -> Records<'_> {
+        Records { source: self, meter: self.meter }
+    }
+
+    /// The table of access rules that applies to `address`.
+    pub(crate) fn table_of(&self, address: Address) -> Result<Option<Digest>, StateError> {
+        self.records().table(address, self.running_code_hash(address)?.unwrap_or(KECCAK256_EMPTY))
+    }
+
     /// The number of the latest closed block.
     pub(crate) fn head(&self) -> Result<Option<u64>, StateError> {
         self.view.get(&self.maps.meta, HEAD).map(|record| number_decode(record.as_slice())).transpose()
@@ -213,6 +233,12 @@ fn transaction_decode(value: &Value) -> Result<SignedTransaction, StateError> {
 
 fn number_decode(record: &[u8]) -> Result<u64, StateError> {
     record.try_into().map(u64::from_be_bytes).map_err(|_| StateError::Damaged("block number"))
+}
+
+impl<L: Lookup> RecordSource for Store<'_, L> {
+    fn record(&self, key: &[u8]) -> Result<Option<Value>, StateError> {
+        self.value(&self.maps.access, key)
+    }
 }
 
 /// What the EVM reads.

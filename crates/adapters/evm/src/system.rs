@@ -5,17 +5,16 @@
 
 use alloy_consensus::{SignableTransaction, TxLegacy};
 use alloy_eips::eip2718::Encodable2718;
-use alloy_primitives::{Address, Signature, U256, address};
+use alloy_primitives::{Address, Signature, U256};
 use synod_kv::{Lookup, Tx};
 
+use crate::access::submitter::NODES_SENDER as SENDER;
 use crate::account::Account;
 use crate::call::SignedTransaction;
 use crate::chain::Chain;
 use crate::maps::Maps;
 use crate::settle::put_account;
 use crate::signed;
-
-const SENDER: Address = address!("0x0000000000000000000000000000000000005051");
 
 /// The most gas of a transaction of the nodes: the limit of mainnet transactions since Osaka (EIP-7825).
 const SYSTEM_GAS_MAX: u64 = 1 << 24;

@@ -5,12 +5,13 @@
 
 use std::sync::LazyLock;
 
-use alloy_primitives::{Selector, keccak256};
+use alloy_primitives::{Address, Selector, address};
 use revm::Database;
 use revm::interpreter::InstructionResult;
 use revm::interpreter::instructions::host;
 use revm::state::Bytecode;
 
+use crate::abi::selector;
 use crate::marks::{Marks, Step};
 
 /// The functions of `contracts/ISynodAccess.sol`.
@@ -18,6 +19,9 @@ pub(crate) static CAN_READ_EVENT: LazyLock<Selector> =
     LazyLock::new(|| selector("canReadEvent(address,bytes32,bytes32[],bytes32)"));
 pub(crate) static CAN_READ_TX: LazyLock<Selector> =
     LazyLock::new(|| selector("canReadTx(address,bytes4,address,bytes32)"));
+
+/// The sender of calls to rules. It has no key, so contracts can refuse to answer users.
+pub(crate) const RULE_CALLER: Address = address!("0x000000000000000000000000000000000000c0c0");
 
 /// Whether `code` contains the selector of `canReadEvent`. A false match only hides events.
 pub(crate) fn contains_rule(code: &Bytecode) -> bool {
@@ -38,7 +42,3 @@ pub(crate) fn log<const TOPICS: usize, D: Database>(context: Step<'_, '_, D>) ->
 
 /// The search takes about a nanosecond for this many bytes.
 const SEARCHED_BYTES_PER_GAS: u64 = 8;
-
-fn selector(signature: &str) -> Selector {
-    Selector::from_slice(&keccak256(signature)[..4])
-}

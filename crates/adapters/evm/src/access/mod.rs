@@ -3,13 +3,18 @@
 //! Under the confidential [`Policy`], each transaction is stored with its [`Parties`], and block headers contain nothing
 //! about transactions. Readers prove an account with a [`login`]; auditors read on the record ([`audit`]). This module
 //! contains what is written. `rpc::visible` applies it to reads, with the rules of contracts (`rpc::rules`).
+//! [`setup`], [`managers`] and [`submitter`] connect an instance with its [access rules](crate::access_rules).
 //!
 //! A transaction that was executed under the transparent policy has no parties, and stays public.
 
 pub(crate) mod audit;
+pub(crate) mod contract_login;
 pub(crate) mod guarded;
 pub(crate) mod login;
+pub(crate) mod managers;
+pub(crate) mod setup;
 pub(crate) mod siwe;
+pub(crate) mod submitter;
 
 use alloy_consensus::Transaction as _;
 use alloy_primitives::{Address, Selector};

@@ -43,8 +43,13 @@ fn nonce_prefix(actor: ActorId) -> String {
     hex::encode(&actor.0[..16])
 }
 
-/// Checks a message that `actor` presents, except for its chain and its times.
-pub(crate) fn verify(actor: ActorId, message: &str, signature: &[u8]) -> Result<Login, MessageRefused> {
+/// Whether the key of the login's account has made `signature`.
+pub(crate) fn is_signed(login: &Login, signature: &[u8]) -> bool {
+    signed::signer(login.digest, signature) == Some(login.account)
+}
+
+/// Checks a message that `actor` presents, except for its signature, its chain and its times.
+pub(crate) fn parse(actor: ActorId, message: &str) -> Result<Login, MessageRefused> {
     if message.len() > LOGIN_MESSAGE_BYTES_MAX {
         return Err(MessageRefused::TooLong);
     }
@@ -68,11 +73,7 @@ pub(crate) fn verify(actor: ActorId, message: &str, signature: &[u8]) -> Result<
     if !nonce.starts_with(&nonce_prefix(actor)) {
         return Err(MessageRefused::NonceForeign);
     }
-    let digest = eip191_hash_message(message);
-    if signed::signer(digest, signature) != Some(account) {
-        return Err(MessageRefused::SignatureInvalid);
-    }
-    Ok(Login { account, digest, chain_id, not_before, expires })
+    Ok(Login { account, digest: eip191_hash_message(message), chain_id, not_before, expires })
 }
 
 struct Lines<'m>(Peekable<Split<'m, char>>);

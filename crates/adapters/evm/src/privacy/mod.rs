@@ -27,6 +27,8 @@ pub(crate) use self::marker::MARKER_ADDRESS;
 
 use self::group::{GroupId, Groups};
 use self::transaction::{PrivateTransaction, Recipients};
+use crate::access::submitter::check_submitter;
+use crate::access_rules::gate::{Gate, Initiator};
 use crate::block::Position;
 use crate::call::SignedTransaction;
 use crate::chain::{AcceptedTransaction, Chain, LOG_INDEXES_PER_TRANSACTION, OpenBlock, RECEIPT_BYTES_MAX, gas_cap};
@@ -104,6 +106,7 @@ impl Chain {
             Recipients::Parties(parties) => groups.get_or_create(tx, transaction.from, parties, meter)?,
         };
         let execution = Execution {
+            actor,
             group: id,
             members: &group.members,
             envelope: &transaction.envelope,
@@ -119,7 +122,7 @@ impl Chain {
         tx: &mut Tx<'_>,
         groups: &Groups,
         block: &OpenBlock,
-        &Execution { group, members, envelope, stored, hash }: &Execution<'_>,
+        &Execution { actor, group, members, envelope, stored, hash }: &Execution<'_>,
         salt: B256,
         meter: &Meter,
     ) -> Result<(AcceptedTransaction, Vec<Address>), TxRefused> {
@@ -132,8 +135,15 @@ impl Chain {
         let (cfg, facts) = (block.cfg.clone(), Facts::of(envelope));
         let public_store = Store { maps: &self.maps, ..store };
         let sender = public::transaction_sender(store::revision(&*tx), group);
-        let public = sender.map(|sender| PublicState { database: &public_store, sender, refusal: None });
-        let marks = Marks { public, ..Marks::new(meter, PERMUTATIONS_MAX) };
+        let public = sender.map(|sender| PublicState {
+            database: &public_store,
+            access_rules: &public_store,
+            sender,
+            refusal: None,
+        });
+        let gate = Gate::new(public_store.records(), Initiator::GroupMember(actor), block.header.timestamp)?;
+        check_submitter(gate.as_ref(), &env)?;
+        let marks = Marks { public, ..Marks::new(meter, PERMUTATIONS_MAX, gate) };
         let (outcome, _) =
             evm::run(store.database(), cfg.clone(), block.env.clone(), Precompiles::new(cfg.spec), env, marks);
         let outcome = outcome.map_err(|error| TxRefused::from_run(error, &self.instance, stored.sender, &facts))?;
@@ -167,6 +177,7 @@ impl Chain {
 
 /// A private transaction whose actor may use the group.
 struct Execution<'a> {
+    actor: ActorId,
     group: GroupId,
     members: &'a BTreeSet<party::PartyKey>,
     envelope: &'a Envelope,

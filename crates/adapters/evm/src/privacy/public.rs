@@ -16,6 +16,8 @@ use revm::interpreter::instructions::host;
 use revm::interpreter::{CallInputs, CallScheme, Gas, InstructionResult, InterpreterResult};
 
 use super::group::GroupId;
+use crate::access_rules::gate::{Gate, Initiator};
+use crate::access_rules::records::Records;
 use crate::error::StateError;
 use crate::evm;
 use crate::marks::{Marks, PublicState, Step};
@@ -93,7 +95,9 @@ impl PublicState<'_> {
         let tx = TxEnv { gas_limit: (intrinsic + available).max(floor), ..tx };
         evm::for_question(&mut cfg);
         let meter = Meter::default();
-        let marks = Marks::new(&meter, outer.permutations_left);
+        let records = Records { source: self.access_rules, meter: &meter };
+        let gate = Gate::new(records, Initiator::Group, block.timestamp.saturating_to());
+        let marks = Marks::new(&meter, outer.permutations_left, gate.map_err(|error| error.to_string())?);
         let (outcome, marks) = evm::run(WrapDatabaseRef(self.database), cfg, block, precompiles, tx, marks);
         outer.permutations_left = marks.permutations_left;
         let outcome = outcome.map_err(|error| error.to_string())?;

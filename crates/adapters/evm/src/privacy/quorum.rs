@@ -136,6 +136,7 @@ impl Chain {
             Envelope::from(fields.into_signed(signature))
         };
         let execution = Execution {
+            actor,
             group,
             members: parties,
             envelope: &on_chain(self.instance.chain_id),

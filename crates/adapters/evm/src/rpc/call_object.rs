@@ -52,6 +52,11 @@ struct AccessListEntry {
 }
 
 impl CallObject {
+    /// A call of `to` from the viewer's default sender.
+    pub(super) fn of(to: Address, input: Bytes) -> Self {
+        Self { to: Some(AddressParam(to)), input: Some(hex::Data(input)), ..Self::default() }
+    }
+
     /// The viewer of the batch, with the account that has signed the query if there is one.
     pub(super) fn viewer(&self, reader: &Reader<'_>) -> Result<Viewer, RpcError> {
         let Some(auth) = &self.auth else { return reader.viewer() };

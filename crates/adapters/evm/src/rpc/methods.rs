@@ -12,7 +12,7 @@ use super::params::{AddressParam, BlockId, Params, Quantity, Quantity64, Word};
 use super::reader::Reader;
 use super::render::{self, Transactions};
 use super::visible::{TransactionId, Visible, VisibleBlock, VisibleReceipt, VisibleTransaction, has_partial_header};
-use super::{config, fees, logs, next, privacy, quorum, raw, simulate, simulate_blocks, trace, trie};
+use super::{access, config, fees, logs, next, privacy, quorum, raw, simulate, simulate_blocks, trace, trie};
 use crate::access::{audit, siwe};
 use crate::block::{Block, Position};
 use crate::block_extras::{BlockExtras, Uncle};
@@ -89,6 +89,9 @@ pub(crate) fn answer(reader: &Reader<'_>, method: &str, params: &Params<'_>, jso
             json.or_null(seqno, |json, seqno| json.quantity(seqno.0));
         }
         "synod_getAudits" => get_audits(reader, params, json)?,
+        _ if method.starts_with("access_") && reader.instance.is_live() => {
+            access::answer(reader, method, params, json)?
+        }
         _ if method.starts_with("priv_") && reader.instance.is_live() => privacy::answer(reader, method, params, json)?,
         _ => raw::answer(reader, method, params, json)?,
     }
@@ -255,9 +258,9 @@ pub(super) fn indexed(reader: &Reader<'_>, params: &Params<'_>) -> Result<Option
 
 fn get_transaction(reader: &Reader<'_>, id: Option<TransactionId>, json: &mut Json) -> Result<(), RpcError> {
     if let Some(id) = id
-        && let Some(VisibleTransaction { block, index, stored }) = reader.visible()?.transaction(id)?
+        && let Some(VisibleTransaction { block, index, stored, hash, .. }) = reader.visible()?.transaction(id)?
     {
-        render::transaction(json, reader.instance, &block, index, &stored, keccak256(&stored.raw))?;
+        render::transaction(json, reader.instance, &block, index, &stored, hash)?;
     } else if let Some(TransactionId::Hash(hash)) = id
         && let Some((VisibleReceipt { block, index, .. }, stored)) = quorum::find(reader, hash)?
     {

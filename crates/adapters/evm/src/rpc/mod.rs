@@ -4,6 +4,8 @@
 //! response. Calls are ordered. After their commit, or at once if there are none, the reads use one committed snapshot,
 //! and the responses are combined. The plan is passed between the steps as bytes, see [`batch`].
 
+mod access;
+mod advice;
 mod authorizations;
 pub(crate) mod batch;
 mod call_object;
@@ -13,6 +15,7 @@ mod fees;
 mod json;
 mod logs;
 mod methods;
+mod multicall;
 mod next;
 mod outer_call;
 mod overrides;
@@ -23,6 +26,7 @@ mod privacy;
 mod quorum;
 mod raw;
 mod reader;
+mod record_date;
 pub(crate) mod render;
 mod rules;
 mod scratch;

@@ -10,10 +10,12 @@ use super::batch::{Batch, Item, Work};
 use super::error::RpcError;
 use super::params::{AddressParam, BlockId, Params};
 use super::privacy::RawTransaction;
+use crate::access::contract_login::{ContractLogin, LOGIN_SIGNATURE_BYTES_MAX};
+use crate::access::siwe::MessageRefused;
 use crate::access::{Credential, siwe};
 use crate::call::{Action, Call, SignedTransaction};
 use crate::hex;
-use crate::jsonrpc::{Body, Request, RequestError, SEND, SEND_EEA, SEND_QUORUM, SEND_SYNC};
+use crate::jsonrpc::{Body, Request, RequestError, SEND, SEND_EEA, SEND_QUORUM, SEND_SYNC, SET_MANAGER, SET_RULES};
 use crate::privacy::quorum;
 use crate::privacy::transaction::PrivateTransaction;
 use crate::refusal::TxRefused;
@@ -90,8 +92,9 @@ fn plan_call(
         "synod_login" => {
             let params = Params::parse(params)?;
             let (message, hex::Data(signature)) = (params.required::<String>(0)?, params.required(1)?);
-            Ok(Some(Action::Login(siwe::verify(actor, &message, &signature).map_err(RpcError::login_refused)?)))
+            plan_login(actor, &message, signature.0).map(Some).map_err(RpcError::login_refused)
         }
+        SET_RULES | SET_MANAGER => super::access::plan_call(method, &Params::parse(params)?).map(Some),
         "synod_revoke" => match credential {
             Credential::Token(token) => Ok(Some(Action::Revoke(token.clone()))),
             Credential::None | Credential::Audit(_) => Err(RpcError::unauthorized(
@@ -100,6 +103,18 @@ fn plan_call(
         },
         _ => super::privacy::plan_call(method, params),
     }
+}
+
+/// Only the state shows whether the account is a contract. So each signature that is not that of its key is left to the contract.
+fn plan_login(actor: ActorId, message: &str, signature: Bytes) -> Result<Action, MessageRefused> {
+    let login = siwe::parse(actor, message)?;
+    if siwe::is_signed(&login, &signature) {
+        return Ok(Action::Login(login));
+    }
+    if signature.len() > LOGIN_SIGNATURE_BYTES_MAX {
+        return Err(MessageRefused::SignatureInvalid);
+    }
+    Ok(Action::ContractLogin(ContractLogin { login, signature }))
 }
 
 /// Who sends the transaction in a JSON-RPC request.

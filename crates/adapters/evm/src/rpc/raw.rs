@@ -31,7 +31,7 @@ pub(super) fn answer(reader: &Reader<'_>, method: &str, params: &Params<'_>, jso
 
 fn transaction(reader: &Reader<'_>, id: Option<TransactionId>) -> Result<Option<Vec<u8>>, RpcError> {
     let Some(id) = id else { return Ok(None) };
-    Ok(reader.visible()?.transaction(id)?.map(|found| found.stored.raw.into()))
+    Ok(reader.visible()?.transaction(id)?.filter(|found| !found.is_blank).map(|found| found.stored.raw.into()))
 }
 
 /// The block with the transactions that the viewer may read.

@@ -1,9 +1,11 @@
 //! The rules of contracts: the optional views `canReadEvent` and `canReadTx` of `contracts/ISynodAccess.sol`.
 //!
+//! A contract may also have a table of [access rules](crate::access_rules). If it has both, both must allow a read.
+//!
 //! Rules run on the latest committed state, so a revocation also covers earlier records. A rule allows a read by
 //! returning its own selector, as in ERC-1271. Every other outcome denies it.
 
-use alloy_primitives::{Address, B256, Log, Selector, TxKind, U256, address, fixed_bytes};
+use alloy_primitives::{Address, B256, Log, Selector, TxKind, U256, fixed_bytes};
 use revm::context::TxEnv;
 use revm::context::result::{ExecutionResult, ResultAndState};
 
@@ -12,7 +14,10 @@ use super::reader::Reader;
 use super::scratch::Scratch;
 use super::viewer::Viewer;
 use crate::access::Parties;
-use crate::access::guarded::{self, CAN_READ_EVENT, CAN_READ_TX};
+use crate::access::guarded::{self, CAN_READ_EVENT, CAN_READ_TX, RULE_CALLER};
+use crate::access_rules::caller::Caller;
+use crate::access_rules::gate::{Gate, Initiator};
+use crate::access_rules::table::{Place, Subject, Words};
 use crate::block::block_env;
 use crate::error::StateError;
 use crate::evm::{self, PERMUTATIONS_MAX, Purpose, RunError};
@@ -34,14 +39,84 @@ pub(super) fn can_read_tx(reader: &Reader<'_>, viewer: Viewer, parties: &Parties
     Ok(returns(&outcome, word(*CAN_READ_TX)))
 }
 
-/// Asks the contract that has emitted `log` whether `viewer` may read it. A contract without this rule allows it,
-/// unless the log [`is_guarded`](guarded).
-pub(super) fn can_read_event(
+/// How a viewer is related to the transaction of a log.
+#[derive(Clone, Copy)]
+pub(super) enum Relation {
+    /// It has submitted or sent the transaction of this account. Only a table can hide a log from it.
+    Own {
+        sender: Address,
+    },
+    /// It has simulated the transaction.
+    Simulated,
+    Foreign,
+}
+
+/// Whether `viewer` may read `log`.
+pub(super) fn can_read_log(
     reader: &Reader<'_>,
     viewer: Viewer,
-    log: &Log,
-    is_guarded: bool,
+    relation: Relation,
+    (log, is_guarded): (&Log, bool),
 ) -> Result<bool, RpcError> {
+    let records = reader.store.records();
+    let Some(options) = records.options()? else {
+        return Ok(matches!(relation, Relation::Own { .. }) || can_read_event(reader, viewer, log, is_guarded)?);
+    };
+    let mut caller = Caller::new(viewer.account, reader.now.seconds()).of(viewer.actor, &options.regulators);
+    if caller.regulates(records, log.address)? {
+        return Ok(true);
+    }
+    if !is_admitted_by_table(reader, &mut caller, relation, log)? {
+        return Ok(false);
+    }
+    if matches!(relation, Relation::Own { .. }) || can_read_event(reader, viewer, log, is_guarded)? {
+        return Ok(true);
+    }
+    // A named reader stands in for the account in a topic.
+    let words = Words { topics: log.topics(), data: &[] };
+    for holder in (1..=3).filter_map(|index| words.account(Place::Topic(index))) {
+        let as_holder = Viewer { account: Some(holder), ..viewer };
+        if caller.reads_for(records, holder)? && can_read_event(reader, as_holder, log, is_guarded)? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Whether the emitter of `log` has no table, or one that admits `caller`.
+///
+/// A table also binds the sender. Otherwise, a rival could pay one unit of a token that logs the recipient's new total. The submitter has seen the signed
+/// transaction, so it reads what the sender may. Tools thus get the logs of their own receipts without a login.
+fn is_admitted_by_table(
+    reader: &Reader<'_>,
+    caller: &mut Caller,
+    relation: Relation,
+    log: &Log,
+) -> Result<bool, RpcError> {
+    let Some(table) = reader.store.table_of(log.address)? else { return Ok(true) };
+    if matches!(relation, Relation::Own { .. }) {
+        // With gas, a callee could emit so many logs that the sender cannot read its receipt.
+        reader.count_read(0)?;
+    } else {
+        check_gas(reader)?;
+        reader.spend_gas(TABLE_GAS);
+    }
+    let records = reader.store.records();
+    let rule = records.rule(table, Subject::of_log(log.topics()))?;
+    let words = Words { topics: log.topics(), data: &log.data.data };
+    let is_admitted = |caller: &mut Caller| caller.is_admitted(records, (log.address, table), &rule, words);
+    Ok(match relation {
+        Relation::Own { .. } | Relation::Simulated if rule.admits_sender => true,
+        Relation::Own { sender } => {
+            is_admitted(caller)? || is_admitted(&mut Caller::new(Some(sender), reader.now.seconds()))?
+        }
+        Relation::Simulated | Relation::Foreign => is_admitted(caller)?,
+    })
+}
+
+/// Asks the contract that has emitted `log` whether `viewer` may read it. A contract without this rule allows it,
+/// unless the log [`is_guarded`](guarded).
+fn can_read_event(reader: &Reader<'_>, viewer: Viewer, log: &Log, is_guarded: bool) -> Result<bool, RpcError> {
     if !is_guarded {
         let known = reader.public_contracts.borrow().get(&log.address).copied();
         let is_public = known.map_or_else(|| has_public_events(reader, viewer, log.address), Ok)?;
@@ -59,7 +134,7 @@ pub(super) fn can_read_event(
 /// The result of a call cannot show that: a missing function reverts like a failing one. ERC-165 alone would publish the
 /// events of a developer who has forgotten it. So this also searches for the selector in all code that a call reaches,
 /// which covers proxies.
-fn has_public_events(reader: &Reader<'_>, viewer: Viewer, contract: Address) -> Result<bool, RpcError> {
+pub(super) fn has_public_events(reader: &Reader<'_>, viewer: Viewer, contract: Address) -> Result<bool, RpcError> {
     // Code that no longer exists may have had rules.
     if code_hash(reader, contract)?.is_none() || contains_rule(reader, contract)? {
         return Ok(false);
@@ -115,7 +190,8 @@ fn call(
     let meter = store.meter;
     meter.take();
     let (block, precompiles) = (block_env(&header, fork), Precompiles::new(fork));
-    let (outcome, _) = evm::run(scratch.database(), cfg, block, precompiles, tx, Marks::new(meter, PERMUTATIONS_MAX));
+    let marks = Marks::new(meter, PERMUTATIONS_MAX, Gate::new(store.records(), Initiator::Nodes, header.timestamp)?);
+    let (outcome, _) = evm::run(scratch.database(), cfg, block, precompiles, tx, marks);
     reader.spend_gas((meter.take().saturating_sub(INTRINSIC_GAS) + meter::CALL_GAS).next_multiple_of(RULE_GAS_STEP));
     outcome.map_err(|error| match error {
         RunError::Database(error) => error.into(),
@@ -152,8 +228,8 @@ fn word(selector: Selector) -> B256 {
 const SUPPORTS_INTERFACE: Selector = fixed_bytes!("01ffc9a7");
 const INVALID_INTERFACE: Selector = fixed_bytes!("ffffffff");
 
-/// The sender of calls to rules. It has no key, so contracts can refuse to answer users.
-const RULE_CALLER: Address = address!("0x000000000000000000000000000000000000c0c0");
+/// The gas for the lookups of one log in a table of access rules. It is constant, because their number depends on hidden topics.
+const TABLE_GAS: u64 = 4_000;
 
 /// The gas of a contract's rule, including its input: some forty reads of storage, or 0.1 ms.
 const RULE_GAS_MAX: u64 = 100_000;

@@ -15,16 +15,22 @@ use revm::database::WrapDatabaseRef;
 use revm::primitives::hardfork::SpecId;
 use revm::{DatabaseRef as _, Inspector};
 use revm_inspectors::access_list::AccessListInspector;
+use synod_kv::State;
 
 use super::call_object::CallObject;
 use super::error::RpcError;
+use super::multicall::KeepSender;
 use super::overrides::Overrides;
 use super::params::{BlockId, Quantity64};
 use super::reader::Reader;
+use super::record_date;
 use super::scratch::Scratch;
+use super::viewer::Viewer;
+use crate::access_rules::gate::{Gate, Initiator};
 use crate::block::{Ancestor, block_env};
 use crate::error::StateError;
 use crate::evm::{self, KECCAK_BLOCK_WORK, PERMUTATIONS_MAX, Purpose, RunError};
+use crate::frames::NOT_A_DEPLOYER;
 use crate::instance::Instance;
 use crate::live::next_header;
 use crate::marks::{MarkedContext, Marks, PublicState};
@@ -52,8 +58,21 @@ pub(crate) fn call(
     block: BlockId,
     overrides: Overrides,
 ) -> Result<Bytes, RpcError> {
+    if is_at_record_date(reader, block)? {
+        return record_date::call(reader, object, block);
+    }
     let simulation = Simulation::new(reader, object, block, overrides, call_gas_max(reader.instance))?;
-    output(simulation.run(simulation.tx.gas_limit, VIEW_PERMUTATIONS_MAX)?)
+    let mut keep_sender = KeepSender::of(&simulation)?;
+    output(if keep_sender.is_enabled { simulation.view(Some(&mut keep_sender))? } else { simulation.view(None)? })
+}
+
+/// Whether the state after the block `id` is too old for an ordinary call of this reader, and the instance has access rules.
+fn is_at_record_date(reader: &Reader<'_>, id: BlockId) -> Result<bool, RpcError> {
+    let is_restricted = reader.viewer().is_ok_and(|viewer| !viewer.sees_all);
+    if !is_restricted || matches!(id, BlockId::Latest | BlockId::Pending) {
+        return Ok(false);
+    }
+    Ok(reader.store.records().options()?.is_some() && !is_recent(reader, id)?)
 }
 
 /// The most gas of a call.
@@ -168,11 +187,41 @@ pub(super) struct Simulation<'a> {
     unproven: Option<Address>,
     /// Set within a privacy group that may call public contracts.
     public: Option<PublicContracts<'a>>,
+    /// `None` within a privacy group, whose state has no access rules.
+    pub(super) gate_source: Option<GateSource<'a>>,
+}
+
+/// What each run of a simulation makes its gate from.
+pub(super) struct GateSource<'a> {
+    /// The latest state, except in the trace of a transaction. So neither an old state nor a simulated change grants a right.
+    pub(super) store: Store<'a, State>,
+    pub(super) initiator: Initiator,
+    /// In seconds since 1970.
+    pub(super) now: u64,
+}
+
+impl<'a> GateSource<'a> {
+    fn of(reader: &Reader<'a>) -> Option<Self> {
+        let initiator = match reader.viewer() {
+            Ok(Viewer { sees_all: true, actor, .. }) => Initiator::Privileged(actor),
+            _ => Initiator::Organisation(reader.actor.id),
+        };
+        reader.public.is_none().then_some(Self { store: reader.store, initiator, now: reader.now.seconds() })
+    }
+}
+
+/// Which states of a confidential instance a simulation may use.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum StateAge {
+    Recent,
+    /// Only for [`record_date`], which checks the call on the latest state too.
+    Any,
 }
 
 /// The owned form of a [`PublicState`].
 struct PublicContracts<'a> {
     scratch: Scratch<'a>,
+    latest: Store<'a, State>,
     sender: Address,
     refusal: Option<&'static str>,
 }
@@ -188,13 +237,24 @@ impl<'a> Simulation<'a> {
         overrides: Overrides,
         gas_max: u64,
     ) -> Result<Self, RpcError> {
+        Self::with_age(reader, object, (id, StateAge::Recent), overrides, gas_max)
+    }
+
+    pub(super) fn with_age(
+        reader: &'a Reader<'a>,
+        object: CallObject,
+        (id, age): (BlockId, StateAge),
+        overrides: Overrides,
+        gas_max: u64,
+    ) -> Result<Self, RpcError> {
         reader.store.meter.take();
         check_gas(reader)?;
         let instance = reader.instance;
         let store = reader.state(id)?;
         let viewer = object.viewer(reader)?;
         let (sender, unproven) = object.sender(viewer)?;
-        if !viewer.sees_all && store.before.is_some() {
+        let must_be_recent = !viewer.sees_all && age == StateAge::Recent;
+        if must_be_recent && store.before.is_some() {
             check_recent(reader, id)?;
         }
         // A group must not get around the limits for calls on a confidential instance.
@@ -203,12 +263,13 @@ impl<'a> Simulation<'a> {
             is_limited && (!overrides.is_empty() || store.before.is_some() && check_recent(reader, id).is_err());
         let public = reader.public.map(|public| PublicContracts {
             scratch: Scratch::new(Store { before: store.before, ..public.store }, public.viewer),
+            latest: public.store,
             sender: public.sender,
             refusal: is_beyond.then_some(BEYOND_LIMITS),
         });
         let mut scratch = Scratch::new(store, viewer);
         let mut header = header(reader, &mut scratch, id)?;
-        if !viewer.sees_all || is_limited && !is_beyond {
+        if must_be_recent || is_limited && !is_beyond {
             // On a quiet chain, a recently replaced block may be old. Access that has expired since must not return.
             header.timestamp = header.timestamp.max(reader.now.seconds().saturating_sub(STATE_AGE_SECONDS_MAX));
         }
@@ -237,7 +298,7 @@ impl<'a> Simulation<'a> {
         let state = overrides.state.unwrap_or_default();
         let precompiles = state.precompiles(fork)?;
         state.apply(&mut scratch)?;
-        Ok(Self { reader, scratch, block, cfg, precompiles, tx, unproven, public })
+        Ok(Self { reader, scratch, block, cfg, precompiles, tx, unproven, public, gate_source: GateSource::of(reader) })
     }
 
     /// A simulation in the block with this header. The caller sets the transaction.
@@ -254,13 +315,29 @@ impl<'a> Simulation<'a> {
             tx: TxEnv::default(),
             unproven: None,
             public: None,
+            gate_source: GateSource::of(reader),
         }
+    }
+
+    /// The gate for one run; `None` if the state has no access rules.
+    pub(super) fn gate(&self) -> Result<Option<Gate<'_>>, StateError> {
+        let Some(GateSource { store, initiator, now }) = &self.gate_source else { return Ok(None) };
+        Gate::new(store.records(), *initiator, *now)
+    }
+
+    /// Runs the call as `eth_call` does. An inspector may direct its frames, but must show nothing of them to the viewer.
+    pub(super) fn view<'s>(
+        &'s self,
+        inspector: Option<&mut dyn Inspector<ScratchContext<'s>>>,
+    ) -> Result<ExecutionResult, RpcError> {
+        let (outcome, _) = self.try_transact(self.tx.gas_limit, VIEW_PERMUTATIONS_MAX, inspector)?;
+        Ok(outcome.map_err(|error| self.refused(error))?.result)
     }
 
     /// Runs the call with an inspector, which sees all data of contracts: the viewer must [see all](Reader::check_sees_all).
     pub(super) fn inspect<'s>(
         &'s self,
-        inspector: impl Inspector<ScratchContext<'s>>,
+        inspector: &mut dyn Inspector<ScratchContext<'s>>,
     ) -> Result<ResultAndState, RpcError> {
         self.try_inspect(inspector)?.map_err(|error| self.refused(error))
     }
@@ -268,12 +345,13 @@ impl<'a> Simulation<'a> {
     /// Like [`Self::inspect`], with the EVM's own error.
     pub(super) fn try_inspect<'s>(
         &'s self,
-        inspector: impl Inspector<ScratchContext<'s>>,
+        inspector: &mut dyn Inspector<ScratchContext<'s>>,
     ) -> Result<Result<ResultAndState, RunError>, RpcError> {
         check_gas(self.reader)?;
         let meter = self.reader.store.meter;
         let (cfg, block, extensions) = (self.cfg.clone(), self.block.clone(), (self.precompiles.clone(), inspector));
-        let outcome = evm::inspect(self.scratch.database(), cfg, block, extensions, self.tx.clone(), meter);
+        let marks = Marks::new(meter, PERMUTATIONS_MAX, self.gate()?);
+        let (outcome, _) = evm::inspect(self.scratch.database(), cfg, block, extensions, self.tx.clone(), marks);
         // A run that ends with an error does not report its gas.
         self.reader.spend_gas(meter.take() + if outcome.is_ok() { 0 } else { self.tx.gas_limit });
         Ok(outcome)
@@ -281,21 +359,17 @@ impl<'a> Simulation<'a> {
 
     /// The result that a transaction with this gas would have.
     fn ask(&self, gas_limit: u64) -> Result<ExecutionResult, RpcError> {
-        self.run(gas_limit, PERMUTATIONS_MAX)
+        self.try_ask(gas_limit)?.map_err(|error| self.refused(error))
     }
 
-    fn run(&self, gas_limit: u64, permutations_max: u64) -> Result<ExecutionResult, RpcError> {
-        self.try_run(gas_limit, permutations_max)?.map_err(|error| self.refused(error))
-    }
-
-    /// Like [`Self::run`], with the EVM's own error.
-    fn try_run(&self, gas_limit: u64, permutations_max: u64) -> Result<Result<ExecutionResult, RunError>, RpcError> {
-        Ok(self.try_transact(gas_limit, permutations_max)?.0.map(|outcome| outcome.result))
+    /// Like [`Self::ask`], with the EVM's own error.
+    fn try_ask(&self, gas_limit: u64) -> Result<Result<ExecutionResult, RunError>, RpcError> {
+        Ok(self.try_transact(gas_limit, PERMUTATIONS_MAX, None)?.0.map(|outcome| outcome.result))
     }
 
     /// Runs the call as a transaction would run. Also returns the logs that the viewer may read.
     pub(super) fn observe(&self) -> Result<Result<(ResultAndState, Vec<Log>), RunError>, RpcError> {
-        let (outcome, guarded) = self.try_transact(self.tx.gas_limit, PERMUTATIONS_MAX)?;
+        let (outcome, guarded) = self.try_transact(self.tx.gas_limit, PERMUTATIONS_MAX, None)?;
         let outcome = match outcome {
             Ok(outcome) => outcome,
             Err(error) => return Ok(Err(error)),
@@ -306,23 +380,39 @@ impl<'a> Simulation<'a> {
     }
 
     /// Returns the outcome, and the contracts whose logs are [guarded](crate::access::guarded).
-    fn try_transact(
-        &self,
+    fn try_transact<'s>(
+        &'s self,
         gas_limit: u64,
         permutations_max: u64,
+        inspector: Option<&mut dyn Inspector<ScratchContext<'s>>>,
     ) -> Result<(Result<ResultAndState, RunError>, BTreeSet<Address>), RpcError> {
         check_gas(self.reader)?;
         let meter = self.reader.store.meter;
-        let tx = TxEnv { gas_limit, ..self.tx.clone() };
-        let run = if self.reader.instance.is_confidential() { evm::run_confidential } else { evm::run };
+        let mut tx = TxEnv { gas_limit, ..self.tx.clone() };
+        let gate = self.gate()?;
+        if tx.kind.is_create() && gate.as_ref().is_some_and(|gate| !gate.may_create()) {
+            return Err(RpcError::unauthorized(NOT_A_DEPLOYER));
+        }
         let (cfg, block, precompiles) = (self.cfg.clone(), self.block.clone(), self.precompiles.clone());
         let public = self.public.as_ref().map(|public| PublicState {
             database: &public.scratch,
+            access_rules: &public.latest,
             sender: public.sender,
             refusal: public.refusal,
         });
-        let marks = Marks { public, ..Marks::new(meter, permutations_max) };
-        let (outcome, marks) = run(self.scratch.database(), cfg, block, precompiles, tx, marks);
+        let marks = Marks { public, ..Marks::new(meter, permutations_max, gate) };
+        let database = self.scratch.database();
+        let (outcome, marks) = match inspector {
+            Some(inspector) => {
+                // See `evm::run_confidential`.
+                tx.access_list.0.clear();
+                evm::inspect(database, cfg, block, (precompiles, inspector), tx, marks)
+            }
+            None if self.reader.instance.is_confidential() => {
+                evm::run_confidential(database, cfg, block, precompiles, tx, marks)
+            }
+            None => evm::run(database, cfg, block, precompiles, tx, marks),
+        };
         self.reader.spend_gas(meter.take().max(TRANSFER_GAS));
         if let Some(from) = self.unproven
             && (marks.has_seen_sender || !self.tx.value.is_zero())
@@ -335,7 +425,7 @@ impl<'a> Simulation<'a> {
     }
 
     fn succeeds(&self, gas_limit: u64) -> Result<bool, RpcError> {
-        match self.try_run(gas_limit, PERMUTATIONS_MAX)? {
+        match self.try_ask(gas_limit)? {
             Ok(result) => Ok(result.is_success()),
             Err(RunError::Transaction(
                 InvalidTransaction::CallGasCostMoreThanGasLimit { .. }
@@ -378,12 +468,16 @@ pub(super) fn check_gas(reader: &Reader<'_>) -> Result<(), RpcError> {
 
 /// Refuses a call in an old state, where a revoked reader would still have access, and a mended contract its defect.
 pub(super) fn check_recent(reader: &Reader<'_>, id: BlockId) -> Result<(), RpcError> {
-    if reader.seconds_since_replaced(reader.number(id)?)? <= STATE_AGE_SECONDS_MAX {
+    if is_recent(reader, id)? {
         return Ok(());
     }
     Err(RpcError::unauthorized(format!(
         "on a confidential network, calls use a state of the last {STATE_AGE_SECONDS_MAX} seconds; use the block \"latest\""
     )))
+}
+
+fn is_recent(reader: &Reader<'_>, id: BlockId) -> Result<bool, RpcError> {
+    Ok(reader.seconds_since_replaced(reader.number(id)?)? <= STATE_AGE_SECONDS_MAX)
 }
 
 /// How long a replaced state serves confidential calls: wallets name the block that they have polled last, every 20 s.

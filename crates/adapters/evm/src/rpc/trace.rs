@@ -29,9 +29,11 @@ use super::overrides::Overrides;
 use super::params::{Params, Word};
 use super::reader::Reader;
 use super::scratch::Scratch;
-use super::simulate::{Simulation, call_gas_max};
+use super::simulate::{GateSource, Simulation, call_gas_max};
 use super::viewer::Viewer;
 use super::visible::{TransactionId, VisibleTransaction};
+use crate::access::submitter;
+use crate::access_rules::gate::Initiator;
 use crate::block::{Block, Position};
 use crate::call::SignedTransaction;
 use crate::error::StateError;
@@ -56,7 +58,7 @@ pub(super) fn answer(reader: &Reader<'_>, method: &str, params: &Params<'_>, jso
     match method {
         "debug_traceTransaction" => {
             let found = reader.visible()?.transaction(TransactionId::Hash(params.required::<Word>(0)?.0))?;
-            let VisibleTransaction { block, index, stored } =
+            let VisibleTransaction { block, index, stored, .. } =
                 found.ok_or_else(|| RpcError::server("transaction not found"))?;
             trace_transaction(reader, (&block, index, &stored), &options, json)
         }
@@ -128,11 +130,11 @@ fn trace_block(reader: &Reader<'_>, block: &Block, options: &Asked, json: &mut J
 
 const NOT_OWN: &str = "on a confidential network, only its submitter, its sender and auditors may trace a transaction";
 
-/// The receipt of a visible transaction, if the viewer reads all of it.
+/// The receipt of a visible transaction, if the viewer is its submitter or its sender, or sees all.
 fn own_receipt(reader: &Reader<'_>, block: &Block, index: u32) -> Result<Option<Receipt>, RpcError> {
     let visible = reader.visible()?;
     let at = Position { block: block.header.number, index };
-    visible.padded_unless(|| Ok(Some(reader.receipt(at)?).filter(|own| visible.reads_whole(own))), Option::is_some)
+    visible.padded_unless(|| Ok(Some(reader.receipt(at)?).filter(|own| visible.is_own(own))), Option::is_some)
 }
 
 fn trace_transaction(
@@ -148,6 +150,10 @@ fn trace_transaction(
     // The transaction has seen all balances.
     let scratch = Scratch::new(store, Viewer { sees_all: true, ..viewer });
     let mut simulation = Simulation::in_block(reader, scratch, &block.header);
+    // Without parties, the policy was transparent, and no organisation had rights.
+    let initiator =
+        receipt.parties.map_or(Initiator::Nodes, |parties| submitter::initiator(stored.sender, parties.submitter));
+    simulation.gate_source = Some(GateSource { store, initiator, now: block.header.timestamp });
     block.extras.authority.inspect(|authority| authority.apply(&mut simulation.block, &mut simulation.cfg));
     simulation.block.prevrandao = receipt.randomness.or(simulation.block.prevrandao);
     let is_live = instance.is_live_at(block.header.number);
@@ -170,8 +176,9 @@ fn trace_transaction(
     let result = match outer {
         None => trace(&simulation, options, json)?,
         Some(outer) => {
-            let result = simulation.inspect(NoOpInspector)?.result;
-            outer.write(json, (&simulation.tx, &result), &receipt.logs, viewer.account == Some(stored.sender))?;
+            let result = simulation.inspect(&mut NoOpInspector)?.result;
+            let logs = reader.visible()?.own_logs(&receipt)?;
+            outer.write(json, (&simulation.tx, &result), &logs, viewer.account == Some(stored.sender))?;
             result
         }
     };
@@ -191,7 +198,7 @@ fn trace(simulation: &Simulation<'_>, options: &Options, json: &mut Json) -> Res
     let invalid = |error: &dyn std::fmt::Display| RpcError::invalid_params(error.to_string());
     let mut tracer = DebugInspector::new(options.clone()).map_err(|error| invalid(&error))?;
     let mut limit = Limit { steps: options.tracer.is_none().then_some(options.config), ..Limit::default() };
-    let outcome = simulation.inspect((&mut limit, &mut tracer));
+    let outcome = simulation.inspect(&mut (&mut limit, &mut tracer));
     simulation.reader.spend_gas(limit.bytes as u64 * TRACE_BYTE_GAS + limit.count * TRACE_STEP_GAS);
     if limit.bytes > TRACE_BYTES_MAX {
         return Err(RpcError::limit("the trace is too large; use callTracer, or the options disableStack and limit"));

@@ -3,24 +3,27 @@
 //! | record | reader set |
 //! |---|---|
 //! | transaction | its submitter, its sender, its recipient, and whom the recipient's `canReadTx` allows |
-//! | log | the submitter and the sender of its transaction, and whom the emitter's `canReadEvent` allows |
-//! | receipt | readers of the transaction; readers of one of its logs get status and position only |
+//! | log | whom the emitter's table and its `canReadEvent` allow. The latter does not bind the submitter and the sender |
+//! | receipt | readers of the transaction |
 //! | header | all actors; its roots and its bloom cover the records that each of them reads |
+//!
+//! Indexers join each log to its transaction. So the reader of a log gets transaction and receipt *blank*: with hash, position and status only.
 //!
 //! A hidden record is `None` here, or missing from a list, like one that does not exist.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use alloy_consensus::Header;
 use alloy_consensus::proofs::ordered_trie_root_encoded;
-use alloy_primitives::{Address, B256, Bloom, Log};
+use alloy_consensus::{Header, SignableTransaction as _, TxLegacy};
+use alloy_eips::eip2718::Encodable2718 as _;
+use alloy_primitives::{Address, B256, Bloom, Log, Signature, U256, keccak256};
 use synod_types::{ActorId, Seqno};
 use synod_worker::{Readers, may_read};
 
 use super::error::RpcError;
 use super::reader::Reader;
-use super::rules;
+use super::rules::{self, Relation};
 use super::viewer::Viewer;
 use crate::access::Parties;
 use crate::block::{Block, Position};
@@ -28,6 +31,7 @@ use crate::call::SignedTransaction;
 use crate::evm::{KECCAK_BLOCK_BYTES, KECCAK_BLOCK_WORK};
 use crate::instance::Instance;
 use crate::receipt::Receipt;
+use crate::signed::Envelope;
 
 /// The records of an instance that a viewer may read.
 pub(super) struct Visible<'a> {
@@ -47,6 +51,16 @@ pub(super) struct VisibleTransaction {
     pub(super) block: Rc<Block>,
     pub(super) index: u32,
     pub(super) stored: SignedTransaction,
+    pub(super) hash: B256,
+    /// Whether `stored` only stands in for a transaction of which the viewer reads a log.
+    pub(super) is_blank: bool,
+}
+
+/// A transaction in the list of a block.
+struct Listed {
+    index: u32,
+    hash: B256,
+    is_blank: bool,
 }
 
 /// A receipt without hidden logs.
@@ -78,7 +92,6 @@ pub(super) fn has_partial_header(instance: &Instance, block: &Block) -> bool {
 enum Rule<'a> {
     Account(Address),
     CanReadTx(&'a Parties),
-    CanReadEvent { log: &'a Log, is_guarded: bool },
 }
 
 impl Visible<'_> {
@@ -86,12 +99,20 @@ impl Visible<'_> {
     pub(super) fn transaction(&self, id: TransactionId) -> Result<Option<VisibleTransaction>, RpcError> {
         let lookup = || {
             let Some((block, at)) = self.find(id)? else { return Ok(None) };
-            if !self.viewer.sees_all && !self.may_read_transaction(&self.reader.receipt(at)?)? {
-                return Ok(None);
+            if !self.viewer.sees_all
+                && let receipt = self.reader.receipt(at)?
+                && !self.may_read_transaction(&receipt)?
+            {
+                let (receipt, _) = self.without_hidden_logs(receipt, &[], &mut Allowance::default())?;
+                let (stored, hash) = (blank_transaction(self.reader.instance), receipt.hash);
+                let blank = VisibleTransaction { block, index: at.index, stored, hash, is_blank: true };
+                return Ok((!receipt.logs.is_empty()).then_some(blank));
             }
-            Ok(Some(VisibleTransaction { block, index: at.index, stored: self.reader.transaction(at)? }))
+            let stored = self.reader.transaction(at)?;
+            let hash = keccak256(&stored.raw);
+            Ok(Some(VisibleTransaction { block, index: at.index, stored, hash, is_blank: false }))
         };
-        self.padded_unless(lookup, Option::is_some)
+        self.padded_unless(lookup, |found| found.as_ref().is_some_and(|found| !found.is_blank))
     }
 
     /// The receipt of one transaction.
@@ -100,7 +121,7 @@ impl Visible<'_> {
             Some((block, at)) => self.receipt_at(block, at.index, &mut Allowance::default()),
             None => Ok(None),
         };
-        // Tools ask for the receipt of each transaction that they send, and nothing in it is hidden from them.
+        // Tools ask for the receipt of each transaction that they send. Its gas shows them the size of any hidden logs anyway.
         self.padded_unless(lookup, |found| {
             found.as_ref().is_some_and(|found| self.hidden_parties(&found.receipt).is_none())
         })
@@ -124,14 +145,20 @@ impl Visible<'_> {
 
     /// The indexes and hashes of a block's transactions.
     pub(super) fn hashes(&self, block: &Block) -> Result<Vec<(u32, B256)>, RpcError> {
-        self.padded(|| self.list(block))
+        Ok(self.padded(|| self.list(block))?.into_iter().map(|listed| (listed.index, listed.hash)).collect())
     }
 
     /// A block's transactions, with their indexes and hashes.
     pub(super) fn transactions(&self, block: &Block) -> Result<Vec<(u32, SignedTransaction, B256)>, RpcError> {
-        let load =
-            |(index, hash)| Ok((index, self.reader.transaction(Position { block: block.header.number, index })?, hash));
-        self.hashes(block)?.into_iter().map(load).collect()
+        let load = |listed: Listed| Ok((listed.index, self.load(block, &listed)?, listed.hash));
+        self.padded(|| self.list(block))?.into_iter().map(load).collect()
+    }
+
+    fn load(&self, block: &Block, listed: &Listed) -> Result<SignedTransaction, RpcError> {
+        if listed.is_blank {
+            return Ok(blank_transaction(self.reader.instance));
+        }
+        self.reader.transaction(Position { block: block.header.number, index: listed.index })
     }
 
     /// A live block with the roots of [`Self::transactions`] and [`Self::receipts`], and the bloom of all visible logs.
@@ -149,7 +176,9 @@ impl Visible<'_> {
         mut visit: impl FnMut(VisibleReceipt) -> Result<(), RpcError>,
     ) -> Result<(), RpcError> {
         let mut allowance = Allowance::default();
-        let load = |(index, _)| self.receipt_at(Rc::clone(block), index, &mut allowance)?.map_or(Ok(()), &mut visit);
+        let load = |listed: Listed| {
+            self.receipt_at(Rc::clone(block), listed.index, &mut allowance)?.map_or(Ok(()), &mut visit)
+        };
         self.padded(|| self.list(block)?.into_iter().try_for_each(load))
     }
 
@@ -173,19 +202,23 @@ impl Visible<'_> {
         contracts: &[Address],
         allowance: &mut Allowance,
     ) -> Result<(Receipt, Vec<u64>), RpcError> {
-        let parties = self.hidden_parties(&receipt).copied();
+        let parties = receipt.parties.filter(|_| !self.viewer.sees_all);
+        let is_own = self.is_own(&receipt);
         let (mut indexes, mut emitter, mut next_index) = (Vec::new(), None, 0);
         for (place, log) in (receipt.first_log..).zip(std::mem::take(&mut receipt.logs)) {
             if emitter.replace(log.address) != Some(log.address) {
                 next_index = place;
             }
             let is_guarded = receipt.guarded.contains(&log.address);
-            let check = || self.is_in([Readers::Rule(Rule::CanReadEvent { log: &log, is_guarded })]);
+            let check = |relation| rules::can_read_log(self.reader, self.viewer, relation, (&log, is_guarded));
             let is_visible = match parties {
                 _ if !contracts.is_empty() && contracts.binary_search(&log.address).is_err() => false,
                 None => true,
-                Some(parties) if contracts.is_empty() => allowance.spend(self.reader, parties.submitter, check)?,
-                Some(_) => check()?,
+                Some(Parties { sender, .. }) if is_own => check(Relation::Own { sender })?,
+                Some(Parties { submitter, .. }) if contracts.is_empty() => {
+                    allowance.spend(self.reader, submitter, || check(Relation::Foreign))?
+                }
+                Some(_) => check(Relation::Foreign)?,
             };
             if is_visible {
                 receipt.logs.push(log);
@@ -199,14 +232,20 @@ impl Visible<'_> {
     /// Those of the logs of a simulated call that the viewer may read. It has not sent a transaction, so only rules count.
     pub(super) fn simulated_logs(&self, logs: &[Log], guarded: &BTreeSet<Address>) -> Result<Vec<Log>, RpcError> {
         let visible = |log: &Log| {
-            let rule = Rule::CanReadEvent { log, is_guarded: guarded.contains(&log.address) };
-            self.is_in([Readers::Rule(rule)]).map(|is_visible| is_visible.then(|| log.clone())).transpose()
+            let is_guarded = guarded.contains(&log.address);
+            let is_visible = rules::can_read_log(self.reader, self.viewer, Relation::Simulated, (log, is_guarded));
+            is_visible.map(|is_visible| is_visible.then(|| log.clone())).transpose()
         };
         self.padded(|| logs.iter().filter_map(visible).collect())
     }
 
-    /// Whether the viewer reads all of `receipt`.
-    pub(super) fn reads_whole(&self, receipt: &Receipt) -> bool {
+    /// The visible logs of a transaction that [is the viewer's own](Self::is_own).
+    pub(super) fn own_logs(&self, receipt: &Receipt) -> Result<Vec<Log>, RpcError> {
+        Ok(self.without_hidden_logs(receipt.clone(), &[], &mut Allowance::default())?.0.logs)
+    }
+
+    /// Whether the viewer has submitted or sent the transaction of `receipt`, or nothing of it is hidden.
+    pub(super) fn is_own(&self, receipt: &Receipt) -> bool {
         self.hidden_parties(receipt).is_none()
     }
 
@@ -235,15 +274,21 @@ impl Visible<'_> {
         Ok(block.map(|block| (block, at)))
     }
 
-    fn list(&self, block: &Block) -> Result<Vec<(u32, B256)>, RpcError> {
+    fn list(&self, block: &Block) -> Result<Vec<Listed>, RpcError> {
         if self.viewer.sees_all {
             self.reader.count_read(block.transactions as usize * size_of::<B256>())?;
-            return Ok((0..).zip(self.reader.store.transaction_hashes(block)?).collect());
+            let hashes = (0..).zip(self.reader.store.transaction_hashes(block)?);
+            return Ok(hashes.map(|(index, hash)| Listed { index, hash, is_blank: false }).collect());
         }
-        let (mut listed, mut allowance) = (Vec::new(), Allowance::default());
+        let mut listed = Vec::new();
+        let (mut for_list, mut for_logs) = (Allowance::default(), Allowance::default());
         for index in 0..block.transactions {
             let receipt = self.reader.receipt(Position { block: block.header.number, index })?;
-            listed.extend(self.is_listed(&receipt, &mut allowance)?.then_some((index, receipt.hash)));
+            let hash = receipt.hash;
+            let is_blank = !self.is_listed(&receipt, &mut for_list)?;
+            if !is_blank || !self.without_hidden_logs(receipt, &[], &mut for_logs)?.0.logs.is_empty() {
+                listed.push(Listed { index, hash, is_blank });
+            }
         }
         Ok(listed)
     }
@@ -268,8 +313,10 @@ impl Visible<'_> {
             let bloom = receipt.bloom();
             logs_bloom |= bloom;
             permutations += receipt.logs.iter().map(|log| 1 + log.topics().len() as u64).sum::<u64>();
-            if self.is_listed(&receipt, &mut for_list)? {
-                let (hash, stored) = (receipt.hash, self.reader.transaction(at)?);
+            let is_blank = !self.is_listed(&receipt, &mut for_list)?;
+            if !is_blank || !receipt.logs.is_empty() {
+                let hash = receipt.hash;
+                let stored = self.load(block, &Listed { index, hash, is_blank })?;
                 let encoded = self.without_hidden_gas(receipt).encode_2718(&stored.raw, None, &bloom);
                 permutations += ((stored.raw.len() + encoded.len()) as u64).div_ceil(KECCAK_BLOCK_BYTES);
                 receipts.push(encoded);
@@ -330,9 +377,16 @@ impl Visible<'_> {
         may_read(reader.store.view, viewer.actor, reader_set, |rule| match rule {
             Rule::Account(account) => Ok(viewer.account == Some(account)),
             Rule::CanReadTx(parties) => rules::can_read_tx(reader, viewer, parties),
-            Rule::CanReadEvent { log, is_guarded } => rules::can_read_event(reader, viewer, log, is_guarded),
         })
     }
+}
+
+/// What stands in for a hidden transaction. Strict clients need all fields, and go-ethereum refuses a block with `r` = 0.
+fn blank_transaction(instance: &Instance) -> SignedTransaction {
+    let unsigned = TxLegacy { chain_id: Some(instance.chain_id), to: Address::ZERO.into(), ..TxLegacy::default() };
+    // No point of the curve has x = 5, so this is no signature of any key.
+    let envelope = Envelope::from(unsigned.into_signed(Signature::new(U256::from(5), U256::ONE, false)));
+    SignedTransaction { sender: Address::ZERO, raw: envelope.encoded_2718().into() }
 }
 
 /// The gas that rules have used in one block, of contracts that the request has not named.

@@ -1,0 +1,137 @@
+//! Who manages a contract's access rules, and the changes that organisations make as managers.
+//!
+//! A creation transaction makes its submitter the manager. A contract from CREATE or CREATE2 inherits its creator's manager only if
+//! that organisation has submitted the transaction. So an organisation gains no power over a wallet that it deploys through a public factory,
+//! and the owner of a factory gains none over what others create. All other contracts manage themselves.
+
+use std::collections::BTreeSet;
+
+use alloy_primitives::Address;
+use revm::context::result::ResultAndState;
+use synod_types::codec::field::{Array, Text};
+use synod_types::{ActorId, encode_variants};
+
+use crate::access_rules::gate::{Effects, Gate};
+use crate::access_rules::records::{ChangeRefused, Editor, Management};
+use crate::access_rules::table::Principal;
+use crate::access_rules::{RULES_BYTES_MAX, Rules, RulesError};
+use crate::error::StateError;
+use crate::{meter, registry};
+
+/// A change by the organisation that manages a contract. The ledger stores the encoding.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum ManagerCall {
+    /// Attach these rules, which are JSON. An empty text removes the table.
+    SetRules(Address, String),
+    /// Hand the contract over.
+    SetManager(Address, Principal),
+}
+
+encode_variants! {
+    ManagerCall {
+        0 => SetRules(contract: Array::<20>, rules: Text(RULES_BYTES_MAX)),
+        1 => SetManager(contract: Array::<20>, manager),
+    }
+}
+
+/// Why the call of a manager is refused.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ManagerRefused {
+    #[error("{NO_ACCESS_RULES}")]
+    RevisionTooOld,
+    #[error(transparent)]
+    Change(#[from] ChangeRefused),
+    #[error(transparent)]
+    Rules(#[from] RulesError),
+    #[error(transparent)]
+    State(#[from] StateError),
+}
+
+/// Why an instance refuses all methods for access rules.
+pub(crate) const NO_ACCESS_RULES: &str =
+    "this instance has no access rules; members set \"revision\": 3 in the settings of the adapter evm";
+
+/// The work of compiling rules, for their preset and for each of their bytes.
+pub(crate) const COMPILATION_GAS: u64 = 150_000;
+pub(crate) const COMPILATION_BYTE_GAS: u64 = 5 * meter::BYTE_GAS;
+
+impl ManagerCall {
+    /// Makes the change, if `actor` manages the contract.
+    pub(crate) fn execute(&self, editor: &mut Editor<'_, '_>, actor: ActorId) -> Result<(), ManagerRefused> {
+        let (Self::SetRules(contract, _) | Self::SetManager(contract, _)) = *self;
+        editor.records().options()?.ok_or(ManagerRefused::RevisionTooOld)?;
+        let management = editor.records().management(contract)?;
+        management.check_manager(actor.into())?;
+        match self {
+            Self::SetRules(_, rules) => {
+                management.check_unpinned()?;
+                editor.meter.spend(COMPILATION_GAS + COMPILATION_BYTE_GAS * rules.len() as u64);
+                editor.set_table(contract, registry::compile(rules)?.as_ref());
+            }
+            Self::SetManager(_, manager) => editor.set_manager(contract, *manager)?,
+        }
+        Ok(())
+    }
+}
+
+/// What a transaction may have changed about managers and rules.
+pub(crate) struct AccessChanges {
+    /// `None` for a transaction of the nodes.
+    submitter: Option<ActorId>,
+    starts_closed: bool,
+    effects: Effects,
+}
+
+impl AccessChanges {
+    /// Takes them from the gate of a finished run.
+    pub(crate) fn of(gate: Gate<'_>) -> Self {
+        Self { submitter: gate.organisation(), starts_closed: gate.options.starts_closed, effects: gate.effects }
+    }
+
+    /// Writes the changes of a transaction that has succeeded. What a constructor has told the registry comes last, so it prevails.
+    pub(crate) fn write(&self, editor: &mut Editor<'_, '_>, outcome: &ResultAndState) -> Result<(), StateError> {
+        if let Some(submitter) = self.submitter {
+            self.assign_managers(editor, submitter.into(), outcome)?;
+        }
+        if self.effects.has_changes {
+            registry::apply(editor, outcome.result.logs())?;
+        }
+        Ok(())
+    }
+
+    /// Records `manager` for the new contracts that get it. Only these start closed, because a closed wallet could never open itself.
+    fn assign_managers(
+        &self,
+        editor: &mut Editor<'_, '_>,
+        manager: Principal,
+        ResultAndState { result, state }: &ResultAndState,
+    ) -> Result<(), StateError> {
+        // This includes creators that leave no code, such as deployment scripts.
+        let mut managed = BTreeSet::new();
+        let outermost = result.created_address().map(|contract| (None, contract));
+        let inner = self.effects.creations.iter().map(|(creator, contract)| (Some(*creator), *contract));
+        for (creator, contract) in outermost.into_iter().chain(inner) {
+            let Some(account) = state.get(&contract).filter(|account| account.is_created()) else { continue };
+            let records = editor.records();
+            let is_inherited = match creator {
+                Some(creator) => managed.contains(&creator) || records.management(creator)?.manager == manager,
+                None => true,
+            };
+            // A vote may have decided about the address in advance.
+            let is_decided = records.recorded_management(contract)?.is_some();
+            if !is_inherited || is_decided || records.code_table(account.info.code_hash)?.is_some() {
+                continue;
+            }
+            managed.insert(contract);
+            if account.is_selfdestructed() || account.info.is_empty_code_hash() {
+                continue;
+            }
+            editor.set_management(contract, Management { manager, is_pinned: false });
+            if self.starts_closed {
+                let closed = Rules::closed(manager).compile().expect("an actor is a valid reader");
+                editor.set_table(contract, Some(&closed));
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,103 @@
+//! Decides whether a rule admits the caller of a function, or the reader of an event.
+
+use alloy_primitives::Address;
+use synod_types::{ActorId, Digest};
+
+use super::records::Records;
+use super::table::{Principal, Rule, Words};
+use crate::error::StateError;
+
+/// Who calls or reads, and what the decisions about it have depended on.
+pub(crate) struct Caller {
+    account: Option<Address>,
+    organisation: Option<ActorId>,
+    /// Whether the organisation is a regulator. Regulators send no transactions, so this is set only in reads.
+    is_regulator: bool,
+    /// The time for expiries, in seconds since 1970.
+    now: u64,
+    /// Whether another account might have got another decision.
+    pub(crate) has_used_account: bool,
+    /// Whether another time might have led to another decision.
+    pub(crate) has_used_time: bool,
+}
+
+impl Caller {
+    /// An account alone. The zero address has no rights: it equals each unset argument, and the sender of each mint.
+    pub(crate) fn new(account: Option<Address>, now: u64) -> Self {
+        let account = account.filter(|account| !account.is_zero());
+        Self { account, organisation: None, is_regulator: false, now, has_used_account: false, has_used_time: false }
+    }
+
+    /// The same account, together with the organisation that asks or submits.
+    #[must_use]
+    pub(crate) fn of(self, organisation: ActorId, regulators: &[ActorId]) -> Self {
+        Self { organisation: Some(organisation), is_regulator: regulators.contains(&organisation), ..self }
+    }
+
+    /// Whether the caller may use what `rule` is for. `table` contains the rule, and belongs to `contract`.
+    pub(crate) fn is_admitted(
+        &mut self,
+        records: Records<'_>,
+        (contract, table): (Address, Digest),
+        rule: &Rule,
+        words: Words<'_>,
+    ) -> Result<bool, StateError> {
+        if rule.admits_everybody {
+            return Ok(true);
+        }
+        let readers = records.readers(table)?.principals;
+        let is_listed = |principal: Principal| readers.contains(&principal) || rule.principals.contains(&principal);
+        // A contract is its own reader: a Safe changes its owners by calling itself.
+        let named_accounts = || rule.parties.iter().filter_map(|place| words.account(*place)).chain([contract]);
+
+        // The organisation comes first, so that its users need no login for what it may read itself.
+        if let Some(organisation) = self.organisation.map(Principal::from)
+            && (is_listed(organisation)
+                || self.regulates(records, contract)?
+                || self.is_named_by_any(records, named_accounts(), organisation)?)
+        {
+            return Ok(true);
+        }
+        self.has_used_account = true;
+        let Some(account) = self.account else { return Ok(false) };
+        Ok(is_listed(account.into())
+            || named_accounts().any(|named| named == account)
+            || self.is_named_by_any(records, named_accounts(), account.into())?)
+    }
+
+    /// Whether `holder` has named the caller's organisation or account as its reader. Such names are not transitive.
+    pub(crate) fn reads_for(&mut self, records: Records<'_>, holder: Address) -> Result<bool, StateError> {
+        if let Some(organisation) = self.organisation
+            && self.is_named_by_any(records, [holder], organisation.into())?
+        {
+            return Ok(true);
+        }
+        self.has_used_account = true;
+        let Some(account) = self.account else { return Ok(false) };
+        self.is_named_by_any(records, [holder], account.into())
+    }
+
+    /// Whether the caller is a regulator whose scope includes `contract`, and has not expired.
+    pub(crate) fn regulates(&self, records: Records<'_>, contract: Address) -> Result<bool, StateError> {
+        let Some(organisation) = self.organisation.filter(|_| self.is_regulator) else { return Ok(false) };
+        let scope = records.scope(organisation)?;
+        Ok(scope.is_some_and(|scope| self.now < scope.until && scope.contracts.contains(&contract.into())))
+    }
+
+    fn is_named_by_any(
+        &mut self,
+        records: Records<'_>,
+        accounts: impl IntoIterator<Item = Address>,
+        reader: Principal,
+    ) -> Result<bool, StateError> {
+        for account in accounts {
+            if let Some(until) = records.named_until(account, reader)? {
+                self.has_used_time = true;
+                if self.now < until {
+                    return Ok(true);
+                }
+            }
+        }
+        Ok(false)
+    }
+}

@@ -1,0 +1,140 @@
+//! The access rules in one run of the EVM.
+
+use std::fmt;
+
+use alloy_primitives::{Address, B256, Selector};
+use synod_types::ActorId;
+
+use super::caller::Caller;
+use super::records::{Options, Records};
+use super::table::Subject;
+use crate::error::StateError;
+
+/// For whom a run takes place.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Initiator {
+    /// The organisation that submits a transaction, or asks for a call.
+    Organisation(ActorId),
+    /// An auditor, or a manager for which a node examines the called contract. Its outermost call is exempt.
+    Privileged(ActorId),
+    /// The nodes: rules of contracts, logins, mints, and answers of sources. Their outermost call is exempt.
+    Nodes,
+    /// A privacy group that calls a public contract. All its members see the result, so no organisation's rights apply.
+    Group,
+    /// An organisation's transaction on the state of a privacy group, which has no tables. Only the list of deployers applies.
+    GroupMember(ActorId),
+}
+
+/// Decides the call frames and the creations of one run. It reads the tables as they were before the run.
+pub(crate) struct Gate<'a> {
+    pub(crate) records: Records<'a>,
+    pub(crate) options: Options,
+    initiator: Initiator,
+    /// The time for expiries, in seconds since 1970.
+    now: u64,
+    pub(crate) effects: Effects,
+}
+
+/// What a run may have changed about managers and rules. It includes frames that have reverted.
+#[derive(Debug, Default)]
+pub(crate) struct Effects {
+    /// Each CREATE and CREATE2 in order: the creator, and the address of its new contract.
+    pub(crate) creations: Vec<(Address, Address)>,
+    /// Whether the registry has emitted a log.
+    pub(crate) has_changes: bool,
+}
+
+/// A call that is about to run.
+pub(crate) struct Frame<'f> {
+    pub(crate) is_outermost: bool,
+    /// The account whose storage the call uses.
+    pub(crate) contract: Address,
+    /// For an account that has delegated (EIP-7702), that of its delegate.
+    pub(crate) code_hash: B256,
+    pub(crate) input: &'f [u8],
+}
+
+/// Why a call is refused. The selector is zero for an input of less than four bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Refusal {
+    /// No rule admits the caller.
+    Caller(Selector),
+    /// An argument is not among the listed addresses.
+    Argument(Selector),
+}
+
+impl<'a> Gate<'a> {
+    /// The gate of a run at the time `now`; `None` if the instance has no access rules.
+    pub(crate) fn new(records: Records<'a>, initiator: Initiator, now: u64) -> Result<Option<Self>, StateError> {
+        Ok(records.options()?.map(|options| Self { records, options, initiator, now, effects: Effects::default() }))
+    }
+
+    /// The organisation whose rights the sender of the run has.
+    pub(crate) const fn organisation(&self) -> Option<ActorId> {
+        match self.initiator {
+            Initiator::Organisation(actor) | Initiator::Privileged(actor) | Initiator::GroupMember(actor) => {
+                Some(actor)
+            }
+            Initiator::Nodes | Initiator::Group => None,
+        }
+    }
+
+    /// Whether the run is on the state of the instance, to which tables and prices belong.
+    pub(crate) const fn is_public_state(&self) -> bool {
+        !matches!(self.initiator, Initiator::GroupMember(_))
+    }
+
+    /// Whether the run may create contracts.
+    pub(crate) fn may_create(&self) -> bool {
+        match &self.options.deployers {
+            Some(deployers) if self.options.is_enforced => {
+                self.organisation().is_some_and(|organisation| deployers.contains(&organisation))
+            }
+            _ => true,
+        }
+    }
+
+    /// Whether the organisation of the run is a regulator, which may only read.
+    pub(crate) fn is_read_only(&self) -> bool {
+        self.organisation().is_some_and(|organisation| self.options.regulators.contains(&organisation))
+    }
+
+    /// The caller with the address `account`, in a run whose sender is `origin`.
+    ///
+    /// Only the sender itself has the rights of the organisation. Otherwise, a rival's token would have them while a reader calls it.
+    pub(crate) fn caller(&self, account: Address, origin: Address) -> Caller {
+        let caller = Caller::new(Some(account), self.now);
+        match self.organisation() {
+            // Under the transparent policy, receipts do not record the submitter, so a trace could not repeat its rights.
+            Some(organisation) if account == origin && self.options.is_enforced => {
+                caller.of(organisation, &self.options.regulators)
+            }
+            _ => caller,
+        }
+    }
+
+    /// Decides a frame. The result is `None` if the call may run.
+    pub(crate) fn check(&self, caller: &mut Caller, frame: &Frame<'_>) -> Result<Option<Refusal>, StateError> {
+        let is_exempt = frame.is_outermost && matches!(self.initiator, Initiator::Privileged(_) | Initiator::Nodes);
+        if !self.options.is_enforced || !self.is_public_state() || is_exempt {
+            return Ok(None);
+        }
+        let Some(table) = self.records.table(frame.contract, frame.code_hash)? else { return Ok(None) };
+        let (subject, words) = Subject::of_call(frame.input);
+        let selector = subject.map_or(Selector::ZERO, Subject::selector);
+        let rule = self.records.rule(table, subject)?;
+        if !rule.limits.iter().all(|limit| limit.holds(words)) {
+            return Ok(Some(Refusal::Argument(selector)));
+        }
+        if !caller.is_admitted(self.records, (frame.contract, table), &rule, words)? {
+            return Ok(Some(Refusal::Caller(selector)));
+        }
+        Ok(None)
+    }
+}
+
+impl fmt::Debug for Gate<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Gate").field("initiator", &self.initiator).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,26 @@
+//! Access rules: a table beside a contract says who may call each of its functions, and who may read each of its events.
+//!
+//! The contract needs no change. Its *manager* writes a document of [`Rules`], which compiles to a table. The state keeps tables,
+//! managers and named readers as records. A gate decides each call frame of one run of the EVM.
+//!
+//! ```text
+//! signature ─▶ document ─▶ table ─▶ records ─▶ caller ─▶ gate
+//!                 ▲                    ▲
+//!              presets              settings (votes)
+//! ```
+//!
+//! This module knows nothing of the EVM. `frames` installs the gate in a run, `registry` is the contract through which accounts change
+//! rules, and `rpc::rules` applies the tables to events. Validators execute all of this again, so within a revision, no document may
+//! change its meaning.
+
+pub(crate) mod caller;
+mod document;
+pub(crate) mod gate;
+mod presets;
+pub(crate) mod records;
+pub(crate) mod settings;
+pub(crate) mod signature;
+pub(crate) mod table;
+
+pub use document::{EVERYBODY, Entry, RULES_BYTES_MAX, Rules, RulesError, TRANSACTION_SENDER};
+pub use presets::PRESETS;

@@ -1,0 +1,312 @@
+//! What the state keeps of access rules: one map for each instance, with its earlier values for traces.
+//!
+//! ```text
+//! key                       value
+//! o                         Options
+//! a  address                the ID of the account's table
+//! c  code hash              the ID of the table for accounts that have this code and no table
+//! m  address                Management
+//! n  address, principal     until when the account has named that reader, in seconds since 1970
+//! g  actor                  Scope of a regulator
+//! d  table ID               the document
+//! r  table ID               Readers
+//! f  table ID, Subject      Rule
+//! ```
+//! A table's ID is the SHA-256 of its document. Like code, a table is shared and never changes. A call frame reads only the rule of its
+//! function, so the size of a table does not slow it down.
+
+use alloy_primitives::{Address, B256};
+use synod_kv::{Lookup, MapName, Tx, Value};
+use synod_types::codec::field::{List, Optional};
+use synod_types::{ActorId, Decode, Digest, Encode, encode_fields};
+
+use super::table::{Principal, Readers, Rule, Subject, Table};
+use crate::error::StateError;
+use crate::meter::{self, Meter};
+
+/// The map of an instance in one state.
+pub(crate) trait RecordSource {
+    /// The value at `key`.
+    fn record(&self, key: &[u8]) -> Result<Option<Value>, StateError>;
+}
+
+/// Reads the records.
+#[derive(Clone, Copy)]
+pub(crate) struct Records<'a> {
+    pub(crate) source: &'a dyn RecordSource,
+    pub(crate) meter: &'a Meter,
+}
+
+/// What members have decided for an instance. Live instances have this record from revision 3 on.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Options {
+    /// Whether the policy is confidential. Otherwise, nodes keep tables and managers, but check no call.
+    pub(crate) is_enforced: bool,
+    pub(crate) has_constant_gas: bool,
+    pub(crate) protects_safes: bool,
+    pub(crate) starts_closed: bool,
+    /// The actors that may create contracts; `None` for all.
+    pub(crate) deployers: Option<Vec<ActorId>>,
+    /// The actors that may only read.
+    pub(crate) regulators: Vec<ActorId>,
+}
+
+/// Who may change the rules of a contract.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Management {
+    pub(crate) manager: Principal,
+    /// Whether the settings contain the contract's rules. The manager then cannot change them.
+    pub(crate) is_pinned: bool,
+}
+
+/// What a regulator may read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Scope {
+    /// In seconds since 1970.
+    pub(crate) until: u64,
+    pub(crate) contracts: Vec<Principal>,
+}
+
+/// Why a principal may not change the rules or the manager of a contract.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum ChangeRefused {
+    #[error("the contract has no manager, so only a vote can change its access rules")]
+    NoManager,
+    #[error("only the contract's manager, {0}, or a vote can change its access rules")]
+    OtherManager(Principal),
+    #[error("members have set the access rules of this contract, so only a vote can change them")]
+    Pinned,
+}
+
+/// The key of a record.
+#[derive(Clone, Copy)]
+pub(super) enum Key {
+    Options,
+    AccountTable(Address),
+    CodeTable(B256),
+    Management(Address),
+    NamedReader(Address, Principal),
+    Scope(ActorId),
+    Document(Digest),
+    Readers(Digest),
+    Rule(Digest, Subject),
+}
+
+impl Records<'_> {
+    /// The options; `None` if the instance has no access rules.
+    pub(crate) fn options(self) -> Result<Option<Options>, StateError> {
+        self.get(Key::Options)
+    }
+
+    /// The table of `account`, or else that of the code that it runs.
+    pub(crate) fn table(self, account: Address, code_hash: B256) -> Result<Option<Digest>, StateError> {
+        match self.own_table(account)? {
+            Some(table) => Ok(Some(table)),
+            None => self.code_table(code_hash),
+        }
+    }
+
+    /// The table that is attached to `account` itself.
+    pub(crate) fn own_table(self, account: Address) -> Result<Option<Digest>, StateError> {
+        self.get(Key::AccountTable(account))
+    }
+
+    /// The table that members have attached to the code with this hash.
+    pub(crate) fn code_table(self, code_hash: B256) -> Result<Option<Digest>, StateError> {
+        self.get(Key::CodeTable(code_hash))
+    }
+
+    /// The rule of `table` for `subject`. What is not listed has a rule that admits no caller.
+    pub(crate) fn rule(self, table: Digest, subject: Option<Subject>) -> Result<Rule, StateError> {
+        let Some(subject) = subject else { return Ok(Rule::default()) };
+        Ok(self.get(Key::Rule(table, subject))?.unwrap_or_default())
+    }
+
+    /// The readers of `table`.
+    pub(crate) fn readers(self, table: Digest) -> Result<Readers, StateError> {
+        self.get(Key::Readers(table))?.ok_or(DAMAGED)
+    }
+
+    /// The document of `table`, as JSON.
+    pub(crate) fn document(self, table: Digest) -> Result<String, StateError> {
+        let value = self.value(Key::Document(table))?.ok_or(DAMAGED)?;
+        String::from_utf8(value.as_slice().to_vec()).map_err(|_| DAMAGED)
+    }
+
+    /// Who may change the rules of `contract`. Without a record, the contract manages itself.
+    pub(crate) fn management(self, contract: Address) -> Result<Management, StateError> {
+        Ok(self.recorded_management(contract)?.unwrap_or(Management { manager: contract.into(), is_pinned: false }))
+    }
+
+    /// The manager that a creation, a handover or a vote has given `contract`.
+    pub(crate) fn recorded_management(self, contract: Address) -> Result<Option<Management>, StateError> {
+        self.get(Key::Management(contract))
+    }
+
+    /// Until when `account` has named `reader`, in seconds since 1970.
+    pub(crate) fn named_until(self, account: Address, reader: Principal) -> Result<Option<u64>, StateError> {
+        self.get(Key::NamedReader(account, reader))
+    }
+
+    /// What `actor` may read as a regulator.
+    pub(crate) fn scope(self, actor: ActorId) -> Result<Option<Scope>, StateError> {
+        self.get(Key::Scope(actor))
+    }
+
+    fn get<T: Decode>(self, key: Key) -> Result<Option<T>, StateError> {
+        self.value(key)?.map(|value| T::from_bytes(value.as_slice()).map_err(|_| DAMAGED)).transpose()
+    }
+
+    fn value(self, key: Key) -> Result<Option<Value>, StateError> {
+        let value = key.with_bytes(|key| self.source.record(key))?;
+        self.meter.spend(meter::RECORD_GAS + value.as_ref().map_or(0, |value| value.size() as u64));
+        Ok(value)
+    }
+}
+
+impl Management {
+    /// Checks that `principal` may hand the contract over.
+    pub(crate) fn check_manager(self, principal: Principal) -> Result<(), ChangeRefused> {
+        if self.manager == Principal::NOBODY {
+            return Err(ChangeRefused::NoManager);
+        }
+        if self.manager != principal {
+            return Err(ChangeRefused::OtherManager(self.manager));
+        }
+        Ok(())
+    }
+
+    /// Checks that no vote keeps the manager from changing the rules.
+    pub(crate) const fn check_unpinned(self) -> Result<(), ChangeRefused> {
+        if self.is_pinned { Err(ChangeRefused::Pinned) } else { Ok(()) }
+    }
+}
+
+/// Changes the records of an instance. Its callers decide who may.
+pub(crate) struct Editor<'a, 't> {
+    pub(crate) tx: &'a mut Tx<'t>,
+    pub(crate) map: &'a MapName,
+    pub(crate) meter: &'a Meter,
+}
+
+impl RecordSource for Editor<'_, '_> {
+    fn record(&self, key: &[u8]) -> Result<Option<Value>, StateError> {
+        Ok(self.tx.get(self.map, key).cloned())
+    }
+}
+
+impl Editor<'_, '_> {
+    /// The records, with the changes so far.
+    pub(crate) fn records(&self) -> Records<'_> {
+        Records { source: self, meter: self.meter }
+    }
+
+    /// Attaches a table to `account`, or removes its table.
+    pub(crate) fn set_table(&mut self, account: Address, table: Option<&Table>) {
+        let id = table.map(|table| self.store_table(table));
+        self.set(Key::AccountTable(account), id.as_ref());
+    }
+
+    /// Sets who may change the rules of `contract`.
+    pub(crate) fn set_management(&mut self, contract: Address, management: Management) {
+        self.set(Key::Management(contract), Some(&management));
+    }
+
+    /// Hands `contract` to `manager`.
+    pub(crate) fn set_manager(&mut self, contract: Address, manager: Principal) -> Result<(), StateError> {
+        let management = Management { manager, ..self.records().management(contract)? };
+        self.set_management(contract, management);
+        Ok(())
+    }
+
+    /// Lets `reader` stand in for `account` until that time. Zero removes the reader.
+    pub(crate) fn name_reader(&mut self, account: Address, reader: Principal, until: u64) {
+        self.set(Key::NamedReader(account, reader), (until != 0).then_some(&until));
+    }
+
+    /// Stores a table unless it is there, and returns its ID.
+    pub(super) fn store_table(&mut self, table: &Table) -> Digest {
+        let id = synod_crypto::sha256(&[table.document.as_bytes()]);
+        if Key::Document(id).with_bytes(|key| self.tx.has(self.map, key)) {
+            return id;
+        }
+        self.set_bytes(Key::Document(id), Some(table.document.as_bytes()));
+        self.set(Key::Readers(id), Some(&table.readers));
+        for (subject, rule) in &table.rules {
+            self.set(Key::Rule(id, *subject), Some(rule));
+        }
+        id
+    }
+
+    /// The code hashes that have a table.
+    pub(super) fn code_hashes(&self) -> Vec<B256> {
+        let [first, last] = [0, u8::MAX].map(|byte| Key::CodeTable(B256::repeat_byte(byte)).with_bytes(<[u8]>::to_vec));
+        let bounds = (std::ops::Bound::Included(&first[..]), std::ops::Bound::Included(&last[..]));
+        self.tx.range(self.map, bounds).map(|(key, _)| B256::from_slice(&key[1..])).collect()
+    }
+
+    pub(super) fn set(&mut self, key: Key, record: Option<&impl Encode>) {
+        self.set_bytes(key, record.map(Encode::to_bytes).as_deref());
+    }
+
+    /// Writes only what differs, because each write adds to the history.
+    fn set_bytes(&mut self, key: Key, value: Option<&[u8]>) {
+        self.meter.spend(meter::WRITE_GAS);
+        key.with_bytes(|key| match value {
+            _ if self.tx.get(self.map, key).map(Value::as_slice) == value => {}
+            Some(value) => self.tx.put(self.map, key, value),
+            None => self.tx.remove(self.map, key),
+        });
+    }
+}
+
+impl Key {
+    /// Passes the stored form to `use_bytes`. Each call frame needs some keys, so this allocates nothing.
+    fn with_bytes<T>(self, use_bytes: impl FnOnce(&[u8]) -> T) -> T {
+        let parts: [&[u8]; 4] = match &self {
+            Self::Options => [b"o", &[], &[], &[]],
+            Self::AccountTable(account) => [b"a", account.as_slice(), &[], &[]],
+            Self::CodeTable(hash) => [b"c", hash.as_slice(), &[], &[]],
+            Self::Management(contract) => [b"m", contract.as_slice(), &[], &[]],
+            Self::NamedReader(account, reader) => [b"n", account.as_slice(), &reader.0, &[]],
+            Self::Scope(actor) => [b"g", &actor.0, &[], &[]],
+            Self::Document(table) => [b"d", &table.0, &[], &[]],
+            Self::Readers(table) => [b"r", &table.0, &[], &[]],
+            Self::Rule(table, Subject::Receive) => [b"f", &table.0, &[], &[]],
+            Self::Rule(table, Subject::Function(selector)) => [b"f", &table.0, selector, &[]],
+            Self::Rule(table, Subject::Event(topic, count)) => [b"f", &table.0, topic, std::slice::from_ref(count)],
+        };
+        let mut buffer = [0; 1 + 32 + 32 + 1];
+        let mut size = 0;
+        for part in parts {
+            buffer[size..size + part.len()].copy_from_slice(part);
+            size += part.len();
+        }
+        use_bytes(&buffer[..size])
+    }
+}
+
+const DAMAGED: StateError = StateError::Damaged("access rule");
+
+/// The most deployers of an instance, and the most regulators. Each transaction reads both lists.
+pub(super) const LISTED_ACTORS_MAX: usize = 256;
+
+/// The most contracts in the scope of a regulator. Each of its reads searches the list.
+pub(super) const SCOPE_CONTRACTS_MAX: usize = 1_024;
+
+/// The version of these records.
+const FORMAT: u8 = 1;
+
+encode_fields! {
+    #[format(FORMAT)]
+    Options {
+        is_enforced,
+        has_constant_gas,
+        protects_safes,
+        starts_closed,
+        deployers: Optional(List(LISTED_ACTORS_MAX)),
+        regulators: List(LISTED_ACTORS_MAX),
+    }
+    Management { manager, is_pinned }
+    Scope { until, contracts: List(SCOPE_CONTRACTS_MAX) }
+}

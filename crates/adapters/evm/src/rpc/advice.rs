@@ -1,0 +1,240 @@
+//! Compares access rules with the contracts that they name, to find the mistakes of a manager before a rival does.
+//!
+//! Any actor can ask for this advice, so its calls obey the tables like the actor's own.
+
+use std::collections::BTreeSet;
+
+use alloy_primitives::{Address, B256, Bytes, U256, address, fixed_bytes};
+use revm::Inspector;
+use revm::context::result::ExecutionResult;
+use revm::context::{ContextTr, JournalTr as _};
+use revm::interpreter::{CallInputs, CallOutcome};
+
+use super::call_object::CallObject;
+use super::error::RpcError;
+use super::overrides::Overrides;
+use super::params::BlockId;
+use super::reader::Reader;
+use super::rules;
+use super::simulate::{Simulation, check_gas};
+use crate::abi;
+use crate::access_rules::gate::Initiator;
+use crate::access_rules::records::Options;
+use crate::access_rules::table::{Principal, Subject};
+use crate::access_rules::{EVERYBODY, Entry, Rules};
+use crate::error::StateError;
+
+/// The most gas of one call with which a node examines a contract for its manager. It need only get through proxies.
+const PROBE_GAS_MAX: u64 = 500_000;
+
+/// The entry of the preset `erc20` that [`open_transfer_from`] replaces.
+const TRANSFER_FROM: &str = "transferFrom(address from, address, uint256)";
+
+/// The rules in force for `contract`.
+pub(super) fn rules_of(reader: &Reader<'_>, contract: Address) -> Result<Option<Rules>, RpcError> {
+    let Some(table) = reader.store.table_of(contract)? else { return Ok(None) };
+    let document = reader.store.records().document(table)?;
+    reader.count_read(document.len())?;
+    Ok(Some(serde_json::from_str(&document).map_err(|_| StateError::Damaged("access rule"))?))
+}
+
+/// Whether `contract` decides about its events with `canReadEvent`.
+pub(super) fn has_event_rule(reader: &Reader<'_>, contract: Address) -> Result<bool, RpcError> {
+    let visible = reader.visible()?;
+    Ok(!visible.padded(|| rules::has_public_events(reader, visible.viewer, contract))?)
+}
+
+/// The signatures in `rules` whose selector or topic is not in the code of `contract`, nor in code to which it forwards calls.
+///
+/// Most of these are misspelt. Entries of the preset are not checked, because standards have optional parts.
+pub(super) fn missing_entries(reader: &Reader<'_>, contract: Address, rules: &Rules) -> Result<Vec<String>, RpcError> {
+    let entries = rules.own_subjects()?;
+    let mut forwarded = Forwarded::default();
+    let selectors = entries.iter().map(|(_, subject)| subject.selector()).collect::<BTreeSet<_>>();
+    for selector in selectors {
+        probe(reader, contract, selector.to_vec(), Some(&mut forwarded))?;
+    }
+    let mut codes = Vec::new();
+    for hash in forwarded.code_hashes.into_iter().chain(reader.store.running_code_hash(contract)?) {
+        codes.push(reader.store.code(hash)?);
+    }
+    let mut missing = Vec::new();
+    for (signature, subject) in entries {
+        let constant = match &subject {
+            Subject::Receive => continue,
+            Subject::Function(selector) => &selector[..],
+            Subject::Event(topic, _) => &topic[..],
+        };
+        // Compilers push a constant without its leading zeros.
+        let significant = &constant[constant.iter().take_while(|byte| **byte == 0).count()..];
+        check_gas(reader)?;
+        reader.spend_gas(codes.iter().map(|code| code.len() as u64).sum());
+        if !codes.iter().any(|code| memchr::memmem::find(code.original_byte_slice(), significant).is_some()) {
+            missing.push(signature.to_owned());
+        }
+    }
+    Ok(missing)
+}
+
+/// With the preset `erc20`, opens `transferFrom` to everybody if the token checks the allowance before the balance.
+pub(super) fn open_transfer_from(reader: &Reader<'_>, token: Address, rules: &mut Rules) -> Result<(), RpcError> {
+    const EMPTY_ACCOUNT: Address = address!("0x000000000000000000000000000000000000c0c1");
+    let selector = fixed_bytes!("23b872dd");
+    let is_decided = rules.own_subjects()?.iter().any(|(_, subject)| *subject == Subject::Function(selector.0));
+    if rules.preset.as_deref() != Some("erc20") || is_decided {
+        return Ok(());
+    }
+    let arguments = [EMPTY_ACCOUNT.into_word(), EMPTY_ACCOUNT.into_word(), U256::ONE.into()];
+    let input = selector.into_iter().chain(arguments.iter().flat_map(|word| word.0)).collect();
+    // These are the errors of OpenZeppelin from 4.5 on.
+    if let ExecutionResult::Revert { output, .. } = probe(reader, token, input, None)?
+        && (output.starts_with(abi::selector("ERC20InsufficientAllowance(address,uint256,uint256)").as_slice())
+            || output == abi::revert_data("ERC20: insufficient allowance"))
+    {
+        rules.functions.insert(TRANSFER_FROM.into(), Entry::Allow(vec![EVERYBODY.into()]));
+    }
+    Ok(())
+}
+
+/// What the manager of `contract` should know about its expanded `rules`, one sentence each.
+pub(super) fn warnings(
+    reader: &Reader<'_>,
+    options: &Options,
+    contract: Address,
+    rules: Option<&Rules>,
+) -> Result<Vec<String>, RpcError> {
+    let Some(rules) = rules else { return Ok(Vec::new()) };
+    let mut warnings = Vec::new();
+    if !options.is_enforced {
+        warnings.push("the policy is transparent, so nodes check no rule until members choose confidential".into());
+    } else if !options.has_constant_gas {
+        warnings.push(
+            "gas shows which storage slots are empty, for example whether an account holds tokens; \
+             members prevent that with \"constant_gas\": true in the instance's setting access"
+                .into(),
+        );
+    }
+    let is_safe = rules.preset.as_deref() == Some("safe");
+    if rules.readers.is_empty() && !is_safe {
+        warnings.push("the contract has no reader, so no account can call the functions that are not listed".into());
+    }
+    let transfer_from = rules.functions.get(TRANSFER_FROM);
+    if transfer_from.is_some_and(|entry| !is_open(entry)) {
+        warnings.push(
+            "transferFrom could show balances through its errors, so a spender must be a reader of the token, \
+             or a named reader of the holder"
+                .into(),
+        );
+    }
+    let readers = rules.readers.iter().filter_map(|text| Principal::parse(text).ok()?.account());
+    for account in readers {
+        warnings.extend(lent_rights(reader, account)?);
+    }
+    if rules.preset.as_deref() == Some("erc3643") {
+        warnings.extend(unprotected_suite(reader, contract)?);
+    }
+    Ok(warnings)
+}
+
+/// A contract that is a reader lends its rights to its own callers, through results, reverts and gas.
+fn lent_rights(reader: &Reader<'_>, account: Address) -> Result<Option<String>, RpcError> {
+    if reader.store.running_code_hash(account)?.is_none() {
+        return Ok(None);
+    }
+    let Some(rules) = rules_of(reader, account)? else {
+        return Ok(Some(format!(
+            "the reader {account} is a contract without access rules, so its callers may learn what it reads; protect it too"
+        )));
+    };
+    // The open functions of a Safe need the signatures of its owners before they call another contract.
+    let preset = Rules { preset: rules.preset.clone().filter(|name| name == "safe"), ..Rules::default() }.expanded()?;
+    let is_lent = |(signature, entry): &(&String, &Entry)| {
+        is_open(entry) && entry.limits().next().is_none() && !preset.functions.contains_key(*signature)
+    };
+    let name = |(signature, _): (&String, _)| signature.split('(').next().unwrap_or_default().to_owned();
+    let open: Vec<_> = rules.functions.iter().filter(is_lent).map(name).collect();
+    Ok((!open.is_empty()).then(|| {
+        format!(
+            "the reader {account} lends its rights to all callers of {}; check what these functions return, \
+             and limit arguments that name contracts",
+            open.join(", ")
+        )
+    }))
+}
+
+/// The other contracts of an ERC-3643 token know its investors, and some know their balances.
+///
+/// Several tokens can share them, so closing them unasked could freeze another token.
+fn unprotected_suite(reader: &Reader<'_>, token: Address) -> Result<Vec<String>, RpcError> {
+    const MODULES_MAX: usize = 25;
+    let read = |contract: Option<Address>, function: &str| -> Result<Bytes, RpcError> {
+        let Some(contract) = contract else { return Ok(Bytes::new()) };
+        let result = probe(reader, contract, abi::selector(function).to_vec(), None)?;
+        Ok(if result.is_success() { result.into_output().unwrap_or_default() } else { Bytes::new() })
+    };
+    let registry = abi::address(&read(Some(token), "identityRegistry()")?, 0);
+    let storage = abi::address(&read(registry, "identityStorage()")?, 0);
+    let compliance = abi::address(&read(Some(token), "compliance()")?, 0);
+    let modules = read(compliance, "getModules()")?;
+    // An array follows its offset and its length.
+    let modules = (2..2 + MODULES_MAX).map(|index| ("compliance module", abi::address(&modules, index)));
+    let suite = [("identity registry", registry), ("identity storage", storage), ("compliance", compliance)];
+
+    let mut warnings = Vec::new();
+    for (role, contract) in suite.into_iter().chain(modules) {
+        if let Some(contract) = contract
+            && reader.store.running_code_hash(contract)?.is_some()
+            && reader.store.table_of(contract)?.is_none()
+        {
+            warnings.push(format!(
+                "the token's {role} {contract} has no access rules; protect it, with the contracts that call it as readers"
+            ));
+        }
+    }
+    Ok(warnings)
+}
+
+fn is_open(entry: &Entry) -> bool {
+    entry.allowed().iter().any(|word| word == EVERYBODY)
+}
+
+/// Calls `contract`. If the viewer manages it, its table does not apply: the viewer could remove that anyway.
+fn probe(
+    reader: &Reader<'_>,
+    contract: Address,
+    input: Vec<u8>,
+    forwarded: Option<&mut Forwarded>,
+) -> Result<ExecutionResult, RpcError> {
+    let object = CallObject::of(contract, input.into());
+    let mut simulation = Simulation::new(reader, object, BlockId::Latest, Overrides::default(), PROBE_GAS_MAX)?;
+    let management = reader.store.records().management(contract)?;
+    let is_manager = management.check_manager(reader.actor.id.into()).is_ok() && !management.is_pinned;
+    if let Some(source) = &mut simulation.gate_source
+        && is_manager
+    {
+        source.initiator = Initiator::Privileged(reader.actor.id);
+    }
+    match forwarded {
+        Some(forwarded) => simulation.view(Some(forwarded)),
+        None => simulation.view(None),
+    }
+}
+
+/// Collects the code to which a contract passes its input on: implementations, facets and fallback handlers.
+#[derive(Default)]
+struct Forwarded {
+    selector: Option<[u8; 4]>,
+    code_hashes: BTreeSet<B256>,
+}
+
+impl<C: ContextTr> Inspector<C> for Forwarded {
+    fn call(&mut self, context: &mut C, inputs: &mut CallInputs) -> Option<CallOutcome> {
+        let selector = inputs.input.as_bytes(context).first_chunk().copied();
+        if context.journal().depth() == 0 {
+            self.selector = selector;
+        } else if selector == self.selector && !inputs.known_bytecode.1.is_empty() {
+            self.code_hashes.insert(inputs.known_bytecode.0);
+        }
+        None
+    }
+}
