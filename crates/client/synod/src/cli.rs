@@ -7,6 +7,7 @@ mod accountability;
 mod audit;
 mod bench;
 mod bitcoin;
+mod contract;
 mod evm;
 mod gateway;
 mod governance;
@@ -37,6 +38,7 @@ pub use self::bitcoin::*;
 pub use accountability::*;
 pub use audit::*;
 pub use bench::*;
+pub use contract::*;
 pub use evm::*;
 pub use gateway::*;
 pub use governance::*;
@@ -94,6 +96,9 @@ pub enum Command {
     /// Write and read messages by key, for all actors or for chosen readers.
     #[command(subcommand)]
     Log(LogCommand),
+    /// Protect an Ethereum contract with access rules, and show what a rival can see of it.
+    #[command(subcommand)]
+    Contract(ContractCommand),
     /// Bring another Ethereum chain into the network.
     #[command(subcommand)]
     Evm(EvmCommand),

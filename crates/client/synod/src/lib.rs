@@ -132,6 +132,7 @@ fn run(command: Command, kits: &[AdapterKit], json: bool) -> Result<ExitCode, Fa
         Command::Image(command) => wait_for(image::image(command, json))?,
         Command::Gateway(args) => wait_for(command::gateway::gateway(args, json))?,
         Command::Log(command) => wait_for(command::log::log(command, json))?,
+        Command::Contract(command) => wait_for(command::contract::contract(command, json))?,
         Command::Evm(command) => wait_for(command::evm::evm(command, json))?,
         Command::Bitcoin(command) => wait_for(command::bitcoin::bitcoin(command, json))?,
         Command::Payload(command) => wait_for(command::payload::payload(command, json))?,

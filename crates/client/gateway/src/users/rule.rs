@@ -8,7 +8,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use serde_json::value::RawValue;
 use synod_evm::Sender;
-use synod_evm::jsonrpc::{Body, Request};
+use synod_evm::jsonrpc::{Body, Request, SET_MANAGER, SET_RULES};
 use synod_types::limits::REQUEST_CALLS_MAX;
 
 use super::Refused;
@@ -137,6 +137,13 @@ impl User {
         let allows = |accounts| rules.iter().any(|rule| rule.accounts.contains(&accounts));
         if allows(Accounts::All) {
             return Ok(());
+        }
+        // A manager can disclose the data of all accounts, and freeze them.
+        if [SET_RULES, SET_MANAGER].contains(&method) {
+            return Err(Refused::Forbidden(format!(
+                "only a user with accounts = [\"*\"] may call {method}{}",
+                self.hint
+            )));
         }
         match synod_evm::sender(method, params.map(RawValue::get)) {
             Sender::Account(sender) if !allows(Accounts::One(sender)) && !allows(Accounts::Doubtful(sender)) => {

@@ -33,6 +33,6 @@ pub struct EvmImportArgs {
     pub instance: String,
 }
 
-fn instance_name(name: &str) -> Result<String, &'static str> {
+pub(super) fn instance_name(name: &str) -> Result<String, &'static str> {
     synod_evm::is_instance_name(name).then(|| name.to_owned()).ok_or("use 1 to 32 characters of a-z, 0-9 and hyphen")
 }

@@ -5,6 +5,7 @@ pub mod backup;
 pub mod bench;
 pub mod bitcoin;
 pub mod bonds;
+pub mod contract;
 pub mod decrypt;
 pub mod doctor;
 pub mod evm;

@@ -1,0 +1,130 @@
+//! `synod contract`.
+
+use std::path::PathBuf;
+
+use alloy_primitives::Address;
+use clap::builder::PossibleValuesParser;
+use clap::{Args, Subcommand};
+use synod_evm::access_rules::PRESETS;
+
+use super::NetworkArgs;
+use super::evm::instance_name;
+
+/// The commands for the access rules of contracts.
+#[derive(Debug, Subcommand)]
+pub enum ContractCommand {
+    /// Set who may call each function of a contract, and who may read each event. The contract needs no change.
+    ///
+    /// What is not listed is only for the readers. Your organisation must manage the contract, as it usually does if it has deployed it. The
+    /// new rules replace the earlier ones. With --json: {"contract", "rules", "warnings", "txid"}.
+    #[command(after_help = EXAMPLE)]
+    Protect(ContractProtectArgs),
+    /// Show the access rules of a contract, its manager, and what a rival can see.
+    ///
+    /// With --json: {"contract", "codeHash", "enforced", "constantGas", "manager", "pinned", "source", "rules", "hasEventRule", "warnings"}.
+    Show(ContractShowArgs),
+    /// Remove the access rules of a contract. Its earlier events lose their protection too.
+    ///
+    /// With --json: {"contract", "txid"}.
+    Unprotect(ContractChangeArgs),
+    /// Make another organisation or an account the manager of a contract's access rules.
+    ///
+    /// With --json: {"contract", "manager", "txid"}.
+    HandOver(ContractHandOverArgs),
+    /// Give up managing a contract. From then on, only a vote can change its access rules.
+    ///
+    /// With --json: {"contract", "manager", "txid"}.
+    Renounce(ContractChangeArgs),
+}
+
+/// A contract in a network.
+#[derive(Debug, Args)]
+pub struct ContractArgs {
+    #[command(flatten)]
+    pub network: NetworkArgs,
+    /// The address of the contract. For a proxy, use the address of the proxy.
+    #[arg(value_parser = address)]
+    pub address: Address,
+    /// The Ethereum instance.
+    #[arg(long, value_name = "NAME", default_value = "main", value_parser = instance_name)]
+    pub instance: String,
+}
+
+/// New access rules.
+#[derive(Debug, Args)]
+pub struct ContractProtectArgs {
+    #[command(flatten)]
+    pub contract: ContractArgs,
+    /// Begin with the rules for this standard.
+    #[arg(long, value_name = "NAME", value_parser = PossibleValuesParser::new(PRESETS))]
+    pub preset: Option<String>,
+    /// An address, or the name or ID of an actor, that may call all functions and read all events. Can be repeated.
+    #[arg(long, value_name = "ACCOUNT|ACTOR")]
+    pub reader: Vec<String>,
+    /// A function that everybody may call, such as 'mint(address,uint256)'. Can be repeated.
+    #[arg(long, value_name = "FUNCTION")]
+    pub open: Vec<String>,
+    /// A TOML file with rules, as `synod contract show --rules` prints one. The other options add to it.
+    #[arg(long, value_name = "FILE")]
+    pub rules: Option<PathBuf>,
+    /// Add the readers and the open functions to the rules in force.
+    #[arg(long, conflicts_with_all = ["rules", "preset"])]
+    pub add: bool,
+    /// Accept functions and events that the contract's code does not contain, such as those of a later upgrade.
+    #[arg(long)]
+    pub allow_missing: bool,
+    /// Check the rules and print them, but change nothing.
+    #[arg(long)]
+    pub dry_run: bool,
+}
+
+/// What to show of a contract.
+#[derive(Debug, Args)]
+pub struct ContractShowArgs {
+    #[command(flatten)]
+    pub contract: ContractArgs,
+    /// Print only the rules, as a file for `synod contract protect --rules`.
+    #[arg(long)]
+    pub rules: bool,
+}
+
+/// A change that cannot simply be undone.
+#[derive(Debug, Args)]
+pub struct ContractChangeArgs {
+    #[command(flatten)]
+    pub contract: ContractArgs,
+    /// Do not ask for confirmation.
+    #[arg(long)]
+    pub yes: bool,
+}
+
+/// A new manager.
+#[derive(Debug, Args)]
+pub struct ContractHandOverArgs {
+    #[command(flatten)]
+    pub change: ContractChangeArgs,
+    /// The name or ID of an actor, or an address such as that of a Safe.
+    #[arg(value_name = "ACCOUNT|ACTOR")]
+    pub manager: String,
+}
+
+fn address(text: &str) -> Result<Address, &'static str> {
+    let address: Address = text.parse().map_err(|_| "an address has 40 hexadecimal digits after 0x")?;
+    let digits = text.trim_start_matches("0x");
+    let has_checksum = digits != digits.to_ascii_lowercase() && digits != digits.to_ascii_uppercase();
+    if has_checksum && !address.to_checksum(None).ends_with(digits) {
+        return Err("its checksum (EIP-55) is wrong, so check it for a typing error");
+    }
+    Ok(address)
+}
+
+const EXAMPLE: &str = r#"Example:
+  synod contract protect $TOKEN --preset erc20 --reader $ISSUER --reader regulator
+
+A rules file:
+  preset = "erc20"
+  readers = ["regulator"]
+  [functions]
+  "lockedOf(address holder)" = ["holder"]
+  [events]
+  "Locked(address indexed holder, uint256 amount)" = ["holder"]"#;

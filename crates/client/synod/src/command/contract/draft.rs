@@ -1,0 +1,203 @@
+//! Access rules from a file and from options. A draft remembers where each entry was written, for its errors.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use serde::Deserialize;
+use synod_evm::access_rules::{EVERYBODY, Entry, RULES_BYTES_MAX, Rules};
+use synod_types::ActorId;
+use toml::Spanned;
+
+use super::node::Actors;
+use crate::cli::ContractProtectArgs;
+use crate::failure::{Failure, Hint};
+
+/// The hint for an unknown actor.
+pub const ACTORS_HINT: &str = "synod constitution show lists the actors; an address begins with 0x";
+
+const FORM_HINT: &str = "synod contract protect --help shows a rules file";
+
+/// Rules whose readers may still be names.
+#[derive(Default)]
+pub struct Draft {
+    rules: Rules,
+    /// The file and line, or the option, of each signature and reader, and of the key `preset`.
+    origins: BTreeMap<String, String>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct RulesFile {
+    preset: Option<Spanned<String>>,
+    #[serde(default)]
+    readers: Vec<Spanned<String>>,
+    #[serde(default)]
+    functions: BTreeMap<Spanned<String>, Entry>,
+    #[serde(default)]
+    events: BTreeMap<Spanned<String>, Entry>,
+}
+
+impl Draft {
+    /// Rules that are in force.
+    pub fn of(rules: Rules) -> Self {
+        Self { rules, origins: BTreeMap::new() }
+    }
+
+    /// Reads a rules file.
+    pub fn read(path: &Path) -> Result<Self, Failure> {
+        let text = synod_files::text(path, synod_files::SMALL_FILE_BYTES_MAX).hint(FORM_HINT)?;
+        Self::parse(&text, &path.display().to_string())
+    }
+
+    fn parse(text: &str, file: &str) -> Result<Self, Failure> {
+        let line = |offset: usize| 1 + text.bytes().take(offset).filter(|byte| *byte == b'\n').count();
+        let RulesFile { preset, readers, functions, events } = toml::from_str(text).map_err(|error| {
+            let line = line(error.span().map_or(0, |span| span.start));
+            let reason = synod_types::text::explain(error.message().trim_end(), text, line);
+            Failure::new(format!("{file}, line {line}: {reason}"), FORM_HINT)
+        })?;
+        let mut origins = BTreeMap::new();
+        let mut note = |key: Option<&str>, written: Spanned<String>| {
+            let origin = format!("{file}, line {}", line(written.span().start));
+            origins.insert(key.unwrap_or(written.get_ref()).to_owned(), origin);
+            written.into_inner()
+        };
+        let rules = Rules {
+            preset: preset.map(|preset| note(Some("preset"), preset)),
+            readers: readers.into_iter().map(|reader| note(None, reader)).collect(),
+            functions: functions.into_iter().map(|(key, entry)| (note(None, key), entry)).collect(),
+            events: events.into_iter().map(|(key, entry)| (note(None, key), entry)).collect(),
+        };
+        Ok(Self { rules, origins })
+    }
+
+    /// Adds `--preset`, `--reader` and `--open`.
+    pub fn add_options(&mut self, args: &ContractProtectArgs) -> Result<(), Failure> {
+        if let Some(preset) = &args.preset {
+            if self.rules.preset.as_ref().is_some_and(|in_file| in_file != preset) {
+                return Err(self.refuse("preset", "--preset names another preset", "leave out one of the two"));
+            }
+            self.rules.preset = Some(preset.clone());
+        }
+        for reader in &args.reader {
+            self.origins.insert(reader.clone(), "--reader".into());
+            self.rules.readers.push(reader.clone());
+        }
+        for function in &args.open {
+            self.origins.insert(function.clone(), "--open".into());
+            let opened = Rules {
+                functions: [(function.clone(), Entry::Allow(vec![EVERYBODY.into()]))].into(),
+                ..Rules::default()
+            };
+            self.check(&opened)?;
+            // Names of parameters may differ, so only the compiler knows whether two entries are for one function.
+            let is_other = |(key, entry): (&String, &Entry)| {
+                let mut both = opened.clone();
+                both.functions.insert(key.clone(), entry.clone()).is_none() && both.expanded().is_ok()
+            };
+            if args.add {
+                self.rules.functions.retain(|key, entry| is_other((key, entry)));
+            } else if self.rules.functions.get(function).is_some_and(|entry| *entry != opened.functions[function]) {
+                return Err(self.refuse(
+                    function,
+                    "the rules file has another entry for it",
+                    "leave out one of the two",
+                ));
+            }
+            self.rules.functions.extend(opened.functions);
+        }
+        Ok(())
+    }
+
+    /// Whether the user has written this entry now.
+    pub fn is_new(&self, entry: &str) -> bool {
+        self.origins.contains_key(entry)
+    }
+
+    /// The rules with IDs in place of names, after all checks that need no contract.
+    pub fn resolve(&self, actors: &Actors) -> Result<Rules, Failure> {
+        let mut rules = Rules { readers: Vec::new(), ..self.rules.clone() };
+        for reader in &self.rules.readers {
+            let resolved = match actors.resolve(reader) {
+                Ok(resolved) => resolved,
+                // Rules in force may list an actor that has left.
+                Err(_) if !self.is_new(reader) => reader.clone(),
+                Err(reason) => return Err(Failure::new(format!("{}: {reason}", self.origins[reader]), ACTORS_HINT)),
+            };
+            if let Err(error) = (Rules { readers: vec![resolved.clone()], ..Rules::default() }).expanded() {
+                return Err(Failure::new(format!("{}: {}", self.origin(reader), error.reason), ACTORS_HINT));
+            }
+            rules.readers.push(resolved);
+        }
+        for (key, entry) in rules.functions.iter().chain(&rules.events).filter(|(key, _)| self.is_new(key)) {
+            for id in entry.allowed().iter().filter(|word| ActorId::from_hex(word).is_some()) {
+                actors.resolve(id).map_err(|reason| self.refuse(key, &reason, ACTORS_HINT))?;
+            }
+        }
+        self.check(&rules)?;
+        Ok(rules)
+    }
+
+    /// An error about `entry`, with the place where it was written.
+    pub fn refuse(&self, entry: &str, reason: &str, hint: &str) -> Failure {
+        Failure::new(format!("{}: {:.200}: {reason}", self.origin(entry), entry.escape_debug().to_string()), hint)
+    }
+
+    fn check(&self, rules: &Rules) -> Result<(), Failure> {
+        let expanded = rules.expanded().map_err(|error| match &error.entry {
+            Some(entry) => self.refuse(entry, &error.reason, FORM_HINT),
+            None => Failure::new(error, FORM_HINT),
+        })?;
+        if serde_json::to_vec(&expanded).expect("rules are JSON").len() > RULES_BYTES_MAX {
+            let hint = "leave out what only the readers may use, because that is the default";
+            return Err(Failure::new(format!("rules have at most {RULES_BYTES_MAX} bytes as JSON"), hint));
+        }
+        Ok(())
+    }
+
+    fn origin(&self, entry: &str) -> &str {
+        self.origins.get(entry).map_or("the rules", String::as_str)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn resolve(text: &str) -> Result<Rules, Failure> {
+        let actors = Actors([(ActorId([7; 32]), "north".to_owned())].into());
+        Draft::parse(text, "rules.toml")?.resolve(&actors)
+    }
+
+    #[test]
+    fn names_of_readers_become_ids() {
+        let rules = resolve("preset = 'erc20'\nreaders = ['north']\n[functions]\n'f(address a)' = ['a']").unwrap();
+        assert_eq!((rules.readers, rules.functions.len()), (vec!["07".repeat(32)], 1));
+    }
+
+    #[test]
+    fn each_fault_is_refused_with_its_line() {
+        let unknown = "08".repeat(32);
+        for (text, message) in [
+            ("\npreset = 'erc-20'".to_owned(), "line 2: preset: there is no preset"),
+            ("readers = [\n'north',\n'nort']".to_owned(), "line 3: \"nort\" is neither an address nor an actor"),
+            (format!("readers = ['{unknown}']"), "line 1: \"0808"),
+            ("readers = [\n'0x12']".to_owned(), "line 2: \"0x12\" is not an address"),
+            ("[functions]\n'f()' = []\n'g(adress)' = []".to_owned(), "line 3: g(adress): \"adress\" is not a type"),
+            ("[functions]\n\n'f(address a)' = ['b']".to_owned(), "line 3: f(address a): no parameter is named \"b\""),
+            (format!("[events]\n'E()' = ['{unknown}']"), "line 2: E(): \"0808"),
+            ("[functions]\n'f()' = 'everybody'".to_owned(), "line 2: expected a list"),
+            ("\n\n[function]".to_owned(), "line 3: unknown field `function`"),
+        ] {
+            let error = resolve(&text).err().unwrap().to_string();
+            assert!(error.contains(&format!("rules.toml, {message}")), "{text}: {error}");
+        }
+    }
+
+    #[test]
+    fn printed_rules_read_back() {
+        let text = "preset = 'safe'\n[functions]\n'f(address a)' = { allow = ['everybody'], only = { a = [] } }";
+        let expanded = resolve(text).unwrap().expanded().unwrap();
+        assert_eq!(resolve(&toml::to_string(&expanded).unwrap()).unwrap(), expanded);
+    }
+}

@@ -1,0 +1,123 @@
+//! `synod contract`: the access rules of contracts.
+
+mod describe;
+mod draft;
+mod node;
+
+use serde_json::json;
+use synod_evm::jsonrpc::{SET_MANAGER, SET_RULES};
+
+use self::draft::Draft;
+use self::node::{Contract, NONE};
+use crate::cli::{ContractChangeArgs, ContractCommand, ContractProtectArgs, ContractShowArgs};
+use crate::failure::Failure;
+use crate::output;
+
+/// Shows or changes the access rules of one contract.
+///
+/// # Errors
+/// If the rules are invalid, the identity does not manage the contract, or no node responds.
+pub async fn contract(command: ContractCommand, json: bool) -> Result<(), Failure> {
+    match command {
+        ContractCommand::Protect(args) => protect(&args, json).await,
+        ContractCommand::Show(args) => show(&args, json).await,
+        ContractCommand::Unprotect(args) => unprotect(&args, json).await,
+        ContractCommand::HandOver(args) => hand_over(&args.change, Some(&args.manager), json).await,
+        ContractCommand::Renounce(args) => hand_over(&args, None, json).await,
+    }
+}
+
+async fn protect(args: &ContractProtectArgs, json: bool) -> Result<(), Failure> {
+    let mut draft = args.rules.as_deref().map(Draft::read).transpose()?.unwrap_or_default();
+    let contract = Contract::open(&args.contract).await?;
+    let before = contract.protection().await?;
+    if args.add {
+        let missing = || Failure::new(format!("{} has no rules to add to", contract.address), "leave out --add");
+        draft = Draft::of(before.rules.clone().ok_or_else(missing)?);
+    }
+    draft.add_options(args)?;
+    let rules = draft.resolve(&contract.actors)?;
+
+    let mut prepared = contract.prepare(&rules).await?;
+    // Rules in force contain the optional entries of their preset.
+    if let Some(missing) = prepared.missing.iter().find(|entry| !args.allow_missing && draft.is_new(entry)) {
+        let hint = "check the name and the types; for a function or an event of a later upgrade, add --allow-missing";
+        return Err(draft.refuse(missing, "the contract's code has no such function or event", hint));
+    }
+    if !args.add && before.rules.as_ref().is_some_and(|before| *before != prepared.rules) {
+        prepared.warnings.insert(0, "these rules replace the earlier ones; --add would keep those".into());
+    }
+    let txid = if args.dry_run {
+        None
+    } else {
+        contract.check_manager(&before)?;
+        Some(contract.change(SET_RULES, json!(prepared.rules)).await?)
+    };
+    warn(&prepared.warnings);
+    let result =
+        json!({"contract": contract.address, "rules": prepared.rules, "warnings": prepared.warnings, "txid": txid});
+    output::json_or_text(json, &result, || {
+        let outcome = txid.as_ref().map_or("would have these rules".into(), |txid| format!("is protected at {txid}"));
+        format!("{} {outcome}\n\n{}", contract.address, describe::rules(&prepared.rules, &contract.actors))
+    })
+}
+
+async fn show(args: &ContractShowArgs, json: bool) -> Result<(), Failure> {
+    let contract = Contract::open(&args.contract).await?;
+    let protection = contract.protection().await?;
+    if args.rules {
+        let missing =
+            || Failure::new(format!("{} has no access rules", contract.address), "see synod contract protect --help");
+        let rules = protection.rules.as_ref().ok_or_else(missing)?;
+        return output::json_or_text(json, rules, || {
+            toml::to_string(rules).expect("rules have only texts, lists and tables")
+        });
+    }
+    warn(&protection.warnings);
+    let mut result = json!(protection);
+    result["contract"] = json!(contract.address);
+    output::json_or_text(json, &result, || describe::protection(contract.address, &protection, &contract.actors))
+}
+
+async fn unprotect(args: &ContractChangeArgs, json: bool) -> Result<(), Failure> {
+    let contract = Contract::open(&args.contract).await?;
+    let before = contract.protection().await?;
+    contract.check_manager(&before)?;
+    if !args.yes {
+        output::confirm(&format!(
+            "Let every actor call {} and read its events, including earlier ones?",
+            contract.address
+        ))?;
+    }
+    let txid = contract.change(SET_RULES, json!(NONE)).await?;
+    let result = json!({"contract": contract.address, "txid": txid});
+    output::json_or_text(json, &result, || {
+        format!("{} has no access rules of its own from {txid} on\n", contract.address)
+    })
+}
+
+/// Without a `manager`, only votes manage the contract from then on.
+async fn hand_over(args: &ContractChangeArgs, manager: Option<&str>, json: bool) -> Result<(), Failure> {
+    let contract = Contract::open(&args.contract).await?;
+    let manager = match manager {
+        Some(text) => contract.actors.resolve(text).map_err(|reason| Failure::new(reason, draft::ACTORS_HINT))?,
+        None => NONE.to_owned(),
+    };
+    contract.check_manager(&contract.protection().await?)?;
+    let described = describe::manager(contract.address, &manager, &contract.actors);
+    if !args.yes {
+        output::confirm(&format!(
+            "Your organisation cannot undo this. Set the manager of {} to {described}?",
+            contract.address
+        ))?;
+    }
+    let txid = contract.change(SET_MANAGER, json!(manager)).await?;
+    let result = json!({"contract": contract.address, "manager": manager, "txid": txid});
+    output::json_or_text(json, &result, || format!("the manager of {} from {txid} on: {described}\n", contract.address))
+}
+
+fn warn(warnings: &[String]) {
+    for warning in warnings {
+        eprintln!("warning: {warning}");
+    }
+}

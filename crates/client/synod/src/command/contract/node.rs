@@ -1,0 +1,153 @@
+//! Asks the nodes about one contract, with the JSON-RPC methods `access_*`.
+
+use std::collections::BTreeMap;
+
+use alloy_primitives::{Address, B256};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use synod_client::governance::Governance;
+use synod_client::{Client, Request};
+use synod_evm::access_rules::Rules;
+use synod_governance::document::Document;
+use synod_types::{ActorId, TxId};
+
+use crate::cli::ContractArgs;
+use crate::failure::{Failure, Hint, SAME_VERSION};
+
+/// The word for no manager, and for no rules.
+pub const NONE: &str = "none";
+
+/// A contract, and the network that has it.
+pub struct Contract {
+    pub address: Address,
+    pub actors: Actors,
+    client: Client,
+    path: String,
+}
+
+/// The names of the network's actors.
+pub struct Actors(pub BTreeMap<ActorId, String>);
+
+/// The result of `access_getRules`.
+#[derive(Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Protection {
+    /// `None` for an account without code.
+    pub code_hash: Option<B256>,
+    pub enforced: bool,
+    pub constant_gas: bool,
+    pub manager: String,
+    /// Whether the settings contain the rules.
+    pub pinned: bool,
+    /// `contract`, or `code` if members have attached the rules to the code hash.
+    pub source: Option<String>,
+    pub rules: Option<Rules>,
+    /// Whether the contract has `canReadEvent`.
+    pub has_event_rule: bool,
+    pub warnings: Vec<String>,
+}
+
+/// The result of `access_prepareRules`.
+#[derive(Deserialize)]
+pub struct Prepared {
+    /// With the entries of the preset.
+    pub rules: Rules,
+    /// The entries that the contract's code lacks.
+    pub missing: Vec<String>,
+    pub warnings: Vec<String>,
+}
+
+impl Contract {
+    /// Connects to the network, and fetches the names of its actors.
+    pub async fn open(args: &ContractArgs) -> Result<Self, Failure> {
+        let client = args.network.client()?;
+        let toml = Governance::new(&client).agreed_constitution().await?.view.toml;
+        let document = Document::parse(&toml).map_err(|_| "the constitution cannot be read").hint(SAME_VERSION)?;
+        let names = document.constitution().names().into_iter().map(|(id, name)| (id, name.to_owned()));
+        let actors = Actors(names.collect());
+        Ok(Self { address: args.address, actors, client, path: format!("/app/evm/{}", args.instance) })
+    }
+
+    /// The rules in force, and the manager. Fails for an address that has neither code nor rules.
+    pub async fn protection(&self) -> Result<Protection, Failure> {
+        let (protection, _) = self.call::<Protection>("access_getRules", json!([self.address])).await?;
+        if protection.code_hash.is_none() && protection.rules.is_none() {
+            let hint = "check the address and --instance, and that the deployment has succeeded";
+            return Err(Failure::new(format!("{} is not a contract: it has no code", self.address), hint));
+        }
+        Ok(protection)
+    }
+
+    /// Expands `rules`, and compares them with the contract's code.
+    pub async fn prepare(&self, rules: &Rules) -> Result<Prepared, Failure> {
+        Ok(self.call("access_prepareRules", json!([self.address, rules])).await?.0)
+    }
+
+    /// Explains who can change the contract's rules if no organisation can. Whether this identity is the manager is for the nodes to say.
+    pub fn check_manager(&self, protection: &Protection) -> Result<(), Failure> {
+        let by_vote = "members can decide about it in the instance's setting access.contracts";
+        let (what, hint) = match ActorId::from_hex(&protection.manager) {
+            Some(_) => return Ok(()),
+            None if protection.manager == NONE => ("has no manager".to_owned(), by_vote.to_owned()),
+            None => (
+                format!("is managed by {}", super::describe::manager(self.address, &protection.manager, &self.actors)),
+                format!("that account calls the registry, as the package @synod/contracts does; or {by_vote}"),
+            ),
+        };
+        Err(Failure::new(format!("{} {what}", self.address), hint))
+    }
+
+    /// Calls a method that writes. Returns the ID of its transaction.
+    pub async fn change(&self, method: &str, argument: Value) -> Result<String, Failure> {
+        let (_, txid) = self.call::<bool>(method, json!([self.address, argument])).await?;
+        Ok(txid.ok_or("the node's response contains no transaction ID").hint(SAME_VERSION)?.to_string())
+    }
+
+    async fn call<T: DeserializeOwned>(&self, method: &str, params: Value) -> Result<(T, Option<TxId>), Failure> {
+        let body = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}).to_string();
+        // A deployment script may have created the contract through another node a moment ago.
+        let request = Request { linearizable: true, ..Request::post(self.path.clone(), body) };
+        let response = self.client.send(request).await?;
+        if !response.is_success() {
+            let hint = response.error().and_then(|error| error.hint);
+            return Err(Failure::new(
+                response.summary(),
+                hint.unwrap_or("check the network with synod node status".into()),
+            ));
+        }
+        let mut answer: Value = serde_json::from_slice(&response.body).hint(SAME_VERSION)?;
+        if let Some(message) = answer["error"]["message"].as_str() {
+            let hint = match answer["error"]["code"].as_i64() {
+                Some(METHOD_UNKNOWN) => "access rules need a live instance, and nodes of release 0.2.0 or later",
+                Some(UNAUTHORIZED) => {
+                    "use the manager's identity with --identity; synod contract show names the manager"
+                }
+                _ => "see the chapter on access rules in the manual",
+            };
+            return Err(Failure::new(self.actors.with_names(message), hint));
+        }
+        Ok((serde_json::from_value(answer["result"].take()).hint(SAME_VERSION)?, response.txid))
+    }
+}
+
+impl Actors {
+    /// An address as it is, or the ID of the actor with this name or ID. The error is the reason.
+    pub fn resolve(&self, text: &str) -> Result<String, String> {
+        let id = ActorId::from_hex(text);
+        match self.0.iter().find(|(known, name)| Some(**known) == id || *name == text) {
+            Some((id, _)) => Ok(id.to_hex()),
+            None if text.starts_with("0x") => Ok(text.to_owned()),
+            None => Err(format!("{text:.80?} is neither an address nor an actor of this network")),
+        }
+    }
+
+    /// `text` with each ID of an actor replaced by its name.
+    pub fn with_names(&self, text: &str) -> String {
+        self.0.iter().fold(text.to_owned(), |text, (id, name)| text.replace(&id.to_hex(), name))
+    }
+}
+
+/// The codes of JSON-RPC errors.
+const METHOD_UNKNOWN: i64 = -32_601;
+const UNAUTHORIZED: i64 = -32_001;
