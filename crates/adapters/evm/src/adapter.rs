@@ -15,6 +15,7 @@ use synod_worker::{
 use crate::abridged::{self, Transacted};
 use crate::access::audit;
 use crate::access::contract_login::ContractLogin;
+use crate::access::event_tree::Peaks;
 use crate::access::login::Login;
 use crate::access::managers::{ManagerCall, ManagerRefused};
 use crate::access::siwe::MessageRefused;
@@ -26,6 +27,7 @@ use crate::claims::{Origin, claims};
 use crate::code_cache::CodeCache;
 use crate::configure::configure;
 use crate::error::{HttpError, StateError};
+use crate::event_proof::root_claims;
 use crate::historic::{check_importer, put_instance};
 use crate::instance::{Instance, Kind, Limits, is_name};
 use crate::live::{LiveBlock, Submission};
@@ -213,6 +215,7 @@ impl EvmAdapter {
             Action::Mint(number) => self.mint(tx, context, &instance, number),
             Action::Login(login) => self.login(tx, context, &instance, &login),
             Action::ContractLogin(login) => self.contract_login(tx, context, &instance, &login),
+            Action::AttestEvents => self.attest_events(tx, &instance),
             Action::Revoke(token) => match token.revoke(tx, context, &instance) {
                 true => Ok(render::call_result("true").with_writes().private()),
                 false => Err(RpcError::token_invalid()),
@@ -370,6 +373,13 @@ impl EvmAdapter {
             return Err(RpcError::login_refused(MessageRefused::SignatureInvalid));
         }
         self.login(tx, context, name, &login.login)
+    }
+
+    /// The transaction changes no state. It exists so that its actor gets a receipt with these claims.
+    fn attest_events(&mut self, tx: &Tx<'_>, name: &str) -> Result<Reply, RpcError> {
+        let peaks = Peaks::read(tx, &self.live_chain(tx, name)?.maps)?;
+        let root = peaks.root().ok_or_else(|| RpcError::server("this instance has no event with a proof yet"))?;
+        Ok(render::call_quantity(peaks.count).with_writes().with_claims(root_claims(name, root)).private())
     }
 
     fn is_regulator(&mut self, view: &impl Lookup, name: &str, actor: ActorId) -> Result<bool, RpcError> {

@@ -87,6 +87,8 @@ pub(crate) enum Action {
     Manage(ManagerCall),
     /// Like `Login`, if the account is a contract that accepts the signature.
     ContractLogin(ContractLogin),
+    /// Claim the root of the [tree of events](crate::access::event_tree), and return the number of its blocks.
+    AttestEvents,
 }
 
 /// One [step](crate::steps) of an import. The ledger stores the encoding.
@@ -159,6 +161,7 @@ impl Encode for Call {
             Action::Mint(number) => put_tagged(out, 18, number),
             Action::Manage(call) => put_tagged(out, 19, call),
             Action::ContractLogin(login) => put_tagged(out, 20, login),
+            Action::AttestEvents => 21u8.encode(out),
         }
     }
 }
@@ -204,6 +207,7 @@ impl Decode for Call {
             18 => Action::Mint(u64::decode(input)?),
             19 => Action::Manage(ManagerCall::decode(input)?),
             20 => Action::ContractLogin(ContractLogin::decode(input)?),
+            21 => Action::AttestEvents,
             _ => return Err(refused),
         };
         Ok(Self { instance, action })
@@ -310,6 +314,7 @@ mod tests {
             Action::Step(Step::Close(at, B256::repeat_byte(6))),
             Action::HashState,
             Action::Mint(7),
+            Action::AttestEvents,
             Action::Manage(ManagerCall::SetRules(Address::repeat_byte(3), "{}".into())),
             Action::Manage(ManagerCall::SetManager(Address::repeat_byte(3), Address::repeat_byte(4).into())),
             Action::Import(transaction),

@@ -9,6 +9,7 @@ use revm::primitives::BLOCK_HASH_HISTORY;
 use revm::primitives::hardfork::SpecId;
 use synod_kv::{Lookup, Tx};
 
+use crate::access::event_tree::BlockTree;
 use crate::block::{Ancestor, Block, BlockItem, Position};
 use crate::block_extras::BlockExtras;
 use crate::chain::{Chain, OpenBlock, Runtime};
@@ -19,17 +20,18 @@ use crate::store::HEAD;
 
 impl Chain {
     /// Closes a block after its last transaction: computes what the transactions
-    /// leave in the header, writes the block and makes it the head.
+    /// leave in the header, writes the block and makes it the head. A live block has a tree for its restricted `events`.
     pub(crate) fn close(
         &self,
         tx: &mut Tx<'_>,
         runtime: Runtime<'_>,
         OpenBlock { mut header, begins, progress, .. }: OpenBlock,
         extras: BlockExtras,
+        mut events: Option<BlockTree>,
     ) -> Result<Block, StateError> {
         let number = header.number;
         let mut index = BlockIndex::default();
-        let contents = self.contents(tx, runtime, (number, progress.transactions), &mut index)?;
+        let contents = self.contents(tx, runtime, (number, progress.transactions), &mut index, events.as_mut())?;
         header.gas_used = progress.gas_used;
         header.logs_bloom = contents.bloom;
         header.transactions_root = contents.transactions_root;
@@ -42,6 +44,9 @@ impl Chain {
 
         let block = Block::new((header, begins), extras, progress.transactions, contents.size);
         index.write(tx, &self.maps, number);
+        if let Some(events) = events {
+            events.write(tx, &self.maps)?;
+        }
         self.put_head(tx, &block);
         Ok(block)
     }
@@ -66,6 +71,7 @@ impl Chain {
         runtime: Runtime<'_>,
         (number, count): (u64, u32),
         index: &mut BlockIndex,
+        mut events: Option<&mut BlockTree>,
     ) -> Result<Contents, StateError> {
         let store = self.store(tx, runtime);
         let mut bloom = Bloom::ZERO;
@@ -73,6 +79,10 @@ impl Chain {
         for (place, receipt) in (0..).zip(store.receipts(number, count)) {
             let receipt = receipt?;
             index.add(place, &receipt);
+            if let Some(events) = &mut events {
+                events.note_tables(&store, &receipt)?;
+                events.add(place, &receipt);
+            }
             // All actors read this header and its hash, so it covers only public transactions.
             if receipt.parties.is_some() {
                 continue;

@@ -32,6 +32,7 @@ pub(crate) fn is_genuine(input: &[u8]) -> bool {
         | Action::CloseEmpty
         | Action::Mint(_)
         | Action::Manage(_)
+        | Action::AttestEvents
         | Action::ContractLogin(_)
         | Action::Revoke(_)
         | Action::Audit(_)

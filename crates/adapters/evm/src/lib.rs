@@ -38,6 +38,7 @@ mod configure;
 mod constant_gas;
 mod continuation;
 mod error;
+mod event_proof;
 mod evm;
 mod fork;
 mod frames;
@@ -85,6 +86,7 @@ use synod_worker::AdapterKit;
 
 pub use crate::access::siwe::LOGIN_STATEMENT;
 pub use crate::claims::{Origin, claims};
+pub use crate::event_proof::{EventProof, MalformedEvent};
 pub use crate::instance::is_name as is_instance_name;
 pub use crate::predeploys::BONDS_ADDRESS;
 pub use crate::privacy::quorum::payload_key;

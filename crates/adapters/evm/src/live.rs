@@ -5,9 +5,10 @@ use alloy_eips::eip2935::{HISTORY_SERVE_WINDOW, HISTORY_STORAGE_ADDRESS};
 use alloy_primitives::{B256, Bytes, U256};
 use revm::primitives::hardfork::SpecId;
 use synod_kv::{Lookup, Tx};
-use synod_types::{ActorId, Time};
+use synod_types::{ActorId, Digest, Time};
 use synod_worker::{BlockEnv, CallContext};
 
+use crate::access::event_tree::BlockTree;
 use crate::block::{Ancestor, Position};
 use crate::block_extras::BlockExtras;
 use crate::call::SignedTransaction;
@@ -28,6 +29,8 @@ pub(crate) struct LiveBlock {
     before: (Progress, ActorId),
     /// The actor of the latest transaction; the default id before the first.
     pub(crate) actor: ActorId,
+    /// The secret of the block's tree of events.
+    events_key: Digest,
 }
 
 /// A transaction for a live instance.
@@ -58,6 +61,7 @@ impl LiveBlock {
             block: OpenBlock::new(&chain.instance, header, env.first_seqno),
             before: Default::default(),
             actor: ActorId::default(),
+            events_key: synod_crypto::sha256(&[b"synod evm events key", name.as_bytes(), &env.seed]),
         })
     }
 
@@ -139,7 +143,9 @@ impl LiveBlock {
         header.gas_limit = header.gas_limit.max(self.block.progress.gas_used);
         let shanghai = chain.instance.fork_at(header.number, header.timestamp) >= SpecId::SHANGHAI;
         let extras = BlockExtras { withdrawals: shanghai.then(Vec::new), ..BlockExtras::default() };
-        chain.close(tx, runtime, self.block, extras).map(|_| ())
+        let options = chain.store(&*tx, runtime).records().options()?;
+        let events = options.filter(|options| options.is_enforced).map(|_| BlockTree::new(self.events_key, header));
+        chain.close(tx, runtime, self.block, extras, events).map(|_| ())
     }
 }
 

@@ -45,6 +45,8 @@ pub(crate) struct Maps {
     pub(crate) positions: AppendOnly,
     /// The index over logs: see [`crate::log_index`].
     pub(crate) logs: AppendOnly,
+    /// The tree over restricted events: see [`crate::access::event_tree`].
+    pub(crate) events: AppendOnly,
     /// The head, and the progress of an import: see [`crate::store`].
     pub(crate) meta: MapName,
     /// Empty, except while the [root of an import's state](crate::state_root) is computed.
@@ -93,6 +95,7 @@ impl Maps {
             receipts: AppendOnly::new(map("_receipts")),
             positions: AppendOnly::new(map("_positions")),
             logs: AppendOnly::new(map("_logs")),
+            events: AppendOnly::new(map("_events")),
             meta: map("meta"),
             leaves: map("leaves"),
         }

@@ -80,6 +80,18 @@ pub fn quorum() -> &'static Path {
     FOLDER.get_or_init(|| install("quorum", &["npm"], QUORUM_INPUTS, |folder| vec![npm_ci(folder)]))
 }
 
+/// The folder whose `contracts.json` holds tokens, T-REX and Safe as their makers publish them, and the contracts of a rival.
+///
+/// # Panics
+/// If npm is missing or cannot install them.
+pub fn securities() -> PathBuf {
+    install("securities", &["npm"], &["package.json", "package-lock.json", "compile.mjs", "Contracts.sol"], |folder| {
+        let mut compile = command("node");
+        compile.arg("compile.mjs").current_dir(folder);
+        vec![npm_ci(folder), compile]
+    })
+}
+
 /// The folder whose `node_modules` holds an OpenID provider.
 ///
 /// # Panics

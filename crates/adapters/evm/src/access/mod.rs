@@ -9,6 +9,7 @@
 
 pub(crate) mod audit;
 pub(crate) mod contract_login;
+pub(crate) mod event_tree;
 pub(crate) mod guarded;
 pub(crate) mod login;
 pub(crate) mod managers;

@@ -84,6 +84,13 @@ impl RpcError {
         Self::new(UNAUTHORIZED, reason)
     }
 
+    /// A call was stopped because the reader has not proven its sender.
+    ///
+    /// Tools show the reason only if the error looks like a revert. For the code alone, viem reports a missing resource.
+    pub(crate) fn sender_unproven(reason: &str) -> Self {
+        Self { code: UNAUTHORIZED, ..Self::reverted(crate::abi::revert_data(reason)) }
+    }
+
     /// The request's token proves no account. The message is the same for all reasons.
     pub(crate) fn token_invalid() -> Self {
         Self::unauthorized("the login token has expired, was revoked, or belongs to another organisation; log in again")

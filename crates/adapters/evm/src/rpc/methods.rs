@@ -12,7 +12,9 @@ use super::params::{AddressParam, BlockId, Params, Quantity, Quantity64, Word};
 use super::reader::Reader;
 use super::render::{self, Transactions};
 use super::visible::{TransactionId, Visible, VisibleBlock, VisibleReceipt, VisibleTransaction, has_partial_header};
-use super::{access, config, fees, logs, next, privacy, quorum, raw, simulate, simulate_blocks, trace, trie};
+use super::{
+    access, config, event_proofs, fees, logs, next, privacy, quorum, raw, simulate, simulate_blocks, trace, trie,
+};
 use crate::access::{audit, siwe};
 use crate::block::{Block, Position};
 use crate::block_extras::{BlockExtras, Uncle};
@@ -88,6 +90,7 @@ pub(crate) fn answer(reader: &Reader<'_>, method: &str, params: &Params<'_>, jso
             let seqno = reader.visible()?.seqno(params.required::<Word>(0)?.0)?;
             json.or_null(seqno, |json, seqno| json.quantity(seqno.0));
         }
+        "synod_getEventProof" => event_proofs::get_event_proof(reader, params, json)?,
         "synod_getAudits" => get_audits(reader, params, json)?,
         _ if method.starts_with("access_") && reader.instance.is_live() => {
             access::answer(reader, method, params, json)?

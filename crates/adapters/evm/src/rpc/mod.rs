@@ -11,6 +11,7 @@ pub(crate) mod batch;
 mod call_object;
 mod config;
 pub(crate) mod error;
+mod event_proofs;
 mod fees;
 mod json;
 mod logs;

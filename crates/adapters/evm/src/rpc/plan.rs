@@ -95,6 +95,7 @@ fn plan_call(
             plan_login(actor, &message, signature.0).map(Some).map_err(RpcError::login_refused)
         }
         SET_RULES | SET_MANAGER => super::access::plan_call(method, &Params::parse(params)?).map(Some),
+        "synod_attestEvents" => Ok(Some(Action::AttestEvents)),
         "synod_revoke" => match credential {
             Credential::Token(token) => Ok(Some(Action::Revoke(token.clone()))),
             Credential::None | Credential::Audit(_) => Err(RpcError::unauthorized(

@@ -417,7 +417,7 @@ impl<'a> Simulation<'a> {
         if let Some(from) = self.unproven
             && (marks.has_seen_sender || !self.tx.value.is_zero())
         {
-            return Err(RpcError::unauthorized(format!(
+            return Err(RpcError::sender_unproven(&format!(
                 "the call depends on its sender, and {from} is not proven; log in with synod_login, sign the query, or omit `from`"
             )));
         }

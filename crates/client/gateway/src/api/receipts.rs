@@ -2,8 +2,9 @@
 
 use alloy_primitives::U64;
 use schemars::JsonSchema;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
+use serde_json::{Value, json};
 use synod_client::Request;
 use synod_types::{Seqno, TxId};
 
@@ -16,7 +17,7 @@ pub(super) fn routes() -> Vec<Route> {
     // These show no more than JSON-RPC does on the same port.
     let mut routes = routes! { None;
         GET "/v1/service" => get_service, "The certificate of the service, with its earlier keys.";
-        GET "/v1/ethereum/{instance}/receipts/{hash}" => get_ethereum_receipt, "The ledger's receipt of an Ethereum transaction.";
+        GET "/v1/ethereum/{instance}/receipts/{hash}" => get_ethereum_receipt, "The ledger's receipt of an Ethereum transaction, or of one of its events.";
     };
     routes.extend(routes! { Some(ApiPart::Receipts);
         GET "/v1/transactions/{txid}" => get_transaction, "Whether a transaction is committed.";
@@ -39,6 +40,8 @@ struct ByHash {
     hash: EthereumHash,
     /// The token of `synod_login`, on a confidential instance. Without logins at the gateway, it may be the bearer token instead.
     login: Option<Login>,
+    /// Prove only the event with this `logIndex`. Without it, an organisation that has not submitted the transaction gets its first restricted event.
+    log_index: Option<u64>,
 }
 
 /// The service's keys. A verifier must get them from a source that it trusts, which need not be this gateway.
@@ -72,6 +75,33 @@ struct Receipt {
     receipt: Base64,
 }
 
+/// Proves offline an Ethereum transaction, or one of its events.
+#[derive(Serialize, JsonSchema)]
+struct EthereumReceipt {
+    #[serde(flatten)]
+    receipt: Receipt,
+    /// If it is there, the receipt proves this event, and nothing else of the transaction.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    event: Option<EventProof>,
+}
+
+/// An event, and its path to the claims of a receipt. Bytes are hexadecimal digits after 0x.
+#[derive(Serialize, Deserialize, JsonSchema)]
+struct EventProof {
+    instance: String,
+    block_number: u64,
+    /// The time of the block, in seconds since 1970.
+    timestamp: u64,
+    transaction_hash: String,
+    /// The contract that has emitted the event.
+    address: String,
+    topics: Vec<String>,
+    data: String,
+    /// It differs between two equal events, so it identifies this one.
+    salt: String,
+    path: Vec<String>,
+}
+
 async fn get_service(cx: Context<'_>, _: NoParameters, (): ()) -> Result<Service, ApiError> {
     Ok(Service { pem: cx.state.client.service().await?.certificates.to_pem().to_owned() })
 }
@@ -84,35 +114,64 @@ async fn get_receipt(cx: Context<'_>, by: ById, (): ()) -> Result<Receipt, ApiEr
     receipt(cx, by.txid.parse()?).await
 }
 
-async fn get_ethereum_receipt(cx: Context<'_>, by: ByHash, (): ()) -> Result<Receipt, ApiError> {
+async fn get_ethereum_receipt(cx: Context<'_>, by: ByHash, (): ()) -> Result<EthereumReceipt, ApiError> {
+    let login = by.login.map(|token| format!("/t/{token}")).unwrap_or_default();
+    let endpoint = endpoint(&format!("/{}{login}", by.instance), cx.headers);
+    let endpoint = endpoint.ok_or_else(|| ApiError::invalid("the login is not a token of synod_login"))?;
+    if by.log_index.is_none()
+        && let (Some(seqno), _) = call::<U64>(cx, &endpoint, "synod_getSeqno", json!([by.hash])).await?
+    {
+        let txid = cx.state.client.transaction_at(Seqno(seqno.to())).await?;
+        return Ok(EthereumReceipt { receipt: receipt(cx, txid).await?, event: None });
+    }
+    // An attestation is a write, so first check that there is something to prove.
+    let log_index = by.log_index.map(U64::from);
+    let prove = |count: Option<U64>| {
+        call::<EventProof>(cx, &endpoint, "synod_getEventProof", json!([by.hash, log_index, count]))
+    };
+    prove(None).await?.0.ok_or_else(|| not_found(UNKNOWN))?;
+    let (count, txid) = call::<U64>(cx, &endpoint, "synod_attestEvents", json!([])).await?;
+    let (count, txid) = count.zip(txid).ok_or_else(|| ApiError::invalid_response("it names no attestation"))?;
+    let event = prove(Some(count)).await?.0.ok_or_else(|| not_found(UNKNOWN))?;
+    Ok(EthereumReceipt { receipt: receipt(cx, txid).await?, event: Some(event) })
+}
+
+/// The result of a JSON-RPC method, and the transaction that it has written or read.
+async fn call<T: DeserializeOwned>(
+    cx: Context<'_>,
+    endpoint: &str,
+    method: &str,
+    params: Value,
+) -> Result<(Option<T>, Option<TxId>), ApiError> {
     #[derive(Deserialize)]
-    struct Found {
-        result: Option<U64>,
+    struct Answer<T> {
+        result: Option<T>,
         error: Option<RpcError>,
     }
     #[derive(Deserialize)]
     struct RpcError {
+        code: i64,
         message: String,
     }
+    /// A node of an earlier release has no proofs of events.
+    const METHOD_UNKNOWN: i64 = -32_601;
 
-    let login = by.login.map(|token| format!("/t/{token}")).unwrap_or_default();
-    let endpoint = endpoint(&format!("/{}{login}", by.instance), cx.headers);
-    let endpoint = endpoint.ok_or_else(|| ApiError::invalid("the login is not a token of synod_login"))?;
-    let call = json!({"jsonrpc": "2.0", "id": 1, "method": "synod_getSeqno", "params": [by.hash]}).to_string();
-    let request = Request { linearizable: true, ..Request::post(format!("/app/evm/{endpoint}"), call) };
-    let Found { result, error } = parse(&cx.send(request).await?.body)?;
-    let Some(seqno) = result else {
-        let unknown = "the instance has no such transaction, or this reader may not see it";
-        let message = error.map_or(unknown.into(), |error| error.message);
-        return Err(ApiError::new(
-            404,
-            "TransactionNotFound",
-            message,
-            "check hash and instance; on a confidential one, log in as the sender",
-        ));
-    };
-    receipt(cx, cx.state.client.transaction_at(Seqno(seqno.to())).await?).await
+    let body = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}).to_string();
+    let response =
+        cx.send(Request { linearizable: true, ..Request::post(format!("/app/evm/{endpoint}"), body) }).await?;
+    match parse::<Answer<T>>(&response.body)? {
+        Answer { error: Some(error), .. } if error.code != METHOD_UNKNOWN => Err(not_found(&error.message)),
+        Answer { result, .. } => Ok((result, response.txid)),
+    }
 }
+
+fn not_found(message: &str) -> ApiError {
+    let hint =
+        "check hash and instance; on a confidential one, log in as the sender, or as a reader of a restricted event";
+    ApiError::new(404, "TransactionNotFound", message.to_owned(), hint)
+}
+
+const UNKNOWN: &str = "the instance has no such transaction, or this reader may not see it";
 
 async fn receipt(cx: Context<'_>, txid: TxId) -> Result<Receipt, ApiError> {
     let receipt = match cx.state.turns.send(cx.user, Request::get(format!("/node/receipt/{txid}"))).await? {

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use alloy_primitives::B256;
+use alloy_primitives::{B256, U64};
 use clap::{Args, Subcommand};
 
 use super::NetworkArgs;
@@ -12,6 +12,11 @@ use super::NetworkArgs;
 pub enum ReceiptCommand {
     /// Fetch the receipt of a committed transaction (COSE, RFC 9942).
     Get(ReceiptGetArgs),
+    /// Fetch the receipt of one Ethereum event, which shows nothing else of its transaction.
+    ///
+    /// Each reader of the event can. The event must be restricted: its contract has access rules or canReadEvent. The receipt is
+    /// JSON: {"txid", "receipt": base64, "event"}.
+    Event(ReceiptEventArgs),
     /// Verify a receipt with only the service's certificate.
     ///
     /// A receipt contains digests, no content. To check whether the receipt proves a message, a
@@ -19,6 +24,7 @@ pub enum ReceiptCommand {
     /// digest or null, "root",
     /// "service_digest", "key_until": transaction or null, "proves": null, {"key", "message"}, {"instance",
     /// "transaction", "succeeded", "imported"}, {"batch"} or {"notary", "group", "transaction", "result"}}.
+    /// The receipt of an event contains what it proves, so it needs no option, and "proves" is {"event"}.
     /// For receipts of block format 1, "instance" and "imported" are null.
     ///
     /// A file from synod node service --out also lists earlier keys, which are accepted for the transactions of their
@@ -42,10 +48,34 @@ pub struct ReceiptGetArgs {
     pub out: Option<PathBuf>,
 }
 
+/// The event to prove.
+#[derive(Debug, Args)]
+pub struct ReceiptEventArgs {
+    #[command(flatten)]
+    pub network: NetworkArgs,
+    /// The hash of the event's transaction.
+    pub hash: B256,
+    /// The event's logIndex, as this reader sees it [default: the first restricted event that it may read].
+    #[arg(long, value_name = "NUMBER", value_parser = |text: &str| text.parse::<U64>())]
+    pub log_index: Option<U64>,
+    /// The Ethereum instance.
+    #[arg(long, value_name = "NAME", default_value = "main", value_parser = super::evm::instance_name)]
+    pub instance: String,
+    /// A token of synod_login, unless your organisation reads the event itself.
+    #[arg(long, env = "SYNOD_LOGIN", hide_env_values = true, value_name = "TOKEN")]
+    pub login: Option<String>,
+    /// Add the certificate of the voters' co-signatures, which no single node can forge.
+    #[arg(long)]
+    pub certified: bool,
+    /// Write the receipt to this new file instead of printing it.
+    #[arg(long, value_name = "FILE")]
+    pub out: Option<PathBuf>,
+}
+
 /// The receipt to verify.
 #[derive(Debug, Args)]
 pub struct ReceiptVerifyArgs {
-    /// The receipt: COSE bytes, or their hexadecimal form.
+    /// The receipt: COSE bytes, their hexadecimal form, or the JSON of an event's receipt.
     pub file: PathBuf,
     /// The service's certificate [default: the one that the network file names].
     #[arg(long, value_name = "FILE")]

@@ -1,18 +1,18 @@
-//! `synod receipt get|verify`.
+//! `synod receipt get|verify`. [`event_receipt`] has the receipts of single events.
 
 use std::path::Path;
 
 use alloy_primitives::{B256, hex};
 use serde_json::{Value, json};
 use synod_client::{Certification, ReceiptError, Service, Verification, service_text};
-use synod_evm::Origin;
+use synod_evm::{EventProof, Origin};
 use synod_governance::Tables;
 use synod_ledger::{CertificateRefused, CertifiedReceipt, ReceiptRefused, VerifiedReceipt, adapter_claims};
 use synod_node::{RecoveryRecord, cosigners_among};
 use synod_types::{ActorId, Digest};
 
 use crate::cli::{ReceiptCommand, ReceiptGetArgs, ReceiptVerifyArgs};
-use crate::command::ledger;
+use crate::command::{event_receipt, ledger};
 use crate::failure::{Failure, Hint};
 use crate::output;
 
@@ -23,6 +23,7 @@ use crate::output;
 pub async fn receipt(command: ReceiptCommand, json: bool) -> Result<(), Failure> {
     match command {
         ReceiptCommand::Get(args) => get(args, json).await,
+        ReceiptCommand::Event(args) => event_receipt::fetch(&args).await,
         ReceiptCommand::Verify(args) => verify(&args, json),
     }
 }
@@ -48,7 +49,11 @@ async fn get(args: ReceiptGetArgs, json: bool) -> Result<(), Failure> {
 
 fn verify(args: &ReceiptVerifyArgs, json: bool) -> Result<(), Failure> {
     let service = service(args.service.as_deref(), args.network.as_deref())?;
-    let bytes = unhex(synod_files::bytes(&args.file, RECEIPT_FILE_BYTES_MAX)?);
+    let bytes = synod_files::bytes(&args.file, RECEIPT_FILE_BYTES_MAX)?;
+    let (bytes, event) = match event_receipt::parse(&bytes)? {
+        Some(parsed) => parsed,
+        None => (unhex(bytes), None),
+    };
     let trusted = args.genesis.as_deref().map(first_voters).transpose()?.or(args.cosigners.map(|it| Digest(it.0)));
     let (Verification { receipt: verified, key, until }, certified) = match trusted {
         Some(trusted) => service.verify_certified(&bytes, trusted).map(|(verified, by)| (verified, Some(by))),
@@ -58,7 +63,10 @@ fn verify(args: &ReceiptVerifyArgs, json: bool) -> Result<(), Failure> {
     if certified.is_none() && CertifiedReceipt::from_file(&bytes).is_ok() {
         eprintln!("hint: the receipt has a certificate; to verify it, add --genesis LEDGER_DIR or --cosigners DIGEST");
     }
-    let proven = proven(args, &verified)?;
+    let proven = match &event {
+        Some(event) => Some(proven_event(args, event, &verified)?),
+        None => proven(args, &verified)?,
+    };
     let claims = verified.claims.map(|claims| claims.to_hex());
     if json {
         return output::json(&json!({
@@ -151,6 +159,31 @@ fn proven(args: &ReceiptVerifyArgs, receipt: &VerifiedReceipt) -> Result<Option<
     proven.map(Some).ok_or_else(|| {
         Failure::new(format!("the receipt of transaction {} does not prove {content}", receipt.txid), hint)
     })
+}
+
+/// The statement about the event in a receipt's file, if the receipt proves it.
+fn proven_event(args: &ReceiptVerifyArgs, event: &EventProof, receipt: &VerifiedReceipt) -> Result<Statement, Failure> {
+    let altered = "the file was altered: do not rely on it";
+    let claims = adapter_claims(synod_evm::NAME, event.claims().hint(altered)?);
+    if receipt.claims != Some(claims) {
+        return Err(Failure::new(
+            format!("the receipt of transaction {} does not prove this event", receipt.txid),
+            altered,
+        ));
+    }
+    let has_other_content =
+        args.key.is_some() || args.batch.is_some() || args.corda_transaction.is_some() || args.bitcoin.is_some();
+    let is_other_transaction = args
+        .transaction
+        .is_some_and(|hash| event.transaction_hash.parse() != Ok(hash) || event.instance != args.instance);
+    if has_other_content || is_other_transaction {
+        let what = format!(
+            "the receipt proves an event of the transaction {} on instance {}, and nothing else",
+            event.transaction_hash, event.instance
+        );
+        return Err(Failure::new(what, "check the options, or fetch the receipt of that content"));
+    }
+    Ok(Statement { claims, words: event_receipt::words(event), facts: json!({"event": event}) })
 }
 
 /// The statement with the claims of each block format.

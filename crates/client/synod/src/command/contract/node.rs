@@ -6,13 +6,14 @@ use alloy_primitives::{Address, B256};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use synod_client::Client;
 use synod_client::governance::Governance;
-use synod_client::{Client, Request};
 use synod_evm::access_rules::Rules;
 use synod_governance::document::Document;
-use synod_types::{ActorId, TxId};
+use synod_types::ActorId;
 
 use crate::cli::ContractArgs;
+use crate::command::json_rpc::{self, Answer, METHOD_UNKNOWN, RpcError, UNAUTHORIZED};
 use crate::failure::{Failure, Hint, SAME_VERSION};
 
 /// The word for no manager, and for no rules.
@@ -23,7 +24,7 @@ pub struct Contract {
     pub address: Address,
     pub actors: Actors,
     client: Client,
-    path: String,
+    instance: String,
 }
 
 /// The names of the network's actors.
@@ -66,12 +67,12 @@ impl Contract {
         let document = Document::parse(&toml).map_err(|_| "the constitution cannot be read").hint(SAME_VERSION)?;
         let names = document.constitution().names().into_iter().map(|(id, name)| (id, name.to_owned()));
         let actors = Actors(names.collect());
-        Ok(Self { address: args.address, actors, client, path: format!("/app/evm/{}", args.instance) })
+        Ok(Self { address: args.address, actors, client, instance: args.instance.clone() })
     }
 
     /// The rules in force, and the manager. Fails for an address that has neither code nor rules.
     pub async fn protection(&self) -> Result<Protection, Failure> {
-        let (protection, _) = self.call::<Protection>("access_getRules", json!([self.address])).await?;
+        let protection = self.call::<Protection>("access_getRules", json!([self.address])).await?.result;
         if protection.code_hash.is_none() && protection.rules.is_none() {
             let hint = "check the address and --instance, and that the deployment has succeeded";
             return Err(Failure::new(format!("{} is not a contract: it has no code", self.address), hint));
@@ -81,7 +82,7 @@ impl Contract {
 
     /// Expands `rules`, and compares them with the contract's code.
     pub async fn prepare(&self, rules: &Rules) -> Result<Prepared, Failure> {
-        Ok(self.call("access_prepareRules", json!([self.address, rules])).await?.0)
+        Ok(self.call("access_prepareRules", json!([self.address, rules])).await?.result)
     }
 
     /// Explains who can change the contract's rules if no organisation can. Whether this identity is the manager is for the nodes to say.
@@ -100,34 +101,19 @@ impl Contract {
 
     /// Calls a method that writes. Returns the ID of its transaction.
     pub async fn change(&self, method: &str, argument: Value) -> Result<String, Failure> {
-        let (_, txid) = self.call::<bool>(method, json!([self.address, argument])).await?;
-        Ok(txid.ok_or("the node's response contains no transaction ID").hint(SAME_VERSION)?.to_string())
+        Ok(self.call::<bool>(method, json!([self.address, argument])).await?.written()?.to_string())
     }
 
-    async fn call<T: DeserializeOwned>(&self, method: &str, params: Value) -> Result<(T, Option<TxId>), Failure> {
-        let body = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}).to_string();
-        // A deployment script may have created the contract through another node a moment ago.
-        let request = Request { linearizable: true, ..Request::post(self.path.clone(), body) };
-        let response = self.client.send(request).await?;
-        if !response.is_success() {
-            let hint = response.error().and_then(|error| error.hint);
-            return Err(Failure::new(
-                response.summary(),
-                hint.unwrap_or("check the network with synod node status".into()),
-            ));
-        }
-        let mut answer: Value = serde_json::from_slice(&response.body).hint(SAME_VERSION)?;
-        if let Some(message) = answer["error"]["message"].as_str() {
-            let hint = match answer["error"]["code"].as_i64() {
-                Some(METHOD_UNKNOWN) => "access rules need a live instance, and nodes of release 0.2.0 or later",
-                Some(UNAUTHORIZED) => {
-                    "use the manager's identity with --identity; synod contract show names the manager"
-                }
+    async fn call<T: DeserializeOwned>(&self, method: &str, params: Value) -> Result<Answer<T>, Failure> {
+        let explain = |RpcError { code, message }| {
+            let hint = match code {
+                METHOD_UNKNOWN => "access rules need a live instance, and nodes of release 0.2.0 or later",
+                UNAUTHORIZED => "use the manager's identity with --identity; synod contract show names the manager",
                 _ => "see the chapter on access rules in the manual",
             };
-            return Err(Failure::new(self.actors.with_names(message), hint));
-        }
-        Ok((serde_json::from_value(answer["result"].take()).hint(SAME_VERSION)?, response.txid))
+            Failure::new(self.actors.with_names(&message), hint)
+        };
+        json_rpc::call(&self.client, &self.instance, (method, params), explain).await
     }
 }
 
@@ -147,7 +133,3 @@ impl Actors {
         self.0.iter().fold(text.to_owned(), |text, (id, name)| text.replace(&id.to_hex(), name))
     }
 }
-
-/// The codes of JSON-RPC errors.
-const METHOD_UNKNOWN: i64 = -32_601;
-const UNAUTHORIZED: i64 = -32_001;

@@ -1,0 +1,264 @@
+//! The tree over an instance's restricted events: those of contracts with a table of access rules, or with `canReadEvent`.
+//!
+//! Each block with such events has a tree of its own. Its root joins a Merkle mountain range, of which transactions need only the peaks.
+//! An actor that wants [proofs](crate::event_proof) lets the ledger attest the root of the range, in a transaction of its own. So the
+//! claims of Ethereum transactions keep their form, and no reader needs the receipt of another organisation's transaction.
+//!
+//! ```text
+//! meta     "event peaks"             Peaks
+//! events   b, block number u64       BlockRecord
+//! events   n, height u8, index u64   a node of the range
+//! ```
+//! Public events are left out, because hashing them would slow down every transfer.
+
+use std::collections::BTreeMap;
+
+use alloy_consensus::Header;
+use alloy_primitives::Address;
+use synod_crypto::sha256;
+use synod_kv::{Lookup, Tx};
+use synod_types::codec::field::{Array, List, ListOf};
+use synod_types::{Decode, Digest, Encode, encode_fields};
+
+use crate::error::StateError;
+use crate::event_proof::{Event, parent};
+use crate::maps::Maps;
+use crate::receipt::Receipt;
+use crate::store::Store;
+
+/// The tree of one block, while its receipts are added in order.
+pub(crate) struct BlockTree {
+    /// The secret from which salts and fillers derive.
+    key: Digest,
+    block_number: u64,
+    timestamp: u64,
+    /// Whether an emitter had a table when the block closed.
+    has_table: BTreeMap<Address, bool>,
+    leaves: Vec<Digest>,
+}
+
+/// What a node needs to build the tree of a block again.
+struct BlockRecord {
+    /// The place of its root in the range.
+    index: u64,
+    key: Digest,
+    with_table: Vec<Address>,
+}
+
+/// The roots of the complete trees of the range, from the highest down.
+#[derive(Default)]
+pub(crate) struct Peaks {
+    /// The number of blocks in the range.
+    pub(crate) count: u64,
+    roots: Vec<Digest>,
+}
+
+encode_fields! {
+    BlockRecord { index, key, with_table: ListOf(u32::MAX as usize, Array::<20>) }
+    Peaks { count, roots: List(u64::BITS as usize) }
+}
+
+/// The least height of a block's tree. The length of a path thus shows nothing, up to 4,096 restricted events in a block.
+const HEIGHT_MIN: u8 = 12;
+
+const PEAKS: &[u8] = b"event peaks";
+
+const DAMAGED: StateError = StateError::Damaged("tree of events");
+
+impl BlockTree {
+    /// The empty tree of the block with this header.
+    pub(crate) const fn new(key: Digest, header: &Header) -> Self {
+        Self {
+            key,
+            block_number: header.number,
+            timestamp: header.timestamp,
+            has_table: BTreeMap::new(),
+            leaves: Vec::new(),
+        }
+    }
+
+    /// The empty tree of a closed block, with its place in the range. `None` if the block has no restricted events.
+    pub(crate) fn of_closed<L: Lookup>(
+        store: &Store<'_, L>,
+        header: &Header,
+    ) -> Result<Option<(Self, u64)>, StateError> {
+        let Some(record) = store.maps.events.get(store.view, &block_key(header.number))? else { return Ok(None) };
+        let BlockRecord { index, key, with_table } = BlockRecord::from_bytes(record.as_slice()).map_err(|_| DAMAGED)?;
+        let has_table = with_table.into_iter().map(|emitter| (emitter, true)).collect();
+        Ok(Some((Self { has_table, ..Self::new(key, header) }, index)))
+    }
+
+    /// Notes which emitters of `receipt` have a table. A block that is closing calls this before [`Self::add`].
+    pub(crate) fn note_tables<L: Lookup>(&mut self, store: &Store<'_, L>, receipt: &Receipt) -> Result<(), StateError> {
+        for log in &receipt.logs {
+            if !self.has_table.contains_key(&log.address) {
+                self.has_table.insert(log.address, store.table_of(log.address)?.is_some());
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds the restricted events of the transaction with this index.
+    pub(crate) fn add(&mut self, index: u32, receipt: &Receipt) {
+        for place in 0..receipt.logs.len() {
+            if let Some(event) = self.event(index, receipt, place) {
+                self.leaves.push(event.leaf());
+            }
+        }
+    }
+
+    /// The log at `place` in the receipt of the transaction with this index, if it belongs to the tree.
+    pub(crate) fn event<'r>(&self, index: u32, receipt: &'r Receipt, place: usize) -> Option<Event<'r>> {
+        let log = &receipt.logs[place];
+        let is_restricted = receipt.guarded.contains(&log.address) || self.has_table.get(&log.address) == Some(&true);
+        is_restricted.then(|| Event {
+            salt: self.derive(SALT, u64::from(index) << 32 | place as u64),
+            block_number: self.block_number,
+            timestamp: self.timestamp,
+            transaction_hash: receipt.hash,
+            log,
+        })
+    }
+
+    /// The root of the tree, and the path from `leaf` to it.
+    pub(crate) fn climb(&mut self, leaf: Option<Digest>) -> (Digest, Vec<Digest>) {
+        assert!(!self.leaves.is_empty(), "only a block with restricted events has a tree");
+        let mut level = std::mem::take(&mut self.leaves);
+        // In the order of their digests, two paths do not show how many hidden events lie between their leaves.
+        level.sort_unstable_by_key(|digest| digest.0);
+        let mut place = leaf.and_then(|leaf| level.iter().position(|digest| *digest == leaf));
+        let mut path = Vec::new();
+        let mut height = 0;
+        while level.len() > 1 || height < HEIGHT_MIN {
+            if level.len() % 2 == 1 {
+                level.push(self.derive(FILLER, height.into()));
+            }
+            path.extend(place.map(|place| level[place ^ 1]));
+            place = place.map(|place| place / 2);
+            level = level.as_chunks().0.iter().map(|[left, right]| parent(*left, *right)).collect();
+            height += 1;
+        }
+        (level[0], path)
+    }
+
+    /// Adds the root to the range, if the block has restricted events.
+    pub(crate) fn write(mut self, tx: &mut Tx<'_>, maps: &Maps) -> Result<(), StateError> {
+        if self.leaves.is_empty() {
+            return Ok(());
+        }
+        let (root, _) = self.climb(None);
+        let mut peaks = Peaks::read(&*tx, maps)?;
+        let with_table = self.has_table.into_iter().filter_map(|(emitter, has)| has.then_some(emitter)).collect();
+        let record = BlockRecord { index: peaks.count, key: self.key, with_table };
+        maps.events.put(tx, &block_key(self.block_number)[..], record.to_bytes());
+        peaks.append(root, |height, index, node| maps.events.put(tx, &node_key(height, index)[..], node.0));
+        tx.put(&maps.meta, PEAKS, peaks.to_bytes());
+        Ok(())
+    }
+
+    fn derive(&self, purpose: u8, number: u64) -> Digest {
+        sha256(&[&self.key.0, &[purpose], &number.to_be_bytes()])
+    }
+}
+
+/// What a value is derived for.
+const SALT: u8 = 0;
+const FILLER: u8 = 1;
+
+impl Peaks {
+    /// The peaks of an instance's range.
+    pub(crate) fn read(view: &impl Lookup, maps: &Maps) -> Result<Self, StateError> {
+        let Some(record) = view.get(&maps.meta, PEAKS) else { return Ok(Self::default()) };
+        Self::from_bytes(record.as_slice()).map_err(|_| DAMAGED)
+    }
+
+    /// The root over all blocks; `None` before the first restricted event.
+    pub(crate) fn root(&self) -> Option<Digest> {
+        bag(&self.roots)
+    }
+
+    /// Adds a leaf, and passes each new node to `store` with its height and index.
+    fn append(&mut self, leaf: Digest, mut store: impl FnMut(u8, u64, Digest)) {
+        let mut node = leaf;
+        store(0, self.count, node);
+        for height in 1..=self.count.trailing_ones() as u8 {
+            node = parent(self.roots.pop().expect("each set bit of the count has a peak"), node);
+            store(height, self.count >> height, node);
+        }
+        self.roots.push(node);
+        self.count += 1;
+    }
+}
+
+/// The path from the block at `index` to the root of the range when that had `count` blocks.
+pub(crate) fn range_path<L: Lookup>(store: &Store<'_, L>, index: u64, count: u64) -> Result<Vec<Digest>, StateError> {
+    path_in_range(index, count, |height, index| {
+        let record = store.maps.events.get(store.view, &node_key(height, index))?.ok_or(DAMAGED)?;
+        record.as_slice().try_into().map(Digest).map_err(|_| DAMAGED)
+    })
+}
+
+fn path_in_range<E>(index: u64, count: u64, node: impl Fn(u8, u64) -> Result<Digest, E>) -> Result<Vec<Digest>, E> {
+    assert!(index < count, "the caller has checked that the range contains the block");
+    // The highest bit in which the two differ is set in `count`, and is the height of the leaf's own peak.
+    let own_height = (index ^ count).ilog2() as u8;
+    let peaks = |heights: std::ops::Range<u8>| {
+        let heights = heights.filter(|height| count >> height & 1 == 1);
+        heights.map(|height| node(height, (count >> height) - 1)).collect::<Result<Vec<_>, _>>()
+    };
+    let mut path = (0..own_height).map(|height| node(height, (index >> height) ^ 1)).collect::<Result<Vec<_>, _>>()?;
+    let mut lower = peaks(0..own_height)?;
+    lower.reverse();
+    path.extend(bag(&lower));
+    path.extend(peaks(own_height + 1..u64::BITS as u8)?);
+    Ok(path)
+}
+
+/// The root over peaks that are listed from the highest down.
+fn bag(peaks: &[Digest]) -> Option<Digest> {
+    peaks.iter().rev().copied().reduce(parent)
+}
+
+fn block_key(number: u64) -> Vec<u8> {
+    [&b"b"[..], &number.to_be_bytes()].concat()
+}
+
+fn node_key(height: u8, index: u64) -> Vec<u8> {
+    [&[b'n', height][..], &index.to_be_bytes()].concat()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn leaf(number: u64) -> Digest {
+        sha256(&[&number.to_be_bytes()])
+    }
+
+    #[test]
+    fn each_block_has_a_path_to_each_later_root() {
+        let mut peaks = Peaks::default();
+        let mut nodes = BTreeMap::new();
+        for count in 1..=40 {
+            peaks.append(leaf(count - 1), |height, index, node| assert!(nodes.insert((height, index), node).is_none()));
+            for index in 0..count {
+                let path = path_in_range(index, count, |height, index| nodes.get(&(height, index)).copied().ok_or(()));
+                assert_eq!(
+                    Some(path.unwrap().into_iter().fold(leaf(index), parent)),
+                    peaks.root(),
+                    "{index} of {count}"
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn paths_in_a_block_have_one_length() {
+        for count in [1, 2, 3, 17, 4_096] {
+            let mut tree = BlockTree::new(Digest([1; 32]), &Header::default());
+            tree.leaves = (0..count).map(leaf).collect();
+            let (root, path) = tree.climb(Some(leaf(count - 1)));
+            assert_eq!((path.len(), path.into_iter().fold(leaf(count - 1), parent)), (12, root));
+        }
+    }
+}

@@ -1,0 +1,96 @@
+//! `synod receipt event`, and the file that it writes. The JSON API returns the same form.
+
+use std::time::{Duration, UNIX_EPOCH};
+
+use alloy_primitives::U64;
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use synod_daemon::file::Access;
+use synod_evm::EventProof;
+
+use super::json_rpc::{self, RpcError};
+use crate::cli::ReceiptEventArgs;
+use crate::failure::{Failure, Hint};
+use crate::output;
+
+/// A ledger receipt, and the event that it proves. For a whole transaction, the JSON API leaves the event out.
+#[derive(Serialize, Deserialize)]
+struct ReceiptFile {
+    /// For people. A verifier takes the ID from the receipt.
+    txid: String,
+    /// In base64.
+    receipt: String,
+    event: Option<EventProof>,
+}
+
+/// The bytes of a ledger receipt, and its event if it has one.
+type Parsed = (Vec<u8>, Option<EventProof>);
+
+/// Lets the ledger attest the instance's events, and fetches the receipt and the proof.
+///
+/// # Errors
+/// If the identity reads no such event, or no node responds.
+pub async fn fetch(args: &ReceiptEventArgs) -> Result<(), Failure> {
+    let endpoint = match &args.login {
+        Some(token) if token.len() == 80 && token.bytes().all(|digit| digit.is_ascii_hexdigit()) => {
+            format!("{}/t/{token}", args.instance)
+        }
+        Some(_) => return Err(Failure::new("the login token is malformed", "use the result of synod_login")),
+        None => args.instance.clone(),
+    };
+    if let Some(path) = args.out.as_deref().filter(|path| !crate::overwrite::is_vacant(path)) {
+        return Err(crate::failure::already_exists(path, "choose another file with --out").into());
+    }
+    let client = args.network.client()?;
+    let explain = |error: RpcError| Failure::new(error.message, "check the login, and the instance");
+    let prove = async |count: Option<U64>| {
+        let request = ("synod_getEventProof", json!([args.hash, args.log_index, count]));
+        json_rpc::call::<Option<EventProof>>(&client, &endpoint, request, explain).await?.result.ok_or_else(|| {
+            Failure::new(
+                format!("the transaction {} has no such restricted event that you may read", args.hash),
+                "check the hash and --log-index, and log in as a reader with --login; a public event has no receipt of its own",
+            )
+        })
+    };
+    // An attestation is a write, so first check that there is something to prove.
+    prove(None).await?;
+    let attested = json_rpc::call::<U64>(&client, &endpoint, ("synod_attestEvents", json!([])), explain).await?;
+    let event = prove(Some(attested.result)).await?;
+    let txid = attested.written()?;
+    let receipt = if args.certified { client.certified_receipt(txid).await } else { client.receipt(txid).await }?;
+
+    let file = ReceiptFile { txid: txid.to_string(), receipt: BASE64_STANDARD.encode(receipt), event: Some(event) };
+    let Some(path) = &args.out else { return output::json(&file) };
+    let text = serde_json::to_string_pretty(&file).expect("the file has only texts and numbers") + "\n";
+    // The event is confidential.
+    synod_daemon::file::write(path, text.as_bytes(), Access::Secret)?;
+    eprintln!("wrote the receipt of the event to {}", path.display());
+    Ok(())
+}
+
+/// Reads a receipt in JSON. `None` if the file has another form.
+///
+/// # Errors
+/// If the file begins like JSON, but is not such a receipt.
+pub fn parse(bytes: &[u8]) -> Result<Option<Parsed>, Failure> {
+    let Some(text) = synod_types::text::decode(bytes).ok().filter(|text| text.trim_start().starts_with('{')) else {
+        return Ok(None);
+    };
+    let hint = "the file is no receipt, is incomplete, or was altered: do not rely on it, and fetch it again";
+    let file: ReceiptFile = serde_json::from_str(&text).hint(hint)?;
+    // `synod receipt get --json` prints hexadecimal digits.
+    let receipt = alloy_primitives::hex::decode(&file.receipt).or_else(|_| BASE64_STANDARD.decode(&file.receipt));
+    Ok(Some((receipt.hint(hint)?, file.event)))
+}
+
+/// What the receipt of `event` proves, after "proves that". The receipt must be verified.
+pub fn words(event: &EventProof) -> String {
+    let time = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_secs(event.timestamp));
+    let topics: String = event.topics.iter().map(|topic| format!("\n  topic  {topic}")).collect();
+    format!(
+        "the contract {} on instance {} emitted this event\n  in     transaction {}, block {}, at {time}{topics}\n  data   {}",
+        event.address, event.instance, event.transaction_hash, event.block_number, event.data
+    )
+}

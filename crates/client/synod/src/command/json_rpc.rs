@@ -1,0 +1,59 @@
+//! Calls JSON-RPC methods of an Ethereum instance, directly at the nodes.
+
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use synod_client::{Client, Request};
+use synod_types::TxId;
+
+use crate::failure::{Failure, Hint, SAME_VERSION};
+
+/// The result of a method, with the transaction that it has written or read.
+pub struct Answer<T> {
+    pub result: T,
+    pub txid: Option<TxId>,
+}
+
+/// The error object of a method.
+pub struct RpcError {
+    pub code: i64,
+    pub message: String,
+}
+
+/// The code of an error for a method that the nodes lack.
+pub const METHOD_UNKNOWN: i64 = -32_601;
+
+/// The code of an error for a caller that lacks a right.
+pub const UNAUTHORIZED: i64 = -32_001;
+
+/// Calls `method` at `endpoint`: the name of an instance, and possibly a login. `explain` adds a hint to an error of the method.
+///
+/// Reads are linearizable, because a script may have written through another node a moment ago.
+pub async fn call<T: DeserializeOwned>(
+    client: &Client,
+    endpoint: &str,
+    (method, params): (&str, Value),
+    explain: impl FnOnce(RpcError) -> Failure,
+) -> Result<Answer<T>, Failure> {
+    let body = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}).to_string();
+    let request = Request { linearizable: true, ..Request::post(format!("/app/evm/{endpoint}"), body) };
+    let response = client.send(request).await?;
+    if !response.is_success() {
+        let hint = response.error().and_then(|error| error.hint);
+        return Err(Failure::new(
+            response.summary(),
+            hint.unwrap_or("check the network with synod node status".into()),
+        ));
+    }
+    let mut answer: Value = serde_json::from_slice(&response.body).hint(SAME_VERSION)?;
+    if let Some((code, message)) = answer["error"]["code"].as_i64().zip(answer["error"]["message"].as_str()) {
+        return Err(explain(RpcError { code, message: message.to_owned() }));
+    }
+    Ok(Answer { result: serde_json::from_value(answer["result"].take()).hint(SAME_VERSION)?, txid: response.txid })
+}
+
+impl<T> Answer<T> {
+    /// The transaction of a method that has written.
+    pub fn written(&self) -> Result<TxId, Failure> {
+        self.txid.ok_or("the node's response contains no transaction ID").hint(SAME_VERSION)
+    }
+}
