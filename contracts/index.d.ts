@@ -64,6 +64,91 @@ export interface ReadProof {
   s: Hex;
 }
 
+/** The URL of your organisation's gateway, or an ethers 6 provider, a viem client or an EIP-1193 provider that uses it. */
+export type Gateway = string | { send(method: string, params: any[]): Promise<unknown> } | { request(request: any): Promise<unknown> };
+
+/** An ethers 6 signer with a provider, a viem wallet client, or an EIP-1193 wallet. */
+export type Sender = { sendTransaction(transaction: any): Promise<unknown> } | { request(request: any): Promise<unknown> };
+
+/** The address of an account, or the ID of an organisation's actor: 64 hexadecimal digits without `0x`. */
+export type Principal = string;
+
+/** A `Date`, or whole seconds since 1970. A number that can only be milliseconds is refused. */
+export type Expiry = Date | number | bigint;
+
+/** Who may call the functions of a contract, and read its events. What is not listed is only for the readers. */
+export interface Rules {
+  /** `erc20`, `erc721`, `erc1155`, `erc3643` or `safe`. An entry below replaces the preset's entry for the same function or event. */
+  preset?: string;
+  /** They may call every function and read every event. */
+  readers?: Principal[];
+  /**
+   * The callers of each function: `everybody`, the names of parameters, and principals. For example,
+   * `{ "balanceOf(address owner)": ["owner"] }`. `only` limits parameters to the listed addresses, also for readers.
+   */
+  functions?: Record<string, string[] | { allow: string[]; only: Record<string, string[]> }>;
+  /**
+   * The readers of each event: `everybody`, `transaction sender`, the names of parameters, and principals. For example,
+   * `{ "Paid(address indexed payer, address payee)": ["payer", "payee"] }`.
+   */
+  events?: Record<string, string[]>;
+}
+
+export interface ProtectOptions {
+  /** Accepts functions and events that the contract's code lacks, for example those of a later upgrade. Most are misspelt. */
+  allowMissing?: boolean;
+}
+
+/** Rules that a node has checked against the code of a contract. */
+export interface PreparedRules {
+  /** The rules with the entries of their preset. */
+  rules: Rules;
+  /** The signatures that the code lacks. */
+  missing: string[];
+  /** What the rules do not protect, one sentence each. Show them to the user. */
+  warnings: string[];
+}
+
+/** The public facts about the access rules of a contract. */
+export interface Protection {
+  /** `null` if the contract has no rules. */
+  rules: Rules | null;
+  /** Whether the rules are attached to this contract, or to all contracts with its code. */
+  source: "contract" | "code" | null;
+  /** A principal, or `none` if only a vote can change the rules. */
+  manager: string;
+  /** Whether members have set the rules by vote. The manager then cannot change them. */
+  pinned: boolean;
+  /** Whether the instance has the confidential policy. Otherwise, nodes check no rule. */
+  enforced: boolean;
+  /** Whether the prices of gas are independent of the state. */
+  constantGas: boolean;
+  /** Whether the contract also decides about its events itself, with `canReadEvent`. */
+  hasEventRule: boolean;
+  /** `null` if the account has no code. */
+  codeHash: Hex | null;
+  warnings: string[];
+}
+
+/** A call of the registry. Send it as a transaction, or pass both fields to a Safe's `execTransaction`. */
+export interface RegistryCall {
+  to: Hex;
+  data: Hex;
+}
+
+/** The address of the registry, which live instances have from revision 3 on. ISynodRegistry.sol documents it. */
+export const REGISTRY_ADDRESS: Hex;
+
+/** The ABI of the registry, in the JSON format of solc. */
+export const REGISTRY_ABI: readonly {
+  type: "function" | "event";
+  name: string;
+  inputs: readonly { name: string; type: string; indexed?: boolean }[];
+  outputs?: readonly { name: string; type: string }[];
+  stateMutability?: "view" | "nonpayable";
+  anonymous?: boolean;
+}[];
+
 /** A JSON-RPC error. Code -32001 means that the account was not proven. Code 3 is a revert, with its reason in `data`. */
 export class RpcError extends Error {
   constructor(method: string, error: { code: number; message: string; data?: unknown });
@@ -73,6 +158,23 @@ export class RpcError extends Error {
 
 /** Logs the signer's account in at the gateway with this URL. */
 export function login(url: string, signer: Signer, options?: LoginOptions): Promise<Session>;
+
+/**
+ * Logs a Safe in, of version 1.3 or later and with its usual fallback handler. `owners` must reach its threshold. One after the
+ * other, they sign a `SafeMessage` (EIP-712) with the hash of the login message.
+ */
+export function loginSafe(url: string, safe: string, owners: Signer[], options?: LoginOptions): Promise<Session>;
+
+/**
+ * Logs any contract account in (ERC-1271). `sign` gets the login message. It returns a signature that the contract's
+ * `isValidSignature` accepts for the hash of that message (EIP-191).
+ */
+export function loginContract(
+  url: string,
+  account: string,
+  sign: (message: string) => string | Promise<string>,
+  options?: LoginOptions,
+): Promise<Session>;
 
 /** Ends a login. */
 export function revoke(session: Pick<Session, "url">): Promise<void>;
@@ -85,6 +187,42 @@ export function signLogQuery(url: string, signer: Signer, query: LogQuery, optio
 
 /** Returns a proof for the views of `contract`, which inherits `SynodAuth`. */
 export function signReadProof(url: string, signer: Signer, contract: string, options?: LifetimeOptions): Promise<ReadProof>;
+
+/**
+ * Checks `rules` as `prepareRules` does, and replaces the rules of `contract` with them. The gateway's organisation must be the
+ * manager, as it is for the contracts that it has deployed.
+ */
+export function protect(gateway: Gateway, contract: string, rules: Rules, options?: ProtectOptions): Promise<PreparedRules>;
+
+/** Expands `rules` for `contract`, and changes nothing. Throws if they are invalid, or name something that the code lacks. */
+export function prepareRules(gateway: Gateway, contract: string, rules: Rules, options?: ProtectOptions): Promise<PreparedRules>;
+
+/** Returns the rules and the manager of `contract`. Every organisation may ask. */
+export function getRules(gateway: Gateway, contract: string): Promise<Protection>;
+
+/** Removes the rules of `contract`, as its managing organisation. That also opens its earlier events. */
+export function unprotect(gateway: Gateway, contract: string): Promise<void>;
+
+/** Hands `contract` from the gateway's organisation to another manager. An account manages it through the registry. */
+export function handOver(gateway: Gateway, contract: string, manager: Principal): Promise<void>;
+
+/** Gives up the management of `contract`. From then on, only a vote can change its rules. */
+export function renounce(gateway: Gateway, contract: string): Promise<void>;
+
+/**
+ * Lets `reader` read for the signer's account until that time. Zero removes the reader. This sends a transaction, waits for its
+ * receipt, and returns its hash. The signer needs no login.
+ */
+export function nameReader(signer: Sender, reader: Principal, until: Expiry): Promise<Hex>;
+
+/** The call with which the managing account replaces the rules of `contract`, or removes them. Take them from `prepareRules`. */
+export function encodeSetRules(contract: string, rules: Rules | "none"): RegistryCall;
+
+/** The call with which the managing account hands `contract` over. With `none`, it renounces the contract. */
+export function encodeSetManager(contract: string, manager: Principal | "none"): RegistryCall;
+
+/** The call with which an account, such as a Safe, names a reader. An expiry of zero removes the reader. */
+export function encodeSetReader(reader: Principal, until: Expiry): RegistryCall;
 
 /** Sends a JSON-RPC request and returns its result. Throws an `RpcError` if the response is an error. */
 export function request<Result = unknown>(url: string, method: string, params?: unknown[]): Promise<Result>;

@@ -1,4 +1,5 @@
 // Proves an Ethereum account to a Synod network: logins (EIP-4361), signed queries and read proofs (EIP-712).
+// Also manages the access rules of contracts, and names the readers of accounts.
 // index.d.ts documents each function. The module has no imports, so browsers can load it directly.
 
 /** Nodes accept only this statement, so a signature for another site's login is useless on Synod. */
@@ -12,13 +13,42 @@ const BLOCK_RANGE = 1000;
 
 const ZERO_ADDRESS = `0x${"00".repeat(20)}`;
 
+/** The node's word for absent rules and for an absent manager. */
+const NONE = "none";
+
+/** Naming a reader needs about 30,000 gas. With a fixed limit, the signer needs no estimate, and thus no login. */
+const SET_READER_GAS = 100_000n;
+
+/** As seconds, this is a time in the year 5138. As milliseconds, it is one in 1973. */
+const EXPIRY_SECONDS_MAX = 1e11;
+
+/** A commit takes milliseconds. Two minutes also cover the election of a new leader. */
+const RECEIPT_WAIT_MS_MAX = 120_000;
+const RECEIPT_POLL_MS = 100;
+
+/** The selectors of ISynodRegistry.sol. They are written out because browsers lack Keccak. */
+const SELECTORS = { setRules: "0xc85ee6c2", setManager: "0x1c29b2a7", setReader: "0xb2b5d9a6" };
+
 const TYPES = {
   EIP712Domain: fields("string name,string version,uint256 chainId,address verifyingContract"),
   Leash: fields("uint64 nonce,uint64 blockNumber,bytes32 blockHash,uint64 blockRange"),
   Call: fields("address from,address to,uint64 gasLimit,uint256 gasPrice,uint256 value,bytes data,Leash leash"),
   LogQuery: fields("address from,address[] addresses,bytes32[][] topics,uint64 fromBlock,uint64 toBlock,Leash leash"),
   ReadProof: fields("address reader,uint64 expiry"),
+  SafeMessage: fields("bytes message"),
 };
+
+export const REGISTRY_ADDRESS = "0x0000000000000000000000000000000000005052";
+
+export const REGISTRY_ABI = [
+  abiEvent("ManagerSet", "address target,bytes32 manager", ["target"]),
+  abiEvent("ReaderSet", "address account,bytes32 reader,uint64 until", ["account", "reader"]),
+  abiEvent("RulesSet", "address target,string rules", ["target"]),
+  { ...abiFunction("mayReadFor", "address account"), outputs: [{ name: "", type: "bool" }], stateMutability: "view" },
+  abiFunction("setManager", "address target,bytes32 manager"),
+  abiFunction("setReader", "bytes32 reader,uint64 until"),
+  abiFunction("setRules", "address target,string rules"),
+];
 
 export class RpcError extends Error {
   constructor(method, { code, message, data }) {
@@ -27,10 +57,32 @@ export class RpcError extends Error {
   }
 }
 
-export async function login(url, signer, { lifetimeSeconds = LIFETIME_SECONDS, origin } = {}) {
+export async function login(url, signer, options) {
   const account = await accountOf(signer);
+  return loginContract(url, account.address, account.signMessage, options);
+}
+
+export async function loginSafe(url, safe, owners, options) {
+  const accounts = await Promise.all(owners.map(accountOf));
+  // A Safe accepts signatures only in the ascending order of their owners.
+  accounts.sort((first, second) => (BigInt(first.address) < BigInt(second.address) ? -1 : 1));
+  const domain = { chainId: BigInt(await request(url, "eth_chainId")), verifyingContract: safe };
+  const types = { SafeMessage: TYPES.SafeMessage };
+  const sign = async (text) => {
+    const message = { message: await messageHash(url, text) };
+    let signatures = "0x";
+    for (const account of accounts) {
+      const { r, s, v } = splitSignature(await account.signTypedData({ domain, types, primaryType: "SafeMessage", message }));
+      signatures += `${r.slice(2)}${s.slice(2)}${v.toString(16)}`;
+    }
+    return signatures;
+  };
+  return loginContract(url, safe, sign, options);
+}
+
+export async function loginContract(url, account, sign, { lifetimeSeconds = LIFETIME_SECONDS, origin } = {}) {
   const [address, chainId, nonce] = await Promise.all([
-    checksummed(url, account.address),
+    checksummed(url, account),
     request(url, "eth_chainId"),
     request(url, "synod_nonce"),
   ]);
@@ -51,7 +103,7 @@ export async function login(url, signer, { lifetimeSeconds = LIFETIME_SECONDS, o
     `Issued At: ${now.toISOString()}`,
     `Expiration Time: ${expires.toISOString()}`,
   ].join("\n");
-  const token = await request(url, "synod_login", [message, await account.signMessage(message)]);
+  const token = await request(url, "synod_login", [message, await sign(message)]);
   return { address, token, url: `${url.replace(/(\/t\/\w+)?\/?$/, "")}/t/${token}`, expires };
 }
 
@@ -86,9 +138,67 @@ export async function signReadProof(url, signer, contract, { lifetimeSeconds = L
     primaryType: "ReadProof",
     message,
   });
-  // Some hardware wallets return 0 or 1, but ecrecover expects 27 or 28.
-  const v = 27 + (parseInt(signature.slice(130), 16) % 27);
-  return { ...message, v, r: signature.slice(0, 66), s: `0x${signature.slice(66, 130)}` };
+  return { ...message, ...splitSignature(signature) };
+}
+
+export async function protect(gateway, contract, rules, options) {
+  const prepared = await prepareRules(gateway, contract, rules, options);
+  await send(gateway, "access_setRules", [contract, prepared.rules]);
+  return prepared;
+}
+
+export async function prepareRules(gateway, contract, rules, { allowMissing = false } = {}) {
+  const prepared = await send(gateway, "access_prepareRules", [contract, rules]);
+  if (prepared.missing.length > 0 && !allowMissing) {
+    const entries = prepared.missing.join("; ");
+    throw new Error(`the code of ${contract} lacks these entries: ${entries}\nhint: correct them, or set the option allowMissing`);
+  }
+  return prepared;
+}
+
+export async function getRules(gateway, contract) {
+  return send(gateway, "access_getRules", [contract]);
+}
+
+export async function unprotect(gateway, contract) {
+  await send(gateway, "access_setRules", [contract, NONE]);
+}
+
+export async function handOver(gateway, contract, manager) {
+  await send(gateway, "access_setManager", [contract, manager]);
+}
+
+export async function renounce(gateway, contract) {
+  await send(gateway, "access_setManager", [contract, NONE]);
+}
+
+export async function nameReader(signer, reader, until) {
+  const call = encodeSetReader(reader, until);
+  const hash = await sendTransaction(signer, call, SET_READER_GAS);
+  const receipt = await waitForReceipt(signer.getAddress ? signer.provider : signer, hash);
+  if (BigInt(receipt.status) !== 1n) throw new Error(`naming the reader failed: transaction ${hash} has reverted`);
+  // On an instance without the registry, the transaction succeeds as a call to an account without code.
+  if (receipt.logs.length === 0) {
+    throw new Error('naming the reader failed: this instance has no registry\nhint: members set "revision": 3 for the adapter evm');
+  }
+  return hash;
+}
+
+export function encodeSetRules(contract, rules) {
+  // A mistake such as an unset variable must not remove the rules.
+  if (rules !== NONE && (typeof rules !== "object" || rules === null)) throw new TypeError('the rules must be an object, or "none"');
+  const digits = hex(rules === NONE ? "" : JSON.stringify(rules)).slice(2);
+  const padded = digits.padEnd(Math.ceil(digits.length / 64) * 64, "0");
+  // The text follows the two words of the head, and begins with its length in bytes.
+  return registryCall("setRules", [addressWord(contract), word(64), word(digits.length / 2), padded]);
+}
+
+export function encodeSetManager(contract, manager) {
+  return registryCall("setManager", [addressWord(contract), manager === NONE ? word(0) : principalWord(manager)]);
+}
+
+export function encodeSetReader(reader, until) {
+  return registryCall("setReader", [principalWord(reader), word(expirySeconds(until))]);
 }
 
 export async function request(url, method, params = []) {
@@ -103,6 +213,43 @@ export async function request(url, method, params = []) {
   const { result, error } = await response.json();
   if (error) throw new RpcError(method, error);
   return result;
+}
+
+/** Sends a JSON-RPC request to a URL, or through a provider of ethers, a client of viem or an EIP-1193 wallet. */
+async function send(gateway, method, params) {
+  if (typeof gateway === "string") return request(gateway, method, params);
+  if (!gateway?.request && !gateway?.send) {
+    throw new TypeError("the gateway must be a URL, an ethers provider, a viem client or an EIP-1193 provider");
+  }
+  try {
+    return await (gateway.request ? gateway.request({ method, params }) : gateway.send(method, params));
+  } catch (error) {
+    // Each library wraps the node's error under a headline of its own, such as "could not coalesce error".
+    const inner = error.error ?? error.info?.error ?? error.walk?.() ?? error;
+    if (!Number.isInteger(inner.code)) throw error;
+    throw new RpcError(method, { code: inner.code, message: inner.details ?? inner.message, data: inner.data });
+  }
+}
+
+/** Sends a transaction from the signer's account, and returns its hash. */
+async function sendTransaction(signer, call, gas) {
+  if (signer.getAddress && signer.provider) return (await signer.sendTransaction({ ...call, gasLimit: gas })).hash;
+  if (signer.account && signer.sendTransaction) return signer.sendTransaction({ ...call, gas, chain: signer.chain ?? null });
+  if (!signer.request) {
+    throw new TypeError("the signer must be an ethers signer with a provider, a viem wallet client, or an EIP-1193 wallet");
+  }
+  const { address } = await walletAccount(signer);
+  return signer.request({ method: "eth_sendTransaction", params: [withQuantities({ from: address, ...call, gas })] });
+}
+
+async function waitForReceipt(gateway, hash) {
+  const deadline = Date.now() + RECEIPT_WAIT_MS_MAX;
+  while (Date.now() < deadline) {
+    const receipt = await send(gateway, "eth_getTransactionReceipt", [hash]);
+    if (receipt) return receipt;
+    await new Promise((resolve) => setTimeout(resolve, RECEIPT_POLL_MS));
+  }
+  throw new Error(`transaction ${hash} has no receipt after ${RECEIPT_WAIT_MS_MAX / 1000} seconds, but may still be committed`);
 }
 
 /** Signs `query` with a leash, which limits how long the signature is valid. Returns the fields `from` and `auth`. */
@@ -168,6 +315,61 @@ async function checksummed(url, address) {
   const digits = address.slice(2).toLowerCase();
   const hash = (await request(url, "web3_sha3", [hex(digits)])).slice(2);
   return `0x${[...digits].map((digit, at) => (parseInt(hash[at], 16) >= 8 ? digit.toUpperCase() : digit)).join("")}`;
+}
+
+/** The hash of a signed text (EIP-191), which a node passes to `isValidSignature`. */
+function messageHash(url, text) {
+  const size = new TextEncoder().encode(text).length;
+  return request(url, "web3_sha3", [hex(`\x19Ethereum Signed Message:\n${size}${text}`)]);
+}
+
+function splitSignature(signature) {
+  // Some hardware wallets return 0 or 1, but ecrecover expects 27 or 28.
+  const v = 27 + (parseInt(signature.slice(130), 16) % 27);
+  return { v, r: signature.slice(0, 66), s: `0x${signature.slice(66, 130)}` };
+}
+
+function registryCall(name, words) {
+  return { to: REGISTRY_ADDRESS, data: `${SELECTORS[name]}${words.join("")}` };
+}
+
+/** A number as a word of the ABI: 64 hexadecimal digits. */
+function word(number) {
+  return BigInt(number).toString(16).padStart(64, "0");
+}
+
+function addressWord(address) {
+  if (!/^0x[0-9a-fA-F]{40}$/.test(address)) throw new TypeError(`${address} is not an address, which has 40 digits after 0x`);
+  return word(address);
+}
+
+/** The word of an account or an organisation. Zero is refused, because as a manager it would renounce the contract. */
+function principalWord(principal) {
+  if (!/^(0x[0-9a-fA-F]{40}|[0-9a-fA-F]{64})$/.test(principal)) {
+    throw new TypeError(`${principal} is neither an address nor the ID of an actor, which has 64 digits without 0x`);
+  }
+  const number = BigInt(principal.startsWith("0x") ? principal : `0x${principal}`);
+  if (number === 0n) throw new TypeError("the zero address matches no caller");
+  return word(number);
+}
+
+/** An expiry in seconds since 1970. Milliseconds, as from `Date.now()`, would name a reader for thousands of years. */
+function expirySeconds(until) {
+  const seconds = until instanceof Date ? Math.floor(until.getTime() / 1000) : until;
+  const isInteger = typeof seconds === "bigint" || Number.isInteger(seconds);
+  if (!isInteger || seconds < 0 || seconds > EXPIRY_SECONDS_MAX) {
+    throw new RangeError(`the expiry must be a Date, or whole seconds since 1970, but is ${until}`);
+  }
+  return seconds;
+}
+
+function abiFunction(name, parameters) {
+  return { type: "function", name, inputs: fields(parameters), outputs: [], stateMutability: "nonpayable" };
+}
+
+function abiEvent(name, parameters, indexed) {
+  const inputs = fields(parameters).map((input) => ({ ...input, indexed: indexed.includes(input.name) }));
+  return { type: "event", name, inputs, anonymous: false };
 }
 
 /** Replaces each bigint in `object` with a JSON-RPC quantity. */
