@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-pragma solidity ^0.8.20;
+pragma solidity ^0.8.17;
 
 /// @title Rules for reading the events and transactions of a contract
 /// @notice Nodes call these views at the latest state, with `msg.sender == address(0xc0c0)`. A view allows access by
 /// returning its own selector. Any other result, a revert, or more than 100,000 gas denies access.
-/// @dev The rules do not restrict the sender of a transaction or the organisation that submitted it. Both always read
-/// the transaction and all its events. Most contracts inherit `SynodAccess` instead of implementing this interface.
+/// @dev These views do not restrict the sender of a transaction or the organisation that submitted it. Only access rules
+/// (see `ISynodRegistry`) can hide an event from them. If a contract has both, other readers need the consent of both.
+/// Most contracts inherit `SynodAccess` instead of implementing this interface.
 interface ISynodAccess {
     /// @notice Decides whether `reader` may read an event of this contract.
     /// @param reader The account that is logged in. Without a login, the last 20 bytes of `org`.

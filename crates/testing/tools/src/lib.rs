@@ -247,6 +247,7 @@ const NPM_INPUTS: &[&str] = &[
     "contracts/Asker.sol",
     "contracts/ConfidentialERC20.sol",
     "contracts/ISynodAccess.sol",
+    "contracts/ISynodRegistry.sol",
     "contracts/Notes.sol",
     "contracts/SynodAccess.sol",
     "contracts/SynodBitcoin.sol",
