@@ -182,7 +182,11 @@ impl EvmAdapter {
         let Call { instance, action } = call;
         match action {
             // The client sends it again.
-            Action::Transact(_) | Action::TransactPrivately(_) | Action::TransactQuorum(_)
+            Action::Transact(_)
+            | Action::TransactPrivately(_)
+            | Action::TransactQuorum(_)
+            | Action::ContractLogin(_)
+            | Action::Manage(_)
                 if context.request_gas >= LIVE_REQUEST_GAS_FULL =>
             {
                 Ok(Reply::json(503, ""))

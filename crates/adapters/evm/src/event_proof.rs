@@ -69,7 +69,7 @@ impl EventProof {
             block_number: self.block_number,
             timestamp: self.timestamp,
             transaction_hash: B256::new(word(&self.transaction_hash, "transaction_hash")?),
-            log: &Log::new(address, topics, data.into()).ok_or(MalformedEvent("topics"))?,
+            log: &Log::new(address, topics, data).ok_or(MalformedEvent("topics"))?,
         };
         let mut root = event.leaf();
         for sibling in &self.path {

@@ -3,7 +3,7 @@
 //! revm asks its provider of precompiled contracts before each call frame, including the outermost one, and undoes the transfer of
 //! value if that returns a revert. Creations bypass the provider, so the instructions CREATE and CREATE2 are wrapped.
 
-use alloy_primitives::U256;
+use alloy_primitives::{Bytes, U256};
 use revm::Database;
 use revm::context::{ContextTr, JournalTr as _, Transaction as _};
 use revm::interpreter::instructions::contract;
@@ -18,6 +18,10 @@ use crate::{abi, meter, registry};
 /// Why a transaction or a contract may not create a contract.
 pub(crate) const NOT_A_DEPLOYER: &str = "access rules: members have not listed this organisation as a deployer";
 
+/// The most calls of protected contracts in one run; further ones are out of gas. A check uses no gas, but reads up to 25 KB
+/// of lists. Ordinary calls use more than 2,000 gas each, so this many would exceed the gas of a view.
+pub(crate) const CHECKS_MAX: u32 = 25_000;
+
 /// The result of a call that the registry answers, or that the rules refuse. `None` if the callee may run.
 pub(crate) fn intercept<'m>(
     context: &mut impl ContextTr<Chain = Marks<'m>>,
@@ -30,19 +34,26 @@ pub(crate) fn intercept<'m>(
     if !is_entry(inputs) {
         return Ok(None);
     }
+    let input = inputs.input.as_bytes(context);
+    let frame = Frame {
+        // The journal has already counted this frame.
+        is_outermost: context.journal().depth() == 1,
+        contract: inputs.target_address,
+        code_hash: inputs.known_bytecode.0,
+        input: &input,
+    };
+    let Some(table) = gate.table_for(&frame)? else { return Ok(None) };
+    if context.chain().checks_left == 0 {
+        let gas = Gas::new_spent_with_reservoir(inputs.gas_limit, 0);
+        return Ok(Some(InterpreterResult::new(InstructionResult::OutOfGas, Bytes::new(), gas)));
+    }
     let origin = context.tx().caller();
     let mut caller = gate.caller(inputs.caller, origin);
-    let refusal = gate.check(
-        &mut caller,
-        &Frame {
-            // The journal has already counted this frame.
-            is_outermost: context.journal().depth() == 1,
-            contract: inputs.target_address,
-            code_hash: inputs.known_bytecode.0,
-            input: &inputs.input.as_bytes(context),
-        },
-    )?;
-    context.chain_mut().note_decision(&caller, inputs.caller == origin);
+    let refusal = gate.check(&mut caller, table, &frame)?;
+    drop(input);
+    let marks = context.chain_mut();
+    marks.checks_left -= 1;
+    marks.note_decision(&caller, inputs.caller == origin);
     let Some(refusal) = refusal else { return Ok(None) };
 
     context.chain().meter.spend(meter::WRITE_GAS);

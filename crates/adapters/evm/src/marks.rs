@@ -13,6 +13,7 @@ use crate::access_rules::caller::Caller;
 use crate::access_rules::gate::Gate;
 use crate::access_rules::records::RecordSource;
 use crate::error::StateError;
+use crate::frames::CHECKS_MAX;
 use crate::meter::Meter;
 
 /// The marks of one run. They include calls that have reverted.
@@ -21,6 +22,8 @@ pub(crate) struct Marks<'m> {
     pub(crate) meter: &'m Meter,
     /// The permutations of KECCAK256 that the run may still use.
     pub(crate) permutations_left: u64,
+    /// The calls of protected contracts that the run may still make.
+    pub(crate) checks_left: u32,
     /// Whether a contract has read the sender of the run, with CALLER or ORIGIN.
     pub(crate) has_seen_sender: bool,
     /// Whether a contract has executed PREVRANDAO.
@@ -45,6 +48,7 @@ impl<'m> Marks<'m> {
         Self {
             meter,
             permutations_left: permutations_max,
+            checks_left: CHECKS_MAX,
             has_seen_sender: false,
             has_seen_randomness: false,
             has_seen_number: false,

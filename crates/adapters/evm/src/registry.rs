@@ -74,8 +74,9 @@ enum Refused {
     Static,
     #[error(transparent)]
     Change(#[from] ChangeRefused),
-    #[error(transparent)]
-    Rules(#[from] RulesError),
+    /// A contract can store revert data, so every release must return the same bytes. The cause is worded partly by libraries.
+    #[error("the rules are invalid; access_prepareRules names the cause")]
+    RulesInvalid,
     /// This ends the whole run.
     #[error(transparent)]
     State(#[from] StateError),
@@ -157,7 +158,7 @@ impl<'i> Change<'i> {
         management.check_manager(caller.into())?;
         if let Self::Rules(_, rules) = self {
             management.check_unpinned()?;
-            compile(rules)?;
+            compile(rules).map_err(|_| Refused::RulesInvalid)?;
         }
         Ok(())
     }
@@ -195,7 +196,7 @@ pub(crate) fn apply(editor: &mut Editor<'_, '_>, logs: &[Log]) -> Result<(), Sta
     for log in logs.iter().filter(|log| log.address == REGISTRY) {
         match Change::from_log(log).ok_or(DAMAGED)? {
             (_, Change::Rules(target, rules)) => {
-                editor.set_table(target, compile(rules).map_err(|_| DAMAGED)?.as_ref())
+                editor.set_table(target, compile(rules).map_err(|_| DAMAGED)?.as_ref());
             }
             (_, Change::Manager(target, manager)) => editor.set_manager(target, Principal(manager.0))?,
             (account, Change::Reader(reader, until)) => editor.name_reader(account, Principal(reader.0), until),

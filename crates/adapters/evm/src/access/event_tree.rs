@@ -12,6 +12,7 @@
 //! Public events are left out, because hashing them would slow down every transfer.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 
 use alloy_consensus::Header;
 use alloy_primitives::Address;
@@ -91,8 +92,8 @@ impl BlockTree {
     /// Notes which emitters of `receipt` have a table. A block that is closing calls this before [`Self::add`].
     pub(crate) fn note_tables<L: Lookup>(&mut self, store: &Store<'_, L>, receipt: &Receipt) -> Result<(), StateError> {
         for log in &receipt.logs {
-            if !self.has_table.contains_key(&log.address) {
-                self.has_table.insert(log.address, store.table_of(log.address)?.is_some());
+            if let Entry::Vacant(unknown) = self.has_table.entry(log.address) {
+                unknown.insert(store.table_of(log.address)?.is_some());
             }
         }
         Ok(())

@@ -108,7 +108,12 @@ impl Rules {
         if json.len() > RULES_BYTES_MAX {
             return Err(RulesError { entry: None, reason: format!("rules have at most {RULES_BYTES_MAX} bytes") });
         }
-        serde_json::from_str(json).map_err(|error| RulesError { entry: None, reason: format!("{error:.300}") })
+        // serde also reads a struct from a list, and `[]` would then close the whole contract.
+        if !json.trim_ascii_start().starts_with('{') {
+            return Err(RulesError { entry: None, reason: "rules are a JSON object".into() });
+        }
+        serde_json::from_str(json)
+            .map_err(|error| RulesError { entry: None, reason: format!("{:.300}", error.to_string()) })
     }
 
     /// The rules of a contract that only `reader` may use.
@@ -242,7 +247,7 @@ fn subject_of(section: Section, signature: &Signature) -> Result<Subject, String
 fn place_of(parameters: &[Parameter], name: &str) -> Result<Place, String> {
     let Some(position) = parameters.iter().position(|parameter| parameter.name.as_deref() == Some(name)) else {
         return Err(format!(
-            "no parameter is named {name:.80?}; name one in the signature, or write \"{EVERYBODY}\", an address or the ID of an actor"
+            "no parameter is named \"{name:.80}\"; name one in the signature, or write \"{EVERYBODY}\", an address or the ID of an actor"
         ));
     };
     let parameter = &parameters[position];
@@ -318,6 +323,7 @@ mod tests {
         let actor = "07".repeat(32);
         for (rules, message) in [
             (json!({"preset": "erc-20"}), "preset: there is no preset \"erc-20\""),
+            (json!([]), "a JSON object"),
             (json!({"reader": []}), "unknown field `reader`"),
             (json!({"readers": ["north"]}), "readers: \"north\" is neither an address nor"),
             (json!({"readers": ["0x12"]}), "has 40 digits"),

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use alloy_primitives::{Address, B256, Selector};
-use synod_types::ActorId;
+use synod_types::{ActorId, Digest};
 
 use super::caller::Caller;
 use super::records::{Options, Records};
@@ -113,13 +113,22 @@ impl<'a> Gate<'a> {
         }
     }
 
-    /// Decides a frame. The result is `None` if the call may run.
-    pub(crate) fn check(&self, caller: &mut Caller, frame: &Frame<'_>) -> Result<Option<Refusal>, StateError> {
+    /// The table that decides a frame; `None` if the call needs no check.
+    pub(crate) fn table_for(&self, frame: &Frame<'_>) -> Result<Option<Digest>, StateError> {
         let is_exempt = frame.is_outermost && matches!(self.initiator, Initiator::Privileged(_) | Initiator::Nodes);
         if !self.options.is_enforced || !self.is_public_state() || is_exempt {
             return Ok(None);
         }
-        let Some(table) = self.records.table(frame.contract, frame.code_hash)? else { return Ok(None) };
+        self.records.table(frame.contract, frame.code_hash)
+    }
+
+    /// Decides a frame by its `table`. The result is `None` if the call may run.
+    pub(crate) fn check(
+        &self,
+        caller: &mut Caller,
+        table: Digest,
+        frame: &Frame<'_>,
+    ) -> Result<Option<Refusal>, StateError> {
         let (subject, words) = Subject::of_call(frame.input);
         let selector = subject.map_or(Selector::ZERO, Subject::selector);
         let rule = self.records.rule(table, subject)?;

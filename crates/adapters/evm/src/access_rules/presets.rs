@@ -37,7 +37,7 @@ pub(super) const SAFE_CODE_HASHES: [B256; 9] = [
 /// The entries of the preset `name`. The error is the reason.
 pub(super) fn named(name: &str) -> Result<Rules, String> {
     let place = PRESETS.iter().position(|known| *known == name);
-    let place = place.ok_or_else(|| format!("there is no preset {name:.40?}; choose {}", PRESETS.join(", ")))?;
+    let place = place.ok_or_else(|| format!("there is no preset \"{name:.40}\"; choose {}", PRESETS.join(", ")))?;
     Ok(serde_json::from_str(DOCUMENTS[place]).expect("a test reads each preset"))
 }
 

@@ -90,7 +90,7 @@ impl Principal {
             Some(digits) => Self::from(parse_address(text, digits)?),
             None => ActorId::from_hex(text)
                 .map(Self::from)
-                .ok_or_else(|| format!("{text:.80?} is neither an address nor the ID of an actor"))?,
+                .ok_or_else(|| format!("\"{text:.80}\" is neither an address nor the ID of an actor"))?,
         };
         if principal == Self::NOBODY {
             return Err("the zero address matches no caller".into());
@@ -101,7 +101,7 @@ impl Principal {
 
 fn parse_address(text: &str, digits: &str) -> Result<Address, String> {
     let address = crate::hex::array(text).map(Address::new);
-    let address = address.ok_or_else(|| format!("{text:.80?} is not an address, which has 40 digits after 0x"))?;
+    let address = address.ok_or_else(|| format!("\"{text:.80}\" is not an address, which has 40 digits after 0x"))?;
     let has_checksum = digits != digits.to_ascii_lowercase() && digits != digits.to_ascii_uppercase();
     if has_checksum && address.to_checksum(None) != text {
         return Err(format!("{text} has a wrong checksum (EIP-55), so check it for a typing error"));

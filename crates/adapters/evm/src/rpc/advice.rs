@@ -18,6 +18,7 @@ use super::reader::Reader;
 use super::rules;
 use super::simulate::{Simulation, check_gas};
 use crate::abi;
+use crate::access::managers::COMPILATION_GAS;
 use crate::access_rules::gate::Initiator;
 use crate::access_rules::records::Options;
 use crate::access_rules::table::{Principal, Subject};
@@ -146,6 +147,8 @@ fn lent_rights(reader: &Reader<'_>, account: Address) -> Result<Option<String>, 
             "the reader {account} is a contract without access rules, so its callers may learn what it reads; protect it too"
         )));
     };
+    check_gas(reader)?;
+    reader.spend_gas(COMPILATION_GAS);
     // The open functions of a Safe need the signatures of its owners before they call another contract.
     let preset = Rules { preset: rules.preset.clone().filter(|name| name == "safe"), ..Rules::default() }.expanded()?;
     let is_lent = |(signature, entry): &(&String, &Entry)| {
