@@ -47,6 +47,7 @@ mod recovery;
 mod refused;
 mod rotation;
 mod secrets;
+mod settlement;
 mod share_keys;
 mod shared_work;
 mod slow_reports;

@@ -1,0 +1,170 @@
+//! Access rules as banks use them: the example `settlement`, and the command `synod contract`.
+
+use std::fs;
+use std::path::Path;
+
+use serde_json::{Value, json};
+use synod_e2e::{Finished, Sandbox, shell, wait_until};
+
+/// A valid rules file for the contract of [`Vault`].
+const RULES: &str = r#"# Holders read their own amounts.
+readers = ["member-2"]
+
+[functions]
+"lockedOf(address holder)" = ["holder"]
+"#;
+
+/// The example asserts each step itself. The table at its end also shows that all steps have run.
+#[test]
+fn the_example_hides_a_trade_from_a_rival() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..");
+    let told = shell("./run", &root.join("examples/settlement"), &[]).succeeded().stdout;
+    let (_, table) = told.split_once("== What each organisation sees\n").unwrap_or_else(|| panic!("no table: {told}"));
+    assert!(table.contains("991250"), "{told}");
+    let guide = fs::read_to_string(root.join("docs/src/develop/settlement.md")).unwrap();
+    assert!(guide.contains(table), "the guide does not show this table:\n{table}");
+}
+
+#[test]
+fn the_command_sets_rules_and_refuses_faults() {
+    let sandbox = Sandbox::with_arguments(&["--policy", "confidential", "--nodes", "1"]);
+    let vault = Vault::deploy(&sandbox);
+    protects_from_a_windows_file(&vault);
+    refuses_each_fault_with_its_line(&vault);
+    adds_to_the_rules_and_reads_them_back(&vault);
+    obeys_only_the_manager(&vault);
+}
+
+fn protects_from_a_windows_file(vault: &Vault<'_>) {
+    vault.write("rules.toml", &format!("\u{feff}{}", RULES.replace('\n', "\r\n")));
+    let preview = vault.command("protect", "--rules rules.toml --dry-run").succeeded().stdout;
+    assert!(preview.contains("would have these rules"), "{preview}");
+    assert_eq!(vault.protection()["rules"], Value::Null);
+    assert!(!vault.is_refused(LOCKED_OF));
+
+    vault.command("protect", "--rules rules.toml").succeeded();
+    assert!(vault.is_refused(LOCKED_OF));
+    let shown = vault.command("show", &as_member(3)).succeeded().stdout;
+    for line in
+        ["manager    participant-1\n", "  member-2\n", "  lockedOf(address holder): holder\n", "A rival sees:\n"]
+    {
+        assert!(shown.contains(line), "{line:?} is not in {shown}");
+    }
+}
+
+fn refuses_each_fault_with_its_line(vault: &Vault<'_>) {
+    let before = vault.protection();
+    for (right, wrong, message) in [
+        ("lockedOf", "lokedOf", "line 5: lokedOf(address holder): the contract's code has no such function"),
+        ("[\"holder\"]", "[\"owner\"]", "line 5: lockedOf(address holder): no parameter is named \"owner\""),
+        ("address holder", "uint256 holder", "line 5: lockedOf(uint256 holder): "),
+        ("member-2", "member-9", "line 2: \"member-9\" is neither an address nor an actor"),
+    ] {
+        vault.write("faulty.toml", &RULES.replace(right, wrong).replace('\n', "\r\n"));
+        assert_failed(&vault.command("protect", "--rules faulty.toml"), &format!("faulty.toml, {message}"));
+        assert_eq!(vault.protection(), before, "{wrong}");
+    }
+}
+
+fn adds_to_the_rules_and_reads_them_back(vault: &Vault<'_>) {
+    assert!(vault.is_refused(LOCK));
+    vault.command("protect", "--add --open 'lock(uint256)' --reader member-3").succeeded();
+    assert!(!vault.is_refused(LOCK));
+    let added = vault.protection();
+    let functions = json!({"lock(uint256)": ["everybody"], "lockedOf(address holder)": ["holder"]});
+    assert_eq!(added["rules"]["functions"], functions);
+    assert_eq!(added["rules"]["readers"].as_array().unwrap().len(), 2);
+
+    vault.write("printed.toml", &vault.command("show", "--rules").succeeded().stdout);
+    vault.command("unprotect", "--yes").succeeded();
+    assert!(!vault.is_refused(LOCKED_OF));
+    assert_failed(&vault.command("protect", "--add --reader member-3"), "has no rules to add to");
+    vault.command("protect", "--rules printed.toml").succeeded();
+    assert_eq!(vault.protection(), added);
+}
+
+fn obeys_only_the_manager(vault: &Vault<'_>) {
+    let before = vault.protection();
+    // A reader is not a manager.
+    let reader = as_member(2);
+    for (verb, arguments) in [("protect", "--reader member-2"), ("unprotect", "--yes"), ("hand-over", "member-2 --yes")]
+    {
+        let refused = vault.command(verb, &format!("{arguments} {reader}"));
+        assert_failed(&refused, "only the contract's manager, participant-1, or a vote");
+    }
+    assert_eq!(vault.protection(), before);
+
+    vault.command("hand-over", "member-2 --yes").succeeded();
+    assert_failed(&vault.command("unprotect", "--yes"), "only the contract's manager, member-2, or a vote");
+    vault.command("renounce", &format!("--yes {reader}")).succeeded();
+    assert_failed(&vault.command("unprotect", &format!("--yes {reader}")), "has no manager");
+    let after = vault.protection();
+    assert_eq!(after["manager"], "none");
+    assert_eq!(after["rules"], before["rules"]);
+}
+
+/// The selectors of `lockedOf(address)` and `lock(uint256)`.
+const LOCKED_OF: &str = "a5f1e282";
+const LOCK: &str = "dd467064";
+
+/// A contract whose code pushes both selectors and stops. The sandbox's participant has deployed it, and so manages it.
+struct Vault<'a> {
+    sandbox: &'a Sandbox,
+    address: String,
+}
+
+impl<'a> Vault<'a> {
+    fn deploy(sandbox: &'a Sandbox) -> Self {
+        // The constructor returns the 11 bytes that follow it.
+        let code = format!("600b8060095f395ff363{LOCKED_OF}63{LOCK}00");
+        // A creation on chain 1337, with 200,000 gas. Its signature is of no known key: r and s are 1.
+        let transaction = format!("0xe2808083030d40808094{code}820a950101");
+        let sent = rpc(sandbox, "eth_sendRawTransaction", json!([transaction]));
+        assert!(sent["result"].is_string(), "{sent}");
+        let address = wait_until("the contract is deployed", || {
+            let receipt = rpc(sandbox, "eth_getTransactionReceipt", json!([sent["result"]]));
+            receipt["result"]["contractAddress"].as_str().map(str::to_owned)
+        });
+        Self { sandbox, address }
+    }
+
+    /// Runs `synod contract` for this contract.
+    fn command(&self, verb: &str, arguments: &str) -> Finished {
+        self.sandbox.shell(&format!("synod contract {verb} {} {arguments}", self.address))
+    }
+
+    fn protection(&self) -> Value {
+        self.command("show", "--json").succeeded().json()
+    }
+
+    /// Writes a file into the directory in which commands run.
+    fn write(&self, name: &str, text: &str) {
+        fs::write(self.sandbox.dir.with_file_name(name), text).unwrap();
+    }
+
+    /// Whether a call by the participant, which is not a reader, is refused.
+    fn is_refused(&self, selector: &str) -> bool {
+        let call = json!({"to": self.address, "data": format!("0x{selector}{}", "00".repeat(32))});
+        let answer = rpc(self.sandbox, "eth_call", json!([call, "latest"]));
+        if answer["result"] == "0x" {
+            return false;
+        }
+        assert!(answer["error"]["message"].as_str().unwrap().contains("access rules: "), "{answer}");
+        true
+    }
+}
+
+fn rpc(sandbox: &Sandbox, method: &str, params: Value) -> Value {
+    let request = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params});
+    sandbox.client(0).post("/app/evm/main", request.to_string()).expect("the node answers").json()
+}
+
+fn as_member(number: u32) -> String {
+    format!("--identity \"$SYNOD_DIR/members/member-{number}\"")
+}
+
+#[track_caller]
+fn assert_failed(finished: &Finished, message: &str) {
+    assert_eq!((finished.status, finished.stdout.as_str()), (1, ""), "{}", finished.stderr);
+    assert!(finished.stderr.contains(message) && finished.stderr.contains("hint: "), "{}", finished.stderr);
+}
