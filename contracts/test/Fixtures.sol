@@ -2,6 +2,7 @@
 pragma solidity ^0.8.20;
 
 import {ConfidentialERC20, ERC20} from "@synod/contracts/ConfidentialERC20.sol";
+import {ISynodRegistry, SYNOD_REGISTRY} from "@synod/contracts/ISynodRegistry.sol";
 import {SynodAccess} from "@synod/contracts/SynodAccess.sol";
 
 contract RegulatedToken is ConfidentialERC20 {
@@ -29,9 +30,32 @@ contract RegulatedToken is ConfidentialERC20 {
     }
 }
 
+contract PlainToken is ERC20 {
+    constructor() ERC20("Plain", "PLN") {
+        _mint(msg.sender, 1000);
+    }
+}
+
+/// Sets its own rules in its constructor.
+contract SelfProtected {
+    uint256 public value = 7;
+
+    constructor(string memory rules) {
+        ISynodRegistry registry = SYNOD_REGISTRY;
+        registry.setRules(address(this), rules);
+    }
+}
+
 /// Measures the exact gas of a call, as an attacker would.
 contract GasMeter {
-    function measure(address target, bytes calldata data, uint256 limit) external returns (bool success, uint256 used) {
+    /// Makes the call `earlier` first, which can warm storage slots (EIP-2929).
+    function measureAfter(address target, bytes calldata earlier, bytes calldata data) external returns (bool, uint256) {
+        (bool success,) = target.call(earlier);
+        require(success, "the earlier call failed");
+        return measure(target, data, 100_000);
+    }
+
+    function measure(address target, bytes calldata data, uint256 limit) public returns (bool success, uint256 used) {
         uint256 start = gasleft();
         (success,) = target.call{gas: limit}(data);
         used = start - gasleft();

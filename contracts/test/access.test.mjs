@@ -1,10 +1,9 @@
 // SynodAccess. Alice, Bob and Eve belong to different organisations.
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
 import { test } from "node:test";
 import { request } from "@synod/contracts";
 import { ZeroHash, toBeHex } from "ethers";
-import { confirmed, deploy, identity, newUsers, provider, reverts } from "./network.mjs";
+import { actorId, confirmed, deploy, identity, newUsers, provider, reverts } from "./network.mjs";
 
 const [alice, bob, eve] = await newUsers();
 const mailbox = await deploy("Mailbox", alice);
@@ -18,8 +17,7 @@ test("a rule for events does not expose the transaction", async () => {
 });
 
 test("rules can name an organisation, a function and a sender", async () => {
-  const { certificates } = JSON.parse(execFileSync("synod", ["identity", "show", "--json", `${identity(2)}.crt`]));
-  const bulletin = await deploy("Bulletin", alice, `0x${certificates[0].id}`);
+  const bulletin = await deploy("Bulletin", alice, `0x${actorId(identity(2))}`);
   const { hash } = await confirmed(bulletin.announce());
   const events = (user) => bulletin.connect(provider(user.gateway)).queryFilter("Announced", 0);
   assert.equal((await events(bob)).length, 1);

@@ -21,6 +21,7 @@ const findImport = (path) => ({ contents: readFileSync(resolve(path), "utf8") })
 const output = JSON.parse(solc.compile(JSON.stringify({ language: "Solidity", sources, settings }), { import: findImport }));
 assert.deepEqual((output.errors ?? []).map((error) => error.formattedMessage), [], "the compiler reports errors or warnings");
 
-const contracts = Object.entries({ ...output.contracts.Fixtures, ...output.contracts.Examples });
+const registry = output.contracts["@synod/contracts/ISynodRegistry.sol"];
+const contracts = Object.entries({ ...output.contracts.Fixtures, ...output.contracts.Examples, ...registry });
 const artifacts = contracts.map(([name, { abi, evm }]) => [name, { abi, bytecode: `0x${evm.bytecode.object}` }]);
 writeFileSync("artifacts.json", JSON.stringify(Object.fromEntries(artifacts)));

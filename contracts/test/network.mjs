@@ -1,6 +1,6 @@
 // Starts a gateway for each of three participants of the confidential sandbox in SYNOD_DIR.
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
+import { execFileSync, spawn } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { setTimeout } from "node:timers/promises";
 import { login, request } from "@synod/contracts";
@@ -14,7 +14,7 @@ if (!existsSync("artifacts.json")) await import("./compile.mjs");
 export const artifacts = JSON.parse(readFileSync("artifacts.json", "utf8"));
 
 /** The URLs of the gateways. */
-export const gateways = await Promise.all([1, 2, 3].map(startGateway));
+export const gateways = await Promise.all([1, 2, 3].map((number) => startGateway(identity(number))));
 
 /** A new account at each gateway, logged in. */
 export function newUsers() {
@@ -67,8 +67,23 @@ export function identity(number) {
   return `${process.env.SYNOD_DIR}/participants/participant-${number}`;
 }
 
-async function startGateway(number) {
-  const args = ["gateway", "--json", "--rpc-port", "0", "--identity", identity(number)];
+export function member(number) {
+  return `${process.env.SYNOD_DIR}/members/member-${number}`;
+}
+
+/** Runs a command with `--json`, and returns its output. */
+export function synod(...args) {
+  return JSON.parse(execFileSync("synod", [...args, "--json"], { stdio: "pipe" }));
+}
+
+/** The ID of the actor with the identity at `path`. */
+export function actorId(path) {
+  return synod("identity", "show", `${path}.crt`).certificates[0].id;
+}
+
+/** Starts a gateway for the identity at `path`, and returns its URL. */
+export async function startGateway(path) {
+  const args = ["gateway", "--json", "--rpc-port", "0", "--identity", path];
   const gateway = spawn("synod", args, { stdio: ["ignore", "pipe", "inherit"] });
   process.on("exit", () => gateway.kill());
   gateway.unref();
@@ -77,5 +92,5 @@ async function startGateway(number) {
     output += chunk;
     if (output.endsWith("}\n")) return JSON.parse(output).url;
   }
-  throw new Error(`the gateway of participant ${number} did not start`);
+  throw new Error(`the gateway of ${path} did not start`);
 }
