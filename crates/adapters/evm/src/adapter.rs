@@ -379,10 +379,12 @@ impl EvmAdapter {
         self.login(tx, context, name, &login.login)
     }
 
-    /// The transaction changes no state. It exists so that its actor gets a receipt with these claims.
-    fn attest_events(&mut self, tx: &Tx<'_>, name: &str) -> Result<Reply, RpcError> {
-        let peaks = Peaks::read(tx, &self.live_chain(tx, name)?.maps)?;
+    /// The transaction exists so that its actor gets a receipt with these claims.
+    fn attest_events(&mut self, tx: &mut Tx<'_>, name: &str) -> Result<Reply, RpcError> {
+        let chain = self.live_chain(tx, name)?;
+        let peaks = Peaks::read(tx, &chain.maps)?;
         let root = peaks.root().ok_or_else(|| RpcError::server("this instance has no event with a proof yet"))?;
+        peaks.note_attestation(tx, &chain.maps);
         Ok(render::call_quantity(peaks.count).with_writes().with_claims(root_claims(name, root)).private())
     }
 

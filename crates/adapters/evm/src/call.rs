@@ -294,6 +294,30 @@ mod tests {
     use crate::block_extras::Uncle;
 
     #[test]
+    fn the_calls_of_access_rules_are_unchanged() {
+        let account = Address::repeat_byte(3);
+        let address = &"03".repeat(20);
+        let login = Login { account, digest: B256::repeat_byte(4), chain_id: 5, not_before: 6, expires: 7 };
+        let contract_login = ContractLogin { login, signature: Bytes::from_static(b"s") };
+        let numbers = "050000000000000006000000000000000700000000000000";
+        for (action, parts) in [
+            (Action::Manage(ManagerCall::SetRules(account, "{}".into())), ["1300", address, "02000000", "7b7d"]),
+            (
+                Action::Manage(ManagerCall::SetManager(account, account.into())),
+                ["1301", address, &"00".repeat(12), address],
+            ),
+            (Action::ContractLogin(contract_login), [&format!("14{address}"), &"04".repeat(32), numbers, "0100000073"]),
+            (Action::AttestEvents, ["15", "", "", ""]),
+        ] {
+            let call = Call { instance: "main".into(), action };
+            let encoding = call.to_bytes();
+            assert_eq!(hex::encode(&encoding), format!("02040000006d61696e{}", parts.concat()));
+            assert!((0..encoding.len()).all(|end| Call::from_bytes(&encoding[..end]).is_err()));
+            assert_eq!(Call::from_bytes(&encoding), Ok(call));
+        }
+    }
+
+    #[test]
     fn calls_round_trip() {
         let extras =
             BlockExtras { uncles: vec![Uncle::Header(Box::default())], withdrawals: Some(Vec::new()), authority: None };

@@ -122,3 +122,24 @@ pub(crate) fn parent(one: Digest, other: Digest) -> Digest {
 pub(crate) fn root_claims(instance: &str, root: Digest) -> Digest {
     sha256(&[b"synod evm events v1", &root.0, instance.as_bytes()])
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The digests were computed from the module's description, with Python's `hashlib`.
+    #[test]
+    fn the_leaf_and_the_claims_are_unchanged() {
+        let log = Log::new_unchecked(Address::repeat_byte(5), vec![B256::repeat_byte(6)], vec![7, 8].into());
+        let event = Event {
+            salt: Digest([1; 32]),
+            block_number: 2,
+            timestamp: 3,
+            transaction_hash: B256::repeat_byte(4),
+            log: &log,
+        };
+        assert_eq!(event.leaf().to_hex(), "3c9e863775ce76cb4e7808127e9747d39508854e512d184751cf9b437715c97e");
+        let claims = event.proof("main", &[Digest([0; 32]), Digest([0xff; 32])]).claims().unwrap();
+        assert_eq!(claims.to_hex(), "13614817bd95bc8465c2786095530487df79019518dee0c94fd70fe091d16585");
+    }
+}

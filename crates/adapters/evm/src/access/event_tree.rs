@@ -6,6 +6,7 @@
 //!
 //! ```text
 //! meta     "event peaks"             Peaks
+//! meta     "attested events"         the number of blocks in the latest attestation, u64
 //! events   b, block number u64       BlockRecord
 //! events   n, height u8, index u64   a node of the range
 //! ```
@@ -63,6 +64,7 @@ encode_fields! {
 const HEIGHT_MIN: u8 = 12;
 
 const PEAKS: &[u8] = b"event peaks";
+const ATTESTED: &[u8] = b"attested events";
 
 const DAMAGED: StateError = StateError::Damaged("tree of events");
 
@@ -178,6 +180,11 @@ impl Peaks {
         bag(&self.roots)
     }
 
+    /// Records that the ledger attests the root. No code reads this, but only a call that writes becomes a transaction with a receipt.
+    pub(crate) fn note_attestation(&self, tx: &mut Tx<'_>, maps: &Maps) {
+        tx.put(&maps.meta, ATTESTED, self.count.to_be_bytes());
+    }
+
     /// Adds a leaf, and passes each new node to `store` with its height and index.
     fn append(&mut self, leaf: Digest, mut store: impl FnMut(u8, u64, Digest)) {
         let mut node = leaf;
@@ -251,6 +258,15 @@ mod tests {
                 );
             }
         }
+    }
+
+    #[test]
+    fn the_stored_forms_are_unchanged() {
+        let record = BlockRecord { index: 2, key: Digest([b'K'; 32]), with_table: vec![Address::repeat_byte(b'A')] };
+        assert_eq!(record.to_bytes(), [&b"\x02\0\0\0\0\0\0\0"[..], &[b'K'; 32], b"\x01\0\0\0", &[b'A'; 20]].concat());
+        let peaks = Peaks { count: 2, roots: vec![Digest([b'R'; 32])] };
+        assert_eq!(peaks.to_bytes(), [&b"\x02\0\0\0\0\0\0\0\x01\0\0\0"[..], &[b'R'; 32]].concat());
+        assert_eq!([block_key(2), node_key(1, 2)], [&b"b\0\0\0\0\0\0\0\x02"[..], b"n\x01\0\0\0\0\0\0\0\x02"]);
     }
 
     #[test]

@@ -310,3 +310,72 @@ encode_fields! {
     Management { manager, is_pinned }
     Scope { until, contracts: List(SCOPE_CONTRACTS_MAX) }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::fmt::Debug;
+
+    use alloy_primitives::hex;
+
+    use super::*;
+    use crate::access_rules::table::{Limit, Place};
+
+    /// Checks the stored form of `record`, and that no part of it decodes.
+    #[track_caller]
+    fn check<T: Encode + Decode + PartialEq + Debug>(record: &T, parts: &[&str]) {
+        let bytes = record.to_bytes();
+        assert_eq!(hex::encode(&bytes), parts.concat());
+        assert_eq!(T::from_bytes(&bytes).as_ref(), Ok(record));
+        assert!((0..bytes.len()).all(|end| T::from_bytes(&bytes[..end]).is_err()));
+    }
+
+    #[test]
+    fn the_stored_forms_of_records_are_unchanged() {
+        let actor = ActorId([7; 32]);
+        let principal = Principal::from(actor);
+        let word = &"07".repeat(32);
+        let list = &format!("01000000{word}");
+        let options = Options {
+            is_enforced: true,
+            has_constant_gas: false,
+            protects_safes: true,
+            starts_closed: false,
+            deployers: Some(Vec::new()),
+            regulators: vec![actor],
+        };
+        check(&options, &["01", "01000100", "0100000000", list]);
+        check(&Management { manager: principal, is_pinned: true }, &[word, "01"]);
+        check(&Scope { until: 9, contracts: vec![principal] }, &["0900000000000000", list]);
+        check(&Readers { principals: vec![principal] }, &[list]);
+        let rule = Rule {
+            admits_everybody: false,
+            admits_sender: true,
+            principals: vec![principal],
+            parties: vec![Place::Topic(2)],
+            limits: vec![Limit { place: Place::Word(3), accounts: vec![principal] }],
+        };
+        check(&rule, &["0001", list, "01000000", "0102", "01000000", "0003000000", list]);
+    }
+
+    #[test]
+    fn the_keys_of_records_are_unchanged() {
+        let account = Address::repeat_byte(b'A');
+        let table = Digest([b'T'; 32]);
+        let [address, id, word] = [("A", 20), ("T", 32), ("W", 32)].map(|(letter, size)| letter.repeat(size));
+        for (key, expected) in [
+            (Key::Options, "o".to_owned()),
+            (Key::AccountTable(account), format!("a{address}")),
+            (Key::CodeTable(B256::repeat_byte(b'W')), format!("c{word}")),
+            (Key::Management(account), format!("m{address}")),
+            (Key::NamedReader(account, Principal([b'W'; 32])), format!("n{address}{word}")),
+            (Key::Scope(ActorId([b'W'; 32])), format!("g{word}")),
+            (Key::Document(table), format!("d{id}")),
+            (Key::Readers(table), format!("r{id}")),
+            (Key::Rule(table, Subject::Receive), format!("f{id}")),
+            (Key::Rule(table, Subject::Function(*b"abcd")), format!("f{id}abcd")),
+            (Key::Rule(table, Subject::Event([b'W'; 32], 3)), format!("f{id}{word}\x03")),
+        ] {
+            assert_eq!(key.with_bytes(<[u8]>::to_vec), expected.as_bytes());
+        }
+    }
+}

@@ -5,6 +5,7 @@ use std::time::UNIX_EPOCH;
 
 use alloy_primitives::{Address, B256};
 use serde::Deserialize;
+use serde_json::value::RawValue;
 use synod_types::{ActorId, Digest};
 
 use super::document::Rules;
@@ -32,7 +33,7 @@ pub(crate) struct AccessSettings {
     regulators: BTreeMap<Actor, Regulator>,
     /// Rules by code hash, for accounts without rules of their own.
     #[serde(deserialize_with = "distinct")]
-    code: BTreeMap<CodeHash, Rules>,
+    code: BTreeMap<CodeHash, CodeRules>,
     /// Decisions that override the managers of single contracts.
     #[serde(deserialize_with = "distinct")]
     contracts: BTreeMap<Contract, Override>,
@@ -62,6 +63,10 @@ struct Override {
     /// Rules, or `none`. While the settings contain them, the manager cannot change them.
     rules: Option<RulesOrNone>,
 }
+
+/// Rules that are read like those of a manager, with the same limits.
+#[derive(Debug)]
+struct CodeRules(Rules);
 
 #[derive(Debug, PartialEq)]
 enum RulesOrNone {
@@ -139,7 +144,7 @@ impl AccessSettings {
             let table = editor.store_table(&safe.compile().expect("a test compiles each preset"));
             wanted.extend(SAFE_CODE_HASHES.map(|hash| (hash, table)));
         }
-        for (CodeHash(hash), rules) in &self.code {
+        for (CodeHash(hash), CodeRules(rules)) in &self.code {
             let table = rules.compile().map_err(|error| format!("code {hash}: {error}"))?;
             wanted.insert(*hash, editor.store_table(&table));
         }
@@ -206,10 +211,17 @@ pub(crate) fn parse_manager(text: &str) -> Result<Principal, String> {
     if text == NONE { Ok(Principal::NOBODY) } else { Principal::parse(text) }
 }
 
+impl<'de> Deserialize<'de> for CodeRules {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let json = <Box<RawValue>>::deserialize(deserializer)?;
+        Rules::from_json(json.get()).map(Self).map_err(serde::de::Error::custom)
+    }
+}
+
 impl<'de> Deserialize<'de> for RulesOrNone {
     /// An untagged enum would hide what is wrong with the rules.
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let json = <Box<serde_json::value::RawValue>>::deserialize(deserializer)?;
+        let json = <Box<RawValue>>::deserialize(deserializer)?;
         if serde_json::from_str::<String>(json.get()).is_ok_and(|word| word == NONE) {
             return Ok(Self::None);
         }
