@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { request } from "@synod/contracts";
-import { ZeroHash, toBeHex } from "ethers";
+import { ZeroAddress, ZeroHash, toBeHex } from "ethers";
 import { actorId, confirmed, deploy, identity, newUsers, provider, reverts } from "./network.mjs";
 
 const [alice, bob, eve] = await newUsers();
@@ -13,7 +13,8 @@ test("a rule for events does not expose the transaction", async () => {
   const texts = async (user) => (await mailbox.connect(user.wallet).queryFilter("Message", 0)).map(({ args }) => args.text);
   assert.deepEqual(await texts(bob), ["hello"]);
   assert.deepEqual(await texts(eve), []);
-  assert.equal(await request(bob.url, "eth_getTransactionByHash", [hash]), null);
+  assertBlanked(await request(bob.url, "eth_getTransactionByHash", [hash]));
+  assert.equal(await request(eve.url, "eth_getTransactionByHash", [hash]), null);
 });
 
 test("rules can name an organisation, a function and a sender", async () => {
@@ -24,10 +25,10 @@ test("rules can name an organisation, a function and a sender", async () => {
   assert.equal((await events(eve)).length, 0);
 
   const read = (user, hash) => request(user.gateway, "eth_getTransactionByHash", [hash]);
-  assert.equal((await read(bob, hash)).hash, hash);
+  assert.equal((await read(bob, hash)).from, alice.address.toLowerCase());
   assert.equal(await read(eve, hash), null);
   assert.equal(await read(bob, (await confirmed(bulletin.draft())).hash), null);
-  assert.equal(await read(bob, (await confirmed(bulletin.connect(eve.wallet).announce())).hash), null);
+  assertBlanked(await read(bob, (await confirmed(bulletin.connect(eve.wallet).announce())).hash));
 });
 
 test("users cannot evaluate the rules", async () => {
@@ -43,3 +44,8 @@ test("users cannot evaluate the rules", async () => {
     }
   }
 });
+
+/** The reader of an event gets its transaction without the sender, the recipient and the input. */
+function assertBlanked({ from, to, input }) {
+  assert.deepEqual({ from, to, input }, { from: ZeroAddress, to: ZeroAddress, input: "0x" });
+}
