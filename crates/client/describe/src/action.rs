@@ -14,12 +14,12 @@ use crate::settings_diff;
 
 /// The fields of an action, one per line. Different actions always have different texts. Ids of actors in
 /// `constitution` are followed by their names. Certificates, evidence and very long texts are replaced by their digests, and
-/// adapter settings by their changes.
-pub fn fields(action: &Action, constitution: &Constitution) -> String {
+/// adapter settings by their changes. `actions` are those of the whole proposal.
+pub fn fields(action: &Action, actions: &[Action], constitution: &Constitution) -> String {
     let value = serde_json::to_value(action).expect("an action has a JSON form");
     let Value::Object(fields) = value else { unreachable!("an action is a table") };
     if let Action::SetAdapter(set) = action
-        && let Some(changes) = settings_diff::changes(constitution, set.name.as_str(), &set.settings)
+        && let Some(changes) = settings_diff::changes(constitution, actions, set.name.as_str(), &set.settings)
     {
         let digest = sha256(&[&set.settings[..]]);
         let mut text = format!("{:<10}   name = {:?}\n", "", set.name.as_str());
@@ -108,14 +108,14 @@ mod tests {
         let node = json!({"name": "west", "owner": "aa".repeat(32), "public_key": "ab", "address": "west.example:7"});
         constitution.nodes.insert(NodeId(3), serde_json::from_value(node).unwrap());
         let action = json!({"action": "replace_node", "node": 3, "name": "west", "address": "east.example:7"});
-        let text = fields(&serde_json::from_value(action).unwrap(), &constitution);
+        let text = fields(&serde_json::from_value(action).unwrap(), &[], &constitution);
         assert!(text.contains("address = \"east.example:7\", before: \"west.example:7\"\n"), "{text}");
         assert!(text.contains("name = \"west\"\n"), "{text}");
     }
 
     fn shown(value: &Value) -> String {
         let action: Action = serde_json::from_value(value.clone()).unwrap_or_else(|error| panic!("{value}: {error}"));
-        fields(&action, &Constitution::named(Name::new("net").unwrap()))
+        fields(&action, &[], &Constitution::named(Name::new("net").unwrap()))
     }
 
     #[test]

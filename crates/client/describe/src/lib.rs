@@ -3,6 +3,7 @@
 //! Members decide by these texts, and proposers control parts of them. So different actions always have different texts, and no
 //! text of a proposer can imitate another line.
 
+mod access_warnings;
 mod action;
 pub mod events;
 pub mod evidence;

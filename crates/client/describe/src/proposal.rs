@@ -147,7 +147,7 @@ pub fn what(summary: &Summary, body: Option<(&ProposalBody, &Constitution)>) -> 
         Some((body, constitution)) => {
             for (place, action) in body.actions.iter().enumerate() {
                 let _ = writeln!(text, "action     {}", action.summary());
-                text += &crate::action::fields(action, constitution);
+                text += &crate::action::fields(action, &body.actions, constitution);
                 text += &evidence::lines(&body.actions[..place], action, constitution, now());
             }
             text += &evidence::consequences(&body.actions, constitution, now());

@@ -3,12 +3,14 @@
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
-use synod_governance::Constitution;
-use synod_types::ActorId;
+use synod_governance::{Action, Constitution};
+
+use crate::access_warnings::warnings;
 
 /// One line for each added, removed or changed entry between the current settings of adapter `name` and `settings`,
-/// such as `+ instances[1].chain_id = 4242`. `None` if one of the documents is not JSON.
-pub fn changes(constitution: &Constitution, name: &str, settings: &[u8]) -> Option<Vec<String>> {
+/// such as `+ instances[1].chain_id = 4242`. `None` if one of the documents is not JSON. `actions` are those of the whole proposal,
+/// which may admit an actor that the settings name.
+pub fn changes(constitution: &Constitution, actions: &[Action], name: &str, settings: &[u8]) -> Option<Vec<String>> {
     let adapter = constitution.adapters.iter().find(|adapter| adapter.name.as_str() == name)?;
     let (before, after) = (serde_json::from_slice(&adapter.settings).ok()?, serde_json::from_slice(settings).ok()?);
     let mut lines = Vec::new();
@@ -23,27 +25,9 @@ pub fn changes(constitution: &Constitution, name: &str, settings: &[u8]) -> Opti
         lines.push(SHORTENED.to_owned());
     }
     if name == synod_evm::NAME {
-        lines.extend(new_readers(constitution, &before, &after));
+        lines.extend(warnings(constitution, actions, &before, &after));
     }
     Some(lines)
-}
-
-/// Warns of changes that let more actors read Ethereum's data, even if the list of changes is cut.
-fn new_readers(constitution: &Constitution, before: &Value, after: &Value) -> Vec<String> {
-    let mut warnings = Vec::new();
-    if before["policy"] != after["policy"] && after["policy"] != "confidential" && !after["policy"].is_null() {
-        warnings.push("warning: every actor can then read all data, also that from before".to_owned());
-    }
-    let auditors = |settings: &Value| -> BTreeSet<ActorId> {
-        settings["auditors"].as_array().into_iter().flatten().filter_map(|id| ActorId::from_hex(id.as_str()?)).collect()
-    };
-    let names = constitution.names();
-    for id in auditors(after).difference(&auditors(before)) {
-        let auditor =
-            names.get(id).map_or_else(|| format!("{}, which is no actor,", id.to_hex()), |name| format!("{name:?}"));
-        warnings.push(format!("warning: {auditor} can then read all data as an auditor"));
-    }
-    warnings
 }
 
 fn compare(path: &str, before: Option<&Value>, after: Option<&Value>, lines: &mut Vec<String>) {
@@ -83,7 +67,7 @@ fn is_long(path: &str, value: &Value) -> bool {
 
 /// The start of a line. The proposer controls the text, so invisible characters and those that change the text
 /// direction are escaped.
-fn printable(line: &str) -> String {
+pub(crate) fn printable(line: &str) -> String {
     let escaped = line.chars().flat_map(|char| {
         let as_it_is = matches!(char, '"' | '\'' | '\\').then_some(char);
         let escaped = as_it_is.is_none().then(|| char.escape_debug());
@@ -115,7 +99,7 @@ mod tests {
         let mut constitution = Constitution::named(Name::new("net").unwrap());
         let settings = synod_governance::bounded::TextBlob::new(before.to_string().into_bytes()).unwrap();
         constitution.adapters.push(AdapterEntry { name: Name::new("evm").unwrap(), settings });
-        changes(&constitution, "evm", after.to_string().as_bytes())
+        changes(&constitution, &[], "evm", after.to_string().as_bytes())
     }
 
     #[test]

@@ -95,7 +95,7 @@ async fn compare(args: &ConstitutionDiffArgs, kits: &[AdapterKit], json: bool) -
 fn differences(changes: &[Change], expected: &Constitution, in_force: &Constitution) -> String {
     let mut text: String = changes.iter().map(|change| format!("{change}\n")).collect();
     for adapter in &in_force.adapters {
-        let changes = settings_diff::changes(expected, adapter.name.as_str(), &adapter.settings);
+        let changes = settings_diff::changes(expected, &[], adapter.name.as_str(), &adapter.settings);
         text.extend(changes.into_iter().flatten().map(|change| format!("  {change}\n")));
     }
     if text.is_empty() { "no differences\n".into() } else { text }

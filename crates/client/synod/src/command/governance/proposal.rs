@@ -121,7 +121,7 @@ async fn dry_run(args: ProposalSubmitArgs, json: bool) -> Result<(), Failure> {
     for (place, action) in actions.iter().enumerate() {
         text += &evidence::lines(&actions[..place], action, &signer.constitution, now());
         if let Action::SetAdapter(set) = action {
-            let changes = settings_diff::changes(&signer.constitution, set.name.as_str(), &set.settings);
+            let changes = settings_diff::changes(&signer.constitution, &actions, set.name.as_str(), &set.settings);
             text.extend(changes.into_iter().flatten().map(|change| format!("  {change}\n")));
         }
     }
