@@ -3,9 +3,11 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use synod_client::Request;
+use synod_types::ActorId;
 
+use super::actors::{ActorReference, Directory, Reader};
 use super::route::{Json, Route, routes};
-use super::values::{Base64, Committed, Digest, Name, Reader, RequestId, TransactionId, joined, with_id};
+use super::values::{Base64, Committed, Name, RequestId, TransactionId, joined, with_id};
 use super::{ApiError, ApiPart, Context, latest};
 
 pub(super) fn routes() -> Vec<Route> {
@@ -39,7 +41,7 @@ struct ReadPrivate {
     #[schemars(range(max = u64::MAX))]
     key: u64,
     /// By default the gateway's actor.
-    author: Option<Digest>,
+    author: Option<ActorReference>,
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -83,7 +85,7 @@ struct NewPrivateMessage {
 #[serde(deny_unknown_fields)]
 struct Group {
     #[schemars(length(max = 1000))]
-    actors: Vec<Digest>,
+    actors: Vec<ActorReference>,
 }
 
 /// A message. It is in base64 only if it is not UTF-8.
@@ -105,12 +107,14 @@ async fn put_private_message(
     at: WriteAt,
     Json(new): Json<NewPrivateMessage>,
 ) -> Result<Committed, ApiError> {
-    let path = format!("/app/log/private/{}?readers={}", at.key, joined(&new.readers));
+    let readers = Directory::new(cx).readers(new.readers).await?;
+    let path = format!("/app/log/private/{}?readers={}", at.key, joined(&readers));
     Committed::of(&cx.send(with_id(Request::put(path, decode(new.message, &new.encoding)?), at.request_id)).await?)
 }
 
 async fn put_group(cx: Context<'_>, at: WriteGroup, Json(group): Json<Group>) -> Result<Committed, ApiError> {
-    let request = Request::put(format!("/app/log/groups/{}", at.name), joined(&group.actors));
+    let actors: Vec<_> = Directory::new(cx).ids(&group.actors).await?.iter().map(ActorId::to_hex).collect();
+    let request = Request::put(format!("/app/log/groups/{}", at.name), joined(&actors));
     Committed::of(&cx.send(with_id(request, at.request_id)).await?)
 }
 
@@ -119,7 +123,10 @@ async fn get_message(cx: Context<'_>, at: ReadAt, (): ()) -> Result<Message, Api
 }
 
 async fn get_private_message(cx: Context<'_>, at: ReadPrivate, (): ()) -> Result<Message, ApiError> {
-    let author = at.author.map(|author| format!("?author={}", author.0.to_lowercase())).unwrap_or_default();
+    let author = match at.author {
+        Some(author) => format!("?author={}", Directory::new(cx).id(&author).await?.to_hex()),
+        None => String::new(),
+    };
     read(cx, format!("/app/log/private/{}{author}", at.key)).await
 }
 

@@ -3,6 +3,7 @@
 //!
 //! [`ROUTES`] lists each operation with its handler. The types of the handler give both the parsers and the [OpenAPI document](openapi).
 
+mod actors;
 mod error;
 mod governance;
 mod log;

@@ -82,7 +82,11 @@ fn parameters(route: &Route, schema: &Value) -> Vec<Value> {
 fn without_null(schema: &Value) -> Value {
     let mut schema = schema.clone();
     if let Some(Value::Array(mut options)) = schema.as_object_mut().and_then(|schema| schema.remove("anyOf")) {
-        schema["$ref"] = options.swap_remove(0)["$ref"].take();
+        options.retain(|option| option["type"] != "null");
+        match &options[..] {
+            [Value::Object(only)] => only.iter().for_each(|(keyword, value)| schema[keyword] = value.clone()),
+            _ => schema["anyOf"] = options.into(),
+        }
     }
     if let Some(kind) = schema["type"].get(0).cloned() {
         schema["type"] = kind;

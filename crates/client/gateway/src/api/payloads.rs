@@ -4,8 +4,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use synod_client::{Method, PAYLOAD_SALT_SIZE, Request};
 use synod_crypto::random_bytes;
-use synod_types::ActorId;
 
+use super::actors::{ActorReference, Directory};
 use super::route::{Json, NoParameters, Route, routes};
 use super::values::{Base64, Digest, TransactionId};
 use super::{ApiError, ApiPart, Context, latest, parse};
@@ -42,7 +42,7 @@ struct NewPayload {
     content: Base64,
     /// The actors whose nodes store it.
     #[schemars(length(min = 1))]
-    holders: Vec<Digest>,
+    holders: Vec<ActorReference>,
 }
 
 /// What the ledger has of a payload. Digest and size include the salt.
@@ -81,7 +81,7 @@ async fn create_payload(
     _: NoParameters,
     Json(new): Json<NewPayload>,
 ) -> Result<StoredPayload, ApiError> {
-    let holders: Vec<_> = new.holders.iter().filter_map(|id| ActorId::from_hex(&id.0.to_lowercase())).collect();
+    let holders = Directory::new(cx).ids(&new.holders).await?;
     let content = [&random_bytes::<PAYLOAD_SALT_SIZE>()[..], &new.content.0].concat();
     let client = &cx.state.client;
     let (record, txid) = client.create_payload(&holders, &content).await?;

@@ -54,7 +54,6 @@ texts! {
     EventId: "^(0|[1-9][0-9]{0,14}\\.[1-9][0-9]{0,14}(/[0-9]{1,4})?)$", "The ID of an event or of a transaction; 0 is the beginning.";
     Name: "^[a-z0-9-]{1,32}$", "The name of a group or of an Ethereum instance.";
     Login: "^[0-9a-f]{80}$", "A token of synod_login.";
-    Reader: "^([0-9a-fA-F]{64}|group:[a-z0-9-]{1,32}|everyone)$", "The ID of an actor, group:NAME for a group of the author, or everyone.";
     EthereumHash: "^0x[0-9a-fA-F]{64}$", "The hash of an Ethereum transaction.";
 }
 

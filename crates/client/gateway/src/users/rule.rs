@@ -285,6 +285,34 @@ mod tests {
     }
 
     #[test]
+    fn managing_contracts_needs_a_rule_for_all_accounts() {
+        let rules = r#"
+            issuer = ""
+            audience = ""
+            rule = [
+                { claims = { groups = "managers" }, methods = ["access_*"], accounts = ["*"] },
+                { claims = { groups = "traders" }, methods = ["*"], accounts_claim = "accounts" },
+                { claims = { groups = "senders" }, methods = ["eth_*"], accounts = ["*"] },
+            ]"#;
+        let settings: Settings = toml::from_str(rules).unwrap();
+        let check = |claims: &Value, method: &str| {
+            let body = format!(r#"{{"id":1,"method":"{method}","params":["{SENDER}","none"]}}"#);
+            User::new(&settings.rules, claims).unwrap().check("main", body.as_bytes())
+        };
+        let manager = json!({"groups": "managers"});
+        // Neither a claim nor a rule for other methods gives this user all accounts.
+        let trader = json!({"groups": ["traders", "senders"], "accounts": [SENDER, "*"]});
+        for method in ["access_setRules", "access_setManager", r"access_\u0073etRules"] {
+            assert!(check(&manager, method).is_ok(), "{method}");
+            let refused = check(&trader, method).unwrap_err().to_string();
+            assert!(refused.contains(r#"only a user with accounts = ["*"]"#), "{refused}");
+        }
+        for method in ["access_getRules", "access_prepareRules"] {
+            assert!(check(&trader, method).is_ok(), "{method}");
+        }
+    }
+
+    #[test]
     fn auditing_needs_a_rule_of_its_own() {
         assert!(!allows(&json!({"groups": "readers"}), "main/audit", &call("eth_getLogs")));
         assert!(allows(&json!({"realm": {"roles": ["auditors"]}}), "main/audit", &call("eth_getLogs")));
