@@ -32,6 +32,17 @@ pub fn ether(wei: &U256) -> String {
     format!("{} ETH", format_ether(*wei).trim_end_matches('0').trim_end_matches('.'))
 }
 
+/// `1,250.5`, from the base units of a token. No digit is rounded away.
+pub fn units(amount: U256, decimals: u8) -> String {
+    let decimals = usize::from(decimals);
+    let digits = format!("{:0>width$}", amount.to_string(), width = decimals + 1);
+    let (whole, fraction) = digits.split_at(digits.len() - decimals);
+    match fraction.trim_end_matches('0') {
+        "" => grouped(whole),
+        fraction => format!("{}.{fraction}", grouped(whole)),
+    }
+}
+
 /// A size in the largest binary unit that it reaches, rounded down.
 pub fn size(bytes: u64) -> String {
     let units = [(30, "GiB"), (20, "MiB"), (10, "KiB")];
@@ -50,6 +61,9 @@ mod tests {
         assert_eq!([1_500_000, u64::MAX].each_ref().map(time), ["1970-01-01 00:00:01 UTC", "18446744073709551615 us"]);
         let wei = [0, 1, 10 * 10_u64.pow(18)].map(U256::from);
         assert_eq!(wei.each_ref().map(ether), ["0 ETH", "0.000000000000000001 ETH", "10 ETH"]);
+        let amounts = [(0, 2), (5, 3), (1_000, 0), (100_000, 2), (125_050, 2)];
+        let amounts = amounts.map(|(amount, decimals)| units(U256::from(amount), decimals));
+        assert_eq!(amounts, ["0", "0.005", "1,000", "1,000", "1,250.5"]);
         assert_eq!([1_023, 1_024, 16 << 30].map(size), ["1,023 bytes", "1 KiB", "16 GiB"]);
     }
 }

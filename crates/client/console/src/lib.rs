@@ -16,6 +16,7 @@ mod ledger;
 mod now;
 mod proposals;
 mod response;
+mod roster;
 mod sandbox;
 
 use std::sync::Arc;
@@ -52,6 +53,7 @@ pub struct Console {
     base: String,
     options: Options,
     live: now::Live,
+    roster: roster::RosterCache,
     /// The highest id of a proposal that a page has seen. Nodes list proposals from the oldest on. With this id, the next page
     /// need not read them all again.
     newest_proposal: AtomicU64,
@@ -67,6 +69,7 @@ impl Console {
             base,
             options,
             live: now::Live::default(),
+            roster: roster::RosterCache::default(),
             newest_proposal: AtomicU64::new(0),
             pages: Semaphore::new(PAGES_AT_ONCE_MAX),
         }
@@ -113,12 +116,15 @@ impl Console {
 
     async fn get(&self, path: &[&str], query: &Form) -> Reply {
         match path {
-            [] => return now::page(self).await,
             ["events"] => return self.live.events(),
             ["console.css"] => return Ok(response::file("text/css; charset=utf-8", STYLE)),
             ["live.js"] => return Ok(response::file("text/javascript", include_str!("../assets/live.js"))),
             ["icon.svg"] => return Ok(response::file("image/svg+xml", include_str!("../assets/icon.svg"))),
             _ => {}
+        }
+        self.roster.refresh(self.governance()).await;
+        if path.is_empty() {
+            return now::page(self).await;
         }
         let _turn = self.pages.acquire().await.expect("the semaphore is never closed");
         match path {
@@ -138,6 +144,10 @@ impl Console {
     async fn post(&self, path: &[&str], form: &Form) -> Reply {
         match (path, &self.options.sandbox) {
             (["proposals", id, "ballot"], _) => proposals::vote(self, response::parse(id)?, form).await,
+            (["ledger", instance, "transactions", hash, "audit"], _) => {
+                let _turn = self.pages.acquire().await.expect("the semaphore is never closed");
+                ledger::audit(self, instance, response::parse(hash)?).await
+            }
             (["sandbox", control], Some(sandbox)) => sandbox::control(self, &**sandbox, control).await,
             _ => Err(Problem::no_such_page()),
         }
@@ -151,10 +161,15 @@ impl Console {
 
     /// What the layout needs. `section` is the current entry of the navigation.
     fn page(&self, section: &'static str, title: impl Into<String>) -> Page<'_> {
-        let leaf = self.client.identity().certificates().first().map(|der| der.to_vec());
-        let leaf = leaf.and_then(|der| synod_crypto::Certificate::from_der(der).ok());
-        let identity = leaf.and_then(|leaf| leaf.common_name().map(str::to_owned)).unwrap_or_default();
-        Page { base: &self.base, section, title: title.into(), identity, is_sandbox: self.options.sandbox.is_some() }
+        let roster = self.roster.get();
+        Page {
+            base: &self.base,
+            section,
+            title: title.into(),
+            network: roster.network.clone(),
+            identity: roster.organisation(&self.client),
+            is_sandbox: self.options.sandbox.is_some(),
+        }
     }
 
     fn redirect(&self, path: &str) -> Reply {
@@ -167,7 +182,9 @@ struct Page<'c> {
     base: &'c str,
     section: &'static str,
     title: String,
-    /// The name in the certificate of the console.
+    /// The name of the network. It is empty until a node has sent the constitution.
+    network: String,
+    /// The name of the organisation for which the console acts.
     identity: String,
     is_sandbox: bool,
 }

@@ -4,10 +4,12 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { get } from "node:http";
 import { test } from "node:test";
 import { pathToFileURL } from "node:url";
+import { Contract } from "ethers";
 import { privateKeyToAccount } from "viem/accounts";
 import { contracts, deploy, inspect, open, search, start, synod, until, visit, wallet } from "./browser.mjs";
 
 const MARKUP = `<img src=x onerror=alert(1)>`;
+const REGISTRY = "0x0000000000000000000000000000000000005052";
 
 test("a sandbox", async (t) => {
   writeFileSync("Notes.json", JSON.stringify(contracts.Notes));
@@ -141,7 +143,7 @@ async function checkAudit(t, sandbox) {
 
 test("a confidential network", async (t) => {
   const sandbox = await start(t, "sandbox", "--policy", "confidential");
-  const gateway = (identity) => start(t, "gateway", "--console", "--nodes", sandbox.network_file, "--identity", `${sandbox.dir}/${identity}`);
+  const gateway = (identity) => start(t, "gateway", "--console", "--api", "--nodes", sandbox.network_file, "--identity", `${sandbox.dir}/${identity}`);
   const organisations = [];
   for (const [place, identity] of ["participants/participant-1", "members/member-2"].entries()) {
     const { url, console_url } = await gateway(identity);
@@ -150,6 +152,9 @@ test("a confidential network", async (t) => {
   }
   await t.test("shows each organisation its own transactions", () => checkOwnParts(organisations));
   await t.test("lets only the member's console vote", () => checkVoters(sandbox, organisations));
+  await t.test("shows an organisation its incoming payments", () => checkPayments(sandbox, organisations));
+  await t.test("takes the names of actors in the JSON API", () => checkNames(organisations));
+  await t.test("offers an auditor a recorded read", () => checkAuditor(sandbox, organisations, gateway));
 });
 
 async function checkOwnParts(organisations) {
@@ -161,7 +166,7 @@ async function checkOwnParts(organisations) {
     assert.match(await search(page, receipt.hash), /succeeded.*Download the receipt/s);
     await visit(page, "Ledger");
     assert.deepEqual(await page.locator('#transactions [data-label="Action"]').allInnerTexts(), [`sends ${place + 1} ETH`]);
-    await inspect(page, `confidential-${place + 1}`);
+    assert.deepEqual(await page.locator('#blocks [data-label="Transactions"]').allInnerTexts(), ["1"], "empty blocks are hidden");
   }
   const [{ page }, other] = organisations;
   await search(other.page, other.receipt.hash);
@@ -190,4 +195,80 @@ async function checkVoters(sandbox, [participant, member]) {
   await member.page.getByRole("checkbox").check();
   await member.page.getByRole("button", { name: "Reject as member-2" }).click();
   await member.page.getByText("0 for, 1 against").waitFor();
+}
+
+async function checkPayments(sandbox, [buyer, seller]) {
+  const payer = wallet(buyer.url, sandbox.accounts[0]);
+  const payee = wallet(seller.url, sandbox.accounts[1]);
+  const unprotected = await deploy("Token", payer);
+  const cash = await deploy("Token", payer);
+  await payer.provider.send("access_setRules", [cash.target, { preset: "erc20" }]);
+  await (await unprotected.transfer(sandbox.accounts[2].address, 7n * 10n ** 18n)).wait();
+  const payment = await (await cash.transfer(payee.address, 12_505n * 10n ** 17n)).wait();
+  const amounts = async ({ page }) => {
+    await visit(page, "Ledger");
+    return page.locator('#transfers [data-label="Amount"]').allInnerTexts();
+  };
+  await until(async () => /^Block/.test(await search(seller.page, `${payment.blockNumber}`)));
+  assert.deepEqual(await amounts(seller), ["7 SYN public", "1,000,000 SYN public"]);
+
+  const { actor } = await (await fetch(`${seller.url}/v1/constitution`)).json();
+  const registry = new Contract(REGISTRY, ["function setReader(bytes32 reader, uint64 until)"], payee);
+  await (await registry.setReader(`0x${actor}`, 2n ** 40n)).wait();
+  await until(async () => (await amounts(seller))[0] === "1,250.5 SYN");
+  assert.match(await seller.page.locator("#transfers tbody tr").first().innerText(), /\d\d:\d\d:\d\d UTC.*"Synod Token"/s);
+  const blank = await seller.page.locator("#transactions tr", { hasText: payment.hash.slice(0, 10) }).innerText();
+  assert.match(blank, /UTC.*hidden\s+only events are visible\s+hidden/s);
+  await inspect(seller.page, "confidential-2");
+
+  const shown = await search(seller.page, payment.hash);
+  assert.match(shown, /Time.*UTC.*Sender and input\s+hidden from member-2.*Transfer emitted by "Synod Token".*Amount\s+1,250.5 SYN/s);
+  assert.doesNotMatch(shown, /0x0{40}|Read as an auditor/);
+  await inspect(seller.page, "payment");
+  assert.deepEqual(await amounts(buyer), ["1,250.5 SYN", "7 SYN public", "1,000,000 SYN", "1,000,000 SYN public"]);
+  await inspect(buyer.page, "confidential-1");
+}
+
+async function checkNames([author, reader]) {
+  const send = (method, path, body) => fetch(`${author.url}/v1/${path}`, { method, body: JSON.stringify(body) });
+  const read = (key) => fetch(`${reader.url}/v1/private-log/${key}?author=participant-1`);
+  assert.equal((await send("PUT", "groups/sellers", { actors: ["member-2"] })).status, 200);
+  for (const [key, [name, status]] of [["member-2", 200], ["group:sellers", 200], ["member-3", 404]].entries()) {
+    assert.equal((await send("PUT", `private-log/${key}`, { message: "price", readers: [name] })).status, 200, name);
+    assert.equal((await read(key)).status, status, name);
+  }
+  for (const name of ["member-9", "group:a,everyone", "member-2,everyone"]) {
+    const refused = await send("PUT", "private-log/9", { message: "price", readers: [name] });
+    assert.equal((await refused.json()).error.code, "RequestNotValid", name);
+  }
+  const { actor } = await (await fetch(`${reader.url}/v1/constitution`)).json();
+  const stored = await (await send("POST", "payloads", { content: "YmlsbA==", holders: ["member-2"] })).json();
+  assert.deepEqual(stored.payload.holders, [actor]);
+}
+
+async function checkAuditor(sandbox, [sender, member], gateway) {
+  const asMember = (number) => ["--identity", `${sandbox.dir}/members/member-${number}`];
+  synod(sandbox, "identity", "new", "--name", "west", "--ca", "--out", "west");
+  synod(sandbox, "identity", "new", "--name", "desk", "--issuer", "west", "--out", `${sandbox.dir}/desk`);
+  const settings = JSON.parse(synod(sandbox, "constitution", "show", "--adapter", "evm", ...asMember(1)));
+  const [west] = synod(sandbox, "identity", "show", "west").split(" ");
+  writeFileSync("evm.json", JSON.stringify({ ...settings, auditors: [west] }));
+  const admit = `[[action]]\naction = "add_participant"\nname = "west"\ncertificate_file = "west.crt"`;
+  writeFileSync("west.toml", `${admit}\n[[action]]\naction = "set_adapter"\nname = "evm"\nsettings_file = "evm.json"`);
+  synod(sandbox, "proposal", "submit", "west.toml", ...asMember(1));
+  await member.page.goto(`${member.console_url}proposals/2`);
+  assert.match(await member.page.locator("main").innerText(), /"west", which this proposal admits, can then read all data as an auditor/);
+  for (const number of [1, 2]) synod(sandbox, "ballot", "submit", "2", "accept", ...asMember(number));
+
+  const { console_url } = await gateway("desk");
+  const path = `ledger/main/transactions/${sender.receipt.hash}`;
+  const text = async (response) => (await response.text()).replace(/<[^>]*>/g, " ").replace(/\s+/g, " ");
+  const reads = async () => (await wallet(member.url, sandbox.accounts[1]).provider.send("synod_getAudits", [])).length;
+  assert.match(await text(await fetch(`${console_url}${path}`)), /west on sandbox.*Read as an auditor/);
+  assert.equal((await fetch(`${console_url}${path}/audit`)).status, 404, "a link must not cause a recorded read");
+  assert.equal((await fetch(`${member.console_url}${path}/audit`, { method: "POST" })).status, 403);
+  assert.equal(await reads(), 0);
+  const audited = await text(await fetch(`${console_url}${path}/audit`, { method: "POST" }));
+  assert.match(audited, new RegExp(`has recorded the read.*From ${sandbox.accounts[0].address}.*Value 1 ETH`));
+  await until(async () => (await reads()) > 0);
 }

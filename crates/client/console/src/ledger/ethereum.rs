@@ -1,15 +1,17 @@
 //! The blocks, transactions and addresses of an Ethereum instance.
 
 use std::cmp::Reverse;
+use std::ops::RangeInclusive;
 
 use alloy_primitives::{Address, B256, Bytes, U64, U256, hex};
 use askama::Template;
 use http::StatusCode;
 use serde::Deserialize;
-use serde_json::json;
+use serde_json::{Value, json};
 use synod_types::Seqno;
 
 use super::Receipt;
+use super::contracts::{Audience, Contracts, TRANSFER};
 use super::rpc::{self, Block, Chain, Log, Transaction};
 use crate::abi::Decoded;
 use crate::response::{self, Problem, Reply};
@@ -21,25 +23,46 @@ pub async fn latest(chain: &Chain<'_>, before: Option<u64>) -> Reply {
     struct LatestPage<'p> {
         page: Page<'p>,
         chain: &'p Chain<'p>,
-        /// Newest first, like the transactions.
+        head: u64,
+        /// Those with transactions, newest first like the other lists.
         blocks: Vec<Block>,
         transactions: Vec<Transaction>,
+        transfers: LatestLogs,
+        contracts: Contracts,
         older: Option<u64>,
     }
     let head = chain.head().await?;
     let last = before.map_or(head, |before| head.min(before.saturating_sub(1)));
-    let mut numbers = (0..=last).rev();
-    let blocks = chain.blocks(numbers.by_ref().take(LATEST_ROWS)).await?;
-    let newest_first =
-        |blocks: &[Block]| blocks.iter().flat_map(|block| block.transactions.iter().rev()).copied().collect::<Vec<_>>();
-    let mut hashes = newest_first(&blocks);
-    if hashes.len() < LATEST_ROWS {
-        hashes.extend(newest_first(&chain.blocks(numbers.take(SEARCHED_BLOCKS_MAX)).await?));
-    }
-    hashes.truncate(LATEST_ROWS);
+    let (blocks, older) = latest_blocks(chain, last).await?;
+    let newest_first = blocks.iter().flat_map(|block| block.transactions.iter().rev());
+    let hashes: Vec<_> = newest_first.take(LATEST_ROWS).copied().collect();
     let transactions = chain.transactions(&hashes).await?;
-    let older = blocks.get(LATEST_ROWS - 1).map(|block| block.number.to()).filter(|number| *number > 0);
-    Ok(response::html(&LatestPage { page: chain.page("Ledger"), chain, blocks, transactions, older }))
+    let range = last.saturating_sub(TRANSFER_BLOCKS_MAX - 1)..=last;
+    let filters = |from, to| vec![json!({"fromBlock": from, "toBlock": to, "topics": [TRANSFER]})];
+    let transfers = latest_logs(chain, filters, range, LATEST_ROWS).await;
+    let contracts = Contracts::of(chain, &transfers.logs).await;
+    let page = chain.page("Ledger");
+    Ok(response::html(&LatestPage { page, chain, head, blocks, transactions, transfers, contracts, older }))
+}
+
+/// The newest blocks with transactions up to the block `last`, and the block before which the next page continues.
+async fn latest_blocks(chain: &Chain<'_>, last: u64) -> Result<(Vec<Block>, Option<u64>), Problem> {
+    let mut found = Vec::new();
+    let mut numbers = (0..=last).rev();
+    // On a busy network, the first few blocks fill the page, and each of them is large.
+    for count in [LATEST_ROWS, SEARCHED_BLOCKS_MAX] {
+        let blocks = chain.blocks(numbers.by_ref().take(count)).await?;
+        if blocks.is_empty() {
+            return Ok((found, None));
+        }
+        found.extend(blocks.into_iter().filter(|block| !block.transactions.is_empty()));
+        if found.len() >= LATEST_ROWS {
+            found.truncate(LATEST_ROWS);
+            let oldest: u64 = found[LATEST_ROWS - 1].number.to();
+            return Ok((found, (oldest > 0).then_some(oldest)));
+        }
+    }
+    Ok((found, numbers.next().map(|unsearched| unsearched + 1)))
 }
 
 /// A block, with its transactions from the index `from` on.
@@ -64,7 +87,8 @@ pub async fn block(chain: &Chain<'_>, number: u64, from: usize) -> Reply {
     Ok(response::html(&BlockPage { page, chain, number, block: &block, transactions, more }))
 }
 
-pub async fn transaction(chain: &Chain<'_>, hash: B256) -> Reply {
+/// A transaction as `source` returns it. That is `chain`, or the same instance with the rights of an auditor.
+pub async fn transaction(chain: &Chain<'_>, source: &Chain<'_>, hash: B256) -> Reply {
     #[derive(Template)]
     #[template(path = "transaction.html")]
     struct TransactionPage<'p> {
@@ -73,17 +97,27 @@ pub async fn transaction(chain: &Chain<'_>, hash: B256) -> Reply {
         hash: B256,
         /// `None` if the identity may read only some events.
         transaction: Option<Transaction>,
+        timestamp: Option<U64>,
         result: rpc::Receipt,
+        contracts: Contracts,
+        is_audit: bool,
         failure: Option<String>,
         receipt: Option<Receipt<'p>>,
     }
-    let result: Option<rpc::Receipt> = chain.call("eth_getTransactionReceipt", [hash]).await?;
+    let result: Option<rpc::Receipt> = source.call("eth_getTransactionReceipt", [hash]).await?;
+    let is_audit = source.is_audit;
+    if result.is_none() && !is_audit && chain.is_auditor() {
+        return Ok(offer_audit(chain, hash));
+    }
     let result = result.ok_or_else(|| {
         let hint = "check the hash and the instance; on a confidential network, use the console of the organisation that sent it";
         Problem::new(StatusCode::NOT_FOUND, "there is no such transaction, or this identity may not read it", hint)
     })?;
-    let transaction = chain.call("eth_getTransactionByHash", [hash]).await?;
-    let failure = if result.status == Some(U64::ZERO) { chain.failure(hash).await } else { None };
+    let transaction: Option<Transaction> = source.call("eth_getTransactionByHash", [hash]).await?;
+    let timestamp = transaction.as_ref().and_then(|transaction| transaction.block_timestamp);
+    let transaction = transaction.filter(|transaction| !transaction.is_blank());
+    let contracts = Contracts::of(chain, &result.logs[..result.logs.len().min(ROWS)]).await;
+    let failure = if result.status == Some(U64::ZERO) { source.failure(hash).await } else { None };
     let mut receipt = None;
     if let Some(seqno) = chain.call::<Option<U64>>("synod_getSeqno", [hash]).await? {
         let txid = chain.console.client.transaction_at(Seqno(seqno.to())).await?;
@@ -91,7 +125,33 @@ pub async fn transaction(chain: &Chain<'_>, hash: B256) -> Reply {
             Some(Receipt::find(chain.console, txid, format!(" --instance={} --transaction {hash}", chain.name)).await);
     }
     let page = chain.page(format!("Transaction {}", format::short(hash)));
-    Ok(response::html(&TransactionPage { page, chain, hash, transaction, result, failure, receipt }))
+    Ok(response::html(&TransactionPage {
+        page,
+        chain,
+        hash,
+        transaction,
+        timestamp,
+        result,
+        contracts,
+        is_audit,
+        failure,
+        receipt,
+    }))
+}
+
+/// The page of a transaction that an auditor does not find with its ordinary rights.
+fn offer_audit(chain: &Chain<'_>, hash: B256) -> response::Response {
+    #[derive(Template)]
+    #[template(path = "hidden_transaction.html")]
+    struct HiddenPage<'p> {
+        page: Page<'p>,
+        chain: &'p Chain<'p>,
+        hash: B256,
+    }
+    let page = chain.page(format!("Transaction {}", format::short(hash)));
+    let mut response = response::html(&HiddenPage { page, chain, hash });
+    *response.status_mut() = StatusCode::NOT_FOUND;
+    response
 }
 
 pub async fn address(chain: &Chain<'_>, address: Address) -> Reply {
@@ -105,13 +165,23 @@ pub async fn address(chain: &Chain<'_>, address: Address) -> Reply {
         nonce: U64,
         code: Bytes,
         latest: LatestLogs,
+        contracts: Contracts,
     }
     let balance = chain.call("eth_getBalance", (address, "latest")).await?;
     let nonce = chain.call("eth_getTransactionCount", (address, "latest")).await?;
     let code = chain.call("eth_getCode", (address, "latest")).await?;
-    let latest = latest_logs(chain, address).await?;
+    let word = address.into_word();
+    let filters = |from, to| {
+        vec![
+            json!({"fromBlock": from, "toBlock": to, "address": address}),
+            json!({"fromBlock": from, "toBlock": to, "topics": [null, word]}),
+            json!({"fromBlock": from, "toBlock": to, "topics": [null, null, word]}),
+        ]
+    };
+    let latest = latest_logs(chain, filters, 0..=chain.head().await?, ROWS).await;
+    let contracts = Contracts::of(chain, &latest.logs).await;
     let page = chain.page(format!("Address {}", format::short(address)));
-    Ok(response::html(&AddressPage { page, chain, address, balance, nonce, code, latest }))
+    Ok(response::html(&AddressPage { page, chain, address, balance, nonce, code, latest, contracts }))
 }
 
 struct LatestLogs {
@@ -123,30 +193,34 @@ struct LatestLogs {
     stopped: Option<String>,
 }
 
-/// The newest logs that `address` has emitted or that index it. The range grows until the page is full, because nodes return the logs
-/// of a range all at once.
-async fn latest_logs(chain: &Chain<'_>, address: Address) -> Result<LatestLogs, Problem> {
-    let (head, word) = (chain.head().await?, address.into_word());
-    let (mut logs, mut since, mut blocks, mut stopped) = (Vec::new(), head.saturating_add(1), 1_u64, None);
-    while logs.len() < ROWS && since > 0 && stopped.is_none() {
-        let (from, to) = (U64::from(since.saturating_sub(blocks)), U64::from(since - 1));
-        let filters = [
-            json!({"fromBlock": from, "toBlock": to, "address": address}),
-            json!({"fromBlock": from, "toBlock": to, "topics": [null, word]}),
-            json!({"fromBlock": from, "toBlock": to, "topics": [null, null, word]}),
-        ];
-        match chain.batch::<Vec<Log>>("eth_getLogs", filters.map(|filter| [filter])).await {
-            Ok(found) => {
-                logs.extend(found.into_iter().flatten());
-                (since, blocks) = (from.to(), blocks.saturating_mul(8));
+/// The newest `rows` logs of `blocks` that match one of the `filters` for a range. The searched range grows until the page is full, because nodes
+/// return the logs of a range all at once.
+async fn latest_logs(
+    chain: &Chain<'_>,
+    filters: impl Fn(U64, U64) -> Vec<Value>,
+    blocks: RangeInclusive<u64>,
+    rows: usize,
+) -> LatestLogs {
+    let mut latest = LatestLogs { logs: Vec::new(), since: blocks.end().saturating_add(1), stopped: None };
+    let mut count = 1_u64;
+    while latest.logs.len() < rows && latest.since > *blocks.start() {
+        let from = latest.since.saturating_sub(count).max(*blocks.start());
+        let queries: Vec<_> =
+            filters(U64::from(from), U64::from(latest.since - 1)).into_iter().map(|filter| [filter]).collect();
+        match chain.batch::<Vec<Log>>("eth_getLogs", queries).await {
+            Ok(found) => latest.logs.extend(found.into_iter().flatten()),
+            Err(problem) => {
+                latest.stopped = Some(problem.message);
+                break;
             }
-            Err(problem) => stopped = Some(problem.message),
         }
+        latest.since = from;
+        count = count.saturating_mul(8);
     }
-    logs.sort_by_key(|log| Reverse((log.block_number, log.log_index)));
-    logs.dedup_by_key(|log| (log.block_number, log.log_index));
-    logs.truncate(ROWS);
-    Ok(LatestLogs { logs, since, stopped })
+    latest.logs.sort_by_key(|log| Reverse((log.block_number, log.log_index)));
+    latest.logs.dedup_by_key(|log| (log.block_number, log.log_index));
+    latest.logs.truncate(rows);
+    latest
 }
 
 impl Chain<'_> {
@@ -157,6 +231,11 @@ impl Chain<'_> {
     /// The path of the instance's pages, without a slash at the end.
     fn base(&self) -> String {
         format!("{}ledger/{}", self.console.base, self.name)
+    }
+
+    /// Whether an audited read can show more than an ordinary one.
+    pub(super) fn is_auditor(&self) -> bool {
+        self.is_confidential && self.console.roster.get().is_auditor(&self.console.client)
     }
 
     async fn head(&self) -> Result<u64, Problem> {
@@ -175,8 +254,10 @@ impl Chain<'_> {
         for hashes in hashes.chunks(TRANSACTIONS_PER_BATCH) {
             let found =
                 self.batch::<Option<Transaction>>("eth_getTransactionByHash", hashes.iter().map(|hash| [hash])).await?;
-            let shorten = |it: Transaction| Transaction { input: it.input.iter().take(4).copied().collect(), ..it };
-            all.extend(found.into_iter().flatten().map(shorten));
+            for mut transaction in found.into_iter().flatten() {
+                transaction.input = transaction.input.iter().take(4).copied().collect();
+                all.push(transaction);
+            }
         }
         Ok(all)
     }
@@ -220,7 +301,12 @@ impl Chain<'_> {
 }
 
 fn block_time(block: &Block) -> String {
-    format::time(&block.timestamp.to::<u64>().saturating_mul(1_000_000))
+    time(&Some(block.timestamp))
+}
+
+/// The time of a block, from seconds since 1970.
+fn time(timestamp: &Option<U64>) -> String {
+    timestamp.map_or_else(|| "–".into(), |seconds| format::time(&seconds.to::<u64>().saturating_mul(1_000_000)))
 }
 
 /// The start of an input or of the data of a log.
@@ -231,7 +317,7 @@ fn excerpt(bytes: &[u8]) -> String {
     }
 }
 
-/// The blocks and the transactions on the first page.
+/// The blocks, the transactions and the transfers on the first page.
 const LATEST_ROWS: usize = 10;
 
 /// The transactions or logs on other pages.
@@ -239,6 +325,9 @@ const ROWS: usize = 25;
 
 /// The older blocks in which the console looks for the latest transactions. Empty blocks follow each one on a quiet network.
 const SEARCHED_BLOCKS_MAX: usize = 100;
+
+/// The blocks in which the console looks for the latest transfers of tokens. A chain without tokens must not be searched whole.
+const TRANSFER_BLOCKS_MAX: u64 = 4_096;
 
 /// So many of the largest transactions fit into one response.
 const TRANSACTIONS_PER_BATCH: usize = 5;

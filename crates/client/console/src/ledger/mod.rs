@@ -1,5 +1,6 @@
 //! Transactions of the ledger with their receipts, and the search.
 
+mod contracts;
 mod ethereum;
 mod rpc;
 
@@ -35,10 +36,21 @@ pub(crate) async fn route(console: &Console, path: &[&str], query: &Form) -> Rep
         [_, "blocks", number] => {
             ethereum::block(&chain, response::parse(number)?, query.optional("from")?.unwrap_or(0)).await
         }
-        [_, "transactions", hash] => ethereum::transaction(&chain, response::parse(hash)?).await,
+        [_, "transactions", hash] => ethereum::transaction(&chain, &chain, response::parse(hash)?).await,
         [_, "addresses", address] => ethereum::address(&chain, response::parse(address)?).await,
         _ => Err(Problem::no_such_page()),
     }
+}
+
+/// A transaction as an auditor reads it. The ledger records the read, so only a form leads here, and never a link.
+pub(crate) async fn audit(console: &Console, instance: &str, hash: B256) -> Reply {
+    let chain = Chain::open(console, Some(instance)).await?.ok_or_else(Problem::no_such_page)?;
+    console.roster.refresh(console.governance()).await;
+    if !chain.is_auditor() {
+        let hint = "members list auditors in the settings of the adapter evm";
+        return Err(Problem::new(StatusCode::FORBIDDEN, "this organisation is not an auditor", hint));
+    }
+    ethereum::transaction(&chain, &Chain { is_audit: true, ..chain.clone() }, hash).await
 }
 
 /// The page for a search, below that of the instance.

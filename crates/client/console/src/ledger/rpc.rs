@@ -11,12 +11,15 @@ use crate::Console;
 use crate::response::Problem;
 
 /// An Ethereum instance of the network.
+#[derive(Clone)]
 pub struct Chain<'c> {
     pub console: &'c Console,
     pub name: String,
     pub is_confidential: bool,
     /// The names of all instances.
     pub instances: Vec<String>,
+    /// Whether calls use the rights of an auditor. The ledger records each such request.
+    pub is_audit: bool,
 }
 
 #[derive(Deserialize)]
@@ -35,11 +38,22 @@ pub struct Block {
 pub struct Transaction {
     pub hash: B256,
     pub block_number: U64,
+    /// Seconds since 1970.
+    pub block_timestamp: Option<U64>,
     pub from: Address,
     pub to: Option<Address>,
     pub value: U256,
     pub nonce: U64,
     pub input: Bytes,
+    /// A part of the signature.
+    r: Option<U256>,
+}
+
+impl Transaction {
+    /// Whether it only stands in for a transaction of which the reader sees events. Only its hash, block and time are real.
+    pub fn is_blank(&self) -> bool {
+        self.from.is_zero() && self.r == Some(U256::from(BLANK_SIGNATURE_R))
+    }
 }
 
 #[derive(Deserialize)]
@@ -57,6 +71,8 @@ pub struct Receipt {
 #[serde(rename_all = "camelCase")]
 pub struct Log {
     pub block_number: U64,
+    /// Seconds since 1970.
+    pub block_timestamp: Option<U64>,
     pub transaction_hash: B256,
     pub log_index: U64,
     pub address: Address,
@@ -89,7 +105,8 @@ impl<'c> Chain<'c> {
             return name.map_or(Ok(None), |_| Err(Problem::no_such_page()));
         };
         let (name, is_confidential) = (found.name.clone(), found.policy == "confidential");
-        Ok(Some(Self { console, name, is_confidential, instances: instances.into_iter().map(|it| it.name).collect() }))
+        let instances = instances.into_iter().map(|instance| instance.name).collect();
+        Ok(Some(Self { console, name, is_confidential, instances, is_audit: false }))
     }
 
     /// Calls a method. `params` is a tuple or an array.
@@ -103,6 +120,23 @@ impl<'c> Chain<'c> {
         method: &str,
         all_params: impl IntoIterator<Item = impl Serialize>,
     ) -> Result<Vec<T>, Problem> {
+        self.results(method, all_params).await?.into_iter().collect()
+    }
+
+    /// Like [`Self::batch`], for details that a page can do without. Each call that fails yields `None`.
+    pub async fn try_each<T: DeserializeOwned>(&self, method: &str, all_params: Vec<impl Serialize>) -> Vec<Option<T>> {
+        let count = all_params.len();
+        match self.results(method, all_params).await {
+            Ok(results) => results.into_iter().map(Result::ok).collect(),
+            Err(_) => (0..count).map(|_| None).collect(),
+        }
+    }
+
+    async fn results<T: DeserializeOwned>(
+        &self,
+        method: &str,
+        all_params: impl IntoIterator<Item = impl Serialize>,
+    ) -> Result<Vec<Result<T, Problem>>, Problem> {
         #[derive(Deserialize)]
         struct Answer {
             id: usize,
@@ -119,7 +153,8 @@ impl<'c> Chain<'c> {
         if calls.is_empty() {
             return Ok(Vec::new());
         }
-        let request = Request::post(format!("/app/evm/{}", self.name), json!(calls).to_string());
+        let credential = if self.is_audit { "/audit" } else { "" };
+        let request = Request::post(format!("/app/evm/{}{credential}", self.name), json!(calls).to_string());
         let mut answers: Vec<Answer> = parse(&self.console.client.send(request).await?)?;
         if answers.len() != calls.len() {
             return Err(Problem::invalid_response("it lacks results"));
@@ -131,7 +166,7 @@ impl<'c> Chain<'c> {
             }
             None => serde_json::from_value(result).map_err(Problem::invalid_response),
         };
-        answers.into_iter().map(result).collect()
+        Ok(answers.into_iter().map(result).collect())
     }
 }
 
@@ -142,5 +177,8 @@ fn parse<T: DeserializeOwned>(response: &synod_client::Response) -> Result<T, Pr
     }
     serde_json::from_slice(&response.body).map_err(Problem::invalid_response)
 }
+
+/// The value `r` in the signature of a blank transaction. No point of the curve has this x, so no real signature has it.
+const BLANK_SIGNATURE_R: u8 = 5;
 
 const RETRY: &str = "reload the page";
