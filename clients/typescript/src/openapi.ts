@@ -62,7 +62,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** The ledger's receipt of an Ethereum transaction. */
+        /** The ledger's receipt of an Ethereum transaction, or of one of its events. */
         get: operations["get_ethereum_receipt"];
         put?: never;
         post?: never;
@@ -488,6 +488,25 @@ export interface components {
             /** @description Where to continue; null if no node has responded in time. */
             next: string | null;
         };
+        /** @description An event, and its path to the claims of a receipt. Bytes are hexadecimal digits after 0x. */
+        EventProof: {
+            /** @description The contract that has emitted the event. */
+            address: string;
+            /** Format: uint64 */
+            block_number: number;
+            data: string;
+            instance: string;
+            path: string[];
+            /** @description It differs between two equal events, so it identifies this one. */
+            salt: string;
+            /**
+             * Format: uint64
+             * @description The time of the block, in seconds since 1970.
+             */
+            timestamp: number;
+            topics: string[];
+            transaction_hash: string;
+        };
         /** @description The evidence of all nodes, and the rules that judge it. */
         Evidence: {
             /** @description In TOML. */
@@ -710,6 +729,8 @@ export interface components {
         };
         /** @description Proves offline that a transaction is in the ledger. */
         Receipt: {
+            /** @description Only for Ethereum. If it is present, the receipt proves this event, and nothing else of the event's transaction. */
+            event?: components["schemas"]["EventProof"] | null;
             /** @description A COSE_Sign1 message (RFC 9942, with CCF's profile). */
             receipt: components["schemas"]["Base64"];
             txid: components["schemas"]["TransactionId"];
@@ -872,6 +893,8 @@ export interface operations {
     get_ethereum_receipt: {
         parameters: {
             query?: {
+                /** @description Prove only the event with this `logIndex`. Without it, an organisation that has not submitted the transaction gets its first restricted event. */
+                log_index?: number;
                 /** @description The token of `synod_login`, on a confidential instance. Without logins at the gateway, it may be the bearer token instead. */
                 login?: components["schemas"]["Login"];
             };

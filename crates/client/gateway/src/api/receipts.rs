@@ -73,14 +73,7 @@ struct Receipt {
     txid: TransactionId,
     /// A COSE_Sign1 message (RFC 9942, with CCF's profile).
     receipt: Base64,
-}
-
-/// Proves offline an Ethereum transaction, or one of its events.
-#[derive(Serialize, JsonSchema)]
-struct EthereumReceipt {
-    #[serde(flatten)]
-    receipt: Receipt,
-    /// If it is there, the receipt proves this event, and nothing else of the transaction.
+    /// Only for Ethereum. If it is present, the receipt proves this event, and nothing else of the event's transaction.
     #[serde(skip_serializing_if = "Option::is_none")]
     event: Option<EventProof>,
 }
@@ -114,7 +107,7 @@ async fn get_receipt(cx: Context<'_>, by: ById, (): ()) -> Result<Receipt, ApiEr
     receipt(cx, by.txid.parse()?).await
 }
 
-async fn get_ethereum_receipt(cx: Context<'_>, by: ByHash, (): ()) -> Result<EthereumReceipt, ApiError> {
+async fn get_ethereum_receipt(cx: Context<'_>, by: ByHash, (): ()) -> Result<Receipt, ApiError> {
     let login = by.login.map(|token| format!("/t/{token}")).unwrap_or_default();
     let endpoint = endpoint(&format!("/{}{login}", by.instance), cx.headers);
     let endpoint = endpoint.ok_or_else(|| ApiError::invalid("the login is not a token of synod_login"))?;
@@ -122,18 +115,19 @@ async fn get_ethereum_receipt(cx: Context<'_>, by: ByHash, (): ()) -> Result<Eth
         && let (Some(seqno), _) = call::<U64>(cx, &endpoint, "synod_getSeqno", json!([by.hash])).await?
     {
         let txid = cx.state.client.transaction_at(Seqno(seqno.to())).await?;
-        return Ok(EthereumReceipt { receipt: receipt(cx, txid).await?, event: None });
+        return receipt(cx, txid).await;
     }
     // An attestation is a write, so first check that there is something to prove.
     let log_index = by.log_index.map(U64::from);
     let prove = |count: Option<U64>| {
         call::<EventProof>(cx, &endpoint, "synod_getEventProof", json!([by.hash, log_index, count]))
     };
-    prove(None).await?.0.ok_or_else(|| not_found(UNKNOWN))?;
+    let missing = if by.log_index.is_some() { UNKNOWN_EVENT } else { UNKNOWN };
+    prove(None).await?.0.ok_or_else(|| not_found(missing))?;
     let (count, txid) = call::<U64>(cx, &endpoint, "synod_attestEvents", json!([])).await?;
     let (count, txid) = count.zip(txid).ok_or_else(|| ApiError::invalid_response("it names no attestation"))?;
-    let event = prove(Some(count)).await?.0.ok_or_else(|| not_found(UNKNOWN))?;
-    Ok(EthereumReceipt { receipt: receipt(cx, txid).await?, event: Some(event) })
+    let event = prove(Some(count)).await?.0.ok_or_else(|| not_found(missing))?;
+    Ok(Receipt { event: Some(event), ..receipt(cx, txid).await? })
 }
 
 /// The result of a JSON-RPC method, and the transaction that it has written or read.
@@ -172,6 +166,7 @@ fn not_found(message: &str) -> ApiError {
 }
 
 const UNKNOWN: &str = "the instance has no such transaction, or this reader may not see it";
+const UNKNOWN_EVENT: &str = "the transaction has no restricted event with this index that this reader may see";
 
 async fn receipt(cx: Context<'_>, txid: TxId) -> Result<Receipt, ApiError> {
     let receipt = match cx.state.turns.send(cx.user, Request::get(format!("/node/receipt/{txid}"))).await? {
@@ -179,5 +174,5 @@ async fn receipt(cx: Context<'_>, txid: TxId) -> Result<Receipt, ApiError> {
         response if matches!(response.status, 410 | 500) => cx.state.client.receipt(txid).await?,
         response => ApiError::check(response)?.body,
     };
-    Ok(Receipt { txid: TransactionId::of(Some(txid))?, receipt: Base64(receipt.into()) })
+    Ok(Receipt { txid: TransactionId::of(Some(txid))?, receipt: Base64(receipt.into()), event: None })
 }

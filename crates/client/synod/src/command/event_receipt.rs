@@ -16,17 +16,26 @@ use crate::failure::{Failure, Hint};
 use crate::output;
 
 /// A ledger receipt, and the event that it proves. For a whole transaction, the JSON API leaves the event out.
+///
+/// Other fields are refused, because a reader of the file could take them as proven.
 #[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 struct ReceiptFile {
-    /// For people. A verifier takes the ID from the receipt.
+    /// It must be the ID in the receipt.
     txid: String,
     /// In base64.
     receipt: String,
     event: Option<EventProof>,
 }
 
-/// The bytes of a ledger receipt, and its event if it has one.
-type Parsed = (Vec<u8>, Option<EventProof>);
+/// The content of a receipt's file, not yet verified.
+pub struct Parsed {
+    /// The bytes of the ledger's receipt.
+    pub receipt: Vec<u8>,
+    /// The transaction that a file in JSON names.
+    pub txid: Option<String>,
+    pub event: Option<EventProof>,
+}
 
 /// Lets the ledger attest the instance's events, and fetches the receipt and the proof.
 ///
@@ -82,7 +91,18 @@ pub fn parse(bytes: &[u8]) -> Result<Option<Parsed>, Failure> {
     let file: ReceiptFile = serde_json::from_str(&text).hint(hint)?;
     // `synod receipt get --json` prints hexadecimal digits.
     let receipt = alloy_primitives::hex::decode(&file.receipt).or_else(|_| BASE64_STANDARD.decode(&file.receipt));
-    Ok(Some((receipt.hint(hint)?, file.event)))
+    if file.event.as_ref().is_some_and(|event| !has_canonical_digits(event)) {
+        return Err(Failure::new("a field of the event is not 0x followed by lower-case hexadecimal digits", hint));
+    }
+    Ok(Some(Parsed { receipt: receipt.hint(hint)?, txid: Some(file.txid), event: file.event }))
+}
+
+/// Whether all bytes are spelled as nodes spell them. A salt with two spellings would let one payment count twice.
+fn has_canonical_digits(event: &EventProof) -> bool {
+    let is_digit = |digit: u8| matches!(digit, b'0'..=b'9' | b'a'..=b'f');
+    let fields = [&event.transaction_hash, &event.address, &event.data, &event.salt];
+    let mut texts = fields.into_iter().chain(&event.topics).chain(&event.path);
+    texts.all(|text| text.strip_prefix("0x").is_some_and(|digits| digits.bytes().all(is_digit)))
 }
 
 /// What the receipt of `event` proves, after "proves that". The receipt must be verified.

@@ -12,7 +12,8 @@ use synod_node::{RecoveryRecord, cosigners_among};
 use synod_types::{ActorId, Digest};
 
 use crate::cli::{ReceiptCommand, ReceiptGetArgs, ReceiptVerifyArgs};
-use crate::command::{event_receipt, ledger};
+use crate::command::event_receipt::{self, Parsed};
+use crate::command::ledger;
 use crate::failure::{Failure, Hint};
 use crate::output;
 
@@ -50,9 +51,9 @@ async fn get(args: ReceiptGetArgs, json: bool) -> Result<(), Failure> {
 fn verify(args: &ReceiptVerifyArgs, json: bool) -> Result<(), Failure> {
     let service = service(args.service.as_deref(), args.network.as_deref())?;
     let bytes = synod_files::bytes(&args.file, RECEIPT_FILE_BYTES_MAX)?;
-    let (bytes, event) = match event_receipt::parse(&bytes)? {
+    let Parsed { receipt: bytes, txid, event } = match event_receipt::parse(&bytes)? {
         Some(parsed) => parsed,
-        None => (unhex(bytes), None),
+        None => Parsed { receipt: unhex(bytes), txid: None, event: None },
     };
     let trusted = args.genesis.as_deref().map(first_voters).transpose()?.or(args.cosigners.map(|it| Digest(it.0)));
     let (Verification { receipt: verified, key, until }, certified) = match trusted {
@@ -60,6 +61,10 @@ fn verify(args: &ReceiptVerifyArgs, json: bool) -> Result<(), Failure> {
         None => service.verify(&bytes).map(|verified| (verified, None)),
     }
     .map_err(refused)?;
+    if txid.is_some_and(|txid| txid != verified.txid.to_string()) {
+        let what = format!("the file names another transaction than its receipt, which is for {}", verified.txid);
+        return Err(Failure::new(what, ALTERED));
+    }
     if certified.is_none() && CertifiedReceipt::from_file(&bytes).is_ok() {
         eprintln!("hint: the receipt has a certificate; to verify it, add --genesis LEDGER_DIR or --cosigners DIGEST");
     }
@@ -102,6 +107,8 @@ fn verify(args: &ReceiptVerifyArgs, json: bool) -> Result<(), Failure> {
 
 /// A certified receipt grows with each change of the voters: by 20 kB with the most nodes, and twice that in hexadecimal digits.
 const RECEIPT_FILE_BYTES_MAX: usize = 64 << 20;
+
+const ALTERED: &str = "the file was altered: do not rely on it";
 
 /// The digest of the voters in the genesis block of the ledger in `dir`.
 fn first_voters(dir: &Path) -> Result<Digest, Failure> {
@@ -163,12 +170,11 @@ fn proven(args: &ReceiptVerifyArgs, receipt: &VerifiedReceipt) -> Result<Option<
 
 /// The statement about the event in a receipt's file, if the receipt proves it.
 fn proven_event(args: &ReceiptVerifyArgs, event: &EventProof, receipt: &VerifiedReceipt) -> Result<Statement, Failure> {
-    let altered = "the file was altered: do not rely on it";
-    let claims = adapter_claims(synod_evm::NAME, event.claims().hint(altered)?);
+    let claims = adapter_claims(synod_evm::NAME, event.claims().hint(ALTERED)?);
     if receipt.claims != Some(claims) {
         return Err(Failure::new(
             format!("the receipt of transaction {} does not prove this event", receipt.txid),
-            altered,
+            ALTERED,
         ));
     }
     let has_other_content =
@@ -266,7 +272,8 @@ fn refused(error: ReceiptError) -> Failure {
             "the service did not use the signing key at that time: do not rely on the receipt, and inform the members"
         }
         ReceiptError::NotCertified(CertificateRefused::Missing) => {
-            "fetch it with synod receipt get --certified; if the nodes cannot provide that, do not rely on it"
+            "fetch it with synod receipt get --certified, or synod receipt event --certified; if the nodes cannot provide that, \
+            do not rely on it"
         }
         ReceiptError::NotCertified(CertificateRefused::OtherVoters) => {
             "name voters of this network from before the transaction, and from after any recovery or change of voters without \
