@@ -388,6 +388,35 @@ class Receipts(Case):
             self.refuses("ServiceNotValid", Service, invalid)
 
 
+class EventReceipts(Case):
+    """A fixed receipt of a payment of 700. The end-to-end test `event_receipts` alters each field of a new one."""
+
+    @classmethod
+    def setUpClass(cls):
+        vector = json.loads(Path(os.environ["SYNOD_REPOSITORY"], "clients/event-vector.json").read_text())
+        cls.service, cls.receipt = Service(vector["service"]), vector["receipt"]
+        cls.text = json.dumps(cls.receipt)
+
+    def test_the_vector_proves_its_event(self):
+        for form in [self.text, f"\ufeff{self.text}\r\n", self.text.encode("utf-8-sig")]:
+            event = self.service.verify_event(form)
+            self.assertEqual(dataclasses.asdict(event), self.receipt["event"])
+            self.assertEqual(int(event.data, 16), 700)
+
+    def test_another_instance_or_network_is_refused(self):
+        self.refuses("OtherClaims", self.service.verify_event, self.text, instance="other")
+        self.refuses("OtherService", Service(SERVICE_PEM).verify_event, self.text)
+
+    def test_malformed_receipts_are_refused(self):
+        event = self.receipt["event"]
+        documents = [None, [], {**self.receipt, "event": None}]
+        for name in event:
+            documents.append({**self.receipt, "event": {key: event[key] for key in event if key != name}})
+            documents += [{**self.receipt, "event": {**event, name: value}} for value in [None, True, 2**64, [0]]]
+        for text in ["", self.text[:-1], *map(json.dumps, documents)]:
+            self.refuses("ReceiptNotValid", self.service.verify_event, text)
+
+
 class Rotation(Case):
     """Runs after `Receipts`, which need the first key, because unittest sorts by name."""
 

@@ -4,6 +4,7 @@
  * IDs of actors, digests and hashes are in hexadecimal digits.
  */
 
+import { ofAdapter } from "./adapter.js";
 import { type Bytes, type Content, digestBytes, type Key, sha256, toHex, u64Bytes } from "./bytes.js";
 
 /** The message `content` was written at `key`. */
@@ -34,8 +35,4 @@ export async function payload(author: string, digest: string, holders: readonly 
 /** The digest of a payload, for `payload`. It ties a receipt to the content. */
 export async function payloadDigest(salt: Uint8Array, content: Content): Promise<string> {
   return toHex(await sha256(salt, content));
-}
-
-async function ofAdapter(name: string, ...fields: Content[]): Promise<Bytes> {
-  return sha256("synod adapter claims v1", await sha256(...fields), name);
 }

@@ -114,8 +114,34 @@ export class Client {
   /** The ledger's receipt of an Ethereum transaction. A confidential instance needs the token of `synod_login`. */
   async getEthereumReceipt(hash: string, options: { instance?: string; login?: string } = {}): Promise<Bytes> {
     const { instance = "main", login } = options;
-    const path = `ethereum/${encodeURIComponent(instance)}/receipts/0x${toHex(digestBytes(hash))}`;
-    return bytesOf((await this.#http.call<"get_ethereum_receipt">("GET", path, { login })).receipt);
+    const found = await this.#http.call<"get_ethereum_receipt">("GET", ethereumPath(instance, hash), { login });
+    if (found.event) {
+      const hint = "log in as the sender, or fetch the receipt of an event with getEventReceipt";
+      // The code and the status are those for any other hidden transaction.
+      throw new SynodError("TransactionNotFound", "this reader may see only events of the transaction", hint, 404);
+    }
+    return bytesOf(found.receipt);
+  }
+
+  /**
+   * The receipt of one Ethereum event in JSON, for `Service.verifyEvent`. Each call writes to the ledger.
+   *
+   * `logIndex` is the one that this reader sees. The contract must have access rules or `canReadEvent`.
+   * `login` is the token of `synod_login`, unless the gateway's organisation reads the event itself.
+   */
+  async getEventReceipt(
+    hash: string,
+    logIndex: Key,
+    options: { instance?: string; login?: string } = {},
+  ): Promise<string> {
+    const { instance = "main", login } = options;
+    const query = { log_index: Number(u64(logIndex)), login };
+    const path = ethereumPath(instance, hash);
+    const { txid, receipt, event } = await this.#http.call<"get_ethereum_receipt">("GET", path, query);
+    if (event?.transaction_hash !== `0x${toHex(digestBytes(hash))}`) {
+      throw new SynodError("InvalidResponse", "the response has no event of this transaction", null, 200);
+    }
+    return JSON.stringify({ txid, receipt, event });
   }
 
   /** The service's certificate and key history in PEM. A `Service` made from it trusts this gateway. */
@@ -215,6 +241,10 @@ export class Client {
     const prepared = await this.prepareStatement(signer.certificates, statement);
     return this.submitStatement(prepared.statement, await signer.sign(prepared.toBeSigned));
   }
+}
+
+function ethereumPath(instance: string, hash: string): string {
+  return `ethereum/${encodeURIComponent(instance)}/receipts/0x${toHex(digestBytes(hash))}`;
 }
 
 function once({ requestId }: WriteOptions) {

@@ -11,7 +11,9 @@ import { encode } from "cborg";
 import { type Bytes, type Content, concat, digestBytes, equal, sha256, toBytes, toHex, toText } from "./bytes.js";
 import { decodeCbor, decodeSign1, encodeSign1, toBeSigned } from "./cose.js";
 import { SynodError } from "./error.js";
+import { eventClaims, parseEventReceipt } from "./event.js";
 import { pemBlock, publicKeyInfo } from "./pem.js";
+import type { Schemas } from "./schemas.js";
 
 /** The keys of a network's service. */
 export class Service {
@@ -70,6 +72,25 @@ export class Service {
       throw new SynodError("OtherClaims", `the receipt of transaction ${txid} proves other content`);
     }
     return txid;
+  }
+
+  /**
+   * Returns the Ethereum event of `instance` that the receipt proves, or throws a `SynodError`.
+   *
+   * `receipt` is JSON, from `Client.getEventReceipt` or from `synod receipt event` without `--certified`.
+   * Any contract can emit any event, so check the `address` of the result.
+   */
+  async verifyEvent(receipt: Content, { instance = "main" } = {}): Promise<Schemas["EventProof"]> {
+    const parsed = parseEventReceipt(receipt);
+    const txid = await this.verify(parsed.receipt, eventClaims(parsed.event));
+    if (txid !== parsed.txid) {
+      throw new SynodError("ReceiptNotValid", `the field txid differs from the receipt's transaction ${txid}`);
+    }
+    if (parsed.event.instance !== instance) {
+      const message = `the receipt proves an event on instance ${parsed.event.instance}, not on ${instance}`;
+      throw new SynodError("OtherClaims", message, "check the option instance");
+    }
+    return parsed.event;
   }
 }
 

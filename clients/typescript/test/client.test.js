@@ -117,6 +117,34 @@ test("Ethereum transactions are proven", async () => {
   }
 });
 
+// A fixed receipt of a payment of 700. The end-to-end test `event_receipts` alters each field of a new one.
+const vector = JSON.parse(read(`${process.env.SYNOD_REPOSITORY}/clients/event-vector.json`));
+
+test("the vector proves its event, on its instance and network only", async () => {
+  const issuer = await Service.fromPem(vector.service);
+  const text = JSON.stringify(vector.receipt);
+  for (const form of [text, `\ufeff${text}\r\n`, Buffer.from(`\ufeff${text}`)]) {
+    const event = await issuer.verifyEvent(form);
+    assert.deepEqual(event, vector.receipt.event);
+    assert.equal(BigInt(event.data), 700n);
+  }
+  await refuses("OtherClaims", issuer.verifyEvent(text, { instance: "other" }));
+  await refuses("OtherService", service.verifyEvent(text));
+});
+
+test("malformed receipts of events are refused", async () => {
+  const issuer = await Service.fromPem(vector.service);
+  const documents = [null, [], { ...vector.receipt, event: null }];
+  for (const name of Object.keys(vector.receipt.event)) {
+    for (const value of [undefined, null, true, 2 ** 53, [0]]) {
+      documents.push({ ...vector.receipt, event: { ...vector.receipt.event, [name]: value } });
+    }
+  }
+  for (const text of ["", "{", ...documents.map((document) => JSON.stringify(document))]) {
+    await refuses("ReceiptNotValid", issuer.verifyEvent(text));
+  }
+});
+
 test("nodes have a status and evidence", async () => {
   assert.equal((await participant.listNodes()).length, 3);
   assert.equal((await participant.getEvidence()).network, network);

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import base64
+import json
 import secrets
 import ssl
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from typing import Any, Literal
 from urllib.parse import quote
 
@@ -112,8 +113,24 @@ class Client:
 
     def get_ethereum_receipt(self, hash: str, *, instance: str = "main", login: str | None = None) -> bytes:
         """The ledger's receipt of an Ethereum transaction. A confidential instance needs the token of `synod_login`."""
-        path = f"ethereum/{_segment(instance)}/receipts/0x{digest_bytes(hash).hex()}"
-        return self._http.call(bytes, "GET", path, field="receipt", login=login)
+        found = self._http.call(_Receipt, "GET", _ethereum_path(instance, hash), login=login)
+        if found.event is not None:
+            message = "this reader may see only events of the transaction"
+            hint = "log in as the sender, or fetch the receipt of an event with get_event_receipt"
+            # The code and the status are those for any other hidden transaction.
+            raise SynodError("TransactionNotFound", message, hint, 404)
+        return found.receipt
+
+    def get_event_receipt(self, hash: str, log_index: int, *, instance: str = "main", login: str | None = None) -> str:
+        """The receipt of one Ethereum event in JSON, for `Service.verify_event`. Each call writes to the ledger.
+
+        `log_index` is the `logIndex` that this reader sees. The contract must have access rules or `canReadEvent`.
+        `login` is the token of `synod_login`, unless the gateway's organisation reads the event itself.
+        """
+        found = self._http.call(_Receipt, "GET", _ethereum_path(instance, hash), log_index=u64(log_index), login=login)
+        if found.event is None or found.event.transaction_hash != f"0x{digest_bytes(hash).hex()}":
+            raise SynodError("InvalidResponse", "the response has no event of this transaction", None, 200)
+        return json.dumps({"txid": found.txid, "receipt": to_base64(found.receipt), "event": asdict(found.event)})
 
     def get_service(self) -> str:
         """The service's certificate and key history in PEM. A `Service` made from it trusts this gateway."""
@@ -221,6 +238,17 @@ class _EncodedMessage:
     def decode(self) -> models.Message:
         content = base64.b64decode(self.message) if self.encoding == "base64" else to_bytes(self.message)
         return models.Message(content, self.as_of)
+
+
+@dataclass(frozen=True)
+class _Receipt:
+    txid: str
+    receipt: bytes
+    event: models.EventProof | None = None
+
+
+def _ethereum_path(instance: str, hash: str) -> str:
+    return f"ethereum/{_segment(instance)}/receipts/0x{digest_bytes(hash).hex()}"
 
 
 def _segment(text: str) -> str:

@@ -25,8 +25,10 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.asymmetric.utils import encode_dss_signature
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
+from . import _event
 from ._error import SynodError
 from ._values import digest_bytes
+from .models import EventProof
 
 
 class Service:
@@ -69,6 +71,21 @@ class Service:
         if expected is not None and expected != parsed.claims:
             raise SynodError("OtherClaims", f"the receipt of transaction {txid} proves other content")
         return str(txid)
+
+    def verify_event(self, receipt: str | bytes, *, instance: str = "main") -> EventProof:
+        """Returns the Ethereum event of `instance` that the receipt proves, or raises a `SynodError`.
+
+        `receipt` is JSON, from `Client.get_event_receipt` or from `synod receipt event` without `--certified`.
+        Any contract can emit any event, so check the `address` of the result.
+        """
+        parsed = _event.parse(receipt)
+        txid = self.verify(parsed.receipt, _event.claims_of(parsed.event))
+        if txid != parsed.txid:
+            raise SynodError("ReceiptNotValid", f"the field txid differs from the receipt's transaction {txid}")
+        if parsed.event.instance != instance:
+            message = f"the receipt proves an event on instance {parsed.event.instance}, not on {instance}"
+            raise SynodError("OtherClaims", message, "check the option instance")
+        return parsed.event
 
 
 class _TxId(NamedTuple):

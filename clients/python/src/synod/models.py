@@ -63,6 +63,24 @@ class Transaction:
 
 
 @dataclass(frozen=True)
+class EventProof:
+    """An Ethereum event, and its path to the claims of a receipt. Bytes are hexadecimal digits after 0x."""
+
+    instance: str
+    block_number: int
+    timestamp: int
+    """The time of the block, in seconds since 1970."""
+    transaction_hash: str
+    address: str
+    """The contract that has emitted the event."""
+    topics: list[str]
+    data: str
+    salt: str
+    """It differs between two equal events, so it identifies this one."""
+    path: list[str]
+
+
+@dataclass(frozen=True)
 class NodeStatus:
     """What a node says about itself."""
 

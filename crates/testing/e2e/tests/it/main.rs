@@ -17,6 +17,7 @@ mod cosigning;
 mod custody;
 mod disk_space;
 mod documents;
+mod event_receipts;
 mod execution_apis;
 mod faults;
 mod forgetting;
