@@ -10,8 +10,8 @@ use alloy_json_abi::{Error, Event, Function, JsonAbi, Param};
 use alloy_primitives::{Address, B256, hex};
 use serde_json::Value;
 
-/// The functions, events and errors that the console knows. The default has Solidity's errors, and what moves tokens in ERC-20
-/// and ERC-721.
+/// The functions, events and errors that the console knows. The default has Solidity's errors, what moves tokens in ERC-20
+/// and ERC-721, and the call with which an account names its reader.
 #[derive(Clone, Debug)]
 pub struct Abis {
     /// With their selectors. Later entries take precedence.
@@ -159,13 +159,14 @@ fn write_value(value: &DynSolValue, out: &mut String) {
     out.push_str(&text);
 }
 
-const BUILT_IN: [&str; 10] = [
+const BUILT_IN: [&str; 11] = [
     "error Error(string reason)",
     "error Panic(uint256 code)",
     "function transfer(address to, uint256 value)",
     "function transferFrom(address from, address to, uint256 value)",
     "function safeTransferFrom(address from, address to, uint256 tokenId)",
     "function approve(address spender, uint256 value)",
+    "function setReader(bytes32 reader, uint64 until)",
     "event Transfer(address indexed from, address indexed to, uint256 value)",
     "event Transfer(address indexed from, address indexed to, uint256 indexed tokenId)",
     "event Approval(address indexed owner, address indexed spender, uint256 value)",
