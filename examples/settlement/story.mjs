@@ -143,9 +143,9 @@ async function provePayment() {
   await show(`synod receipt event $TRADE --log-index ${payment.index} --identity seller --out payment.json`);
   copyFileSync(`${process.env.SYNOD_DIR}/service.crt`, "service.crt");
   // Without the network file, the command cannot reach a node.
-  const proven = await show("env -u SYNOD_NODES synod receipt verify payment.json --service service.crt");
+  const proven = await show("env -u SYNOD_NODES synod receipt verify payment.json --service service.crt", /proves that.*data +\w+/s);
   const price = ethers.toBeHex(PRICE, 32);
-  assert.ok(proven.includes(cash.target) && proven.includes(price), "the receipt proves the price in cash");
+  assert.ok(proven.includes(cash.target.toLowerCase()) && proven.includes(price), "the receipt proves the price in cash");
 
   writeFileSync("altered.json", readFileSync("payment.json", "utf8").replace(price, ethers.toBeHex(2n * PRICE, 32)));
   const { code, stderr } = await run("synod receipt verify altered.json --service service.crt").catch((error) => error);
@@ -186,7 +186,7 @@ async function payCoupon() {
   const treasury = cash.connect(safe.reader);
   const [funding, ...others] = await treasury.queryFilter(cash.filters.Transfer(null, safe.address), 0);
   assert.deepEqual(others, []);
-  assert.equal(await treasury.balanceOf(safe.address), funding.args.value - PRICE - amounts[0] - amounts[1]);
+  assert.equal(await treasury.balanceOf(safe.address), BigInt(funding.args.value) - PRICE - amounts[0] - amounts[1]);
   return amounts;
 }
 
