@@ -57,7 +57,10 @@ async function checkVote(page) {
 
   // The deciding vote needs only the keyboard.
   const button = page.getByRole("button", { name: "Accept as member-3" });
-  await until(async () => (await page.keyboard.press("Tab"), button.evaluate((button) => button === document.activeElement)));
+  await until(async () => {
+    await page.keyboard.press("Tab");
+    return button.evaluate((button) => button === document.activeElement);
+  });
   await page.keyboard.press("Enter");
   await page.locator("#status", { hasText: "accepted" }).waitFor();
   await inspect(page, "decision");
