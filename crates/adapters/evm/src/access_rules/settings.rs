@@ -256,3 +256,30 @@ impl TryFrom<String> for CodeHash {
 fn unreadable(error: StateError) -> String {
     error.to_string()
 }
+
+#[cfg(test)]
+mod tests {
+    use synod_kv::{MapName, State, Tx};
+
+    use super::*;
+    use crate::meter::Meter;
+
+    #[test]
+    fn safes_are_protected_on_new_instances_or_by_vote() {
+        let state = State::default();
+        let map = MapName::from_static("evm.main.access");
+        for (is_new, votes) in [
+            (true, [("{}", true), (r#"{"protect_safes": false}"#, false), ("{}", false)]),
+            (false, [("{}", false), (r#"{"protect_safes": true}"#, true), ("{}", true)]),
+        ] {
+            let mut editor = Editor { tx: &mut Tx::new(&state), map: &map, meter: &Meter::default() };
+            for (json, expected) in votes {
+                let settings: AccessSettings = serde_json::from_str(json).unwrap();
+                let situation = Situation { is_confidential: true, is_new };
+                settings.apply(&mut editor, &AccessSettings::default(), situation).unwrap();
+                let has_table = |hash| editor.records().code_table(hash).unwrap().is_some();
+                assert_eq!(SAFE_CODE_HASHES.map(has_table), [expected; 9], "{json}");
+            }
+        }
+    }
+}

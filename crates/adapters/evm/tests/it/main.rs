@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "these are tests")]
 
 mod abridged;
+mod access_rules;
 mod bounds;
 mod common;
 mod confidential;

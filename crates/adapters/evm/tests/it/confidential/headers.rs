@@ -38,7 +38,7 @@ fn roots_and_bloom_cover_what_the_reader_sees() {
     let mut with_auditor = settings("confidential");
     with_auditor["auditors"] = json!([org(6).actor.id.to_hex()]);
     let mut world = World::with(&with_auditor);
-    // Organisation 3 reads the logs about subject 0, and organisation 4 the transactions of account 1.
+    // Organisation 3 reads the logs about subject 0, so it gets a blank transaction. Organisation 4 reads the transactions of account 1.
     world.send(ADMIN, world.notes, allow(U256::ZERO, org_word(3), true));
     world.send(ADMIN, world.notes, allow(address(1).into_word().into(), org_word(4), true));
     let mut sign = |number: u8, subjects: u8| (number, world.sign(number, world.notes, 0, note(subjects, B256::ZERO)));
@@ -47,7 +47,7 @@ fn roots_and_bloom_cover_what_the_reader_sees() {
 
     let auditor = Client { path: "main/audit".into(), ..org(6) };
     let seen = [org(1), org(2), org(3), org(4), org(5), auditor].map(|client| check(&mut world, &client));
-    assert_eq!(seen, [(1, 2), (1, 1), (0, 1), (1, 0), (0, 0), (2, 3)]);
+    assert_eq!(seen, [(1, 2), (1, 1), (1, 1), (1, 0), (0, 0), (2, 3)]);
 
     world.network.configure(&settings("transparent")).unwrap();
     assert_eq!(check(&mut world, &org(5)), (2, 3));

@@ -92,8 +92,10 @@ fn secret(place: usize) -> B256 {
 }
 
 /// Runs a history. A step that is `replaced` becomes a transaction that does nothing but use its nonce.
-fn run(blocks: &[Vec<Step>], replaced: impl Fn(Step) -> bool) -> (World, Vec<B256>) {
-    let (mut world, mut hashes) = (World::new(), Vec::new());
+fn run(revision: u8, blocks: &[Vec<Step>], replaced: impl Fn(Step) -> bool) -> (World, Vec<B256>) {
+    let mut settings = settings("confidential");
+    settings["revision"] = revision.into();
+    let (mut world, mut hashes) = (World::with(&settings), Vec::new());
     for block in blocks {
         let sign = |(place, step): (usize, &Step)| match *step {
             Step::Note { sender, .. } | Step::Pay { sender, .. } if replaced(*step) => {
@@ -203,10 +205,11 @@ proptest! {
         blocks in prop::collection::vec(prop::collection::vec(step(), 1..5), 1..14),
         org in 1..=4u8,
         account in prop::option::of(1..=3u8),
+        revision in 2..=3u8,
     ) {
         let steps = blocks.concat();
         let model = Model::new(org, account, &steps);
-        let (mut world, hashes) = run(&blocks, |_| false);
+        let (mut world, hashes) = run(revision, &blocks, |_| false);
         let seen = observe(&mut world, &model, blocks.len(), &hashes);
         let union: String = seen.iter().map(|(body, _)| body.as_str()).collect();
         let shows = |word: B256| union.contains(&hex::encode(word));
@@ -220,12 +223,13 @@ proptest! {
 
         let counts = seen.iter().filter(|(body, _)| body.contains("eth_getBlockTransactionCountByNumber")).skip(2);
         for ((body, _), block) in counts.zip(&blocks) {
-            let count = block.iter().filter(|step| model.sees(**step).0).count();
+            // The reader of a log gets a blank transaction.
+            let count = block.iter().filter(|step| model.sees(**step) != (false, vec![])).count();
             prop_assert!(body.contains(&format!(r#""result":"{count:#x}""#)), "{} in {}", count, body);
         }
 
         // In the twin, the hidden hashes, inputs, logs and payments do not exist. Only nonces and positions are the same.
-        let (mut twin, _) = run(&blocks, |step| model.sees(step) == (false, vec![]));
+        let (mut twin, _) = run(revision, &blocks, |step| model.sees(step) == (false, vec![]));
         for (hidden, absent) in seen.iter().zip(observe(&mut twin, &model, blocks.len(), &hashes)) {
             prop_assert_eq!(without_own_gas(&hidden.0), without_own_gas(&absent.0));
             prop_assert_eq!(hidden.1, absent.1);

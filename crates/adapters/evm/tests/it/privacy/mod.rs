@@ -1,5 +1,6 @@
 //! Privacy groups. Organisation, party key and account of a party have the same number.
 
+mod access_rules;
 mod groups;
 mod properties;
 mod public;

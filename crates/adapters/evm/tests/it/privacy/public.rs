@@ -3,9 +3,9 @@
 use super::*;
 use crate::common::{deed, token};
 
-const GROUP: To = To::Parties(Vec::new());
+pub(super) const GROUP: To = To::Parties(Vec::new());
 
-fn revised(policy: &str, revision: u8) -> Value {
+pub(super) fn revised(policy: &str, revision: u8) -> Value {
     let mut settings = settings(policy);
     settings["revision"] = revision.into();
     settings
@@ -22,19 +22,19 @@ fn deploying(runtime: &str) -> Bytes {
 
 /// Passes its input on to `target` with the instruction `call`. Returns its first word, whether it has succeeded, and the size of
 /// the target.
-fn relay(target: Address, call: &str) -> Bytes {
+pub(super) fn relay(target: Address, call: &str) -> Bytes {
     let value = if call == CALL { "5f" } else { "" };
     deploying(&format!("365f5f3760205f365f{value}73{target:x}5a{call}60205273{target:x}3b60405260605ff3"))
 }
 
 const CALL: &str = "f1";
 const DELEGATECALL: &str = "f4";
-const STATICCALL: &str = "fa";
+pub(super) const STATICCALL: &str = "fa";
 
 const RETURNS_CALLER: &str = "335f5260205ff3";
 const RETURNS_ORIGIN: &str = "325f5260205ff3";
 
-fn words(numbers: [u64; 3]) -> Value {
+pub(super) fn words(numbers: [u64; 3]) -> Value {
     json!(Bytes::from(numbers.map(word).concat()))
 }
 
@@ -45,14 +45,14 @@ fn first_address(output: &Value) -> Address {
 }
 
 /// The sender of the group `id`, as the manual defines it.
-fn group_sender(id: &Value) -> Address {
+pub(super) fn group_sender(id: &Value) -> Address {
     let id = BASE64_STANDARD.decode(id.as_str().unwrap()).unwrap();
     Address::from_slice(&synod_crypto::sha256(&[b"synod evm group sender", &id]).0[12..])
 }
 
 impl Network {
     /// Sends a public transaction of the account 9. Returns the address that it would create.
-    fn send_public(&mut self, nonce: u64, kind: impl Into<TxKind>, input: Bytes) -> Address {
+    pub(super) fn send_public(&mut self, nonce: u64, kind: impl Into<TxKind>, input: Bytes) -> Address {
         self.result("eth_sendRawTransaction", json!([Wallet::new(9).send(nonce, kind, 0, input)]));
         account(9).create(nonce)
     }
@@ -68,7 +68,7 @@ impl Network {
     }
 
     /// What a new private contract returns for `input`, to a transaction and to a call.
-    fn ask_privately(&mut self, code: Bytes, input: Bytes) -> Value {
+    pub(super) fn ask_privately(&mut self, code: Bytes, input: Bytes) -> Value {
         let deployed = self.send_private(1, &GROUP, TxKind::Create, code);
         let to: Address = serde_json::from_value(deployed["contractAddress"].clone()).unwrap();
         let called = self.result("priv_call", json!([deployed["privacyGroupId"], {"to": to, "data": input}]));
