@@ -11,6 +11,7 @@ mod continuation;
 mod gas_cap;
 mod historic;
 mod hostile_imports;
+mod non_interference;
 mod privacy;
 mod proposed;
 mod reads;

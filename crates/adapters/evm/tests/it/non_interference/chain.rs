@@ -1,0 +1,138 @@
+//! A confidential network with access rules, and its users.
+
+use std::collections::BTreeMap;
+
+use alloy_consensus::TxEip1559;
+use alloy_primitives::{Address, B256, Bytes, TxKind, eip191_hash_message, hex};
+use serde_json::{Value, json};
+use synod_evm::LOGIN_STATEMENT;
+use synod_types::ActorId;
+use synod_worker::{ActorFacts, ActorKind, Method};
+
+use super::abi::{Argument, Message, artifact, encode};
+use crate::common::Network;
+use crate::common::wallet::{CHAIN_ID, Wallet, eip1559};
+
+/// An organisation with one account. The number determines the actor's ID and the account's key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Party(pub u8);
+
+impl Party {
+    pub fn address(self) -> Address {
+        Wallet::new(self.0).address
+    }
+
+    /// The actor's ID, as rules name it.
+    pub fn id(self) -> String {
+        hex::encode([self.0; 32])
+    }
+}
+
+pub struct Chain {
+    network: Network,
+    nonces: BTreeMap<Party, u64>,
+    /// The paths with the credentials of the parties that have logged in.
+    logins: BTreeMap<Party, String>,
+    /// The hashes of all transactions, in order.
+    pub transactions: Vec<B256>,
+}
+
+/// Enough to deploy the largest contract.
+const TRANSACTION_GAS: u64 = 8_000_000;
+
+impl Chain {
+    pub fn new() -> Self {
+        let instance = json!({"name": "main", "chain_id": CHAIN_ID});
+        let network = Network::new(&json!({"policy": "confidential", "revision": 3, "instances": [instance]}));
+        Self { network, nonces: BTreeMap::new(), logins: BTreeMap::new(), transactions: Vec::new() }
+    }
+
+    pub fn wait(&mut self, seconds: u64) {
+        self.network.time.0 += seconds * 1_000_000;
+    }
+
+    /// The whole answer to a request, with the party's login if it has one.
+    pub fn rpc(&mut self, party: Party, method: &str, params: &Value) -> Value {
+        self.network.actor = ActorFacts { id: ActorId([party.0; 32]), kind: ActorKind::Participant };
+        let path = self.logins.get(&party).map_or("main", String::as_str);
+        let body = json!({"id": 1, "method": method, "params": params});
+        self.network.ok(Method::Post, path, body.to_string().as_bytes())
+    }
+
+    #[track_caller]
+    pub fn result(&mut self, party: Party, method: &str, params: &Value) -> Value {
+        let mut answer = self.rpc(party, method, params);
+        assert!(answer.get("result").is_some(), "{method} {params}: {answer}");
+        answer["result"].take()
+    }
+
+    /// Proves the party's account for the first hour of the network.
+    pub fn log_in(&mut self, party: Party) {
+        let nonce = self.result(party, "synod_nonce", &json!([]));
+        let message = format!(
+            "dapp.example wants you to sign in with your Ethereum account:\n{}\n\n{LOGIN_STATEMENT}\n\n\
+             URI: https://dapp.example\nVersion: 1\nChain ID: {CHAIN_ID}\nNonce: {}\n\
+             Issued At: 2023-11-14T22:13:20.000Z\nExpiration Time: 2023-11-14T23:13:20Z",
+            party.address(),
+            nonce.as_str().unwrap(),
+        );
+        let signature = Wallet::new(party.0).sign(eip191_hash_message(&message));
+        let token = self.result(party, "synod_login", &json!([message, hex::encode_prefixed(signature.as_bytes())]));
+        self.logins.insert(party, format!("main/t/{}", token.as_str().unwrap()));
+    }
+
+    /// Commits a transaction in a block of its own, and returns its hash. The transaction may revert.
+    pub fn submit(&mut self, party: Party, to: TxKind, input: Bytes) -> B256 {
+        let nonce = self.nonces.entry(party).or_default();
+        let transaction = TxEip1559 { gas_limit: TRANSACTION_GAS, ..eip1559(*nonce, to, 0, input) };
+        *nonce += 1;
+        self.wait(1);
+        let hash = self.result(party, "eth_sendRawTransaction", &json!([Wallet::new(party.0).signed(transaction)]));
+        let hash = serde_json::from_value(hash).unwrap();
+        self.transactions.push(hash);
+        hash
+    }
+
+    /// Commits a call that must succeed, and returns its receipt.
+    #[track_caller]
+    pub fn send(&mut self, party: Party, message: Message) -> Value {
+        self.succeed(party, message.to.into(), message.input)
+    }
+
+    #[track_caller]
+    pub fn deploy(&mut self, party: Party, name: &str, arguments: &[Argument]) -> Address {
+        let code = [&artifact(name).bytecode[..], &encode(arguments)].concat();
+        let mut receipt = self.succeed(party, TxKind::Create, code.into());
+        serde_json::from_value(receipt["contractAddress"].take()).unwrap()
+    }
+
+    /// Expands rules as `synod contract protect` does. The answer also has the node's warnings.
+    #[track_caller]
+    pub fn prepare_rules(&mut self, party: Party, contract: Address, rules: &Value) -> Value {
+        let prepared = self.result(party, "access_prepareRules", &json!([contract, rules]));
+        assert_eq!(prepared["missing"], json!([]), "the rules name entries that the contract lacks");
+        prepared
+    }
+
+    /// Attaches rules as `synod contract protect` does, and returns the node's warnings.
+    #[track_caller]
+    pub fn protect(&mut self, manager: Party, contract: Address, rules: &Value) -> String {
+        let prepared = self.prepare_rules(manager, contract, rules);
+        self.result(manager, "access_setRules", &json!([contract, prepared["rules"]]));
+        prepared["warnings"].to_string()
+    }
+
+    #[track_caller]
+    fn succeed(&mut self, party: Party, to: TxKind, input: Bytes) -> Value {
+        let hash = self.submit(party, to, input);
+        let receipt = self.result(party, "eth_getTransactionReceipt", &json!([hash]));
+        assert_eq!(receipt["status"], "0x1", "{}", self.failure(party, hash));
+        receipt
+    }
+
+    fn failure(&mut self, party: Party, hash: B256) -> String {
+        let mut trace = self.result(party, "debug_traceTransaction", &json!([hash, {"tracer": "callTracer"}]));
+        trace["input"].take();
+        format!("a transaction of {party:?} has failed: {trace}")
+    }
+}

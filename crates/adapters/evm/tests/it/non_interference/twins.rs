@@ -1,0 +1,206 @@
+//! Asks both networks the same questions, and compares their answers.
+
+use std::collections::BTreeMap;
+
+use alloy_primitives::{Address, B256, Bytes};
+use serde_json::{Value, json};
+
+use super::abi::Message;
+use super::chain::{Chain, Party};
+use super::market::{ACCOMPLICE, ISSUER, Market, RIVAL};
+use super::questions::Question;
+use super::random::Random;
+
+/// The two networks.
+pub struct Twins {
+    pub chains: [Chain; 2],
+    seed: String,
+    /// The current question, for the report of a difference.
+    subject: String,
+    random: Random,
+    /// The numbers of the blocks that have hidden trades and are no longer recent.
+    old_blocks: Vec<u64>,
+    /// How many answers have had a result that is not empty, by the kind of request.
+    pub results: BTreeMap<String, usize>,
+}
+
+impl Twins {
+    pub fn new(mut chains: [Chain; 2], old_blocks: Vec<u64>, seed: &str) -> Self {
+        for chain in &mut chains {
+            chain.wait(60);
+            // A state is recent until some time after the next block.
+            chain.submit(ISSUER, ISSUER.address().into(), Bytes::new());
+            chain.wait(60);
+            chain.log_in(RIVAL);
+        }
+        let random = Random::new(&format!("{seed}, requests"));
+        Self { chains, seed: seed.into(), subject: String::new(), random, old_blocks, results: BTreeMap::new() }
+    }
+
+    /// Asks a question in each way that changes nothing. A simulation first runs the question `before`.
+    pub fn simulate(&mut self, question: &Question, before: &Question) {
+        self.subject.clone_from(&question.description);
+        let call = call_object(RIVAL.address(), &question.message);
+        self.ask(RIVAL, "eth_call", json!([call]));
+        self.ask(RIVAL, "eth_estimateGas", json!([call]));
+        let trace = self.ask(RIVAL, "debug_traceCall", json!([call, "latest", call_tracer()]));
+
+        let old_block = format!("{:#x}", self.random.pick(&self.old_blocks));
+        let answer = self.compare(RIVAL, "eth_call", |_| json!([call, old_block]));
+        self.count("eth_call at an old block", &answer);
+
+        // A call that runs out of gas shortly before its end shows whether both networks need the same gas.
+        let mut starved = call.clone();
+        let gas_used = trace["result"]["gasUsed"].as_str().map_or(30_000, quantity);
+        starved["gas"] = format!("{:#x}", gas_used - self.random.below(3_000)).into();
+        let as_issuer = call_object(ISSUER.address(), &question.message);
+        let overrides = json!({question.message.to.to_string(): {"stateDiff": {B256::ZERO.to_string(): B256::ZERO}}});
+        let (party, method, params) = self.random.pick(&[
+            (RIVAL, "eth_call", json!([starved])),
+            (RIVAL, "eth_call", json!([call, "latest", overrides])),
+            (RIVAL, "eth_createAccessList", json!([call])),
+            (RIVAL, "debug_traceCall", json!([call, "latest"])),
+            (RIVAL, "debug_traceCall", json!([call, "latest", {"tracer": "prestateTracer"}])),
+            (ACCOMPLICE, "eth_call", json!([as_issuer])),
+            (ACCOMPLICE, "eth_call", json!([call_object(Address::ZERO, &question.message)])),
+            (ACCOMPLICE, "eth_estimateGas", json!([as_issuer])),
+        ]);
+        self.ask(party, method, params);
+
+        self.subject = format!("{}, followed by {}", before.description, question.description);
+        let calls = [call_object(RIVAL.address(), &before.message), call];
+        self.ask(RIVAL, "eth_simulateV1", json!([{"blockStateCalls": [{"calls": calls}]}]));
+    }
+
+    /// Asks a question in a real transaction, and returns the rival's receipt.
+    pub fn transact(&mut self, question: &Question) -> Value {
+        self.subject = format!("a transaction with {}", question.description);
+        let Message { to, input } = &question.message;
+        let [hash, _] = self.chains.each_mut().map(|chain| chain.submit(RIVAL, (*to).into(), input.clone()));
+        self.ask(RIVAL, "debug_traceTransaction", json!([hash, call_tracer()]));
+        let receipt = self.ask(RIVAL, "eth_getTransactionReceipt", json!([hash]))["result"].take();
+        if receipt["status"] == "0x1" {
+            self.count("a successful transaction", &json!({"result": hash}));
+        }
+        receipt
+    }
+
+    /// Reads all blocks, transactions, logs and proofs, as if the rival knew the hash of every hidden transaction.
+    pub fn read_records(&mut self, market: &Market) {
+        self.subject = "the records".into();
+        self.ask(RIVAL, "synod_attestEvents", json!([]));
+        for party in [RIVAL, ACCOMPLICE] {
+            self.read_logs(party, market);
+            self.ask(party, "eth_feeHistory", json!([1_000, "latest", [50]]));
+        }
+        for place in 0..self.chains[0].transactions.len() {
+            self.subject = format!("transaction {place}");
+            for method in ["eth_getTransactionByHash", "eth_getTransactionReceipt", "synod_getEventProof"] {
+                let answer = self.compare(RIVAL, method, |chain| json!([chain.transactions[place]]));
+                self.count(method, &answer);
+            }
+        }
+        let latest = self.ask(RIVAL, "eth_blockNumber", json!([]));
+        for number in 1..=quantity(latest["result"].as_str().unwrap()) {
+            self.subject = format!("block {number}");
+            let tag = format!("{number:#x}");
+            self.ask(RIVAL, "eth_getBlockByNumber", json!([tag, true]));
+            self.ask(RIVAL, "eth_getBlockReceipts", json!([tag]));
+            if self.old_blocks.contains(&number) {
+                self.ask(RIVAL, "debug_traceBlockByNumber", json!([tag, call_tracer()]));
+                self.ask(RIVAL, "debug_getRawBlock", json!([tag]));
+                self.ask(RIVAL, "debug_getRawReceipts", json!([tag]));
+            }
+        }
+        for (contract, _) in &market.protected {
+            self.subject = format!("the contract {contract}");
+            self.ask(RIVAL, "access_getRules", json!([contract]));
+            self.ask(RIVAL, "access_prepareRules", json!([contract, {"preset": "erc20"}]));
+            // OpenZeppelin's ERC-20 has its total supply in this slot.
+            self.ask(RIVAL, "eth_getStorageAt", json!([contract, "0x2", "latest"]));
+            self.ask(RIVAL, "eth_getProof", json!([contract, ["0x2"], "latest"]));
+        }
+    }
+
+    fn read_logs(&mut self, party: Party, market: &Market) {
+        // One search of all blocks could exceed the limit of work, and equal errors would prove nothing.
+        let contracts = market.protected.iter().map(|(contract, _)| *contract);
+        for contract in contracts.chain([market.prober, market.rival_safe.address, market.rule_prober]) {
+            let answer = self.ask(party, "eth_getLogs", json!([{"fromBlock": "0x0", "address": contract}]));
+            assert!(answer["result"].is_array(), "{answer}");
+        }
+        self.ask(party, "eth_getLogs", json!([{"fromBlock": "0x0"}]));
+        for victim in market.victims().into_iter().map(|victim| victim.into_word()) {
+            self.ask(party, "eth_getLogs", json!([{"fromBlock": "0x0", "topics": [null, victim]}]));
+            self.ask(party, "eth_getLogs", json!([{"fromBlock": "0x0", "topics": [null, null, victim]}]));
+        }
+    }
+
+    /// Whether `reader` gets different answers from the two networks.
+    pub fn differ_for(&mut self, reader: Party, method: &str, params: &Value) -> bool {
+        let [left, right] = self.chains.each_mut().map(|chain| chain.rpc(reader, method, params));
+        left != right
+    }
+
+    fn ask(&mut self, party: Party, method: &str, params: Value) -> Value {
+        let answer = self.compare(party, method, |_| params.clone());
+        self.count(method, &answer);
+        answer
+    }
+
+    /// Asserts that both networks give the same answer, and returns it.
+    fn compare(&mut self, party: Party, method: &str, params: impl Fn(&Chain) -> Value) -> Value {
+        let [left, right] = self.chains.each_mut().map(|chain| {
+            let mut answer = chain.rpc(party, method, &params(chain));
+            if method == "synod_getEventProof" {
+                blank_siblings(&mut answer);
+            }
+            answer
+        });
+        if let Some(difference) = first_difference(&left, &right) {
+            let request = params(&self.chains[0]);
+            panic!(
+                "{}: {method} shows a secret in {}\nanswer{difference}\nrequest: {request}",
+                self.seed, self.subject
+            );
+        }
+        left
+    }
+
+    fn count(&mut self, kind: &str, answer: &Value) {
+        let has_result = !answer["result"].is_null() && answer["result"] != json!([]);
+        *self.results.entry(kind.into()).or_default() += usize::from(has_result);
+    }
+}
+
+/// The siblings in a proof are salted hashes of hidden events. Their number must still be the same.
+fn blank_siblings(answer: &mut Value) {
+    if let Some(Value::Array(path)) = answer.pointer_mut("/result/path") {
+        path.fill(Value::Null);
+    }
+}
+
+/// The path to the first place at which two values differ, and what they have there.
+fn first_difference(left: &Value, right: &Value) -> Option<String> {
+    match (left, right) {
+        _ if left == right => None,
+        (Value::Object(left), Value::Object(right)) if left.keys().eq(right.keys()) => {
+            left.iter().find_map(|(key, value)| Some(format!(".{key}{}", first_difference(value, &right[key])?)))
+        }
+        (Value::Array(left), Value::Array(right)) if left.len() == right.len() => (0..left.len())
+            .find_map(|index| Some(format!("[{index}]{}", first_difference(&left[index], &right[index])?))),
+        _ => Some(format!(" is {left} in one network, and {right} in the other")),
+    }
+}
+
+pub fn call_object(from: Address, message: &Message) -> Value {
+    json!({"from": from, "to": message.to, "data": message.input})
+}
+
+fn call_tracer() -> Value {
+    json!({"tracer": "callTracer", "tracerConfig": {"withLog": true}})
+}
+
+pub fn quantity(text: &str) -> u64 {
+    u64::from_str_radix(text.trim_start_matches("0x"), 16).unwrap()
+}
