@@ -87,7 +87,7 @@ pub(crate) enum Action {
     Manage(ManagerCall),
     /// Like `Login`, if the account is a contract that accepts the signature.
     ContractLogin(ContractLogin),
-    /// Claim the root of the [tree of events](crate::access::event_tree), and return the number of its blocks.
+    /// Claim the root of the [tree of events](crate::access::event_tree), and return a count that names that root.
     AttestEvents,
 }
 

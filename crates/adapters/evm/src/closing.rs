@@ -9,7 +9,7 @@ use revm::primitives::BLOCK_HASH_HISTORY;
 use revm::primitives::hardfork::SpecId;
 use synod_kv::{Lookup, Tx};
 
-use crate::access::event_tree::BlockTree;
+use crate::access::event_tree::BlockEvents;
 use crate::block::{Ancestor, Block, BlockItem, Position};
 use crate::block_extras::BlockExtras;
 use crate::chain::{Chain, OpenBlock, Runtime};
@@ -20,14 +20,14 @@ use crate::store::HEAD;
 
 impl Chain {
     /// Closes a block after its last transaction: computes what the transactions
-    /// leave in the header, writes the block and makes it the head. A live block has a tree for its restricted `events`.
+    /// leave in the header, writes the block and makes it the head. With access rules, it also commits to its restricted `events`.
     pub(crate) fn close(
         &self,
         tx: &mut Tx<'_>,
         runtime: Runtime<'_>,
         OpenBlock { mut header, begins, progress, .. }: OpenBlock,
         extras: BlockExtras,
-        mut events: Option<BlockTree>,
+        mut events: Option<BlockEvents>,
     ) -> Result<Block, StateError> {
         let number = header.number;
         let mut index = BlockIndex::default();
@@ -71,7 +71,7 @@ impl Chain {
         runtime: Runtime<'_>,
         (number, count): (u64, u32),
         index: &mut BlockIndex,
-        mut events: Option<&mut BlockTree>,
+        mut events: Option<&mut BlockEvents>,
     ) -> Result<Contents, StateError> {
         let store = self.store(tx, runtime);
         let mut bloom = Bloom::ZERO;
@@ -80,8 +80,7 @@ impl Chain {
             let receipt = receipt?;
             index.add(place, &receipt);
             if let Some(events) = &mut events {
-                events.note_tables(&store, &receipt)?;
-                events.add(place, &receipt);
+                events.add(&store, place, &receipt)?;
             }
             // All actors read this header and its hash, so it covers only public transactions.
             if receipt.parties.is_some() {

@@ -18,10 +18,6 @@ use crate::{abi, meter, registry};
 /// Why a transaction or a contract may not create a contract.
 pub(crate) const NOT_A_DEPLOYER: &str = "access rules: members have not listed this organisation as a deployer";
 
-/// The most calls of protected contracts in one run; further ones are out of gas. A check uses no gas, but reads up to 25 KB
-/// of lists. Ordinary calls use more than 2,000 gas each, so this many would exceed the gas of a view.
-pub(crate) const CHECKS_MAX: u32 = 25_000;
-
 /// The result of a call that the registry answers, or that the rules refuse. `None` if the callee may run.
 pub(crate) fn intercept<'m>(
     context: &mut impl ContextTr<Chain = Marks<'m>>,

@@ -8,7 +8,7 @@ use synod_kv::{Lookup, Tx};
 use synod_types::{ActorId, Digest, Time};
 use synod_worker::{BlockEnv, CallContext};
 
-use crate::access::event_tree::BlockTree;
+use crate::access::event_tree::BlockEvents;
 use crate::block::{Ancestor, Position};
 use crate::block_extras::BlockExtras;
 use crate::call::SignedTransaction;
@@ -144,7 +144,7 @@ impl LiveBlock {
         let shanghai = chain.instance.fork_at(header.number, header.timestamp) >= SpecId::SHANGHAI;
         let extras = BlockExtras { withdrawals: shanghai.then(Vec::new), ..BlockExtras::default() };
         let options = chain.store(&*tx, runtime).records().options()?;
-        let events = options.filter(|options| options.is_enforced).map(|_| BlockTree::new(self.events_key, header));
+        let events = options.filter(|options| options.is_enforced).map(|_| BlockEvents::new(self.events_key, header));
         chain.close(tx, runtime, self.block, extras, events).map(|_| ())
     }
 }

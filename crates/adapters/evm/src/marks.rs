@@ -13,8 +13,11 @@ use crate::access_rules::caller::Caller;
 use crate::access_rules::gate::Gate;
 use crate::access_rules::records::RecordSource;
 use crate::error::StateError;
-use crate::frames::CHECKS_MAX;
 use crate::meter::Meter;
+
+/// The most calls of protected contracts in one run; further ones are out of gas. A check uses no gas, but reads up to 25 KB
+/// of lists. Ordinary calls use more than 2,000 gas each, so this many would exceed the gas of a view.
+const CHECKS_MAX: u32 = 25_000;
 
 /// The marks of one run. They include calls that have reverted.
 #[derive(Debug)]

@@ -1,12 +1,12 @@
 //! The tree over an instance's restricted events: those of contracts with a table of access rules, or with `canReadEvent`.
 //!
-//! Each block with such events has a tree of its own. Its root joins a Merkle mountain range, of which transactions need only the peaks.
+//! The restricted events of a block form a tree, or several if they are many. Each root joins a Merkle mountain range, of which transactions need only the peaks.
 //! An actor that wants [proofs](crate::event_proof) lets the ledger attest the root of the range, in a transaction of its own. So the
 //! claims of Ethereum transactions keep their form, and no reader needs the receipt of another organisation's transaction.
 //!
 //! ```text
 //! meta     "event peaks"             Peaks
-//! meta     "attested events"         the number of blocks in the latest attestation, u64
+//! meta     "attested events"         the number of trees in the latest attestation, u64
 //! events   b, block number u64       BlockRecord
 //! events   n, height u8, index u64   a node of the range
 //! ```
@@ -28,8 +28,8 @@ use crate::maps::Maps;
 use crate::receipt::Receipt;
 use crate::store::Store;
 
-/// The tree of one block, while its receipts are added in order.
-pub(crate) struct BlockTree {
+/// The restricted events of one block.
+pub(crate) struct BlockEvents {
     /// The secret from which salts and fillers derive.
     key: Digest,
     block_number: u64,
@@ -39,9 +39,9 @@ pub(crate) struct BlockTree {
     leaves: Vec<Digest>,
 }
 
-/// What a node needs to build the tree of a block again.
+/// What a node needs to build the trees of a block again.
 struct BlockRecord {
-    /// The place of its root in the range.
+    /// The place of its first root in the range.
     index: u64,
     key: Digest,
     with_table: Vec<Address>,
@@ -50,7 +50,7 @@ struct BlockRecord {
 /// The roots of the complete trees of the range, from the highest down.
 #[derive(Default)]
 pub(crate) struct Peaks {
-    /// The number of blocks in the range.
+    /// The number of trees in the range.
     pub(crate) count: u64,
     roots: Vec<Digest>,
 }
@@ -60,16 +60,17 @@ encode_fields! {
     Peaks { count, roots: List(u64::BITS as usize) }
 }
 
-/// The least height of a block's tree. The length of a path thus shows nothing, up to 4,096 restricted events in a block.
-const HEIGHT_MIN: u8 = 12;
+/// The most restricted events in one tree. Every tree has the full height, so the length of a path shows nothing. And a rival's
+/// many events in the same block cannot make a proof too expensive to compute.
+pub(crate) const TREE_LEAVES_MAX: usize = 1 << 12;
 
 const PEAKS: &[u8] = b"event peaks";
 const ATTESTED: &[u8] = b"attested events";
 
 const DAMAGED: StateError = StateError::Damaged("tree of events");
 
-impl BlockTree {
-    /// The empty tree of the block with this header.
+impl BlockEvents {
+    /// For the block with this header, before its first event.
     pub(crate) const fn new(key: Digest, header: &Header) -> Self {
         Self {
             key,
@@ -80,7 +81,7 @@ impl BlockTree {
         }
     }
 
-    /// The empty tree of a closed block, with its place in the range. `None` if the block has no restricted events.
+    /// For a closed block, with the place of its first tree in the range. `None` if the block has no restricted events.
     pub(crate) fn of_closed<L: Lookup>(
         store: &Store<'_, L>,
         header: &Header,
@@ -91,70 +92,72 @@ impl BlockTree {
         Ok(Some((Self { has_table, ..Self::new(key, header) }, index)))
     }
 
-    /// Notes which emitters of `receipt` have a table. A block that is closing calls this before [`Self::add`].
-    pub(crate) fn note_tables<L: Lookup>(&mut self, store: &Store<'_, L>, receipt: &Receipt) -> Result<(), StateError> {
+    /// The places of the restricted events among the logs of `receipt`.
+    pub(crate) fn restricted<'r>(&'r self, receipt: &'r Receipt) -> impl Iterator<Item = usize> + 'r {
+        let is_restricted = |emitter| receipt.guarded.contains(emitter) || self.has_table.get(emitter) == Some(&true);
+        (0..receipt.logs.len()).filter(move |place| is_restricted(&receipt.logs[*place].address))
+    }
+
+    /// The log at `place` in the receipt of the transaction with this index.
+    pub(crate) fn event<'r>(&self, index: u32, receipt: &'r Receipt, place: usize) -> Event<'r> {
+        Event {
+            salt: self.derive(SALT, u64::from(index) << 32 | place as u64),
+            block_number: self.block_number,
+            timestamp: self.timestamp,
+            transaction_hash: receipt.hash,
+            log: &receipt.logs[place],
+        }
+    }
+
+    /// Adds the restricted events of the transaction with this index, in a block that is closing.
+    pub(crate) fn add<L: Lookup>(
+        &mut self,
+        store: &Store<'_, L>,
+        index: u32,
+        receipt: &Receipt,
+    ) -> Result<(), StateError> {
         for log in &receipt.logs {
             if let Entry::Vacant(unknown) = self.has_table.entry(log.address) {
                 unknown.insert(store.table_of(log.address)?.is_some());
             }
         }
+        let mut leaves = std::mem::take(&mut self.leaves);
+        leaves.extend(self.restricted(receipt).map(|place| self.event(index, receipt, place).leaf()));
+        self.leaves = leaves;
         Ok(())
     }
 
-    /// Adds the restricted events of the transaction with this index.
-    pub(crate) fn add(&mut self, index: u32, receipt: &Receipt) {
-        for place in 0..receipt.logs.len() {
-            if let Some(event) = self.event(index, receipt, place) {
-                self.leaves.push(event.leaf());
-            }
-        }
-    }
-
-    /// The log at `place` in the receipt of the transaction with this index, if it belongs to the tree.
-    pub(crate) fn event<'r>(&self, index: u32, receipt: &'r Receipt, place: usize) -> Option<Event<'r>> {
-        let log = &receipt.logs[place];
-        let is_restricted = receipt.guarded.contains(&log.address) || self.has_table.get(&log.address) == Some(&true);
-        is_restricted.then(|| Event {
-            salt: self.derive(SALT, u64::from(index) << 32 | place as u64),
-            block_number: self.block_number,
-            timestamp: self.timestamp,
-            transaction_hash: receipt.hash,
-            log,
-        })
-    }
-
-    /// The root of the tree, and the path from `leaf` to it.
-    pub(crate) fn climb(&mut self, leaf: Option<Digest>) -> (Digest, Vec<Digest>) {
-        assert!(!self.leaves.is_empty(), "only a block with restricted events has a tree");
-        let mut level = std::mem::take(&mut self.leaves);
+    /// The root of the tree with these leaves, and the path from `leaf` to it.
+    pub(crate) fn climb(&self, mut level: Vec<Digest>, leaf: Option<Digest>) -> (Digest, Vec<Digest>) {
+        assert!((1..=TREE_LEAVES_MAX).contains(&level.len()), "the callers split the events of a block");
         // In the order of their digests, two paths do not show how many hidden events lie between their leaves.
         level.sort_unstable_by_key(|digest| digest.0);
         let mut place = leaf.and_then(|leaf| level.iter().position(|digest| *digest == leaf));
         let mut path = Vec::new();
-        let mut height = 0;
-        while level.len() > 1 || height < HEIGHT_MIN {
+        for height in 0..TREE_LEAVES_MAX.ilog2() {
             if level.len() % 2 == 1 {
                 level.push(self.derive(FILLER, height.into()));
             }
             path.extend(place.map(|place| level[place ^ 1]));
             place = place.map(|place| place / 2);
             level = level.as_chunks().0.iter().map(|[left, right]| parent(*left, *right)).collect();
-            height += 1;
         }
         (level[0], path)
     }
 
-    /// Adds the root to the range, if the block has restricted events.
-    pub(crate) fn write(mut self, tx: &mut Tx<'_>, maps: &Maps) -> Result<(), StateError> {
+    /// Adds the roots of the block's trees to the range.
+    pub(crate) fn write(self, tx: &mut Tx<'_>, maps: &Maps) -> Result<(), StateError> {
         if self.leaves.is_empty() {
             return Ok(());
         }
-        let (root, _) = self.climb(None);
         let mut peaks = Peaks::read(&*tx, maps)?;
-        let with_table = self.has_table.into_iter().filter_map(|(emitter, has)| has.then_some(emitter)).collect();
+        let with_table = self.has_table.iter().filter_map(|(emitter, has)| has.then_some(*emitter)).collect();
         let record = BlockRecord { index: peaks.count, key: self.key, with_table };
         maps.events.put(tx, &block_key(self.block_number)[..], record.to_bytes());
-        peaks.append(root, |height, index, node| maps.events.put(tx, &node_key(height, index)[..], node.0));
+        for leaves in self.leaves.chunks(TREE_LEAVES_MAX) {
+            let (root, _) = self.climb(leaves.to_vec(), None);
+            peaks.append(root, |height, index, node| maps.events.put(tx, &node_key(height, index)[..], node.0));
+        }
         tx.put(&maps.meta, PEAKS, peaks.to_bytes());
         Ok(())
     }
@@ -175,7 +178,7 @@ impl Peaks {
         Self::from_bytes(record.as_slice()).map_err(|_| DAMAGED)
     }
 
-    /// The root over all blocks; `None` before the first restricted event.
+    /// The root over all trees; `None` before the first restricted event.
     pub(crate) fn root(&self) -> Option<Digest> {
         bag(&self.roots)
     }
@@ -198,7 +201,7 @@ impl Peaks {
     }
 }
 
-/// The path from the block at `index` to the root of the range when that had `count` blocks.
+/// The path from the tree at `index` to the root of the range when that had `count` trees.
 pub(crate) fn range_path<L: Lookup>(store: &Store<'_, L>, index: u64, count: u64) -> Result<Vec<Digest>, StateError> {
     path_in_range(index, count, |height, index| {
         let record = store.maps.events.get(store.view, &node_key(height, index))?.ok_or(DAMAGED)?;
@@ -207,7 +210,7 @@ pub(crate) fn range_path<L: Lookup>(store: &Store<'_, L>, index: u64, count: u64
 }
 
 fn path_in_range<E>(index: u64, count: u64, node: impl Fn(u8, u64) -> Result<Digest, E>) -> Result<Vec<Digest>, E> {
-    assert!(index < count, "the caller has checked that the range contains the block");
+    assert!(index < count, "the caller has checked that the range contains the tree");
     // The highest bit in which the two differ is set in `count`, and is the height of the leaf's own peak.
     let own_height = (index ^ count).ilog2() as u8;
     let peaks = |heights: std::ops::Range<u8>| {
@@ -272,9 +275,8 @@ mod tests {
     #[test]
     fn paths_in_a_block_have_one_length() {
         for count in [1, 2, 3, 17, 4_096] {
-            let mut tree = BlockTree::new(Digest([1; 32]), &Header::default());
-            tree.leaves = (0..count).map(leaf).collect();
-            let (root, path) = tree.climb(Some(leaf(count - 1)));
+            let events = BlockEvents::new(Digest([1; 32]), &Header::default());
+            let (root, path) = events.climb((0..count).map(leaf).collect(), Some(leaf(count - 1)));
             assert_eq!((path.len(), path.into_iter().fold(leaf(count - 1), parent)), (12, root));
         }
     }

@@ -1,15 +1,22 @@
 //! `synod_getEventProof`: the path from one event to the root that `synod_attestEvents` has put into the ledger.
 
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use synod_types::Digest;
+
 use super::error::RpcError;
 use super::json::Json;
 use super::params::{Params, Quantity64, Word};
 use super::reader::Reader;
+use super::simulate::check_gas;
 use super::visible::{Visible, VisibleReceipt};
-use crate::access::event_tree::{BlockTree, Peaks, range_path};
-use crate::block::Position;
+use crate::access::event_tree::{BlockEvents, Peaks, TREE_LEAVES_MAX, range_path};
+use crate::block::{Block, Position};
 use crate::event_proof::EventProof;
+use crate::receipt::Receipt;
 
-/// The work of hashing one event into the tree of its block.
+/// The work of hashing one event into its tree.
 const EVENT_GAS: u64 = 3_000;
 
 /// Writes the proof, or null if the viewer reads no such restricted event.
@@ -38,29 +45,69 @@ fn prove(
     log_index: Option<u64>,
     count: u64,
 ) -> Result<Option<EventProof>, RpcError> {
-    let (reader, header) = (visible.reader, &found.block.header);
-    let Some((mut tree, index)) = BlockTree::of_closed(&reader.store, header)? else { return Ok(None) };
-    let whole = reader.receipt(Position { block: header.number, index: found.index })?;
-
-    // The visible logs are a part of all logs, in the same order. Equal logs are either all visible or all hidden.
-    let mut shown = found.receipt.logs.iter().zip(&found.log_indexes).peekable();
-    let event = whole.logs.iter().enumerate().find_map(|(place, log)| {
-        let (_, shown_index) = shown.next_if(|(next, _)| *next == log)?;
-        log_index.is_none_or(|wanted| wanted == *shown_index).then(|| tree.event(found.index, &whole, place))?
-    });
-    let Some(event) = event else { return Ok(None) };
+    let (reader, block) = (visible.reader, &*found.block);
+    let Some((events, first_tree)) = BlockEvents::of_closed(&reader.store, &block.header)? else { return Ok(None) };
+    let receipt_at = |index| reader.receipt(Position { block: block.header.number, index });
+    let whole = receipt_at(found.index)?;
+    let wanted = wanted_places(found, &whole, log_index);
+    let Some((mut ordinal, place)) = events.restricted(&whole).enumerate().find(|(_, place)| wanted.contains(place))
+    else {
+        return Ok(None);
+    };
+    for earlier in 0..found.index {
+        ordinal += events.restricted(&receipt_at(earlier)?).count();
+    }
+    let tree = ordinal / TREE_LEAVES_MAX;
+    let index = first_tree + tree as u64;
     if index >= count {
         return Err(RpcError::invalid_params(
             "the event is newer than that attestation; call synod_attestEvents again",
         ));
     }
-    for place in 0..found.block.transactions {
-        let receipt = reader.receipt(Position { block: header.number, index: place })?;
-        super::simulate::check_gas(reader)?;
-        reader.spend_gas(receipt.logs.iter().map(|log| EVENT_GAS + log.data.data.len() as u64).sum());
-        tree.add(place, &receipt);
-    }
-    let (_, mut path) = tree.climb(Some(event.leaf()));
+    let event = events.event(found.index, &whole, place);
+    let leaves = leaves(reader, block, &events, tree * TREE_LEAVES_MAX..(tree + 1) * TREE_LEAVES_MAX)?;
+    let (_, mut path) = events.climb(leaves, Some(event.leaf()));
     path.extend(range_path(&reader.store, index, count)?);
     Ok(Some(event.proof(reader.name, &path)))
+}
+
+/// The places in the `whole` receipt of the logs that the viewer reads, or of the one that it sees at `log_index`.
+fn wanted_places(found: &VisibleReceipt, whole: &Receipt, log_index: Option<u64>) -> BTreeSet<usize> {
+    // The visible logs are a part of all logs, in the same order. Equal logs are either all visible or all hidden.
+    let mut shown = found.receipt.logs.iter().zip(&found.log_indexes).peekable();
+    let mut places = BTreeSet::new();
+    for (place, log) in whole.logs.iter().enumerate() {
+        if let Some((_, shown_index)) = shown.next_if(|(next, _)| *next == log)
+            && log_index.is_none_or(|wanted| wanted == *shown_index)
+        {
+            places.insert(place);
+        }
+    }
+    places
+}
+
+/// The leaves of the restricted events with these ordinals in `block`.
+fn leaves(
+    reader: &Reader<'_>,
+    block: &Block,
+    events: &BlockEvents,
+    ordinals: Range<usize>,
+) -> Result<Vec<Digest>, RpcError> {
+    let mut leaves = Vec::new();
+    let mut ordinal = 0;
+    for index in 0..block.transactions {
+        let receipt = reader.receipt(Position { block: block.header.number, index })?;
+        for place in events.restricted(&receipt) {
+            if ordinals.contains(&ordinal) {
+                check_gas(reader)?;
+                reader.spend_gas(EVENT_GAS + receipt.logs[place].data.data.len() as u64);
+                leaves.push(events.event(index, &receipt, place).leaf());
+            }
+            ordinal += 1;
+        }
+        if ordinal >= ordinals.end {
+            break;
+        }
+    }
+    Ok(leaves)
 }

@@ -139,3 +139,23 @@ fn public_events_and_bad_parameters_get_no_proof() {
         assert_eq!(world.rpc(&org(HOLDER), "synod_getEventProof", params.clone())["error"]["code"], -32602, "{params}");
     }
 }
+
+#[test]
+fn events_have_proofs_beside_a_flood_of_others() {
+    let mut world = new_world();
+    let desk = offering_desk(&mut world);
+    // It emits 4,700 empty logs, so the second offer is in the block's second tree.
+    let flood = world.install("61125c5b5f5fa0600190038060035700");
+    world.protect(flood, &json!({"functions": {"receive": ["everybody"]}}));
+    let first = (ADMIN, world.sign(ADMIN, desk, 0, offer_to(HOLDER)));
+    let rivals = (RIVAL, world.sign(RIVAL, flood, 0, Bytes::new()));
+    let last = (ADMIN, world.sign(ADMIN, desk, 0, offer_to(HOLDER)));
+    let hashes = world.block(vec![first, rivals, last]);
+    let holder = world.log_in(HOLDER, HOLDER);
+    let (count, claims) = world.attest(&holder);
+    assert_eq!(count, "0x2");
+    for hash in [hashes[0], hashes[2]] {
+        let proof = world.proof(&holder, json!([hash])).unwrap();
+        assert_eq!((proof.claims(), proof.path.len()), (Ok(claims), 13));
+    }
+}
