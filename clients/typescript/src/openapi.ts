@@ -516,7 +516,7 @@ export interface components {
         };
         /** @description The actors of a group. */
         Group: {
-            actors: components["schemas"]["Digest"][];
+            actors: (components["schemas"]["Digest"] | string)[];
         };
         /** @description A token of synod_login. */
         Login: string;
@@ -547,7 +547,7 @@ export interface components {
         NewPayload: {
             content: components["schemas"]["Base64"];
             /** @description The actors whose nodes store it. */
-            holders: components["schemas"]["Digest"][];
+            holders: (components["schemas"]["Digest"] | string)[];
         };
         /** @description A message of up to 64 KiB, and who may read it besides its author. */
         NewPrivateMessage: {
@@ -714,7 +714,7 @@ export interface components {
             summary: string[];
             votes: components["schemas"]["Votes"];
         };
-        /** @description The ID of an actor, group:NAME for a group of the author, or everyone. */
+        /** @description The ID or the name of an actor, group:NAME for a group of the author, or everyone. */
         Reader: string;
         /** @description What is wrong with an action. */
         Reason: {
@@ -1203,7 +1203,7 @@ export interface operations {
         parameters: {
             query?: {
                 /** @description By default the gateway's actor. */
-                author?: components["schemas"]["Digest"];
+                author?: components["schemas"]["Digest"] | string;
             };
             header?: never;
             path: {
