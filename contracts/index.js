@@ -174,6 +174,11 @@ export async function renounce(gateway, contract) {
 
 export async function nameReader(signer, reader, until) {
   const call = encodeSetReader(reader, until);
+  // A duration in place of a time would name the reader until 1970.
+  const seconds = BigInt(expirySeconds(until));
+  if (seconds !== 0n && seconds < BigInt(Math.floor(Date.now() / 1000)) - 86_400n) {
+    throw new RangeError("the expiry lies more than a day in the past; pass a Date, or 0 to remove the reader");
+  }
   const hash = await sendTransaction(signer, call, SET_READER_GAS);
   const receipt = await waitForReceipt(signer.getAddress ? signer.provider : signer, hash);
   if (BigInt(receipt.status) !== 1n) throw new Error(`naming the reader failed: transaction ${hash} has reverted`);

@@ -121,7 +121,8 @@ test("a named reader reads for one holder, and only directly", async () => {
     const [isAnswered] = await meter.connect(user.wallet).measure.staticCall(token.target, data, 100_000);
     assert.equal(isAnswered, false, "a contract that the reader calls");
 
-    await name(reader, new Date("2020-01-01"));
+    await assert.rejects(name(reader, 3600), /more than a day in the past/);
+    await name(reader, new Date(Date.now() - 3_600_000));
     await reverts(as(user).balanceOf(bob.address), "ReadDenied");
   }
 });

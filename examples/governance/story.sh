@@ -113,10 +113,10 @@ votes() {
     [ "$status" = "$wanted" ] || fail "proposal $id is $status, not $wanted"
 }
 
-# A free port below those of sandboxes and of outgoing connections.
+# free_port FIRST: a free one of 2,500 ports. Sandboxes and outgoing connections use those from 10000 on.
 free_port() {
     local port
-    while port=$((2000 + RANDOM % 5000)); do
+    while port=$(($1 + RANDOM % 2500)); do
         (: <>"/dev/tcp/127.0.0.1/$port") 2>/dev/null || break
     done
     printf '%s' "$port"
@@ -355,8 +355,8 @@ chapter "A participant's node, accepted automatically"
 # The founder vouched for the code on this machine, and has left.
 as "$two" node vouch --dir "$SYNOD_DIR/node-4" --issuer "$two"
 as "$participant" node join --dir "$SYNOD_DIR/node-4" --like "$SYNOD_DIR/node-1" --id 4 --name node-of-participant-1 \
-    --owner "$participant.crt" --address node-4.sandbox.invalid:7000 --client-address "127.0.0.1:$(free_port)" \
-    --peer-address "127.0.0.1:$(free_port)" --add-to "$SYNOD_NODES"
+    --owner "$participant.crt" --address node-4.sandbox.invalid:7000 --client-address "127.0.0.1:$(free_port 2000)" \
+    --peer-address "127.0.0.1:$(free_port 4500)" --add-to "$SYNOD_NODES"
 printf '%s\n' "$output" >add-node.toml
 synod node run --dir "$SYNOD_DIR/node-4" >"$SYNOD_DIR/node-4/log" 2>&1 &
 joined=$!

@@ -63,11 +63,18 @@ export async function eventClaims(event: Schemas["EventProof"]): Promise<Bytes> 
 }
 
 function parseJson(content: Content): unknown {
+  let source: string;
+  let document: unknown;
   try {
-    return JSON.parse(toText(content).replace(/^\ufeff/, ""));
+    source = toText(content).replace(/^\ufeff/, "");
+    document = JSON.parse(source);
   } catch {
     throw malformed("it is not JSON");
   }
+  // `JSON.parse` keeps the last of two equal fields, but a reader of the file could take the first as proven.
+  const colons = (json: string): number => json.split(":").length;
+  if (colons(source) !== colons(JSON.stringify(document))) throw malformed("a field is repeated");
+  return document;
 }
 
 /** Refuses any further field, because a reader of the file could take it as proven. */

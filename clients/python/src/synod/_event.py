@@ -32,7 +32,7 @@ class EventReceipt:
 def parse(text: str | bytes) -> EventReceipt:
     """Accepts only the fields and spellings of nodes. A salt with two spellings would let one payment count twice."""
     try:
-        document = json.loads(text.removeprefix("\ufeff") if isinstance(text, str) else text)
+        document = json.loads(text.removeprefix("\ufeff") if isinstance(text, str) else text, object_pairs_hook=_distinct)
     except (ValueError, TypeError, RecursionError):
         raise _malformed("it is not JSON") from None
     _check_fields(document, ["txid", "receipt", "event"])
@@ -50,6 +50,14 @@ def parse(text: str | bytes) -> EventReceipt:
         path=_words(event["path"], _PATH_LENGTH_MAX, "path"),
     )
     return EventReceipt(_text(document["txid"], _TXID, "txid"), _base64(document["receipt"]), proof)
+
+
+def _distinct(members: list[tuple[str, Any]]) -> dict[str, Any]:
+    """Refuses a repeated field, because a reader of the file could take its other value as proven."""
+    found = dict(members)
+    if len(found) != len(members):
+        raise _malformed("a field is repeated")
+    return found
 
 
 def claims_of(event: EventProof) -> bytes:

@@ -13,7 +13,7 @@ use revm::interpreter::{CallInputs, FrameInput, Gas, InstructionResult, Interpre
 use crate::access_rules::gate::{Frame, Refusal};
 use crate::error::StateError;
 use crate::marks::{Marks, Step};
-use crate::{abi, meter, registry};
+use crate::{abi, registry};
 
 /// Why a transaction or a contract may not create a contract.
 pub(crate) const NOT_A_DEPLOYER: &str = "access rules: members have not listed this organisation as a deployer";
@@ -38,8 +38,9 @@ pub(crate) fn intercept<'m>(
         code_hash: inputs.known_bytecode.0,
         input: &input,
     };
+    let work_before = context.chain().meter.get();
     let Some(table) = gate.table_for(&frame)? else { return Ok(None) };
-    if context.chain().checks_left == 0 {
+    if context.chain().checks_work_left == 0 {
         let gas = Gas::new_spent_with_reservoir(inputs.gas_limit, 0);
         return Ok(Some(InterpreterResult::new(InstructionResult::OutOfGas, Bytes::new(), gas)));
     }
@@ -48,11 +49,10 @@ pub(crate) fn intercept<'m>(
     let refusal = gate.check(&mut caller, table, &frame)?;
     drop(input);
     let marks = context.chain_mut();
-    marks.checks_left -= 1;
+    marks.checks_work_left = marks.checks_work_left.saturating_sub(marks.meter.get() - work_before);
     marks.note_decision(&caller, inputs.caller == origin);
     let Some(refusal) = refusal else { return Ok(None) };
 
-    context.chain().meter.spend(meter::WRITE_GAS);
     let CallInputs { caller, target_address: contract, .. } = inputs;
     let reason = match refusal {
         Refusal::Caller(selector) => format!("access rules: {caller:#x} may not call {selector} of {contract:#x}"),
@@ -82,7 +82,9 @@ pub(crate) fn create<const IS_CREATE2: bool, D: Database>(context: Step<'_, '_, 
         if !interpreter.gas.record_regular_cost(host.cfg.gas_params.create_cost()) {
             return Err(InstructionResult::OutOfGas);
         }
-        for _ in 0..if IS_CREATE2 { 3 } else { 2 } {
+        // The result takes the place of the last operand.
+        let operand_count = if IS_CREATE2 { 4 } else { 3 };
+        for _ in 1..operand_count {
             interpreter.stack.pop()?;
         }
         interpreter.stack.set(0, U256::ZERO)?;

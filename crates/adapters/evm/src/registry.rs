@@ -70,6 +70,8 @@ enum Refused {
     /// With DELEGATECALL, a contract would act in the name of its caller.
     #[error("call the registry with CALL and without value")]
     Scheme,
+    #[error("a contract without a manager cannot name readers")]
+    Unmanaged,
     #[error("a static call cannot change the registry")]
     Static,
     #[error(transparent)]
@@ -153,7 +155,14 @@ impl<'i> Request<'i> {
 impl<'i> Change<'i> {
     /// Checks that `caller` may make this change. A new contract gets its manager after the transaction, so a constructor may set rules.
     fn check(&self, records: Records<'_>, caller: Address) -> Result<(), Refused> {
-        let (Self::Rules(target, _) | Self::Manager(target, _)) = *self else { return Ok(()) };
+        let target = match *self {
+            Self::Rules(target, _) | Self::Manager(target, _) => target,
+            // Multicall3 has no manager. Any caller could make itself its reader, and read the events that name it.
+            Self::Reader(..) if records.management(caller)?.manager == Principal::NOBODY => {
+                return Err(Refused::Unmanaged);
+            }
+            Self::Reader(..) => return Ok(()),
+        };
         let management = records.management(target)?;
         management.check_manager(caller.into())?;
         if let Self::Rules(_, rules) = self {

@@ -25,6 +25,7 @@ use crate::historic::put_instance;
 use crate::instance::{Instance, Kind, Limits, NAME_SIZE_MAX, is_name};
 use crate::live::live_header;
 use crate::maps::SETTINGS;
+use crate::marks::CHECKS_WORK_MAX;
 use crate::meter::BYTE_GAS;
 use crate::precompiles::EXTRA_GAS_MAX;
 use crate::predeploys;
@@ -106,12 +107,18 @@ pub(crate) struct LiveInstance {
     /// The hash of the last block of the import with this name: see [`crate::continuation`].
     continues: Option<Word>,
     /// What members have decided about access rules.
+    #[serde(default, deserialize_with = "not_null")]
     pub(crate) access: Option<AccessSettings>,
 }
 
 /// The fork that the current Solidity compiler targets.
 fn osaka() -> String {
     "osaka".into()
+}
+
+/// Earlier releases refuse the key `access` with any value. So `null` must not pass for a missing key.
+fn not_null<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<AccessSettings>, D::Error> {
+    AccessSettings::deserialize(deserializer).map(Some)
 }
 
 const fn default_true() -> bool {
@@ -124,7 +131,8 @@ pub const CODE_SIZE_MAX: u64 = 512 << 10;
 const GAS_LIMIT_MAX: u64 = 2_000_000_000;
 
 const _: () = assert!(
-    GAS_LIMIT_MAX + EXTRA_GAS_MAX + HASHING_GAS_MAX + REQUEST_BODY_BYTES_MAX as u64 * BYTE_GAS <= CALL_GAS_MAX,
+    GAS_LIMIT_MAX + EXTRA_GAS_MAX + HASHING_GAS_MAX + CHECKS_WORK_MAX + REQUEST_BODY_BYTES_MAX as u64 * BYTE_GAS
+        <= CALL_GAS_MAX,
     "an actor owes all that its transaction takes"
 );
 

@@ -27,9 +27,10 @@ export async function check(tool) {
 
     const nothing = { symbol: "DEP", balance: null, amounts: [], sender: null, receipt: null, inBlock: false };
     const own = { sender: sender.address, receipt: { from: sender.address, logs: 1 }, inBlock: true };
+    const blank = { sender: ZeroAddress, receipt: { from: ZeroAddress, logs: 1 }, inBlock: true };
     const readers = [
       ["the sender", sender.gateway, { amounts: [MINTED, "7"], ...own }],
-      ["the recipient", recipient.url, { balance: "7", amounts: ["7"], receipt: { from: ZeroAddress, logs: 1 } }],
+      ["the recipient", recipient.url, { balance: "7", amounts: ["7"], ...blank }],
       ["the recipient without a login", recipient.gateway, {}],
       ["the outsider", outsider.url, {}],
     ];

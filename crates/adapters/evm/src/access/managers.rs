@@ -1,8 +1,8 @@
 //! Who manages a contract's access rules, and the changes that organisations make as managers.
 //!
 //! A creation transaction makes its submitter the manager. A contract from CREATE or CREATE2 inherits its creator's manager only if
-//! that organisation has submitted the transaction. So an organisation gains no power over a wallet that it deploys through a public factory,
-//! and the owner of a factory gains none over what others create. All other contracts manage themselves.
+//! that organisation has submitted the transaction. So an organisation gains no power over a wallet that it deploys through a factory
+//! that it does not manage, and the manager of a factory gains none over what others create. All other contracts manage themselves.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,7 @@ use synod_types::{ActorId, encode_variants};
 use crate::access_rules::gate::{Effects, Gate};
 use crate::access_rules::records::{ChangeRefused, Editor, Management};
 use crate::access_rules::table::Principal;
-use crate::access_rules::{RULES_BYTES_MAX, Rules, RulesError};
+use crate::access_rules::{RULES_BYTES_MAX, Rules, RulesError, SAFE_CODE_HASHES};
 use crate::error::StateError;
 use crate::{meter, registry};
 
@@ -119,7 +119,10 @@ impl AccessChanges {
             };
             // A vote may have decided about the address in advance.
             let is_decided = records.recorded_management(contract)?.is_some();
-            if !is_inherited || is_decided || records.code_table(account.info.code_hash)?.is_some() {
+            // A Safe belongs to its owners, even before members give it the preset.
+            let code_hash = account.info.code_hash;
+            let manages_itself = SAFE_CODE_HASHES.contains(&code_hash) || records.code_table(code_hash)?.is_some();
+            if !is_inherited || is_decided || manages_itself {
                 continue;
             }
             managed.insert(contract);

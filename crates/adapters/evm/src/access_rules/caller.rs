@@ -47,22 +47,41 @@ impl Caller {
         }
         let readers = records.readers(table)?.principals;
         let is_listed = |principal: Principal| readers.contains(&principal) || rule.principals.contains(&principal);
-        // A contract is its own reader: a Safe changes its owners by calling itself.
-        let named_accounts = || rule.parties.iter().filter_map(|place| words.account(*place)).chain([contract]);
+        let parties = || rule.parties.iter().filter_map(|place| words.account(*place));
 
         // The organisation comes first, so that its users need no login for what it may read itself.
         if let Some(organisation) = self.organisation.map(Principal::from)
             && (is_listed(organisation)
                 || self.regulates(records, contract)?
-                || self.is_named_by_any(records, named_accounts(), organisation)?)
+                || self.is_named_by_any(records, parties(), organisation)?
+                || self.stands_in_for_contract(records, contract, organisation)?)
         {
             return Ok(true);
         }
         self.has_used_account = true;
         let Some(account) = self.account else { return Ok(false) };
+        // A contract is its own reader: a Safe changes its owners by calling itself.
         Ok(is_listed(account.into())
-            || named_accounts().any(|named| named == account)
-            || self.is_named_by_any(records, named_accounts(), account.into())?)
+            || account == contract
+            || parties().any(|party| party == account)
+            || self.is_named_by_any(records, parties(), account.into())?
+            || self.stands_in_for_contract(records, contract, account.into())?)
+    }
+
+    /// Whether `contract` has named `reader`, and decides about its own table.
+    ///
+    /// Under another manager, such a name would be a reader that no table shows, and that neither the manager nor a vote could remove.
+    fn stands_in_for_contract(
+        &mut self,
+        records: Records<'_>,
+        contract: Address,
+        reader: Principal,
+    ) -> Result<bool, StateError> {
+        if !self.is_named_by_any(records, [contract], reader)? {
+            return Ok(false);
+        }
+        let management = records.management(contract)?;
+        Ok(management.manager == contract.into() && !management.is_pinned)
     }
 
     /// Whether `holder` has named the caller's organisation or account as its reader. Such names are not transitive.

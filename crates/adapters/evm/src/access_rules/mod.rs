@@ -24,3 +24,4 @@ pub(crate) mod table;
 
 pub use document::{EVERYBODY, Entry, RULES_BYTES_MAX, Rules, RulesError, TRANSACTION_SENDER};
 pub use presets::PRESETS;
+pub(crate) use presets::SAFE_CODE_HASHES;

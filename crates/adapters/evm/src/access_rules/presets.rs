@@ -19,7 +19,7 @@ const DOCUMENTS: [&str; PRESETS.len()] = [
 ];
 
 /// The code hashes of Safe's published builds: for each release, the proxy, the singleton, and the singleton for layer 2.
-pub(super) const SAFE_CODE_HASHES: [B256; 9] = [
+pub(crate) const SAFE_CODE_HASHES: [B256; 9] = [
     // 1.3.0
     b256!("b89c1b3bdf2cf8827818646bce9a8f6e372885f8c55e5c07acbd307cb133b000"),
     b256!("bba688fbdb21ad2bb58bc320638b43d94e7d100f6f3ebaab0a4e4de6304b1c2e"),

@@ -159,7 +159,8 @@ impl Records<'_> {
 
     fn value(self, key: Key) -> Result<Option<Value>, StateError> {
         let value = key.with_bytes(|key| self.source.record(key))?;
-        self.meter.spend(meter::RECORD_GAS + value.as_ref().map_or(0, |value| value.size() as u64));
+        // The gas of a call covers the lookups that find no table.
+        self.meter.spend(value.as_ref().map_or(0, |value| meter::RECORD_GAS + value.size() as u64));
         Ok(value)
     }
 }

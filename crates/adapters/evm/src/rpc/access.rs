@@ -87,7 +87,8 @@ fn prepare_rules(reader: &Reader<'_>, contract: Address, rules: &RawValue) -> Re
     let missing = advice::missing_entries(reader, contract, &rules)?;
     advice::open_transfer_from(reader, contract, &mut rules)?;
     let rules = rules.expanded()?;
-    let warnings = advice::warnings(reader, &options, contract, Some(&rules))?;
+    let mut warnings = advice::standard_mismatches(reader, contract, &rules)?;
+    warnings.extend(advice::warnings(reader, &options, contract, Some(&rules))?);
     Ok(json!({"rules": rules, "missing": missing, "warnings": warnings}))
 }
 

@@ -97,6 +97,37 @@ pub(super) fn open_transfer_from(reader: &Reader<'_>, token: Address, rules: &mu
     Ok(())
 }
 
+/// Warns if the preset is for another standard than the contract, or if the expanded `rules` would stop a token's transfers.
+pub(super) fn standard_mismatches(
+    reader: &Reader<'_>,
+    contract: Address,
+    rules: &Rules,
+) -> Result<Vec<String>, RpcError> {
+    /// For each preset, a function that all contracts of its standard have.
+    const MARKS: [(&str, &str); 5] = [
+        ("erc20", "transfer(address,uint256)"),
+        ("erc721", "safeTransferFrom(address,address,uint256)"),
+        ("erc1155", "safeTransferFrom(address,address,uint256,uint256,bytes)"),
+        ("erc3643", "batchTransfer(address[],uint256[])"),
+        ("safe", "approveHash(bytes32)"),
+    ];
+    let functions = MARKS.map(|(_, function)| (function.to_owned(), Entry::Allow(Vec::new()))).into();
+    let missing = missing_entries(reader, contract, &Rules { functions, ..Rules::default() })?;
+    let listed = rules.own_subjects()?;
+    let mut warnings = Vec::new();
+    for (preset, function) in MARKS {
+        let is_in_code = !missing.iter().any(|missing| missing == function);
+        let is_listed = listed.iter().any(|(_, subject)| subject.selector() == abi::selector(function));
+        if !is_in_code && rules.preset.as_deref() == Some(preset) {
+            warnings
+                .push(format!("the contract has no function {function}, so the preset {preset} may be the wrong one"));
+        } else if is_in_code && !is_listed {
+            warnings.push(format!("only readers can then call {function}; the preset {preset} would keep it open"));
+        }
+    }
+    Ok(warnings)
+}
+
 /// What the manager of `contract` should know about its expanded `rules`, one sentence each.
 pub(super) fn warnings(
     reader: &Reader<'_>,

@@ -50,10 +50,10 @@ fn prove(
     let receipt_at = |index| reader.receipt(Position { block: block.header.number, index });
     let whole = receipt_at(found.index)?;
     let wanted = wanted_places(found, &whole, log_index);
-    let Some((mut ordinal, place)) = events.restricted(&whole).enumerate().find(|(_, place)| wanted.contains(place))
-    else {
-        return Ok(None);
-    };
+    let Some(place) = events.restricted(&whole).find(|place| wanted.contains(place)) else { return Ok(None) };
+
+    // The number of restricted events before this one in the block decides which tree has it.
+    let mut ordinal = events.restricted(&whole).take_while(|earlier| *earlier < place).count();
     for earlier in 0..found.index {
         ordinal += events.restricted(&receipt_at(earlier)?).count();
     }

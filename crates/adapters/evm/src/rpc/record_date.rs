@@ -1,14 +1,13 @@
 //! Calls on an old state of a confidential instance: today's rights decide, and the old state answers.
 //!
 //! The gate uses the latest tables. But a contract may also check its callers itself, and its old storage still admits readers that it
-//! has since revoked. So the call is static, and each of its frames must also succeed on the latest state, with the same caller, callee and input.
-
-use std::collections::BTreeSet;
+//! has since revoked. So the call is static, and each of its frames must first succeed on the latest state, with the same caller, callee and input.
+//! A frame that fails there never runs on the old state, so neither the error nor the gas of the call depends on what it would have read.
 
 use alloy_primitives::{Address, Bytes, TxKind, U256};
 use revm::Inspector;
 use revm::context::{ContextTr, JournalTr as _};
-use revm::interpreter::{CallInputs, CallOutcome, CallValue};
+use revm::interpreter::{CallInputs, CallOutcome, CallValue, Gas, InstructionResult, InterpreterResult};
 
 use super::call_object::CallObject;
 use super::error::RpcError;
@@ -19,41 +18,21 @@ use super::reader::Reader;
 use super::simulate::{self, Simulation, StateAge, call_gas_max};
 use crate::frames;
 
-/// The most different frames of a call on an old state. Each runs again on the latest state.
-const OLD_FRAMES_MAX: usize = 1_000;
-
-/// The most input of those frames together, in bytes.
-const OLD_INPUT_BYTES_MAX: usize = 1 << 20;
-
 /// `eth_call` on the state after the block `id`.
 pub(super) fn call(reader: &Reader<'_>, object: CallObject, id: BlockId) -> Result<Bytes, RpcError> {
-    let simulation = |id, age| {
-        Simulation::with_age(reader, object.clone(), (id, age), Overrides::default(), call_gas_max(reader.instance))
-    };
-    let old = simulation(id, StateAge::Any)?;
+    let gas_max = call_gas_max(reader.instance);
+    let old = Simulation::with_age(reader, object.clone(), id, StateAge::Any, Overrides::default(), gas_max)?;
     if old.tx.kind.is_create() || !old.tx.value.is_zero() || !old.tx.authorization_list.is_empty() {
         return Err(refused());
     }
+    let latest = Simulation::new(reader, object, BlockId::Latest, Overrides::default(), gas_max)?;
     let mut keep_sender = KeepSender::of(&old)?;
-    let mut recorder = Recorder::default();
-    let result = old.view(Some(&mut (&mut keep_sender, &mut recorder)))?;
-    // Whether a limit is reached may depend on hidden data, so this is the same error.
-    if recorder.is_full() {
-        return Err(refused());
+    let mut checker = Checker { latest, is_batch: keep_sender.is_enabled, refusal: None };
+    let result = old.view(Some(&mut (&mut keep_sender, &mut checker)));
+    match checker.refusal {
+        Some(refusal) => Err(refusal),
+        None => simulate::output(result?),
     }
-
-    let mut latest = simulation(BlockId::Latest, StateAge::Recent)?;
-    for frame in recorder.frames {
-        latest.tx.kind = TxKind::Call(frame.callee);
-        latest.tx.data = frame.input;
-        let mut keep_sender = KeepSender { is_enabled: keep_sender.is_enabled && frame.is_outermost };
-        let mut repeater = Repeater { caller: frame.caller, has_entered: false };
-        let repeated = latest.view(Some(&mut (&mut keep_sender, &mut repeater)))?;
-        if !repeated.is_success() || !repeater.has_entered {
-            return Err(refused());
-        }
-    }
-    simulate::output(result)
 }
 
 fn refused() -> RpcError {
@@ -63,41 +42,38 @@ fn refused() -> RpcError {
     )
 }
 
-/// A frame that has entered a contract.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Frame {
-    is_outermost: bool,
-    caller: Address,
-    callee: Address,
-    input: Bytes,
+/// Makes the run on the old state static, and tries each of its frames on the latest state before it runs.
+///
+/// Each try uses gas of the batch, which bounds their number.
+struct Checker<'a> {
+    latest: Simulation<'a>,
+    /// Whether the outermost frame is a batch of Multicall3 that keeps its sender.
+    is_batch: bool,
+    /// Once it is set, no further frame runs.
+    refusal: Option<RpcError>,
 }
 
-/// Makes a run static, and collects its frames.
-#[derive(Default)]
-struct Recorder {
-    frames: BTreeSet<Frame>,
-    input_bytes: usize,
-}
-
-impl Recorder {
-    fn is_full(&self) -> bool {
-        self.frames.len() > OLD_FRAMES_MAX || self.input_bytes > OLD_INPUT_BYTES_MAX
+impl Checker<'_> {
+    fn try_on_latest(&mut self, context: &mut impl ContextTr, inputs: &CallInputs) -> Result<(), RpcError> {
+        self.latest.tx.kind = TxKind::Call(inputs.target_address);
+        self.latest.tx.data = inputs.input.bytes(context);
+        let mut keep_sender = KeepSender { is_enabled: self.is_batch && context.journal().depth() == 0 };
+        let mut repeater = Repeater { caller: inputs.caller, has_entered: false };
+        let result = self.latest.view(Some(&mut (&mut keep_sender, &mut repeater)))?;
+        if result.is_success() && repeater.has_entered { Ok(()) } else { Err(refused()) }
     }
 }
 
-impl<C: ContextTr> Inspector<C> for Recorder {
+impl<C: ContextTr> Inspector<C> for Checker<'_> {
     fn call(&mut self, context: &mut C, inputs: &mut CallInputs) -> Option<CallOutcome> {
         inputs.is_static = true;
-        if frames::is_entry(inputs) && !self.is_full() {
-            self.input_bytes += inputs.input.len();
-            self.frames.insert(Frame {
-                is_outermost: context.journal().depth() == 0,
-                caller: inputs.caller,
-                callee: inputs.target_address,
-                input: inputs.input.bytes(context),
-            });
+        if self.refusal.is_none() && frames::is_entry(inputs) {
+            self.refusal = self.try_on_latest(context, inputs).err();
         }
-        None
+        self.refusal.as_ref().map(|_| {
+            let reverted = InterpreterResult::new(InstructionResult::Revert, Bytes::new(), Gas::new(inputs.gas_limit));
+            CallOutcome::new(reverted, inputs.return_memory_offset.clone())
+        })
     }
 }
 

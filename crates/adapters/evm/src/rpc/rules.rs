@@ -1,6 +1,7 @@
 //! The rules of contracts: the optional views `canReadEvent` and `canReadTx` of `contracts/ISynodAccess.sol`.
 //!
-//! A contract may also have a table of [access rules](crate::access_rules). If it has both, both must allow a read.
+//! A contract may also have a table of [access rules](crate::access_rules). If it has both, both must allow a read, except that
+//! `canReadEvent` does not bind the parties of a transaction, and neither binds a regulator.
 //!
 //! Rules run on the latest committed state, so a revocation also covers earlier records. A rule allows a read by
 //! returning its own selector, as in ERC-1271. Every other outcome denies it.
@@ -56,7 +57,8 @@ pub(super) fn can_read_log(
     reader: &Reader<'_>,
     viewer: Viewer,
     relation: Relation,
-    (log, is_guarded): (&Log, bool),
+    log: &Log,
+    is_guarded: bool,
 ) -> Result<bool, RpcError> {
     let records = reader.store.records();
     let Some(options) = records.options()? else {

@@ -237,13 +237,14 @@ impl<'a> Simulation<'a> {
         overrides: Overrides,
         gas_max: u64,
     ) -> Result<Self, RpcError> {
-        Self::with_age(reader, object, (id, StateAge::Recent), overrides, gas_max)
+        Self::with_age(reader, object, id, StateAge::Recent, overrides, gas_max)
     }
 
     pub(super) fn with_age(
         reader: &'a Reader<'a>,
         object: CallObject,
-        (id, age): (BlockId, StateAge),
+        id: BlockId,
+        age: StateAge,
         overrides: Overrides,
         gas_max: u64,
     ) -> Result<Self, RpcError> {

@@ -210,7 +210,7 @@ impl Visible<'_> {
                 next_index = place;
             }
             let is_guarded = receipt.guarded.contains(&log.address);
-            let check = |relation| rules::can_read_log(self.reader, self.viewer, relation, (&log, is_guarded));
+            let check = |relation| rules::can_read_log(self.reader, self.viewer, relation, &log, is_guarded);
             let is_visible = match parties {
                 _ if !contracts.is_empty() && contracts.binary_search(&log.address).is_err() => false,
                 None => true,
@@ -233,7 +233,7 @@ impl Visible<'_> {
     pub(super) fn simulated_logs(&self, logs: &[Log], guarded: &BTreeSet<Address>) -> Result<Vec<Log>, RpcError> {
         let visible = |log: &Log| {
             let is_guarded = guarded.contains(&log.address);
-            let is_visible = rules::can_read_log(self.reader, self.viewer, Relation::Simulated, (log, is_guarded));
+            let is_visible = rules::can_read_log(self.reader, self.viewer, Relation::Simulated, log, is_guarded);
             is_visible.map(|is_visible| is_visible.then(|| log.clone())).transpose()
         };
         self.padded(|| logs.iter().filter_map(visible).collect())
@@ -305,8 +305,10 @@ impl Visible<'_> {
     fn recompute(&self, block: &Block) -> Result<VisibleBlock, RpcError> {
         // A list of transactions and a search for logs each have their own allowance, and the header must agree with both.
         let (mut for_list, mut for_logs) = (Allowance::default(), Allowance::default());
-        let (mut transactions, mut receipts, mut logs_bloom, mut permutations) =
-            (Vec::new(), Vec::new(), Bloom::ZERO, 0);
+        let mut transactions = Vec::new();
+        let mut receipts = Vec::new();
+        let mut logs_bloom = Bloom::ZERO;
+        let mut permutations = 0;
         for index in 0..block.transactions {
             let at = Position { block: block.header.number, index };
             let (receipt, _) = self.without_hidden_logs(self.reader.receipt(at)?, &[], &mut for_logs)?;

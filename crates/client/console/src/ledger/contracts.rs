@@ -139,12 +139,25 @@ impl Access {
     }
 }
 
+impl Entry {
+    fn readers(&self) -> &[String] {
+        match self {
+            Self::Readers(readers) | Self::Table { allow: readers } => readers,
+        }
+    }
+}
+
+/// Whether `log` has the form of a `Transfer` of ERC-20 or ERC-721. Any contract can emit other logs with that topic.
+pub fn is_transfer(log: &Log) -> bool {
+    matches!((&log.topics[..], log.data.len()), ([TRANSFER, _, _], 32) | ([TRANSFER, _, _, _], 0))
+}
+
 impl Rules {
     /// Like the nodes, this matches the first topic and the number of topics.
     fn admits_everybody(&self, topics: &[B256]) -> bool {
         let is_match = |event: Event| topics.first() == Some(&event.selector()) && topics.len() == event.num_topics();
-        self.events.iter().any(|(signature, Entry::Readers(readers) | Entry::Table { allow: readers })| {
-            readers.iter().any(|reader| reader == "everybody") && Event::parse(signature).is_ok_and(is_match)
+        self.events.iter().any(|(signature, entry)| {
+            entry.readers().iter().any(|reader| reader == "everybody") && Event::parse(signature).is_ok_and(is_match)
         })
     }
 }

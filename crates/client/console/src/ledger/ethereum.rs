@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use synod_types::Seqno;
 
 use super::Receipt;
-use super::contracts::{Audience, Contracts, TRANSFER};
+use super::contracts::{Audience, Contracts, TRANSFER, is_transfer};
 use super::rpc::{self, Block, Chain, Log, Transaction};
 use crate::abi::Decoded;
 use crate::response::{self, Problem, Reply};
@@ -39,7 +39,7 @@ pub async fn latest(chain: &Chain<'_>, before: Option<u64>) -> Reply {
     let transactions = chain.transactions(&hashes).await?;
     let range = last.saturating_sub(TRANSFER_BLOCKS_MAX - 1)..=last;
     let filters = |from, to| vec![json!({"fromBlock": from, "toBlock": to, "topics": [TRANSFER]})];
-    let transfers = latest_logs(chain, filters, range, LATEST_ROWS).await;
+    let transfers = latest_logs(chain, (filters, is_transfer), range, LATEST_ROWS).await;
     let contracts = Contracts::of(chain, &transfers.logs).await;
     let page = chain.page("Ledger");
     Ok(response::html(&LatestPage { page, chain, head, blocks, transactions, transfers, contracts, older }))
@@ -178,7 +178,7 @@ pub async fn address(chain: &Chain<'_>, address: Address) -> Reply {
             json!({"fromBlock": from, "toBlock": to, "topics": [null, null, word]}),
         ]
     };
-    let latest = latest_logs(chain, filters, 0..=chain.head().await?, ROWS).await;
+    let latest = latest_logs(chain, (filters, |_| true), 0..=chain.head().await?, ROWS).await;
     let contracts = Contracts::of(chain, &latest.logs).await;
     let page = chain.page(format!("Address {}", format::short(address)));
     Ok(response::html(&AddressPage { page, chain, address, balance, nonce, code, latest, contracts }))
@@ -193,11 +193,11 @@ struct LatestLogs {
     stopped: Option<String>,
 }
 
-/// The newest `rows` logs of `blocks` that match one of the `filters` for a range. The searched range grows until the page is full, because nodes
+/// The newest `rows` logs of `blocks` that match one of the `filters` for a range, and that the page shows. The searched range grows until the page is full, because nodes
 /// return the logs of a range all at once.
 async fn latest_logs(
     chain: &Chain<'_>,
-    filters: impl Fn(U64, U64) -> Vec<Value>,
+    (filters, is_shown): (impl Fn(U64, U64) -> Vec<Value>, fn(&Log) -> bool),
     blocks: RangeInclusive<u64>,
     rows: usize,
 ) -> LatestLogs {
@@ -208,7 +208,7 @@ async fn latest_logs(
         let queries: Vec<_> =
             filters(U64::from(from), U64::from(latest.since - 1)).into_iter().map(|filter| [filter]).collect();
         match chain.batch::<Vec<Log>>("eth_getLogs", queries).await {
-            Ok(found) => latest.logs.extend(found.into_iter().flatten()),
+            Ok(found) => latest.logs.extend(found.into_iter().flatten().filter(is_shown)),
             Err(problem) => {
                 latest.stopped = Some(problem.message);
                 break;

@@ -29,6 +29,9 @@ pub(super) struct Rule {
     /// Whether they may use the organisation's rights as an auditor.
     #[serde(default)]
     audit: bool,
+    /// Whether they may change the access rules of the contracts that the organisation manages.
+    #[serde(default)]
+    manage: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -134,16 +137,13 @@ impl User {
 
     fn check_call(&self, method: &str, params: Option<&RawValue>, is_audit: bool) -> Result<(), Refused> {
         let rules = self.rules_for(method, is_audit)?;
+        // A manager can disclose and freeze all holdings of a token, so a wildcard among the methods must not suffice.
+        if [SET_RULES, SET_MANAGER].contains(&method) && !rules.iter().any(|rule| rule.manage) {
+            return Err(Refused::Forbidden(format!("{method} needs a rule with manage = true{}", self.hint)));
+        }
         let allows = |accounts| rules.iter().any(|rule| rule.accounts.contains(&accounts));
         if allows(Accounts::All) {
             return Ok(());
-        }
-        // A manager can disclose the data of all accounts, and freeze them.
-        if [SET_RULES, SET_MANAGER].contains(&method) {
-            return Err(Refused::Forbidden(format!(
-                "only a user with accounts = [\"*\"] may call {method}{}",
-                self.hint
-            )));
         }
         match synod_evm::sender(method, params.map(RawValue::get)) {
             Sender::Account(sender) if !allows(Accounts::One(sender)) && !allows(Accounts::Doubtful(sender)) => {
@@ -285,14 +285,14 @@ mod tests {
     }
 
     #[test]
-    fn managing_contracts_needs_a_rule_for_all_accounts() {
+    fn managing_contracts_needs_a_rule_of_its_own() {
         let rules = r#"
             issuer = ""
             audience = ""
             rule = [
-                { claims = { groups = "managers" }, methods = ["access_*"], accounts = ["*"] },
-                { claims = { groups = "traders" }, methods = ["*"], accounts_claim = "accounts" },
-                { claims = { groups = "senders" }, methods = ["eth_*"], accounts = ["*"] },
+                { claims = { groups = "managers" }, methods = ["access_*"], manage = true },
+                { claims = { groups = "traders" }, methods = ["*"], accounts = ["*"] },
+                { claims = { groups = "senders" }, methods = ["eth_*"], manage = true },
             ]"#;
         let settings: Settings = toml::from_str(rules).unwrap();
         let check = |claims: &Value, method: &str| {
@@ -300,12 +300,12 @@ mod tests {
             User::new(&settings.rules, claims).unwrap().check("main", body.as_bytes())
         };
         let manager = json!({"groups": "managers"});
-        // Neither a claim nor a rule for other methods gives this user all accounts.
-        let trader = json!({"groups": ["traders", "senders"], "accounts": [SENDER, "*"]});
+        // One rule must have both the method and the right.
+        let trader = json!({"groups": ["traders", "senders"]});
         for method in ["access_setRules", "access_setManager", r"access_\u0073etRules"] {
             assert!(check(&manager, method).is_ok(), "{method}");
             let refused = check(&trader, method).unwrap_err().to_string();
-            assert!(refused.contains(r#"only a user with accounts = ["*"]"#), "{refused}");
+            assert!(refused.contains("needs a rule with manage = true"), "{refused}");
         }
         for method in ["access_getRules", "access_prepareRules"] {
             assert!(check(&trader, method).is_ok(), "{method}");

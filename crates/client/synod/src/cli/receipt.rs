@@ -104,8 +104,8 @@ pub struct ReceiptVerifyArgs {
     /// Check that the transaction was the Ethereum transaction with this hash.
     #[arg(long, value_name = "HASH", conflicts_with = "key")]
     pub transaction: Option<B256>,
-    /// The Ethereum transaction's instance.
-    #[arg(long, value_name = "NAME", default_value = "main", requires = "transaction")]
+    /// The instance of the Ethereum transaction or event.
+    #[arg(long, value_name = "NAME", default_value = "main")]
     pub instance: String,
     /// Check that the transaction has committed the Sawtooth batch with this ID.
     #[arg(long, value_name = "ID", conflicts_with_all = ["key", "transaction"])]

@@ -59,7 +59,7 @@ pub async fn fetch(args: &ReceiptEventArgs) -> Result<(), Failure> {
         json_rpc::call::<Option<EventProof>>(&client, &endpoint, request, explain).await?.result.ok_or_else(|| {
             Failure::new(
                 format!("the transaction {} has no such restricted event that you may read", args.hash),
-                "check the hash and --log-index, and log in as a reader with --login; a public event has no receipt of its own",
+                "check the hash and --log-index, and log in as a reader with --login; an event that was public when it was emitted has no receipt",
             )
         })
     };

@@ -179,15 +179,17 @@ fn proven_event(args: &ReceiptVerifyArgs, event: &EventProof, receipt: &Verified
     }
     let has_other_content =
         args.key.is_some() || args.batch.is_some() || args.corda_transaction.is_some() || args.bitcoin.is_some();
-    let is_other_transaction = args
-        .transaction
-        .is_some_and(|hash| event.transaction_hash.parse() != Ok(hash) || event.instance != args.instance);
-    if has_other_content || is_other_transaction {
+    let is_other_transaction = args.transaction.is_some_and(|hash| event.transaction_hash.parse() != Ok(hash));
+    // A contract on another instance can have the same address.
+    if has_other_content || is_other_transaction || event.instance != args.instance {
         let what = format!(
             "the receipt proves an event of the transaction {} on instance {}, and nothing else",
             event.transaction_hash, event.instance
         );
-        return Err(Failure::new(what, "check the options, or fetch the receipt of that content"));
+        return Err(Failure::new(
+            what,
+            "check the options, including --instance, or fetch the receipt of that content",
+        ));
     }
     Ok(Statement { claims, words: event_receipt::words(event), facts: json!({"event": event}) })
 }

@@ -23,6 +23,8 @@ pub struct ReservedPort {
 impl ReservedPort {
     /// Reserves a port of an earlier run, even if connections of that run are still in the state `TIME_WAIT`.
     ///
+    /// This cannot notice a sandbox that has reserved the port since that run, and whose node does not listen yet.
+    ///
     /// # Errors
     /// If a program listens on it.
     pub fn again(number: u16) -> io::Result<Self> {

@@ -123,7 +123,10 @@ fn a_rival_cannot_freeze_multicall3() {
     let mut world = new_world();
     let freeze = super::multicall::aggregate(REGISTRY, &set_rules(MULTICALL3, &json!({})));
     assert!(!world.succeeds(RIVAL, MULTICALL3, freeze));
-    assert!(world.succeeds(RIVAL, MULTICALL3, super::multicall::aggregate(REGISTRY, &set_reader(U256::ONE, 0))));
+    let become_reader = super::multicall::aggregate(REGISTRY, &set_reader(org_word(RIVAL), u64::MAX));
+    assert!(!world.succeeds(RIVAL, MULTICALL3, become_reader));
+    let harmless = super::multicall::aggregate(REGISTRY, &input("mayReadFor(address)", &[word(MULTICALL3)]));
+    assert!(world.succeeds(RIVAL, MULTICALL3, harmless));
     for contract in [MULTICALL3, CREATE2_PROXY, REGISTRY] {
         assert_eq!(world.manager(contract), "none");
     }

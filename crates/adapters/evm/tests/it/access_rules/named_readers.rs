@@ -54,15 +54,20 @@ fn names_are_not_transitive() {
 }
 
 #[test]
-fn a_contracts_reader_stands_in_for_it_in_its_own_table() {
+fn a_contracts_reader_counts_only_while_it_manages_itself() {
     let mut world = new_world();
     let desk = world.desk();
     world.transact(ADMIN, desk, forward(Scheme::Call, REGISTRY, &set_reader(org_word(CUSTODIAN), u64::MAX)));
     world.protect(desk, &json!({}));
-    assert_eq!(
-        [CUSTODIAN, RIVAL].map(|number| world.is_admitted(&org(number), desk, holders_position())),
-        [true, false]
-    );
+    let admitted =
+        |world: &mut World| [CUSTODIAN, RIVAL].map(|number| world.is_admitted(&org(number), desk, holders_position()));
+    assert_eq!(admitted(&mut world), [false, false]);
+
+    world.result(&org(ADMIN), "access_setManager", json!([desk, desk]));
+    assert_eq!(admitted(&mut world), [true, false]);
+
+    world.vote(json!({"contracts": {desk.to_string(): {"rules": {}}}}));
+    assert_eq!(admitted(&mut world), [false, false]);
 }
 
 #[test]

@@ -62,6 +62,7 @@ fn bad_settings_are_refused_and_change_nothing() {
     let many_codes: serde_json::Map<_, _> =
         (0..257).map(|number| (B256::from(U256::from(number)).to_string(), json!({}))).collect();
     for (access, reason) in [
+        (Value::Null, "invalid type: null"),
         (json!({"constantGas": true}), "unknown field"),
         (json!({"protect_safes": "yes"}), "expected a boolean"),
         (json!({"deployers": ["north"]}), "the ID of an actor"),

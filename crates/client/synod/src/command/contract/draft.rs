@@ -90,13 +90,8 @@ impl Draft {
                 ..Rules::default()
             };
             self.check(&opened)?;
-            // Names of parameters may differ, so only the compiler knows whether two entries are for one function.
-            let is_other = |(key, entry): (&String, &Entry)| {
-                let mut both = opened.clone();
-                both.functions.insert(key.clone(), entry.clone()).is_none() && both.expanded().is_ok()
-            };
             if args.add {
-                self.rules.functions.retain(|key, entry| is_other((key, entry)));
+                self.rules.functions.retain(|listed, _| !is_same_function(listed, function));
             } else if self.rules.functions.get(function).is_some_and(|entry| *entry != opened.functions[function]) {
                 return Err(self.refuse(
                     function,
@@ -158,6 +153,13 @@ impl Draft {
     fn origin(&self, entry: &str) -> &str {
         self.origins.get(entry).map_or("the rules", String::as_str)
     }
+}
+
+/// Whether two valid signatures have one selector. The names of their parameters may differ.
+fn is_same_function(one: &str, other: &str) -> bool {
+    let functions = [one, other].map(|signature| (signature.to_owned(), Entry::Allow(Vec::new()))).into();
+    // Rules are refused if two entries have the same selector.
+    one == other || Rules { functions, ..Rules::default() }.expanded().is_err()
 }
 
 #[cfg(test)]

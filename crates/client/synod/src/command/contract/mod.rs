@@ -5,6 +5,7 @@ mod draft;
 mod node;
 
 use serde_json::json;
+use synod_evm::access_rules::Rules;
 use synod_evm::jsonrpc::{SET_MANAGER, SET_RULES};
 
 use self::draft::Draft;
@@ -37,6 +38,10 @@ async fn protect(args: &ContractProtectArgs, json: bool) -> Result<(), Failure> 
     }
     draft.add_options(args)?;
     let rules = draft.resolve(&contract.actors)?;
+    if rules == Rules::default() {
+        let hint = "name a --preset, a --reader or an --open function, here or in the rules file";
+        return Err(Failure::new("empty rules would close the contract for every caller", hint));
+    }
 
     let mut prepared = contract.prepare(&rules).await?;
     // Rules in force contain the optional entries of their preset.
@@ -57,7 +62,11 @@ async fn protect(args: &ContractProtectArgs, json: bool) -> Result<(), Failure> 
     let result =
         json!({"contract": contract.address, "rules": prepared.rules, "warnings": prepared.warnings, "txid": txid});
     output::json_or_text(json, &result, || {
-        let outcome = txid.as_ref().map_or("would have these rules".into(), |txid| format!("is protected at {txid}"));
+        let outcome = match &txid {
+            None => "would have these rules".to_owned(),
+            Some(txid) if before.enforced => format!("is protected at {txid}"),
+            Some(txid) => format!("has rules from {txid} on, but is NOT protected: the policy is transparent"),
+        };
         format!("{} {outcome}\n\n{}", contract.address, describe::rules(&prepared.rules, &contract.actors))
     })
 }
