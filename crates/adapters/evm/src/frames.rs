@@ -12,7 +12,7 @@ use revm::interpreter::{CallInputs, FrameInput, Gas, InstructionResult, Interpre
 
 use crate::access_rules::gate::{Frame, Refusal};
 use crate::error::StateError;
-use crate::marks::{Marks, Step};
+use crate::marks::{CHECK_GAS, Marks, Step};
 use crate::{abi, registry};
 
 /// Why a transaction or a contract may not create a contract.
@@ -38,9 +38,8 @@ pub(crate) fn intercept<'m>(
         code_hash: inputs.known_bytecode.0,
         input: &input,
     };
-    let work_before = context.chain().meter.get();
     let Some(table) = gate.table_for(&frame)? else { return Ok(None) };
-    if context.chain().checks_work_left == 0 {
+    if context.chain().checks_left == 0 {
         let gas = Gas::new_spent_with_reservoir(inputs.gas_limit, 0);
         return Ok(Some(InterpreterResult::new(InstructionResult::OutOfGas, Bytes::new(), gas)));
     }
@@ -49,7 +48,8 @@ pub(crate) fn intercept<'m>(
     let refusal = gate.check(&mut caller, table, &frame)?;
     drop(input);
     let marks = context.chain_mut();
-    marks.checks_work_left = marks.checks_work_left.saturating_sub(marks.meter.get() - work_before);
+    marks.checks_left -= 1;
+    marks.meter.spend(CHECK_GAS);
     marks.note_decision(&caller, inputs.caller == origin);
     let Some(refusal) = refusal else { return Ok(None) };
 

@@ -15,9 +15,12 @@ use crate::access_rules::records::RecordSource;
 use crate::error::StateError;
 use crate::meter::Meter;
 
-/// The most work of the access checks in one run, as gas: some 40,000 ordinary calls of protected contracts. Further calls are out of gas.
-/// A check uses none of the caller's gas, but reads up to 25 KB of lists.
-pub(crate) const CHECKS_WORK_MAX: u64 = 32_000_000;
+/// The most calls of protected contracts in one run; further ones are out of gas. A check uses none of the caller's gas, so gas does not
+/// bound their work. Ordinary calls use more than 2,000 gas each, so this many would exceed the gas of a view.
+pub(crate) const CHECKS_MAX: u64 = 25_000;
+
+/// The work of one check, as gas. It is constant, because the number of its lookups may depend on hidden arguments.
+pub(crate) const CHECK_GAS: u64 = 1_200;
 
 /// The marks of one run. They include calls that have reverted.
 #[derive(Debug)]
@@ -25,8 +28,8 @@ pub(crate) struct Marks<'m> {
     pub(crate) meter: &'m Meter,
     /// The permutations of KECCAK256 that the run may still use.
     pub(crate) permutations_left: u64,
-    /// The work that access checks may still take.
-    pub(crate) checks_work_left: u64,
+    /// The calls of protected contracts that the run may still make.
+    pub(crate) checks_left: u64,
     /// Whether a contract has read the sender of the run, with CALLER or ORIGIN.
     pub(crate) has_seen_sender: bool,
     /// Whether a contract has executed PREVRANDAO.
@@ -51,7 +54,7 @@ impl<'m> Marks<'m> {
         Self {
             meter,
             permutations_left: permutations_max,
-            checks_work_left: CHECKS_WORK_MAX,
+            checks_left: CHECKS_MAX,
             has_seen_sender: false,
             has_seen_randomness: false,
             has_seen_number: false,

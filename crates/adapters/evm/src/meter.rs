@@ -19,11 +19,6 @@ impl Meter {
         self.spend((count as u64).saturating_mul(each));
     }
 
-    /// The work so far.
-    pub(crate) fn get(&self) -> u64 {
-        self.0.get()
-    }
-
     /// Returns and resets the counted work.
     pub(crate) fn take(&self) -> u64 {
         self.0.take()

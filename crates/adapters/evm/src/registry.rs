@@ -158,7 +158,7 @@ impl<'i> Change<'i> {
         let target = match *self {
             Self::Rules(target, _) | Self::Manager(target, _) => target,
             // Multicall3 has no manager. Any caller could make itself its reader, and read the events that name it.
-            Self::Reader(..) if records.management(caller)?.manager == Principal::NOBODY => {
+            Self::Reader(_, until) if until != 0 && records.management(caller)?.manager == Principal::NOBODY => {
                 return Err(Refused::Unmanaged);
             }
             Self::Reader(..) => return Ok(()),

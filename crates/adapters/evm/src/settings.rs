@@ -25,7 +25,7 @@ use crate::historic::put_instance;
 use crate::instance::{Instance, Kind, Limits, NAME_SIZE_MAX, is_name};
 use crate::live::live_header;
 use crate::maps::SETTINGS;
-use crate::marks::CHECKS_WORK_MAX;
+use crate::marks::{CHECK_GAS, CHECKS_MAX};
 use crate::meter::BYTE_GAS;
 use crate::precompiles::EXTRA_GAS_MAX;
 use crate::predeploys;
@@ -131,7 +131,7 @@ pub const CODE_SIZE_MAX: u64 = 512 << 10;
 const GAS_LIMIT_MAX: u64 = 2_000_000_000;
 
 const _: () = assert!(
-    GAS_LIMIT_MAX + EXTRA_GAS_MAX + HASHING_GAS_MAX + CHECKS_WORK_MAX + REQUEST_BODY_BYTES_MAX as u64 * BYTE_GAS
+    GAS_LIMIT_MAX + EXTRA_GAS_MAX + HASHING_GAS_MAX + CHECKS_MAX * CHECK_GAS + REQUEST_BODY_BYTES_MAX as u64 * BYTE_GAS
         <= CALL_GAS_MAX,
     "an actor owes all that its transaction takes"
 );

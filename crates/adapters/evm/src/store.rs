@@ -134,7 +134,7 @@ impl<'a, L: Lookup> Store<'a, L> {
 
     /// The records of access rules.
     pub(crate) fn records(&self) -> Records<'_> {
-        Records { source: self, meter: self.meter }
+        Records { source: self }
     }
 
     /// The table of access rules that applies to `address`.

@@ -34,7 +34,6 @@ pub(crate) trait RecordSource {
 #[derive(Clone, Copy)]
 pub(crate) struct Records<'a> {
     pub(crate) source: &'a dyn RecordSource,
-    pub(crate) meter: &'a Meter,
 }
 
 /// What members have decided for an instance. Live instances have this record from revision 3 on.
@@ -158,10 +157,7 @@ impl Records<'_> {
     }
 
     fn value(self, key: Key) -> Result<Option<Value>, StateError> {
-        let value = key.with_bytes(|key| self.source.record(key))?;
-        // The gas of a call covers the lookups that find no table.
-        self.meter.spend(value.as_ref().map_or(0, |value| meter::RECORD_GAS + value.size() as u64));
-        Ok(value)
+        key.with_bytes(|key| self.source.record(key))
     }
 }
 
@@ -199,7 +195,7 @@ impl RecordSource for Editor<'_, '_> {
 impl Editor<'_, '_> {
     /// The records, with the changes so far.
     pub(crate) fn records(&self) -> Records<'_> {
-        Records { source: self, meter: self.meter }
+        Records { source: self }
     }
 
     /// Attaches a table to `account`, or removes its table.

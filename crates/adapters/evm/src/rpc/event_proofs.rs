@@ -1,7 +1,7 @@
 //! `synod_getEventProof`: the path from one event to the root that `synod_attestEvents` has put into the ledger.
 
 use std::collections::BTreeSet;
-use std::ops::Range;
+use std::rc::Rc;
 
 use synod_types::Digest;
 
@@ -47,25 +47,17 @@ fn prove(
 ) -> Result<Option<EventProof>, RpcError> {
     let (reader, block) = (visible.reader, &*found.block);
     let Some((events, first_tree)) = BlockEvents::of_closed(&reader.store, &block.header)? else { return Ok(None) };
-    let receipt_at = |index| reader.receipt(Position { block: block.header.number, index });
-    let whole = receipt_at(found.index)?;
+    let whole = reader.receipt(Position { block: block.header.number, index: found.index })?;
     let wanted = wanted_places(found, &whole, log_index);
     let Some(place) = events.restricted(&whole).find(|place| wanted.contains(place)) else { return Ok(None) };
-
-    // The number of restricted events before this one in the block decides which tree has it.
-    let mut ordinal = events.restricted(&whole).take_while(|earlier| *earlier < place).count();
-    for earlier in 0..found.index {
-        ordinal += events.restricted(&receipt_at(earlier)?).count();
-    }
-    let tree = ordinal / TREE_LEAVES_MAX;
-    let index = first_tree + tree as u64;
+    let (tree, leaves) = tree_of(reader, block, &events, (found.index, place))?;
+    let index = first_tree + tree;
     if index >= count {
         return Err(RpcError::invalid_params(
             "the event is newer than that attestation; call synod_attestEvents again",
         ));
     }
     let event = events.event(found.index, &whole, place);
-    let leaves = leaves(reader, block, &events, tree * TREE_LEAVES_MAX..(tree + 1) * TREE_LEAVES_MAX)?;
     let (_, mut path) = events.climb(leaves, Some(event.leaf()));
     path.extend(range_path(&reader.store, index, count)?);
     Ok(Some(event.proof(reader.name, &path)))
@@ -86,28 +78,35 @@ fn wanted_places(found: &VisibleReceipt, whole: &Receipt, log_index: Option<u64>
     places
 }
 
-/// The leaves of the restricted events with these ordinals in `block`.
-fn leaves(
+/// The number and the leaves of the block's tree with the `wanted` event: the index of its transaction, and its place in the receipt.
+///
+/// This reads each receipt of the block at most once, and hashes one tree. So the budget of a batch suffices for the largest block.
+fn tree_of(
     reader: &Reader<'_>,
     block: &Block,
     events: &BlockEvents,
-    ordinals: Range<usize>,
-) -> Result<Vec<Digest>, RpcError> {
-    let mut leaves = Vec::new();
-    let mut ordinal = 0;
-    for index in 0..block.transactions {
-        let receipt = reader.receipt(Position { block: block.header.number, index })?;
+    wanted: (u32, usize),
+) -> Result<(u64, Vec<Digest>), RpcError> {
+    let mut tree = 0;
+    let mut members: Vec<(u32, Rc<Receipt>, usize)> = Vec::new();
+    'block: for index in 0..block.transactions {
+        let receipt = Rc::new(reader.receipt(Position { block: block.header.number, index })?);
         for place in events.restricted(&receipt) {
-            if ordinals.contains(&ordinal) {
-                check_gas(reader)?;
-                reader.spend_gas(EVENT_GAS + receipt.logs[place].data.data.len() as u64);
-                leaves.push(events.event(index, &receipt, place).leaf());
+            if members.len() == TREE_LEAVES_MAX {
+                if (index, place) > wanted {
+                    break 'block;
+                }
+                members.clear();
+                tree += 1;
             }
-            ordinal += 1;
-        }
-        if ordinal >= ordinals.end {
-            break;
+            members.push((index, Rc::clone(&receipt), place));
         }
     }
-    Ok(leaves)
+    let mut leaves = Vec::new();
+    for (index, receipt, place) in members {
+        check_gas(reader)?;
+        reader.spend_gas(EVENT_GAS + receipt.logs[place].data.data.len() as u64);
+        leaves.push(events.event(index, &receipt, place).leaf());
+    }
+    Ok((tree, leaves))
 }

@@ -259,12 +259,10 @@ fn the_calls_of_a_contracts_rule_are_checked() {
 fn a_run_makes_a_bounded_number_of_checks() {
     let mut world = new_world();
     let callee = world.install("00");
-    let allowed: Vec<_> = (1..=128).map(actor).chain(["everybody".to_owned()]).collect();
-    world.protect(callee, &json!({"functions": {"receive": allowed}}));
+    world.protect(callee, &json!({"functions": {"receive": ["everybody"]}}));
     // Calls the callee with little gas until a call fails, and returns the number of all calls.
     let counter = world.install(&format!("5f5b6001015f5f5f5f73{callee:x}6001fa6001575f5260205ff3"));
-    // Each check reads two records with 4,142 bytes, which count as 4,542 of 32 million gas.
-    assert_eq!(world.call(&org(RIVAL), counter, Bytes::new()), Ok(7_047));
+    assert_eq!(world.call(&org(RIVAL), counter, Bytes::new()), Ok(25_001));
 }
 
 #[test]

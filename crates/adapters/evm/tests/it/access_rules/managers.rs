@@ -125,8 +125,8 @@ fn a_rival_cannot_freeze_multicall3() {
     assert!(!world.succeeds(RIVAL, MULTICALL3, freeze));
     let become_reader = super::multicall::aggregate(REGISTRY, &set_reader(org_word(RIVAL), u64::MAX));
     assert!(!world.succeeds(RIVAL, MULTICALL3, become_reader));
-    let harmless = super::multicall::aggregate(REGISTRY, &input("mayReadFor(address)", &[word(MULTICALL3)]));
-    assert!(world.succeeds(RIVAL, MULTICALL3, harmless));
+    let remove_reader = super::multicall::aggregate(REGISTRY, &set_reader(org_word(RIVAL), 0));
+    assert!(world.succeeds(RIVAL, MULTICALL3, remove_reader));
     for contract in [MULTICALL3, CREATE2_PROXY, REGISTRY] {
         assert_eq!(world.manager(contract), "none");
     }

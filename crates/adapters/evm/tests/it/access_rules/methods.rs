@@ -53,7 +53,7 @@ fn misspelt_entries_are_found_behind_a_proxy_too() {
 fn transfer_from_opens_only_after_an_allowance_error() {
     let mut world = new_world();
     let selector = hex::encode(input("ERC20InsufficientAllowance(address,uint256,uint256)", &[]));
-    let known = world.install(&format!("63{selector}60e01b5f5260645ffd"));
+    let known = world.install(&format!("63{selector}60e01b5f5260645ffda9059cbb"));
     let unknown = world.deploy(token::creation_code());
     let preset = json!({"preset": "erc20", "readers": [actor(READER)]});
     for (token, callers, warnings) in [(known, "everybody", 0), (unknown, "from", 1)] {
