@@ -173,7 +173,7 @@ pub fn read_expected(
     expected.nodes.clear();
     let in_force: &[AdapterEntry] = network.map_or(&[], |network| &network.adapters);
     // From protocol 6 on, the defaults follow the protocol. Otherwise a founder could choose an older revision of an adapter unnoticed.
-    let protocol_min = network.map(Constitution::protocol_number).filter(|number| *number >= protocol::GROUP_SENDERS);
+    let protocol_min = network.map(Constitution::protocol_number).filter(|number| *number >= protocol::ACCESS_RULES);
     for adapter in &mut expected.adapters {
         // Settings that found no new network may have founded an older one. They are compared as they are.
         let protocol = in_force

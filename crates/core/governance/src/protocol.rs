@@ -21,8 +21,9 @@ pub const WIDE_AREA: u32 = 4;
 /// co-signatures and signed requests.
 pub const SHARED_WORK: u32 = 5;
 
-/// Revision 3 of the adapter `evm`: each privacy group calls public contracts from an address of its own.
-pub const GROUP_SENDERS: u32 = 6;
+/// Revision 3 of the adapter `evm`: access rules, constant gas, and receipts of single events. Also, each privacy group calls
+/// public contracts from an address of its own.
+pub const ACCESS_RULES: u32 = 6;
 
 /// The highest protocol that this program knows. New networks begin with it.
-pub const LATEST: u32 = GROUP_SENDERS;
+pub const LATEST: u32 = ACCESS_RULES;
