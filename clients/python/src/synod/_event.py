@@ -32,7 +32,9 @@ class EventReceipt:
 def parse(text: str | bytes) -> EventReceipt:
     """Accepts only the fields and spellings of nodes. A salt with two spellings would let one payment count twice."""
     try:
-        document = json.loads(text.removeprefix("\ufeff") if isinstance(text, str) else text, object_pairs_hook=_distinct)
+        document = json.loads(
+            text.removeprefix("\ufeff") if isinstance(text, str) else text, object_pairs_hook=_distinct
+        )
     except (ValueError, TypeError, RecursionError):
         raise _malformed("it is not JSON") from None
     _check_fields(document, ["txid", "receipt", "event"])

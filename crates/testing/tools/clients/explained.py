@@ -18,7 +18,9 @@ EXPLAINED = {
     "with the encoding base64, a message must be base64": r"400 RequestNotValid: expected base64",
     "JSON Schema counts 1.0 as an integer, and the gateway does not": r"400 RequestNotValid: .*floating point",
     "the content of a deleted payload is gone": r"410 PayloadDeleted: ",
-    "a name must be that of an actor or a group": r"400 RequestNotValid: (there is no actor |.* does not match ..a-z0-9-)",
+    "a name must be that of an actor or a group": (
+        r"400 RequestNotValid: (there is no actor |.* does not match ..a-z0-9-)"
+    ),
 }
 
 CERTIFICATE = Path(os.environ["SYNOD_DIR"], "members/member-1.crt").read_text()
