@@ -36,8 +36,9 @@ interface ISynodRegistry {
     function setManager(address target, bytes32 manager) external;
 
     /// @notice Lets `reader` stand in for the caller wherever a rule admits the caller as the account in an argument or
-    /// an event. If the caller is a contract, `reader` also passes all of that contract's own rules. A named reader
-    /// cannot pass these rights on.
+    /// an event. If the caller is a contract that manages itself, and members have not set its rules, `reader` also
+    /// passes all of that contract's own rules. A named reader cannot pass these rights on. A contract without a
+    /// manager can only remove readers.
     /// @param reader An account or an organisation.
     /// @param until When the right expires, in seconds since 1970. Zero removes the reader.
     function setReader(bytes32 reader, uint64 until) external;

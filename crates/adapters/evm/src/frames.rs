@@ -12,7 +12,7 @@ use revm::interpreter::{CallInputs, FrameInput, Gas, InstructionResult, Interpre
 
 use crate::access_rules::gate::{Frame, Refusal};
 use crate::error::StateError;
-use crate::marks::{CHECK_GAS, Marks, Step};
+use crate::marks::{Marks, Step};
 use crate::{abi, registry};
 
 /// Why a transaction or a contract may not create a contract.
@@ -48,8 +48,7 @@ pub(crate) fn intercept<'m>(
     let refusal = gate.check(&mut caller, table, &frame)?;
     drop(input);
     let marks = context.chain_mut();
-    marks.checks_left -= 1;
-    marks.meter.spend(CHECK_GAS);
+    marks.count_check(&caller);
     marks.note_decision(&caller, inputs.caller == origin);
     let Some(refusal) = refusal else { return Ok(None) };
 

@@ -19,8 +19,11 @@ use crate::meter::Meter;
 /// bound their work. Ordinary calls use more than 2,000 gas each, so this many would exceed the gas of a view.
 pub(crate) const CHECKS_MAX: u64 = 25_000;
 
-/// The work of one check, as gas. It is constant, because the number of its lookups may depend on hidden arguments.
+/// The work of one check, as gas. It does not follow the number of lookups, which may depend on hidden arguments.
 pub(crate) const CHECK_GAS: u64 = 1_200;
+
+/// A check counts once more for each of this many principals in the lists that it reads.
+const LISTED_PER_CHECK: usize = 64;
 
 /// The marks of one run. They include calls that have reverted.
 #[derive(Debug)]
@@ -64,6 +67,13 @@ impl<'m> Marks<'m> {
             public: None,
             gate,
         }
+    }
+
+    /// Counts the work of the check that has decided about `caller`.
+    pub(crate) fn count_check(&mut self, caller: &Caller) {
+        let count = self.checks_left.min(1 + (caller.listed_count / LISTED_PER_CHECK) as u64);
+        self.checks_left -= count;
+        self.meter.spend(count * CHECK_GAS);
     }
 
     /// Notes what a decision of the gate has depended on. `is_sender` says whether `caller` is the sender of the run.

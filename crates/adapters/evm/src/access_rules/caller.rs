@@ -19,13 +19,23 @@ pub(crate) struct Caller {
     pub(crate) has_used_account: bool,
     /// Whether another time might have led to another decision.
     pub(crate) has_used_time: bool,
+    /// The number of principals in the lists that the decisions have read. Tables are public, so it shows nothing.
+    pub(crate) listed_count: usize,
 }
 
 impl Caller {
     /// An account alone. The zero address has no rights: it equals each unset argument, and the sender of each mint.
     pub(crate) fn new(account: Option<Address>, now: u64) -> Self {
         let account = account.filter(|account| !account.is_zero());
-        Self { account, organisation: None, is_regulator: false, now, has_used_account: false, has_used_time: false }
+        Self {
+            account,
+            organisation: None,
+            is_regulator: false,
+            now,
+            has_used_account: false,
+            has_used_time: false,
+            listed_count: 0,
+        }
     }
 
     /// The same account, together with the organisation that asks or submits.
@@ -46,6 +56,7 @@ impl Caller {
             return Ok(true);
         }
         let readers = records.readers(table)?.principals;
+        self.listed_count += readers.len();
         let is_listed = |principal: Principal| readers.contains(&principal) || rule.principals.contains(&principal);
         let parties = || rule.parties.iter().filter_map(|place| words.account(*place));
 

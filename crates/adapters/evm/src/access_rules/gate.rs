@@ -132,6 +132,7 @@ impl<'a> Gate<'a> {
         let (subject, words) = Subject::of_call(frame.input);
         let selector = subject.map_or(Selector::ZERO, Subject::selector);
         let rule = self.records.rule(table, subject)?;
+        caller.listed_count += rule.listed_count();
         if !rule.limits.iter().all(|limit| limit.holds(words)) {
             return Ok(Some(Refusal::Argument(selector)));
         }

@@ -166,6 +166,13 @@ impl Words<'_> {
     }
 }
 
+impl Rule {
+    /// The number of principals in all its lists.
+    pub(crate) fn listed_count(&self) -> usize {
+        self.principals.len() + self.limits.iter().map(|limit| limit.accounts.len()).sum::<usize>()
+    }
+}
+
 impl Limit {
     /// Whether the argument is one of the listed accounts.
     pub(crate) fn holds(&self, words: Words<'_>) -> bool {

@@ -7,7 +7,7 @@
 use alloy_primitives::{Address, Bytes, TxKind, U256};
 use revm::Inspector;
 use revm::context::{ContextTr, JournalTr as _};
-use revm::interpreter::{CallInputs, CallOutcome, CallValue, Gas, InstructionResult, InterpreterResult};
+use revm::interpreter::{CallInput, CallInputs, CallOutcome, CallValue, Gas, InstructionResult, InterpreterResult};
 
 use super::call_object::CallObject;
 use super::error::RpcError;
@@ -25,7 +25,9 @@ pub(super) fn call(reader: &Reader<'_>, object: CallObject, id: BlockId) -> Resu
     if old.tx.kind.is_create() || !old.tx.value.is_zero() || !old.tx.authorization_list.is_empty() {
         return Err(refused());
     }
-    let latest = Simulation::new(reader, object, BlockId::Latest, Overrides::default(), gas_max)?;
+    let mut latest = Simulation::new(reader, object, BlockId::Latest, Overrides::default(), gas_max)?;
+    // The input of an inner frame is hidden, and the intrinsic gas of a transaction would count its zero bytes. So `Repeater` passes it.
+    latest.tx.data = Bytes::new();
     let mut keep_sender = KeepSender::of(&old)?;
     let mut checker = Checker { latest, is_batch: keep_sender.is_enabled, refusal: None };
     let result = old.view(Some(&mut (&mut keep_sender, &mut checker)));
@@ -56,9 +58,10 @@ struct Checker<'a> {
 impl Checker<'_> {
     fn try_on_latest(&mut self, context: &mut impl ContextTr, inputs: &CallInputs) -> Result<(), RpcError> {
         self.latest.tx.kind = TxKind::Call(inputs.target_address);
-        self.latest.tx.data = inputs.input.bytes(context);
+        let input = inputs.input.bytes(context);
+        self.latest.reader.spend_gas(input.len() as u64);
         let mut keep_sender = KeepSender { is_enabled: self.is_batch && context.journal().depth() == 0 };
-        let mut repeater = Repeater { caller: inputs.caller, has_entered: false };
+        let mut repeater = Repeater { caller: inputs.caller, input, has_entered: false };
         let result = self.latest.view(Some(&mut (&mut keep_sender, &mut repeater)))?;
         if result.is_success() && repeater.has_entered { Ok(()) } else { Err(refused()) }
     }
@@ -77,9 +80,10 @@ impl<C: ContextTr> Inspector<C> for Checker<'_> {
     }
 }
 
-/// Makes a run static, and gives its outermost frame another caller. `tx.origin` stays the same.
+/// Makes a run static, and gives its outermost frame another caller and input. `tx.origin` stays the same.
 struct Repeater {
     caller: Address,
+    input: Bytes,
     /// Whether the callee has code. A call to an account without code succeeds, but no contract has agreed to it.
     has_entered: bool,
 }
@@ -89,6 +93,7 @@ impl<C: ContextTr> Inspector<C> for Repeater {
         if context.journal().depth() == 0 {
             inputs.is_static = true;
             inputs.caller = self.caller;
+            inputs.input = CallInput::Bytes(self.input.clone());
             // A transfer, even of nothing, needs an account that the journal has loaded.
             inputs.value = CallValue::Apparent(U256::ZERO);
             self.has_entered = frames::is_entry(inputs);

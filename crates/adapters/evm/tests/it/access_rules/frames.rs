@@ -263,6 +263,11 @@ fn a_run_makes_a_bounded_number_of_checks() {
     // Calls the callee with little gas until a call fails, and returns the number of all calls.
     let counter = world.install(&format!("5f5b6001015f5f5f5f73{callee:x}6001fa6001575f5260205ff3"));
     assert_eq!(world.call(&org(RIVAL), counter, Bytes::new()), Ok(25_001));
+
+    // With 129 listed principals, each check counts three times.
+    let readers: Vec<_> = (1..=128).map(actor).collect();
+    world.protect(callee, &json!({"readers": readers, "functions": {"receive": [counter]}}));
+    assert_eq!(world.call(&org(RIVAL), counter, Bytes::new()), Ok(8_335));
 }
 
 #[test]

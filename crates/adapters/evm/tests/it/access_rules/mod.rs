@@ -51,12 +51,14 @@ enum Scheme {
     Delegate,
 }
 
-/// The settings of a confidential network of revision 3, with an auditor.
+/// The settings of a confidential network of revision 3, with an auditor. `null` omits the setting `access`.
 fn with_access(access: Value) -> Value {
     let mut settings = crate::confidential::settings("confidential");
     settings["revision"] = 3.into();
     settings["auditors"] = json!([actor(AUDITOR)]);
-    settings["instances"][0]["access"] = access;
+    if !access.is_null() {
+        settings["instances"][0]["access"] = access;
+    }
     settings
 }
 

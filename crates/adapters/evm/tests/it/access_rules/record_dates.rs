@@ -87,6 +87,17 @@ fn an_inner_frame_keeps_its_caller() {
 }
 
 #[test]
+fn the_input_of_an_inner_frame_needs_no_intrinsic_gas() {
+    let mut world = new_world();
+    let callee = world.install("00");
+    // Passes 2,000 bytes to the callee, and returns whether that has succeeded. As a transaction, they would need 41,000 gas.
+    let caller = world.install(&format!("5f5f6107d05f73{callee:x}5afa5f5260205ff3"));
+    let (_, date) = with_old_position(&mut world);
+    let output = world.result(&org(RIVAL), "eth_call", json!([{"to": caller, "gas": "0x7530"}, date]));
+    assert_eq!(output, format!("0x{:064x}", 1));
+}
+
+#[test]
 fn a_call_on_an_old_state_only_reads() {
     let mut world = new_world();
     let (desk, date) = with_old_position(&mut world);
