@@ -81,7 +81,9 @@ fn bad_settings_are_refused_and_change_nothing() {
         (contract(json!({"rules": "open"})), "a JSON object"),
         (contract(json!({"rules": {"functions": {"f(adress)": []}}})), "is not a type"),
     ] {
-        assert_contains(&world.network.configure(&with_access(access)).unwrap_err(), reason);
+        let mut settings = with_access(Value::Null);
+        settings["instances"][0]["access"] = access;
+        assert_contains(&world.network.configure(&settings).unwrap_err(), reason);
     }
     assert_eq!(world.rules(desk), before);
 }
