@@ -48,6 +48,20 @@ impl Consortium {
         );
     }
 
+    /// Repeats a command until it succeeds.
+    fn retry(&self, name: &str, line: &str) {
+        wait_until(line, || (self.at(name, line).status == 0).then_some(()));
+    }
+
+    /// North submits its file `proposal.toml`, and these members accept it.
+    fn decide(&self, members: &[&str]) {
+        let submitted = self.at("north", "synod proposal submit proposal.toml --json").succeeded().json();
+        let id = submitted["proposal"].as_u64().unwrap();
+        for member in members {
+            self.at(member, &format!("synod ballot submit {id} accept")).succeeded();
+        }
+    }
+
     /// The checks of `synod doctor` that have this result.
     fn doctor(&self, name: &str, result: &str) -> Vec<String> {
         let report: Value = serde_json::from_str(&self.at(name, "synod doctor --json").stdout).unwrap();
@@ -177,4 +191,42 @@ fn the_example_constitution_founds_a_network_as_it_is() {
     all.at("north", "synod network found --constitution constitution.toml ../*/*.application.toml").succeeded();
     let shown = all.at("forwarder", &format!("synod network accept --yes --no-run {INVITATION}")).succeeded().stderr;
     assert!(shown.lines().any(|line| line.starts_with("participant") && line.ends_with("(you)")), "{shown}");
+}
+
+/// Follows `docs/src/operate/choose.md` with each file. Only the measurement is filled in.
+#[test]
+fn the_recommended_constitutions_found_working_networks() {
+    let examples = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../../examples/constitutions");
+    let three: &[&str] = &["north", "south", "east"];
+    let four: &[&str] = &["north", "south", "east", "west"];
+    for (kind, founders) in [("trial", three), ("production", four), ("custody", four)] {
+        eprintln!("{kind}.toml");
+        let all = Consortium::of(founders);
+        fs::copy(examples.join(format!("{kind}.toml")), all.dir("north").join("example.toml")).unwrap();
+        all.at("north", r#"sed "s/MEASUREMENT/$(synod measure)/" example.toml > constitution.toml"#).succeeded();
+        all.at("north", "synod network found --constitution constitution.toml ../*/*.application.toml").succeeded();
+        let invitation = format!("../north/{kind}.invitation.toml");
+        let _nodes: Vec<RunningNode> = founders.iter().map(|name| all.accept(name, &invitation)).collect();
+        for name in founders {
+            all.retry(name, "synod constitution diff accepted-constitution.toml");
+        }
+
+        if kind != "trial" {
+            all.retry("north", "synod node status 2>&1 | grep -A3 -Fx '[[action]]' > proposal.toml");
+            all.decide(three);
+        }
+        if kind == "production" {
+            let actions = r#"printf '[[action]]\naction = "set_%s"\nvalue = true\n' cosigning signed_requests"#;
+            all.at("north", &format!("{actions} > proposal.toml")).succeeded();
+            all.decide(three);
+        }
+
+        all.retry("south", "synod log put --key 1 --message moored > txid");
+        all.retry("east", "synod log get --key 1 | grep -x moored");
+        if kind != "trial" {
+            all.retry("south", "synod receipt get $(cat txid) --certified --out receipt.bin");
+            let verified = all.at("south", "synod receipt verify receipt.bin --genesis node/ledger").succeeded().stdout;
+            assert!(verified.contains("co-signed by"), "{verified}");
+        }
+    }
 }
