@@ -83,12 +83,12 @@ export interface Rules {
   /** They may call every function and read every event. */
   readers?: Principal[];
   /**
-   * The callers of each function: `everybody`, the names of parameters, and principals. For example,
+   * The callers of each function: `everyone`, the names of parameters, and principals. For example,
    * `{ "balanceOf(address owner)": ["owner"] }`. `only` limits parameters to the listed addresses, also for readers.
    */
   functions?: Record<string, string[] | { allow: string[]; only: Record<string, string[]> }>;
   /**
-   * The readers of each event: `everybody`, `transaction sender`, the names of parameters, and principals. For example,
+   * The readers of each event: `everyone`, `transaction sender`, the names of parameters, and principals. For example,
    * `{ "Paid(address indexed payer, address payee)": ["payer", "payee"] }`.
    */
   events?: Record<string, string[]>;

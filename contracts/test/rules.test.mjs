@@ -54,7 +54,7 @@ test("a script protects a token, and opens it again", async () => {
   await confirmed(token.transfer(bob.address, 7));
   const { rules, warnings } = await protect(alice.gateway, token.target, erc20);
   assert.deepEqual(warnings, []);
-  assert.deepEqual(rules.functions["transferFrom(address from, address, uint256)"], ["everybody"]);
+  assert.deepEqual(rules.functions["transferFrom(address from, address, uint256)"], ["everyone"]);
   await settled();
 
   const shown = await getRules(eve.gateway, token.target);

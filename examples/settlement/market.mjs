@@ -81,7 +81,7 @@ export async function protectMarket(issuer, safe, market) {
     await protect(issuer.gateway, contract.target, { readers: [safe.address, caller.target] });
   }
   // The identity of each investor checks the signature of a new claim.
-  const functions = { "isClaimValid(address, uint256, bytes, bytes)": ["everybody"] };
+  const functions = { "isClaimValid(address, uint256, bytes, bytes)": ["everyone"] };
   await protect(issuer.gateway, claimIssuer.target, { readers: [issuer.address], functions });
   say("the script has protected the six other contracts of the suite, with protect() of @synod/contracts");
 

@@ -25,8 +25,8 @@ pub(crate) const CODE: &[u8] = &[0xfe];
 
 /// The registry's own table. Rules and managers are public, but an account's readers are not.
 pub(crate) const OWN_RULES: &str = r#"{"events": {
-    "RulesSet(address indexed target, string rules)": ["everybody"],
-    "ManagerSet(address indexed target, bytes32 manager)": ["everybody"],
+    "RulesSet(address indexed target, string rules)": ["everyone"],
+    "ManagerSet(address indexed target, bytes32 manager)": ["everyone"],
     "ReaderSet(address indexed account, bytes32 indexed reader, uint64 until)": ["account"]
 }}"#;
 
@@ -158,7 +158,7 @@ impl<'i> Change<'i> {
         let target = match *self {
             Self::Rules(target, _) | Self::Manager(target, _) => target,
             // Multicall3 has no manager. Any caller could make itself its reader, and read the events that name it.
-            Self::Reader(_, until) if until != 0 && records.management(caller)?.manager == Principal::NOBODY => {
+            Self::Reader(_, until) if until != 0 && records.management(caller)?.manager == Principal::NONE => {
                 return Err(Refused::Unmanaged);
             }
             Self::Reader(..) => return Ok(()),

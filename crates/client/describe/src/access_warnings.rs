@@ -8,7 +8,7 @@ use serde_json::Value;
 use synod_governance::{Action, Constitution};
 use synod_types::ActorId;
 
-use crate::settings_diff::printable;
+use crate::printable::printable;
 
 /// The warnings for replacing the settings `before` by `after`, in a proposal with these `actions`.
 pub(crate) fn warnings(constitution: &Constitution, actions: &[Action], before: &Value, after: &Value) -> Vec<String> {

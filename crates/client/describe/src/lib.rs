@@ -7,5 +7,6 @@ mod access_warnings;
 mod action;
 pub mod events;
 pub mod evidence;
+mod printable;
 pub mod proposal;
 pub mod settings_diff;

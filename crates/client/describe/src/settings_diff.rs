@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use synod_governance::{Action, Constitution};
 
 use crate::access_warnings::warnings;
+use crate::printable::{CHARS_MAX, printable};
 
 /// One line for each added, removed or changed entry between the current settings of adapter `name` and `settings`,
 /// such as `+ instances[1].chain_id = 4242`. `None` if one of the documents is not JSON. `actions` are those of the whole proposal,
@@ -65,28 +66,10 @@ fn is_long(path: &str, value: &Value) -> bool {
     text.len() > "{}".len() && format!("+ {path} = {text}").len() >= CHARS_MAX
 }
 
-/// The start of a line. The proposer controls the text, so invisible characters and those that change the text
-/// direction are escaped.
-pub(crate) fn printable(line: &str) -> String {
-    let escaped = line.chars().flat_map(|char| {
-        let as_it_is = matches!(char, '"' | '\'' | '\\').then_some(char);
-        let escaped = as_it_is.is_none().then(|| char.escape_debug());
-        as_it_is.into_iter().chain(escaped.into_iter().flatten())
-    });
-    let mut text: String = escaped.take(CHARS_MAX).collect();
-    if text.chars().count() == CHARS_MAX {
-        text += "...";
-    }
-    text
-}
-
 const SHORTENED: &str = "warning: this list is shortened: read the whole settings before you vote";
 
 /// Two screens. Members would not read a longer list before a vote.
 const LINES_MAX: usize = 40;
-
-/// Two lines of a usual terminal.
-const CHARS_MAX: usize = 200;
 
 #[cfg(test)]
 mod tests {

@@ -45,7 +45,7 @@ fn install_registry(tx: &mut Tx<'_>, maps: &Maps) -> Result<(), StateError> {
         return Ok(());
     }
     for contract in predeploys::ADDRESSES {
-        editor.set_management(contract, Management { manager: Principal::NOBODY, is_pinned: false });
+        editor.set_management(contract, Management { manager: Principal::NONE, is_pinned: false });
     }
     if predeploys::install_code(editor.tx, maps, REGISTRY, registry::CODE)? {
         let table = registry::compile(registry::OWN_RULES).expect("each test of revision 3 compiles these rules");

@@ -52,7 +52,7 @@ impl Caller {
         rule: &Rule,
         words: Words<'_>,
     ) -> Result<bool, StateError> {
-        if rule.admits_everybody {
+        if rule.admits_everyone {
             return Ok(true);
         }
         let readers = records.readers(table)?.principals;

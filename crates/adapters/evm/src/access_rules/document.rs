@@ -36,7 +36,7 @@ pub struct Rules {
     pub events: BTreeMap<String, Entry>,
 }
 
-/// Who may call one function or read one event: [`EVERYBODY`], [`TRANSACTION_SENDER`], names of parameters, addresses, and IDs of actors.
+/// Who may call one function or read one event: [`EVERYONE`], [`TRANSACTION_SENDER`], names of parameters, addresses, and IDs of actors.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(
     untagged,
@@ -67,7 +67,7 @@ pub struct RulesError {
 }
 
 /// In an entry, admits every caller or reader.
-pub const EVERYBODY: &str = "everybody";
+pub const EVERYONE: &str = "everyone";
 
 /// In the entry of an event, admits the sender and the submitter of its transaction. With the space, no parameter can have this name.
 pub const TRANSACTION_SENDER: &str = "transaction sender";
@@ -202,13 +202,13 @@ fn compile_entry(section: Section, key: &str, entry: &Entry) -> Result<(Subject,
         let signature = Signature::parse(key).map_err(|error| error.to_string())?;
         (subject_of(section, &signature)?, signature.to_string(), signature.parameters)
     };
-    if parameters.iter().any(|parameter| parameter.name.as_deref() == Some(EVERYBODY)) {
-        return Err(format!("give the parameter {EVERYBODY} another name"));
+    if parameters.iter().any(|parameter| parameter.name.as_deref() == Some(EVERYONE)) {
+        return Err(format!("give the parameter {EVERYONE} another name"));
     }
     let mut rule = Rule::default();
     for word in entry.allowed() {
         match word.as_str() {
-            EVERYBODY => rule.admits_everybody = true,
+            EVERYONE => rule.admits_everyone = true,
             TRANSACTION_SENDER if section == Section::Events => rule.admits_sender = true,
             TRANSACTION_SENDER => return Err(format!("\"{TRANSACTION_SENDER}\" is only for events")),
             text if text.starts_with("0x") || text.len() == 64 => rule.principals.push(Principal::parse(text)?),
@@ -247,7 +247,7 @@ fn subject_of(section: Section, signature: &Signature) -> Result<Subject, String
 fn place_of(parameters: &[Parameter], name: &str) -> Result<Place, String> {
     let Some(position) = parameters.iter().position(|parameter| parameter.name.as_deref() == Some(name)) else {
         return Err(format!(
-            "no parameter is named \"{name:.80}\"; name one in the signature, or write \"{EVERYBODY}\", an address or the ID of an actor"
+            "no parameter is named \"{name:.80}\"; name one in the signature, or write \"{EVERYONE}\", an address or the ID of an actor"
         ));
     };
     let parameter = &parameters[position];
@@ -335,9 +335,9 @@ mod tests {
             (function("f(address[] a)", json!(["a"])), "has the type address[]"),
             (function("f(address a)", json!(["a", "a", "a", "a", "a"])), "at most 4 parameters"),
             (function("f(address indexed a)", json!([])), "only events have"),
-            (function("f(address everybody)", json!([])), "another name"),
+            (function("f(address everyone)", json!([])), "another name"),
             (function("f()", json!(["transaction sender"])), "only for events"),
-            (function("f()", json!("everybody")), "expected a list"),
+            (function("f()", json!("everyone")), "expected a list"),
             (function("f(address a)", json!({"allow": [], "only": {}, "limit": {}})), "expected a list"),
             (function("f(address a)", json!({"allow": [], "only": {"a": [actor]}})), "is an actor"),
             (json!({"functions": {"f(uint)": [], "f(uint256 a)": []}}), "the same selector"),

@@ -22,6 +22,6 @@ pub(crate) mod settings;
 pub(crate) mod signature;
 pub(crate) mod table;
 
-pub use document::{EVERYBODY, Entry, RULES_BYTES_MAX, Rules, RulesError, TRANSACTION_SENDER};
+pub use document::{EVERYONE, Entry, RULES_BYTES_MAX, Rules, RulesError, TRANSACTION_SENDER};
 pub use presets::PRESETS;
 pub(crate) use presets::SAFE_CODE_HASHES;

@@ -164,7 +164,7 @@ impl Records<'_> {
 impl Management {
     /// Checks that `principal` may hand the contract over.
     pub(crate) fn check_manager(self, principal: Principal) -> Result<(), ChangeRefused> {
-        if self.manager == Principal::NOBODY {
+        if self.manager == Principal::NONE {
             return Err(ChangeRefused::NoManager);
         }
         if self.manager != principal {
@@ -345,7 +345,7 @@ mod tests {
         check(&Scope { until: 9, contracts: vec![principal] }, &["0900000000000000", list]);
         check(&Readers { principals: vec![principal] }, &[list]);
         let rule = Rule {
-            admits_everybody: false,
+            admits_everyone: false,
             admits_sender: true,
             principals: vec![principal],
             parties: vec![Place::Topic(2)],

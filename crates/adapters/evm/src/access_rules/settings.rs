@@ -208,7 +208,7 @@ impl Override {
 
 /// Reads an address, the ID of an actor, or [`NONE`]. The error is the reason.
 pub(crate) fn parse_manager(text: &str) -> Result<Principal, String> {
-    if text == NONE { Ok(Principal::NOBODY) } else { Principal::parse(text) }
+    if text == NONE { Ok(Principal::NONE) } else { Principal::parse(text) }
 }
 
 impl<'de> Deserialize<'de> for CodeRules {

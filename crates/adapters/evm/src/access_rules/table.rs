@@ -34,7 +34,7 @@ pub(crate) enum Place {
 /// Who may call one function or read one event, in addition to the readers of the contract.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Rule {
-    pub(crate) admits_everybody: bool,
+    pub(crate) admits_everyone: bool,
     /// Whether the sender and the submitter of a transaction may read the event.
     pub(crate) admits_sender: bool,
     pub(crate) principals: Vec<Principal>,
@@ -76,7 +76,7 @@ pub(crate) struct Words<'a> {
 
 impl Principal {
     /// Matches no caller. As a manager, it leaves all changes to votes.
-    pub(crate) const NOBODY: Self = Self([0; 32]);
+    pub(crate) const NONE: Self = Self([0; 32]);
 
     /// The address, unless this is an organisation.
     pub(crate) fn account(self) -> Option<Address> {
@@ -92,7 +92,7 @@ impl Principal {
                 .map(Self::from)
                 .ok_or_else(|| format!("\"{text:.80}\" is neither an address nor the ID of an actor"))?,
         };
-        if principal == Self::NOBODY {
+        if principal == Self::NONE {
             return Err("the zero address matches no caller".into());
         }
         Ok(principal)
@@ -187,7 +187,7 @@ pub(crate) const PRINCIPALS_MAX: usize = 128;
 pub(crate) const PLACES_MAX: usize = 4;
 
 encode_fields! {
-    Rule { admits_everybody, admits_sender, principals: List(PRINCIPALS_MAX), parties: List(PLACES_MAX), limits: List(PLACES_MAX) }
+    Rule { admits_everyone, admits_sender, principals: List(PRINCIPALS_MAX), parties: List(PLACES_MAX), limits: List(PLACES_MAX) }
     Limit { place, accounts: List(PRINCIPALS_MAX) }
     Readers { principals: List(PRINCIPALS_MAX) }
 }

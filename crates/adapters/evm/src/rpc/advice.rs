@@ -22,7 +22,7 @@ use crate::access::managers::COMPILATION_GAS;
 use crate::access_rules::gate::Initiator;
 use crate::access_rules::records::Options;
 use crate::access_rules::table::{Principal, Subject};
-use crate::access_rules::{EVERYBODY, Entry, Rules};
+use crate::access_rules::{EVERYONE, Entry, Rules};
 use crate::error::StateError;
 
 /// The most gas of one call with which a node examines a contract for its manager. It need only get through proxies.
@@ -77,7 +77,7 @@ pub(super) fn missing_entries(reader: &Reader<'_>, contract: Address, rules: &Ru
     Ok(missing)
 }
 
-/// With the preset `erc20`, opens `transferFrom` to everybody if the token checks the allowance before the balance.
+/// With the preset `erc20`, opens `transferFrom` to everyone if the token checks the allowance before the balance.
 pub(super) fn open_transfer_from(reader: &Reader<'_>, token: Address, rules: &mut Rules) -> Result<(), RpcError> {
     const EMPTY_ACCOUNT: Address = address!("0x000000000000000000000000000000000000c0c1");
     let selector = fixed_bytes!("23b872dd");
@@ -92,7 +92,7 @@ pub(super) fn open_transfer_from(reader: &Reader<'_>, token: Address, rules: &mu
         && (output.starts_with(abi::selector("ERC20InsufficientAllowance(address,uint256,uint256)").as_slice())
             || output == abi::revert_data("ERC20: insufficient allowance"))
     {
-        rules.functions.insert(TRANSFER_FROM.into(), Entry::Allow(vec![EVERYBODY.into()]));
+        rules.functions.insert(TRANSFER_FROM.into(), Entry::Allow(vec![EVERYONE.into()]));
     }
     Ok(())
 }
@@ -196,11 +196,13 @@ fn lent_rights(reader: &Reader<'_>, account: Address) -> Result<Option<String>, 
     }))
 }
 
+/// The most compliance modules of an ERC-3643 token that get a warning. T-REX lets a token have about as many.
+const MODULES_MAX: usize = 25;
+
 /// The other contracts of an ERC-3643 token know its investors, and some know their balances.
 ///
 /// Several tokens can share them, so closing them unasked could freeze another token.
 fn unprotected_suite(reader: &Reader<'_>, token: Address) -> Result<Vec<String>, RpcError> {
-    const MODULES_MAX: usize = 25;
     let read = |contract: Option<Address>, function: &str| -> Result<Bytes, RpcError> {
         let Some(contract) = contract else { return Ok(Bytes::new()) };
         let result = probe(reader, contract, abi::selector(function).to_vec(), None)?;
@@ -229,7 +231,7 @@ fn unprotected_suite(reader: &Reader<'_>, token: Address) -> Result<Vec<String>,
 }
 
 fn is_open(entry: &Entry) -> bool {
-    entry.allowed().iter().any(|word| word == EVERYBODY)
+    entry.allowed().iter().any(|word| word == EVERYONE)
 }
 
 /// Calls `contract`. If the viewer manages it, its table does not apply: the viewer could remove that anyway.

@@ -53,7 +53,7 @@ enum Entry {
 /// Who can read an event of a confidential instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Audience {
-    Everybody,
+    Everyone,
     /// Access rules or the contract's `canReadEvent` decide.
     Restricted,
     /// The node has not told, for example because the instance has no access rules yet.
@@ -134,8 +134,8 @@ impl Contracts {
 
 impl Access {
     fn audience(&self, topics: &[B256]) -> Audience {
-        let is_open = self.rules.as_ref().is_none_or(|rules| rules.admits_everybody(topics));
-        if !self.enforced || (is_open && !self.has_event_rule) { Audience::Everybody } else { Audience::Restricted }
+        let is_open = self.rules.as_ref().is_none_or(|rules| rules.admits_everyone(topics));
+        if !self.enforced || (is_open && !self.has_event_rule) { Audience::Everyone } else { Audience::Restricted }
     }
 }
 
@@ -154,10 +154,10 @@ pub fn is_transfer(log: &Log) -> bool {
 
 impl Rules {
     /// Like the nodes, this matches the first topic and the number of topics.
-    fn admits_everybody(&self, topics: &[B256]) -> bool {
+    fn admits_everyone(&self, topics: &[B256]) -> bool {
         let is_match = |event: Event| topics.first() == Some(&event.selector()) && topics.len() == event.num_topics();
         self.events.iter().any(|(signature, entry)| {
-            entry.readers().iter().any(|reader| reader == "everybody") && Event::parse(signature).is_ok_and(is_match)
+            entry.readers().iter().any(|reader| reader == "everyone") && Event::parse(signature).is_ok_and(is_match)
         })
     }
 }
@@ -287,15 +287,15 @@ mod tests {
         let signature = "Transfer(address indexed from, address indexed, uint256)";
         let rules = |readers: Value| json!({"events": {signature: readers}});
         let rows = [
-            (true, false, Value::Null, 3, Audience::Everybody),
+            (true, false, Value::Null, 3, Audience::Everyone),
             (true, true, Value::Null, 3, Audience::Restricted),
             (true, false, json!({"events": {}}), 3, Audience::Restricted),
             (true, false, rules(json!(["from"])), 3, Audience::Restricted),
-            (true, false, rules(json!(["everybody"])), 3, Audience::Everybody),
-            (true, false, rules(json!({"allow": ["everybody"], "only": {}})), 3, Audience::Everybody),
-            (true, false, rules(json!(["everybody"])), 4, Audience::Restricted),
-            (true, true, rules(json!(["everybody"])), 3, Audience::Restricted),
-            (false, true, rules(json!(["from"])), 3, Audience::Everybody),
+            (true, false, rules(json!(["everyone"])), 3, Audience::Everyone),
+            (true, false, rules(json!({"allow": ["everyone"], "only": {}})), 3, Audience::Everyone),
+            (true, false, rules(json!(["everyone"])), 4, Audience::Restricted),
+            (true, true, rules(json!(["everyone"])), 3, Audience::Restricted),
+            (false, true, rules(json!(["from"])), 3, Audience::Everyone),
         ];
         for (enforced, has_event_rule, rules, topics, expected) in rows {
             let result = json!({"enforced": enforced, "hasEventRule": has_event_rule, "rules": rules});

@@ -61,7 +61,7 @@ pub struct ContractProtectArgs {
     /// An address, or the name or ID of an actor, that may call all functions and read all events. Can be repeated.
     #[arg(long, value_name = "ACCOUNT|ACTOR")]
     pub reader: Vec<String>,
-    /// A function that everybody may call, such as 'mint(address,uint256)'. Can be repeated.
+    /// A function that everyone may call, such as 'mint(address,uint256)'. Can be repeated.
     #[arg(long, value_name = "FUNCTION")]
     pub open: Vec<String>,
     /// A TOML file with rules, as `synod contract show --rules` prints one. The other options add to it.

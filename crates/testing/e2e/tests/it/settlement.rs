@@ -71,7 +71,7 @@ fn adds_to_the_rules_and_reads_them_back(vault: &Vault<'_>) {
     vault.command("protect", "--add --open 'lock(uint256)' --reader member-3").succeeded();
     assert!(!vault.is_refused(LOCK));
     let added = vault.protection();
-    let functions = json!({"lock(uint256)": ["everybody"], "lockedOf(address holder)": ["holder"]});
+    let functions = json!({"lock(uint256)": ["everyone"], "lockedOf(address holder)": ["holder"]});
     assert_eq!(added["rules"]["functions"], functions);
     assert_eq!(added["rules"]["readers"].as_array().unwrap().len(), 2);
 

@@ -23,7 +23,7 @@ impl World {
 
 /// A desk whose offers are for their takers.
 fn offering_desk(world: &mut World) -> Address {
-    world.protected_desk(&json!({"functions": {OFFER: ["everybody"]}, "events": {OFFERED: ["taker"]}}))
+    world.protected_desk(&json!({"functions": {OFFER: ["everyone"]}, "events": {OFFERED: ["taker"]}}))
 }
 
 fn offer_to(taker: u8) -> Bytes {
@@ -146,7 +146,7 @@ fn events_have_proofs_beside_a_flood_of_others() {
     let desk = offering_desk(&mut world);
     // It emits 4,700 empty logs, so the second offer is in the block's second tree.
     let flood = world.install("61125c5b5f5fa0600190038060035700");
-    world.protect(flood, &json!({"functions": {"receive": ["everybody"]}}));
+    world.protect(flood, &json!({"functions": {"receive": ["everyone"]}}));
     let first = (ADMIN, world.sign(ADMIN, desk, 0, offer_to(HOLDER)));
     let rivals = (RIVAL, world.sign(RIVAL, flood, 0, Bytes::new()));
     let last = (ADMIN, world.sign(ADMIN, desk, 0, offer_to(HOLDER)));

@@ -5,9 +5,9 @@ use crate::confidential::{allow, note};
 
 const TAKER: u8 = 4;
 
-/// A desk at which everybody may offer, and whose event is for these readers.
+/// A desk at which everyone may offer, and whose event is for these readers.
 fn offering_desk(world: &mut World, readers: Value) -> Address {
-    let rules = json!({"readers": [actor(READER)], "functions": {OFFER: ["everybody"]}, "events": {OFFERED: readers}});
+    let rules = json!({"readers": [actor(READER)], "functions": {OFFER: ["everyone"]}, "events": {OFFERED: readers}});
     world.protected_desk(&rules)
 }
 
@@ -53,7 +53,7 @@ fn a_simulation_shows_only_what_the_rule_allows() {
     let mut world = new_world();
     let rival = world.log_in(RIVAL, RIVAL);
     let tracer = json!({"tracer": "callTracer", "tracerConfig": {"withLog": true}});
-    for (readers, is_shown) in [("maker", false), ("transaction sender", true), ("everybody", true)] {
+    for (readers, is_shown) in [("maker", false), ("transaction sender", true), ("everyone", true)] {
         let call = json!({"to": offering_desk(&mut world, json!([readers])), "data": holders_offer()});
         let simulated = world.result(&rival, "eth_simulateV1", json!([{"blockStateCalls": [{"calls": [call]}]}]));
         let traced = world.result(&rival, "debug_traceCall", json!([call, "latest", tracer]));
@@ -69,7 +69,7 @@ fn an_entry_needs_the_same_number_of_topics() {
     world.transact(ADMIN, desk, holders_offer());
     assert_eq!(world.count_logs(&org(RIVAL), desk), 1);
     for (event, expected) in [("Offered(address indexed, uint256 indexed, address)", 0), (OFFERED, 1)] {
-        world.protect(desk, &json!({"events": {event: ["everybody"]}}));
+        world.protect(desk, &json!({"events": {event: ["everyone"]}}));
         assert_eq!(world.count_logs(&org(RIVAL), desk), expected, "{event}");
     }
 }
@@ -78,7 +78,7 @@ fn an_entry_needs_the_same_number_of_topics() {
 fn a_log_without_topics_is_only_for_readers() {
     let mut world = new_world();
     let emitter = world.install("5f5fa0");
-    world.protect(emitter, &json!({"readers": [actor(READER)], "functions": {"receive": ["everybody"]}}));
+    world.protect(emitter, &json!({"readers": [actor(READER)], "functions": {"receive": ["everyone"]}}));
     world.transact(RIVAL, emitter, Bytes::new());
     assert_eq!([READER, RIVAL].map(|number| world.count_logs(&org(number), emitter)), [1, 0]);
 }

@@ -111,7 +111,7 @@ fn a_table_belongs_to_the_address_of_the_storage() {
 #[test]
 fn a_delegatecall_to_itself_is_checked_again() {
     let mut world = new_world();
-    let rules = json!({"functions": {POSITION_OF: ["owner"], FORWARD: ["everybody"]}});
+    let rules = json!({"functions": {POSITION_OF: ["owner"], FORWARD: ["everyone"]}});
     let desk = world.protected_desk(&rules);
     let proxy = world.proxy_of(desk);
     world.protect(proxy, &rules);
@@ -153,7 +153,7 @@ fn short_and_dirty_input_gains_no_right() {
     let mut world = new_world();
     // This contract accepts every input, so only the table refuses.
     let contract = world.install("00");
-    world.protect(contract, &json!({"functions": {POSITION_OF: ["owner"], "receive": ["everybody"]}}));
+    world.protect(contract, &json!({"functions": {POSITION_OF: ["owner"], "receive": ["everyone"]}}));
     let holder = world.log_in(HOLDER, HOLDER);
     let clean = holders_position().to_vec();
     let mut dirty = clean.clone();
@@ -178,7 +178,7 @@ fn short_and_dirty_input_gains_no_right() {
 fn a_limit_binds_readers_too() {
     let mut world = new_world();
     let listed = address(4);
-    let entry = json!({"allow": ["everybody"], "only": {"owner": [listed]}});
+    let entry = json!({"allow": ["everyone"], "only": {"owner": [listed]}});
     let desk = world.protected_desk(&json!({"readers": [actor(READER)], "functions": {SET_POSITION: entry}}));
     for sender in [RIVAL, READER] {
         assert!(world.succeeds(sender, desk, set_position(listed, 1)));
@@ -203,7 +203,7 @@ fn a_refused_call_returns_its_value() {
 #[test]
 fn an_unproven_sender_is_told_to_log_in() {
     let mut world = new_world();
-    let rules = json!({"readers": [actor(READER)], "functions": {POSITION_OF: ["owner"], "receive": ["everybody"]}});
+    let rules = json!({"readers": [actor(READER)], "functions": {POSITION_OF: ["owner"], "receive": ["everyone"]}});
     let desk = world.protected_desk(&rules);
     let call = json!([{"from": address(HOLDER), "to": desk, "data": holders_position()}]);
     world.assert_unauthorized(&org(RIVAL), "eth_call", call.clone(), "is not proven");
@@ -259,7 +259,7 @@ fn the_calls_of_a_contracts_rule_are_checked() {
 fn a_run_makes_a_bounded_number_of_checks() {
     let mut world = new_world();
     let callee = world.install("00");
-    world.protect(callee, &json!({"functions": {"receive": ["everybody"]}}));
+    world.protect(callee, &json!({"functions": {"receive": ["everyone"]}}));
     // Calls the callee with little gas until a call fails, and returns the number of all calls.
     let counter = world.install(&format!("5f5b6001015f5f5f5f73{callee:x}6001fa6001575f5260205ff3"));
     assert_eq!(world.call(&org(RIVAL), counter, Bytes::new()), Ok(25_001));

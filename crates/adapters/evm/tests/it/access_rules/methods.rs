@@ -56,7 +56,7 @@ fn transfer_from_opens_only_after_an_allowance_error() {
     let known = world.install(&format!("63{selector}60e01b5f5260645ffda9059cbb"));
     let unknown = world.deploy(token::creation_code());
     let preset = json!({"preset": "erc20", "readers": [actor(READER)]});
-    for (token, callers, warnings) in [(known, "everybody", 0), (unknown, "from", 1)] {
+    for (token, callers, warnings) in [(known, "everyone", 0), (unknown, "from", 1)] {
         let prepared = world.prepare(ADMIN, token, preset.clone());
         assert_eq!(prepared["rules"]["functions"][TRANSFER_FROM], json!([callers]));
         assert_eq!(prepared["warnings"].as_array().unwrap().len(), warnings, "{prepared}");
@@ -74,9 +74,9 @@ fn warnings_name_readers_that_lend_their_rights() {
     let relay = world.desk();
     let warnings = |world: &mut World| world.prepare(ADMIN, desk, json!({"readers": [relay]}))["warnings"].to_string();
     assert_contains(&warnings(&mut world), "is a contract without access rules");
-    world.protect(relay, &json!({"functions": {FORWARD: ["everybody"]}}));
+    world.protect(relay, &json!({"functions": {FORWARD: ["everyone"]}}));
     assert_contains(&warnings(&mut world), "lends its rights to all callers of forward");
-    world.protect(relay, &json!({"functions": {FORWARD: {"allow": ["everybody"], "only": {"target": [desk]}}}}));
+    world.protect(relay, &json!({"functions": {FORWARD: {"allow": ["everyone"], "only": {"target": [desk]}}}}));
     assert_eq!(warnings(&mut world), "[]");
 
     world.vote(json!({"constant_gas": false}));

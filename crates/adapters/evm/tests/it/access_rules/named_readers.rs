@@ -9,7 +9,7 @@ use crate::common::{EVM, completed_with};
 const CUSTODIAN: u8 = 4;
 
 fn party_rules() -> Value {
-    json!({"functions": {POSITION_OF: ["owner"], OFFER: ["everybody"]}, "events": {OFFERED: ["taker"]}})
+    json!({"functions": {POSITION_OF: ["owner"], OFFER: ["everyone"]}, "events": {OFFERED: ["taker"]}})
 }
 
 #[test]

@@ -61,7 +61,7 @@ fn a_reverted_frame_changes_nothing() {
 #[test]
 fn a_managed_contract_sets_rules_only_in_its_constructor() {
     let mut world = World::with(&with_access(json!({"start_closed": true})));
-    let rules = json!({"functions": {FORWARD: ["everybody"]}});
+    let rules = json!({"functions": {FORWARD: ["everyone"]}});
     let desk = world.deploy(desk_code(&rules.to_string()));
     let shown = world.rules(desk);
     assert_eq!((&shown["rules"]["functions"], &shown["manager"]), (&rules["functions"], &json!(actor(ADMIN))));

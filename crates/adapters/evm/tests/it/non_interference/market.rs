@@ -123,9 +123,9 @@ impl Market {
             "readers": [ISSUER.id()],
             "functions": {
                 "initiateDVDTransfer(address token1, uint256, address, address token2, uint256)":
-                    {"allow": ["everybody"], "only": {"token1": tokens, "token2": tokens}},
-                "takeDVDTransfer(bytes32)": ["everybody"],
-                "cancelDVDTransfer(bytes32)": ["everybody"],
+                    {"allow": ["everyone"], "only": {"token1": tokens, "token2": tokens}},
+                "takeDVDTransfer(bytes32)": ["everyone"],
+                "cancelDVDTransfer(bytes32)": ["everyone"],
             },
             "events": {
                 "DVDTransferInitiated(bytes32 indexed id, address maker, address indexed token1, uint256 amount1, \

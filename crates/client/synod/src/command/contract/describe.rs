@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use alloy_primitives::Address;
-use synod_evm::access_rules::{EVERYBODY, Entry, Rules};
+use synod_evm::access_rules::{EVERYONE, Entry, Rules};
 
 use super::node::{Actors, NONE, Protection};
 
@@ -33,10 +33,10 @@ pub fn rules(rules: &Rules, actors: &Actors) -> String {
     let readers: Vec<_> = rules.readers.iter().map(|reader| actors.with_names(reader)).collect();
     let mut text = list("Readers may call and read everything:", &readers);
     let (open, restricted) = split(&rules.functions, actors);
-    text += &list("Everybody may call:", &open);
+    text += &list("Everyone may call:", &open);
     text += &list("Only readers and the named accounts may call:", &restricted);
     let (open, restricted) = split(&rules.events, actors);
-    text += &list("Everybody reads:", &open);
+    text += &list("Everyone reads:", &open);
     text += &list("Only readers and the named accounts read:", &restricted);
     text + "All other functions and events are only for readers, and for the contract itself.\n"
 }
@@ -62,10 +62,10 @@ fn what_a_rival_sees(protection: &Protection) -> String {
         }
         Some(rules) => {
             if rules.functions.values().any(is_open) {
-                seen.push("the results, errors and gas of the functions that everybody may call");
+                seen.push("the results, errors and gas of the functions that everyone may call");
             }
             if rules.events.values().any(is_open) {
-                seen.push("the events that everybody reads");
+                seen.push("the events that everyone reads");
             }
             seen.push("the calls and events that name its own accounts");
         }
@@ -77,7 +77,7 @@ fn what_a_rival_sees(protection: &Protection) -> String {
     list("A rival sees:", &seen)
 }
 
-/// The lines of the entries that everybody may use, and of those that name some accounts.
+/// The lines of the entries that everyone may use, and of those that name some accounts.
 fn split(entries: &BTreeMap<String, Entry>, actors: &Actors) -> (Vec<String>, Vec<String>) {
     let mut open = Vec::new();
     let mut restricted = Vec::new();
@@ -98,7 +98,7 @@ fn split(entries: &BTreeMap<String, Entry>, actors: &Actors) -> (Vec<String>, Ve
 }
 
 fn is_open(entry: &Entry) -> bool {
-    entry.allowed().iter().any(|word| word == EVERYBODY)
+    entry.allowed().iter().any(|word| word == EVERYONE)
 }
 
 fn list(heading: &str, lines: &[impl AsRef<str>]) -> String {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use serde::Deserialize;
-use synod_evm::access_rules::{EVERYBODY, Entry, RULES_BYTES_MAX, Rules};
+use synod_evm::access_rules::{EVERYONE, Entry, RULES_BYTES_MAX, Rules};
 use synod_types::ActorId;
 use toml::Spanned;
 
@@ -86,7 +86,7 @@ impl Draft {
         for function in &args.open {
             self.origins.insert(function.clone(), "--open".into());
             let opened = Rules {
-                functions: [(function.clone(), Entry::Allow(vec![EVERYBODY.into()]))].into(),
+                functions: [(function.clone(), Entry::Allow(vec![EVERYONE.into()]))].into(),
                 ..Rules::default()
             };
             self.check(&opened)?;
@@ -188,7 +188,7 @@ mod tests {
             ("[functions]\n'f()' = []\n'g(adress)' = []".to_owned(), "line 3: g(adress): \"adress\" is not a type"),
             ("[functions]\n\n'f(address a)' = ['b']".to_owned(), "line 3: f(address a): no parameter is named \"b\""),
             (format!("[events]\n'E()' = ['{unknown}']"), "line 2: E(): \"0808"),
-            ("[functions]\n'f()' = 'everybody'".to_owned(), "line 2: expected a list"),
+            ("[functions]\n'f()' = 'everyone'".to_owned(), "line 2: expected a list"),
             ("\n\n[function]".to_owned(), "line 3: unknown field `function`"),
         ] {
             let error = resolve(&text).err().unwrap().to_string();
@@ -198,7 +198,7 @@ mod tests {
 
     #[test]
     fn printed_rules_read_back() {
-        let text = "preset = 'safe'\n[functions]\n'f(address a)' = { allow = ['everybody'], only = { a = [] } }";
+        let text = "preset = 'safe'\n[functions]\n'f(address a)' = { allow = ['everyone'], only = { a = [] } }";
         let expanded = resolve(text).unwrap().expanded().unwrap();
         assert_eq!(resolve(&toml::to_string(&expanded).unwrap()).unwrap(), expanded);
     }
