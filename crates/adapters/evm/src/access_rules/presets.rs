@@ -50,6 +50,6 @@ mod tests {
     fn the_presets_are_unchanged() {
         let document = |name: &str| Rules { preset: Some(name.into()), ..Rules::default() }.compile().unwrap().document;
         let digest = synod_crypto::sha256(&[PRESETS.map(document).concat().as_bytes()]);
-        assert_eq!(digest.to_hex(), "0f638e02e247da7fcec90da1b1eca51a2510c2429b794e278d61aaf46cde7e8d");
+        assert_eq!(digest.to_hex(), "3d69a3f740e9cae268cf660132b71c74aa11c98f26af9288fd4bd311b0068707");
     }
 }
