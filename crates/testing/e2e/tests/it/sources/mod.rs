@@ -237,19 +237,23 @@ fn no_host_sees_credential_question_or_response() {
     assert_eq!(world.get("after", "/v1/echo", ""), "CredentialEchoed 0");
     assert!(server.requests().iter().all(|it| it.contains(&format!("\r\nauthorization: Bearer {SECRET}\r\n"))));
 
-    // Another organisation sees neither the event with the question, nor the transaction with the answer.
-    let filter = format!(r#"[{{"address": "0x{:040x}", "fromBlock": "0x0"}}]"#, 0x5050);
-    for (method, params) in [("eth_getLogs", filter), ("eth_getTransactionByHash", format!("[{:?}]", got.transaction))]
-    {
+    let ask = |method: &str, params: &str| {
         let body = format!(r#"{{"jsonrpc": "2.0", "id": 1, "method": "{method}", "params": {params}}}"#);
-        let [own, other] = [1, 2].map(|number| {
+        [1, 2].map(|number| {
             let who = format!("$SYNOD_DIR/participants/participant-{number}");
             let node = &world.sandbox.nodes[0].address;
             let curl = format!("curl -sk --cert {who}.crt --key {who}.key -d '{body}' https://{node}/app/evm/main");
-            world.sandbox.shell(&curl).succeeded().json()["result"].to_string()
-        });
-        assert!(own.len() > 200 && ["[]", "null"].contains(&&*other), "{method}: {own}\n{other}");
-    }
+            world.sandbox.shell(&curl).succeeded().json()["result"].take()
+        })
+    };
+    // Another organisation does not see the event with the question.
+    let [own, other] = ask("eth_getLogs", &format!(r#"[{{"address": "0x{:040x}", "fromBlock": "0x0"}}]"#, 0x5050));
+    assert!(own[0].is_object() && other.as_array().unwrap().is_empty(), "{own}\n{other}");
+    // The asker emits a public event, so the transaction with the answer is visible, but blank.
+    let [own, other] = ask("eth_getTransactionByHash", &format!("[{:?}]", got.transaction));
+    assert!(own["input"].as_str().unwrap().len() > 200, "{own}");
+    let zero = format!("0x{:040x}", 0);
+    assert!(other["input"] == "0x" && other["from"] == zero && other["to"] == zero, "{other}");
 
     let shown = world
         .sandbox
