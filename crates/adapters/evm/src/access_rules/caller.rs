@@ -19,7 +19,7 @@ pub(crate) struct Caller {
     pub(crate) has_used_account: bool,
     /// Whether another time might have led to another decision.
     pub(crate) has_used_time: bool,
-    /// The number of principals in the lists that the decisions have read. Tables are public, so it shows nothing.
+    /// The number of principals in the lists that the decisions have read. The lists are public, and no argument decides which are read.
     pub(crate) listed_count: usize,
 }
 
@@ -108,10 +108,11 @@ impl Caller {
     }
 
     /// Whether the caller is a regulator whose scope includes `contract`, and has not expired.
-    pub(crate) fn regulates(&self, records: Records<'_>, contract: Address) -> Result<bool, StateError> {
+    pub(crate) fn regulates(&mut self, records: Records<'_>, contract: Address) -> Result<bool, StateError> {
         let Some(organisation) = self.organisation.filter(|_| self.is_regulator) else { return Ok(false) };
-        let scope = records.scope(organisation)?;
-        Ok(scope.is_some_and(|scope| self.now < scope.until && scope.contracts.contains(&contract.into())))
+        let Some(scope) = records.scope(organisation)? else { return Ok(false) };
+        self.listed_count += scope.contracts.len();
+        Ok(self.now < scope.until && scope.contracts.contains(&contract.into()))
     }
 
     fn is_named_by_any(

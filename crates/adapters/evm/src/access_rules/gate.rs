@@ -133,13 +133,12 @@ impl<'a> Gate<'a> {
         let selector = subject.map_or(Selector::ZERO, Subject::selector);
         let rule = self.records.rule(table, subject)?;
         caller.listed_count += rule.listed_count();
+        // This comes first, so that the counted work does not show whether a hidden argument is within its limit.
+        let is_admitted = caller.is_admitted(self.records, (frame.contract, table), &rule, words)?;
         if !rule.limits.iter().all(|limit| limit.holds(words)) {
             return Ok(Some(Refusal::Argument(selector)));
         }
-        if !caller.is_admitted(self.records, (frame.contract, table), &rule, words)? {
-            return Ok(Some(Refusal::Caller(selector)));
-        }
-        Ok(None)
+        Ok((!is_admitted).then_some(Refusal::Caller(selector)))
     }
 }
 

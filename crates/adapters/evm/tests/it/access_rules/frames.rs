@@ -271,6 +271,20 @@ fn a_run_makes_a_bounded_number_of_checks() {
 }
 
 #[test]
+fn both_kinds_of_refusal_count_alike() {
+    let mut world = new_world();
+    let callee = world.install("00");
+    let readers: Vec<_> = (101..=228).map(actor).collect();
+    let rule = json!({"allow": [], "only": {"account": [callee]}});
+    world.protect(callee, &json!({"readers": readers, "functions": {"f(address account)": rule}}));
+    // Passes its input to the callee until a call returns no data, and returns the number of all calls.
+    let counter = world.install(&format!("365f5f375f5b6001015f5f365f73{callee:x}6001fa503d6005575f5260205ff3"));
+    for argument in [callee, counter] {
+        assert_eq!(world.call(&org(RIVAL), counter, input("f(address)", &[word(argument)])), Ok(8_335));
+    }
+}
+
+#[test]
 fn a_transparent_instance_checks_nothing() {
     let mut world = new_world();
     let desk = world.protected_desk(&owner_rules());
