@@ -35,6 +35,24 @@ fn the_command_sets_rules_and_refuses_faults() {
     obeys_only_the_manager(&vault);
 }
 
+#[test]
+fn rules_hold_with_cosignatures_and_after_a_restart() {
+    let sandbox = Sandbox::with_arguments(&["--policy", "confidential", "--cosigned", "--nodes", "4"]);
+    let vault = Vault::deploy(&sandbox);
+    vault.write("rules.toml", RULES);
+    vault.command("protect", "--rules rules.toml").succeeded();
+    wait_until("the first node has the rules", || vault.is_refused(LOCKED_OF).then_some(()));
+    let before = vault.protection();
+    let address = vault.address;
+
+    let sandbox = sandbox.stop().resume();
+    let vault = Vault { sandbox: &sandbox, address };
+    wait_until("the first node has the rules again", || vault.is_refused(LOCKED_OF).then_some(()));
+    assert_eq!(vault.protection(), before);
+    vault.command("unprotect", "--yes").succeeded();
+    wait_until("the first node has removed the rules", || (!vault.is_refused(LOCKED_OF)).then_some(()));
+}
+
 fn protects_from_a_windows_file(vault: &Vault<'_>) {
     vault.write("rules.toml", &format!("\u{feff}{}", RULES.replace('\n', "\r\n")));
     let preview = vault.command("protect", "--rules rules.toml --dry-run").succeeded().stdout;
