@@ -27,7 +27,7 @@ use crate::protocol;
 use crate::tables::{
     ADAPTERS, CODE, CONSEQUENCES, COSIGNING, EPOCHS, EXPIRY, LEASE, NETWORK, NODES, NODES_LAST, POLICIES, PROPOSERS,
     PROTOCOL, PublicKeyDer, RESTART, RULES, Read, SAMPLE_PERCENT, SERVICE, SHARE_KEYS, SHARE_THRESHOLD,
-    SIGNED_REQUESTS, STATE_QUOTA, Tables,
+    SIGNED_REQUESTS, SPECULATION_GAS_MIN, STATE_QUOTA, Tables,
 };
 
 /// The constitution. Fields that are `None` and missing list entries have their documented defaults.
@@ -275,7 +275,7 @@ impl Constitution {
         constitution.sample_percent = SAMPLE_PERCENT.get(state, &())?;
         constitution.election_timeout_ms = Tables(state).election_timeout_ms()?;
         constitution.quorums = tables.quorums()?.map(|quorums| quorums.only_of(&constitution.nodes));
-        constitution.speculation_gas_min = tables.speculation_gas_min()?;
+        constitution.speculation_gas_min = SPECULATION_GAS_MIN.get(state, &())?;
         constitution.cosigning = COSIGNING.get(tables.0, &())?;
         constitution.sources = tables.sources()?;
         constitution.bond = tables.bond_rule()?;

@@ -18,6 +18,7 @@ use crate::entries::{
 use crate::format::bounded::{Blob, List};
 use crate::format::macros::record;
 use crate::limits::{ACTIONS_MAX, PUBLIC_KEY_BYTES_MAX, STATE_QUOTA_BYTES};
+use crate::mode::Mode;
 use crate::policy::Policy;
 use crate::proposals::facts::Facts;
 use crate::proposals::tally::Tally;
@@ -217,6 +218,16 @@ impl<'s> Tables<'s> {
         Ok(PROTOCOL.get(self.0, &())?.unwrap_or(crate::protocol::FIRST))
     }
 
+    /// The formats and checks that members require of the next block.
+    pub fn mode(&self) -> Read<Mode> {
+        Ok(Mode {
+            protocol: self.protocol()?,
+            is_cosigned: self.is_cosigned()?,
+            requires_signatures: SIGNED_REQUESTS.get(self.0, &())?.unwrap_or(false),
+            speculation_gas_min: SPECULATION_GAS_MIN.get(self.0, &())?,
+        })
+    }
+
     /// The key with which an actor can open its share of the network's keys without a node.
     pub fn share_key(&self, id: &ActorId) -> Read<Option<PublicKeyDer>> {
         SHARE_KEYS.get(self.0, id)
@@ -336,19 +347,9 @@ impl<'s> Tables<'s> {
         ELECTION_TIMEOUT.get(self.0, &())
     }
 
-    /// The least gas of a call whose result a follower may compute; `None` if only the leader executes.
-    pub fn speculation_gas_min(&self) -> Read<Option<u64>> {
-        SPECULATION_GAS_MIN.get(self.0, &())
-    }
-
-    /// Whether an entry commits only with the co-signatures of more than two thirds of the voters.
+    /// [`Mode::is_cosigned`], for callers without another question.
     pub fn is_cosigned(&self) -> Read<bool> {
         Ok(COSIGNING.get(self.0, &())?.unwrap_or(false))
-    }
-
-    /// Whether actors must sign the requests with which they write.
-    pub fn requires_signatures(&self) -> Read<bool> {
-        Ok(SIGNED_REQUESTS.get(self.0, &())?.unwrap_or(false))
     }
 
     /// The listed nodes that neither vote nor execute blocks again.

@@ -244,15 +244,17 @@ impl Node {
         let (last, committed) = (self.cx.log.chain.last().txid(), self.cx.log.history.committed());
         let FreeSpace { disk_low, memory_low, .. } = self.requests.free_space;
         let pause = self.cx.governance.committed_pause();
-        let protocol =
-            Protocols { in_force: self.cx.governance.protocol(), known_by_all: protocol::protocol_of_all(&self.cx) };
+        let protocol = Protocols {
+            in_force: self.cx.governance.mode().protocol(),
+            known_by_all: protocol::protocol_of_all(&self.cx),
+        };
         let Position { certification, tip, .. } = self.cx.log.chain.committed();
         let first = certification.handovers().first().map(|handover| &handover.from);
         let first = first.or(certification.open_handover().map(|(_, from)| from));
         let cosigners = certification
             .cosigners()
             .map(|it| CosignerDigests { first: first.unwrap_or(it).digest(), current: it.digest() });
-        let signed_for = self.cx.governance.requires_signatures().then_some(tip.network);
+        let signed_for = self.cx.governance.mode().requires_signatures().then_some(tip.network);
         Status {
             cosigners,
             signed_for,

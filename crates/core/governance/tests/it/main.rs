@@ -10,6 +10,7 @@ mod cost;
 mod document;
 mod identity;
 mod key_renewal;
+mod mode;
 mod model;
 mod pause;
 mod platforms;

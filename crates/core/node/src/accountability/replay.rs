@@ -13,7 +13,7 @@ use synod_misbehaviour::Offence;
 use synod_types::{ActorId, AdapterId, Decode, Encode, RequestId, Time, TxId};
 use synod_worker::{AdapterKit, Apply, Reexecutor, Worker};
 
-use crate::event::comparison::{Difference, first_fault};
+use crate::event::comparison::{Difference, Requirements, first_fault};
 use crate::governance::audit::{AuditRefused, Replayed, genesis_tables, replayed};
 use crate::governance::genesis::{GenesisRefused, adapters_named};
 use crate::log::chain::Readable;
@@ -97,7 +97,9 @@ impl Replay {
         let header = &block.header;
         if header.kind == BlockKind::Application {
             let mut content = content(block, keys)?;
-            if !may_be_speculated(&content, Tables::new(&self.tables)) {
+            // Only an invalid governance block leaves such tables, and its own check has reported that. An error would lose the report.
+            let Ok(mode) = Tables::new(&self.tables).mode() else { return Ok(Replayed::NotRepeatable) };
+            if !may_be_speculated(&content, Tables::new(&self.tables), mode) {
                 content.speculated.clear();
             }
             if signed_ids(&content).collect::<HashSet<_>>().len() < content.signed.len()
@@ -107,7 +109,8 @@ impl Replay {
                 let txid = TxId::new(header.view, header.first_seqno);
                 return Ok(Replayed::of(Some(Difference { txid, part: "call", computed: None })));
             }
-            let difference = first_fault(&mut self.reexecutor, &self.adapters, header, &content, Some(&self.tables));
+            let required = Requirements { tables: self.tables.clone(), mode };
+            let difference = first_fault(&mut self.reexecutor, &self.adapters, header, &content, Some(&required));
             return Ok(difference.map_or(Replayed::NotRepeatable, Replayed::of));
         }
         Ok(open_admin(block, keys.admin)?.map_or(Replayed::Same, |admin| replayed(&self.tables, block, &admin)))

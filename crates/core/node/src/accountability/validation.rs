@@ -24,6 +24,7 @@ use synod_worker::{KEPT_STATES_MAX, ToWorker};
 
 use crate::context::Context;
 use crate::event::Action;
+use crate::event::comparison::Requirements;
 use crate::event::reexecution::{Purpose, Reexecuted, Reexecution, Step};
 use crate::log::certification::UNRECORDED_MAX;
 use crate::log::chain::{Chain, Position};
@@ -203,16 +204,16 @@ impl Validation {
             return;
         };
         // Older tables are gone.
-        let tables = match cx.log.chain.at(header.index) {
-            Some(position) => Some(&position.tables),
-            None => (cx.log.governed.0.seqno < header.first_seqno).then(|| cx.governance.committed()),
+        let required = match cx.log.chain.at(header.index) {
+            Some(position) => Some(requirements(position)),
+            None => (cx.log.governed.0.seqno < header.first_seqno).then(|| requirements(cx.log.chain.committed())),
         };
         let step = |index| {
             Some(Step {
                 record: cx.record_at(index)?,
                 content: None,
                 is_checked: index == header.index,
-                tables: tables.cloned(),
+                required: required.clone(),
             })
         };
         if let Some(steps) = (base.next.0..=header.index.0).map(LogIndex).map(step).collect() {
@@ -304,7 +305,12 @@ fn first_repeating(chain: &Chain, table: &mut RequestTable, after: LogIndex, new
 
 fn step((position, is_checked): (&Position, bool)) -> Step {
     let (record, content) = (position.record.clone(), position.content.clone());
-    Step { record, content, is_checked, tables: Some(position.tables.clone()) }
+    Step { record, content, is_checked, required: Some(requirements(position)) }
+}
+
+/// An application block changes no tables, so those after it are also those before it.
+fn requirements(position: &Position) -> Requirements {
+    Requirements { tables: position.tables.clone(), mode: position.mode }
 }
 
 fn reexecute(cx: &mut Context, purpose: Purpose, base: Seqno, mut steps: Vec<Step>) {

@@ -29,7 +29,7 @@ impl Context {
         let is_spared = request.adapter == AdapterId::GOVERNANCE
             || request.token == NO_SESSION && !is_forwarded
             // Every node would refuse it.
-            || request.signed.is_none() && self.governance.requires_signatures();
+            || request.signed.is_none() && self.governance.mode().requires_signatures();
         match self.adversary.lie {
             Some(Lie::Censor) if is_forwarded => (None, None),
             _ if is_spared => (Some(request), None),

@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use synod_crypto::{HmacKey, sha256};
-use synod_governance::protocol::SHARED_WORK;
 use synod_link::Lane;
 use synod_types::limits::PEER_MESSAGE_BYTES_MAX;
 use synod_types::{Digest, Encode, NodeId};
@@ -36,11 +35,6 @@ impl Routes {
 }
 
 impl Context {
-    /// Whether all nodes know relayed messages.
-    pub fn has_relays(&self) -> bool {
-        self.governance.protocol() >= SHARED_WORK
-    }
-
     /// The node that passes messages on to `peer`, if that has no channel to this node.
     pub fn proxy(&self, peer: NodeId) -> Option<NodeId> {
         let proxy = self.routes.proxies.get(&peer).copied();
@@ -74,7 +68,7 @@ impl Context {
 
     /// The proxy that a leader tries with its next small message for `peer`.
     fn next_proxy(&mut self, peer: NodeId, lane: Lane) -> Option<NodeId> {
-        if lane != Lane::Control || !self.leads() || !self.has_relays() {
+        if lane != Lane::Control || !self.leads() || !self.governance.mode().relays_messages() {
             return None;
         }
         let open: Vec<_> = self.peers().into_iter().filter(|node| self.may_be_proxy(*node)).collect();

@@ -1,7 +1,7 @@
 //! Checks an application block: that its calls are what actors have asked for, and give the recorded results.
 
 use synod_crypto::VerifyingKey;
-use synod_governance::Tables;
+use synod_governance::{Mode, Tables};
 use synod_kv::State;
 use synod_ledger::{BlockHeader, BlockKind, CallRecord, Content, RequestRecord, Speculated, adapter_claims};
 use synod_misbehaviour::{Computation, Signed};
@@ -91,7 +91,17 @@ pub struct Difference {
 /// A follower, and its statement about a request.
 pub type Computed = (NodeId, Signed<Computation>);
 
-/// Checks an application block on the state before it. `tables` say what members required of it; without them, nothing special.
+/// What members required of a block: the governance tables before it, and the mode that they select.
+#[derive(Clone)]
+pub(crate) struct Requirements {
+    pub tables: State,
+    pub mode: Mode,
+}
+
+/// Checks an application block on the state before it.
+///
+/// `required` is `None` only for an accused block whose tables have left the memory. Its results are then compared, but its
+/// signatures are not checked.
 ///
 /// # Errors
 /// If a difference would not prove that the leader has lied.
@@ -100,21 +110,22 @@ pub(crate) fn first_fault(
     adapters: &[String],
     header: &BlockHeader,
     content: &Content,
-    tables: Option<&State>,
+    required: Option<&Requirements>,
 ) -> Result<Option<Difference>, Inconclusive> {
-    let is_cosigned = tables.is_some_and(|tables| Tables::new(tables).is_cosigned() == Ok(true));
+    let is_cosigned = required.is_some_and(|required| required.mode.is_cosigned());
     let difference = first_difference(reexecutor, adapters, header, content, is_cosigned);
-    // The calls of a migrated block have an older form.
-    if settings::applied(content).is_some() || !(difference == Ok(None) || difference.is_err() && is_cosigned) {
+    if settings::applied(content).is_some() {
         return difference;
     }
-    let signing = tables.filter(|tables| Tables::new(*tables).requires_signatures() == Ok(true));
-    let has_forged_report = |request: &RequestRecord| {
-        let (place, calls) = ((header.network, request.adapter), request.calls.iter().map(|call| &call.input));
-        tables.is_some_and(|tables| !are_reports_genuine(Tables::new(tables), place, header.signer, calls))
-    };
-    let forged = content.requests.iter().position(has_forged_report);
-    let doubted = match forged.map_or_else(|| sources(adapters, header, content, signing), Err) {
+    match difference {
+        Ok(None) => {}
+        Ok(Some(_)) => return difference,
+        // With co-signatures, a call that cannot be repeated is a fault of the leader, which the check below finds.
+        Err(_) if is_cosigned => {}
+        // The calls of a migrated block have an older form.
+        Err(_) => return difference,
+    }
+    let doubted = match sources(adapters, header, content, required) {
         Err(place) => Some(place),
         Ok(sources) => {
             let calls = content
@@ -130,17 +141,27 @@ pub(crate) fn first_fault(
     Ok(Some(Difference { txid: txid_after(header, earlier), part: "call", computed: None }))
 }
 
-/// The source of each request. `signing` has the tables if they require signatures.
+/// The source of each request.
 ///
 /// # Errors
-/// The place of the first request with an invalid signature.
+/// The place of the first request with a forged report, or else of the first one with an invalid signature.
 fn sources(
     adapters: &[String],
     header: &BlockHeader,
     content: &Content,
-    signing: Option<&State>,
+    required: Option<&Requirements>,
 ) -> Result<Vec<Source>, usize> {
-    let Some(tables) = signing else { return Ok(vec![Source::Peer; content.requests.len()]) };
+    let unsigned = || vec![Source::Peer; content.requests.len()];
+    let Some(Requirements { tables, mode }) = required else { return Ok(unsigned()) };
+    for (place, request) in content.requests.iter().enumerate() {
+        let calls = request.calls.iter().map(|call| &call.input);
+        if !are_reports_genuine(Tables::new(tables), (header.network, request.adapter), header.signer, calls) {
+            return Err(place);
+        }
+    }
+    if !mode.requires_signatures() {
+        return Ok(unsigned());
+    }
     let (mut sources, mut signers) = (vec![Source::Scheduled; content.requests.len()], Signers::default());
     let block = Place { network: header.network, tables, time: header.time };
     for (place, signed) in &content.signed {

@@ -5,7 +5,6 @@
 
 use std::sync::Arc;
 
-use synod_kv::State;
 use synod_ledger::SealedBlock;
 use synod_misbehaviour::EntryRef;
 use synod_types::boundary::LogRecord;
@@ -13,7 +12,7 @@ use synod_types::{Digest, LogIndex, NodeId, Seqno};
 use synod_worker::{Execute, Outcome, Reexecutor, WorkerSnapshot};
 
 use crate::event::Event;
-use crate::event::comparison::{BlockExecutor, Computed, first_fault};
+use crate::event::comparison::{BlockExecutor, Computed, Requirements, first_fault};
 use crate::governance;
 use crate::keys::epochs::KeyRing;
 use crate::log::chain::Readable;
@@ -49,8 +48,8 @@ pub(crate) struct Step {
     pub content: Option<Arc<Readable>>,
     /// Whether to execute it again.
     pub is_checked: bool,
-    /// The governance tables before it, if they are known.
-    pub tables: Option<State>,
+    /// What members required of it, if that is still known.
+    pub required: Option<Requirements>,
 }
 
 /// The result of a [`Reexecution`].
@@ -119,11 +118,11 @@ impl Reexecution {
     }
 
     fn run_steps(&self, reexecutor: &mut dyn BlockExecutor, result: &mut Reexecuted) {
-        for (place, Step { record, content, is_checked, tables }) in self.steps.iter().enumerate() {
+        for (place, Step { record, content, is_checked, required }) in self.steps.iter().enumerate() {
             let block = decode(record).expect("the node has checked the block");
             let Some(readable) = content.clone().or_else(|| self.open(&block)) else { return };
             if *is_checked {
-                match first_fault(reexecutor, &self.adapters, &block.header, &readable.content, tables.as_ref()) {
+                match first_fault(reexecutor, &self.adapters, &block.header, &readable.content, required.as_ref()) {
                     Ok(None) => {
                         result.confirmed += u64::from(record.count);
                         result.valid.push((record.index, EntryRef::of_block(&block.header).chain));

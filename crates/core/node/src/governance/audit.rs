@@ -238,7 +238,7 @@ pub fn reexecute(tables: &State, block: &SealedBlock, admin: &AdminRecord) -> Re
         return Err(AuditRefused::WritesDiffer);
     }
     // Followers pass the reply on to their clients.
-    let is_answered = Tables::new(tables).is_cosigned()? && header.kind == BlockKind::Governance;
+    let is_answered = Tables::new(tables).mode()?.is_cosigned() && header.kind == BlockKind::Governance;
     if is_answered && (call.reply != super::answer(&outcome).to_bytes() || call.claims.is_some()) {
         return Err(AuditRefused::ReplyDiffers);
     }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use synod_governance::entries::{AdapterEntry, Pause, Restart};
-use synod_governance::{LastChange, Role, Rules, Settings, Tables, UnchangedTables};
+use synod_governance::{LastChange, Mode, Role, Rules, Settings, Tables, UnchangedTables};
 use synod_kv::{EntryRefused, State, WriteSet};
 use synod_types::{ActorId, AdapterId, LogIndex, NodeId, Seqno, Time};
 use synod_worker::{ActorFacts, ActorKind};
@@ -17,7 +17,6 @@ use synod_worker::{ActorFacts, ActorKind};
 use crate::types::SessionValidity;
 
 /// The tables at the committed entry and after each uncommitted governance block.
-#[derive(Default)]
 pub struct GovernanceTables {
     committed: View,
     /// The tables after each uncommitted governance block, with its index, oldest first.
@@ -25,7 +24,6 @@ pub struct GovernanceTables {
 }
 
 /// The tables at one point, with frequently used facts.
-#[derive(Clone, Default)]
 struct View {
     state: State,
     actors: Arc<HashMap<ActorId, ActorFacts>>,
@@ -39,10 +37,8 @@ struct View {
     pause: Option<Pause>,
     learners: Arc<BTreeSet<NodeId>>,
     replicas: BTreeSet<NodeId>,
-    speculation_gas_min: Option<u64>,
-    requires_signatures: bool,
+    mode: Mode,
     sample_percent: u32,
-    protocol: u32,
     lease: Option<Duration>,
     election_timeout: Option<Duration>,
     is_rotation_due: bool,
@@ -64,7 +60,7 @@ impl GovernanceTables {
     /// # Errors
     /// If an entry cannot be decoded.
     pub fn of(state: State) -> Result<Self, EntryRefused> {
-        Ok(Self { committed: View::default().then(state)?, layers: Vec::new() })
+        Ok(Self { committed: View::after(None, state)?, layers: Vec::new() })
     }
 
     /// Adds the tables after an uncommitted governance block.
@@ -72,7 +68,7 @@ impl GovernanceTables {
     /// # Errors
     /// If an entry cannot be decoded.
     pub fn push(&mut self, index: LogIndex, state: State) -> Result<(), EntryRefused> {
-        let view = self.tip().then(state)?;
+        let view = View::after(Some(self.tip()), state)?;
         self.layers.push((index, view));
         Ok(())
     }
@@ -158,24 +154,14 @@ impl GovernanceTables {
         self.committed.learners.len() > self.committed.replicas.len() || self.committed.sample_percent > 0
     }
 
-    /// The least gas of a call whose result a follower may compute, at the tip.
-    pub fn speculation_gas_min(&self) -> Option<u64> {
-        self.tip().speculation_gas_min
-    }
-
-    /// Whether actors must sign their writes, at the tip.
-    pub fn requires_signatures(&self) -> bool {
-        self.tip().requires_signatures
+    /// The mode at the tip.
+    pub fn mode(&self) -> Mode {
+        self.tip().mode
     }
 
     /// The percentage of blocks that a follower executes again, in the committed tables.
     pub const fn sample_percent(&self) -> u32 {
         self.committed.sample_percent
-    }
-
-    /// The protocol number at the tip.
-    pub fn protocol(&self) -> u32 {
-        self.tip().protocol
     }
 
     /// How long a lease lasts, in the committed tables.
@@ -214,35 +200,34 @@ impl GovernanceTables {
 }
 
 impl View {
-    /// The tables after the next governance transaction. Reuses unchanged parts: most transactions are ballots, and the
-    /// other tables may be large.
-    fn then(&self, state: State) -> Result<Self, EntryRefused> {
-        let (tables, shared) = (Tables::new(&state), UnchangedTables::between(&self.state, &state));
+    /// Decodes `state`. Reuses what is unchanged since `before`: most transactions are ballots, and the other tables may be large.
+    fn after(before: Option<&Self>, state: State) -> Result<Self, EntryRefused> {
+        let tables = Tables::new(&state);
+        let shared = before.map(|before| (before, UnchangedTables::between(&before.state, &state)));
         let facts = |id, role| (id, ActorFacts { id, kind: kind(role) });
-        let actors = match shared.actors() {
-            true => Arc::clone(&self.actors),
-            false => Arc::new(tables.actors()?.into_iter().map(|(id, actor)| facts(id, actor.role)).collect()),
+        let actors = match shared {
+            Some((before, unchanged)) if unchanged.actors() => Arc::clone(&before.actors),
+            _ => Arc::new(tables.actors()?.into_iter().map(|(id, actor)| facts(id, actor.role)).collect()),
         };
-        let last_change = match shared.actors() && shared.revoked() {
-            true => self.last_change,
-            false => LastChange::of(&state),
+        let last_change = match shared {
+            Some((before, unchanged)) if unchanged.actors() && unchanged.revoked() => before.last_change,
+            _ => LastChange::of(&state),
         };
         let name = |adapter: AdapterEntry| adapter.name.as_str().to_owned();
-        let adapters = match shared.adapters() {
-            true => Arc::clone(&self.adapters),
-            false => tables.adapters()?.into_iter().map(name).collect(),
+        let adapters = match shared {
+            Some((before, unchanged)) if unchanged.adapters() => Arc::clone(&before.adapters),
+            _ => tables.adapters()?.into_iter().map(name).collect(),
         };
         let Settings { rules, state_quota_bytes: state_quota, epochs, restart, sample_percent, lease_seconds, .. } =
             tables.settings()?;
-        let learners = match shared.nodes() {
-            true => Arc::clone(&self.learners),
-            false => Arc::new(
+        let learners = match shared {
+            Some((before, unchanged)) if unchanged.nodes() => Arc::clone(&before.learners),
+            _ => Arc::new(
                 tables.nodes()?.into_iter().filter(|(_, node)| !node.role.is_voter()).map(|(id, _)| id).collect(),
             ),
         };
         let (lease, is_rotation_due) = (lease_seconds.map(Duration::from_secs), tables.is_rotation_due());
         let pause = tables.pause()?;
-        let protocol = tables.protocol()?;
         let election_timeout = tables.election_timeout_ms()?.map(|ms| Duration::from_millis(ms.into()));
         let epoch_length = Duration::from_secs(epochs.length_seconds);
         let key_lifetime = Duration::from_secs(epochs.key_lifetime_seconds);
@@ -258,22 +243,14 @@ impl View {
             pause,
             learners,
             replicas: tables.replicas()?,
-            speculation_gas_min: speculation_gas_min(tables)?,
-            requires_signatures: tables.requires_signatures()?,
+            mode: tables.mode()?,
             sample_percent,
-            protocol,
             lease,
             election_timeout,
             is_rotation_due,
             state,
         })
     }
-}
-
-/// The least gas of a call whose result a follower may compute. With co-signatures, followers compute nothing: a wrong result would stop an honest leader.
-/// A signed request is forwarded without any.
-pub fn speculation_gas_min(tables: Tables<'_>) -> Result<Option<u64>, EntryRefused> {
-    Ok(if tables.is_cosigned()? || tables.requires_signatures()? { None } else { tables.speculation_gas_min()? })
 }
 
 /// Converts a governance role to the type that adapters use.
@@ -334,6 +311,14 @@ mod tests {
         );
         let (tip, committed) = digest(&governance_tables);
         assert_eq!(tip, committed);
+    }
+
+    #[test]
+    fn tables_with_a_malformed_mode_are_refused() {
+        let map = synod_kv::MapName::from_static("gov.cosigning");
+        let mut writes = WriteSet::default();
+        writes.put(&map, b"", [7, 7, 7]);
+        assert_eq!(GovernanceTables::begin(&writes).err().map(|refused| refused.map), Some(map));
     }
 
     #[test]

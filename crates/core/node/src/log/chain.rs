@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use synod_crypto::LinkKey;
-use synod_governance::Event;
+use synod_governance::{Event, Mode, Tables};
 use synod_kv::State;
 use synod_ledger::{BlockKind, Checkpoint, Content, Cosigned, Cosigners, RequestRecord, SealedBlock, Sealer, Tip};
 use synod_types::boundary::LogRecord;
@@ -61,6 +61,8 @@ pub struct Position {
     pub events: Option<Arc<[Event]>>,
     /// The governance tables after the entry.
     pub tables: State,
+    /// The mode that these tables select for the next entry.
+    pub mode: Mode,
     /// The settings that adapters have received up to this entry.
     pub settings: SettingsProgress,
     /// Seals the next block, with the keys of the service and the epoch after the entry.
@@ -96,6 +98,7 @@ impl Position {
             content: None,
             events: None,
             tables: State::default(),
+            mode: mode_of(&State::default()),
             settings: SettingsProgress::default(),
             sealer: Arc::new(sealer),
             age: Duration::ZERO,
@@ -116,6 +119,7 @@ impl Position {
             content: None,
             events: None,
             tables: parent.tables.clone(),
+            mode: parent.mode,
             settings: parent.settings.clone(),
             sealer: Arc::clone(&parent.sealer),
             epoch: parent.epoch,
@@ -130,6 +134,7 @@ impl Position {
     #[must_use]
     pub fn with_governance(self, governance: Governance) -> Self {
         let Governance { tables, events, service } = governance;
+        let mode = mode_of(&tables);
         let settings = self.settings.with_governance(&tables);
         let epoch = self.epoch.with_governance(&self.tables, &tables);
         let certification =
@@ -138,7 +143,7 @@ impl Position {
             Some(service) => Arc::new(self.sealer.with_service(service)),
             None => self.sealer,
         };
-        Self { tables, settings, epoch, sealer, certification, events: Some(events.into()), ..self }
+        Self { tables, mode, settings, epoch, sealer, certification, events: Some(events.into()), ..self }
     }
 
     /// Begins an epoch with the keys of `sealer`.
@@ -212,6 +217,10 @@ pub fn commit_limit<'p>(
     let certified = log.clone().filter_map(Position::proves).fold(certified, LogIndex::max);
     let mut parents = log.filter(|parent| parent.tip.index >= certified && parent.certification.cosigners().is_some());
     (certified, parents.next().map(|parent| parent.tip.index))
+}
+
+fn mode_of(tables: &State) -> Mode {
+    Tables::new(tables).mode().expect("governance has read and written the tables")
 }
 
 /// The recovery record in a block. The checks of a block refuse a public part that cannot be decoded.

@@ -5,7 +5,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use synod_consensus::PeerProgress;
 use synod_crypto::sha256;
-use synod_governance::protocol::SHARED_WORK;
 use synod_link::Lane;
 use synod_types::{Encode, NodeId, Time};
 
@@ -91,7 +90,7 @@ impl Node {
         let is_heard = |node| channels.heard_within(now, node, patience);
         peers.iter().filter(|peer| !is_heard(peer.node)).for_each(|peer| self.cx.routes.forget_proxy(peer.node));
 
-        let needs_tree = peers.len() > FANOUT && self.cx.governance.protocol() >= SHARED_WORK;
+        let needs_tree = peers.len() > FANOUT && self.cx.governance.mode().relays_messages();
         let listed = self.cx.log.chain.last().tip.signers.keys();
         let follower = |PeerProgress { node, matched, .. }| {
             let is_present = needs_tree && listed.node(node).is_some() && channels.is_open(node) && is_heard(node);

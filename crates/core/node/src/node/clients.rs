@@ -1,6 +1,6 @@
 //! Client requests and queries: admission, forwarding to the leader, responses and expiry.
 
-use synod_governance::protocol::{SHARED_WORK, WIDE_AREA};
+use synod_governance::protocol::WIDE_AREA;
 use synod_types::{NodeId, Seqno, Time, TxId, View};
 
 use crate::context::{Context, Engine};
@@ -19,7 +19,7 @@ use crate::types::{ClientRequest, Query, QueryAnswer, Refusal, Response, TxStatu
 impl Node {
     /// The least gas of the calls on which this node's sessions should speculate; `None` if it leads, or members allow none.
     pub fn speculation_gas_min(&self) -> Option<u64> {
-        self.cx.governance.speculation_gas_min().filter(|_| !self.leader.is_leading())
+        self.cx.governance.mode().speculation_gas_min().filter(|_| !self.leader.is_leading())
     }
 
     /// Admits a request or refuses it immediately.
@@ -104,7 +104,7 @@ impl Node {
 
     /// Sends `requests` in order. Each with speculations has a message of its own.
     fn send_requests(&mut self, leader: NodeId, priority: Priority, requests: Vec<ClientRequest>) {
-        let is_allowed = self.cx.governance.speculation_gas_min().is_some();
+        let is_allowed = self.cx.governance.mode().speculation_gas_min().is_some();
         let is_plain = |request: &ClientRequest| request.speculations.is_empty() || !is_allowed;
         let mut requests = requests.into_iter().peekable();
         while requests.peek().is_some() {
@@ -268,10 +268,10 @@ impl Node {
     }
 }
 
-/// The message with `requests` for the leader. Only networks with protocol 5 require signatures.
+/// The message with `requests` for the leader.
 fn forwarding(cx: &Context, priority: Priority, requests: Vec<ClientRequest>) -> PeerMessage {
     let is_light = priority == Priority::Light;
-    if cx.governance.protocol() >= SHARED_WORK && requests.iter().any(|request| request.signed.is_some()) {
+    if cx.governance.mode().forwards_signatures() && requests.iter().any(|request| request.signed.is_some()) {
         PeerMessage::ForwardSigned { is_light, requests }
     } else if is_light {
         PeerMessage::ForwardLight(requests)

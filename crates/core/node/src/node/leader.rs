@@ -14,7 +14,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 use rand_chacha::rand_core::Rng;
 use synod_governance::Tables;
-use synod_governance::protocol::SHARED_WORK;
 use synod_ledger::{SignedRequest, Speculated};
 use synod_types::{AdapterId, NodeId, Time, TxId, View};
 use synod_worker::{ActorFacts, BlockEnv, Call, DecidedSettings, Execute, Provenance, Source, Speculations, ToWorker};
@@ -268,7 +267,7 @@ impl Node {
         if !uses_reserve {
             self.requests.disk_space.is_sufficient();
         }
-        let is_packed = self.cx.governance.protocol() >= SHARED_WORK;
+        let is_packed = self.cx.governance.mode().packs_blocks();
         let mut executing =
             Executing { env, base, requests: Vec::new(), settings, is_packed, uses_reserve, places: HashMap::new() };
         if executing.settings.is_some() {
@@ -318,14 +317,14 @@ impl Node {
         let must_repeat = self.cx.log.chain.last().certification.is_active();
         let source = |Batched { waiting: Waiting { request, origin, .. }, signed, .. }: &Batched| match (origin, signed)
         {
-            (_, None) if governance.requires_signatures() => Source::Scheduled,
+            (_, None) if governance.mode().requires_signatures() => Source::Scheduled,
             (Origin::Client(_), _) => Source::Own,
             (Origin::Peer(..), None) => Source::Peer,
             (Origin::Peer(..), Some(signed)) => {
                 source_of(signed, &governance.adapters()[usize::from(request.adapter.0)]).unwrap_or(Source::Scheduled)
             }
         };
-        let is_checked = must_repeat || governance.requires_signatures() || governance.has_checkers();
+        let is_checked = must_repeat || governance.mode().requires_signatures() || governance.has_checkers();
         is_checked.then(|| Provenance { sources: requests.iter().map(source).collect(), must_repeat })
     }
 
@@ -338,7 +337,7 @@ impl Node {
             return Err(Refusal::SignatureInvalid);
         }
         let adapter = governance.adapters().get(usize::from(request.adapter.0));
-        let Some(adapter) = adapter.filter(|_| governance.requires_signatures()) else { return Ok(None) };
+        let Some(adapter) = adapter.filter(|_| governance.mode().requires_signatures()) else { return Ok(None) };
         let Some(signed) = &request.signed else {
             return if request.validity == SessionValidity::OF_NODE {
                 Ok(None)

@@ -79,7 +79,7 @@ impl Node {
 
     /// Stops a program that is older than the network's protocol, before it misjudges a block.
     pub(super) fn stop_if_outdated(&mut self) {
-        let in_force = self.cx.governance.protocol();
+        let in_force = self.cx.governance.mode().protocol();
         if in_force > LATEST {
             self.stop(StopReason::ProtocolUnknown { in_force, known: LATEST });
         }

@@ -228,7 +228,7 @@ impl Node {
 
     /// Announces the synced end to the peers whose turn it is.
     pub(super) fn announce_synced(&mut self, now: Time) {
-        let count = if self.cx.has_relays() { FANOUT } else { usize::MAX };
+        let count = if self.cx.governance.mode().relays_messages() { FANOUT } else { usize::MAX };
         let (id, peers) = (self.cx.id, self.cx.peers());
         let peers = self.cx.log.synced.announce(now, id, peers, count);
         let (unconfirmed, confirmed): (Vec<_>, Vec<_>) =

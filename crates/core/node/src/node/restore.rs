@@ -98,6 +98,7 @@ impl Start {
             content: None,
             events: None,
             tables,
+            mode: governance.mode(),
             settings: state.settings,
             sealer: Arc::new(sealer),
             epoch: state.epoch,

@@ -35,7 +35,7 @@ pub fn verify(
     let has_gas = |gas_min| speculations.iter().all(|it| it.is_empty() || Speculation::gas_of(it) >= Some(gas_min));
     let is_allowed = speculations.len() == request.calls.len()
         && speculations.iter().map(Bytes::len).sum::<usize>() <= SPECULATION_BYTES_MAX
-        && cx.governance.speculation_gas_min().is_some_and(has_gas)
+        && cx.governance.mode().speculation_gas_min().is_some_and(has_gas)
         // Members may leave a convicted node in the list.
         && cx.committed_tables().is_culprit(from, Offence::WrongExecution) == Ok(false);
     let tip = &cx.log.chain.last().tip;
@@ -54,7 +54,7 @@ pub fn verify(
 pub fn record(cx: &Context, waiting: &Waiting) -> Option<Speculated> {
     let (Origin::Peer(node, ..), &(signature, key)) = (waiting.origin, waiting.signed.as_deref()?) else { return None };
     let listed = cx.log.chain.last().tip.signers.keys().node(node)?;
-    let is_accepted = cx.governance.speculation_gas_min().is_some() && *listed.point() == key;
+    let is_accepted = cx.governance.mode().speculation_gas_min().is_some() && *listed.point() == key;
     is_accepted.then(|| Speculated {
         request: 0,
         node,

@@ -196,6 +196,7 @@ impl Start {
         let (governance, setup) = open_genesis(&seals, &position).ok_or(StartError::Genesis)?;
         let governance_tables = GovernanceTables::begin(&governance).map_err(|_| StartError::Genesis)?;
         position.tables = governance_tables.committed().clone();
+        position.mode = governance_tables.mode();
         position.settings = SettingsProgress::begin(&position.tables);
         position.certification = Certification::genesis(&position.tip, &position.tables);
         // Only nodes with the keys can check the shares, and they need them when all have stopped.

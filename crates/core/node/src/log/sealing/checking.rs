@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use synod_governance::Tables;
-use synod_governance::protocol::SHARED_WORK;
+use synod_governance::{Mode, Tables};
 use synod_ledger::{
     BlockKind, BlockRefused, Certificate, Content, EpochPublic, GovernancePublic, OpenRefused, SealedBlock, check,
     check_alone, open,
@@ -15,7 +14,7 @@ use synod_types::{ConfigurationChange, ConfigurationStep, Decode, DecodeError, D
 use super::Seals;
 use crate::governance::audit::{AuditRefused, reexecute};
 use crate::governance::settings::{applied, is_as_decided};
-use crate::governance::tables::{kind, speculation_gas_min};
+use crate::governance::tables::kind;
 use crate::governance::{self, Governance, rotates};
 use crate::keys::recovery::RecoveryRecord;
 use crate::log::certification::{Certification, Uncertified};
@@ -179,17 +178,13 @@ impl Seals {
             (Some(content), _) if !is_as_decided(&content, &parent.settings, &parent.tables) => {
                 return Err(CheckRefused::SettingsNotDue);
             }
-            (Some(content), _)
-                if content.is_packed && !Tables::new(&parent.tables).protocol().is_ok_and(|it| it >= SHARED_WORK) =>
-            {
+            (Some(content), _) if content.is_packed && !parent.mode.packs_blocks() => {
                 return Err(CheckRefused::FormatNotDecided);
             }
-            (Some(content), _) if !may_be_speculated(&content, Tables::new(&parent.tables)) => {
+            (Some(content), _) if !may_be_speculated(&content, Tables::new(&parent.tables), parent.mode) => {
                 return Err(CheckRefused::SpeculationNotAllowed);
             }
-            (Some(content), _)
-                if !content.signed.is_empty() && Tables::new(&parent.tables).requires_signatures() != Ok(true) =>
-            {
+            (Some(content), _) if !content.signed.is_empty() && !parent.mode.requires_signatures() => {
                 return Err(CheckRefused::FormatNotDecided);
             }
             (Some(content), _) if parent.certification.is_active() && !may_be_recorded(&content, parent) => {
@@ -264,12 +259,12 @@ fn may_be_recorded(content: &Content, parent: &Position) -> bool {
 }
 
 /// Whether `tables` allow the speculated requests of `content`. Their signatures matter only if a result is wrong.
-pub(crate) fn may_be_speculated(content: &Content, tables: Tables<'_>) -> bool {
+pub(crate) fn may_be_speculated(content: &Content, tables: Tables<'_>, mode: Mode) -> bool {
     let signers: BTreeSet<_> = content.speculated.iter().map(|speculated| (speculated.node, &speculated.key)).collect();
     // The point is the end of a SubjectPublicKeyInfo.
     let is_listed =
         |(node, key): (_, &[u8; _])| matches!(tables.node(node), Ok(Some(it)) if it.public_key.ends_with(key));
-    signers.is_empty() || matches!(speculation_gas_min(tables), Ok(Some(_))) && signers.into_iter().all(is_listed)
+    signers.is_empty() || mode.speculation_gas_min().is_some() && signers.into_iter().all(is_listed)
 }
 
 /// Decodes the block of a record and checks the record against its header.

@@ -63,6 +63,7 @@ impl World {
         let keys = LedgerKeys { service: service_key, session: vec![session_keys] };
         let (seals, _, mut first) = Seals::new(NodeId(1), &record, node_key, keys).unwrap();
         first.tables.apply(&genesis.constitution.genesis_writes(Time(1)).unwrap(), Seqno(1));
+        first.mode = Tables::new(&first.tables).mode().unwrap();
 
         let body = ProposalBody {
             proposer: member,

@@ -1,0 +1,75 @@
+//! [`Mode`]: which formats and checks members require of the next block.
+//!
+//! Code that needs to know the mode asks a question that is named after its purpose, so that each rule is decided only here. The
+//! checks of governance's own requests compare the [protocol number](crate::protocol) themselves.
+
+use crate::protocol::SHARED_WORK;
+
+/// The decisions that select formats and checks, at one position of the log.
+///
+/// Only [`Tables::mode`](crate::Tables::mode) creates one. There is no default on purpose: a caller that cannot read the tables
+/// must stop or refuse, and must not continue with fewer checks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Mode {
+    pub(crate) protocol: u32,
+    pub(crate) is_cosigned: bool,
+    pub(crate) requires_signatures: bool,
+    pub(crate) speculation_gas_min: Option<u64>,
+}
+
+impl Mode {
+    /// The [protocol number](crate::protocol).
+    pub const fn protocol(self) -> u32 {
+        self.protocol
+    }
+
+    /// Whether blocks may be packed, and have abridged write sets.
+    pub const fn packs_blocks(self) -> bool {
+        self.protocol >= SHARED_WORK
+    }
+
+    /// Whether all nodes can pass on the messages of other nodes.
+    pub const fn relays_messages(self) -> bool {
+        self.protocol >= SHARED_WORK
+    }
+
+    /// Whether all nodes can decode a forwarded request with its actor's signature.
+    pub const fn forwards_signatures(self) -> bool {
+        self.protocol >= SHARED_WORK
+    }
+
+    /// Whether calls can be reports of nodes. In earlier protocols, a call that looks like a report is an input like any other.
+    pub const fn has_reports(self) -> bool {
+        self.protocol >= SHARED_WORK
+    }
+
+    /// Whether members have decided that voters co-sign.
+    ///
+    /// This is the decision. Around a switch and during a recovery, only the log shows whether an entry needs a certificate.
+    pub const fn is_cosigned(self) -> bool {
+        self.is_cosigned
+    }
+
+    /// Whether every voter fetches the response of a source. Otherwise, only the leader does.
+    pub const fn voters_fetch(self) -> bool {
+        self.is_cosigned
+    }
+
+    /// Whether actors must sign the requests with which they write.
+    pub const fn requires_signatures(self) -> bool {
+        self.requires_signatures
+    }
+
+    /// The least gas of a call whose result a follower may compute; `None` if only the leader executes.
+    pub const fn speculation_gas_min(self) -> Option<u64> {
+        // With co-signatures, a wrong result of a follower would stop an honest leader.
+        if self.is_cosigned {
+            return None;
+        }
+        // The message that forwards a signed request cannot carry results.
+        if self.requires_signatures {
+            return None;
+        }
+        self.speculation_gas_min
+    }
+}
