@@ -193,7 +193,7 @@ impl Accountability {
             // The culprit may have counted itself for both branches.
             let lacking = voters.iter().filter(|voter| **voter != proof.node && forks.lacks(**voter, view, *from));
             consensus.view_at(*from) == Some(view)
-                && (*from > consensus.committed() || !cx.log.chain.is_cosigned())
+                && (*from > consensus.committed() || !cx.log.chain.expects_certificates_at_either_end())
                 && !sizes.commits(voters.len() - lacking.count())
                 && has_same_quorums_from(*from)
                 && has_same_voters_from(cx, *from)

@@ -123,7 +123,7 @@ impl Validation {
         let (is_learner, is_validator) = (cx.governance.learners().contains(&cx.id), cx.governance.is_validator(cx.id));
         let percent = if is_learner { 100 * u32::from(is_validator) } else { cx.governance.sample_percent() };
         let certified = end.certification.recorded().index;
-        let is_cosigned = |position: &Position| !is_learner && position.certification.cosigners().is_some();
+        let is_cosigned = |position: &Position| !is_learner && position.certification.needs_certificate();
         let must_execute = |position: &Position| is_cosigned(position) && position.tip.index > certified;
         // A quorum may have committed an invalid block, so a validator keeps it, and so does a follower of a later leader.
         let may_reject = |position: &Position| match is_cosigned(position) {
@@ -187,7 +187,7 @@ impl Validation {
         // Blocks that this process has sealed have no content.
         is_application(position)
             && position.content.is_some()
-            && position.certification.cosigners().is_some()
+            && position.certification.needs_certificate()
             && self.executed.get(&position.tip.index) != Some(&position.tip.chain)
     }
 

@@ -35,7 +35,7 @@ pub struct Unverified {
 
 /// Answers the forwarded requests in a committed block of another node.
 pub fn answer_from_block(requests: &mut Requests, oversight: &mut Oversight, position: &Position) {
-    if position.content.is_none() || !position.certification.was_active() {
+    if position.content.is_none() || !position.certification.has_ever_needed_certificate() {
         return;
     }
     position.requests().for_each(|(record, _)| oversight.note_served(&record.actor.id));

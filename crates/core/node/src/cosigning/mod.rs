@@ -151,7 +151,7 @@ impl Cosigning {
         let (Engine::Running(consensus), chain) = (&mut cx.engine, &cx.log.chain) else { return };
         let (certified, limit) = commit_limit(chain.positions(), self.certified());
         consensus.limit_commits(limit);
-        if chain.last().certification.was_active() {
+        if chain.last().certification.has_ever_needed_certificate() {
             consensus.commit(certified);
         }
     }
@@ -283,7 +283,7 @@ impl Cosigning {
             latest.statement.index > recorded.index
                 && cx.log.chain.committed().tip.index >= latest.statement.index
                 && last.certification.open_handover().is_none_or(|(open, _)| open == latest.statement)
-                && last.certification.is_active()
+                && last.certification.expects_certificates()
                 && last.tip.signers.may_open_a_view(cx.id, cx.log.seals.own_key())
                 && consensus.transferring_to().is_none()
         };

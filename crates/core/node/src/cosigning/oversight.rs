@@ -52,7 +52,7 @@ impl Oversight {
     /// Whether to drop a message with which a suspect would lead, or raise the view. A leader that `is_ignored` becomes one.
     pub fn ignores(&mut self, now: Time, cx: &Context, from: NodeId, admitted: &Admitted, is_ignored: bool) -> bool {
         let (Engine::Running(consensus), Some(view)) = (&cx.engine, admitted.view()) else { return false };
-        if !cx.log.chain.is_cosigned() {
+        if !cx.log.chain.expects_certificates_at_either_end() {
             return false;
         }
         if is_ignored {
@@ -70,7 +70,7 @@ impl Oversight {
     /// Notes what a message of the leader or candidate `from` has changed. `before` is this node's view and leader before it.
     pub fn note_election(&mut self, now: Time, cx: &Context, from: NodeId, before: (View, Option<NodeId>)) {
         let Engine::Running(consensus) = &cx.engine else { return };
-        if !cx.log.chain.is_cosigned() {
+        if !cx.log.chain.expects_certificates_at_either_end() {
             return;
         }
         if consensus.view() > before.0 {
@@ -101,7 +101,10 @@ impl Oversight {
     pub fn on_complaint(&mut self, now: Time, cx: &mut Context, from: NodeId, view: View) -> bool {
         let Engine::Running(consensus) = &cx.engine else { return false };
         let Some(leader) = consensus.leader().filter(|_| consensus.view() == view) else { return false };
-        if !cx.log.chain.is_cosigned() || cx.is_unlisted(from) || !self.note_complaint(now, cx, from) {
+        if !cx.log.chain.expects_certificates_at_either_end()
+            || cx.is_unlisted(from)
+            || !self.note_complaint(now, cx, from)
+        {
             return false;
         }
         if leader != cx.id {

@@ -4,6 +4,17 @@
 //!
 //! A leader records certificates in blocks of their own. A node that reads its disk or catches up commits by these, and by nothing else.
 //! The certificate of a change of the co-signers or of the configuration is the next thing that a leader must record.
+//!
+//! # Is the log co-signed?
+//! The answers differ on purpose while members switch co-signatures on or off:
+//!
+//! | question | true from | true until |
+//! |---|---|---|
+//! | [`Mode::is_cosigned`](synod_governance::Mode::is_cosigned) | the decision to switch on | the decision to switch off |
+//! | [`Certification::needs_certificate`] | the same | the same, but false from a recovery block to the next election |
+//! | [`Certification::expects_certificates`] | the same | the block that records the certificate of that decision, with the same exception |
+//! | [`Chain::expects_certificates_at_either_end`](super::chain::Chain::expects_certificates_at_either_end) | the same | the commit of that block |
+//! | [`Certification::has_ever_needed_certificate`] | the same | for ever |
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -133,13 +144,18 @@ impl Certification {
         cosigners_among(network, tables, |node| self.voters.contains(&node))
     }
 
+    /// Whether the next entry commits only with a certificate.
+    pub const fn needs_certificate(&self) -> bool {
+        self.cosigners.is_some()
+    }
+
     /// Whether the next entry needs a certificate, or an earlier one still lacks its record.
-    pub fn is_active(&self) -> bool {
-        self.cosigners.is_some() || self.records.open.is_some()
+    pub fn expects_certificates(&self) -> bool {
+        self.needs_certificate() || self.records.open.is_some()
     }
 
     /// Whether any entry so far has needed a certificate.
-    pub fn was_active(&self) -> bool {
+    pub fn has_ever_needed_certificate(&self) -> bool {
         self.records.last.index > LogIndex(0)
     }
 
@@ -168,7 +184,7 @@ impl Certification {
 
     /// Whether a block with transactions may follow `tip`.
     pub fn accepts_transactions(&self, tip: &Tip) -> bool {
-        let is_recent = self.cosigners.is_none() || tip.index.0 - self.records.last.index.0 <= UNRECORDED_MAX;
+        let is_recent = !self.needs_certificate() || tip.index.0 - self.records.last.index.0 <= UNRECORDED_MAX;
         self.records.open.is_none() && is_recent
     }
 
@@ -177,7 +193,7 @@ impl Certification {
     /// # Errors
     /// If too many entries wait in memory for a certificate.
     pub fn check_backlog(&self, tip: &Tip) -> Result<(), Uncertified> {
-        let is_overdue = self.is_active() && tip.index.0 - self.records.last.index.0 > BACKLOG_MAX;
+        let is_overdue = self.expects_certificates() && tip.index.0 - self.records.last.index.0 > BACKLOG_MAX;
         if is_overdue { Err(Uncertified::Overdue) } else { Ok(()) }
     }
 
@@ -213,7 +229,7 @@ impl Certification {
     /// The state after a governance transaction. A recovery needs no certificate: members have signed it.
     pub fn after_governance(&self, tip: &Tip, tables: &State, is_recovery: bool) -> Self {
         let mut next = self.clone();
-        if is_recovery && self.is_active() {
+        if is_recovery && self.expects_certificates() {
             let records = Arc::make_mut(&mut next.records);
             (next.cosigners, records.open, records.is_recovering) = (None, None, true);
         }
@@ -226,7 +242,7 @@ impl Certification {
     /// If the block may not follow.
     pub fn check_block(&self, tip: &Tip, header: &BlockHeader) -> Result<(), Uncertified> {
         let may_follow = match header.kind {
-            _ if !self.is_active() => return Ok(()),
+            _ if !self.expects_certificates() => return Ok(()),
             BlockKind::Recovery | BlockKind::Certificate => return Ok(()),
             BlockKind::Genesis | BlockKind::ViewStart => true,
             BlockKind::EpochStart => self.records.open.is_none(),

@@ -187,7 +187,7 @@ impl Position {
     pub fn proves(&self) -> Option<LogIndex> {
         match self.kind()? {
             BlockKind::Certificate => Some(self.certification.recorded().index),
-            BlockKind::Recovery if self.certification.was_active() => Some(self.tip.index),
+            BlockKind::Recovery if self.certification.has_ever_needed_certificate() => Some(self.tip.index),
             _ => None,
         }
     }
@@ -215,7 +215,7 @@ pub fn commit_limit<'p>(
     certified: LogIndex,
 ) -> (LogIndex, Option<LogIndex>) {
     let certified = log.clone().filter_map(Position::proves).fold(certified, LogIndex::max);
-    let mut parents = log.filter(|parent| parent.tip.index >= certified && parent.certification.cosigners().is_some());
+    let mut parents = log.filter(|parent| parent.tip.index >= certified && parent.certification.needs_certificate());
     (certified, parents.next().map(|parent| parent.tip.index))
 }
 
@@ -274,9 +274,10 @@ impl Chain {
         self.positions.iter()
     }
 
-    /// Whether entries need certificates, at the committed entry or at the end of the log.
-    pub fn is_cosigned(&self) -> bool {
-        self.committed().certification.is_active() || self.last().certification.is_active()
+    /// Whether the committed entry or the last one [expects certificates](Certification::expects_certificates). While a switch is
+    /// uncommitted, either state may prevail, so the node keeps the precautions of co-signing.
+    pub fn expects_certificates_at_either_end(&self) -> bool {
+        self.committed().certification.expects_certificates() || self.last().certification.expects_certificates()
     }
 
     /// What to co-sign for the entry `index`, and who does. `None` if it can have no certificate of its own, or is not in memory.

@@ -74,8 +74,11 @@ impl Log {
     pub fn moment(&self, view: View, time: Time) -> Moment {
         let (committed, certification) = (self.history.committed().seqno, &self.chain.last().certification);
         // Nodes that read the block later can check only recorded certificates.
-        let committed =
-            if certification.is_active() { committed.min(certification.recorded().seqno) } else { committed };
+        let committed = if certification.expects_certificates() {
+            committed.min(certification.recorded().seqno)
+        } else {
+            committed
+        };
         Moment { view, time, committed }
     }
 

@@ -119,7 +119,7 @@ impl Node {
 
     /// Passes on the leader's response. If the node no longer leads, the request stays and goes to the next leader.
     pub(super) fn on_forward_reply(&mut self, now: Time, from: NodeId, Response { token, result }: Response) {
-        let is_cosigned = self.cx.log.chain.is_cosigned();
+        let is_cosigned = self.cx.log.chain.expects_certificates_at_either_end();
         match result {
             Err(Refusal::NoLeader | Refusal::Stopping | Refusal::NodeRemoved) => {}
             Ok(answer) if is_cosigned => self.unverified.note_answered(&self.requests, token, answer),
@@ -218,7 +218,7 @@ impl Node {
             Engine::Running(consensus) => consensus.leader().map(|leader| (leader, consensus.view())),
             Engine::Idle | Engine::Resuming { .. } => None,
         };
-        if self.cx.log.chain.is_cosigned() {
+        if self.cx.log.chain.expects_certificates_at_either_end() {
             self.requests
                 .inbox
                 .forwarding_actors()

@@ -24,7 +24,7 @@ use crate::snapshot::Snapshot;
 impl Node {
     /// Takes the steps towards the next certificate that are due.
     pub(super) fn cosign(&mut self, now: Time) {
-        if !self.cx.is_running() || !self.cx.log.chain.last().certification.was_active() {
+        if !self.cx.is_running() || !self.cx.log.chain.last().certification.has_ever_needed_certificate() {
             // The entry that began it may have been replaced.
             return self.cosigning.on_role_changed();
         }
@@ -255,7 +255,7 @@ impl Node {
         if let Some((index, is_equal)) = self.snapshots.compare(position.announced) {
             let committed = (position.tip.index, position.tip.chain);
             // Voters co-sign the announcement without comparing it, so it proves nothing to a new node.
-            let may_be_copied = !position.certification.is_active();
+            let may_be_copied = !position.certification.expects_certificates();
             self.cx.actions.push_back(Action::StateCompared { index, committed, is_equal, may_be_copied });
         }
     }

@@ -93,8 +93,9 @@ impl Node {
             Err(Refused) => return self.cx.log.chain.forget_checked(),
         }
         // Each check would otherwise apply all uncommitted blocks again.
-        let has_layers =
-            self.cx.log.chain.is_cosigned() && !self.leader.is_leading() && !admitted.entries().records.is_empty();
+        let has_layers = self.cx.log.chain.expects_certificates_at_either_end()
+            && !self.leader.is_leading()
+            && !admitted.entries().records.is_empty();
         if has_layers {
             self.apply_inherited();
         }

@@ -314,7 +314,7 @@ impl Node {
     /// What the worker must check of `requests`: all that other nodes will. Otherwise a follower could get this leader accused.
     fn provenance(&self, requests: &[Batched]) -> Option<Provenance> {
         let governance = &self.cx.governance;
-        let must_repeat = self.cx.log.chain.last().certification.is_active();
+        let must_repeat = self.cx.log.chain.last().certification.expects_certificates();
         let source = |Batched { waiting: Waiting { request, origin, .. }, signed, .. }: &Batched| match (origin, signed)
         {
             (_, None) if governance.mode().requires_signatures() => Source::Scheduled,

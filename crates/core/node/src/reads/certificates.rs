@@ -64,7 +64,11 @@ impl Reads {
     pub fn find_certificate(&mut self, now: Time, cx: &mut Context, token: u64, seqno: Seqno) -> Result<(), Refusal> {
         let certification = &cx.log.chain.committed().certification;
         if seqno > certification.recorded().seqno {
-            return Err(if certification.is_active() { Refusal::CertificatePending } else { Refusal::NotCertified });
+            return Err(if certification.expects_certificates() {
+                Refusal::CertificatePending
+            } else {
+                Refusal::NotCertified
+            });
         }
         if self.searches.waiting.len() >= SEARCHES_MAX {
             return Err(Refusal::TooManyPending);

@@ -187,7 +187,7 @@ impl Seals {
             (Some(content), _) if !content.signed.is_empty() && !parent.mode.requires_signatures() => {
                 return Err(CheckRefused::FormatNotDecided);
             }
-            (Some(content), _) if parent.certification.is_active() && !may_be_recorded(&content, parent) => {
+            (Some(content), _) if parent.certification.expects_certificates() && !may_be_recorded(&content, parent) => {
                 return Err(CheckRefused::RequestNotAllowed);
             }
             (Some(content), _) => (content, None),
