@@ -68,7 +68,7 @@ pub use key_manager::forgetting::SHARES_TIMEOUT;
 pub use keys::auditors::{GrantedKeys, open_grant};
 pub use keys::recovery::{HistoryShares, KeyRecords, RecoveryRecord};
 pub use log::NewService;
-pub use log::certification::cosigners_among;
+pub use log::certification::{CosignersUnreadable, cosigners_among};
 pub use log::sealing::CheckRefused;
 pub use log::vote_record::follower_vote;
 pub use membership::attestation::{AttestationRefused, check_peer};

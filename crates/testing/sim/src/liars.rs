@@ -51,7 +51,8 @@ impl World {
     pub(crate) fn may_be_stopped_by_liars(&self) -> bool {
         let voters = &self.truth.configuration().voters;
         let tables = Tables::new(self.truth.tables());
-        let cosigners = cosigners_among(self.consortium.network, tables, |node| voters.contains(&node));
+        let cosigners = cosigners_among(self.consortium.network, tables, |node| voters.contains(&node))
+            .expect("nodes have read these tables");
         let are_needed = cosigners.is_some_and(|it| !it.suffice(|node| !self.liars.contains_key(&node)));
         !self.liars.is_empty() && (are_needed || self.truth.has_twins())
     }
@@ -89,7 +90,8 @@ impl World {
     pub(crate) fn check_certificate(&mut self, node: NodeId, txid: TxId, proof: &[u8]) -> Checked {
         let record = self.truth.committed().iter().find(|record| last_seqno(record) >= txid.seqno);
         let block = record.and_then(|record| SealedBlock::from_shared(&record.payload).ok());
-        let first = cosigners_among(self.consortium.network, Tables::new(&self.consortium.tables), |_| true);
+        let first = cosigners_among(self.consortium.network, Tables::new(&self.consortium.tables), |_| true)
+            .expect("genesis has written these tables");
         let has_gaps = self.swarm.decisions.iter().any(|(_, decision)| *decision == Decision::ToggleCosigning);
         let verified = block.zip(first).zip(RootProof::from_bytes(proof).ok()).map(|((block, first), proof)| {
             proof.verify(block.header.root, if has_gaps { proof.cosigners.digest() } else { first.digest() })

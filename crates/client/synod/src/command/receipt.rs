@@ -114,7 +114,8 @@ const ALTERED: &str = "the file was altered: do not rely on it";
 fn first_voters(dir: &Path) -> Result<Digest, Failure> {
     let (hint, (genesis, network)) = ("verify the ledger with synod ledger verify", ledger::genesis(dir)?);
     let tables = RecoveryRecord::of_block(&genesis).hint(hint)?.map(|record| record.tables()).transpose().hint(hint)?;
-    let voters = tables.and_then(|tables| cosigners_among(network, Tables::new(&tables), |_| true));
+    let voters = tables.map(|tables| cosigners_among(network, Tables::new(&tables), |_| true));
+    let voters = voters.transpose().hint(hint)?.flatten();
     voters.map(|voters| voters.digest()).ok_or_else(|| Failure::new("the genesis block names no voters", hint))
 }
 

@@ -16,12 +16,12 @@
 //! | [`Chain::expects_certificates_at_either_end`](super::chain::Chain::expects_certificates_at_either_end) | the same | the commit of that block |
 //! | [`Certification::has_ever_needed_certificate`] | the same | for ever |
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use synod_crypto::VerifyingKey;
 use synod_governance::Tables;
-use synod_kv::State;
+use synod_kv::{EntryRefused, State};
 use synod_ledger::{BlockHeader, BlockKind, Certificate, Cosigned, Cosigners, Handover, TREES_MAX, Tip};
 use synod_types::codec::field::FieldCodec;
 use synod_types::{
@@ -138,10 +138,10 @@ impl Certification {
     /// The co-signers after a governance transaction that leads to `tables`.
     pub fn cosigners_of(&self, network: Digest, tables: &State) -> Option<Cosigners> {
         let tables = Tables::new(tables);
-        if self.records.is_recovering || !tables.is_cosigned().expect(READABLE) {
+        if self.records.is_recovering || !tables.mode().expect(READABLE).is_cosigned() {
             return None;
         }
-        cosigners_among(network, tables, |node| self.voters.contains(&node))
+        cosigners_among(network, tables, |node| self.voters.contains(&node)).expect(READABLE)
     }
 
     /// Whether the next entry commits only with a certificate.
@@ -311,12 +311,57 @@ fn statement_about(tip: &Tip, by: &Cosigners, next: Option<&Cosigners>) -> Cosig
     Cosigned { index, chain, seqno, root, by: by.digest(), next: next.map(Cosigners::digest) }
 }
 
-/// The listed voters for which `votes` is true, unless they are suspended.
-pub fn cosigners_among(network: Digest, tables: Tables<'_>, votes: impl Fn(NodeId) -> bool) -> Option<Cosigners> {
-    let nodes = tables.nodes().ok()?.into_iter().filter(|(slot, node)| node.is_active_voter() && votes(*slot));
-    let keys = nodes
-        .filter_map(|(slot, node)| Some((slot, (node.owner, VerifyingKey::from_spki_der(&node.public_key).ok()?))));
-    Cosigners::new(network, &keys.collect())
+/// The listed voters for which `votes` is true, unless they are suspended; `None` if there are none.
+///
+/// # Errors
+/// If governance did not write these tables. To skip a voter instead would lower the number of co-signatures in a certificate.
+pub fn cosigners_among(
+    network: Digest,
+    tables: Tables<'_>,
+    votes: impl Fn(NodeId) -> bool,
+) -> Result<Option<Cosigners>, CosignersUnreadable> {
+    let mut voters = BTreeMap::new();
+    for (node, entry) in tables.nodes()? {
+        if !entry.is_active_voter() || !votes(node) {
+            continue;
+        }
+        let key = VerifyingKey::from_spki_der(&entry.public_key).map_err(|_| CosignersUnreadable::Key { node })?;
+        voters.insert(node, (entry.owner, key));
+    }
+    Ok(Cosigners::new(network, &voters))
+}
+
+/// Why the tables do not show who must co-sign.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum CosignersUnreadable {
+    /// An entry of the node list cannot be decoded.
+    #[error("the node list cannot be decoded")]
+    NodeList(#[from] EntryRefused),
+    /// A voter has a key that governance does not accept.
+    #[error("the listed key of node {node} is invalid")]
+    Key {
+        /// The voter.
+        node: NodeId,
+    },
 }
 
 const READABLE: &str = "governance has read and written the tables";
+
+#[cfg(test)]
+mod tests {
+    use synod_kv::{MapName, WriteSet};
+
+    use super::*;
+
+    #[test]
+    fn a_malformed_node_list_is_not_an_empty_one() {
+        let cosigners = |tables: &State| cosigners_among(Digest::default(), Tables::new(tables), |_| true);
+        let mut tables = State::default();
+        assert!(matches!(cosigners(&tables), Ok(None)));
+
+        let mut writes = WriteSet::default();
+        writes.put(&MapName::from_static("gov.nodes"), [0, 0, 0, 0, 0, 0, 0, 1], [7, 7, 7]);
+        tables.apply(&writes, Seqno(1));
+        assert!(matches!(cosigners(&tables), Err(CosignersUnreadable::NodeList(_))));
+    }
+}
