@@ -121,7 +121,7 @@ static KEYS: Map<u32, Key> = Map::from_static("bitcoin.keys");
 static GENERATION: Map<(), Generation> = Map::from_static("bitcoin.generation");
 
 /// The fewest organisations that hold a key. With three, each could block it.
-pub const HOLDERS_MIN: usize = 4;
+pub const HOLDERS_MIN: usize = synod_types::Threshold::PARTIES_TO_TOLERATE_A_LIAR;
 
 /// How long the first ceremony may take. Each repetition gets that much longer, up to twenty times.
 const CEREMONY_TIMEOUT: Duration = Duration::from_secs(30);

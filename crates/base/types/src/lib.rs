@@ -20,6 +20,6 @@ pub use configuration::{CONFIGURATION_CHANGE_SIZE, Configuration, ConfigurationC
 pub use ids::{
     ActorId, AdapterId, Digest, Epoch, GOVERNANCE_NAME, LogIndex, NodeId, RequestId, Seqno, Time, TxId, View,
 };
-pub use quorums::{QuorumRule, Quorums, are_two_thirds};
+pub use quorums::{QuorumRule, Quorums, Threshold, are_two_thirds};
 pub use redact::ByteCount;
 pub use untrusted::Untrusted;

@@ -1,24 +1,110 @@
-//! How many voters it takes to commit an entry or to elect a leader.
+//! Who must agree: every [`Threshold`] with its reason, and the [`Quorums`] that commit entries and elect leaders.
 //!
-//! Consensus needs only that each election quorum intersects each commit quorum (Howard et al., "Flexible Paxos", 2016). Raft
-//! also needs that election quorums intersect each other. So commits may take less than a majority, if elections take more.
+//! Ledgers record results that depend on these numbers, so a change needs a new protocol number.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::NodeId;
 
+/// A step that needs the agreement of several parties.
+///
+/// Majorities protect against crashes, and against a minority that lies. Thirds belong to co-signatures, which assume that fewer
+/// than a third of the parties lie.
+///
+/// ```
+/// use synod_types::Threshold;
+///
+/// assert_eq!(Threshold::Certificate.of(4), 3);
+/// assert!(Threshold::Witnesses.is_met(2, 4) && !Threshold::Witnesses.is_met(1, 4));
+/// ```
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Threshold {
+    /// A majority of the voters commits an entry or elects a leader, unless members choose other [`Quorums`]. Any two majorities
+    /// overlap, so a new leader learns of every commit.
+    Consensus,
+    /// A majority of the voters must keep its keys in a change of the node list, so that one of them has every committed entry. Of
+    /// two voters, one is enough: both have stored every commit.
+    KeptVoters,
+    /// A majority of the members accepts a proposal under the policy `majority`. A tie does not.
+    Ballots,
+    /// A majority of the voters must have found a block invalid to convict its signer. Governance cannot execute the block, and a
+    /// minority must not be able to remove an honest node.
+    Findings,
+    /// A majority of the voters must report a deposit. Governance cannot read the contract, and a minority must not be able to
+    /// invent a bond.
+    Deposit,
+    /// A majority of the organisations with nodes restores the network's keys, unless members choose another number. So a minority
+    /// can neither read the ledger nor prevent a restart.
+    KeyShares,
+    /// A majority of its peers must tell a starting node that it was removed, because one peer may lie.
+    Removal,
+    /// More than two thirds of the voters co-sign an entry, or agree on the response of a source. Any two such sets share an honest
+    /// voter, who does not support two results. [`are_two_thirds`] applies this to nodes and to their organisations.
+    Certificate,
+    /// At least a third of the co-signers must make a claim that has no proof. Liars are fewer, so one of them is honest.
+    Witnesses,
+    /// More than a third of the nodes must name the network for which a client signs its requests. Otherwise, liars could collect
+    /// signatures for another network.
+    SigningNetwork,
+    /// More than two thirds of a vault key's holders sign together. So spending needs as many organisations as a certificate does.
+    VaultSignature,
+    /// The repair of a vault key's share needs two helpers more than there can be liars among the voters. With only one honest
+    /// helper, the others could compute its share.
+    RepairHelpers,
+}
+
+impl Threshold {
+    /// The fewest parties that can make a certificate, or sign for a vault, although one of them lies or is down.
+    pub const PARTIES_TO_TOLERATE_A_LIAR: usize = 4;
+
+    /// How many of `all` parties must agree.
+    pub const fn of(self, all: usize) -> usize {
+        match self {
+            Self::KeptVoters if all == 2 => 1,
+            Self::Consensus
+            | Self::KeptVoters
+            | Self::Ballots
+            | Self::Findings
+            | Self::Deposit
+            | Self::KeyShares
+            | Self::Removal => all / 2 + 1,
+            Self::Certificate | Self::VaultSignature => 2 * all / 3 + 1,
+            Self::Witnesses => all.div_ceil(3),
+            Self::SigningNetwork => all / 3 + 1,
+            Self::RepairHelpers => all.saturating_sub(1) / 3 + 2,
+        }
+    }
+
+    /// Whether it is enough that `agreeing` of `all` parties agree.
+    pub const fn is_met(self, agreeing: usize, all: usize) -> bool {
+        agreeing >= self.of(all)
+    }
+}
+
 /// Whether the voters that count are more than two thirds of the nodes, and of their organisations. Each item is a node's organisation, and
-/// whether the node counts. An organisation counts with a majority of its nodes.
+/// whether the node counts.
+///
+/// An organisation counts with a majority of its nodes. With fewer, two of its honest nodes could support different results.
 pub fn are_two_thirds<O: Ord>(voters: impl IntoIterator<Item = (O, bool)>) -> bool {
-    let (mut margins, mut all, mut counting) = (BTreeMap::<O, isize>::new(), 0, 0);
+    // For each organisation: its nodes that count, minus its other nodes.
+    let mut margins = BTreeMap::<O, isize>::new();
+    let mut nodes = 0;
+    let mut counting_nodes = 0;
     for (organisation, counts) in voters {
         *margins.entry(organisation).or_default() += if counts { 1 } else { -1 };
-        (all, counting) = (all + 1, counting + usize::from(counts));
+        nodes += 1;
+        counting_nodes += usize::from(counts);
     }
-    3 * counting > 2 * all && 3 * margins.values().filter(|margin| **margin > 0).count() > 2 * margins.len()
+    let counting_organisations = margins.values().filter(|margin| **margin > 0).count();
+    Threshold::Certificate.is_met(counting_nodes, nodes)
+        && Threshold::Certificate.is_met(counting_organisations, margins.len())
 }
 
 /// The quorum sizes of a set of voters.
+///
+/// Consensus needs only that each election quorum intersects each commit quorum (Howard et al., "Flexible Paxos", 2016). Raft
+/// also needs that election quorums intersect each other. So commits may take less than a majority, if elections take more.
 ///
 /// The methods differ in the property that the caller relies on.
 ///
@@ -44,7 +130,7 @@ impl Quorums {
 
     /// The quorums in which `commit` voters commit, but no more than a majority. Elections take as many as must overlap with them.
     pub const fn with_commit_size(voters: usize, commit: usize) -> Self {
-        let majority = voters / 2 + 1;
+        let majority = Threshold::Consensus.of(voters);
         if commit < majority {
             Self { commit, election: voters + 1 - commit }
         } else {
@@ -120,6 +206,42 @@ fn spans_two<'n>(groups: &BTreeMap<NodeId, usize>, nodes: impl Iterator<Item = &
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn thresholds_keep_their_values() {
+        let parties = [0, 1, 2, 3, 4, 5, 6, 7, 9, 10, 64];
+        let majority = [1, 1, 2, 2, 3, 3, 4, 4, 5, 6, 33];
+        let two_thirds = [1, 1, 2, 3, 3, 4, 5, 5, 7, 7, 43];
+        let rows = [
+            (Threshold::Consensus, majority),
+            (Threshold::KeptVoters, [1, 1, 1, 2, 3, 3, 4, 4, 5, 6, 33]),
+            (Threshold::Ballots, majority),
+            (Threshold::Findings, majority),
+            (Threshold::Deposit, majority),
+            (Threshold::KeyShares, majority),
+            (Threshold::Removal, majority),
+            (Threshold::Certificate, two_thirds),
+            (Threshold::Witnesses, [0, 1, 1, 1, 2, 2, 2, 3, 3, 4, 22]),
+            (Threshold::SigningNetwork, [1, 1, 1, 2, 2, 2, 3, 3, 4, 4, 22]),
+            (Threshold::VaultSignature, two_thirds),
+            (Threshold::RepairHelpers, [2, 2, 2, 2, 3, 3, 3, 4, 4, 5, 23]),
+        ];
+        for (threshold, expected) in rows {
+            assert_eq!(parties.map(|all| threshold.of(all)), expected, "{threshold:?}");
+        }
+    }
+
+    #[test]
+    fn thirds_outnumber_the_tolerated_liars() {
+        for all in 1..=64 {
+            let liars = (all - 1) / 3;
+            let certificate = Threshold::Certificate.of(all);
+            assert!(2 * certificate - all > liars, "two certificates of {all} share an honest voter");
+            assert!(Threshold::Certificate.is_met(all - liars, all), "the honest voters of {all} can certify");
+            assert!(!Threshold::Witnesses.is_met(liars, all), "the liars among {all} are not believed");
+            assert_eq!(liars > 0, all >= Threshold::PARTIES_TO_TOLERATE_A_LIAR);
+        }
+    }
 
     #[test]
     fn elections_overlap_with_commits_and_with_each_other() {

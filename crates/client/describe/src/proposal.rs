@@ -64,7 +64,7 @@ pub fn progress(view: &ProposalView) -> String {
 fn needed(policy: &Policy, members: u64) -> Option<u64> {
     match *policy {
         Policy::Unanimous => Some(members),
-        Policy::Majority => Some(members / 2 + 1),
+        Policy::Majority => Some(synod_types::Threshold::Ballots.of(members as usize) as u64),
         Policy::MOfN(count) => Some(count.into()),
         Policy::OneOfN => Some(1),
         Policy::Fraction { den: 0, .. } => None,

@@ -60,7 +60,7 @@ impl Ceremony {
 
     /// How many holders sign together: more than two thirds.
     pub const fn threshold(&self) -> u16 {
-        self.size() * 2 / 3 + 1
+        synod_types::Threshold::VaultSignature.of(self.holders.len()) as u16
     }
 
     /// The x-coordinate of the key, once every holder has shown that it can sign.

@@ -14,7 +14,7 @@ use std::time::Duration;
 use synod_crypto::{NodeKey, Signature, VerifyingKey, labels, sha256};
 use synod_kv::{KeyCodec, State};
 use synod_misbehaviour::Offence;
-use synod_types::{Digest, Encode, NodeId, Quorums, Seqno, Time};
+use synod_types::{Digest, Encode, NodeId, Seqno, Threshold, Time};
 
 use crate::actions::reason::Reason;
 use crate::actions::{Action, AddNode, ReplaceNode, SettleBond, put_bond};
@@ -136,7 +136,7 @@ impl Tables<'_> {
     pub(crate) fn may_lose(&self, node: NodeId) -> Read<bool> {
         let nodes = self.nodes()?;
         let others = nodes.iter().filter(|(slot, entry)| **slot != node && entry.is_active_voter()).count();
-        let tolerates_a_liar = others >= 4 || !nodes[&node].role.is_voter();
+        let tolerates_a_liar = others >= Threshold::PARTIES_TO_TOLERATE_A_LIAR || !nodes[&node].role.is_voter();
         Ok(self.may_suspend(node)? && (tolerates_a_liar || !self.is_cosigned()?))
     }
 
@@ -211,7 +211,7 @@ pub(crate) fn report(work: &mut Work<'_>, report: &DepositReport) -> Result<(), 
     tables.deposit_to_report(*node, &[*deposit])?.ok_or(Refused::NotDue)?;
     DEPOSITS.put(&mut work.tx, node, deposit);
     let witnesses = voters.keys().filter(|voter| DEPOSITS.get(&work.tx, voter) == Ok(Some(*deposit))).count();
-    if Quorums::majorities_of(voters.len()).elects(witnesses) {
+    if Threshold::Deposit.is_met(witnesses, voters.len()) {
         let new =
             Bond { amount: deposit.amount, status: BondStatus::Locked, node: None, owner: None, release_at: None };
         let bond = BONDS.get(&work.tx, &deposit.key)?.map_or(new, |known| Bond { amount: deposit.amount, ..known });

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use synod_types::limits::{BLOCK_TRANSACTIONS_MAX, NODES_MAX};
-use synod_types::{NodeId, QuorumRule, Quorums};
+use synod_types::{NodeId, QuorumRule, Threshold};
 
 use crate::actions::PolicyKey;
 use crate::actions::reason::Reason;
@@ -45,7 +45,7 @@ pub(crate) fn check_kept(
     let stay = voters.iter().filter_map(|(slot, node)| Some((node, after.get(slot)?)));
     let is_kept = |(node, now): &(&&NodeEntry, &NodeEntry)| node.public_key == now.public_key && !now.is_suspended();
     let (count, kept, before) = (stay.clone().count(), stay.filter(is_kept).count(), voters.len());
-    let keeps_log = Quorums::majorities_of(before).meets_every_commit(kept) || (before == 2 && kept == 1);
+    let keeps_log = Threshold::KeptVoters.is_met(kept, before);
     let is_enough = keeps_log && rule.sizes(count).elects(kept);
     (!is_enough).then_some(Reason::TooFewNodesStay { kept, before })
 }

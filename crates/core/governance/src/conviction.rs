@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 use synod_crypto::VerifyingKey;
 use synod_misbehaviour::{Offence, Proof, ProofRefused, Verified};
-use synod_types::{ActorId, Decode, NodeId, Quorums};
+use synod_types::{ActorId, Decode, NodeId, Threshold};
 
 use crate::actions::{Action, RemoveNode, request_rotation};
 use crate::context::Work;
@@ -57,8 +57,8 @@ impl Tables<'_> {
         let mut voters = self.nodes()?;
         voters.retain(|_, node| node.role.is_voter());
         let key_of = |node| VerifyingKey::from_spki_der(&voters.get(&node)?.public_key).ok();
-        let quorums = Quorums::majorities_of(voters.len());
-        Ok(proof.evidence.offence().is_contradiction() || quorums.meets_every_commit(proof.witnesses(key_of).len()))
+        Ok(proof.evidence.offence().is_contradiction()
+            || Threshold::Findings.is_met(proof.witnesses(key_of).len(), voters.len()))
     }
 
     /// What a conviction with `proof` does to the culprit. Members decide if no quorum would remain.

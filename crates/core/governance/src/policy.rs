@@ -6,7 +6,7 @@
 
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
-use synod_types::{ActorId, encode_fields};
+use synod_types::{ActorId, Threshold, encode_fields};
 
 use crate::format::bounded::{List, Set};
 use crate::format::macros::tagged;
@@ -120,7 +120,7 @@ impl Policy {
         let members = tally.members();
         match self {
             Self::Unanimous => counted(members, tally),
-            Self::Majority => counted(members / 2 + 1, tally),
+            Self::Majority => counted(Threshold::Ballots.of(members as usize) as u64, tally),
             Self::MOfN(m) => counted(u64::from(*m), tally),
             Self::OneOfN => counted(1, tally),
             Self::Fraction { num, den } => counted((members * u64::from(*num)).div_ceil(u64::from(*den).max(1)), tally),

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use synod_attest::{Claims, FirmwareId, Platform, Policy, TcbMinimum, Tee};
-use synod_types::NodeId;
+use synod_types::{NodeId, Threshold};
 
 use crate::constitution::Constitution;
 use crate::entries::voters;
@@ -115,7 +115,7 @@ impl Constitution {
         let voters = self.nodes.values().filter(|node| node.is_active_voter());
         let owners = voters.map(|node| node.owner).collect::<BTreeSet<_>>().len();
         // Founders check a constitution before it has nodes.
-        let few = (1..4).contains(&owners).then_some(Warning::FewCosigners(owners));
+        let few = (1..Threshold::PARTIES_TO_TOLERATE_A_LIAR).contains(&owners).then_some(Warning::FewCosigners(owners));
         let unsigned = (self.signed_requests != Some(true)).then_some(Warning::RequestsUnsigned);
         few.into_iter().chain(unsigned).filter(|_| self.cosigning == Some(true))
     }

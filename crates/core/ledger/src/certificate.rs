@@ -99,8 +99,6 @@ impl Cosigners {
     }
 
     /// Whether the voters for which `signs` is true make a certificate: more than two thirds of the nodes, and of the organisations.
-    ///
-    /// An organisation counts with a majority of its nodes. With fewer, two of its honest nodes could sign different histories.
     pub fn suffice(&self, signs: impl Fn(NodeId) -> bool) -> bool {
         synod_types::are_two_thirds(self.voters.iter().map(|voter| (voter.organisation, signs(voter.node))))
     }

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 use bytes::{Bytes, BytesMut};
 use data_encoding::HEXLOWER;
 use synod_ledger::{SignedMessage, SignedRequest};
-use synod_types::{Digest, NodeId};
+use synod_types::{Digest, NodeId, Threshold};
 
 use super::lock;
 use crate::link::RequestEncoder;
@@ -31,7 +31,7 @@ impl SignFor {
             *votes.entry(status.sign_for.as_deref().and_then(Digest::from_hex)).or_default() += 1;
         }
         let most = votes.into_iter().max_by_key(|(_, count)| *count);
-        if let Some((network, _)) = most.filter(|(_, count)| 3 * count > statuses.len()) {
+        if let Some((network, _)) = most.filter(|(_, count)| Threshold::SigningNetwork.is_met(*count, statuses.len())) {
             *lock(&self.0) = network;
         }
     }

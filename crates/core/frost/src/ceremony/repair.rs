@@ -40,7 +40,7 @@ impl Repair {
 
     /// How many helpers a repair needs in a network with this many voters: as many as sign together, and two that are honest.
     pub fn helpers_needed(ceremony: &Ceremony, voters: usize) -> usize {
-        usize::from(ceremony.threshold()).max(voters.saturating_sub(1) / 3 + 2)
+        usize::from(ceremony.threshold()).max(synod_types::Threshold::RepairHelpers.of(voters))
     }
 
     /// The places of the holders for which the current step waits.

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use synod_kv::Tx;
+use synod_types::Threshold;
 
 use super::{ActionContext, ActionHandler, ActionKind};
 use crate::actions::reason::Reason;
@@ -30,7 +31,7 @@ impl ActionHandler for SetQuorums {
         let Some(settings) = &self.value else { return Ok(()) };
         let nodes = context.tables.nodes()?;
         // Founders check a constitution before it has nodes.
-        let majority = if nodes.is_empty() { u32::MAX } else { (voters(&nodes).len() / 2 + 1) as u32 };
+        let majority = if nodes.is_empty() { u32::MAX } else { Threshold::Consensus.of(voters(&nodes).len()) as u32 };
         match settings.commit {
             Some(commit) if commit < COMMIT_QUORUM_MIN => reasons.push(Reason::CommitQuorumTooSmall { commit }),
             Some(commit) if commit > majority => reasons.push(Reason::CommitQuorumTooLarge { commit, majority }),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use synod_types::Digest;
+use synod_types::{Digest, Threshold};
 
 use crate::entries::Consequences;
 use crate::format::bounded::{Name, TextBlob};
@@ -165,5 +165,5 @@ pub struct Settings {
 /// assert_eq!([None, Some(2), Some(7)].map(|threshold| shares_needed(threshold, 5)), [3, 2, 5]);
 /// ```
 pub fn shares_needed(share_threshold: Option<u32>, holders: usize) -> usize {
-    share_threshold.map_or(holders / 2 + 1, |threshold| holders.min(threshold as usize))
+    share_threshold.map_or(Threshold::KeyShares.of(holders), |threshold| holders.min(threshold as usize))
 }

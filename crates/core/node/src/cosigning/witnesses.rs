@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::mem::discriminant;
 
-use synod_types::NodeId;
+use synod_types::{NodeId, Threshold};
 
 use crate::context::Context;
 
@@ -29,6 +29,7 @@ impl Witnesses {
         self.0.retain(|(witness, old)| *witness != peer || discriminant(old) != discriminant(claim));
         self.0.push((peer, claim.clone()));
         self.0.retain(|(witness, _)| cosigners.key(*witness).is_some());
-        3 * self.0.iter().filter(|(_, other)| other == claim).count() >= cosigners.nodes().len()
+        let witnesses = self.0.iter().filter(|(_, other)| other == claim).count();
+        Threshold::Witnesses.is_met(witnesses, cosigners.nodes().len())
     }
 }

@@ -9,7 +9,7 @@ use synod_enclave::{Answer, CopyTarget, LockedNode, MissingShares, Provision, Pr
 use synod_host::{Acceptor, Host, NodeConfig, Permit, dial};
 use synod_tee::Platform;
 use synod_types::boundary::Append;
-use synod_types::{NodeId, Quorums};
+use synod_types::{NodeId, Threshold};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::time::{Instant, sleep_until};
@@ -270,7 +270,7 @@ impl<'a> KeyRequests<'a> {
         }
         // One peer may lie. A node without a ledger was never accepted, and may know only one address.
         let removed = self.errors.values().filter(|error| matches!(error, ProvisionError::Removed)).count();
-        let is_confirmed = Quorums::majorities_of(self.config.peers.len()).commits(removed);
+        let is_confirmed = Threshold::Removal.is_met(removed, self.config.peers.len());
         if is_confirmed && self.nodes.iter().any(|node| node.has_ledger()) {
             return Err(Failure::new(ProvisionError::Removed, key_replaced_hint(self.dir)).with_exit(REMOVED));
         }
