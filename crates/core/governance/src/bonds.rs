@@ -13,8 +13,8 @@ use std::time::Duration;
 
 use synod_crypto::{NodeKey, Signature, VerifyingKey, labels, sha256};
 use synod_kv::{KeyCodec, State};
-use synod_misbehaviour::Offence;
-use synod_types::{Digest, Encode, NodeId, Seqno, Threshold, Time};
+use synod_misbehaviour::{Offence, Statement};
+use synod_types::{Digest, Encode, Encoder, NodeId, Seqno, Threshold, Time};
 
 use crate::actions::reason::Reason;
 use crate::actions::{Action, AddNode, ReplaceNode, SettleBond, put_bond};
@@ -29,23 +29,35 @@ use crate::tables::{BOND_DEADLINES, BOND_ORDERS, BOND_RULE, BONDS, DEPOSITS, NOD
 impl DepositReport {
     /// Signs a report.
     pub fn new(network: Digest, rule: &BondRule, node: NodeId, deposit: Deposit, key: &NodeKey) -> Self {
-        let signature = key.sign_labelled(labels::SIGN_DEPOSIT, &signed(network, rule, node, deposit));
+        let signature = DepositStatement { rule, node, deposit }.signature(network, key);
         Self { node, deposit, signature: Blob::new(signature.0.to_vec()).expect("a signature has this size") }
     }
 
     fn is_signed(&self, network: Digest, rule: &BondRule, entry: &NodeEntry) -> bool {
-        let message = signed(network, rule, self.node, self.deposit);
-        let verify = || {
-            let (key, signature) =
-                (VerifyingKey::from_spki_der(&entry.public_key).ok()?, self.signature[..].try_into());
-            key.verify_labelled(labels::SIGN_DEPOSIT, &message, &Signature(signature.ok()?)).ok()
-        };
-        verify().is_some()
+        let Ok(key) = VerifyingKey::from_spki_der(&entry.public_key) else { return false };
+        let Ok(signature) = self.signature[..].try_into().map(Signature) else { return false };
+        DepositStatement { rule, node: self.node, deposit: self.deposit }.is_signed(network, &key, &signature)
     }
 }
 
-fn signed(network: Digest, rule: &BondRule, node: NodeId, deposit: Deposit) -> Vec<u8> {
-    [network.to_bytes(), rule.instance.to_bytes(), rule.token.to_bytes(), node.to_bytes(), deposit.to_bytes()].concat()
+/// "My state has this deposit of the rule's token."
+struct DepositStatement<'r> {
+    rule: &'r BondRule,
+    node: NodeId,
+    deposit: Deposit,
+}
+
+impl Encode for DepositStatement<'_> {
+    fn encode(&self, out: &mut Encoder) {
+        self.rule.instance.encode(out);
+        self.rule.token.encode(out);
+        self.node.encode(out);
+        self.deposit.encode(out);
+    }
+}
+
+impl Statement for DepositStatement<'_> {
+    const LABEL: &'static str = labels::SIGN_DEPOSIT;
 }
 
 /// A change that time, or a change of the node list, has made due.
@@ -210,7 +222,10 @@ pub(crate) fn report(work: &mut Work<'_>, report: &DepositReport) -> Result<(), 
     }
     tables.deposit_to_report(*node, &[*deposit])?.ok_or(Refused::NotDue)?;
     DEPOSITS.put(&mut work.tx, node, deposit);
-    let witnesses = voters.keys().filter(|voter| DEPOSITS.get(&work.tx, voter) == Ok(Some(*deposit))).count();
+    let mut witnesses = 0;
+    for voter in voters.keys() {
+        witnesses += usize::from(DEPOSITS.get(&work.tx, voter)? == Some(*deposit));
+    }
     if Threshold::Deposit.is_met(witnesses, voters.len()) {
         let new =
             Bond { amount: deposit.amount, status: BondStatus::Locked, node: None, owner: None, release_at: None };

@@ -53,6 +53,23 @@ fn lock(world: &mut World, org: &Org, node: u64, amount: u128) {
     }
 }
 
+#[test]
+fn the_signed_bytes_of_a_deposit_are_unchanged() {
+    let key = node_key("vn3");
+    let deposit = Deposit { key: Digest([4; 32]), amount: Amount(5) };
+    let report = DepositReport::new(Digest([9; 32]), &rule(7), NodeId(3), deposit, &key);
+    let parts: [&[u8]; 6] = [
+        &[9; 32],                                          // the network
+        b"\x04\0\0\0main",                                 // the instance
+        &[1; 20],                                          // the token
+        &[3, 0, 0, 0, 0, 0, 0, 0],                         // the reporting node
+        &[4; 32],                                          // the key with the deposit
+        &[5, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0], // its amount
+    ];
+    let signature = synod_crypto::Signature(report.signature[..].try_into().unwrap());
+    key.verifying_key().verify_labelled("synod deposit v1", &parts.concat(), &signature).unwrap();
+}
+
 /// Takes the steps that are due after `wait`. Returns whether there were any.
 fn advance(world: &mut World, org: &Org, wait: Duration) -> bool {
     world.time = world.time.after(wait);
