@@ -12,7 +12,7 @@ use synod_worker::{
 };
 
 use crate::governance::settings;
-use crate::requests::reports::are_reports_genuine;
+use crate::requests::reports::ReportCheck;
 use crate::requests::signatures::{Place, Signers, source_of};
 
 /// A [`Reexecutor`], in this process or in another. The methods are the same.
@@ -153,11 +153,11 @@ fn sources(
 ) -> Result<Vec<Source>, usize> {
     let unsigned = || vec![Source::Peer; content.requests.len()];
     let Some(Requirements { tables, mode }) = required else { return Ok(unsigned()) };
+    let reports =
+        ReportCheck { network: header.network, leader: header.signer, tables: Tables::new(tables), mode: *mode };
     for (place, request) in content.requests.iter().enumerate() {
         let calls = request.calls.iter().map(|call| &call.input);
-        if !are_reports_genuine(Tables::new(tables), (header.network, request.adapter), header.signer, calls) {
-            return Err(place);
-        }
+        reports.request(request.adapter, calls).map_err(|_| place)?;
     }
     if !mode.requires_signatures() {
         return Ok(unsigned());

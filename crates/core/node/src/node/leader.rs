@@ -27,7 +27,7 @@ use crate::node::tree::Tree;
 use crate::node::{Node, speculation};
 use crate::requests::digest::RequestDigest;
 use crate::requests::inbox::{GOVERNANCE_RUN_MAX, Lane, Origin, REQUEST_TIMEOUT, Waiting};
-use crate::requests::reports::are_reports_genuine;
+use crate::requests::reports::ReportCheck;
 use crate::requests::signatures::{Place, source_of};
 use crate::requests::table::{Known, RequestKey};
 use crate::types::{ClientRequest, Refusal, SessionValidity, answer_of};
@@ -332,10 +332,9 @@ impl Node {
     /// calls without any. A report always needs that of its node.
     fn check_signature(&mut self, request: &ClientRequest, time: Time) -> Result<Option<Arc<SignedRequest>>, Refusal> {
         let (governance, network) = (&self.cx.governance, self.cx.log.seals.network());
-        if !are_reports_genuine(Tables::new(governance.state()), (network, request.adapter), self.cx.id, &request.calls)
-        {
-            return Err(Refusal::SignatureInvalid);
-        }
+        let tables = Tables::new(governance.state());
+        let reports = ReportCheck { network, leader: self.cx.id, tables, mode: governance.mode() };
+        reports.request(request.adapter, &request.calls).map_err(|_| Refusal::SignatureInvalid)?;
         let adapter = governance.adapters().get(usize::from(request.adapter.0));
         let Some(adapter) = adapter.filter(|_| governance.mode().requires_signatures()) else { return Ok(None) };
         let Some(signed) = &request.signed else {
