@@ -9,9 +9,8 @@ use synod_types::{ActorId, Digest, NodeId, Seqno, Time};
 use crate::actions::reason::Reason;
 use crate::actions::{
     Action, ActionKind, AddActor, ApproveCode, DenyCode, LearnerRole, PolicyKey, Roster, SetAnyTeeRule, SetAutoVote,
-    SetBlocks, SetBond, SetConsequences, SetCosigning, SetElectionTimeout, SetEpochs, SetLease, SetOperatorKey,
-    SetPolicy, SetProposalExpiry, SetProposers, SetProtocol, SetQuorums, SetReleaseRule, SetRestart, SetRole,
-    SetSample, SetShareKey, SetShareThreshold, SetSignedRequests, SetSpeculation, SetStateQuota, check_node, violation,
+    SetOperatorKey, SetPolicy, SetProposers, SetProtocol, SetReleaseRule, SetRole, SetShareKey, Setting, check_node,
+    violation,
 };
 use crate::check::check;
 use crate::context::Env;
@@ -25,9 +24,8 @@ use crate::limits::ADAPTERS_MAX;
 use crate::policy::Policy;
 use crate::protocol;
 use crate::tables::{
-    ADAPTERS, CODE, CONSEQUENCES, COSIGNING, EPOCHS, EXPIRY, LEASE, NETWORK, NODES, NODES_LAST, POLICIES, PROPOSERS,
-    PROTOCOL, PublicKeyDer, RESTART, RULES, Read, SAMPLE_PERCENT, SERVICE, SHARE_KEYS, SHARE_THRESHOLD,
-    SIGNED_REQUESTS, SPECULATION_GAS_MIN, STATE_QUOTA, Tables,
+    ADAPTERS, CODE, NETWORK, NODES, NODES_LAST, POLICIES, PROPOSERS, PROTOCOL, PublicKeyDer, Read, SERVICE, SHARE_KEYS,
+    Tables,
 };
 
 /// The constitution. Fields that are `None` and missing list entries have their documented defaults.
@@ -265,23 +263,11 @@ impl Constitution {
         constitution.policies = POLICIES.range(state, ..).collect::<Read<_>>()?;
         constitution.proposers = PROPOSERS.range(state, ..).collect::<Read<_>>()?;
         constitution.auto_votes = tables.auto_votes()?;
-        constitution.rules = RULES.get(state, &())?;
-        constitution.epochs = EPOCHS.get(state, &())?;
-        constitution.lease_seconds = LEASE.get(state, &())?;
-        constitution.proposal_expiry_seconds = EXPIRY.get(state, &())?;
-        constitution.state_quota_bytes = STATE_QUOTA.get(state, &())?;
-        constitution.share_threshold = SHARE_THRESHOLD.get(state, &())?;
-        constitution.restart = RESTART.get(state, &())?;
-        constitution.sample_percent = SAMPLE_PERCENT.get(state, &())?;
-        constitution.election_timeout_ms = Tables(state).election_timeout_ms()?;
-        constitution.quorums = tables.quorums()?.map(|quorums| quorums.only_of(&constitution.nodes));
-        constitution.speculation_gas_min = SPECULATION_GAS_MIN.get(state, &())?;
-        constitution.cosigning = COSIGNING.get(tables.0, &())?;
+        for setting in Setting::all() {
+            (setting.read)(tables, &mut constitution)?;
+        }
         constitution.sources = tables.sources()?;
-        constitution.bond = tables.bond_rule()?;
-        constitution.signed_requests = SIGNED_REQUESTS.get(tables.0, &())?;
         constitution.replicas = tables.replicas()?;
-        constitution.consequences = CONSEQUENCES.get(state, &())?;
         constitution.share_keys = SHARE_KEYS.range(state, ..).collect::<Read<_>>()?;
         constitution.auditors = tables.auditors()?.into_values().collect();
         constitution.service = tables.service()?;
@@ -463,33 +449,28 @@ impl Constitution {
     }
 
     fn write_settings(&self, genesis: &mut Genesis<'_>) -> Read<()> {
-        let actions = [
-            self.rules.map(|value| Action::SetBlocks(SetBlocks { value: Some(value) })),
-            self.epochs.map(|value| Action::SetEpochs(SetEpochs { value: Some(value) })),
-            self.lease_seconds.map(|seconds| Action::SetLease(SetLease { seconds: Some(seconds) })),
-            self.proposal_expiry_seconds
-                .map(|seconds| Action::SetProposalExpiry(SetProposalExpiry { seconds: Some(seconds) })),
-            self.state_quota_bytes.map(|bytes| Action::SetStateQuota(SetStateQuota { bytes: Some(bytes) })),
-            self.share_threshold.map(|holders| Action::SetShareThreshold(SetShareThreshold { holders: Some(holders) })),
-            self.restart.map(|value| Action::SetRestart(SetRestart { value: Some(value) })),
-            self.sample_percent.map(|percent| Action::SetSample(SetSample { percent: Some(percent) })),
-            self.speculation_gas_min.map(|gas| Action::SetSpeculation(SetSpeculation { gas_min: Some(gas) })),
-            self.cosigning.map(|value| Action::SetCosigning(SetCosigning { value: Some(value) })),
-            self.signed_requests.map(|value| Action::SetSignedRequests(SetSignedRequests { value: Some(value) })),
-            self.bond.clone().map(|value| Action::SetBond(SetBond { value })),
-            self.consequences.map(|value| Action::SetConsequences(SetConsequences { value: Some(value) })),
-        ];
-        actions.iter().flatten().try_for_each(|action| genesis.act(Location::Whole, action))?;
+        let actions = Setting::all().filter_map(|setting| (setting.action)(self));
+        // Errors are listed in the order of these steps.
+        let (whole, located): (Vec<_>, Vec<_>) = actions.partition(|action| location_of(action) == Location::Whole);
+        for action in &whole {
+            genesis.act(Location::Whole, action)?;
+        }
         for (place, source) in self.sources.iter().enumerate() {
             genesis.act(Location::Source(place), &Action::ApproveSource(source.clone()))?;
         }
-        if let milliseconds @ Some(_) = self.election_timeout_ms {
-            genesis.act(Location::ElectionTimeout, &Action::SetElectionTimeout(SetElectionTimeout { milliseconds }))?;
-        }
-        if let value @ Some(_) = self.quorums.clone() {
-            genesis.act(Location::Quorums, &Action::SetQuorums(SetQuorums { value }))?;
+        for action in &located {
+            genesis.act(location_of(action), action)?;
         }
         Ok(())
+    }
+}
+
+/// The location of the errors in the action of a [`Setting`].
+const fn location_of(action: &Action) -> Location {
+    match action {
+        Action::SetElectionTimeout(_) => Location::ElectionTimeout,
+        Action::SetQuorums(_) => Location::Quorums,
+        _ => Location::Whole,
     }
 }
 

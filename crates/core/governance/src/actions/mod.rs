@@ -60,6 +60,7 @@ pub use set_quorums::SetQuorums;
 pub use set_role::{LearnerRole, SetRole};
 pub use set_share_key::SetShareKey;
 pub use set_tee_rule::{SetAnyTeeRule, SetTeeRule};
+pub(crate) use settings::{SETTINGS, Setting};
 pub use settings::{
     SetBlocks, SetConsequences, SetCosigning, SetElectionTimeout, SetEpochs, SetLease, SetProposalExpiry, SetRestart,
     SetSample, SetShareThreshold, SetSignedRequests, SetSpeculation, SetStateQuota,

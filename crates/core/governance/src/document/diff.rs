@@ -6,7 +6,7 @@ use synod_kv::{State, Tx};
 
 use super::write::short;
 use crate::actions::reason::ActionReason;
-use crate::actions::{Action, UNNAMED};
+use crate::actions::{Action, Setting, UNNAMED};
 use crate::constitution::Constitution;
 use crate::context::Env;
 use crate::entries::{CodeEntry, Pins};
@@ -138,28 +138,17 @@ fn facts(constitution: &Constitution) -> BTreeMap<String, String> {
     for (kind, limit) in &constitution.auto_votes {
         add(format!("automatic votes on {kind}"), short(limit));
     }
-    let mut setting = |what: &str, value: Option<String>| value.map_or((), |value| add(what.into(), value));
-    setting("rules for blocks", constitution.rules.map(|value| short(&value)));
-    setting("epochs", constitution.epochs.map(|value| short(&value)));
-    setting("nodes' lease", constitution.lease_seconds.map(|seconds| format!("{seconds} s")));
-    setting("proposals' expiry", constitution.proposal_expiry_seconds.map(|seconds| format!("{seconds} s")));
-    setting("actors' quota of state", constitution.state_quota_bytes.map(|bytes| format!("{bytes} bytes")));
-    setting("share threshold", constitution.share_threshold.map(|holders| holders.to_string()));
-    setting("restart", constitution.restart.map(|value| short(&value)));
-    setting("sample of blocks", constitution.sample_percent.map(|percent| format!("{percent} %")));
-    setting("consequences of misbehaviour", constitution.consequences.map(|value| short(&value)));
-    setting("election timeout", constitution.election_timeout_ms.map(|ms| format!("{ms} ms")));
-    setting("speculation", constitution.speculation_gas_min.map(|gas| format!("from {gas} gas")));
-    setting("co-signing", constitution.cosigning.map(|value| short(&value)));
-    setting("bond", constitution.bond.as_ref().map(short));
-    setting("signed requests", constitution.signed_requests.map(|value| short(&value)));
-    setting("quorums", constitution.quorums.as_ref().map(short));
+    for setting in Setting::all() {
+        if let Some(value) = (setting.describe)(constitution) {
+            add(setting.name.into(), value);
+        }
+    }
     let key = match constitution.service.rotations {
         0 => "key 1".to_owned(),
         count => format!("key {}, which replaces key {count}", count.saturating_add(1)),
     };
-    setting("service identity", Some(key));
-    setting("epochs that members requested", Some(constitution.service.epochs.to_string()));
+    add("service identity".into(), key);
+    add("epochs that members requested".into(), constitution.service.epochs.to_string());
     for (id, key) in &constitution.share_keys {
         let owner = names.get(id).map_or_else(|| id.to_hex(), |name| format!("{name:?}"));
         add(format!("share key of {owner}"), synod_crypto::sha256(&[key]).to_hex());

@@ -14,5 +14,5 @@ mod write;
 pub use diff::{Change, build, diff, dry_run};
 pub use founding::FoundingFiles;
 pub use parse::{Document, Problem};
-pub(crate) use write::short;
 pub use write::to_toml;
+pub(crate) use write::{short, value};

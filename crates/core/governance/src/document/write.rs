@@ -9,10 +9,9 @@ use serde::Serialize;
 use synod_types::ActorId;
 
 use super::policy::NamedPolicy;
-use crate::actions::ActionKind;
+use crate::actions::{ActionKind, SETTINGS};
 use crate::constitution::Constitution;
-use crate::entries::{Consequences, Epochs, Pins, Role, Rules, ServiceEntry};
-use crate::limits::{ELECTION_TIMEOUT_MS, STATE_QUOTA_BYTES};
+use crate::entries::{Pins, Role, ServiceEntry};
 use crate::protocol;
 
 /// Writes the document of `constitution`. [`super::Document::parse`] reads it back.
@@ -198,50 +197,17 @@ impl Writer<'_> {
     fn settings(&mut self, constitution: &Constitution) {
         self.heading("Unset values have the default in the comment.");
         self.section("settings");
-        self.comment(&format!("blocks = {}", value(&Rules::default())));
-        self.key_if("blocks", constitution.rules.as_ref());
-        self.comment(&format!("epochs = {}", value(&Epochs::default())));
-        self.key_if("epochs", constitution.epochs.as_ref());
-        self.comment("lease_seconds: none by default (each node restarts and proves what it runs within this time)");
-        self.key_if("lease_seconds", constitution.lease_seconds.as_ref());
-        self.comment("proposal_expiry_seconds: none, members can vote at any time");
-        self.key_if("proposal_expiry_seconds", constitution.proposal_expiry_seconds.as_ref());
-        self.comment(&format!(
-            "state_quota_bytes = {STATE_QUOTA_BYTES} (what one actor may use of the applications' state)"
-        ));
-        self.key_if("state_quota_bytes", constitution.state_quota_bytes.as_ref());
-        self.comment("share_threshold: none, more than half of the organisations with nodes restore the keys");
-        self.key_if("share_threshold", constitution.share_threshold.as_ref());
-        self.comment("restart = \"automatic\" (\"vote\": after a stop of all nodes, applications wait for a vote)");
-        self.key_if("restart", constitution.restart.as_ref());
-        self.comment("sample_percent = 0 (the blocks that each follower executes again before it acknowledges them)");
-        self.key_if("sample_percent", constitution.sample_percent.as_ref());
-        self.comment(&format!("consequences = {} (or \"suspend\")", value(&Consequences::default())));
-        self.key_if("consequences", constitution.consequences.as_ref());
-        if ActionKind::SetElectionTimeout.protocol() <= constitution.protocol_number() {
-            self.comment(&format!(
-                "election_timeout_ms = {ELECTION_TIMEOUT_MS} (at least two round trips between nodes)"
-            ));
+        let protocol = constitution.protocol_number().max(protocol::FIRST);
+        for paragraph in SETTINGS {
+            for setting in paragraph.iter().filter(|setting| setting.kind.protocol() <= protocol) {
+                self.comment(&(setting.comment)());
+            }
+            for setting in *paragraph {
+                if let Some(text) = (setting.toml)(constitution) {
+                    self.line(&format!("{} = {text}", setting.key));
+                }
+            }
         }
-        self.key_if("election_timeout_ms", constitution.election_timeout_ms.as_ref());
-        if ActionKind::SetQuorums.protocol() <= constitution.protocol_number() {
-            self.comment("quorums = \"majority\" (or a table with commit, two_owners or groups)");
-        }
-        self.key_if("quorums", constitution.quorums.as_ref());
-        if ActionKind::SetSpeculation.protocol() <= constitution.protocol_number() {
-            self.comment(
-                "speculation_gas_min: none (with a number, followers execute calls of that much gas for the leader)",
-            );
-        }
-        self.key_if("speculation_gas_min", constitution.speculation_gas_min.as_ref());
-        if ActionKind::SetCosigning.protocol() <= constitution.protocol_number() {
-            self.comment("cosigning = false (true: more than two thirds of the voters execute and co-sign each block)");
-            self.comment("signed_requests = false (true: actors sign their writes, so that no node can invent them)");
-            self.comment("bond: none (or a table with instance, token, amount, notice_seconds and fund)");
-        }
-        self.key_if("cosigning", constitution.cosigning.as_ref());
-        self.key_if("signed_requests", constitution.signed_requests.as_ref());
-        self.key_if("bond", constitution.bond.as_ref());
     }
 
     fn rest(&mut self, constitution: &Constitution) {
@@ -308,7 +274,7 @@ pub(crate) fn short(item: &impl Serialize) -> String {
 }
 
 /// A value on one line; multi-line text, such as a certificate, stays on several lines.
-fn value(item: &impl Serialize) -> String {
+pub(crate) fn value(item: &impl Serialize) -> String {
     let value = toml::Value::try_from(item).expect("entries have a TOML form");
     match value.as_str() {
         Some(text) if text.contains('\n') && !text.contains("'''") && !text.ends_with('\'') => {
