@@ -39,6 +39,30 @@ pub enum ToWorker {
     ExecuteChecked(Execute, Option<Speculations>, Provenance),
 }
 
+impl ToWorker {
+    /// The same message, but with every execution as [`Self::ExecuteChecked`]. The two other forms only leave out defaults.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn normalized(self) -> Self {
+        match self {
+            Self::Execute(execute) => Self::ExecuteChecked(execute, None, Provenance::default()),
+            Self::ExecutePacked(execute, packed) => Self::ExecuteChecked(execute, Some(packed), Provenance::default()),
+            other => other,
+        }
+    }
+
+    /// The requests, if this is an execution in any form.
+    #[doc(hidden)]
+    pub const fn execution(&self) -> Option<&Execute> {
+        match self {
+            Self::Execute(execute) | Self::ExecutePacked(execute, _) | Self::ExecuteChecked(execute, ..) => {
+                Some(execute)
+            }
+            _ => None,
+        }
+    }
+}
+
 /// Encoded [speculations](crate::Speculation), by the place of their call. Calls with empty bytes, or beyond the end, have none.
 #[derive(Clone, Default)]
 pub struct Speculations(pub Vec<Bytes>);

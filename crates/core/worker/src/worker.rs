@@ -76,12 +76,9 @@ impl Worker {
     /// # Panics
     /// If the message is invalid. A panic of an adapter only fails a request.
     pub fn handle(&mut self, message: ToWorker) -> Option<Executed> {
-        match message {
+        match message.normalized() {
             ToWorker::Restore(snapshot) => self.restore(snapshot),
-            ToWorker::Execute(execute) => return Some(self.execute(&execute, None, &Provenance::default())),
-            ToWorker::ExecutePacked(execute, speculations) => {
-                return self.handle(ToWorker::ExecuteChecked(execute, Some(speculations), Provenance::default()));
-            }
+            ToWorker::Execute(_) | ToWorker::ExecutePacked(..) => unreachable!("the message is normalized"),
             ToWorker::ExecuteChecked(execute, mut packed, provenance) => {
                 // No node could check a block with an unrepeatable call.
                 if let Some(speculations) = packed.as_mut().filter(|it| !it.0.is_empty())

@@ -181,11 +181,8 @@ impl Manager {
                 Action::Report(report) => self.tell_operator(report),
                 Action::Worker(message) => {
                     let calls = match &message {
-                        ToWorker::Execute(execute)
-                        | ToWorker::ExecutePacked(execute, _)
-                        | ToWorker::ExecuteChecked(execute, ..) => Some(execute.calls.len()),
                         ToWorker::Configure(_) => Some(0),
-                        _ => None,
+                        other => other.execution().map(|execute| execute.calls.len()),
                     };
                     if let Some(calls) = calls {
                         let queue = &self.service.telemetry.metrics.queue;

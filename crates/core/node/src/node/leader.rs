@@ -301,18 +301,14 @@ impl Node {
             return;
         }
         let execute = Execute { env, calls, requests, state_quota: self.cx.governance.state_quota() };
-        let (packed, provenance) =
-            (is_packed.then_some(Speculations(speculations)), self.provenance(&executing.requests));
-        self.cx.actions.push_back(Action::Worker(match (packed, provenance) {
-            (packed, Some(provenance)) => ToWorker::ExecuteChecked(execute, packed, provenance),
-            (Some(speculations), None) => ToWorker::ExecutePacked(execute, speculations),
-            (None, None) => ToWorker::Execute(execute),
-        }));
+        let packed = is_packed.then_some(Speculations(speculations));
+        let provenance = self.provenance(&executing.requests);
+        self.cx.actions.push_back(Action::Worker(ToWorker::ExecuteChecked(execute, packed, provenance)));
         self.leader.term.as_mut().expect("only a leader executes").executing = Some(executing);
     }
 
     /// What the worker must check of `requests`: all that other nodes will. Otherwise a follower could get this leader accused.
-    fn provenance(&self, requests: &[Batched]) -> Option<Provenance> {
+    fn provenance(&self, requests: &[Batched]) -> Provenance {
         let governance = &self.cx.governance;
         let must_repeat = self.cx.log.chain.last().certification.expects_certificates();
         let source = |Batched { waiting: Waiting { request, origin, .. }, signed, .. }: &Batched| match (origin, signed)
@@ -325,7 +321,10 @@ impl Node {
             }
         };
         let is_checked = must_repeat || governance.mode().requires_signatures() || governance.has_checkers();
-        is_checked.then(|| Provenance { sources: requests.iter().map(source).collect(), must_repeat })
+        if !is_checked {
+            return Provenance::default();
+        }
+        Provenance { sources: requests.iter().map(source).collect(), must_repeat }
     }
 
     /// What the actor of `request` has signed, if members require that. Governance has signatures of its own, and adapters schedule

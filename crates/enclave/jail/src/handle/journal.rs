@@ -11,8 +11,7 @@ use std::collections::VecDeque;
 use synod_kv::EncodedWriteSet;
 use synod_types::{ActorId, AdapterId, Encode, Seqno};
 use synod_worker::{
-    ABRIDGED_PREFIX, Apply, BlockEnv, CALL_BYTES_MAX, Execute, Executed, Outcome, Provenance, REQUEST_BYTES_MAX,
-    ToWorker,
+    ABRIDGED_PREFIX, Apply, BlockEnv, CALL_BYTES_MAX, Execute, Executed, Outcome, REQUEST_BYTES_MAX, ToWorker,
 };
 
 use crate::pipes::append_frame;
@@ -247,11 +246,8 @@ fn keep_first_request(execute: &mut Execute) {
 
 /// The command for a message of the node.
 pub fn command(message: ToWorker) -> Command {
-    match message {
-        ToWorker::Execute(execute) => Command::Execute(execute, None, Provenance::default()),
-        ToWorker::ExecutePacked(execute, speculations) => {
-            Command::Execute(execute, Some(speculations), Provenance::default())
-        }
+    match message.normalized() {
+        ToWorker::Execute(_) | ToWorker::ExecutePacked(..) => unreachable!("the message is normalized"),
         ToWorker::ExecuteChecked(execute, packed, provenance) => Command::Execute(execute, packed, provenance),
         ToWorker::Configure(configure) => Command::Configure(configure),
         ToWorker::Apply(apply) => Command::Apply(apply),

@@ -18,10 +18,8 @@ impl World {
         if let ToWorker::Commit { upto } = message {
             self.commit(node, upto)?;
         }
-        if let (
-            ToWorker::Execute(execute) | ToWorker::ExecutePacked(execute, _) | ToWorker::ExecuteChecked(execute, ..),
-            Some(process),
-        ) = (&message, self.process(node))
+        if let Some(execute) = message.execution()
+            && let Some(process) = self.process(node)
         {
             process.executes = Some(execute.env);
             self.truth.draws(node, execute.env.seed)?;
