@@ -35,9 +35,6 @@ use crate::clocks::HostClocks;
 use crate::context::{Context, Engine};
 use crate::continuity::Continuity;
 use crate::cosigning::Cosigning;
-use crate::cosigning::answers::Unverified;
-use crate::cosigning::oversight::Oversight;
-use crate::cosigning::witnesses::Witnesses;
 use crate::event::{Action, Event};
 use crate::governance::tables::GovernanceTables;
 use crate::key_manager::{KeyManager, rotation};
@@ -78,9 +75,6 @@ pub struct Node {
     accountability: Accountability,
     validation: Validation,
     cosigning: Cosigning,
-    unverified: Unverified,
-    oversight: Oversight,
-    witnesses: Witnesses,
     ignored_leader: IgnoredLeader,
     host_clocks: HostClocks,
     unlisted_peers: UnlistedPeers,
@@ -117,7 +111,7 @@ enum Timer {
     Review,
     /// A co-signature or a certificate is missing, or one must be recorded: see [`crate::cosigning`].
     Cosign,
-    /// The leader has not handed over after a complaint: see [`crate::cosigning::oversight`].
+    /// The leader has not handed over after a complaint: see [`crate::cosigning`].
     Depose,
 }
 
@@ -217,7 +211,7 @@ impl Node {
             Timer::Stop => self.stopping.map(|(at, _)| at),
             Timer::AnnounceSynced => self.cx.log.synced.announce_at(),
             Timer::Cosign => self.cosigning.deadline(),
-            Timer::Depose => self.oversight.deadline(),
+            Timer::Depose => self.cosigning.depose_at(),
             Timer::Review => self
                 .accountability
                 .review_at(&self.cx)
@@ -343,7 +337,7 @@ impl Node {
         match timer {
             // Every event advances the engine first, and does what is due for these at its end.
             Timer::Consensus | Timer::BeginEpoch | Timer::CloseBlock | Timer::Cosign => {}
-            Timer::Depose => self.oversight.depose(now, &self.cx),
+            Timer::Depose => self.cosigning.depose(now, &self.cx),
             Timer::OldKeys => self.on_old_keys_timer(now),
             Timer::ExpireRequests => self.expire(now),
             Timer::Stop => {

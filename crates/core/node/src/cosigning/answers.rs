@@ -13,7 +13,7 @@ use rand_chacha::rand_core::Rng;
 use synod_types::{AdapterId, Seqno, Time};
 use synod_worker::{ActorFacts, BlockEnv, Call, Execute, Outcome};
 
-use super::oversight::Oversight;
+use super::Cosigning;
 use crate::context::Context;
 use crate::event::Action;
 use crate::event::reexecution::Reexecution;
@@ -26,30 +26,11 @@ use crate::types::{Answer, ClientRequest, Refusal, answer_of};
 
 /// The forwarded requests that the leader has answered, and no block of this node has yet.
 #[derive(Debug, Default)]
-pub struct Unverified {
+pub(super) struct Unverified {
     /// By the transaction that this node must have committed, and the request's number. The value is the leader's answer to governance.
     waiting: BTreeMap<(Seqno, u64), Option<Answer>>,
     /// The request that is being executed, and the answer that gets its replies.
     running: Option<(u64, Answer)>,
-}
-
-/// Answers the forwarded requests in a committed block of another node.
-pub fn answer_from_block(requests: &mut Requests, oversight: &mut Oversight, position: &Position) {
-    if position.content.is_none() || !position.certification.has_ever_needed_certificate() {
-        return;
-    }
-    position.requests().for_each(|(record, _)| oversight.note_served(&record.actor.id));
-    if !requests.inbox.has_forwarded() {
-        return;
-    }
-    let done: HashMap<_, _> = position.requests().map(|done| ((done.0.actor.id, done.0.request_id), done)).collect();
-    for waiting in requests.inbox.take_forwarded_if(|request| done.contains_key(&(request.actor, request.request_id))) {
-        let request = &waiting.request;
-        let (record, txid) = done[&(request.actor, request.request_id)];
-        let is_same =
-            record.adapter == request.adapter && record.calls.iter().map(|call| &call.input).eq(&request.calls);
-        requests.respond(waiting, if is_same { answer_of(record, txid) } else { Err(Refusal::RequestIdReused) });
-    }
 }
 
 /// Whether this node's own state contradicts the leader's `refusal` of the forwarded request `number`. The request then stays, and is
@@ -69,30 +50,51 @@ pub fn doubts(cx: &Context, requests: &mut Requests, number: u64, refusal: Refus
     }
 }
 
-impl Unverified {
+impl Cosigning {
+    /// Answers the forwarded requests in a committed block of another node.
+    pub fn answer_from_block(&mut self, requests: &mut Requests, position: &Position) {
+        if position.content.is_none() || !position.certification.has_ever_needed_certificate() {
+            return;
+        }
+        position.requests().for_each(|(record, _)| self.complaints.note_served(&record.actor.id));
+        if !requests.inbox.has_forwarded() {
+            return;
+        }
+        let done: HashMap<_, _> =
+            position.requests().map(|done| ((done.0.actor.id, done.0.request_id), done)).collect();
+        for waiting in
+            requests.inbox.take_forwarded_if(|request| done.contains_key(&(request.actor, request.request_id)))
+        {
+            let request = &waiting.request;
+            let (record, txid) = done[&(request.actor, request.request_id)];
+            let is_same =
+                record.adapter == request.adapter && record.calls.iter().map(|call| &call.input).eq(&request.calls);
+            requests.respond(waiting, if is_same { answer_of(record, txid) } else { Err(Refusal::RequestIdReused) });
+        }
+    }
+
     /// Notes that the leader has answered the forwarded request `number`.
     pub fn note_answered(&mut self, requests: &Requests, number: u64, answer: Answer) {
         let Some(request) = requests.inbox.forwarded_request(number) else { return };
         let (seqno, is_governance) = (answer.txid.seqno, request.adapter == AdapterId::GOVERNANCE);
         // A leader could repeat its answer with any transaction.
-        if self.waiting.len() >= 2 * requests.inbox.forwarded_count() {
+        if self.unverified.waiting.len() >= 2 * requests.inbox.forwarded_count() {
             let (inbox, mut seen) = (&requests.inbox, BTreeSet::new());
-            self.waiting.retain(|(_, it), _| inbox.forwarded_request(*it).is_some() && seen.insert(*it));
+            self.unverified.waiting.retain(|(_, it), _| inbox.forwarded_request(*it).is_some() && seen.insert(*it));
         }
-        self.waiting.insert((seqno, number), is_governance.then_some(answer));
+        self.unverified.waiting.insert((seqno, number), is_governance.then_some(answer));
     }
 
     /// Verifies the answers whose state is committed here, one execution at a time. Stops at a request that is in the ledger, and returns
     /// it with its key and its last transaction.
-    pub fn verify(
+    pub fn verify_answers(
         &mut self,
         now: Time,
         cx: &mut Context,
         requests: &mut Requests,
-        oversight: &mut Oversight,
     ) -> Option<(Waiting, RequestKey, Seqno)> {
-        while self.running.is_none()
-            && let Some(next) = self.waiting.first_entry()
+        while self.unverified.running.is_none()
+            && let Some(next) = self.unverified.waiting.first_entry()
             && next.key().0 <= cx.log.history.committed().seqno
         {
             let ((_, number), claimed) = next.remove_entry();
@@ -100,7 +102,7 @@ impl Unverified {
             let Some(actor) = cx.governance.actor(&request.actor) else { continue };
             let (key, txid) = (requests.table.key(request.actor, request.request_id), cx.log.history.committed());
             if let Some(seqno) = requests.table.done(key, request) {
-                oversight.note_served(&actor.id);
+                self.complaints.note_served(&actor.id);
                 return Some((requests.inbox.take_number(number)?, key, seqno));
             }
             let Some(claimed) = claimed else {
@@ -110,7 +112,7 @@ impl Unverified {
             let env = env_after(&cx.log.chain.committed().tip, now);
             let reply = match carry_out(cx.governance.committed(), &env, actor, request) {
                 Err(refusal) => {
-                    oversight.note_served(&actor.id);
+                    self.complaints.note_served(&actor.id);
                     Some(refusal)
                 }
                 // Only the leader knows whether enough nodes run.
@@ -137,16 +139,16 @@ impl Unverified {
         cx.rng.fill_bytes(&mut env.seed);
         let calls = request.calls.iter().map(|input| Call { adapter: request.adapter, actor, input: input.clone() });
         let execute = Execute { state_quota: cx.governance.state_quota(), ..Execute::one(env, calls.collect()) };
-        self.running = Some((number, Answer { txid: cx.log.history.committed(), replies: Vec::new() }));
+        self.unverified.running = Some((number, Answer { txid: cx.log.history.committed(), replies: Vec::new() }));
         cx.actions.push_back(Action::Reexecute(Reexecution::dry_run(execute)));
     }
 
     /// Answers with the `outcomes` of the execution, unless they write. They are empty if it has failed.
-    pub fn on_dry_run(&mut self, requests: &mut Requests, oversight: &mut Oversight, outcomes: Vec<Outcome>) {
-        let Some((number, answer)) = self.running.take() else { return };
+    pub fn on_dry_run(&mut self, requests: &mut Requests, outcomes: Vec<Outcome>) {
+        let Some((number, answer)) = self.unverified.running.take() else { return };
         let Some(request) = requests.inbox.forwarded_request(number) else { return };
         if outcomes.len() == request.calls.len() && outcomes.iter().all(|outcome| outcome.write_set.is_none()) {
-            oversight.note_served(&request.actor);
+            self.complaints.note_served(&request.actor);
             respond(requests, number, Answer { replies: outcomes.into_iter().map(|it| it.reply).collect(), ..answer });
         }
     }

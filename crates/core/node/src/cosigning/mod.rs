@@ -12,10 +12,13 @@
 //! Voters co-sign only when asked, and an honest leader asks only for what consensus would have committed. So crashes never lock honest voters on
 //! different histories. A leader that lies about this can, and then stops the network without deceiving it.
 //!
+//! A follower also distrusts what certificates do not cover: the leader's [answers], its [progress], and the claims of
+//! [witnesses].
+//!
 //! `synod-model` checks these rules. [`crate::log::certification`] has those for the log.
 
 pub mod answers;
-pub mod oversight;
+mod oversight;
 mod progress;
 pub mod witnesses;
 
@@ -28,13 +31,16 @@ use synod_ledger::{Certificate, Cosigned};
 use synod_types::boundary::Ticket;
 use synod_types::{LogIndex, NodeId, Time};
 
+use self::answers::Unverified;
+use self::progress::{Complaints, Suspects};
+use self::witnesses::Claim;
 use crate::context::{Context, Engine};
 use crate::log::chain::{Position, commit_limit};
 use crate::log::cosign_lock::CosignLock;
 use crate::peer::PeerMessage;
 use crate::peer::cosigning::Cosign;
 
-/// A node's part in making certificates.
+/// A node's part in making certificates, and in checking the other nodes where certificates do not.
 #[derive(Debug, Default)]
 pub struct Cosigning {
     /// The last certificate that a message has brought, or this node has collected. Its entry is in this log.
@@ -51,6 +57,14 @@ pub struct Cosigning {
     record_at: Option<Time>,
     /// As follower: when to ask for the certificate of an entry that the leader calls committed.
     ask_at: Option<Time>,
+    /// As follower: the leader's answers that wait for their check.
+    unverified: Unverified,
+    /// Whether the leader serves all actors.
+    complaints: Complaints,
+    /// The nodes that should not lead.
+    suspects: Suspects,
+    /// The last claim of each kind that each co-signer has made since this node has started.
+    claims: Vec<(NodeId, Claim)>,
 }
 
 #[derive(Debug)]
@@ -81,7 +95,7 @@ const RECORD_ENTRIES: u64 = 16;
 const EARLY_MAX: usize = 8;
 
 impl Cosigning {
-    /// When to call the other methods without an event.
+    /// When a step towards the next certificate is due without an event.
     pub fn deadline(&self) -> Option<Time> {
         [self.round.as_ref().map(|round| round.repeat_at), self.record_at, self.ask_at].into_iter().flatten().min()
     }

@@ -5,16 +5,10 @@ use std::time::Duration;
 use synod_consensus::Admitted;
 use synod_types::{ActorId, NodeId, Time, View};
 
-use super::progress::{Complaints, PATIENCE, Suspects};
+use super::Cosigning;
+use super::progress::PATIENCE;
 use crate::context::{Context, Engine};
 use crate::peer::PeerMessage;
-
-/// What a node thinks of its leader, and of those that want to lead.
-#[derive(Debug, Default)]
-pub struct Oversight {
-    complaints: Complaints,
-    suspects: Suspects,
-}
 
 /// How long a leader has to hand over, in maximum election timeouts.
 const HAND_OVER_TIMEOUTS: u32 = 2;
@@ -25,9 +19,9 @@ const TURN_TIMEOUTS: u32 = 3;
 /// The least time that an actor may wait for a leader, in maximum election timeouts: these grow with the round trips.
 const PATIENCE_TIMEOUTS: u32 = 3;
 
-impl Oversight {
+impl Cosigning {
     /// When to call [`Self::depose`].
-    pub const fn deadline(&self) -> Option<Time> {
+    pub const fn depose_at(&self) -> Option<Time> {
         self.complaints.deadline()
     }
 
@@ -44,13 +38,15 @@ impl Oversight {
         }
     }
 
-    /// Notes a result for `actor` that this node has verified.
-    pub fn note_served(&mut self, actor: &ActorId) {
-        self.complaints.note_served(actor);
-    }
-
     /// Whether to drop a message with which a suspect would lead, or raise the view. A leader that `is_ignored` becomes one.
-    pub fn ignores(&mut self, now: Time, cx: &Context, from: NodeId, admitted: &Admitted, is_ignored: bool) -> bool {
+    pub fn ignores_suspect(
+        &mut self,
+        now: Time,
+        cx: &Context,
+        from: NodeId,
+        admitted: &Admitted,
+        is_ignored: bool,
+    ) -> bool {
         let (Engine::Running(consensus), Some(view)) = (&cx.engine, admitted.view()) else { return false };
         if !cx.log.chain.expects_certificates_at_either_end() {
             return false;

@@ -5,6 +5,7 @@ use std::mem::discriminant;
 
 use synod_types::{NodeId, Threshold};
 
+use super::Cosigning;
 use crate::context::Context;
 
 /// What a peer can say without a proof.
@@ -18,18 +19,14 @@ pub enum Claim {
     Voters(BTreeSet<NodeId>, Option<u8>),
 }
 
-/// The last claim of each kind that each co-signer has made since this node has started.
-#[derive(Debug, Default)]
-pub struct Witnesses(Vec<(NodeId, Claim)>);
-
-impl Witnesses {
+impl Cosigning {
     /// Notes the `claim` of `peer`. Returns whether to believe it: a third of the co-signers have made it, or there are none.
-    pub fn confirm(&mut self, cx: &Context, peer: NodeId, claim: &Claim) -> bool {
+    pub fn confirm_claim(&mut self, cx: &Context, peer: NodeId, claim: &Claim) -> bool {
         let Some(cosigners) = cx.log.chain.committed().certification.cosigners() else { return true };
-        self.0.retain(|(witness, old)| *witness != peer || discriminant(old) != discriminant(claim));
-        self.0.push((peer, claim.clone()));
-        self.0.retain(|(witness, _)| cosigners.key(*witness).is_some());
-        let witnesses = self.0.iter().filter(|(_, other)| other == claim).count();
+        self.claims.retain(|(witness, old)| *witness != peer || discriminant(old) != discriminant(claim));
+        self.claims.push((peer, claim.clone()));
+        self.claims.retain(|(witness, _)| cosigners.key(*witness).is_some());
+        let witnesses = self.claims.iter().filter(|(_, other)| other == claim).count();
         Threshold::Witnesses.is_met(witnesses, cosigners.nodes().len())
     }
 }

@@ -122,12 +122,12 @@ impl Node {
         let is_cosigned = self.cx.log.chain.expects_certificates_at_either_end();
         match result {
             Err(Refusal::NoLeader | Refusal::Stopping | Refusal::NodeRemoved) => {}
-            Ok(answer) if is_cosigned => self.unverified.note_answered(&self.requests, token, answer),
+            Ok(answer) if is_cosigned => self.cosigning.note_answered(&self.requests, token, answer),
             Err(refusal) if is_cosigned && doubts(&self.cx, &mut self.requests, token, refusal) => {}
             result => {
                 let Some(waiting) = self.requests.inbox.take_forwarded(from, token) else { return };
                 if is_cosigned {
-                    self.oversight.note_waiting(now, &mut self.cx, waiting.request.actor);
+                    self.cosigning.note_waiting(now, &mut self.cx, waiting.request.actor);
                 }
                 self.requests.respond(waiting, result);
             }
@@ -171,9 +171,7 @@ impl Node {
 
     /// Verifies the leader's answers whose state is committed here.
     pub(super) fn verify_answers(&mut self, now: Time) {
-        while let Some((waiting, key, seqno)) =
-            self.unverified.verify(now, &mut self.cx, &mut self.requests, &mut self.oversight)
-        {
+        while let Some((waiting, key, seqno)) = self.cosigning.verify_answers(now, &mut self.cx, &mut self.requests) {
             self.replay_response(waiting, key, seqno);
         }
     }
@@ -223,7 +221,7 @@ impl Node {
                 .inbox
                 .forwarding_actors()
                 .into_iter()
-                .for_each(|actor| self.oversight.note_waiting(now, &mut self.cx, actor));
+                .for_each(|actor| self.cosigning.note_waiting(now, &mut self.cx, actor));
         }
         self.requests.inbox.recall(now, leader);
         // A leader that commits has merely not reached them.

@@ -11,7 +11,6 @@ use synod_types::{ConfigurationChange, Decode, LogIndex, Time};
 use synod_worker::ToWorker;
 
 use crate::context::Engine;
-use crate::cosigning::answers::answer_from_block;
 use crate::event::{Action, GovernanceCommitted};
 use crate::log::NewService;
 use crate::log::chain::Position;
@@ -44,7 +43,7 @@ impl Node {
         }
         // This node's own co-signature may have ended a round.
         self.cosigning.ask(now, &mut self.cx);
-        self.oversight.note_leader(now, &self.cx);
+        self.cosigning.note_leader(now, &self.cx);
     }
 
     fn commit_certified(&mut self, now: Time) {
@@ -189,7 +188,7 @@ impl Node {
         self.cx.actions.push_back(Action::Worker(ToWorker::Commit { upto: upto.seqno }));
         self.cx.actions.push_back(Action::Committed { txid: upto, time: position.tip.time });
         self.commit_governance(position);
-        answer_from_block(&mut self.requests, &mut self.oversight, position);
+        self.cosigning.answer_from_block(&mut self.requests, position);
         if let Some(layer) = layer {
             for done in layer.requests {
                 // Only retries need a copy.

@@ -74,7 +74,7 @@ impl Node {
         }
         let before = admitted.is_from_leader().then(|| (consensus.view(), consensus.leader()));
         let is_ignored = admitted.view().is_some_and(|view| self.ignored_leader.ignores(now, from, view));
-        if self.oversight.ignores(now, &self.cx, from, &admitted, is_ignored) || is_ignored {
+        if self.cosigning.ignores_suspect(now, &self.cx, from, &admitted, is_ignored) || is_ignored {
             return;
         }
         if is_unlisted
@@ -119,7 +119,7 @@ impl Node {
         let Engine::Running(consensus) = &mut self.cx.engine else { unreachable!("the engine was running above") };
         consensus.step(admitted).expect("the state has not changed since the admission");
         self.drain_effects(now);
-        before.into_iter().for_each(|before| self.oversight.note_election(now, &self.cx, from, before));
+        before.into_iter().for_each(|before| self.cosigning.note_election(now, &self.cx, from, before));
     }
 
     /// Checks the new entries of a message one after the other, from the point where they join the chain.
@@ -190,7 +190,7 @@ impl Node {
     /// Accuses the nodes that have made blocks invalid, and continues with the appends that have waited.
     pub(super) fn on_reexecuted(&mut self, now: Time, result: Reexecuted) {
         if result.purpose == Purpose::Answer {
-            return self.unverified.on_dry_run(&mut self.requests, &mut self.oversight, result.outcomes);
+            return self.cosigning.on_dry_run(&mut self.requests, result.outcomes);
         }
         for (block, computed) in &result.invalid {
             match *computed {

@@ -116,7 +116,7 @@ impl Node {
             }
             PeerMessage::Cosign(message) => self.cosigning.on_message(&mut self.cx, from, *message),
             PeerMessage::Complaint(view) => {
-                if self.oversight.on_complaint(now, &mut self.cx, from, view) {
+                if self.cosigning.on_complaint(now, &mut self.cx, from, view) {
                     membership::transfer_leadership(&mut self.cx);
                 }
             }
@@ -146,7 +146,7 @@ impl Node {
                 }
             }
             PeerMessage::Relayed(relayed) => self.on_relayed(now, from, relayed),
-            PeerMessage::Removed if !self.witnesses.confirm(&self.cx, from, &Claim::Removed) => {}
+            PeerMessage::Removed if !self.cosigning.confirm_claim(&self.cx, from, &Claim::Removed) => {}
             PeerMessage::Removed => self.leave(),
             PeerMessage::RequestKeys(check) => self.keys.on_request_keys(now, &mut self.cx, from, check),
             PeerMessage::Keys(keys) => {
@@ -189,7 +189,7 @@ impl Node {
     fn on_remembered(&mut self, now: Time, from: NodeId, seen: Promise, known_nodes: KnownNodes) {
         let (was_unconfirmed, is_unlisted) = (self.promises.is_unconfirmed(from), self.cx.is_unlisted(from));
         let is_believed = known_nodes.known_at <= self.cx.log.chain.committed().tip.index
-            || self.witnesses.confirm(
+            || self.cosigning.confirm_claim(
                 &self.cx,
                 from,
                 &Claim::Voters(known_nodes.voters.clone(), known_nodes.commit_size),
@@ -209,7 +209,7 @@ impl Node {
             (Engine::Idle | Engine::Running(_), _) => Ok(()),
         };
         match checked {
-            Err(_) if !self.witnesses.confirm(&self.cx, from, &Claim::RolledBack) => {}
+            Err(_) if !self.cosigning.confirm_claim(&self.cx, from, &Claim::RolledBack) => {}
             Err(reason) => self.stop(reason),
             // An unlisted peer stays unconfirmed, and could mistake this for a memory from before this node's start.
             Ok(()) if was_unconfirmed && !self.promises.is_unconfirmed(from) => self.announce_to(&[from]),

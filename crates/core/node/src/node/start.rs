@@ -28,9 +28,6 @@ use crate::context::routes::Routes;
 use crate::context::{Context, Engine};
 use crate::continuity::Continuity;
 use crate::cosigning::Cosigning;
-use crate::cosigning::answers::Unverified;
-use crate::cosigning::oversight::Oversight;
-use crate::cosigning::witnesses::Witnesses;
 use crate::event::Action;
 use crate::governance::settings::SettingsProgress;
 use crate::governance::tables::GovernanceTables;
@@ -239,9 +236,6 @@ impl Start {
             accountability: Accountability::new(synod_crypto::sha256(&[b"synod launch", &config.seed])),
             validation: Validation::default(),
             cosigning: Cosigning::default(),
-            unverified: Unverified::default(),
-            oversight: Oversight::default(),
-            witnesses: Witnesses::default(),
             ignored_leader: IgnoredLeader::default(),
             host_clocks: HostClocks::default(),
             unlisted_peers: UnlistedPeers::default(),
