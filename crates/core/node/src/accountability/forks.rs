@@ -10,7 +10,7 @@
 
 use std::collections::BTreeMap;
 
-use synod_consensus::{Consensus, Vote};
+use synod_consensus::Consensus;
 use synod_governance::Tables;
 use synod_misbehaviour::{EntryRef, Proof, VoteStatement};
 use synod_types::boundary::{Append, EntryKind, LogRecord, Ticket};
@@ -155,21 +155,14 @@ impl Accountability {
             return;
         }
         let Some((from, proof)) = self.dead_branch(cx, &**consensus) else { return };
-        let (last, view) = (LogIndex(from.0 - 1), proof.evidence.view());
+        let last = LogIndex(from.0 - 1);
         let unsigned = (1..from.0)
             .rev()
             .map_while(|index| consensus.record(LogIndex(index)).filter(|record| record.kind != EntryKind::Block));
         let (unsigned, last_view) = (unsigned.collect::<Vec<_>>(), consensus.view_at(last));
         cx.note_dropped(from);
         let record = &mut cx.log.vote_record;
-        record.appended(&unsigned);
-        record.synced = (last, last_view.expect("the log contains the entry before a fork")).min(record.synced);
-        record.committed = record.committed.min(last);
-        (record.lock, record.dropped) = (EntryRef::default(), Some(proof));
-        // Peers would take a missing entry for a rollback while this node is in the view in which it acknowledged it.
-        if record.vote.view <= view {
-            record.vote = Vote { view: View(view.0 + 1), voted_for: None };
-        }
+        record.drop_branch((last, last_view.expect("the log contains the entry before a fork")), &unsigned, proof);
         let (ticket, vote) = (Ticket(cx.log.synced.last_ticket().0 + 1), Some(cx.log.seals.seal_vote(record)));
         self.forks.dropping = Some((ticket, from));
         cx.actions.push_back(Action::RemoveSnapshots { from });
@@ -180,7 +173,7 @@ impl Accountability {
     fn dead_branch(&self, cx: &Context, consensus: &dyn Consensus) -> Option<(LogIndex, Proof)> {
         let (forks, record) = (&self.forks, &cx.log.vote_record);
         let (voters, (_, view)) = (&consensus.configuration().voters, consensus.last());
-        let proof = self.proofs.equivocation_in(view).filter(|_| record.lock.view <= view)?;
+        let proof = self.proofs.equivocation_in(view).filter(|_| record.lock().view <= view)?;
         let last = cx.log.chain.last();
         let sizes = quorums::rule_at(last).sizes(voters.len());
         // An earlier rule may have let fewer voters commit.

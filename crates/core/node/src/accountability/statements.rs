@@ -48,15 +48,14 @@ impl Accountability {
     /// Recalls what the disk shows of the time before this start: the last entry, and the proof behind a dropped branch.
     pub fn on_started(&mut self, now: Time, cx: &mut Context) {
         self.statements.note_own(EntryRef::of_tip(&cx.log.chain.last().tip));
-        if let Some(proof) = cx.log.vote_record.dropped.clone() {
+        if let Some(proof) = cx.log.vote_record.dropped().cloned() {
             self.hold(now, cx, proof);
         }
     }
 
     /// Locks this node on its highest acknowledgement, because the end of its log is being replaced.
     pub fn on_truncated(&mut self, cx: &mut Context) {
-        let lock = &mut cx.log.vote_record.lock;
-        *lock = std::cmp::max_by_key(*lock, self.statements.own, EntryRef::rank);
+        cx.log.vote_record.lock_acknowledged(self.statements.own);
         self.forks.clear();
     }
 
@@ -64,7 +63,7 @@ impl Accountability {
     pub fn acknowledge(&mut self, cx: &mut Context, reads: &mut Reads, index: LogIndex) -> Option<Box<Acknowledged>> {
         let entry = cx.entry_at(index)?;
         self.statements.note_own(entry);
-        let view = cx.log.vote_record.vote.view.max(entry.view);
+        let view = cx.log.vote_record.vote().view.max(entry.view);
         Some(Box::new(Acknowledged {
             signed: cx.sign(Acknowledgement { view, entry }),
             block: self.headers.header_at(cx, reads, index),
@@ -201,12 +200,12 @@ pub fn consensus_message(cx: &Context, bytes: Bytes) -> Option<PeerMessage> {
 
 fn vote_statement(cx: &Context, view: View) -> Box<Signed<VoteStatement>> {
     let last = lock(cx).unwrap_or(EntryRef::of_tip(&cx.log.chain.last().tip));
-    let dropped = cx.log.vote_record.dropped.as_ref().map(|proof| proof.evidence.view());
+    let dropped = cx.log.vote_record.dropped().map(|proof| proof.evidence.view());
     Box::new(cx.sign(VoteStatement { view, last, dropped: dropped.filter(|dropped| *dropped >= last.view) }))
 }
 
 /// The entry that this node is locked on, if its log ranks lower.
 fn lock(cx: &Context) -> Option<EntryRef> {
-    let lock = cx.log.vote_record.lock;
+    let lock = cx.log.vote_record.lock();
     (lock.rank() > EntryRef::of_tip(&cx.log.chain.last().tip).rank()).then_some(lock)
 }

@@ -106,14 +106,12 @@ impl Context {
     /// Notes in the vote record that the entries from `from` on are about to leave the log.
     pub fn note_dropped(&mut self, from: LogIndex) {
         let chain = &self.log.chain;
-        if let Some(lock) = &mut self.log.vote_record.cosigned {
-            lock.truncate(from, |index| chain.at(index).map(|position| position.tip.chain));
-        }
+        self.log.vote_record.note_truncation(from, |index| chain.at(index).map(|position| position.tip.chain));
     }
 
-    /// Writes the vote record alone. Returns the ticket of the write.
-    pub fn write_vote_record(&mut self) -> Ticket {
-        self.log.vote_record.synced = self.log.synced.end();
+    /// Locks this node on an entry that it is about to co-sign. Returns the ticket of the write that must be on disk before.
+    pub fn lock_cosigned(&mut self, statement: &synod_ledger::Cosigned) -> Ticket {
+        self.log.vote_record.lock_cosigned(statement, self.log.synced.end());
         let (ticket, vote) = (self.log.synced.written(), Some(self.log.seals.seal_vote(&self.log.vote_record)));
         self.actions.push_back(Action::Append(Append { ticket, truncate_from: None, records: Vec::new(), vote }));
         ticket

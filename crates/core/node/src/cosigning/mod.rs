@@ -233,7 +233,7 @@ impl Cosigning {
         let may_sign = own == *statement
             && cosigners.key(cx.id) == Some(cx.log.seals.own_key())
             && statement.index <= cx.log.synced.end().0
-            && cx.log.vote_record.cosigned.is_none_or(|lock| is_kept(cx, &lock) || is_released(cx, &lock));
+            && cx.log.vote_record.cosigned().is_none_or(|lock| is_kept(cx, &lock) || is_released(cx, &lock));
         may_sign.then_some((statement.index, !*is_tried))
     }
 
@@ -249,10 +249,9 @@ impl Cosigning {
         let index = statement.index;
         // A committed entry is certified already. To lock on it could lower the lock.
         let is_locked = index <= cx.log.chain.committed().tip.index
-            || cx.log.vote_record.cosigned.is_some_and(|lock| lock.index >= index && is_kept(cx, &lock));
+            || cx.log.vote_record.cosigned().is_some_and(|lock| lock.index >= index && is_kept(cx, &lock));
         if !is_locked {
-            cx.log.vote_record.cosigned = Some(CosignLock::on(&statement));
-            self.locking = Some(cx.write_vote_record());
+            self.locking = Some(cx.lock_cosigned(&statement));
             return;
         }
         self.asked = None;

@@ -20,6 +20,7 @@
 use bytes::Bytes;
 use synod_consensus::Vote;
 use synod_crypto::{SealingKey, ServiceKey};
+use synod_ledger::Cosigned;
 use synod_misbehaviour::{EntryRef, Proof};
 use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::codec::DecodeReason;
@@ -30,35 +31,35 @@ use synod_types::{
 use crate::log::cosign_lock::CosignLock;
 use crate::log::synced::LogEnd;
 
-/// The record.
+/// The record. A method that takes `synced` expects the current end of the synced log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct VoteRecord {
     /// The vote.
-    pub vote: Vote,
+    vote: Vote,
     /// The last synced entry that was not about to be truncated when this record was sealed.
-    pub synced: LogEnd,
+    synced: LogEnd,
     /// The last committed entry at the last committed configuration change.
-    pub committed: LogIndex,
+    committed: LogIndex,
     /// Engine entries and configuration changes that are not yet followed by a committed block.
-    pub engine_entries: Vec<EngineEntry>,
+    engine_entries: Vec<EngineEntry>,
     /// The highest entry that the node had acknowledged when its log was last truncated: see
     /// [`crate::accountability::statements`].
-    pub lock: EntryRef,
+    lock: EntryRef,
     /// The proof against the leader of the last branch that the node has dropped: see [`crate::accountability::forks`].
-    pub dropped: Option<Proof>,
+    dropped: Option<Proof>,
     /// The last entry that the node has co-signed: see [`crate::cosigning`].
-    pub cosigned: Option<CosignLock>,
+    cosigned: Option<CosignLock>,
 }
 
 /// An unsigned entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct EngineEntry {
+struct EngineEntry {
     /// Its index.
-    pub index: LogIndex,
+    index: LogIndex,
     /// Its view.
-    pub view: View,
+    view: View,
     /// Empty, or a configuration change.
-    pub payload: Bytes,
+    payload: Bytes,
 }
 
 impl From<&LogRecord> for EngineEntry {
@@ -81,6 +82,44 @@ pub enum Outdated {
 const ENGINE_ENTRIES_MAX: usize = 1 << 16;
 
 impl VoteRecord {
+    /// The first record of a node whose log was written for it. All entries up to `synced` are committed and on its disk. `records`
+    /// must include the unsigned entries at the end of that log.
+    pub fn first(vote: Vote, synced: LogEnd, records: &[LogRecord]) -> Self {
+        let mut record = Self { vote, synced, committed: synced.0, ..Self::default() };
+        record.add_unsigned(records);
+        record
+    }
+
+    /// The vote.
+    pub const fn vote(&self) -> Vote {
+        self.vote
+    }
+
+    /// The entry that the log on disk must reach.
+    pub const fn synced(&self) -> LogEnd {
+        self.synced
+    }
+
+    /// The last committed entry at the last committed configuration change.
+    pub const fn committed(&self) -> LogIndex {
+        self.committed
+    }
+
+    /// The highest entry that the node had acknowledged when its log was last truncated.
+    pub const fn lock(&self) -> EntryRef {
+        self.lock
+    }
+
+    /// The proof against the leader of the last branch that the node has dropped.
+    pub const fn dropped(&self) -> Option<&Proof> {
+        self.dropped.as_ref()
+    }
+
+    /// The last entry that the node has co-signed.
+    pub const fn cosigned(&self) -> Option<CosignLock> {
+        self.cosigned
+    }
+
     /// Whether a log that ends at `last` is at least as new as this record, and not newer than its view. `view_at`
     /// returns the views of the log's entries.
     pub fn fits(&self, last: LogEnd, view_at: impl Fn(LogIndex) -> Option<View>) -> Result<(), Outdated> {
@@ -110,16 +149,81 @@ impl VoteRecord {
         trailing.filter(unknown).last().map(|record| record.index)
     }
 
-    /// Adds the engine entries among `records`. Replaced entries stay in the record: their write may still be pending,
-    /// and a crash may leave them in the log.
-    pub fn appended(&mut self, records: &[LogRecord]) {
-        let engine_entries = records.iter().filter(|record| record.kind != EntryKind::Block);
-        self.engine_entries.extend(engine_entries.map(EngineEntry::from));
+    /// Notes an append of the engine, with its `vote` if that has changed.
+    ///
+    /// # Panics
+    /// If the view decreases. The engine starts in the view of this record or a later one, and never goes back.
+    pub fn note_append(&mut self, vote: Option<Vote>, records: &[LogRecord], synced: LogEnd) {
+        if let Some(vote) = vote {
+            assert!(vote.view >= self.vote.view, "a node that returned to an earlier view could vote twice there");
+            self.vote = vote;
+        }
+        self.add_unsigned(records);
+        self.synced = synced;
     }
 
     /// Removes entries that are no longer needed: nothing before a committed and synced block can be truncated or torn.
-    pub fn committed(&mut self, block: LogIndex) {
+    pub fn note_committed_block(&mut self, block: LogIndex) {
         self.engine_entries.retain(|entry| entry.index > block);
+    }
+
+    /// Notes that the configuration change at `index` is committed. A log that lacks this entry, or has another view there, then
+    /// does not match the record.
+    ///
+    /// # Panics
+    /// If the entry is not synced. The engine reports a commit only for entries on this node's disk.
+    pub fn note_committed_change(&mut self, index: LogIndex, synced: LogEnd) {
+        assert!(index <= synced.0, "committed entries are synced on this node");
+        self.committed = index;
+        self.synced = synced;
+    }
+
+    /// Locks the node on an entry that it has `acknowledged`, unless it is locked on a higher one.
+    pub fn lock_acknowledged(&mut self, acknowledged: EntryRef) {
+        self.lock = std::cmp::max_by_key(self.lock, acknowledged, EntryRef::rank);
+    }
+
+    /// Locks the node on the entry of a `statement` that it is about to co-sign.
+    ///
+    /// # Panics
+    /// If the entry is not synced. Callers check this first.
+    pub fn lock_cosigned(&mut self, statement: &Cosigned, synced: LogEnd) {
+        assert!(statement.index <= synced.0, "a co-signature promises that the entry is on this disk");
+        self.cosigned = Some(CosignLock::on(statement));
+        self.synced = synced;
+    }
+
+    /// Notes that the entries from `from` on are about to leave the log. `chain_at` returns the chain up to an entry of that log.
+    pub fn note_truncation(&mut self, from: LogIndex, chain_at: impl Fn(LogIndex) -> Option<Digest>) {
+        if let Some(lock) = &mut self.cosigned {
+            lock.truncate(from, chain_at);
+        }
+    }
+
+    /// Notes that the log will end at `last`, with these `unsigned` entries, because the node drops the branch of the leader that
+    /// `proof` convicts.
+    ///
+    /// # Panics
+    /// If the node is locked on an entry of a later view, from which the proof does not release it. Callers check this first.
+    pub fn drop_branch(&mut self, last: LogEnd, unsigned: &[LogRecord], proof: Proof) {
+        let view = proof.evidence.view();
+        assert!(self.lock.view <= view, "a proof releases no lock of a later view");
+        self.add_unsigned(unsigned);
+        self.synced = self.synced.min(last);
+        self.committed = self.committed.min(last.0);
+        self.lock = EntryRef::default();
+        self.dropped = Some(proof);
+        // Peers would take a missing entry for a rollback while this node is in the view in which it acknowledged it.
+        if self.vote.view <= view {
+            self.vote = Vote { view: View(view.0 + 1), voted_for: None };
+        }
+    }
+
+    /// Adds the engine entries among `records`. Replaced entries stay in the record: their write may still be pending,
+    /// and a crash may leave them in the log.
+    fn add_unsigned(&mut self, records: &[LogRecord]) {
+        let engine_entries = records.iter().filter(|record| record.kind != EntryKind::Block);
+        self.engine_entries.extend(engine_entries.map(EngineEntry::from));
     }
 }
 
@@ -133,9 +237,7 @@ pub fn follower_vote(
     synced: (LogIndex, View),
     next: &[LogRecord],
 ) -> Bytes {
-    let mut record =
-        VoteRecord { vote: Vote { view, voted_for: None }, synced, committed: synced.0, ..VoteRecord::default() };
-    record.appended(next);
+    let record = VoteRecord::first(Vote { view, voted_for: None }, synced, next);
     record.seal(&SealingKey::vote(service, node), network)
 }
 
@@ -210,7 +312,7 @@ mod tests {
     fn trailing_engine_entries_must_be_recorded() {
         let log = [record(2, 2, EntryKind::Engine), record(3, 2, EntryKind::Block), record(4, 3, EntryKind::Engine)];
         let mut kept = VoteRecord::default();
-        kept.appended(&log);
+        kept.add_unsigned(&log);
         assert_eq!(kept.first_unrecorded_entry(log.iter().rev()), None);
         let lent = [&log[..], &[record(5, 9, EntryKind::Engine)]].concat();
         assert_eq!(kept.first_unrecorded_entry(lent.iter().rev()), Some(LogIndex(5)));
@@ -219,7 +321,7 @@ mod tests {
         let covered = [&lent[..], &[record(6, 9, EntryKind::Block)]].concat();
         assert_eq!(kept.first_unrecorded_entry(covered.iter().rev()), None, "the block after them vouches for them");
 
-        kept.appended(&[record(4, 4, EntryKind::Engine)]);
+        kept.add_unsigned(&[record(4, 4, EntryKind::Engine)]);
         for last in [log[2].clone(), record(4, 4, EntryKind::Engine)] {
             assert_eq!(
                 kept.first_unrecorded_entry([&last, &log[1]].into_iter()),
@@ -227,7 +329,7 @@ mod tests {
                 "either may be what a crash leaves"
             );
         }
-        kept.committed(LogIndex(3));
+        kept.note_committed_block(LogIndex(3));
         assert!(kept.engine_entries.iter().map(|entry| (entry.index.0, entry.view.0)).eq([(4, 3), (4, 4)]));
     }
 
@@ -239,7 +341,7 @@ mod tests {
             LogRecord { payload, ..record(4, 2, EntryKind::Configuration) }
         };
         let mut kept = VoteRecord::default();
-        kept.appended(&[entry(3)]);
+        kept.add_unsigned(&[entry(3)]);
         assert_eq!(kept.first_unrecorded_entry([&entry(3)].into_iter()), None);
         for other in [entry(2), record(4, 2, EntryKind::Engine)] {
             assert_eq!(kept.first_unrecorded_entry([&other].into_iter()), Some(LogIndex(4)));
@@ -264,6 +366,25 @@ mod tests {
         let none = VoteRecord::default();
         assert_eq!(none.fits((LogIndex(1), View(1)), |_| None), Ok(()), "a new network");
         assert_eq!(none.fits((LogIndex(2), View(2)), |_| None), Err(Outdated::Record));
+    }
+
+    #[test]
+    #[should_panic(expected = "could vote twice")]
+    fn a_record_never_returns_to_an_earlier_view() {
+        let vote = |view| Vote { view: View(view), voted_for: None };
+        let synced = (LogIndex(3), View(2));
+        VoteRecord::first(vote(4), synced, &[]).note_append(Some(vote(3)), &[], synced);
+    }
+
+    #[test]
+    fn an_acknowledgement_never_lowers_the_lock() {
+        let entry = |view, index| EntryRef { view: View(view), index: LogIndex(index), ..EntryRef::default() };
+        let mut record = VoteRecord::default();
+        for (acknowledged, lock) in [(entry(2, 9), entry(2, 9)), (entry(2, 8), entry(2, 9)), (entry(3, 5), entry(3, 5))]
+        {
+            record.lock_acknowledged(acknowledged);
+            assert_eq!(record.lock(), lock);
+        }
     }
 
     #[test]

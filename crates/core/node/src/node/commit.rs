@@ -76,9 +76,7 @@ impl Node {
 
     /// The sealed vote record, if it must be on disk before the rest of `append`.
     fn vote_record(&mut self, append: &Append) -> Option<Bytes> {
-        self.cx.log.vote_record.vote = append.vote.unwrap_or(self.cx.log.vote_record.vote);
-        self.cx.log.vote_record.appended(&append.records);
-        self.cx.log.vote_record.synced = self.cx.log.synced.end();
+        self.cx.log.vote_record.note_append(append.vote, &append.records, self.cx.log.synced.end());
         if let (Some(unconfirmed_peers), Some(vote)) = (&mut self.promises.unconfirmed_peers, append.vote) {
             unconfirmed_peers.note_view(vote.view);
         }
@@ -130,7 +128,7 @@ impl Node {
         let expected = (position.record.index, position.record.view);
         assert_eq!((record.index, record.view), expected, "entries commit in order");
         match position.record.kind {
-            EntryKind::Block => self.cx.log.vote_record.committed(position.record.index),
+            EntryKind::Block => self.cx.log.vote_record.note_committed_block(position.record.index),
             EntryKind::Configuration => self.on_changed(&position.record),
             EntryKind::Engine => {}
         }
@@ -145,14 +143,7 @@ impl Node {
     /// A configuration change is committed: stores it in the vote record and notifies a removed node, which may have
     /// been unreachable until now.
     fn on_changed(&mut self, record: &LogRecord) {
-        self.cx.log.vote_record.committed = record.index;
-        // Committed entries are on this disk. A log that lacks this entry, or has another view there, does not match
-        // the record.
-        self.cx.log.vote_record.synced = self.cx.log.synced.end();
-        assert!(
-            self.cx.log.vote_record.committed <= self.cx.log.vote_record.synced.0,
-            "committed entries are synced on this node"
-        );
+        self.cx.log.vote_record.note_committed_change(record.index, self.cx.log.synced.end());
         let vote = Some(self.cx.log.seals.seal_vote(&self.cx.log.vote_record));
         let (ticket, records) = (self.cx.log.synced.last_ticket(), Vec::new());
         self.cx.actions.push_back(Action::Append(boundary::Append { ticket, truncate_from: None, records, vote }));

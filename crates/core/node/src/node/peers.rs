@@ -201,7 +201,7 @@ impl Node {
                 resuming.confirm(now, from, seen, known_nodes)
             }
             (Engine::Running(consensus), Some(unconfirmed_peers)) => {
-                let vote = self.cx.log.vote_record.vote;
+                let vote = self.cx.log.vote_record.vote();
                 let view_at = |index| consensus.view_at(index);
                 let standing = LocalState { node: self.cx.id, vote, last: consensus.last(), view_at: &view_at };
                 unconfirmed_peers.confirm(&standing, from, seen, !is_unlisted)

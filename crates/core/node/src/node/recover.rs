@@ -78,13 +78,7 @@ impl Start {
             tip = tip.after_configuration_entry(tip.index.next(), view, change)?;
             records.push(entry(&tip, EntryKind::Configuration, change.to_bytes().into()));
         }
-        let mut vote = VoteRecord {
-            vote: Vote { view, voted_for: Some(id) },
-            synced: (tip.index, view),
-            committed: tip.index,
-            ..VoteRecord::default()
-        };
-        vote.appended(&records);
+        let vote = VoteRecord::first(Vote { view, voted_for: Some(id) }, (tip.index, view), &records);
         Ok(Recovered { records, vote: self.node.cx.log.seals.seal_vote(&vote) })
     }
 

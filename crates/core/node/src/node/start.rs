@@ -373,12 +373,12 @@ impl Start {
             vote.check(|sealed| self.node.cx.log.seals.open_vote(&sealed).ok_or(StartError::Vote { node: id }))
         });
         if let Some(kept) = kept.transpose()? {
-            self.restored.set_vote(kept.vote);
+            self.restored.set_vote(kept.vote());
             self.node.cx.log.vote_record = kept;
         }
         self.check_vote_record()?;
         // The record of a new node has only the word of the node that has sent the log.
-        let (log, claimed) = (&self.node.cx.log, self.node.cx.log.vote_record.committed);
+        let (log, claimed) = (&self.node.cx.log, self.node.cx.log.vote_record.committed());
         let (_, limit) = commit_limit(log.chain.positions(), LogIndex(0));
         self.restored.committed_through(limit.map_or(claimed, |limit| claimed.min(limit)));
         self.commit_known();
@@ -435,9 +435,9 @@ impl Start {
             return Err(StartError::EngineEntry { node, index });
         }
         kept.fits(self.disk.last(), |index| self.disk.view_at(index)).map_err(|outdated| match outdated {
-            Outdated::Log => StartError::LogRolledBack { node, index: kept.synced.0, view: kept.synced.1 },
+            Outdated::Log => StartError::LogRolledBack { node, index: kept.synced().0, view: kept.synced().1 },
             Outdated::Record => {
-                StartError::VoteRecordRolledBack { node, view: kept.vote.view, log_view: self.disk.last().1 }
+                StartError::VoteRecordRolledBack { node, view: kept.vote().view, log_view: self.disk.last().1 }
             }
         })
     }
