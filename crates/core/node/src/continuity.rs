@@ -10,13 +10,12 @@
 //! ```
 //! The pause is a governance transaction, so it lasts through elections and restarts until members decide `resume_network`.
 
-use rand_chacha::rand_core::Rng;
 use synod_governance::entries::Restart;
 use synod_governance::{Request, Tables};
 use synod_ledger::PublicChange;
 use synod_types::{Encode, RequestId, Time};
 
-use crate::context::{Context, Engine};
+use crate::context::Context;
 use crate::governance::{self, Governance};
 use crate::log::chain::Position;
 use crate::peer::Prefix;
@@ -54,7 +53,7 @@ impl State {
 impl Continuity {
     /// The committed transactions, for peers; `None` unless the log is continuous.
     pub fn continuous_prefix(&self, cx: &Context) -> Option<Prefix> {
-        (self.state == State::Continuous).then(|| Prefix::of(&cx.log.chain.committed().tip))
+        (self.state == State::Continuous).then(|| Prefix::of(&cx.log().chain.committed().tip))
     }
 
     /// A listed peer has announced its [`Self::continuous_prefix`].
@@ -74,33 +73,33 @@ impl Continuity {
 
     /// Notes if the awaited prefix is committed. Must see each committed entry.
     pub fn check(&mut self, now: Time, cx: &mut Context) {
-        if self.state.awaited().is_some_and(|prefix| prefix.precedes(&cx.log.chain.committed().tip)) {
+        if self.state.awaited().is_some_and(|prefix| prefix.precedes(&cx.log().chain.committed().tip)) {
             self.become_continuous(now, cx);
         }
     }
 
     fn become_continuous(&mut self, now: Time, cx: &mut Context) {
         self.state = State::Continuous;
-        cx.log.synced.announce_by(now);
+        cx.announce_by(now);
     }
 
     /// Whether the commit of this log makes it continuous.
     fn has_awaited_prefix(&self, cx: &Context) -> bool {
         let Some(prefix) = self.state.awaited() else { return false };
-        cx.log.chain.uncommitted().any(|position| prefix.precedes(&position.tip))
+        cx.log().chain.uncommitted().any(|position| prefix.precedes(&position.tip))
     }
 
     /// Lets a leader decide about a log that no peer has confirmed: it pauses the network, if the constitution asks for that.
     /// `is_idle` says whether its worker executes no block. Returns whether it has proposed the pause.
     #[must_use]
     pub fn establish(&mut self, now: Time, cx: &mut Context, is_idle: bool) -> bool {
-        let chain = &cx.log.chain;
+        let chain = &cx.log().chain;
         // Until then, earlier leaders' entries may still change the setting.
         let leads = chain.committed().record.view == chain.last().record.view;
         if self.state == State::Continuous || !leads || self.has_awaited_prefix(cx) {
             return false;
         }
-        match cx.governance.restart() {
+        match cx.governance().restart() {
             Restart::Vote => is_idle && self.pause(now, cx),
             Restart::Automatic => {
                 self.become_continuous(now, cx);
@@ -112,13 +111,13 @@ impl Continuity {
     /// Whether requests must wait for [`Self::establish`].
     pub fn is_awaited(&self, cx: &Context) -> bool {
         // After a start, the last blocks are not yet known to be committed.
-        let latest = || Tables::new(&cx.log.chain.last().tables).settings().expect("governance has read the tables");
-        self.state != State::Continuous && [cx.governance.restart(), latest().restart].contains(&Restart::Vote)
+        let latest = || Tables::new(&cx.log().chain.last().tables).settings().expect("governance has read the tables");
+        self.state != State::Continuous && [cx.governance().restart(), latest().restart].contains(&Restart::Vote)
     }
 
     /// Why applications must not read the committed state; `None` if they may.
     pub fn pause_refusal(&self, cx: &Context) -> Option<Refusal> {
-        match cx.governance.committed_pause() {
+        match cx.governance().committed_pause() {
             Some(_) => Some(Refusal::NetworkPaused),
             None => self.is_awaited(cx).then_some(Refusal::Starting),
         }
@@ -126,7 +125,7 @@ impl Continuity {
 
     /// Proposes the pause, unless no transaction can be sealed now. Returns whether it has.
     fn pause(&mut self, now: Time, cx: &mut Context) -> bool {
-        let Engine::Running(consensus) = &cx.engine else { return false };
+        let Some(consensus) = cx.consensus() else { return false };
         if consensus.transferring_to().is_some() || !cx.may_seal_transactions() {
             return false;
         }
@@ -138,18 +137,17 @@ impl Continuity {
 }
 
 fn seal_pause(now: Time, cx: &mut Context) -> Position {
-    let mut request_id = RequestId::default();
-    cx.rng.fill_bytes(&mut request_id.0);
-    let (parent, seals) = (cx.log.chain.last(), &cx.log.seals);
-    let own = Tables::new(&parent.tables).node(cx.id).expect("governance has read and written the tables");
-    let owner = own.and_then(|node| cx.governance.actor(&node.owner));
+    let request_id = RequestId(cx.random());
+    let (parent, seals) = (cx.log().chain.last(), &cx.log().seals);
+    let own = Tables::new(&parent.tables).node(cx.id()).expect("governance has read and written the tables");
+    let owner = own.and_then(|node| cx.governance().actor(&node.owner));
     let owner = owner.expect("a node that seals transactions is listed, and its owner is an actor");
     let env = governance::env_after(&parent.tip, now);
     let outcome = synod_governance::execute(&parent.tables, &env, &governance::caller(owner), &Request::Pause);
     let outcome = outcome.expect("the constitution asks for a pause");
     let admin = governance::admin_record(request_id, &[Request::Pause.to_bytes().into()], owner, &outcome);
     let tables = governance::after(&parent.tables, &outcome.writes, &env);
-    let moment = cx.log.moment(parent.tip.open_view, env.time);
+    let moment = cx.log().moment(parent.tip.open_view, env.time);
     let governance = Governance { tables, events: outcome.events, service: None };
     let block = seals.seal_governance(parent, moment, &admin, PublicChange::default(), governance);
     let block = block.expect("a pause is small");

@@ -21,7 +21,7 @@
 //! |---|---|
 //! | `node` | dispatches events, drives a write from admission to commit, and connects the parts |
 //! | `accountability`, `membership`, `key_manager`, `reads`, `continuity`, `cosigning` | the parts: each has private state, borrows the context, and returns what the node must do next |
-//! | `context` | the log, the governance tables, the engine, the generator and the queue of actions |
+//! | `context` | the log, the governance tables, the engine, the generator and the queue of actions; only its methods change them |
 //! | `event`, `snapshot`, `resume` | events and actions, the work for other threads, and rollback detection |
 //! | `log` | seals and checks entries, and keeps the state after each |
 //! | `requests`, `peer`, `governance`, `keys`, `clocks`, `types`, `probe` | queues, formats and rules |

@@ -22,8 +22,6 @@ mod tree;
 
 use std::time::Duration;
 
-use rand_chacha::ChaCha20Rng;
-use rand_chacha::rand_core::{Rng, SeedableRng};
 use synod_consensus::{Consensus, Effect};
 use synod_governance::Request;
 use synod_types::boundary::{FreeSpace, LogRecord, ReadFailed, Ticket};
@@ -39,7 +37,6 @@ use crate::event::{Action, Event};
 use crate::governance::tables::GovernanceTables;
 use crate::key_manager::{KeyManager, rotation};
 use crate::log::chain::Position;
-use crate::log::quorums;
 use crate::membership::ignored_leader::IgnoredLeader;
 use crate::membership::unlisted_peers::UnlistedPeers;
 use crate::membership::{self, Membership, protocol};
@@ -151,8 +148,8 @@ impl Node {
         }
         self.advance(now);
         match event {
-            Event::PeerAuthenticated { peer, key } => self.cx.channels.note_key(peer, key),
-            Event::PeerProtocol { peer, protocol } => self.cx.channels.note_protocol(peer, protocol),
+            Event::PeerAuthenticated { peer, key } => self.cx.note_peer_key(peer, key),
+            Event::PeerProtocol { peer, protocol } => self.cx.note_peer_protocol(peer, protocol),
             Event::PeerConnected(peer) => self.on_peer_connected(peer),
             Event::PeerSending(peer) => self.on_peer_sending(now, peer),
             Event::PeerClosed(peer) => self.on_peer_closed(peer),
@@ -170,7 +167,7 @@ impl Node {
                 self.accountability.on_attested(now, &self.cx, binding, evidence.as_deref())
             }
             #[cfg(feature = "adversary")]
-            Event::Lie(lie) => self.cx.adversary.lie = Some(lie),
+            Event::Lie(lie) => self.cx.begin_lying(lie),
             Event::FreeSpace(space) => self.on_free_space(now, space),
             Event::SnapshotEnded(checkpoint) => self.snapshots.ended(checkpoint),
             Event::KeyRenewal(renewal) => self.request_one_of(now, &[Request::RenewKey(*renewal)]),
@@ -184,7 +181,7 @@ impl Node {
 
     /// The next action, if any.
     pub fn poll_action(&mut self) -> Option<Action> {
-        self.cx.actions.pop_front()
+        self.cx.next_action()
     }
 
     /// When to send [`Event::Timeout`] if no other event comes first.
@@ -199,7 +196,7 @@ impl Node {
     /// When `timer` expires, if it is set.
     fn deadline(&self, timer: Timer) -> Option<Time> {
         match timer {
-            Timer::Consensus => match &self.cx.engine {
+            Timer::Consensus => match self.cx.engine() {
                 Engine::Idle => None,
                 Engine::Resuming { resuming, .. } => Some(resuming.wakes_at()),
                 Engine::Running(consensus) => consensus.poll_timeout(),
@@ -209,7 +206,7 @@ impl Node {
             Timer::OldKeys => self.keys.old_keys_deadline(&self.cx),
             Timer::ExpireRequests => self.expiry_at,
             Timer::Stop => self.stopping.map(|(at, _)| at),
-            Timer::AnnounceSynced => self.cx.log.synced.announce_at(),
+            Timer::AnnounceSynced => self.cx.log().synced.announce_at(),
             Timer::Cosign => self.cosigning.deadline(),
             Timer::Depose => self.cosigning.depose_at(),
             Timer::Review => self
@@ -221,8 +218,8 @@ impl Node {
 
     /// The status of the node.
     pub fn status(&self) -> Status {
-        let last = &self.cx.log.chain.last().tip;
-        let (mut role, view, leader) = match &self.cx.engine {
+        let last = &self.cx.log().chain.last().tip;
+        let (mut role, view, leader) = match self.cx.engine() {
             Engine::Idle | Engine::Resuming { .. } => (Role::Resuming, last.entry_view, None),
             Engine::Running(consensus) => (role(&**consensus), consensus.view(), consensus.leader()),
         };
@@ -232,27 +229,27 @@ impl Node {
             // As far as this node knows, the node list does not contain its key.
             role = Role::Joining;
         } else if role == Role::Joining && membership::is_settled_learner(&self.cx) {
-            role = if self.cx.governance.is_validator(self.cx.id) { Role::Validator } else { Role::Replica };
+            role = if self.cx.governance().is_validator(self.cx.id()) { Role::Validator } else { Role::Replica };
         }
         let epoch = last.epoch;
-        let (last, committed) = (self.cx.log.chain.last().txid(), self.cx.log.history.committed());
+        let (last, committed) = (self.cx.log().chain.last().txid(), self.cx.log().history.committed());
         let FreeSpace { disk_low, memory_low, .. } = self.requests.free_space;
-        let pause = self.cx.governance.committed_pause();
+        let pause = self.cx.governance().committed_pause();
         let protocol = Protocols {
-            in_force: self.cx.governance.mode().protocol(),
+            in_force: self.cx.governance().mode().protocol(),
             known_by_all: protocol::protocol_of_all(&self.cx),
         };
-        let Position { certification, tip, .. } = self.cx.log.chain.committed();
+        let Position { certification, tip, .. } = self.cx.log().chain.committed();
         let first = certification.handovers().first().map(|handover| &handover.from);
         let first = first.or(certification.open_handover().map(|(_, from)| from));
         let cosigners = certification
             .cosigners()
             .map(|it| CosignerDigests { first: first.unwrap_or(it).digest(), current: it.digest() });
-        let signed_for = self.cx.governance.mode().requires_signatures().then_some(tip.network);
+        let signed_for = self.cx.governance().mode().requires_signatures().then_some(tip.network);
         Status {
             cosigners,
             signed_for,
-            id: self.cx.id,
+            id: self.cx.id(),
             role,
             view,
             leader,
@@ -273,20 +270,18 @@ impl Node {
 
     /// The last log entry that all nodes have on disk, and the last one of this node; `None` unless it leads.
     pub fn replicated(&self) -> Option<(LogIndex, LogIndex)> {
-        let Engine::Running(consensus) = &self.cx.engine else { return None };
-        Some((consensus.matched_by_all()?, self.cx.log.chain.last().tip.index))
+        let consensus = self.cx.consensus()?;
+        Some((consensus.matched_by_all()?, self.cx.log().chain.last().tip.index))
     }
 
     /// Mixes fresh randomness into the generator, so that [`crate::Config::seed`] does not determine the keys of later epochs.
     pub fn add_entropy(&mut self, fresh: [u8; 32]) {
-        let mut old = [0; 32];
-        self.cx.rng.fill_bytes(&mut old);
-        self.cx.rng = ChaCha20Rng::from_seed(synod_crypto::sha256(&[&old, &fresh]).0);
+        self.cx.add_entropy(fresh);
     }
 
     /// The last committed entry.
     pub fn commit_point(&self) -> CommitPoint {
-        let tip = &self.cx.log.chain.committed().tip;
+        let tip = &self.cx.log().chain.committed().tip;
         CommitPoint { index: tip.index, chain: tip.chain, seqno: tip.seqno }
     }
 
@@ -297,7 +292,7 @@ impl Node {
 
     /// The governance tables.
     pub const fn governance_tables(&self) -> &GovernanceTables {
-        &self.cx.governance
+        self.cx.governance()
     }
 
     /// Notifies `probe` of the stages that blocks pass in this node.
@@ -314,14 +309,13 @@ impl Node {
 
     /// Advances all clocks to `now`.
     fn advance(&mut self, now: Time) {
-        match &mut self.cx.engine {
-            Engine::Idle => {}
-            Engine::Resuming { resuming, .. } => {
-                if resuming.is_time_to_ask(now) && !self.membership.is_removed() {
-                    self.ask_all();
-                }
-            }
-            Engine::Running(consensus) => consensus.handle_timeout(now),
+        if let Some(consensus) = self.cx.consensus_mut() {
+            consensus.handle_timeout(now);
+        } else if let Some(resuming) = self.cx.resuming()
+            && resuming.is_time_to_ask(now)
+            && !self.membership.is_removed()
+        {
+            self.ask_all();
         }
         self.drain_effects(now);
         for timer in
@@ -422,9 +416,7 @@ impl Node {
 
     /// Applies the election timeout that members have set.
     fn follow_election_timeout(&mut self) {
-        let Engine::Running(consensus) = &mut self.cx.engine else { return };
-        consensus.set_election_timeout(self.cx.governance.election_timeout());
-        let (min, max) = consensus.election_timeout();
+        let Some((min, max)) = self.cx.follow_election_timeout() else { return };
         self.ignored_leader.set_election_timeout(max);
         self.unlisted_peers.set_election_timeout(max);
         self.leader.pacing().into_iter().for_each(|pacing| pacing.set_commit_delay(min));
@@ -434,7 +426,7 @@ impl Node {
     fn drain_effects(&mut self, now: Time) {
         let (mut may_change_quorums, mut has_new_entries, mut outgoing) = (false, false, Outgoing::default());
         loop {
-            let Engine::Running(consensus) = &mut self.cx.engine else { return };
+            let Some(consensus) = self.cx.consensus_mut() else { return };
             let effect = consensus.poll_effect();
             if !matches!(effect, Some(Effect::Send { .. })) {
                 self.send_outgoing(&mut outgoing);
@@ -444,11 +436,10 @@ impl Node {
                     self.cosigning.limit_commits(&mut self.cx);
                     continue;
                 }
-                let Engine::Running(consensus) = &mut self.cx.engine else { return };
                 if !std::mem::take(&mut may_change_quorums) {
                     return;
                 }
-                consensus.set_quorum_rules(quorums::rules(&self.cx.log.chain));
+                self.cx.follow_quorum_rules();
                 continue;
             };
             match effect {
@@ -463,14 +454,14 @@ impl Node {
                     self.on_append(append);
                     has_new_entries |= count > 0;
                     may_change_quorums |=
-                        self.cx.log.chain.uncommitted().rev().take(count).any(|it| it.events.is_some());
+                        self.cx.log().chain.uncommitted().rev().take(count).any(|it| it.events.is_some());
                 }
                 Effect::RoleChanged { role, view, leader } => self.on_role_changed(now, role, view, leader),
                 Effect::Committed { records } => {
                     self.leader.pacing().into_iter().for_each(|pacing| pacing.committed(now, &records));
                     for record in &records {
                         self.on_committed(record);
-                        may_change_quorums |= self.cx.log.chain.committed().events.is_some();
+                        may_change_quorums |= self.cx.log().chain.committed().events.is_some();
                         self.continuity.check(now, &mut self.cx);
                     }
                 }

@@ -13,12 +13,12 @@ use std::collections::BTreeMap;
 use synod_consensus::Consensus;
 use synod_governance::Tables;
 use synod_misbehaviour::{EntryRef, Proof, VoteStatement};
-use synod_types::boundary::{Append, EntryKind, LogRecord, Ticket};
+use synod_types::boundary::{EntryKind, LogRecord, Ticket};
 use synod_types::{ConfigurationChange, ConfigurationStep, Decode, LogIndex, NodeId, View};
 
 use crate::accountability::Accountability;
-use crate::context::{Context, Engine};
-use crate::event::{Action, Event};
+use crate::context::Context;
+use crate::event::Event;
 use crate::log::quorums;
 use crate::peer::PeerMessage;
 use crate::reads::Reads;
@@ -104,7 +104,7 @@ impl Accountability {
     /// Continues the search with `peer`. Begins one if this log ends in the view of a leader that has equivocated, because the
     /// peer's log may be too long to compare with its acknowledgements.
     pub fn search_fork(&self, cx: &mut Context, peer: NodeId) {
-        let tip = &cx.log.chain.last().tip;
+        let tip = &cx.log().chain.last().tip;
         let next = match self.forks.peers.get(&peer) {
             Some(fork) => fork.next(),
             None => self.proofs.equivocation_in(tip.entry_view).map(|_| tip.index),
@@ -131,8 +131,8 @@ impl Accountability {
         view: View,
         index: LogIndex,
     ) {
-        let Engine::Running(consensus) = &cx.engine else { return };
-        let index = consensus.last_up_to(index.min(cx.log.synced.end().0), view);
+        let Some(consensus) = cx.consensus() else { return };
+        let index = consensus.last_up_to(index.min(cx.log().synced.end().0), view);
         if let Some(acknowledged) = self.acknowledge(cx, reads, index) {
             cx.send(from, &PeerMessage::Acknowledged(acknowledged));
         }
@@ -142,7 +142,7 @@ impl Accountability {
     /// and no longer in memory.
     pub fn show_last_block(&mut self, cx: &mut Context, reads: &mut Reads, leader: NodeId, index: LogIndex) {
         let mut records =
-            (1..=index.min(cx.log.synced.end().0).0).rev().map_while(|index| cx.record_at(LogIndex(index)));
+            (1..=index.min(cx.log().synced.end().0).0).rev().map_while(|index| cx.record_at(LogIndex(index)));
         if let Some(block) = records.find(|record| record.kind == EntryKind::Block) {
             self.on_request_acknowledgement(cx, reads, leader, block.view, block.index);
         }
@@ -150,43 +150,33 @@ impl Accountability {
 
     /// Drops this node's branch if no quorum has committed it. Must be the last step of an event.
     pub fn drop_dead_branch(&mut self, cx: &mut Context) {
-        let Engine::Running(consensus) = &cx.engine else { return };
+        let Some(consensus) = cx.consensus() else { return };
         if self.forks.peers.is_empty() {
             return;
         }
-        let Some((from, proof)) = self.dead_branch(cx, &**consensus) else { return };
-        let last = LogIndex(from.0 - 1);
-        let unsigned = (1..from.0)
-            .rev()
-            .map_while(|index| consensus.record(LogIndex(index)).filter(|record| record.kind != EntryKind::Block));
-        let (unsigned, last_view) = (unsigned.collect::<Vec<_>>(), consensus.view_at(last));
-        cx.note_dropped(from);
-        let record = &mut cx.log.vote_record;
-        record.drop_branch((last, last_view.expect("the log contains the entry before a fork")), &unsigned, proof);
-        let (ticket, vote) = (Ticket(cx.log.synced.last_ticket().0 + 1), Some(cx.log.seals.seal_vote(record)));
+        let Some((from, proof)) = self.dead_branch(cx, consensus) else { return };
+        let ticket = cx.drop_branch(from, proof);
         self.forks.dropping = Some((ticket, from));
-        cx.actions.push_back(Action::RemoveSnapshots { from });
-        cx.actions.push_back(Action::Append(Append { ticket, truncate_from: Some(from), records: Vec::new(), vote }));
     }
 
     /// The first entry of a branch at the end of this log that no quorum has committed, and the proof against its leader.
     fn dead_branch(&self, cx: &Context, consensus: &dyn Consensus) -> Option<(LogIndex, Proof)> {
-        let (forks, record) = (&self.forks, &cx.log.vote_record);
+        let (forks, record) = (&self.forks, &cx.log().vote_record);
         let (voters, (_, view)) = (&consensus.configuration().voters, consensus.last());
         let proof = self.proofs.equivocation_in(view).filter(|_| record.lock().view <= view)?;
-        let last = cx.log.chain.last();
+        let last = cx.log().chain.last();
         let sizes = quorums::rule_at(last).sizes(voters.len());
         // An earlier rule may have let fewer voters commit.
         let set_at = Tables::new(&last.tables).quorums_set_at().expect(super::READABLE);
         let has_same_quorums_from = |from: LogIndex| {
-            let first = cx.record_at(from.min(cx.log.chain.committed().tip.index.next()));
+            let first = cx.record_at(from.min(cx.log().chain.committed().tip.index.next()));
             set_at.is_none_or(|seqno| first.is_some_and(|first| seqno < first.first_seqno.0))
         };
         let is_dead = |from: &LogIndex| {
             // The culprit may have counted itself for both branches.
             let lacking = voters.iter().filter(|voter| **voter != proof.node && forks.lacks(**voter, view, *from));
             consensus.view_at(*from) == Some(view)
-                && (*from > consensus.committed() || !cx.log.chain.expects_certificates_at_either_end())
+                && (*from > consensus.committed() || !cx.log().chain.expects_certificates_at_either_end())
                 && !sizes.commits(voters.len() - lacking.count())
                 && has_same_quorums_from(*from)
                 && has_same_voters_from(cx, *from)
@@ -215,7 +205,7 @@ pub(super) fn compare_logs(cx: &mut Context, peer: NodeId, own: &EntryRef) {
 
 /// Whether the current voters decide on all entries from `from` on: neither these nor uncommitted entries change them.
 fn has_same_voters_from(cx: &Context, from: LogIndex) -> bool {
-    let (first, last) = (from.min(cx.log.chain.committed().tip.index.next()), cx.log.chain.last().tip.index);
+    let (first, last) = (from.min(cx.log().chain.committed().tip.index.next()), cx.log().chain.last().tip.index);
     let keeps_voters = |record: LogRecord| {
         record.kind != EntryKind::Configuration
             || ConfigurationChange::from_bytes(&record.payload)

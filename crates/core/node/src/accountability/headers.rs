@@ -29,7 +29,7 @@ impl Headers {
         if let Some(record) = cx.record_at(index) {
             return decode(&record).ok().as_ref().map(SignedHeader::of);
         }
-        let is_on_disk = (LogIndex(2)..=cx.log.chain.committed().tip.index).contains(&index);
+        let is_on_disk = (LogIndex(2)..=cx.log().chain.committed().tip.index).contains(&index);
         if is_on_disk && self.reading.is_none() && !self.read.contains_key(&index) {
             self.reading = Some(reads.read_for_peer(cx, index, index));
         }

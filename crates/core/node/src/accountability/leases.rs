@@ -18,7 +18,7 @@ use synod_types::{Digest, NodeId, Time, View};
 
 use super::READABLE;
 use crate::accountability::Duty;
-use crate::context::{Context, Engine};
+use crate::context::Context;
 use crate::event::Action;
 use crate::log::quorums;
 use crate::membership::reconfigure::CAUGHT_UP_WITHIN;
@@ -65,21 +65,21 @@ impl Leases {
 
     /// The next duty about leases, if there is one.
     pub(super) fn review(&mut self, now: Time, cx: &mut Context, is_leading: bool) -> Option<Duty> {
-        let length = cx.governance.lease()?;
+        let length = cx.governance().lease()?;
         let tables = cx.committed_tables();
         let nodes = tables.nodes().expect(READABLE).into_iter().filter(|(_, entry)| !entry.is_suspended());
         let holders: Vec<Holder> =
             nodes.map(|(node, entry)| (node, entry.clone(), tables.lease(node, &entry).expect(READABLE))).collect();
         self.started.get_or_insert(now);
-        let is_learner = cx.governance.learners().contains(&cx.id);
+        let is_learner = cx.governance().learners().contains(&cx.id());
         let own = match is_learner {
             true => self.challenged.take(),
-            false => holders.iter().find(|(node, ..)| *node == cx.id).and_then(|(.., lease)| *lease),
+            false => holders.iter().find(|(node, ..)| *node == cx.id()).and_then(|(.., lease)| *lease),
         };
         if let Some((lease, challenge)) = own.and_then(|lease| Some((lease, lease.challenge?))) {
             // The network may have lost a voter since the challenge.
             let duty = self.respond_to_challenge(now, cx, length, &lease, &challenge);
-            return duty.filter(|duty| !(matches!(duty, Duty::Restart) && must_keep_running(cx, &holders, cx.id)));
+            return duty.filter(|duty| !(matches!(duty, Duty::Restart) && must_keep_running(cx, &holders, cx.id())));
         }
         if !is_leading {
             return if is_learner { None } else { self.watch_leader(now, cx, length, &holders) };
@@ -106,7 +106,7 @@ impl Leases {
         challenge: &Challenge,
     ) -> Option<Duty> {
         let Leases { launch, started, response, attest_again_at, .. } = self;
-        let binding = challenge.binding(cx.log.chain.last().tip.network, lease.key, *launch);
+        let binding = challenge.binding(cx.log().chain.last().tip.network, lease.key, *launch);
         let is_new =
             lease.launch != Some(*launch) && started.is_some_and(|at| now.since(at) < Lease::response_time(length));
         match response {
@@ -116,12 +116,12 @@ impl Leases {
             Some((bound, renewal)) if *bound == binding => {
                 if attest_again_at.take_if(|at| *at <= now).is_some() {
                     *renewal = None;
-                    cx.actions.push_back(Action::Attest(binding));
+                    cx.emit(Action::Attest(binding));
                 }
             }
             _ if is_new => {
                 *response = Some((binding, None));
-                cx.actions.push_back(Action::Attest(binding));
+                cx.emit(Action::Attest(binding));
             }
             _ => return Some(Duty::Restart),
         }
@@ -133,8 +133,8 @@ impl Leases {
         if self.response.take_if(|(bound, _)| *bound == binding).is_none() {
             return false;
         }
-        let key = cx.log.chain.last().sealer.node_key();
-        let renewal = evidence.and_then(|evidence| Renewal::new(cx.id, self.launch, &binding, evidence, key));
+        let key = cx.log().chain.last().sealer.node_key();
+        let renewal = evidence.and_then(|evidence| Renewal::new(cx.id(), self.launch, &binding, evidence, key));
         self.response = renewal.map(|renewal| (binding, Some(renewal)));
         self.response.is_some()
     }
@@ -144,20 +144,20 @@ impl Leases {
         if let Some((node, ..)) = holders.iter().find(|(.., lease)| lease.is_none()) {
             return Some(*node);
         }
-        let Engine::Running(consensus) = &cx.engine else { return None };
+        let consensus = cx.consensus()?;
         if let Some((node, challenge)) = challenged(holders) {
             let waited = self.waited(now, consensus.view(), Awaited::Response(challenge));
-            let may_suspend = Tables::new(cx.governance.committed()).may_suspend(node).expect(READABLE);
+            let may_suspend = Tables::new(cx.governance().committed()).may_suspend(node).expect(READABLE);
             return (waited >= Lease::response_time(length) && may_suspend).then_some(node);
         }
         let peers = cx.peer_liveness(now);
-        let is_down = |node| node != cx.id && !peers.get(&node).is_some_and(|peer| peer.is_reachable);
+        let is_down = |node| node != cx.id() && !peers.get(&node).is_some_and(|peer| peer.is_reachable);
         let is_behind =
             |node| peers.get(&node).is_some_and(|peer| peer.matched.0 + CAUGHT_UP_WITHIN < consensus.committed().0);
         let voters = &consensus.configuration().voters;
         let active = || holders.iter().map(|(node, ..)| *node).filter(|node| voters.contains(node));
         let ready: Vec<_> = active().filter(|node| !is_down(*node) && !is_behind(*node)).collect();
-        let rule = quorums::rule_at(cx.log.chain.committed());
+        let rule = quorums::rule_at(cx.log().chain.committed());
         let may_restart = |(node, entry, _): &&Holder| {
             let remaining = ready.len().saturating_sub(usize::from(!is_down(*node)));
             let others_suffice = consensus.configuration().quorums().commits(remaining)
@@ -173,7 +173,7 @@ impl Leases {
 
     /// Deposes a leader that does not renew its own lease. A correct leader may be late while it waits for other nodes.
     fn watch_leader(&mut self, now: Time, cx: &Context, length: Duration, holders: &[Holder]) -> Option<Duty> {
-        let Engine::Running(consensus) = &cx.engine else { return None };
+        let consensus = cx.consensus()?;
         let is_valid = |lease: &Lease| now < Time(lease.since).after(length);
         let has_expired = |leader: &NodeId| {
             holders.iter().any(|(node, _, lease)| node == leader && !lease.as_ref().is_some_and(is_valid))
@@ -210,11 +210,11 @@ type Holder = (NodeId, NodeEntry, Option<Lease>);
 
 /// Whether `node` would lose its key in a restart, and the other voters are too few to accept a new one.
 fn must_keep_running(cx: &Context, holders: &[Holder], node: NodeId) -> bool {
-    let Engine::Running(consensus) = &cx.engine else { return false };
+    let Some(consensus) = cx.consensus() else { return false };
     let configuration = consensus.configuration();
     let voters = || holders.iter().filter(|(voter, ..)| configuration.voters.contains(voter));
     voters().any(|(voter, entry, _)| *voter == node && !entry.seals_keys())
-        && !quorums::rule_at(cx.log.chain.committed())
+        && !quorums::rule_at(cx.log().chain.committed())
             .suffice(&configuration.voters, |other| other != node && voters().any(|(voter, ..)| *voter == other))
 }
 

@@ -18,7 +18,6 @@ pub mod validation;
 
 use std::time::Duration;
 
-use rand_chacha::rand_core::Rng;
 use synod_attest::Binding;
 use synod_governance::Request;
 use synod_governance::entries::Lease;
@@ -84,7 +83,8 @@ impl Accountability {
 
     /// When to call [`Self::review`]; `None` if no proof, rotation or lease needs it.
     pub fn review_at(&self, cx: &Context) -> Option<Time> {
-        let is_needed = self.proofs.are_pending() || cx.governance.is_rotation_due() || cx.governance.lease().is_some();
+        let is_needed =
+            self.proofs.are_pending() || cx.governance().is_rotation_due() || cx.governance().lease().is_some();
         (cx.is_running() && is_needed).then_some(self.review_at)
     }
 
@@ -93,7 +93,7 @@ impl Accountability {
     pub fn review(&mut self, now: Time, cx: &mut Context, is_leading: bool) -> Vec<Duty> {
         self.review_at = now.after(REVIEW_INTERVAL);
         let conviction = self.review_proofs(now, cx);
-        let rotation = (is_leading && cx.governance.is_rotation_due()).then_some(Request::RotateServiceKey);
+        let rotation = (is_leading && cx.governance().is_rotation_due()).then_some(Request::RotateServiceKey);
         let lease = self.leases.review(now, cx, is_leading);
         [conviction, rotation].into_iter().flatten().map(Duty::from).chain(lease).collect()
     }
@@ -106,9 +106,8 @@ impl Accountability {
         // In turn, because governance may refuse one of them for a long time.
         self.turn = self.turn.wrapping_add(1);
         let request = &due[self.turn % due.len()];
-        let own = cx.committed_tables().node(cx.id).expect(READABLE)?;
-        let mut request_id = RequestId::default();
-        cx.rng.fill_bytes(&mut request_id.0);
+        let own = cx.committed_tables().node(cx.id()).expect(READABLE)?;
+        let request_id = RequestId(cx.random());
         let (adapter, calls) = (AdapterId::GOVERNANCE, vec![request.to_bytes().into()]);
         self.is_requesting = true;
         Some(ClientRequest {
@@ -139,7 +138,7 @@ impl Accountability {
             .and_then(|answer| serde_json::from_slice::<serde_json::Value>(&answer.replies.first()?.body).ok());
         if body.is_some_and(|body| matches!(body["error"]["code"].as_str(), Some("RenewalEvidence" | "NotRestarted"))) {
             self.leases.refused(self.review_at);
-            cx.actions.push_back(Action::Report(Report::RenewalRefused));
+            cx.emit(Action::Report(Report::RenewalRefused));
         }
     }
 

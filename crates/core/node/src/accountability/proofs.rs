@@ -73,7 +73,7 @@ impl Proofs {
 impl Accountability {
     /// Whether to ignore all messages of `peer`.
     pub fn ignores(&self, cx: &Context, peer: NodeId) -> bool {
-        let has_key = |key| cx.channels.key(peer).is_none_or(|own| own == key);
+        let has_key = |key| cx.channels().key(peer).is_none_or(|own| own == key);
         let Proofs(proofs) = &self.proofs;
         proofs.iter().any(|(((node, key, _), _), held)| *node == peer && held.is_ignored && has_key(key))
     }
@@ -84,12 +84,12 @@ impl Accountability {
             let conviction = cx.committed_tables().conviction(node, Offence::Equivocation).expect(READABLE);
             conviction.is_some_and(|conviction| conviction.view == view.0)
         };
-        self.proofs.equivocation_in(view).is_some() || cx.log.seals.key_history.slots().any(is_convicted)
+        self.proofs.equivocation_in(view).is_some() || cx.log().seals.key_history.slots().any(is_convicted)
     }
 
     /// Holds `evidence` against `node`, if it is signed with one of the node's keys.
     pub(super) fn accuse(&mut self, now: Time, cx: &mut Context, node: NodeId, evidence: Evidence) {
-        let (proofs, view, own_view) = (&self.proofs, evidence.view(), cx.log.chain.last().tip.entry_view);
+        let (proofs, view, own_view) = (&self.proofs, evidence.view(), cx.log().chain.last().tip.entry_view);
         let charge_of = |key: &VerifyingKey| (node, key.digest(), evidence.offence());
         // Voters can confirm only a recent block.
         let outdated = |key: &VerifyingKey| match (proofs.0.get(&(charge_of(key), view))?, &evidence) {
@@ -102,12 +102,12 @@ impl Accountability {
         // Peers repeat their statements, and a leader its blocks.
         let keys =
             cx.keys_of(node).filter(|key| !proofs.covers(charge_of(key), view, own_view) || outdated(key).is_some());
-        let accuse = |key: &VerifyingKey| cx.log.seals.accuse(node, key.clone(), evidence.clone());
+        let accuse = |key: &VerifyingKey| cx.log().seals.accuse(node, key.clone(), evidence.clone());
         let Some(mut proof) = keys.map(accuse).find(|proof| proof.verify_evidence().is_ok()) else { return };
         let (finding, network, old) = (proof.finding(), proof.network, outdated(&proof.key));
         if let Evidence::InvalidBlock(invalid) = &mut proof.evidence {
             invalid.findings.extend(old.into_iter().flat_map(|old| old.findings.clone()));
-            invalid.findings.insert(cx.id, finding.signature(network, cx.log.chain.last().sealer.node_key()));
+            invalid.findings.insert(cx.id(), finding.signature(network, cx.log().chain.last().sealer.node_key()));
         }
         self.hold(now, cx, proof);
     }
@@ -126,15 +126,15 @@ impl Accountability {
     /// Handles a proof that a peer holds.
     pub fn on_proof(&mut self, now: Time, cx: &mut Context, validation: &mut Validation, from: NodeId, proof: Proof) {
         let is_ours =
-            proof.network == cx.log.chain.last().tip.network && cx.keys_of(proof.node).any(|key| *key == proof.key);
+            proof.network == cx.log().chain.last().tip.network && cx.keys_of(proof.node).any(|key| *key == proof.key);
         if !is_ours || cx.key_of_peer(from).is_none() {
             return;
         }
-        let own_view = cx.log.chain.last().tip.entry_view;
+        let own_view = cx.log().chain.last().tip.entry_view;
         if self.proofs.covers(charge(&proof), proof.evidence.view(), own_view) {
             return self.add_findings(now, cx, &proof);
         }
-        if proof.verify(cx.log.seals.service_key()).is_err() {
+        if proof.verify(cx.log().seals.service_key()).is_err() {
             return;
         }
         match &proof.evidence {
@@ -155,7 +155,7 @@ impl Accountability {
         else {
             return;
         };
-        let listed = cx.log.chain.committed().tip.signers.keys();
+        let listed = cx.log().chain.committed().tip.signers.keys();
         let new = other.witnesses(|node| listed.node(node).filter(|_| !own.findings.contains_key(&node)).cloned());
         own.findings.extend(new.iter().map(|node| (*node, theirs.findings[node])));
         if !new.is_empty() {
@@ -165,14 +165,14 @@ impl Accountability {
 
     /// Keeps a verified proof, and has the next review send it.
     pub(super) fn hold(&mut self, now: Time, cx: &mut Context, proof: Proof) {
-        if proof.node == cx.id {
+        if proof.node == cx.id() {
             return;
         }
-        cx.actions.push_back(Action::Report(Report::Proof(Box::new(proof.clone()))));
+        cx.emit(Action::Report(Report::Proof(Box::new(proof.clone()))));
         let conclusive_since = cx.committed_tables().is_conclusive(&proof).expect(READABLE).then_some(now);
         let held = Held { conclusive_since, is_pending: true, is_ignored: conclusive_since.is_some(), proof };
         let (charge, view, own_view) =
-            (charge(&held.proof), held.proof.evidence.view(), cx.log.chain.last().tip.entry_view);
+            (charge(&held.proof), held.proof.evidence.view(), cx.log().chain.last().tip.entry_view);
         let Proofs(proofs) = &mut self.proofs;
         proofs.retain(|(other, earlier), _| *other != charge || *earlier > view || *earlier == own_view);
         proofs.insert((charge, view), held);
@@ -181,7 +181,7 @@ impl Accountability {
 
     /// Sends the pending proofs to all peers. Returns the request for the next conviction.
     pub(super) fn review_proofs(&mut self, now: Time, cx: &mut Context) -> Option<Request> {
-        let tables = synod_governance::Tables::new(cx.governance.committed());
+        let tables = synod_governance::Tables::new(cx.governance().committed());
 
         let (mut pending, mut conviction) = (Vec::new(), None);
         for held in self.proofs.0.values_mut() {

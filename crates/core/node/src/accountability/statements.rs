@@ -20,7 +20,7 @@ use synod_types::{Digest, LogIndex, NodeId, Time, View};
 
 use crate::accountability::Accountability;
 use crate::accountability::forks::compare_logs;
-use crate::context::{Context, Engine};
+use crate::context::Context;
 use crate::event::EntryFault;
 use crate::membership::ignored_leader::IgnoredLeader;
 use crate::peer::{Acknowledged, ConsensusMessage, PeerMessage};
@@ -47,15 +47,15 @@ impl Statements {
 impl Accountability {
     /// Recalls what the disk shows of the time before this start: the last entry, and the proof behind a dropped branch.
     pub fn on_started(&mut self, now: Time, cx: &mut Context) {
-        self.statements.note_own(EntryRef::of_tip(&cx.log.chain.last().tip));
-        if let Some(proof) = cx.log.vote_record.dropped().cloned() {
+        self.statements.note_own(EntryRef::of_tip(&cx.log().chain.last().tip));
+        if let Some(proof) = cx.log().vote_record.dropped().cloned() {
             self.hold(now, cx, proof);
         }
     }
 
     /// Locks this node on its highest acknowledgement, because the end of its log is being replaced.
     pub fn on_truncated(&mut self, cx: &mut Context) {
-        cx.log.vote_record.lock_acknowledged(self.statements.own);
+        cx.lock_acknowledged(self.statements.own);
         self.forks.clear();
     }
 
@@ -63,7 +63,7 @@ impl Accountability {
     pub fn acknowledge(&mut self, cx: &mut Context, reads: &mut Reads, index: LogIndex) -> Option<Box<Acknowledged>> {
         let entry = cx.entry_at(index)?;
         self.statements.note_own(entry);
-        let view = cx.log.vote_record.vote().view.max(entry.view);
+        let view = cx.log().vote_record.vote().view.max(entry.view);
         Some(Box::new(Acknowledged {
             signed: cx.sign(Acknowledgement { view, entry }),
             block: self.headers.header_at(cx, reads, index),
@@ -83,11 +83,11 @@ impl Accountability {
         match Summary::of(&message.bytes) {
             Summary::Append { after, after_view } => {
                 // The engine handles an uncommitted entry of another view.
-                let is_committed = after <= cx.log.chain.committed().tip.index;
+                let is_committed = after <= cx.log().chain.committed().tip.index;
                 let own = differs(after).map(|(_, own)| own).filter(|own| own.view == after_view || is_committed);
                 let Some(own) = own else { return true };
                 // A deposed leader may still send entries that were replaced.
-                if matches!(&cx.engine, Engine::Running(consensus) if consensus.leader() == Some(from)) {
+                if cx.consensus().is_some_and(|consensus| consensus.leader() == Some(from)) {
                     ignored_leader.report_refusal(now, cx, from, after.next(), EntryFault::OtherHistory);
                 }
                 compare_logs(cx, from, &own);
@@ -101,7 +101,7 @@ impl Accountability {
             Summary::VoteRequest { last, .. } if lock(cx).is_some_and(|lock| last < lock.rank()) => false,
             Summary::VoteRequest { view: Some(view), last } => self.accepts_vote(now, cx, from, message, view, last),
             Summary::Vote { view } => {
-                self.accepts_vote(now, cx, from, message, view, EntryRef::of_tip(&cx.log.chain.last().tip).rank())
+                self.accepts_vote(now, cx, from, message, view, EntryRef::of_tip(&cx.log().chain.last().tip).rank())
             }
             Summary::VoteRequest { view: None, .. } | Summary::Other => true,
         }
@@ -119,7 +119,7 @@ impl Accountability {
     ) -> bool {
         // The votes of an unknown key do not count, and as a leader it can only pass on signed blocks.
         let Some(key) = cx.key_of_peer(from) else { return true };
-        let network = cx.log.chain.last().tip.network;
+        let network = cx.log().chain.last().tip.network;
         let signed =
             message.vote.as_deref().filter(|signed| signed.statement.view == view && signed.is_by(network, &key));
         let Some(&signed @ Signed { statement: vote, .. }) = signed else { return false };
@@ -160,7 +160,7 @@ impl Accountability {
             && let Some(ours) = self.headers.header_at(cx, reads, entry.index).filter(|ours| ours.contradicts(theirs))
         {
             // A node holds no proof against itself, and no other node may have seen its block.
-            if ours.header.signer == cx.id && theirs.header.signer == cx.id {
+            if ours.header.signer == cx.id() && theirs.header.signer == cx.id() {
                 self.on_request_acknowledgement(cx, reads, from, ours.header.view, entry.index);
             }
             self.accuse(now, cx, ours.header.signer, Evidence::Equivocation(Box::new([ours, theirs.clone()])));
@@ -168,7 +168,7 @@ impl Accountability {
         if !(is_highest || is_conflict || self.forks.includes(from)) {
             return false;
         }
-        let network = cx.log.chain.last().tip.network;
+        let network = cx.log().chain.last().tip.network;
         if !signed.is_by(network, &key) {
             return false;
         }
@@ -199,13 +199,13 @@ pub fn consensus_message(cx: &Context, bytes: Bytes) -> Option<PeerMessage> {
 }
 
 fn vote_statement(cx: &Context, view: View) -> Box<Signed<VoteStatement>> {
-    let last = lock(cx).unwrap_or(EntryRef::of_tip(&cx.log.chain.last().tip));
-    let dropped = cx.log.vote_record.dropped().map(|proof| proof.evidence.view());
+    let last = lock(cx).unwrap_or(EntryRef::of_tip(&cx.log().chain.last().tip));
+    let dropped = cx.log().vote_record.dropped().map(|proof| proof.evidence.view());
     Box::new(cx.sign(VoteStatement { view, last, dropped: dropped.filter(|dropped| *dropped >= last.view) }))
 }
 
 /// The entry that this node is locked on, if its log ranks lower.
 fn lock(cx: &Context) -> Option<EntryRef> {
-    let lock = cx.log.vote_record.lock();
-    (lock.rank() > EntryRef::of_tip(&cx.log.chain.last().tip).rank()).then_some(lock)
+    let lock = cx.log().vote_record.lock();
+    (lock.rank() > EntryRef::of_tip(&cx.log().chain.last().tip).rank()).then_some(lock)
 }

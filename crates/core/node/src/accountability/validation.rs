@@ -17,7 +17,6 @@ use rand_chacha::rand_core::Rng;
 use synod_consensus::{NewEntries, RETAINED_BYTES_MAX, Summary};
 use synod_ledger::{BlockHeader, BlockKind};
 use synod_misbehaviour::EntryRef;
-use synod_types::boundary::LogRecord;
 use synod_types::limits::PEER_MESSAGE_BYTES_MAX;
 use synod_types::{Digest, LogIndex, NodeId, Seqno, Time};
 use synod_worker::{KEPT_STATES_MAX, ToWorker};
@@ -115,13 +114,12 @@ impl Validation {
     /// Decides on an append.
     pub fn validate(&mut self, cx: &mut Context, table: &mut RequestTable, append: CheckedAppend<'_>) -> Verdict {
         let CheckedAppend { from, entries, message, has_layers } = append;
-        let chain = &cx.log.chain;
-        let checked =
-            |record: &LogRecord| chain.checked(record.index, record.view).expect("the entries were just checked");
-        let positions: Vec<_> = entries.records.iter().map(checked).collect();
+        let chain = &cx.log().chain;
+        let positions: Vec<_> = checked(chain, entries).collect();
         let Some(end) = positions.last() else { return Verdict::Accept };
-        let (is_learner, is_validator) = (cx.governance.learners().contains(&cx.id), cx.governance.is_validator(cx.id));
-        let percent = if is_learner { 100 * u32::from(is_validator) } else { cx.governance.sample_percent() };
+        let (is_learner, is_validator) =
+            (cx.governance().learners().contains(&cx.id()), cx.governance().is_validator(cx.id()));
+        let percent = if is_learner { 100 * u32::from(is_validator) } else { cx.governance().sample_percent() };
         let certified = end.certification.recorded().index;
         let is_cosigned = |position: &Position| !is_learner && position.certification.needs_certificate();
         let must_execute = |position: &Position| is_cosigned(position) && position.tip.index > certified;
@@ -140,14 +138,19 @@ impl Validation {
             return Verdict::Accept;
         }
         let end = end.tip.chain;
-        let mut draw = |position: &Position| match is_application(position) {
-            true if is_cosigned(position) => must_execute(position),
-            // The leader cannot predict the sample.
-            is_application => is_application && percent > 0 && cx.rng.next_u32() % 100 < percent,
+        // Whether to execute a block; `None` leaves it to chance, so that the leader cannot predict the sample.
+        let decide = |position: &Position| match is_application(position) {
+            true if is_cosigned(position) => Some(must_execute(position)),
+            true if percent > 0 => None,
+            _ => Some(false),
         };
-        let mut new: Vec<_> = positions.into_iter().map(|position| (position, draw(position))).collect();
-        let Some(last) = new.iter().rposition(|(_, is_checked)| *is_checked) else { return Verdict::Accept };
-        new.truncate(last + 1);
+        let decided: Vec<_> = positions.into_iter().map(decide).collect();
+        let mut draw = || cx.generator().next_u32() % 100 < percent;
+        let are_checked: Vec<_> = decided.into_iter().map(|decided| decided.unwrap_or_else(&mut draw)).collect();
+        let Some(last) = are_checked.iter().rposition(|is_checked| *is_checked) else { return Verdict::Accept };
+
+        let chain = &cx.log().chain;
+        let new = checked(chain, entries).zip(are_checked).take(last + 1);
         let base = if has_layers && entries.after == chain.last().tip.index { chain.last() } else { chain.committed() };
         let earlier = chain.uncommitted().filter(|it| (base.tip.index.next()..=entries.after).contains(&it.tip.index));
         let steps = earlier.map(|position| (position, false)).chain(new).map(step).collect();
@@ -160,11 +163,11 @@ impl Validation {
 
     /// Whether this node has sealed or executed all uncommitted blocks up to the entry `index`.
     pub fn has_executed(&mut self, cx: &Context, index: LogIndex) -> bool {
-        let committed = cx.log.chain.committed().tip.index;
+        let committed = cx.log().chain.committed().tip.index;
         while self.executed.first_key_value().is_some_and(|(first, _)| *first <= committed) {
             self.executed.pop_first();
         }
-        !cx.log.chain.uncommitted().any(|position| position.tip.index <= index && self.is_unchecked(position))
+        !cx.log().chain.uncommitted().any(|position| position.tip.index <= index && self.is_unchecked(position))
     }
 
     /// Begins to execute the others. Returns false if an earlier execution must end first.
@@ -172,7 +175,7 @@ impl Validation {
         if self.is_sampling {
             return false;
         }
-        let (chain, committed) = (&cx.log.chain, &cx.log.chain.committed().tip);
+        let (chain, committed) = (&cx.log().chain, &cx.log().chain.committed().tip);
         let positions: Vec<_> = chain.uncommitted().take_while(|position| position.tip.index <= index).collect();
         let is_invalid = positions.iter().any(|position| self.invalid.contains(&position.tip.chain));
         if !is_invalid && first_repeating(chain, table, committed.index, &positions).is_none() {
@@ -198,15 +201,15 @@ impl Validation {
         if !is_own || self.is_confirming || self.refuted.contains(&accuser) {
             return;
         }
-        let tip = &cx.log.chain.committed().tip;
+        let tip = &cx.log().chain.committed().tip;
         let committed = Kept { next: tip.index.next(), seqno: tip.seqno, time: tip.time };
         let Some(base) = self.kept.iter().copied().chain([committed]).rfind(|kept| kept.next <= header.index) else {
             return;
         };
         // Older tables are gone.
-        let required = match cx.log.chain.at(header.index) {
+        let required = match cx.log().chain.at(header.index) {
             Some(position) => Some(requirements(position)),
-            None => (cx.log.governed.0.seqno < header.first_seqno).then(|| requirements(cx.log.chain.committed())),
+            None => (cx.log().governed.0.seqno < header.first_seqno).then(|| requirements(cx.log().chain.committed())),
         };
         let step = |index| {
             Some(Step {
@@ -263,7 +266,7 @@ impl Validation {
 
     /// Has the worker keep its state before the committed block `position`, if that is due.
     pub fn keep_state(&mut self, cx: &mut Context, position: &Position) {
-        if !cx.governance.has_checkers() {
+        if !cx.governance().has_checkers() {
             return;
         }
         let time = position.tip.time;
@@ -277,10 +280,18 @@ impl Validation {
                 time,
             });
             self.grown = 0;
-            cx.actions.push_back(Action::Worker(ToWorker::Keep));
+            cx.emit(Action::Worker(ToWorker::Keep));
         }
         self.grown += position.record.payload.len();
     }
+}
+
+/// The positions of the new `entries`.
+fn checked<'c>(chain: &'c Chain, entries: &NewEntries) -> impl Iterator<Item = &'c Position> {
+    entries
+        .records
+        .iter()
+        .map(|record| chain.checked(record.index, record.view).expect("the entries were just checked"))
 }
 
 /// The first of the `new` entries that repeats a signed request. They follow the entry `after` of `chain`.
@@ -315,8 +326,8 @@ fn requirements(position: &Position) -> Requirements {
 
 fn reexecute(cx: &mut Context, purpose: Purpose, base: Seqno, mut steps: Vec<Step>) {
     steps.retain(|step| step.record.count > 0);
-    let (ring, adapters) = (cx.log.seals.ring.clone(), cx.governance.adapters().to_vec());
-    cx.actions.push_back(Action::Reexecute(Reexecution { purpose, base, steps, ring, adapters, request: None }));
+    let (ring, adapters) = (cx.log().seals.ring.clone(), cx.governance().adapters().to_vec());
+    cx.emit(Action::Reexecute(Reexecution { purpose, base, steps, ring, adapters, request: None }));
 }
 
 fn is_application(position: &Position) -> bool {

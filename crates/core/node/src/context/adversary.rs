@@ -35,6 +35,16 @@ pub struct Adversary {
 }
 
 impl Context {
+    /// Makes this node tell `lie`.
+    pub const fn begin_lying(&mut self, lie: Lie) {
+        self.adversary.lie = Some(lie);
+    }
+
+    /// Whether this node has a lie to tell.
+    pub const fn is_lying(&self) -> bool {
+        self.adversary.lie.is_some()
+    }
+
     /// Changes the first write set of the next block, also in this node's own state.
     pub fn forge_write_set(&mut self, mut content: Content) -> Content {
         if self.adversary.lie.take_if(|lie| *lie == Lie::ForgeWriteSet).is_none() {

@@ -2,71 +2,84 @@
 //!
 //! The node lends it to one part at a time. It leads to no part, so a part cannot call back into the node, and reaches
 //! another part only through an argument.
+//!
+//! A part can read the log and the governance tables, but changes them only through the methods in this folder:
+//!
+//! | file | changes |
+//! |---|---|
+//! | `appends.rs` | the end of the log, and the vote record |
+//! | `commits.rs` | the committed entry, the governance tables, and the keys |
+//! | `engine.rs` | the engine's stage and settings |
+//! | `peers.rs`, `routes.rs` | what is known of the peers, and the ways to them |
+//! | `start.rs` | what a starting node reads from its disk |
 
 #[cfg(feature = "adversary")]
 pub mod adversary;
+mod appends;
+mod commits;
+mod engine;
 mod entries;
 pub mod peers;
 #[cfg(feature = "adversary")]
 mod request_lies;
 pub mod routes;
+mod start;
 
 use std::collections::VecDeque;
 
 use bytes::Bytes;
 use rand_chacha::ChaCha20Rng;
-use synod_consensus::{Consensus, Restored};
+use rand_chacha::rand_core::{Rng, SeedableRng};
 use synod_governance::Tables;
 use synod_link::Lane;
 use synod_misbehaviour::{Signed, Statement};
-use synod_types::boundary::{Append, Ticket};
-use synod_types::{Encode, LogIndex, NodeId, limits};
+use synod_types::{Encode, NodeId, limits};
 
+pub use self::engine::Engine;
+pub use self::start::SnapshotLog;
 use crate::context::peers::Channels;
 use crate::context::routes::Routes;
 use crate::event::Action;
 use crate::governance::tables::GovernanceTables;
 use crate::log::Log;
-use crate::log::chain::Position;
 use crate::peer::PeerMessage;
-use crate::resume::Resuming;
 
 /// The state that the parts of a node share.
 pub struct Context {
-    /// This node's slot.
-    pub id: NodeId,
-    /// Consensus. Only the node polls its effects.
-    pub engine: Engine,
-    /// This node's log. Only the node appends, truncates and commits entries.
-    pub log: Log,
-    /// The governance tables, which follow the log.
-    pub governance: GovernanceTables,
-    /// What the secure channels have shown of the peers.
-    pub channels: Channels,
+    id: NodeId,
+    engine: Engine,
+    log: Log,
+    governance: GovernanceTables,
+    channels: Channels,
     /// The ways to peers through other nodes.
-    pub routes: Routes,
+    routes: Routes,
     /// The source of all random values.
-    pub rng: ChaCha20Rng,
+    rng: ChaCha20Rng,
     /// The actions that the caller has not taken yet.
-    pub actions: VecDeque<Action>,
+    actions: VecDeque<Action>,
     #[cfg(feature = "adversary")]
-    pub adversary: adversary::Adversary,
-}
-
-/// The consensus engine, or the step before it runs.
-pub enum Engine {
-    /// The node is still reading its disk.
-    Idle,
-    /// Peers have not confirmed the disk yet. Without an engine the node cannot vote or acknowledge.
-    Resuming { resuming: Resuming, restored: Option<Box<(synod_consensus::Config, Restored)>> },
-    /// The node participates.
-    Running(Box<dyn Consensus>),
+    adversary: adversary::Adversary,
 }
 
 impl Context {
-    /// Whether the node participates in consensus.
-    pub const fn is_running(&self) -> bool {
-        matches!(self.engine, Engine::Running(_))
+    /// This node's slot.
+    pub const fn id(&self) -> NodeId {
+        self.id
+    }
+
+    /// This node's log.
+    pub const fn log(&self) -> &Log {
+        &self.log
+    }
+
+    /// The governance tables, which follow the log.
+    pub const fn governance(&self) -> &GovernanceTables {
+        &self.governance
+    }
+
+    /// What the secure channels have shown of the peers.
+    pub const fn channels(&self) -> &Channels {
+        &self.channels
     }
 
     /// The committed governance tables.
@@ -103,18 +116,37 @@ impl Context {
         self.log.chain.last().certification.open_handover().is_some()
     }
 
-    /// Notes in the vote record that the entries from `from` on are about to leave the log.
-    pub fn note_dropped(&mut self, from: LogIndex) {
-        let chain = &self.log.chain;
-        self.log.vote_record.note_truncation(from, |index| chain.at(index).map(|position| position.tip.chain));
+    /// Random bytes.
+    pub fn random<const N: usize>(&mut self) -> [u8; N] {
+        let mut bytes = [0; N];
+        self.rng.fill_bytes(&mut bytes);
+        bytes
     }
 
-    /// Locks this node on an entry that it is about to co-sign. Returns the ticket of the write that must be on disk before.
-    pub fn lock_cosigned(&mut self, statement: &synod_ledger::Cosigned) -> Ticket {
-        self.log.vote_record.lock_cosigned(statement, self.log.synced.end());
-        let (ticket, vote) = (self.log.synced.written(), Some(self.log.seals.seal_vote(&self.log.vote_record)));
-        self.actions.push_back(Action::Append(Append { ticket, truncate_from: None, records: Vec::new(), vote }));
-        ticket
+    /// The generator, for functions that draw from it themselves.
+    pub const fn generator(&mut self) -> &mut ChaCha20Rng {
+        &mut self.rng
+    }
+
+    /// Mixes fresh randomness into the generator.
+    pub fn add_entropy(&mut self, fresh: [u8; 32]) {
+        let old: [u8; 32] = self.random();
+        self.rng = ChaCha20Rng::from_seed(synod_crypto::sha256(&[&old, &fresh]).0);
+    }
+
+    /// Queues an action for the caller of the node.
+    pub fn emit(&mut self, action: Action) {
+        self.actions.push_back(action);
+    }
+
+    /// Queues these actions in order.
+    pub fn emit_all(&mut self, actions: impl IntoIterator<Item = Action>) {
+        self.actions.extend(actions);
+    }
+
+    /// Removes the oldest action.
+    pub fn next_action(&mut self) -> Option<Action> {
+        self.actions.pop_front()
     }
 
     /// Sends a message, through a [proxy](routes) if it needs one and may use one.
@@ -137,19 +169,5 @@ impl Context {
         if !self.send_through_proxy(to, lane, &bytes) {
             self.actions.push_back(Action::Send { to, lane, bytes });
         }
-    }
-
-    /// Proposes a block that extends the last entry of the log.
-    ///
-    /// # Panics
-    /// If this node does not lead or is transferring its leadership. Callers check this first.
-    pub fn propose(&mut self, position: Position) -> LogIndex {
-        #[cfg(feature = "adversary")]
-        self.seal_twin(&position);
-        let Engine::Running(consensus) = &mut self.engine else { unreachable!("a leader's engine runs") };
-        let record = position.record.clone();
-        self.log.chain.note_checked(position);
-        consensus.propose(&record).expect("a leader without a pending transfer can propose at the end of its log");
-        record.index
     }
 }

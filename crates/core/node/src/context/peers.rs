@@ -25,48 +25,14 @@ pub struct Channels {
 }
 
 impl Channels {
-    /// Notes the digest of the key with which `peer` has authenticated.
-    pub fn note_key(&mut self, peer: NodeId, key: Digest) {
-        self.keys.insert(peer, key);
-    }
-
-    /// Notes the highest protocol that this node and `peer` both know.
-    pub fn note_protocol(&mut self, peer: NodeId, protocol: u32) {
-        self.protocols.insert(peer, protocol);
-    }
-
-    /// Notes a new channel to `peer`.
-    pub fn open(&mut self, peer: NodeId) {
-        self.open.insert(peer, None);
-    }
-
     /// Whether there is a channel to `peer`.
     pub fn is_open(&self, peer: NodeId) -> bool {
         self.open.contains_key(&peer)
     }
 
-    /// Notes a measurement of the round trip to a connected peer.
-    pub fn note_round_trip(&mut self, peer: NodeId, measured: Duration) {
-        if let Some(shortest) = self.open.get_mut(&peer) {
-            *shortest = Some(shortest.unwrap_or(measured).min(measured));
-        }
-    }
-
     /// The shortest round trip to a connected peer, if one was measured.
     pub fn round_trip(&self, peer: NodeId) -> Option<Duration> {
         self.open.get(&peer).copied().flatten()
-    }
-
-    /// Notes a message of a participant.
-    pub fn note_heard(&mut self, now: Time, peer: NodeId) {
-        self.last_heard.insert(peer, now);
-    }
-
-    /// Forgets the handshake with `peer`.
-    pub fn close(&mut self, peer: NodeId) {
-        self.open.remove(&peer);
-        self.keys.remove(&peer);
-        self.protocols.remove(&peer);
     }
 
     /// The digest of the key of a connected peer.
@@ -99,6 +65,46 @@ pub struct PeerLiveness {
 const HEARD_WITHIN: Duration = Duration::from_secs(1);
 
 impl Context {
+    /// Notes the digest of the key with which `peer` has authenticated.
+    pub fn note_peer_key(&mut self, peer: NodeId, key: Digest) {
+        self.channels.keys.insert(peer, key);
+    }
+
+    /// Notes the highest protocol that this node and `peer` both know.
+    pub fn note_peer_protocol(&mut self, peer: NodeId, protocol: u32) {
+        self.channels.protocols.insert(peer, protocol);
+    }
+
+    /// Notes a new channel to `peer`, which then needs no proxy.
+    pub fn open_channel(&mut self, peer: NodeId) {
+        self.channels.open.insert(peer, None);
+        self.routes.forget_proxy(peer);
+    }
+
+    /// Forgets the handshake with `peer`, and tells the engine that the peer is unreachable.
+    pub fn close_channel(&mut self, peer: NodeId) {
+        self.channels.open.remove(&peer);
+        self.channels.keys.remove(&peer);
+        self.channels.protocols.remove(&peer);
+        if let Some(consensus) = self.consensus_mut()
+            && consensus.configuration().contains(peer)
+        {
+            consensus.unreachable(peer);
+        }
+    }
+
+    /// Notes a measurement of the round trip to a connected peer.
+    pub fn note_round_trip(&mut self, peer: NodeId, measured: Duration) {
+        if let Some(shortest) = self.channels.open.get_mut(&peer) {
+            *shortest = Some(shortest.unwrap_or(measured).min(measured));
+        }
+    }
+
+    /// Notes a message of a participant.
+    pub fn note_heard(&mut self, now: Time, peer: NodeId) {
+        self.channels.last_heard.insert(peer, now);
+    }
+
     /// The nodes that this node exchanges messages with.
     pub fn peers(&self) -> Vec<NodeId> {
         match &self.engine {

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use synod_crypto::{HmacKey, sha256};
 use synod_link::Lane;
 use synod_types::limits::PEER_MESSAGE_BYTES_MAX;
-use synod_types::{Digest, Encode, NodeId};
+use synod_types::{Digest, Encode, NodeId, Time};
 
 use crate::context::{Context, Engine};
 use crate::event::Action;
@@ -29,12 +29,23 @@ pub struct Routes {
 
 impl Routes {
     /// Stops using the proxy of `peer`. A leader then looks for another one.
-    pub fn forget_proxy(&mut self, peer: NodeId) {
+    pub(super) fn forget_proxy(&mut self, peer: NodeId) {
         self.proxies.remove(&peer);
     }
 }
 
 impl Context {
+    /// As leader, stops using the proxies of the peers that have been silent for an election timeout.
+    pub fn forget_failed_proxies(&mut self, now: Time) {
+        let Engine::Running(consensus) = &self.engine else { return };
+        let (patience, _) = consensus.election_timeout();
+        for peer in consensus.peers() {
+            if !self.channels.heard_within(now, peer.node, patience) {
+                self.routes.forget_proxy(peer.node);
+            }
+        }
+    }
+
     /// The node that passes messages on to `peer`, if that has no channel to this node.
     pub fn proxy(&self, peer: NodeId) -> Option<NodeId> {
         let proxy = self.routes.proxies.get(&peer).copied();

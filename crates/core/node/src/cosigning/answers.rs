@@ -9,7 +9,6 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use rand_chacha::rand_core::Rng;
 use synod_types::{AdapterId, Seqno, Time};
 use synod_worker::{ActorFacts, BlockEnv, Call, Execute, Outcome};
 
@@ -37,7 +36,7 @@ pub(super) struct Unverified {
 /// forwarded again. A client does not retry after these refusals, so a liar could censor it for good.
 pub fn doubts(cx: &Context, requests: &mut Requests, number: u64, refusal: Refusal) -> bool {
     let Some(request) = requests.inbox.forwarded_request(number) else { return false };
-    let (governance, table) = (&cx.governance, &mut requests.table);
+    let (governance, table) = (cx.governance(), &mut requests.table);
     match refusal {
         Refusal::NotAuthorized => governance.actor(&request.actor).is_some(),
         Refusal::NoSuchAdapter => governance.has_adapter(request.adapter),
@@ -95,12 +94,12 @@ impl Cosigning {
     ) -> Option<(Waiting, RequestKey, Seqno)> {
         while self.unverified.running.is_none()
             && let Some(next) = self.unverified.waiting.first_entry()
-            && next.key().0 <= cx.log.history.committed().seqno
+            && next.key().0 <= cx.log().history.committed().seqno
         {
             let ((_, number), claimed) = next.remove_entry();
             let Some(request) = requests.inbox.forwarded_request(number) else { continue };
-            let Some(actor) = cx.governance.actor(&request.actor) else { continue };
-            let (key, txid) = (requests.table.key(request.actor, request.request_id), cx.log.history.committed());
+            let Some(actor) = cx.governance().actor(&request.actor) else { continue };
+            let (key, txid) = (requests.table.key(request.actor, request.request_id), cx.log().history.committed());
             if let Some(seqno) = requests.table.done(key, request) {
                 self.complaints.note_served(&actor.id);
                 return Some((requests.inbox.take_number(number)?, key, seqno));
@@ -109,8 +108,8 @@ impl Cosigning {
                 self.begin_dry_run(now, cx, (number, actor), request);
                 continue;
             };
-            let env = env_after(&cx.log.chain.committed().tip, now);
-            let reply = match carry_out(cx.governance.committed(), &env, actor, request) {
+            let env = env_after(&cx.log().chain.committed().tip, now);
+            let reply = match carry_out(cx.governance().committed(), &env, actor, request) {
                 Err(refusal) => {
                     self.complaints.note_served(&actor.id);
                     Some(refusal)
@@ -130,17 +129,16 @@ impl Cosigning {
         (number, actor): (u64, ActorFacts),
         request: &ClientRequest,
     ) {
-        if !cx.governance.has_adapter(request.adapter) {
+        if !cx.governance().has_adapter(request.adapter) {
             return;
         }
-        let tip = &cx.log.chain.committed().tip;
-        let mut env =
-            BlockEnv { view: tip.entry_view, first_seqno: tip.seqno.next(), time: now.max(tip.time), seed: [0; 32] };
-        cx.rng.fill_bytes(&mut env.seed);
+        let seed = cx.random();
+        let tip = &cx.log().chain.committed().tip;
+        let env = BlockEnv { view: tip.entry_view, first_seqno: tip.seqno.next(), time: now.max(tip.time), seed };
         let calls = request.calls.iter().map(|input| Call { adapter: request.adapter, actor, input: input.clone() });
-        let execute = Execute { state_quota: cx.governance.state_quota(), ..Execute::one(env, calls.collect()) };
-        self.unverified.running = Some((number, Answer { txid: cx.log.history.committed(), replies: Vec::new() }));
-        cx.actions.push_back(Action::Reexecute(Reexecution::dry_run(execute)));
+        let execute = Execute { state_quota: cx.governance().state_quota(), ..Execute::one(env, calls.collect()) };
+        self.unverified.running = Some((number, Answer { txid: cx.log().history.committed(), replies: Vec::new() }));
+        cx.emit(Action::Reexecute(Reexecution::dry_run(execute)));
     }
 
     /// Answers with the `outcomes` of the execution, unless they write. They are empty if it has failed.

@@ -34,7 +34,7 @@ use synod_types::{LogIndex, NodeId, Time};
 use self::answers::Unverified;
 use self::progress::{Complaints, Suspects};
 use self::witnesses::Claim;
-use crate::context::{Context, Engine};
+use crate::context::Context;
 use crate::log::chain::{Position, commit_limit};
 use crate::log::cosign_lock::CosignLock;
 use crate::peer::PeerMessage;
@@ -107,7 +107,7 @@ impl Cosigning {
 
     /// Handles a message of `from`.
     pub fn on_message(&mut self, cx: &mut Context, from: NodeId, message: Cosign) {
-        let Engine::Running(consensus) = &cx.engine else { return };
+        let Some(consensus) = cx.consensus() else { return };
         let is_leader = consensus.leader() == Some(from);
         #[cfg(feature = "adversary")]
         let Some(message) = cx.collude(from, message) else { return };
@@ -121,7 +121,7 @@ impl Cosigning {
             }
             Cosign::Request(_) => {}
             Cosign::Signature { index, signature } => self.add_signature(cx, from, index, signature),
-            Cosign::Certificate(certificate) if certificate.statement.index <= cx.log.chain.last().tip.index => {
+            Cosign::Certificate(certificate) if certificate.statement.index <= cx.log().chain.last().tip.index => {
                 self.accept(cx, certificate);
             }
             Cosign::Certificate(certificate) if is_leader => {
@@ -147,14 +147,14 @@ impl Cosigning {
             statement == certificate.statement && cosigners.have_certified(&certificate)
         };
         let index = certificate.statement.index;
-        if index > self.certified() && cx.log.chain.statement_at(index).is_some_and(is_valid) {
+        if index > self.certified() && cx.log().chain.statement_at(index).is_some_and(is_valid) {
             (self.latest, self.ask_at) = (Some(certificate), None);
         }
     }
 
     /// Verifies the newest certificate whose entry has arrived.
     pub fn accept_early(&mut self, cx: &Context) {
-        let last = cx.log.chain.last().tip.index;
+        let last = cx.log().chain.last().tip.index;
         if let Some(newest) = std::iter::from_fn(|| self.early.pop_front_if(|it| it.statement.index <= last)).last() {
             self.accept(cx, newest);
         }
@@ -162,17 +162,19 @@ impl Cosigning {
 
     /// Commits what is certified, and keeps the engine from committing what needs a certificate.
     pub fn limit_commits(&self, cx: &mut Context) {
-        let (Engine::Running(consensus), chain) = (&mut cx.engine, &cx.log.chain) else { return };
+        let chain = &cx.log().chain;
         let (certified, limit) = commit_limit(chain.positions(), self.certified());
+        let has_certificates = chain.last().certification.has_ever_needed_certificate();
+        let Some(consensus) = cx.consensus_mut() else { return };
         consensus.limit_commits(limit);
-        if chain.last().certification.has_ever_needed_certificate() {
+        if has_certificates {
             consensus.commit(certified);
         }
     }
 
     /// Like [`Self::limit_commits`] for the log after a message, whose entries were checked. They may switch co-signatures on.
     pub fn limit_commits_for(&self, cx: &mut Context, admitted: &Admitted) {
-        let (Engine::Running(consensus), chain) = (&mut cx.engine, &cx.log.chain) else { return };
+        let chain = &cx.log().chain;
         let entries = admitted.entries();
         if entries.records.is_empty() {
             return;
@@ -180,7 +182,10 @@ impl Cosigning {
         let kept = chain.positions().take_while(|position| position.tip.index <= entries.after);
         let new = entries.records.iter().filter_map(|record| chain.checked(record.index, record.view));
         let positions: Vec<&Position> = kept.chain(new).collect();
-        consensus.limit_commits(commit_limit(positions.into_iter(), self.certified()).1);
+        let (_, limit) = commit_limit(positions.into_iter(), self.certified());
+        if let Some(consensus) = cx.consensus_mut() {
+            consensus.limit_commits(limit);
+        }
     }
 
     /// Forgets what concerns the last leader.
@@ -191,7 +196,7 @@ impl Cosigning {
 
     /// As leader, asks for the co-signatures of the newest entry that can have a certificate. As follower, asks for a missing certificate.
     pub fn ask(&mut self, now: Time, cx: &mut Context) {
-        let Engine::Running(consensus) = &cx.engine else { return };
+        let Some(consensus) = cx.consensus() else { return };
         let (replicated, leader) = (consensus.replicated(), consensus.leader());
         let patience = REPEAT_DELAY.max(consensus.election_timeout().0 / 2);
         if consensus.role() != Role::Leader {
@@ -203,7 +208,7 @@ impl Cosigning {
             self.ask_at.get_or_insert(now.after(patience));
             return;
         }
-        let (chain, certified) = (&cx.log.chain, self.certified());
+        let (chain, certified) = (&cx.log().chain, self.certified());
         // After a restart, a handover may be committed here without its certificate in memory.
         let open = chain.last().certification.open_handover().map(|(statement, _)| statement.index);
         let is_wanted = |index: LogIndex| index > certified && (index > consensus.committed() || Some(index) == open);
@@ -219,7 +224,7 @@ impl Cosigning {
         let missing: Vec<_> = signers.filter(|node| !round.signatures.contains_key(node)).collect();
         let request = PeerMessage::Cosign(Box::new(Cosign::Request(round.statement)));
         for node in missing {
-            match node == cx.id {
+            match node == cx.id() {
                 true => self.asked = Some(Asked { leader: node, statement: round.statement, is_tried: false }),
                 false => cx.send(node, &request),
             }
@@ -229,11 +234,11 @@ impl Cosigning {
     /// The entry that this node is asked to co-sign, if nothing but its execution may be missing. Also whether that is worth a try.
     pub fn due(&mut self, cx: &Context) -> Option<(LogIndex, bool)> {
         let Asked { statement, is_tried, .. } = self.asked.as_mut().filter(|_| self.locking.is_none())?;
-        let (own, cosigners) = cx.log.chain.statement_at(statement.index)?;
+        let (own, cosigners) = cx.log().chain.statement_at(statement.index)?;
         let may_sign = own == *statement
-            && cosigners.key(cx.id) == Some(cx.log.seals.own_key())
-            && statement.index <= cx.log.synced.end().0
-            && cx.log.vote_record.cosigned().is_none_or(|lock| is_kept(cx, &lock) || is_released(cx, &lock));
+            && cosigners.key(cx.id()) == Some(cx.log().seals.own_key())
+            && statement.index <= cx.log().synced.end().0
+            && cx.log().vote_record.cosigned().is_none_or(|lock| is_kept(cx, &lock) || is_released(cx, &lock));
         may_sign.then_some((statement.index, !*is_tried))
     }
 
@@ -248,15 +253,15 @@ impl Cosigning {
         let Some(&Asked { leader, statement, .. }) = self.asked.as_ref() else { return };
         let index = statement.index;
         // A committed entry is certified already. To lock on it could lower the lock.
-        let is_locked = index <= cx.log.chain.committed().tip.index
-            || cx.log.vote_record.cosigned().is_some_and(|lock| lock.index >= index && is_kept(cx, &lock));
+        let is_locked = index <= cx.log().chain.committed().tip.index
+            || cx.log().vote_record.cosigned().is_some_and(|lock| lock.index >= index && is_kept(cx, &lock));
         if !is_locked {
             self.locking = Some(cx.lock_cosigned(&statement));
             return;
         }
         self.asked = None;
-        let signature = statement.sign(cx.log.chain.last().sealer.node_key());
-        match leader == cx.id {
+        let signature = statement.sign(cx.log().chain.last().sealer.node_key());
+        match leader == cx.id() {
             true => self.add_signature(cx, leader, index, signature),
             false => cx.send(leader, &PeerMessage::Cosign(Box::new(Cosign::Signature { index, signature }))),
         }
@@ -273,8 +278,8 @@ impl Cosigning {
         else {
             return;
         };
-        let Some((_, cosigners)) = cx.log.chain.statement_at(index) else { return };
-        if signatures.contains_key(&from) || from != cx.id && !cosigners.has_signed(from, statement, &signature) {
+        let Some((_, cosigners)) = cx.log().chain.statement_at(index) else { return };
+        if signatures.contains_key(&from) || from != cx.id() && !cosigners.has_signed(from, statement, &signature) {
             return;
         }
         signatures.insert(from, signature);
@@ -290,14 +295,15 @@ impl Cosigning {
     /// As leader of an open view, proposes the block that records the last certificate, if that is due. Returns whether it has.
     #[must_use]
     pub fn record(&mut self, now: Time, cx: &mut Context) -> bool {
-        let (Engine::Running(consensus), last) = (&cx.engine, cx.log.chain.last()) else { return false };
+        let Some(consensus) = cx.consensus() else { return false };
+        let last = cx.log().chain.last();
         let recorded = last.certification.recorded();
         let is_recordable = |latest: &&Certificate| {
             latest.statement.index > recorded.index
-                && cx.log.chain.committed().tip.index >= latest.statement.index
+                && cx.log().chain.committed().tip.index >= latest.statement.index
                 && last.certification.open_handover().is_none_or(|(open, _)| open == latest.statement)
                 && last.certification.expects_certificates()
-                && last.tip.signers.may_open_a_view(cx.id, cx.log.seals.own_key())
+                && last.tip.signers.may_open_a_view(cx.id(), cx.log().seals.own_key())
                 && consensus.transferring_to().is_none()
         };
         let Some(latest) = self.latest.as_ref().filter(is_recordable) else {
@@ -312,7 +318,7 @@ impl Cosigning {
             || self.record_at.is_some_and(|at| at <= now);
         if is_due {
             self.record_at = None;
-            cx.propose(cx.log.seals.seal_certificate(last, latest));
+            cx.propose(cx.log().seals.seal_certificate(last, latest));
         }
         is_due
     }
@@ -320,14 +326,14 @@ impl Cosigning {
 
 /// Whether the locked entry is in this log, and no later one is committed.
 fn is_kept(cx: &Context, lock: &CosignLock) -> bool {
-    cx.log.chain.at(lock.index).is_some_and(|position| position.tip.chain == lock.chain)
+    cx.log().chain.at(lock.index).is_some_and(|position| position.tip.chain == lock.chain)
 }
 
 /// Whether a certificate has decided on the locked entry, for it or against it.
 ///
 /// A restart may lose the commit, so the lock stays on disk until the next one replaces it.
 fn is_released(cx: &Context, lock: &CosignLock) -> bool {
-    let committed = cx.log.chain.committed().tip.index;
+    let committed = cx.log().chain.committed().tip.index;
     let differs = |(index, chain)| index <= committed && cx.entry_at(index).is_some_and(|entry| entry.chain != chain);
     lock.index <= committed || lock.dropped.is_some_and(differs)
 }

@@ -7,7 +7,7 @@ use synod_types::{ActorId, NodeId, Time, View};
 
 use super::Cosigning;
 use super::progress::PATIENCE;
-use crate::context::{Context, Engine};
+use crate::context::Context;
 use crate::peer::PeerMessage;
 
 /// How long a leader has to hand over, in maximum election timeouts.
@@ -27,7 +27,7 @@ impl Cosigning {
 
     /// Notes the current leader, if there is one.
     pub fn note_leader(&mut self, now: Time, cx: &Context) {
-        if let Engine::Running(consensus) = &cx.engine
+        if let Some(consensus) = cx.consensus()
             && let Some(leader) = consensus.leader()
         {
             self.complaints.note_leader(leader);
@@ -47,8 +47,8 @@ impl Cosigning {
         admitted: &Admitted,
         is_ignored: bool,
     ) -> bool {
-        let (Engine::Running(consensus), Some(view)) = (&cx.engine, admitted.view()) else { return false };
-        if !cx.log.chain.expects_certificates_at_either_end() {
+        let (Some(consensus), Some(view)) = (cx.consensus(), admitted.view()) else { return false };
+        if !cx.log().chain.expects_certificates_at_either_end() {
             return false;
         }
         if is_ignored {
@@ -65,8 +65,8 @@ impl Cosigning {
 
     /// Notes what a message of the leader or candidate `from` has changed. `before` is this node's view and leader before it.
     pub fn note_election(&mut self, now: Time, cx: &Context, from: NodeId, before: (View, Option<NodeId>)) {
-        let Engine::Running(consensus) = &cx.engine else { return };
-        if !cx.log.chain.expects_certificates_at_either_end() {
+        let Some(consensus) = cx.consensus() else { return };
+        if !cx.log().chain.expects_certificates_at_either_end() {
             return;
         }
         if consensus.view() > before.0 {
@@ -78,15 +78,15 @@ impl Cosigning {
 
     /// Notes that a forwarded request of `actor` is open, and complains if the actor has waited for too long.
     pub fn note_waiting(&mut self, now: Time, cx: &mut Context, actor: ActorId) {
-        let Engine::Running(consensus) = &cx.engine else { return };
+        let Some(consensus) = cx.consensus() else { return };
         // No other leader would serve the request either.
-        let is_up = |node| node == cx.id || cx.channels.is_open(node);
-        let can_certify = cx.log.chain.last().certification.cosigners().is_none_or(|all| all.suffice(is_up));
-        if cx.governance.actor(&actor).is_none() || cx.governance.is_paused() || !can_certify {
+        let is_up = |node| node == cx.id() || cx.channels().is_open(node);
+        let can_certify = cx.log().chain.last().certification.cosigners().is_none_or(|all| all.suffice(is_up));
+        if cx.governance().actor(&actor).is_none() || cx.governance().is_paused() || !can_certify {
             return;
         }
         let (view, patience) = (consensus.view(), PATIENCE.max(timeouts(cx, PATIENCE_TIMEOUTS)));
-        if self.complaints.note_waiting(now, actor, patience) && self.note_complaint(now, cx, cx.id) {
+        if self.complaints.note_waiting(now, actor, patience) && self.note_complaint(now, cx, cx.id()) {
             cx.peers().into_iter().for_each(|peer| cx.send(peer, &PeerMessage::Complaint(view)));
         }
     }
@@ -95,22 +95,22 @@ impl Cosigning {
     /// hide it from an honest leader.
     #[must_use]
     pub fn on_complaint(&mut self, now: Time, cx: &mut Context, from: NodeId, view: View) -> bool {
-        let Engine::Running(consensus) = &cx.engine else { return false };
+        let Some(consensus) = cx.consensus() else { return false };
         let Some(leader) = consensus.leader().filter(|_| consensus.view() == view) else { return false };
-        if !cx.log.chain.expects_certificates_at_either_end()
+        if !cx.log().chain.expects_certificates_at_either_end()
             || cx.is_unlisted(from)
             || !self.note_complaint(now, cx, from)
         {
             return false;
         }
-        if leader != cx.id {
+        if leader != cx.id() {
             cx.send(leader, &PeerMessage::Complaint(view));
         }
         #[cfg(feature = "adversary")]
-        if cx.adversary.lie.is_some() {
+        if cx.is_lying() {
             return false;
         }
-        leader == cx.id
+        leader == cx.id()
     }
 
     fn note_complaint(&mut self, now: Time, cx: &Context, from: NodeId) -> bool {
@@ -120,8 +120,8 @@ impl Cosigning {
     /// The leader has not handed over in time.
     pub fn depose(&mut self, now: Time, cx: &Context) {
         // A leader could hide in a pause of its heartbeats, so it need not be the current one.
-        if let (Some(leader), Engine::Running(consensus)) = (self.complaints.take_accused(), &cx.engine)
-            && leader != cx.id
+        if let (Some(leader), Some(consensus)) = (self.complaints.take_accused(), cx.consensus())
+            && leader != cx.id()
         {
             self.suspects.add(now, leader, consensus.view());
         }
@@ -129,6 +129,6 @@ impl Cosigning {
 }
 
 fn timeouts(cx: &Context, count: u32) -> Duration {
-    let Engine::Running(consensus) = &cx.engine else { return Duration::ZERO };
+    let Some(consensus) = cx.consensus() else { return Duration::ZERO };
     consensus.election_timeout().1 * count
 }

@@ -22,7 +22,7 @@ pub enum Claim {
 impl Cosigning {
     /// Notes the `claim` of `peer`. Returns whether to believe it: a third of the co-signers have made it, or there are none.
     pub fn confirm_claim(&mut self, cx: &Context, peer: NodeId, claim: &Claim) -> bool {
-        let Some(cosigners) = cx.log.chain.committed().certification.cosigners() else { return true };
+        let Some(cosigners) = cx.log().chain.committed().certification.cosigners() else { return true };
         self.claims.retain(|(witness, old)| *witness != peer || discriminant(old) != discriminant(claim));
         self.claims.push((peer, claim.clone()));
         self.claims.retain(|(witness, _)| cosigners.key(*witness).is_some());

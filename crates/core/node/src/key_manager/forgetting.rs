@@ -16,7 +16,7 @@ use synod_governance::{NodeEntry, Tables};
 use synod_threshold::{PrivateKey, PublicKey, SealedShare, Share};
 use synod_types::{ActorId, Decode, Digest, Encode, Epoch, NodeId, Quorums, Time};
 
-use crate::context::{Context, Engine};
+use crate::context::Context;
 use crate::event::{Action, OldKeys};
 use crate::key_manager::{KeyManager, last_listed_epoch};
 use crate::keys::recovery::RecoveryRecord;
@@ -76,8 +76,8 @@ impl KeyManager {
         if let Some(round) = round {
             return Some(round.ask_at.min(round.deadline));
         }
-        let ended = cx.log.chain.committed().epochs.get(forgotten + 1)?.time;
-        Some(ended.after(cx.governance.key_lifetime()).max(*not_before))
+        let ended = cx.log().chain.committed().epochs.get(forgotten + 1)?.time;
+        Some(ended.after(cx.governance().key_lifetime()).max(*not_before))
     }
 
     /// Asks for shares again, or gives up. Call it at the time of [`Self::old_keys_deadline`].
@@ -88,7 +88,7 @@ impl KeyManager {
             return self.ask_for_shares(now, cx);
         }
         let report = OldKeys::Unavailable { found: round.shares.len(), needed: round.record.keys.threshold() };
-        cx.actions.push_back(Action::OldKeys(report));
+        cx.emit(Action::OldKeys(report));
         self.abandon_round(Refusal::KeysUnavailable)
     }
 
@@ -105,16 +105,16 @@ impl KeyManager {
 
     /// Postpones forgetting.
     pub fn keep_keys(&mut self, now: Time, cx: &Context) {
-        self.forgetting.not_before = now.after(cx.governance.key_lifetime().min(RESTORED_KEYS_TIME_MAX));
+        self.forgetting.not_before = now.after(cx.governance().key_lifetime().min(RESTORED_KEYS_TIME_MAX));
     }
 
     /// Whether every majority of the nodes can restore the keys. Otherwise, a network that still commits could be unable to
     /// start or replace a node.
     fn may_forget(&mut self, cx: &Context, promises: &PeerPromises) -> bool {
-        let Engine::Running(consensus) = &cx.engine else { return false };
-        let committed = cx.log.chain.committed();
+        let Some(consensus) = cx.consensus() else { return false };
+        let committed = cx.log().chain.committed();
         // Other nodes may need the history key to check an uncommitted decision.
-        if cx.log.chain.uncommitted().any(|position| position.recovery != committed.recovery) {
+        if cx.log().chain.uncommitted().any(|position| position.recovery != committed.recovery) {
             return false;
         }
         let nodes = Tables::new(&committed.tables).nodes().expect("governance has read and written the tables");
@@ -123,7 +123,7 @@ impl KeyManager {
         // A node that starts with an older list cannot exchange shares with the nodes that are new to it.
         let has_list = |node: &NodeId| {
             let synced = promises.of(*node);
-            *node == cx.id || synced.entry_view >= view && synced.index >= index
+            *node == cx.id() || synced.entry_view >= view && synced.index >= index
         };
         let is_settled = nodes.keys().eq(&consensus.configuration().voters) && nodes.keys().all(has_list);
         let owners: Vec<_> = nodes.values().map(|node| node.owner).collect();
@@ -132,11 +132,11 @@ impl KeyManager {
     }
 
     fn forget_keys(&mut self, now: Time, cx: &mut Context) {
-        let (epochs, lifetime) = (&cx.log.chain.committed().epochs, cx.governance.key_lifetime());
+        let (epochs, lifetime) = (&cx.log().chain.committed().epochs, cx.governance().key_lifetime());
         self.forgetting.forgotten = epochs[1..].partition_point(|next| next.time.after(lifetime) <= now);
         let upto = Epoch(u32::try_from(self.forgetting.forgotten).expect("epochs are numbered with 32 bits"));
-        cx.log.seals.ring.forget_up_to(upto);
-        cx.actions.push_back(Action::OldKeys(OldKeys::Forgotten { upto }));
+        cx.forget_session_keys(upto);
+        cx.emit(Action::OldKeys(OldKeys::Forgotten { upto }));
     }
 
     /// Begins to restore forgotten keys, if there are any.
@@ -162,7 +162,7 @@ impl KeyManager {
             let mut record = committed_record(cx);
             // They may be large, and peers do not need them.
             record.grants.clear();
-            let shares = own_share(cx, &record).map(|share| (cx.id, share)).into_iter().collect();
+            let shares = own_share(cx, &record).map(|share| (cx.id(), share)).into_iter().collect();
             let deadline = now.after(SHARES_TIMEOUT);
             Round { record, shares, ask_at: now, deadline, requests: Vec::new(), peers: BTreeMap::new() }
         });
@@ -188,11 +188,11 @@ impl KeyManager {
         if shares.iter().any(|(_, share)| share.holder == holder) {
             return None;
         }
-        let committed = cx.log.chain.committed();
+        let committed = cx.log().chain.committed();
         let key = PrivateKey::from(committed.sealer.node_key());
         match record.keys.history().open_sent(record.scope(committed.tip.network), holder, sealed, &key) {
             Ok(share) => shares.push((from, share)),
-            Err(_) => cx.actions.push_back(Action::OldKeys(OldKeys::ShareRefused { from })),
+            Err(_) => cx.emit(Action::OldKeys(OldKeys::ShareRefused { from })),
         }
         self.combine_shares(now, cx)
     }
@@ -216,14 +216,14 @@ impl KeyManager {
         history: &HistoryKey,
         from: Vec<NodeId>,
     ) -> Option<RoundEnded> {
-        let committed = cx.log.chain.committed();
-        let last = cx.log.seals.network_keys(committed.sealer.keys());
+        let committed = cx.log().chain.committed();
+        let last = cx.log().seals.network_keys(committed.sealer.keys());
         // Only a record that this node could not check may contain another key. The round then expires.
-        let keys = cx.log.key_records.unlock(committed.tip.network, last, history).ok()?;
-        keys.session.iter().for_each(|keys| cx.log.seals.ring.add(keys.clone()));
+        let keys = cx.log().key_records.unlock(committed.tip.network, last, history).ok()?;
+        keys.session.iter().for_each(|keys| cx.add_session_keys(keys.clone()));
         self.forgetting.forgotten = 0;
         self.keep_keys(now, cx);
-        cx.actions.push_back(Action::OldKeys(OldKeys::Restored { keys: keys.session, from }));
+        cx.emit(Action::OldKeys(OldKeys::Restored { keys: keys.session, from }));
         let Round { requests, peers, .. } = self.forgetting.round.take()?;
         peers.into_iter().for_each(|(peer, check)| self.on_request_keys(now, cx, peer, check));
         Some(RoundEnded { requests, result: Ok(()) })
@@ -244,22 +244,22 @@ pub fn on_request_share(cx: &mut Context, from: NodeId, record: &[u8]) {
     }
     let Ok(record) = RecoveryRecord::from_bytes(record) else { return };
     let Some((_, key)) = record.node(from) else { return };
-    if cx.channels.key(from) != Some(&key.digest()) {
+    if cx.channels().key(from) != Some(&key.digest()) {
         return;
     }
     let Some(share) = own_share(cx, &record) else { return };
-    let tip = &cx.log.chain.committed().tip;
-    let sealed = record.keys.history().seal(record.scope(tip.network), &share, &PublicKey::from(&key), &mut cx.rng);
+    let scope = record.scope(cx.log().chain.committed().tip.network);
+    let sealed = record.keys.history().seal(scope, &share, &PublicKey::from(&key), cx.generator());
     cx.send(from, &PeerMessage::Share(sealed));
-    cx.actions.push_back(Action::OldKeys(OldKeys::ShareSent { to: from }));
+    cx.emit(Action::OldKeys(OldKeys::ShareSent { to: from }));
 }
 
 fn committed_record(cx: &Context) -> RecoveryRecord {
-    cx.log.key_records.recovery().expect("nodes check the records that they acknowledge")
+    cx.log().key_records.recovery().expect("nodes check the records that they acknowledge")
 }
 
 fn own_share(cx: &Context, record: &RecoveryRecord) -> Option<Share> {
-    let (committed, (owner, _)) = (cx.log.chain.committed(), record.node(cx.id)?);
+    let (committed, (owner, _)) = (cx.log().chain.committed(), record.node(cx.id())?);
     let key = PrivateKey::from(committed.sealer.node_key());
     record.keys.history().open_own(record.scope(committed.tip.network), owner, &key).ok()
 }

@@ -44,7 +44,7 @@ impl KeyManager {
         self.deferred = Some(DeferredMessage { from, asked, check, message });
         cx.send(asked, &PeerMessage::RequestKeys(check));
         // The sender may be a removed node, which cannot restore forgotten keys any more.
-        if check == cx.log.chain.committed().epochs[0].check {
+        if check == cx.log().chain.committed().epochs[0].check {
             self.need_old_keys(now, cx);
         }
     }
@@ -52,9 +52,9 @@ impl KeyManager {
     /// Sends keys to a listed node. It gets only those of epochs that this node's log has reached while it contains the other one.
     pub fn on_request_keys(&mut self, now: Time, cx: &mut Context, from: NodeId, check: Digest) {
         let Some(epoch) = last_listed_epoch(cx, from) else { return };
-        match cx.log.seals.ring.find(check) {
+        match cx.log().seals.ring.find(check) {
             Some(keys) if keys.epoch <= epoch => cx.send(from, &PeerMessage::Keys(keys.clone())),
-            None if cx.log.chain.committed().epochs.iter().any(|epoch| epoch.check == check) => {
+            None if cx.log().chain.committed().epochs.iter().any(|epoch| epoch.check == check) => {
                 self.defer_peer(now, cx, from, check);
             }
             _ => {}
@@ -66,11 +66,11 @@ impl KeyManager {
     pub fn on_keys(&mut self, now: Time, cx: &mut Context, from: NodeId, keys: SessionKeys) -> Option<KeysReceived> {
         let deferred =
             self.deferred.take_if(|deferred| deferred.asked == from && deferred.check == keys.check_value())?;
-        let round = if deferred.check == cx.log.chain.committed().epochs[0].check {
-            let history = cx.log.seals.history_key(&keys);
+        let round = if deferred.check == cx.log().chain.committed().epochs[0].check {
+            let history = cx.log().seals.history_key(&keys);
             self.restore_keys(now, cx, &history, vec![from])
         } else {
-            cx.log.seals.ring.add(keys);
+            cx.add_session_keys(keys);
             None
         };
         Some(KeysReceived { round, from: deferred.from, message: Untrusted::new(deferred.message) })
@@ -79,9 +79,9 @@ impl KeyManager {
 
 /// The last epoch in which this node's log lists the key of `peer`; `None` if the peer is unlisted or was removed.
 fn last_listed_epoch(cx: &Context, peer: NodeId) -> Option<Epoch> {
-    let key = cx.channels.key(peer)?;
+    let key = cx.channels().key(peer)?;
     // The last entries may remove the other node. It still votes, and they may need its vote.
-    let tips = [&cx.log.chain.last().tip, &cx.log.chain.committed().tip];
+    let tips = [&cx.log().chain.last().tip, &cx.log().chain.committed().tip];
     let is_listed = |tip: &&Tip| tip.signers.keys().node(peer).is_some_and(|listed| listed.digest() == *key);
     tips.into_iter().filter(is_listed).map(|tip| tip.epoch).max()
 }

@@ -6,15 +6,15 @@ use synod_crypto::{AdminKey, ApplicationKey, SessionKeys};
 use synod_threshold::Secret;
 use synod_types::{Epoch, Time};
 
-use crate::context::{Context, Engine};
+use crate::context::Context;
 
 /// When this node begins the next epoch; `None` if it does not lead, or must wait for another event.
 pub fn epoch_begins_at(cx: &Context, is_idle_leader: bool) -> Option<Time> {
-    let Engine::Running(consensus) = &cx.engine else { return None };
+    let consensus = cx.consensus()?;
     // The calls at the worker see the time of their block, which must not be before that of the previous one.
     let may_begin = is_idle_leader
         && consensus.transferring_to().is_none()
-        && cx.log.has_committed_epoch()
+        && cx.log().has_committed_epoch()
         && !cx.awaits_handover()
         && cx.participants_are_listed();
     epoch_ends_at(cx).filter(|_| may_begin)
@@ -27,17 +27,18 @@ pub fn begin_epoch_if_due(now: Time, cx: &mut Context, is_idle_leader: bool) -> 
     if epoch_ends_at(cx).is_none_or(|at| at > now) || epoch_begins_at(cx, is_idle_leader).is_none() {
         return false;
     }
-    let last = cx.log.chain.last();
-    let keys = generate(last.tip.epoch.next(), &mut cx.rng);
-    cx.log.seals.ring.add(keys.clone());
-    let block = cx.log.seals.seal_epoch_start(last, cx.log.moment(last.tip.open_view, now), keys);
+    let epoch = cx.log().chain.last().tip.epoch.next();
+    let keys = generate(epoch, cx.generator());
+    cx.add_session_keys(keys.clone());
+    let last = cx.log().chain.last();
+    let block = cx.log().seals.seal_epoch_start(last, cx.log().moment(last.tip.open_view, now), keys);
     cx.propose(block);
     true
 }
 
 fn epoch_ends_at(cx: &Context) -> Option<Time> {
-    let last = cx.log.chain.last();
-    last.epoch.ends_at(&last.tip, cx.governance.epoch_length())
+    let last = cx.log().chain.last();
+    last.epoch.ends_at(&last.tip, cx.governance().epoch_length())
 }
 
 /// Random keys. Each is a scalar of P-256, so that it can be split among share holders.

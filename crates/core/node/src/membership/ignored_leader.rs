@@ -82,7 +82,7 @@ impl IgnoredLeader {
     /// Tells the operator of a refused entry, unless the same fault was reported recently.
     pub fn report_refusal(&mut self, now: Time, cx: &mut Context, leader: NodeId, index: LogIndex, fault: EntryFault) {
         if self.should_report(now, leader, fault) {
-            cx.actions.push_back(Action::Report(Report::EntryRefused { leader, index, fault }));
+            cx.emit(Action::Report(Report::EntryRefused { leader, index, fault }));
         }
     }
 

@@ -15,7 +15,7 @@ use crate::context::Context;
 pub fn check_stopped(now: Time, cx: &Context, events: &[Event]) -> Result<(), Refused> {
     let responds = |node| cx.peer_liveness(now).get(&node).is_some_and(|peer| peer.is_reachable);
     events.iter().try_for_each(|event| match *event {
-        Event::KeyRenewed { node, .. } if node == cx.id || responds(node) => Err(Refused::NodeRunning { node }),
+        Event::KeyRenewed { node, .. } if node == cx.id() || responds(node) => Err(Refused::NodeRunning { node }),
         _ => Ok(()),
     })
 }

@@ -58,7 +58,7 @@ impl Membership {
 
     /// Whether this node serves clients.
     pub fn availability(&self, cx: &Context, continuity: &Continuity) -> Availability {
-        let voters = match &cx.engine {
+        let voters = match cx.engine() {
             _ if self.removed => return Availability::Removed,
             Engine::Idle => return Availability::Joining,
             Engine::Resuming { resuming, .. } => &resuming.known_nodes().voters,
@@ -66,8 +66,8 @@ impl Membership {
         };
         // Only listed nodes that have caught up are voters. A removed node serves clients until the configuration no
         // longer contains it. A node whose own key is not listed has been offline for longer than that.
-        let is_known = !has_replaced_key(cx, cx.log.chain.committed());
-        if !is_known || !(voters.contains(&cx.id) || is_settled_learner(cx)) {
+        let is_known = !has_replaced_key(cx, cx.log().chain.committed());
+        if !is_known || !(voters.contains(&cx.id()) || is_settled_learner(cx)) {
             return Availability::Joining;
         }
         continuity.pause_refusal(cx).map_or(Availability::Available, Availability::GovernanceOnly)
@@ -78,14 +78,14 @@ impl Membership {
         let serving = self.availability(cx, continuity);
         if serving != self.announced_availability {
             self.announced_availability = serving;
-            cx.actions.push_back(Action::Availability(serving));
+            cx.emit(Action::Availability(serving));
         }
     }
 
     /// Emits [`Action::PeersChanged`] if the set of nodes has changed.
     pub fn announce_peers(&mut self, cx: &mut Context) {
-        let (announced, listed) = (&self.announced_peers, &cx.log.chain.last().tip.signers.keys().nodes);
-        let nodes: BTreeSet<_> = match &cx.engine {
+        let (announced, listed) = (&self.announced_peers, &cx.log().chain.last().tip.signers.keys().nodes);
+        let nodes: BTreeSet<_> = match cx.engine() {
             Engine::Idle => return,
             // Until peers confirm the disk, every node that may participate counts.
             Engine::Resuming { resuming, .. } => resuming.known_nodes().nodes().chain(listed.keys().copied()).collect(),
@@ -103,14 +103,14 @@ impl Membership {
         };
         if nodes != self.announced_peers {
             self.announced_peers.clone_from(&nodes);
-            cx.actions.push_back(Action::PeersChanged(nodes));
+            cx.emit(Action::PeersChanged(nodes));
         }
     }
 }
 
 /// As leader, the next step towards the node list. `has_opened_view` says whether this node has sealed its view start.
 pub fn next_step(now: Time, cx: &Context, has_opened_view: bool) -> Option<Step> {
-    let Engine::Running(consensus) = &cx.engine else { return None };
+    let consensus = cx.consensus()?;
     if consensus.role() != synod_consensus::Role::Leader
         || consensus.is_changing_configuration()
         || consensus.transferring_to().is_some()
@@ -124,14 +124,14 @@ pub fn next_step(now: Time, cx: &Context, has_opened_view: bool) -> Option<Step>
     if cx.awaits_handover() {
         return None;
     }
-    let (last, committed) = (&cx.log.chain.last().tip.signers, &cx.log.chain.committed().tip.signers);
+    let (last, committed) = (&cx.log().chain.last().tip.signers, &cx.log().chain.committed().tip.signers);
     // An uncommitted decision may still be truncated.
     if !Arc::ptr_eq(last, committed) && last.keys().nodes != committed.keys().nodes {
         return None;
     }
     let (keys, configuration) = (last.keys(), consensus.configuration());
-    let may_lead = cx.log.seals.lists_own_key(cx.log.chain.last());
-    let learners = cx.governance.learners();
+    let may_lead = cx.log().seals.lists_own_key(cx.log().chain.last());
+    let learners = cx.governance().learners();
     let voters = || keys.nodes.keys().filter(|node| !learners.contains(node));
     // This runs after each event, so avoid allocations when there is nothing to do.
     if may_lead && configuration.learners == *learners && configuration.voters.iter().eq(voters()) {
@@ -139,7 +139,7 @@ pub fn next_step(now: Time, cx: &Context, has_opened_view: bool) -> Option<Step>
     }
     let listed: BTreeSet<_> = voters().copied().collect();
     let scene = ReconfigurationInput {
-        own: cx.id,
+        own: cx.id(),
         may_lead,
         listed: &listed,
         learners,
@@ -152,41 +152,41 @@ pub fn next_step(now: Time, cx: &Context, has_opened_view: bool) -> Option<Step>
 
 /// Transfers leadership to the listed voter with the longest log. Returns whether a transfer has begun.
 pub fn transfer_leadership(cx: &mut Context) -> bool {
-    let listed = &cx.log.chain.last().tip.signers.keys().nodes;
-    let Engine::Running(consensus) = &mut cx.engine else { return false };
+    let listed = &cx.log().chain.last().tip.signers.keys().nodes;
+    let Some(consensus) = cx.consensus() else { return false };
     let voters = &consensus.configuration().voters;
     let may_lead = |peer: &PeerProgress| voters.contains(&peer.node) && listed.contains_key(&peer.node);
-    let furthest = consensus.peers().into_iter().filter(may_lead).max_by_key(presence);
-    furthest.is_some_and(|peer| consensus.transfer_leadership(peer.node).is_ok())
+    let Some(furthest) = consensus.peers().into_iter().filter(may_lead).max_by_key(presence) else { return false };
+    cx.consensus_mut().is_some_and(|consensus| consensus.transfer_leadership(furthest.node).is_ok())
 }
 
 /// Whether the node list contains this node's slot with another key.
 pub fn has_replaced_key(cx: &Context, position: &Position) -> bool {
-    position.tip.signers.keys().node(cx.id).is_some_and(|key| key != cx.log.seals.own_key())
+    position.tip.signers.keys().node(cx.id()).is_some_and(|key| key != cx.log().seals.own_key())
 }
 
 /// The reason to stop, if a committed decision replaced the key of its slot. The operator restarts it with the new key.
 pub fn key_replacement(cx: &Context) -> Option<StopReason> {
     // After a restart with the new key, the decision may not be committed here yet, or may even be unknown.
-    let is_replaced = |position| has_replaced_key(cx, position) && cx.log.seals.had_own_key();
-    if !is_replaced(cx.log.chain.committed()) || !is_replaced(cx.log.chain.last()) {
+    let is_replaced = |position| has_replaced_key(cx, position) && cx.log().seals.had_own_key();
+    if !is_replaced(cx.log().chain.committed()) || !is_replaced(cx.log().chain.last()) {
         return None;
     }
-    let (node, listed) = (cx.id, cx.log.chain.last().tip.signers.keys().node(cx.id));
+    let (node, listed) = (cx.id(), cx.log().chain.last().tip.signers.keys().node(cx.id()));
     let is_suspended = listed == Some(&suspended_key());
     Some(if is_suspended { StopReason::Suspended { node } } else { StopReason::CredentialReplaced { node } })
 }
 
 /// Whether this node is a validator or a replica, and has the log up to the entry with which it became a learner.
 pub fn is_settled_learner(cx: &Context) -> bool {
-    let Engine::Running(consensus) = &cx.engine else { return false };
-    cx.governance.learners().contains(&cx.id) && consensus.configuration().contains(cx.id)
+    let Some(consensus) = cx.consensus() else { return false };
+    cx.governance().learners().contains(&cx.id()) && consensus.configuration().contains(cx.id())
 }
 
 /// Whether members have removed `node`, and the consensus configuration no longer contains it.
 pub fn has_left(cx: &Context, node: NodeId) -> bool {
-    cx.log.was_removed(node)
-        && match &cx.engine {
+    cx.log().was_removed(node)
+        && match cx.engine() {
             Engine::Idle => false,
             Engine::Resuming { resuming, .. } => resuming.known_nodes().nodes().all(|known| known != node),
             Engine::Running(consensus) => consensus.participants().all(|participant| participant != node),

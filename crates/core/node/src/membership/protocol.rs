@@ -15,10 +15,10 @@ use crate::types::ClientRequest;
 
 /// The highest protocol that all listed nodes are known to support.
 pub fn protocol_of_all(cx: &Context) -> u32 {
-    let listed = cx.log.chain.last().tip.signers.keys().nodes.keys();
-    let reported = |node: &NodeId| cx.channels.protocol(*node).unwrap_or(FIRST);
-    let lowest = listed.filter(|node| **node != cx.id).map(reported).fold(LATEST, u32::min);
-    lowest.max(cx.governance.mode().protocol())
+    let listed = cx.log().chain.last().tip.signers.keys().nodes.keys();
+    let reported = |node: &NodeId| cx.channels().protocol(*node).unwrap_or(FIRST);
+    let lowest = listed.filter(|node| **node != cx.id()).map(reported).fold(LATEST, u32::min);
+    lowest.max(cx.governance().mode().protocol())
 }
 
 /// Checks that all nodes can follow `request`, which leads to the tables `after`.
@@ -27,7 +27,7 @@ pub fn protocol_of_all(cx: &Context) -> u32 {
 /// If it proposes or decides a protocol that a node may not know, or a node on a platform of a later protocol.
 pub fn check_protocol(cx: &Context, request: &ClientRequest, after: &State) -> Result<(), Refused> {
     let proposals: Vec<_> = request.calls.iter().filter_map(|call| proposed(call)).collect();
-    let in_force = cx.governance.mode().protocol();
+    let in_force = cx.governance().mode().protocol();
     proposals.iter().try_for_each(|body| check_platforms(&body.actions, in_force))?;
     let requested = proposals.iter().filter_map(|body| SetProtocol::requested(&body.actions));
     let (number, known) = (requested.fold(Tables::new(after).protocol()?, u32::max), protocol_of_all(cx));

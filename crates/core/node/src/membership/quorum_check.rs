@@ -12,7 +12,7 @@ use synod_kv::State;
 use synod_types::{NodeId, QuorumRule, Time};
 use synod_worker::Reply;
 
-use crate::context::{Context, Engine};
+use crate::context::Context;
 use crate::governance::error;
 use crate::log::quorums;
 
@@ -37,13 +37,13 @@ pub enum QuorumUnavailable {
 /// # Errors
 /// If they cannot, and the transaction changes the co-signers.
 pub fn check_cosigners(now: Time, cx: &Context, tables: &State) -> Result<(), QuorumUnavailable> {
-    let last = cx.log.chain.last();
+    let last = cx.log().chain.last();
     let next = last.certification.cosigners_of(last.tip.network, tables);
     let Some(next) = next.filter(|next| last.certification.cosigners() != Some(next)) else { return Ok(()) };
     let (peers, listed) = (cx.peer_liveness(now), last.tip.signers.keys());
     // A node with a new key may not have started with it yet.
     let runs = |node| {
-        next.key(node) == listed.node(node) && (node == cx.id || peers.get(&node).is_some_and(|it| it.is_reachable))
+        next.key(node) == listed.node(node) && (node == cx.id() || peers.get(&node).is_some_and(|it| it.is_reachable))
     };
     if next.suffice(runs) { Ok(()) } else { Err(QuorumUnavailable::Cosigners) }
 }
@@ -59,17 +59,17 @@ pub fn check_remaining_quorum(
     listed: Option<&BTreeMap<NodeId, VerifyingKey>>,
     rule: &QuorumRule,
 ) -> Result<(), QuorumUnavailable> {
-    let Engine::Running(consensus) = &cx.engine else { unreachable!("a leader's engine runs") };
-    let keys = cx.log.chain.last().tip.signers.keys();
+    let Some(consensus) = cx.consensus() else { unreachable!("a leader's engine runs") };
+    let keys = cx.log().chain.last().tip.signers.keys();
     let listed = listed.unwrap_or(&keys.nodes);
     let voters = &consensus.configuration().voters;
     let is_unchanged = |node: &NodeId| listed.get(node).is_some_and(|key| keys.node(*node) == Some(key));
-    let before = quorums::rule_at(cx.log.chain.last());
+    let before = quorums::rule_at(cx.log().chain.last());
     if voters.iter().all(is_unchanged) && *rule == before {
         return Ok(());
     }
     let peer_liveness = cx.peer_liveness(now);
-    let is_reachable = |node: &NodeId| *node == cx.id || peer_liveness.get(node).is_some_and(|of| of.is_reachable);
+    let is_reachable = |node: &NodeId| *node == cx.id() || peer_liveness.get(node).is_some_and(|of| of.is_reachable);
     let remaining: BTreeSet<_> = voters.iter().copied().filter(|node| listed.contains_key(node)).collect();
     let runs = |node| is_unchanged(&node) && is_reachable(&node);
     if before.has_groups(voters) && !rule.has_groups(&remaining) {

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use synod_types::{NodeId, Time};
 
-use crate::context::{Context, Engine};
+use crate::context::Context;
 
 /// How long to accept unlisted peers without a new block, in maximum election timeouts. An elected leader sends blocks
 /// as soon as it knows where the logs match; a candidate may need some rounds.
@@ -46,11 +46,11 @@ impl UnlistedPeers {
 
     /// Whether to accept a message from an unlisted leader or candidate.
     pub fn accepts_leader(&mut self, now: Time, cx: &Context, listed_leader: Option<NodeId>) -> bool {
-        let Engine::Running(consensus) = &cx.engine else { return false };
-        if consensus.leader() == Some(cx.id) {
+        let Some(consensus) = cx.consensus() else { return false };
+        if consensus.leader() == Some(cx.id()) {
             return false;
         }
-        let is_active = |leader| cx.channels.heard_within(now, leader, self.election_timeout_max);
+        let is_active = |leader| cx.channels().heard_within(now, leader, self.election_timeout_max);
         !listed_leader.is_some_and(is_active) && self.accepts(now)
     }
 

@@ -9,7 +9,6 @@ use synod_link::Lane;
 use synod_types::{Encode, NodeId, Time};
 
 use crate::accountability::statements;
-use crate::context::Engine;
 use crate::node::Node;
 use crate::node::tree::{Follower, Progress};
 use crate::peer::PeerMessage;
@@ -34,7 +33,7 @@ impl Outgoing {
 impl Node {
     /// Notes the round trip that a channel has measured. A leader prefers near nodes as relays.
     pub fn note_round_trip(&mut self, peer: NodeId, round_trip: Duration) {
-        self.cx.channels.note_round_trip(peer, round_trip);
+        self.cx.note_round_trip(peer, round_trip);
     }
 
     /// Sends and removes the messages.
@@ -42,7 +41,7 @@ impl Node {
         for (bytes, mut to) in outgoing.0.drain(..) {
             let Some(message) = statements::consensus_message(&self.cx, bytes) else { continue };
             #[cfg(feature = "adversary")]
-            if self.cx.adversary.lie.is_some() {
+            if self.cx.is_lying() {
                 to.iter().for_each(|to| self.cx.send(*to, &message));
                 continue;
             }
@@ -50,7 +49,7 @@ impl Node {
             if let Some(tree) = self.leader.tree().filter(|_| lane == Lane::Bulk) {
                 let mut digest = None;
                 let hops = tree.route(&mut to, |to| self.cx.tag(to, *digest.get_or_insert_with(|| sha256(&[&bytes]))));
-                self.cx.relay(self.cx.id, lane, &hops, &bytes);
+                self.cx.relay(self.cx.id(), lane, &hops, &bytes);
             }
             to.into_iter().for_each(|to| self.cx.send_encoded(to, lane, bytes.clone()));
         }
@@ -58,7 +57,7 @@ impl Node {
 
     /// Passes on a message that has arrived from `relay`, and handles it if it is for this node too.
     pub(super) fn on_relayed(&mut self, now: Time, relay: NodeId, Relayed { origin, lane, hops, message }: Relayed) {
-        let Some((own, below)) = hops.split_first().filter(|(own, _)| own.node == self.cx.id) else { return };
+        let Some((own, below)) = hops.split_first().filter(|(own, _)| own.node == self.cx.id()) else { return };
         if self.cx.is_unlisted(relay) || self.accountability.ignores(&self.cx, relay) {
             return;
         }
@@ -69,7 +68,7 @@ impl Node {
         let Some(message) = PeerMessage::from_bytes(&message).ok().filter(PeerMessage::may_be_relayed) else { return };
         // Only appends travel down a tree. A former proxy must not repeat anything else.
         let is_append = matches!(message, PeerMessage::Consensus(_)) && message.lane() == Lane::Bulk;
-        if self.cx.channels.is_open(origin) && !is_append {
+        if self.cx.channels().is_open(origin) && !is_append {
             return;
         }
         if self.cx.note_proxy(origin, relay) {
@@ -80,18 +79,18 @@ impl Node {
 
     /// As leader, replaces the proxies and relays that have failed.
     pub(super) fn review_routes(&mut self, now: Time) {
-        let Engine::Running(consensus) = &mut self.cx.engine else { return };
         if !self.leader.is_leading() || now < self.routes_reviewed_at.after(ROUTES_REVIEW_INTERVAL) {
             return;
         }
         self.routes_reviewed_at = now;
-        let (peers, (patience, _)) = (consensus.peers(), consensus.election_timeout());
-        let channels = &self.cx.channels;
-        let is_heard = |node| channels.heard_within(now, node, patience);
-        peers.iter().filter(|peer| !is_heard(peer.node)).for_each(|peer| self.cx.routes.forget_proxy(peer.node));
+        self.cx.forget_failed_proxies(now);
 
-        let needs_tree = peers.len() > FANOUT && self.cx.governance.mode().relays_messages();
-        let listed = self.cx.log.chain.last().tip.signers.keys();
+        let consensus = self.cx.consensus().expect("a leader's engine runs");
+        let (peers, (patience, _)) = (consensus.peers(), consensus.election_timeout());
+        let channels = self.cx.channels();
+        let is_heard = |node| channels.heard_within(now, node, patience);
+        let needs_tree = peers.len() > FANOUT && self.cx.governance().mode().relays_messages();
+        let listed = self.cx.log().chain.last().tip.signers.keys();
         let follower = |PeerProgress { node, matched, .. }| {
             let is_present = needs_tree && listed.node(node).is_some() && channels.is_open(node) && is_heard(node);
             let round_trip = channels.round_trip(node).unwrap_or(patience);
@@ -101,8 +100,9 @@ impl Node {
             )
         };
         let followers = peers.into_iter().map(follower).collect();
-        let uncommitted_bytes = self.cx.log.chain.uncommitted().map(|position| position.record.payload.len()).sum();
+        let uncommitted_bytes = self.cx.log().chain.uncommitted().map(|position| position.record.payload.len()).sum();
         let log = Progress { last: consensus.last().0, committed: consensus.committed(), uncommitted_bytes, patience };
+        let consensus = self.cx.consensus_mut().expect("a leader's engine runs");
         for node in self.leader.tree().into_iter().flat_map(|tree| tree.review(now, &followers, log)) {
             consensus.unreachable(node);
         }

@@ -19,7 +19,7 @@ use crate::types::{ClientRequest, Query, QueryAnswer, Refusal, Response, TxStatu
 impl Node {
     /// The least gas of the calls on which this node's sessions should speculate; `None` if it leads, or members allow none.
     pub fn speculation_gas_min(&self) -> Option<u64> {
-        self.cx.governance.mode().speculation_gas_min().filter(|_| !self.leader.is_leading())
+        self.cx.governance().mode().speculation_gas_min().filter(|_| !self.leader.is_leading())
     }
 
     /// Admits a request or refuses it immediately.
@@ -68,7 +68,7 @@ impl Node {
         if self.cx.proxy(leader).is_some() {
             return self.forward_one_message(now, leader, view);
         }
-        let knows_light = self.cx.channels.protocol(leader).is_some_and(|protocol| protocol >= WIDE_AREA);
+        let knows_light = self.cx.channels().protocol(leader).is_some_and(|protocol| protocol >= WIDE_AREA);
         // Governance requests go first, in messages of their own.
         for lane in self.requests.inbox.take_to_forward() {
             let (mut light, mut heavy) = (Vec::new(), Vec::new());
@@ -104,7 +104,7 @@ impl Node {
 
     /// Sends `requests` in order. Each with speculations has a message of its own.
     fn send_requests(&mut self, leader: NodeId, priority: Priority, requests: Vec<ClientRequest>) {
-        let is_allowed = self.cx.governance.mode().speculation_gas_min().is_some();
+        let is_allowed = self.cx.governance().mode().speculation_gas_min().is_some();
         let is_plain = |request: &ClientRequest| request.speculations.is_empty() || !is_allowed;
         let mut requests = requests.into_iter().peekable();
         while requests.peek().is_some() {
@@ -119,7 +119,7 @@ impl Node {
 
     /// Passes on the leader's response. If the node no longer leads, the request stays and goes to the next leader.
     pub(super) fn on_forward_reply(&mut self, now: Time, from: NodeId, Response { token, result }: Response) {
-        let is_cosigned = self.cx.log.chain.expects_certificates_at_either_end();
+        let is_cosigned = self.cx.log().chain.expects_certificates_at_either_end();
         match result {
             Err(Refusal::NoLeader | Refusal::Stopping | Refusal::NodeRemoved) => {}
             Ok(answer) if is_cosigned => self.cosigning.note_answered(&self.requests, token, answer),
@@ -144,12 +144,12 @@ impl Node {
                 Err(if self.membership.is_removed() { Refusal::NodeRemoved } else { Refusal::Starting })
             }
             Query::TransactionAt(seqno) => {
-                let view = self.cx.log.history.view(seqno).ok_or(Refusal::NotCommitted);
+                let view = self.cx.log().history.view(seqno).ok_or(Refusal::NotCommitted);
                 view.map(|view| QueryAnswer::TransactionAt(TxId::new(view, seqno)))
             }
-            Query::Transaction(txid) => Ok(QueryAnswer::Transaction(self.cx.log.transaction_status(txid))),
+            Query::Transaction(txid) => Ok(QueryAnswer::Transaction(self.cx.log().transaction_status(txid))),
             Query::Receipt(txid, _) | Query::Certificate(txid)
-                if self.cx.log.transaction_status(txid) != TxStatus::Committed =>
+                if self.cx.log().transaction_status(txid) != TxStatus::Committed =>
             {
                 Err(Refusal::NotCommitted)
             }
@@ -166,7 +166,7 @@ impl Node {
                 Err(refusal) => Err(refusal),
             },
         };
-        self.cx.actions.push_back(Action::Answer { token, result });
+        self.cx.emit(Action::Answer { token, result });
     }
 
     /// Verifies the leader's answers whose state is committed here.
@@ -212,11 +212,11 @@ impl Node {
     /// Refuses expired requests. The client may retry with the same ID.
     pub(super) fn expire(&mut self, now: Time) {
         self.expiry_at = None;
-        let leader = match &self.cx.engine {
+        let leader = match self.cx.engine() {
             Engine::Running(consensus) => consensus.leader().map(|leader| (leader, consensus.view())),
             Engine::Idle | Engine::Resuming { .. } => None,
         };
-        if self.cx.log.chain.expects_certificates_at_either_end() {
+        if self.cx.log().chain.expects_certificates_at_either_end() {
             self.requests
                 .inbox
                 .forwarding_actors()
@@ -253,10 +253,10 @@ impl Node {
         self.accountability.take_own_response(&mut self.cx, &mut self.requests);
         let Responses { to_clients, to_reauthenticate, to_peers } = self.requests.take_responses();
         if !to_clients.is_empty() {
-            self.cx.actions.push_back(Action::Respond(to_clients));
+            self.cx.emit(Action::Respond(to_clients));
         }
         if !to_reauthenticate.is_empty() {
-            self.cx.actions.push_back(Action::Reauthenticate(to_reauthenticate));
+            self.cx.emit(Action::Reauthenticate(to_reauthenticate));
         }
         for (to, responses) in to_peers {
             for batch in batches(responses) {
@@ -269,7 +269,7 @@ impl Node {
 /// The message with `requests` for the leader.
 fn forwarding(cx: &Context, priority: Priority, requests: Vec<ClientRequest>) -> PeerMessage {
     let is_light = priority == Priority::Light;
-    if cx.governance.mode().forwards_signatures() && requests.iter().any(|request| request.signed.is_some()) {
+    if cx.governance().mode().forwards_signatures() && requests.iter().any(|request| request.signed.is_some()) {
         PeerMessage::ForwardSigned { is_light, requests }
     } else if is_light {
         PeerMessage::ForwardLight(requests)

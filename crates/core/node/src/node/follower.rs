@@ -8,7 +8,6 @@ use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::{Digest, LogIndex, NodeId, Time, Untrusted};
 
 use crate::accountability::validation::{CheckedAppend, Verdict};
-use crate::context::Engine;
 use crate::event::EntryFault;
 use crate::event::reexecution::{Purpose, Reexecuted};
 use crate::governance::audit::offence_of;
@@ -32,9 +31,9 @@ struct Refused;
 impl Node {
     /// The leader, if it is another node and listed. Client requests go only to such a leader.
     pub(super) fn listed_leader(&self) -> Option<NodeId> {
-        let Engine::Running(consensus) = &self.cx.engine else { return None };
+        let consensus = self.cx.consensus()?;
         let is_trusted = |leader| !self.cx.is_unlisted(leader) && !self.accountability.ignores(&self.cx, leader);
-        consensus.leader().filter(|leader| *leader != self.cx.id && is_trusted(*leader))
+        consensus.leader().filter(|leader| *leader != self.cx.id() && is_trusted(*leader))
     }
 
     /// Passes a peer's message on, if it agrees with this log and with the peer's earlier statements.
@@ -49,7 +48,7 @@ impl Node {
     /// Passes a peer's message to the engine after checking its new entries against this node's chain. So the node
     /// never acknowledges an invalid entry.
     pub(super) fn on_consensus_message(&mut self, now: Time, from: NodeId, bytes: Untrusted<Bytes>) {
-        let Engine::Running(consensus) = &self.cx.engine else { return };
+        let Some(consensus) = self.cx.consensus() else { return };
         let is_known = !self.cx.has_unlisted_key(from);
         let is_unlisted = self.cx.is_unlisted(from);
         // A cheap copy, in case this node must ask for keys.
@@ -58,7 +57,7 @@ impl Node {
             return;
         }
         let admitted = if is_unlisted {
-            consensus.admit_unlisted(from, bytes, is_known, self.cx.log.committed_by_blocks())
+            consensus.admit_unlisted(from, bytes, is_known, self.cx.log().committed_by_blocks())
         } else {
             consensus.admit(from, bytes)
         };
@@ -69,10 +68,10 @@ impl Node {
             return self.ignored_leader.report_refusal(now, &mut self.cx, from, index, EntryFault::OtherHistory);
         }
         let Ok(mut admitted) = admitted else { return };
-        if is_known && consensus.configuration().contains(from) {
-            self.cx.channels.note_heard(now, from);
-        }
         let before = admitted.is_from_leader().then(|| (consensus.view(), consensus.leader()));
+        if is_known && consensus.configuration().contains(from) {
+            self.cx.note_heard(now, from);
+        }
         let is_ignored = admitted.view().is_some_and(|view| self.ignored_leader.ignores(now, from, view));
         if self.cosigning.ignores_suspect(now, &self.cx, from, &admitted, is_ignored) || is_ignored {
             return;
@@ -90,10 +89,10 @@ impl Node {
                 // A node whose key was replaced gets no keys. It must learn of that from the entries before.
                 admitted.drop_entries_after(last_checked(&admitted, first, is_unlisted));
             }
-            Err(Refused) => return self.cx.log.chain.forget_checked(),
+            Err(Refused) => return self.cx.forget_checked(),
         }
         // Each check would otherwise apply all uncommitted blocks again.
-        let has_layers = self.cx.log.chain.expects_certificates_at_either_end()
+        let has_layers = self.cx.log().chain.expects_certificates_at_either_end()
             && !self.leader.is_leading()
             && !admitted.entries().records.is_empty();
         if has_layers {
@@ -103,7 +102,7 @@ impl Node {
         match (self.validation.validate(&mut self.cx, &mut self.requests.table, append), admitted.view()) {
             (Verdict::Accept, _) => {}
             (Verdict::Reject(index), Some(view)) => {
-                self.cx.log.chain.forget_checked();
+                self.cx.forget_checked();
                 self.ignored_leader.report_refusal(now, &mut self.cx, from, index, EntryFault::Invalid);
                 return self.ignored_leader.refuse(now, from, view, index);
             }
@@ -116,7 +115,7 @@ impl Node {
             self.promises.of_peers.note(from, admitted.promise());
         }
         self.cosigning.limit_commits_for(&mut self.cx, &admitted);
-        let Engine::Running(consensus) = &mut self.cx.engine else { unreachable!("the engine was running above") };
+        let Some(consensus) = self.cx.consensus_mut() else { unreachable!("the engine was running above") };
         consensus.step(admitted).expect("the state has not changed since the admission");
         self.drain_effects(now);
         before.into_iter().for_each(|before| self.cosigning.note_election(now, &self.cx, from, before));
@@ -132,16 +131,16 @@ impl Node {
     ) -> Result<Option<MissingKeys>, Refused> {
         let entries = admitted.entries();
         let Some(view) = admitted.view().filter(|_| !entries.records.is_empty()) else { return Ok(None) };
-        let Some(mut parent) = self.cx.log.chain.at(entries.after).cloned() else { return Err(Refused) };
+        let Some(mut parent) = self.cx.log().chain.at(entries.after).cloned() else { return Err(Refused) };
         let mut chains = Vec::with_capacity(entries.records.len());
         for record in &entries.records {
-            let position = match self.cx.log.chain.checked(record.index, record.view) {
+            let position = match self.cx.log().chain.checked(record.index, record.view) {
                 // The leader may send an entry again before the engine has appended it. It is the same entry only if
                 // its predecessors are the same too.
                 Some(known) if known.is(record, &parent.tip) => known.clone(),
                 _ => {
-                    let checked = self.cx.log.seals.check_new(record, &parent).and_then(|position| {
-                        let is_own = self.cx.log.chain.has_recorded_entry(&position, entries.after, &chains);
+                    let checked = self.cx.log().seals.check_new(record, &parent).and_then(|position| {
+                        let is_own = self.cx.log().chain.has_recorded_entry(&position, entries.after, &chains);
                         if is_own { Ok(position) } else { Err(Uncertified::Invalid.into()) }
                     });
                     let position = match checked {
@@ -180,7 +179,7 @@ impl Node {
                     position
                 }
             };
-            self.cx.log.chain.note_checked(position.clone());
+            self.cx.note_checked(position.clone());
             chains.push(position.tip.chain);
             parent = position;
         }

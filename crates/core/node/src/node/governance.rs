@@ -30,12 +30,12 @@ impl Node {
         actor: ActorFacts,
         known: impl FnOnce(TxId) -> Known,
     ) {
-        let tip = &self.cx.log.chain.last().tip;
+        let tip = &self.cx.log().chain.last().tip;
         let (base, view) = (TxId::new(tip.tx_view, tip.seqno), tip.open_view);
         let env = env_after(tip, now);
         let time = env.time;
         let request = &waiting.request;
-        let outcome = match carry_out(self.cx.governance.state(), &env, actor, request) {
+        let outcome = match carry_out(self.cx.governance().state(), &env, actor, request) {
             Ok(outcome) => outcome,
             Err(reply) => {
                 return self.reads.refuse_as_leader(
@@ -48,7 +48,7 @@ impl Node {
         };
         #[cfg(feature = "adversary")]
         let outcome = self.cx.forge_admission(outcome);
-        let (parent, before) = (self.cx.log.chain.last(), self.cx.governance.state());
+        let (parent, before) = (self.cx.log().chain.last(), self.cx.governance().state());
         let tables = after(before, &outcome.writes, &env);
         let checked = protocol::check_protocol(&self.cx, request, &tables);
         if let Err(refused) = checked.and_then(|()| key_renewal::check_stopped(now, &self.cx, &outcome.events)) {
@@ -59,7 +59,7 @@ impl Node {
                 Ok(Answer { txid: base, replies: vec![refusal(&refused)] }),
             );
         }
-        let service = rotates(before, &tables).then(|| self.cx.log.seals.next_service(parent, &parent.tip.salt));
+        let service = rotates(before, &tables).then(|| self.cx.log().seals.next_service(parent, &parent.tip.salt));
         let mut change = public_change(before, &tables, service.as_deref());
         let rule = Tables::new(&tables).quorum_rule().expect("governance can decode its own tables");
         let remaining = quorum_check::check_remaining_quorum(now, &self.cx, change.nodes.as_ref(), &rule);
@@ -71,26 +71,24 @@ impl Node {
                 Ok(Answer { txid: base, replies: vec![quorum_unavailable(short)] }),
             );
         }
-        let Ok(recovery) = self.cx.log.seals.recovery_after(parent, &tables, time) else {
+        let Ok(recovery) = self.cx.log().seals.recovery_after(parent, &tables, time) else {
             return self.keys.defer_governance(now, &self.cx, waiting);
         };
         change.recovery = recovery.map(|recovery| recovery.to_bytes().into());
         let reply = answer(&outcome);
         let key = self.requests.table.key(request.actor, request.request_id);
         let admin = admin_record(request.request_id, &request.calls, actor, &outcome);
-        let moment = self.cx.log.moment(view, time);
+        let moment = self.cx.log().moment(view, time);
         let governance = Governance { tables, events: outcome.events, service };
-        let Ok(block) = self.cx.log.seals.seal_governance(parent, moment, &admin, change, governance) else {
+        let Ok(block) = self.cx.log().seals.seal_governance(parent, moment, &admin, change, governance) else {
             return self.refuse(waiting, Refusal::TooLarge);
         };
         let txid = TxId::new(view, env.seqno);
         self.requests.table.push(block.age, [(key, known(txid))]);
-        let tables = block.tables.clone();
         self.requests.disk_space.charge(request.actor, block.record.payload.len());
-        let index = self.cx.propose(block);
-        self.cx.governance.push(index, tables).expect("governance can decode its own tables");
+        let index = self.cx.propose_governance(block);
         let apply = Apply::one(env.seqno, &WriteSet::default());
-        self.cx.actions.push_back(Action::Worker(ToWorker::Apply(apply)));
+        self.cx.emit(Action::Worker(ToWorker::Apply(apply)));
         let done = Done { key, answer: Ok(Answer { txid, replies: vec![reply] }), waiting: vec![waiting] };
         self.leader.layers.push(Layer { index, upto: txid, requests: vec![done], readers: Vec::new() });
     }
@@ -102,7 +100,7 @@ impl Node {
             return;
         }
         let (governance_tables, requests, time) =
-            (&self.cx.governance, &mut self.requests.table, self.cx.log.chain.last().tip.time);
+            (self.cx.governance(), &mut self.requests.table, self.cx.log().chain.last().tip.time);
         let done = self.requests.inbox.take_governance(|request| {
             governance_tables
                 .actor(&request.actor)
@@ -120,8 +118,8 @@ impl Node {
         if !self.cx.is_running() {
             return;
         }
-        let (tables, last) = (self.cx.committed_tables(), self.cx.log.chain.last());
-        let report = bonds::report(tables, (last.tip.network, self.cx.id, last.sealer.node_key()), terms, deposits);
+        let (tables, last) = (self.cx.committed_tables(), self.cx.log().chain.last());
+        let report = bonds::report(tables, (last.tip.network, self.cx.id(), last.sealer.node_key()), terms, deposits);
         let is_due = self.leader.is_leading() && tables.are_bonds_due(now) == Ok(true);
         let due: Vec<_> = report.into_iter().chain(is_due.then_some(Request::AdvanceBonds)).collect();
         self.request_one_of(now, &due);
@@ -129,9 +127,9 @@ impl Node {
 
     /// Has the worker apply the next decision; `None` if no decision waits.
     pub(super) fn configure(&mut self, env: BlockEnv) -> Option<DecidedSettings> {
-        let last = self.cx.log.chain.last();
+        let last = self.cx.log().chain.last();
         let decided = last.settings.due(&last.tables)?;
-        self.cx.actions.push_back(Action::Worker(ToWorker::Configure(Configure { env, decided: decided.clone() })));
+        self.cx.emit(Action::Worker(ToWorker::Configure(Configure { env, decided: decided.clone() })));
         Some(decided)
     }
 
@@ -144,8 +142,8 @@ impl Node {
         let key = self.requests.table.key(record.actor.id, record.request_id);
         let done = Done { key, answer: answer_of(&record, txid), waiting: Vec::new() };
         let content = Content { seed: env.seed, requests: vec![record], ..Content::default() };
-        let moment = self.cx.log.moment(env.view, env.time);
-        let block = self.cx.log.seals.seal(self.cx.log.chain.last(), moment, &content, &mut *self.probe);
+        let moment = self.cx.log().moment(env.view, env.time);
+        let block = self.cx.log().seals.seal(self.cx.log().chain.last(), moment, &content, &mut *self.probe);
         let block = block.expect("the worker limits the writes of settings");
         self.requests.table.push(block.age, [(key, Known { seqno: txid.seqno, asked })]);
         let index = self.cx.propose(block);

@@ -12,13 +12,11 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use rand_chacha::rand_core::Rng;
 use synod_governance::Tables;
 use synod_ledger::{SignedRequest, Speculated};
 use synod_types::{AdapterId, NodeId, Time, TxId, View};
 use synod_worker::{ActorFacts, BlockEnv, Call, DecidedSettings, Execute, Provenance, Source, Speculations, ToWorker};
 
-use crate::context::Engine;
 use crate::event::Action;
 use crate::log::quorums;
 use crate::node::layers::{Done, Layer, Layers};
@@ -114,7 +112,7 @@ struct Batched {
 impl Node {
     /// Processes waiting requests: a leader puts them into a block, a follower forwards them.
     pub(super) fn pump(&mut self, now: Time) {
-        let Engine::Running(consensus) = &self.cx.engine else { return };
+        let Some(consensus) = self.cx.consensus() else { return };
         if self.leader.is_leading() {
             self.replay_governance();
             self.close_block_if_due(now);
@@ -132,7 +130,7 @@ impl Node {
 
     /// Whether transactions may be sealed now. The engine accepts no proposals during a leadership transfer.
     pub(super) fn may_propose(&self) -> bool {
-        let Engine::Running(consensus) = &self.cx.engine else { return false };
+        let Some(consensus) = self.cx.consensus() else { return false };
         consensus.transferring_to().is_none()
             && self.cx.may_seal_transactions()
             && !self.continuity.is_awaited(&self.cx)
@@ -140,7 +138,7 @@ impl Node {
 
     /// When the next block would close, if any request waits.
     fn next_block_closes_at(&self) -> Option<Time> {
-        if self.cx.log.settings_are_due() {
+        if self.cx.log().settings_are_due() {
             return Some(Time(0));
         }
         let deadline = self.requests.inbox.first_deadline(self.requests.inbox.next_lane()?)?;
@@ -149,16 +147,16 @@ impl Node {
         if self.is_governance_next() {
             return Some(arrived);
         }
-        let rules = self.cx.governance.rules();
+        let rules = self.cx.governance().rules();
         let paced = self.leader.term.as_ref()?.pacing.next_block_at(rules.blocks_uncommitted_max);
         Some(arrived.after(rules.block_delay()).max(paced))
     }
 
     /// Whether the uncommitted blocks are few and small enough for another one.
     fn can_add_layer(&self) -> bool {
-        let bytes = self.cx.log.chain.uncommitted().map(|position| position.record.payload.len());
+        let bytes = self.cx.log().chain.uncommitted().map(|position| position.record.payload.len());
         let is_full = self.leader.term.as_ref().is_some_and(|term| term.pacing.is_full());
-        self.leader.layers.count() < self.cx.governance.rules().blocks_uncommitted_max as usize
+        self.leader.layers.count() < self.cx.governance().rules().blocks_uncommitted_max as usize
             && (self.is_governance_next() || !is_full && bytes.sum::<usize>() < UNCOMMITTED_BYTES_MAX)
     }
 
@@ -166,7 +164,7 @@ impl Node {
         // Governance transactions execute at once, without the worker.
         for taken in 1.. {
             let Some(closes_at) = self.block_closes_at() else { return };
-            let is_full = self.requests.inbox.queued_calls() >= self.cx.governance.rules().block_calls_max as usize;
+            let is_full = self.requests.inbox.queued_calls() >= self.cx.governance().rules().block_calls_max as usize;
             if self.leader.layers.count() > 0 && !is_full && closes_at > now && !self.is_governance_next() {
                 return;
             }
@@ -184,22 +182,22 @@ impl Node {
 
     /// Whether the next request is for governance, which has a block of its own.
     fn is_governance_next(&self) -> bool {
-        self.requests.inbox.next_lane() == Some(Lane::Governance) && !self.cx.log.settings_are_due()
+        self.requests.inbox.next_lane() == Some(Lane::Governance) && !self.cx.log().settings_are_due()
     }
 
     /// Starts to lead `view`: adopts uncommitted blocks of earlier leaders, then opens the view.
     pub(super) fn start_leading(&mut self, now: Time, view: View) {
         if self.membership.is_removed()
-            || !self.cx.log.chain.last().tip.signers.may_open_a_view(self.cx.id, self.cx.log.seals.own_key())
+            || !self.cx.log().chain.last().tip.signers.may_open_a_view(self.cx.id(), self.cx.log().seals.own_key())
         {
             // Members have removed this node, and a transaction was sealed since. This node won the election before it
             // learned of its removal. The first entry of this view will tell it.
             return;
         }
         self.apply_inherited();
-        let mut salt = [0; 32];
-        self.cx.rng.fill_bytes(&mut salt);
-        let block = self.cx.log.seals.seal_view_start(self.cx.log.chain.last(), self.cx.log.moment(view, now), salt);
+        let salt = self.cx.random();
+        let block =
+            self.cx.log().seals.seal_view_start(self.cx.log().chain.last(), self.cx.log().moment(view, now), salt);
         self.cx.propose(block);
         self.leader.term = Some(Leadership {
             view,
@@ -222,7 +220,7 @@ impl Node {
     }
 
     fn drop_block(&mut self, executing: Executing) {
-        self.cx.actions.push_back(Action::Worker(ToWorker::Truncate { to: executing.base.seqno }));
+        self.cx.emit(Action::Worker(ToWorker::Truncate { to: executing.base.seqno }));
         self.put_back(executing.requests);
     }
 
@@ -234,9 +232,14 @@ impl Node {
 
     /// Adopts the uncommitted blocks that this node did not execute itself as layers.
     pub(super) fn apply_inherited(&mut self) {
-        let top = self.leader.layers.last_mut().map_or(self.cx.log.chain.committed().record.index, |layer| layer.index);
-        let inherited =
-            self.cx.log.chain.uncommitted().filter(|position| position.record.index > top && position.record.count > 0);
+        let top =
+            self.leader.layers.last_mut().map_or(self.cx.log().chain.committed().record.index, |layer| layer.index);
+        let inherited = self
+            .cx
+            .log()
+            .chain
+            .uncommitted()
+            .filter(|position| position.record.index > top && position.record.count > 0);
         let inherited: Vec<_> = inherited.cloned().collect();
         for position in inherited {
             let upto = position.txid();
@@ -248,26 +251,25 @@ impl Node {
                 waiting: Vec::new(),
             });
             let requests = done.collect();
-            self.push_governance_tables(&position);
-            self.cx.actions.push_back(Action::Worker(ToWorker::Apply(position.readable().apply.clone())));
+            self.cx.adopt_governance(&position);
+            self.cx.emit(Action::Worker(ToWorker::Apply(position.readable().apply.clone())));
             self.leader.layers.push(Layer { index: position.record.index, upto, requests, readers: Vec::new() });
         }
     }
 
     /// Sends the next block to the worker: pending settings first, otherwise the oldest requests.
     fn execute(&mut self, now: Time) {
-        let last = self.cx.log.chain.last();
+        let seed = self.cx.random();
+        let last = self.cx.log().chain.last();
         let base = last.txid();
         let view = self.leader.term.as_ref().expect("only a leader executes").view;
-        let mut seed = [0; 32];
-        self.cx.rng.fill_bytes(&mut seed);
         let env = BlockEnv { view, first_seqno: base.seqno.next(), time: now.max(last.tip.time), seed };
         let settings = self.configure(env);
         let uses_reserve = self.needs_low_disks(now);
         if !uses_reserve {
             self.requests.disk_space.is_sufficient();
         }
-        let is_packed = self.cx.governance.mode().packs_blocks();
+        let is_packed = self.cx.governance().mode().packs_blocks();
         let mut executing =
             Executing { env, base, requests: Vec::new(), settings, is_packed, uses_reserve, places: HashMap::new() };
         if executing.settings.is_some() {
@@ -300,17 +302,17 @@ impl Node {
         if calls.is_empty() {
             return;
         }
-        let execute = Execute { env, calls, requests, state_quota: self.cx.governance.state_quota() };
+        let execute = Execute { env, calls, requests, state_quota: self.cx.governance().state_quota() };
         let packed = is_packed.then_some(Speculations(speculations));
         let provenance = self.provenance(&executing.requests);
-        self.cx.actions.push_back(Action::Worker(ToWorker::ExecuteChecked(execute, packed, provenance)));
+        self.cx.emit(Action::Worker(ToWorker::ExecuteChecked(execute, packed, provenance)));
         self.leader.term.as_mut().expect("only a leader executes").executing = Some(executing);
     }
 
     /// What the worker must check of `requests`: all that other nodes will. Otherwise a follower could get this leader accused.
     fn provenance(&self, requests: &[Batched]) -> Provenance {
-        let governance = &self.cx.governance;
-        let must_repeat = self.cx.log.chain.last().certification.expects_certificates();
+        let governance = self.cx.governance();
+        let must_repeat = self.cx.log().chain.last().certification.expects_certificates();
         let source = |Batched { waiting: Waiting { request, origin, .. }, signed, .. }: &Batched| match (origin, signed)
         {
             (_, None) if governance.mode().requires_signatures() => Source::Scheduled,
@@ -330,9 +332,9 @@ impl Node {
     /// What the actor of `request` has signed, if members require that. Governance has signatures of its own, and adapters schedule
     /// calls without any. A report always needs that of its node.
     fn check_signature(&mut self, request: &ClientRequest, time: Time) -> Result<Option<Arc<SignedRequest>>, Refusal> {
-        let (governance, network) = (&self.cx.governance, self.cx.log.seals.network());
+        let (governance, network) = (self.cx.governance(), self.cx.log().seals.network());
         let tables = Tables::new(governance.state());
-        let reports = ReportCheck { network, leader: self.cx.id, tables, mode: governance.mode() };
+        let reports = ReportCheck { network, leader: self.cx.id(), tables, mode: governance.mode() };
         reports.request(request.adapter, &request.calls).map_err(|_| Refusal::SignatureInvalid)?;
         let adapter = governance.adapters().get(usize::from(request.adapter.0));
         let Some(adapter) = adapter.filter(|_| governance.mode().requires_signatures()) else { return Ok(None) };
@@ -362,21 +364,21 @@ impl Node {
         let is_alone = leadership.alone > 0;
         leadership.alone = leadership.alone.saturating_sub(1);
         let bytes_max = leadership.pacing.request_bytes().min(BLOCK_REQUEST_BYTES_MAX);
-        if is_alone { (1, 0) } else { (self.cx.governance.rules().block_calls_max as usize, bytes_max) }
+        if is_alone { (1, 0) } else { (self.cx.governance().rules().block_calls_max as usize, bytes_max) }
     }
 
     /// Decides whether a request is executed. Returns `None` if it was answered or has joined its first attempt.
     fn order(&mut self, waiting: Waiting, executing: &mut Executing) -> Option<Batched> {
-        let Some(actor) = self.cx.governance.actor(&waiting.request.actor) else {
+        let Some(actor) = self.cx.governance().actor(&waiting.request.actor) else {
             self.refuse(waiting, Refusal::NotAuthorized);
             return None;
         };
-        if !self.cx.governance.holds(&waiting.request.validity, &waiting.request.actor, executing.env.time) {
+        if !self.cx.governance().holds(&waiting.request.validity, &waiting.request.actor, executing.env.time) {
             self.respond_after_commit(waiting, Err(Refusal::Reauthenticate));
             return None;
         }
         let adapter = waiting.request.adapter;
-        if adapter != AdapterId::GOVERNANCE && !self.cx.governance.has_adapter(adapter) {
+        if adapter != AdapterId::GOVERNANCE && !self.cx.governance().has_adapter(adapter) {
             self.requests.respond(waiting, Err(Refusal::NoSuchAdapter));
             return None;
         }
@@ -387,7 +389,7 @@ impl Node {
         #[cfg(feature = "adversary")]
         let done = done.filter(|_| !self.cx.forgets(&waiting.request));
         match (in_block, done) {
-            (None, None) if adapter != AdapterId::GOVERNANCE && self.cx.governance.is_paused() => {
+            (None, None) if adapter != AdapterId::GOVERNANCE && self.cx.governance().is_paused() => {
                 self.refuse(waiting, Refusal::NetworkPaused);
             }
             (None, None) if executing.uses_reserve && !self.requests.disk_space.may_use_reserve(&waiting.request) => {
@@ -409,7 +411,7 @@ impl Node {
 
     /// Whether a quorum needs a node that is low on disk space or memory.
     fn needs_low_disks(&self, now: Time) -> bool {
-        let Engine::Running(consensus) = &self.cx.engine else { return false };
+        let Some(consensus) = self.cx.consensus() else { return false };
         let (voters, low) = (&consensus.configuration().voters, self.requests.disk_space.low_nodes());
         // This runs for each block, so avoid allocations when no voter is low.
         if low.is_disjoint(voters) {
@@ -417,9 +419,9 @@ impl Node {
         }
         let peers = self.cx.peer_liveness(now);
         let is_reachable =
-            |node: &&NodeId| **node == self.cx.id || peers.get(node).is_some_and(|peer| peer.is_reachable);
+            |node: &&NodeId| **node == self.cx.id() || peers.get(node).is_some_and(|peer| peer.is_reachable);
         let reachable: Vec<_> = voters.iter().filter(is_reachable).collect();
-        let rule = quorums::rule_at(self.cx.log.chain.committed());
+        let rule = quorums::rule_at(self.cx.log().chain.committed());
         // A leader needs a majority in any case.
         let continues = |nodes: &[&NodeId]| {
             consensus.configuration().quorums().commits(nodes.len())

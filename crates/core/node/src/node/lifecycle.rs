@@ -5,43 +5,33 @@ use std::time::Duration;
 use synod_governance::protocol::LATEST;
 use synod_types::Time;
 
-use crate::context::Engine;
 use crate::event::Action;
-use crate::log::quorums;
 use crate::log::synced::REPEAT_DELAY;
 use crate::membership;
 use crate::membership::reconfigure::Step;
 use crate::node::Node;
-use crate::resume::unconfirmed_peers::UnconfirmedPeers;
 use crate::types::{Refusal, StopReason};
 
 impl Node {
     pub(super) fn resume_if_confirmed(&mut self, now: Time) {
-        let Engine::Resuming { resuming, restored } = &mut self.cx.engine else { return };
-        if self.stopped || !resuming.is_confirmed(now) {
+        if self.stopped {
             return;
         }
-        let (config, restored) = *restored.take().expect("a node resumes once");
-        let (disk, confirmed) = resuming.confirmed();
-        self.promises.unconfirmed_peers = Some(UnconfirmedPeers::new(confirmed, disk));
-        let mut consensus =
-            synod_consensus::start(&config, restored, now).expect("the configuration was checked at start");
-        consensus.set_quorum_rules(quorums::rules(&self.cx.log.chain));
-        consensus.shorten_first_election_timeout();
+        let Some(unconfirmed_peers) = self.cx.start_engine_if_confirmed(now) else { return };
+        self.promises.unconfirmed_peers = Some(unconfirmed_peers);
         if self.membership.is_removed() {
-            consensus.stop_campaigning();
+            self.cx.consensus_mut().expect("the engine has just started").stop_campaigning();
         }
-        self.cx.engine = Engine::Running(consensus);
         self.cosigning.limit_commits(&mut self.cx);
         // A node on another branch accepts no append, so only the repeated announcement shows its log to the peers.
-        self.cx.log.synced.announce_by(now.after(REPEAT_DELAY));
+        self.cx.announce_by(now.after(REPEAT_DELAY));
         // The next start should not have to apply as much of the ledger as this one.
         self.take_snapshot_if_due();
     }
 
     /// As leader, makes at most one step towards the node list. Every node checks whether it was removed or replaced.
     pub(super) fn reconfigure(&mut self, now: Time) {
-        if membership::has_left(&self.cx, self.cx.id) {
+        if membership::has_left(&self.cx, self.cx.id()) {
             self.leave();
         }
         if self.stopping.is_none()
@@ -51,7 +41,7 @@ impl Node {
         }
         match membership::next_step(now, &self.cx, self.leader.is_leading()) {
             Some(Step::Change(change)) => {
-                let Engine::Running(consensus) = &mut self.cx.engine else { unreachable!("a leader's engine runs") };
+                let Some(consensus) = self.cx.consensus_mut() else { unreachable!("a leader's engine runs") };
                 // If the engine refuses the change now, the next event retries it.
                 let _ = consensus.change_configuration(change);
                 self.drain_effects(now);
@@ -71,7 +61,7 @@ impl Node {
         }
         self.membership.mark_removed();
         self.stop_leading();
-        if let Engine::Running(consensus) = &mut self.cx.engine {
+        if let Some(consensus) = self.cx.consensus_mut() {
             consensus.stop_campaigning();
         }
         self.refuse_all(Refusal::NodeRemoved);
@@ -79,7 +69,7 @@ impl Node {
 
     /// Stops a program that is older than the network's protocol, before it misjudges a block.
     pub(super) fn stop_if_outdated(&mut self) {
-        let in_force = self.cx.governance.mode().protocol();
+        let in_force = self.cx.governance().mode().protocol();
         if in_force > LATEST {
             self.stop(StopReason::ProtocolUnknown { in_force, known: LATEST });
         }
@@ -102,7 +92,7 @@ impl Node {
         self.stopped = true;
         self.refuse_all(Refusal::Stopping);
         self.flush_answers();
-        self.cx.actions.push_back(Action::Stop { reason });
+        self.cx.emit(Action::Stop { reason });
     }
 }
 

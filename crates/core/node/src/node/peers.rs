@@ -6,7 +6,6 @@ use synod_governance::protocol::CLOUDS;
 use synod_types::boundary::{FreeSpace, LogRecord};
 use synod_types::{LogIndex, NodeId, Time, Untrusted};
 
-use crate::context::Engine;
 use crate::cosigning::witnesses::Claim;
 use crate::event::Action;
 use crate::key_manager::{KeysReceived, forgetting};
@@ -23,7 +22,7 @@ impl Node {
     /// [`crate::Slew`]. Call it regularly, and poll the actions afterwards.
     pub fn compare_clocks(&mut self, now: Time, host: Time) -> Time {
         for peer in self.cx.peers() {
-            if !self.stopped && self.cx.channels.protocol(peer).is_some_and(|protocol| protocol >= CLOUDS) {
+            if !self.stopped && self.cx.channels().protocol(peer).is_some_and(|protocol| protocol >= CLOUDS) {
                 self.cx.send(peer, &PeerMessage::HostTime(host));
             }
         }
@@ -31,8 +30,7 @@ impl Node {
     }
 
     pub(super) fn on_peer_connected(&mut self, peer: NodeId) {
-        self.cx.channels.open(peer);
-        self.cx.routes.forget_proxy(peer);
+        self.cx.open_channel(peer);
         self.requests.inbox.recall_from(peer);
         if membership::notify_if_removed(&mut self.cx, peer) {
             return;
@@ -50,32 +48,27 @@ impl Node {
     }
 
     pub(super) fn on_peer_closed(&mut self, peer: NodeId) {
-        self.cx.channels.close(peer);
+        self.cx.close_channel(peer);
         self.routes_reviewed_at = Time(0);
-        if let Engine::Running(consensus) = &mut self.cx.engine
-            && consensus.configuration().contains(peer)
-        {
-            consensus.unreachable(peer);
-        }
     }
 
     /// Counts the bytes of an incomplete message as a sign of life, unless this node would not listen to its sender.
     pub(super) fn on_peer_sending(&mut self, now: Time, peer: NodeId) {
         let is_trusted = !self.cx.is_unlisted(peer) && !self.accountability.ignores(&self.cx, peer);
-        let Engine::Running(consensus) = &mut self.cx.engine else { return };
+        let Some(consensus) = self.cx.consensus_mut() else { return };
         if is_trusted
             && consensus.configuration().contains(peer)
             && !self.ignored_leader.ignores(now, peer, consensus.view())
         {
             consensus.note_alive(peer);
-            self.cx.channels.note_heard(now, peer);
+            self.cx.note_heard(now, peer);
         }
     }
 
     /// For each other node, how many entries of this log it has not acknowledged or announced; `None` if it has reported nothing
     /// in its view.
     pub fn lags(&self) -> impl Iterator<Item = (NodeId, Option<u64>)> {
-        let last = self.cx.log.chain.last().tip.index;
+        let last = self.cx.log().chain.last().tip.index;
         let synced = self.cx.peers().into_iter().map(|peer| (peer, self.promises.of_peers.of(peer).index));
         synced.map(move |(peer, index)| (peer, (index.0 > 0).then(|| last.0.saturating_sub(index.0))))
     }
@@ -100,7 +93,7 @@ impl Node {
             | PeerMessage::ForwardSpeculated(_)
             | PeerMessage::ForwardSigned { .. }
             | PeerMessage::Removed
-                if !self.cx.log.is_listed(from) => {}
+                if !self.cx.log().is_listed(from) => {}
             PeerMessage::Forward(_)
             | PeerMessage::ForwardLight(_)
             | PeerMessage::ForwardSpeculated(_)
@@ -126,7 +119,7 @@ impl Node {
             }
             // Requests go only to listed leaders, so responses must come from one.
             PeerMessage::ForwardReply(_) | PeerMessage::Conflict(_) if self.listed_leader() != Some(from) => {}
-            PeerMessage::Conflict(actor) => self.cx.actions.push_back(Action::Conflict(actor)),
+            PeerMessage::Conflict(actor) => self.cx.emit(Action::Conflict(actor)),
             PeerMessage::ForwardReply(responses) => {
                 responses.into_iter().for_each(|response| self.on_forward_reply(now, from, response));
             }
@@ -141,7 +134,7 @@ impl Node {
                 self.accountability.repeat_search(&mut self.cx, from);
                 self.promises.of_peers.note(from, Promise::acknowledged(view, index, view));
                 self.requests.disk_space.update(from, space_low);
-                if let Some(prefix) = continuous.filter(|_| self.cx.log.is_listed(from)) {
+                if let Some(prefix) = continuous.filter(|_| self.cx.log().is_listed(from)) {
                     self.continuity.on_continuous_peer(now, &mut self.cx, prefix);
                 }
             }
@@ -188,25 +181,25 @@ impl Node {
 
     fn on_remembered(&mut self, now: Time, from: NodeId, seen: Promise, known_nodes: KnownNodes) {
         let (was_unconfirmed, is_unlisted) = (self.promises.is_unconfirmed(from), self.cx.is_unlisted(from));
-        let is_believed = known_nodes.known_at <= self.cx.log.chain.committed().tip.index
+        let is_believed = known_nodes.known_at <= self.cx.log().chain.committed().tip.index
             || self.cosigning.confirm_claim(
                 &self.cx,
                 from,
                 &Claim::Voters(known_nodes.voters.clone(), known_nodes.commit_size),
             );
         let known_nodes = if is_believed { known_nodes } else { KnownNodes::default() };
-        let checked = match (&mut self.cx.engine, &mut self.promises.unconfirmed_peers) {
-            (Engine::Resuming { resuming, .. }, _) => {
-                resuming.is_unlisted(from, is_unlisted);
-                resuming.confirm(now, from, seen, known_nodes)
-            }
-            (Engine::Running(consensus), Some(unconfirmed_peers)) => {
-                let vote = self.cx.log.vote_record.vote();
-                let view_at = |index| consensus.view_at(index);
-                let standing = LocalState { node: self.cx.id, vote, last: consensus.last(), view_at: &view_at };
-                unconfirmed_peers.confirm(&standing, from, seen, !is_unlisted)
-            }
-            (Engine::Idle | Engine::Running(_), _) => Ok(()),
+        let checked = if let Some(resuming) = self.cx.resuming() {
+            resuming.is_unlisted(from, is_unlisted);
+            resuming.confirm(now, from, seen, known_nodes)
+        } else if let Some(consensus) = self.cx.consensus()
+            && let Some(unconfirmed_peers) = &mut self.promises.unconfirmed_peers
+        {
+            let vote = self.cx.log().vote_record.vote();
+            let view_at = |index| consensus.view_at(index);
+            let standing = LocalState { node: self.cx.id(), vote, last: consensus.last(), view_at: &view_at };
+            unconfirmed_peers.confirm(&standing, from, seen, !is_unlisted)
+        } else {
+            Ok(())
         };
         match checked {
             Err(_) if !self.cosigning.confirm_claim(&self.cx, from, &Claim::RolledBack) => {}
@@ -220,17 +213,16 @@ impl Node {
     /// Handles a report of this node's host. Peers learn of it with the next announcement of the synced end.
     pub(super) fn on_free_space(&mut self, now: Time, space: FreeSpace) {
         self.requests.free_space = space;
-        if self.requests.disk_space.is_low(self.cx.id) != space.is_low() {
-            self.requests.disk_space.update(self.cx.id, space.is_low());
-            self.cx.log.synced.announce_by(now.after(ANNOUNCE_DELAY));
+        if self.requests.disk_space.is_low(self.cx.id()) != space.is_low() {
+            self.requests.disk_space.update(self.cx.id(), space.is_low());
+            self.cx.announce_by(now.after(ANNOUNCE_DELAY));
         }
     }
 
     /// Announces the synced end to the peers whose turn it is.
     pub(super) fn announce_synced(&mut self, now: Time) {
-        let count = if self.cx.governance.mode().relays_messages() { FANOUT } else { usize::MAX };
-        let (id, peers) = (self.cx.id, self.cx.peers());
-        let peers = self.cx.log.synced.announce(now, id, peers, count);
+        let count = if self.cx.governance().mode().relays_messages() { FANOUT } else { usize::MAX };
+        let peers = self.cx.take_turn_to_announce(now, count);
         let (unconfirmed, confirmed): (Vec<_>, Vec<_>) =
             peers.into_iter().partition(|peer| self.promises.is_unconfirmed(*peer));
         self.announce_to(&confirmed);
@@ -248,13 +240,13 @@ impl Node {
         if peers.is_empty() {
             return;
         }
-        let (synced, _) = self.cx.log.synced.end();
+        let (synced, _) = self.cx.log().synced.end();
         let acknowledged = self
             .accountability
             .acknowledge(&mut self.cx, &mut self.reads, synced)
             .expect("the synced end is not before the last committed entry, which is in memory");
         let (space_low, continuous) =
-            (self.requests.disk_space.is_low(self.cx.id), self.continuity.continuous_prefix(&self.cx));
+            (self.requests.disk_space.is_low(self.cx.id()), self.continuity.continuous_prefix(&self.cx));
         let message = PeerMessage::Synced { acknowledged, space_low, continuous };
         peers.iter().for_each(|peer| self.cx.send(*peer, &message));
     }
@@ -262,14 +254,14 @@ impl Node {
     /// Passes records for a lagging follower to the engine, up to the first one that is not authentic: the follower
     /// would reject it, and the engine would send it again and again.
     pub(super) fn on_peer_records(&mut self, from: LogIndex, records: Vec<Untrusted<LogRecord>>) {
-        let Engine::Running(consensus) = &mut self.cx.engine else { return };
+        let Some(consensus) = self.cx.consensus() else { return };
         let mut sound = Vec::with_capacity(records.len());
         for (index, record) in (from.0..).map(LogIndex).zip(records) {
             let opens_view = consensus.view_at(LogIndex(index.0 - 1)) != consensus.view_at(index);
             let check = |record: LogRecord| {
                 let is_ours = record.index == index && Some(record.view) == consensus.view_at(index);
                 let change = consensus.change_at(index);
-                if is_ours && self.cx.log.seals.is_authentic(&record, opens_view, change) {
+                if is_ours && self.cx.log().seals.is_authentic(&record, opens_view, change) {
                     Ok(record)
                 } else {
                     Err(())
@@ -278,6 +270,7 @@ impl Node {
             let Ok(record) = record.check(check) else { break };
             sound.push(record);
         }
+        let consensus = self.cx.consensus_mut().expect("the engine was running above");
         // If no record is authentic, the engine asks again later. It rejects records that it did not ask for.
         let _ = consensus.records_read(from, &sound);
     }

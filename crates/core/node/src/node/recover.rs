@@ -9,7 +9,6 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use rand_chacha::rand_core::Rng;
 use synod_consensus::Vote;
 use synod_governance::bounded::List;
 use synod_governance::limits::APPROVALS_MAX;
@@ -58,10 +57,11 @@ impl Start {
     /// # Errors
     /// If the approvals are not sufficient.
     pub fn recover(mut self, now: Time, approvals: List<Statement, APPROVALS_MAX>) -> Result<Recovered, RecoverError> {
-        let id = Tables::new(&self.node.cx.log.chain.last().tables).next_slot().expect("these tables were read before");
-        self.node.cx.log.seals.set_slot(id);
+        let id =
+            Tables::new(&self.node.cx.log().chain.last().tables).next_slot().expect("these tables were read before");
+        self.node.cx.seal_for_slot(id);
         // All entries of the copy continue, whether they were committed or not.
-        let last = self.node.cx.log.chain.last().tip.index;
+        let last = self.node.cx.log().chain.last().tip.index;
         self.restored.committed_through(last);
         let configuration = self.restored.configuration(self.consensus.voters.iter().copied());
         let earlier: BTreeSet<_> = configuration.iter().flat_map(|configuration| configuration.members()).collect();
@@ -79,12 +79,12 @@ impl Start {
             records.push(entry(&tip, EntryKind::Configuration, change.to_bytes().into()));
         }
         let vote = VoteRecord::first(Vote { view, voted_for: Some(id) }, (tip.index, view), &records);
-        Ok(Recovered { records, vote: self.node.cx.log.seals.seal_vote(&vote) })
+        Ok(Recovered { records, vote: self.node.cx.log().seals.seal_vote(&vote) })
     }
 
     /// The position after an engine entry, with which the view of node `id` begins.
     fn elected(&self, id: NodeId, now: Time) -> Result<Position, BlockRefused> {
-        let parent = self.node.cx.log.chain.last();
+        let parent = self.node.cx.log().chain.last();
         // Their clocks may differ by some seconds.
         let seconds = now.since(parent.tip.time).as_secs() + 10;
         let view = View(parent.tip.entry_view.0 + seconds * SKIPPED_VIEWS_PER_SECOND);
@@ -108,13 +108,12 @@ impl Start {
         let Some(Event::Recovered { members, .. }) = outcome.events.last() else { unreachable!("it was accepted") };
         let actor = ActorFacts { id: members[0], kind: ActorKind::Member };
 
-        let mut random = [0; 48];
-        self.node.cx.rng.fill_bytes(&mut random);
+        let random: [u8; 48] = self.node.cx.random();
         let (request_id, salt) = random.split_first_chunk::<16>().expect("it is longer");
         let salt = salt.try_into().expect("the rest is a salt");
         let admin = governance::admin_record(RequestId(*request_id), &[request.to_bytes().into()], actor, &outcome);
 
-        let seals = &self.node.cx.log.seals;
+        let seals = &self.node.cx.log().seals;
         let tables = governance::after(&parent.tables, &outcome.writes, &env);
         let service = rotates(&parent.tables, &tables).then(|| seals.next_service(parent, &salt));
         let mut change = public_change(&parent.tables, &tables, service.as_deref());

@@ -11,10 +11,11 @@ use synod_types::boundary::EntryKind;
 use synod_types::{ActorId, Decode, Digest, Seqno, TxId, Untrusted};
 use synod_worker::{ToWorker, WorkerSnapshot};
 
+use crate::context::SnapshotLog;
 use crate::event::{Action, GovernanceCommitted, RestoredHistory};
 use crate::governance::tables::GovernanceTables;
 use crate::log::certification::Certification;
-use crate::log::chain::{Chain, Position};
+use crate::log::chain::Position;
 use crate::node::recover::entry;
 use crate::node::start::Start;
 use crate::resume::Disk;
@@ -39,10 +40,9 @@ impl Start {
     {
         let mut maps =
             LocalMaps { entries: StateBuilder::default(), open: Some(open), worker: WorkerSnapshot::default() };
-        let txid = self.restore_into(parts, &mut maps)?;
-        // Between `Action::Restored` and `Action::Committed`.
-        self.node.cx.actions.insert(1, Action::Worker(ToWorker::Restore(maps.worker)));
-        Ok(txid)
+        self.read_snapshot(parts, &mut maps)?;
+        self.node.cx.emit(Action::Worker(ToWorker::Restore(maps.worker)));
+        Ok(self.report_snapshot_committed())
     }
 
     /// Like [`Self::restore`], for a worker in another process: its state goes to `maps`, and into no action.
@@ -54,8 +54,25 @@ impl Start {
         parts: impl IntoIterator<Item = Result<Untrusted<Bytes>, E>>,
         maps: &mut dyn MapsSink,
     ) -> Result<TxId, SnapshotRefused> {
-        let genesis = self.node.cx.log.chain.committed();
-        let seals = &self.node.cx.log.seals;
+        self.read_snapshot(parts, maps)?;
+        Ok(self.report_snapshot_committed())
+    }
+
+    /// Reports the last transaction of the snapshot as committed, and returns it. The worker must get its state before.
+    fn report_snapshot_committed(&mut self) -> TxId {
+        let txid = self.node.cx.log().history.committed();
+        let time = self.node.cx.log().chain.committed().tip.time;
+        self.node.cx.emit(Action::Committed { txid, time });
+        txid
+    }
+
+    fn read_snapshot<E: Error + Send + Sync + 'static>(
+        &mut self,
+        parts: impl IntoIterator<Item = Result<Untrusted<Bytes>, E>>,
+        maps: &mut dyn MapsSink,
+    ) -> Result<(), SnapshotRefused> {
+        let genesis = self.node.cx.log().chain.committed();
+        let seals = &self.node.cx.log().seals;
         let keys = |check| seals.ring.find(check).map(|session| seals.network_keys(session));
         let mut parts = parts::Reader::begin(parts, genesis.tip.network, genesis.sealer.node_key(), keys)?;
         let state = parts.next(|part, _| Ok(NodeState::from_bytes(part)?))?.ok_or(parts.damaged())?;
@@ -110,8 +127,6 @@ impl Start {
             tip,
         };
         self.node.requests.table = requests;
-        self.node.cx.governance = governance;
-        self.node.cx.log.seals.key_history = Arc::new(state.key_history);
         let (txid, time) = state.governed;
         let restored = RestoredHistory {
             views: history.last_of_views().collect(),
@@ -126,24 +141,24 @@ impl Start {
             session_keys: session_keys[1..].to_vec(),
             events,
         };
-        // Those of the genesis block.
-        self.node.cx.actions.clear();
-        self.node.cx.actions.push_back(Action::Restored(Box::new(restored)));
-        let txid = history.committed();
-        self.node.cx.actions.push_back(Action::Committed { txid, time: position.tip.time });
-        self.node.cx.log.services = services;
-        self.node.cx.log.governed = state.governed;
         // The ledger after the snapshot may contain the digest that the leader announced.
         self.node.snapshots.ended(Some(checkpoint));
         self.node.snapshots.set_grown(state.grown);
         self.copy = state.is_copy.then_some(position.tip.index);
-        self.node.cx.log.key_records = state.key_records;
-        self.node.cx.log.history = history;
-        self.node.cx.log.chain = Chain::new(position);
         self.disk = Disk::after(&prefix);
         self.restored = restored_log;
-        self.snapshot = Some(txid);
-        Ok(txid)
+        self.snapshot = Some(history.committed());
+        let log = SnapshotLog {
+            position,
+            key_history: state.key_history,
+            history,
+            services,
+            key_records: state.key_records,
+            governed: state.governed,
+        };
+        self.node.cx.continue_from_snapshot(log, governance);
+        self.node.cx.emit(Action::Restored(Box::new(restored)));
+        Ok(())
     }
 }
 

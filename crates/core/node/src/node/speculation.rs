@@ -35,10 +35,10 @@ pub fn verify(
     let has_gas = |gas_min| speculations.iter().all(|it| it.is_empty() || Speculation::gas_of(it) >= Some(gas_min));
     let is_allowed = speculations.len() == request.calls.len()
         && speculations.iter().map(Bytes::len).sum::<usize>() <= SPECULATION_BYTES_MAX
-        && cx.governance.mode().speculation_gas_min().is_some_and(has_gas)
+        && cx.governance().mode().speculation_gas_min().is_some_and(has_gas)
         // Members may leave a convicted node in the list.
         && cx.committed_tables().is_culprit(from, Offence::WrongExecution) == Ok(false);
-    let tip = &cx.log.chain.last().tip;
+    let tip = &cx.log().chain.last().tip;
     let key = tip.signers.keys().node(from).filter(|_| is_allowed);
     let key = key.filter(|key| computation(&request, &speculations).is_signed(tip.network, key, &signature));
     let signed = key.map(|key| Box::new((signature, *key.point())));
@@ -53,8 +53,8 @@ pub fn verify(
 /// The record of the speculations in `waiting` for the next block, if followers would accept it there.
 pub fn record(cx: &Context, waiting: &Waiting) -> Option<Speculated> {
     let (Origin::Peer(node, ..), &(signature, key)) = (waiting.origin, waiting.signed.as_deref()?) else { return None };
-    let listed = cx.log.chain.last().tip.signers.keys().node(node)?;
-    let is_accepted = cx.governance.mode().speculation_gas_min().is_some() && *listed.point() == key;
+    let listed = cx.log().chain.last().tip.signers.keys().node(node)?;
+    let is_accepted = cx.governance().mode().speculation_gas_min().is_some() && *listed.point() == key;
     is_accepted.then(|| Speculated {
         request: 0,
         node,

@@ -7,12 +7,10 @@
 //!  finish(now, vote)                   the node, which first asks its peers to confirm the disk
 //! ```
 
-use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::Bytes;
-use rand_chacha::ChaCha20Rng;
-use rand_chacha::rand_core::{Rng, SeedableRng};
+use rand_chacha::rand_core::Rng;
 use synod_consensus::{ConfigError, RestoreError, Restored};
 use synod_crypto::{LedgerKeys, NodeKey};
 use synod_kv::WriteSet;
@@ -23,9 +21,7 @@ use synod_worker::{Apply, ToWorker};
 use crate::accountability::Accountability;
 use crate::accountability::validation::Validation;
 use crate::clocks::HostClocks;
-use crate::context::peers::Channels;
-use crate::context::routes::Routes;
-use crate::context::{Context, Engine};
+use crate::context::Context;
 use crate::continuity::Continuity;
 use crate::cosigning::Cosigning;
 use crate::event::Action;
@@ -213,20 +209,8 @@ impl Start {
             key_records,
             governed: (position.txid(), position.tip.time),
         };
-        let cx = Context {
-            id,
-            engine: Engine::Idle,
-            log,
-            governance: governance_tables,
-            channels: Channels::default(),
-            routes: Routes::default(),
-            rng: ChaCha20Rng::from_seed(config.seed),
-            actions: VecDeque::new(),
-            #[cfg(feature = "adversary")]
-            adversary: Default::default(),
-        };
         let mut node = Node {
-            cx,
+            cx: Context::new(id, log, governance_tables, config.seed),
             leader: Leader::default(),
             requests: Requests::new(&config.seed),
             reads: Reads::default(),
@@ -247,14 +231,14 @@ impl Start {
             stopping: None,
             stopped: false,
         };
-        node.cx.log.history.commit(position.tip.tx_view, position.record.first_seqno, position.tip.seqno);
+        node.cx.commit_transactions(&position);
         let apply = Apply::one(position.record.first_seqno, &setup);
-        node.cx.actions.push_back(Action::Worker(ToWorker::Apply(apply)));
-        node.cx.actions.push_back(Action::Worker(ToWorker::Commit { upto: position.tip.seqno }));
-        let (txid, time) = (node.cx.log.history.committed(), position.tip.time);
-        node.cx.actions.push_back(Action::Committed { txid, time });
+        node.cx.emit(Action::Worker(ToWorker::Apply(apply)));
+        node.cx.emit(Action::Worker(ToWorker::Commit { upto: position.tip.seqno }));
+        let (txid, time) = (node.cx.log().history.committed(), position.tip.time);
+        node.cx.emit(Action::Committed { txid, time });
         let disk = Disk::new((position.tip.index, position.tip.entry_view));
-        let voters = public.keys.nodes.keys().copied().filter(|id| !node.cx.governance.learners().contains(id));
+        let voters = public.keys.nodes.keys().copied().filter(|id| !node.cx.governance().learners().contains(id));
         let mut consensus = synod_consensus::Config::new(id, voters, 0);
         if let Some(times) = config.times {
             consensus.election_timeout = times.election_timeout;
@@ -269,10 +253,10 @@ impl Start {
     /// If the record does not extend the ledger, or its signature is invalid.
     pub fn push(&mut self, record: Untrusted<LogRecord>) -> Result<(), StartError> {
         let record = record.danger_unchecked("the record is checked against the chain or the snapshot below");
-        if self.snapshot.is_some() && record.index <= self.node.cx.log.chain.committed().record.index {
+        if self.snapshot.is_some() && record.index <= self.node.cx.log().chain.committed().record.index {
             return self.check_snapshot(&record);
         }
-        let (chain, seals) = (&self.node.cx.log.chain, &self.node.cx.log.seals);
+        let (chain, seals) = (&self.node.cx.log().chain, &self.node.cx.log().seals);
         let position = seals.check(&record, chain.last()).and_then(|position| {
             let is_own = chain.has_recorded_entry(&position, chain.last().tip.index, &[]);
             if is_own { Ok(position) } else { Err(Uncertified::Invalid.into()) }
@@ -284,8 +268,7 @@ impl Start {
             self.restored.committed_up_to(position.tip.committed);
             position.proves().into_iter().for_each(|index| self.restored.committed_through(index));
         }
-        self.node.cx.log.chain.note_checked(position);
-        self.node.cx.log.chain.append_checked(record.index, record.view);
+        self.node.cx.append_stored(position);
         self.commit_known();
         Ok(())
     }
@@ -293,7 +276,7 @@ impl Start {
     /// Checks that the snapshot belongs to this log, if `record` is its last one. The chain of the next blocks covers all
     /// records before.
     fn check_snapshot(&mut self, record: &LogRecord) -> Result<(), StartError> {
-        let Position { tip, .. } = self.node.cx.log.chain.committed();
+        let Position { tip, .. } = self.node.cx.log().chain.committed();
         if record.index < tip.index {
             return Ok(());
         }
@@ -317,9 +300,9 @@ impl Start {
 
     /// Applies all entries that are known to be committed.
     fn commit_known(&mut self) {
-        while self.node.cx.log.chain.committed().record.index < self.restored.committed() {
-            let position = self.node.cx.log.chain.commit_next();
-            self.node.commit_keys(&position);
+        while self.node.cx.log().chain.committed().record.index < self.restored.committed() {
+            let position = self.node.cx.commit_next();
+            self.node.cx.commit_keys(&position);
             if position.record.count > 0 {
                 self.node.commit_block(&position);
             }
@@ -363,22 +346,22 @@ impl Start {
     /// # Errors
     /// If this node did not seal the vote record or write the last entries of the log, or is not a node of the network.
     pub fn finish(mut self, now: Time, vote: Option<Untrusted<Bytes>>) -> Result<Node, StartError> {
-        let id = self.node.cx.id;
+        let id = self.node.cx.id();
         if let Some(last) = self.snapshot {
-            let index = self.node.cx.log.chain.committed().record.index;
+            let index = self.node.cx.log().chain.committed().record.index;
             return Err(StartError::LogRolledBack { node: id, index, view: last.view });
         }
         self.check_credential()?;
         let kept = vote.map(|vote| {
-            vote.check(|sealed| self.node.cx.log.seals.open_vote(&sealed).ok_or(StartError::Vote { node: id }))
+            vote.check(|sealed| self.node.cx.log().seals.open_vote(&sealed).ok_or(StartError::Vote { node: id }))
         });
         if let Some(kept) = kept.transpose()? {
             self.restored.set_vote(kept.vote());
-            self.node.cx.log.vote_record = kept;
+            self.node.cx.restore_vote_record(kept);
         }
         self.check_vote_record()?;
         // The record of a new node has only the word of the node that has sent the log.
-        let (log, claimed) = (&self.node.cx.log, self.node.cx.log.vote_record.committed());
+        let (log, claimed) = (self.node.cx.log(), self.node.cx.log().vote_record.committed());
         let (_, limit) = commit_limit(log.chain.positions(), LogIndex(0));
         self.restored.committed_through(limit.map_or(claimed, |limit| claimed.min(limit)));
         self.commit_known();
@@ -386,19 +369,19 @@ impl Start {
             return Err(StartError::CopyUnconfirmed { index });
         }
         self.disk.vote = self.restored.vote();
-        self.node.cx.log.synced = Synced::new(self.disk.last());
+        self.node.cx.restore_synced_end(self.disk.last());
 
         let known_nodes = self.known_nodes()?;
-        let config = synod_consensus::Config { seed: self.node.cx.rng.next_u64(), ..self.consensus };
-        self.node.requests.inbox.number_from(self.node.cx.rng.next_u64());
+        let config = synod_consensus::Config { seed: self.node.cx.generator().next_u64(), ..self.consensus };
+        self.node.requests.inbox.number_from(self.node.cx.generator().next_u64());
         config.check()?;
         self.node.ignored_leader = IgnoredLeader::new(config.election_timeout.1);
         self.node.unlisted_peers = UnlistedPeers::new(config.election_timeout.1);
-        if self.node.cx.log.was_removed(id) && known_nodes.nodes().all(|node| node != id) {
+        if self.node.cx.log().was_removed(id) && known_nodes.nodes().all(|node| node != id) {
             self.node.membership.mark_removed();
         }
         let resuming = Resuming::new(now, id, known_nodes, self.disk);
-        self.node.cx.engine = Engine::Resuming { resuming, restored: Some(Box::new((config, self.restored))) };
+        self.node.cx.begin_resuming(resuming, config, self.restored);
         self.node.accountability.on_started(now, &mut self.node.cx);
         self.node.begin(now);
         Ok(self.node)
@@ -408,9 +391,9 @@ impl Start {
     /// about to join, or was removed. A credential that the slot never had is valid too: members may have replaced it
     /// while the node was offline, or may do so soon.
     fn check_credential(&self) -> Result<(), StartError> {
-        let Context { id, log, .. } = &self.node.cx;
+        let log = self.node.cx.log();
         let is_older = membership::has_replaced_key(&self.node.cx, log.chain.last()) && log.seals.had_own_key();
-        if is_older { Err(StartError::Credential { node: *id }) } else { Ok(()) }
+        if is_older { Err(StartError::Credential { node: self.node.cx.id() }) } else { Ok(()) }
     }
 
     /// All nodes in the log.
@@ -418,19 +401,19 @@ impl Start {
         let refused = StartError::Config(ConfigError::ConfigurationNotAllowed);
         let first = self.consensus.voters.iter().copied();
         let configuration = self.restored.configuration(first).ok_or(refused)?;
-        let listed = self.node.cx.log.chain.last().tip.signers.keys().nodes.keys().copied();
+        let listed = self.node.cx.log().chain.last().tip.signers.keys().nodes.keys().copied();
         Ok(KnownNodes {
-            known_at: self.node.cx.log.chain.committed().record.index,
+            known_at: self.node.cx.log().chain.committed().record.index,
             others: self.restored.participants(&configuration).into_iter().chain(listed).collect(),
             voters: configuration.voters,
-            commit_size: crate::log::quorums::commit_size(&self.node.cx.log.chain),
+            commit_size: crate::log::quorums::commit_size(&self.node.cx.log().chain),
         })
     }
 
     /// Checks the log against the vote record.
     fn check_vote_record(&self) -> Result<(), StartError> {
-        let (node, kept) = (self.node.cx.id, &self.node.cx.log.vote_record);
-        let log = self.node.cx.log.chain.uncommitted().rev().map(|position| &position.record);
+        let (node, kept) = (self.node.cx.id(), &self.node.cx.log().vote_record);
+        let log = self.node.cx.log().chain.uncommitted().rev().map(|position| &position.record);
         if let Some(index) = kept.first_unrecorded_entry(log) {
             return Err(StartError::EngineEntry { node, index });
         }

@@ -62,7 +62,7 @@ impl Reads {
     /// # Errors
     /// If no certificate is recorded for it, or too many searches wait.
     pub fn find_certificate(&mut self, now: Time, cx: &mut Context, token: u64, seqno: Seqno) -> Result<(), Refusal> {
-        let certification = &cx.log.chain.committed().certification;
+        let certification = &cx.log().chain.committed().certification;
         if seqno > certification.recorded().seqno {
             return Err(if certification.expects_certificates() {
                 Refusal::CertificatePending
@@ -89,7 +89,7 @@ impl Reads {
     fn read_for(&mut self, cx: &mut Context, search: Search, range: LedgerRange) {
         let ticket = self.ledger.next_ticket();
         self.searches.running = Some((ticket, search));
-        cx.actions.push_back(Action::ReadLedger { ticket, range });
+        cx.emit(Action::ReadLedger { ticket, range });
     }
 
     /// Whether `ticket` belongs to a search.
@@ -100,7 +100,7 @@ impl Reads {
     /// Continues the search with the `records` of its read; none if that has failed.
     pub fn continue_search(&mut self, now: Time, cx: &mut Context, records: Vec<Untrusted<LogRecord>>) {
         let Some((_, mut search)) = self.searches.running.take() else { return };
-        let committed = cx.log.chain.committed();
+        let committed = cx.log().chain.committed();
         let result = match (search.read(records, &committed.certification), search.found) {
             (Ok(Some(proof)), _) => Ok(QueryAnswer::Certificate(Bytes::from(proof.to_bytes()))),
             (Err(refusal), _) => Err(refusal),
@@ -111,7 +111,7 @@ impl Reads {
             }
             _ => Err(Refusal::CertificatePending),
         };
-        cx.actions.push_back(Action::Answer { token: search.wanted.token, result });
+        cx.emit(Action::Answer { token: search.wanted.token, result });
         self.begin_search(cx);
     }
 }

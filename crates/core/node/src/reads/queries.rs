@@ -3,7 +3,7 @@
 use synod_types::boundary::{LogRecord, ReadFailed, Ticket};
 use synod_types::{ActorId, LogIndex, Seqno, Time, TxId, Untrusted};
 
-use crate::context::{Context, Engine};
+use crate::context::Context;
 use crate::event::Action;
 use crate::event::opening::{BlockKeys, Found, Opening};
 use crate::reads::Reads;
@@ -19,7 +19,7 @@ pub struct OldKeysNeeded;
 impl Reads {
     /// Answers the query `token` once consensus has confirmed the leader.
     pub fn begin_read_index(&mut self, now: Time, cx: &mut Context, token: u64) -> Result<(), Refusal> {
-        let Engine::Running(consensus) = &mut cx.engine else { return Err(Refusal::Starting) };
+        let Some(consensus) = cx.consensus_mut() else { return Err(Refusal::Starting) };
         let context = self.indexes.ask(now.after(REQUEST_TIMEOUT), ReadIndexCaller::Query { token })?;
         if consensus.read_index(context).is_err() {
             self.indexes.forget(context);
@@ -36,12 +36,12 @@ impl Reads {
 
     /// Answers confirmed reads whose entry is committed.
     pub fn answer_read_indexes(&mut self, cx: &mut Context, requests: &mut Requests) {
-        let committed = cx.log.chain.committed().record.index;
-        let txid = cx.log.history.committed();
+        let committed = cx.log().chain.committed().record.index;
+        let txid = cx.log().history.committed();
         for caller in self.indexes.take(committed) {
             match caller {
                 ReadIndexCaller::Query { token } => {
-                    cx.actions.push_back(Action::Answer { token, result: Ok(QueryAnswer::ReadIndex(txid)) });
+                    cx.emit(Action::Answer { token, result: Ok(QueryAnswer::ReadIndex(txid)) });
                 }
                 ReadIndexCaller::Refused(refused) => requests.respond(refused.waiting, refused.result),
             }
@@ -53,7 +53,7 @@ impl Reads {
         let read @ Action::ReadLedger { ticket, .. } = self.ledger.begin_for_peer(from, to) else {
             unreachable!("it begins a read")
         };
-        cx.actions.push_back(read);
+        cx.emit(read);
         ticket
     }
 
@@ -78,7 +78,7 @@ impl Reads {
 
     /// Answers a retry of a request that was executed as transaction `seqno`. The transaction is committed.
     pub fn read_response(&mut self, cx: &mut Context, requests: &mut Requests, waiting: Waiting, seqno: Seqno) {
-        let view = cx.log.history.view(seqno).expect("known requests are in a layer or committed");
+        let view = cx.log().history.view(seqno).expect("known requests are in a layer or committed");
         let deadline = waiting.deadline;
         let actor = waiting.request.actor;
         // The request was executed, so a failed lookup must not claim that it was not.
@@ -88,7 +88,7 @@ impl Reads {
 
     fn read_for_client(&mut self, cx: &mut Context, requests: &mut Requests, read: ClientRead) {
         match self.ledger.ask(read) {
-            Ok(()) => cx.actions.extend(self.ledger.begin_next()),
+            Ok(()) => cx.emit_all(self.ledger.begin_next()),
             Err(refused) => refuse_read(cx, requests, refused.purpose, Refusal::TooManyPending),
         }
     }
@@ -103,18 +103,18 @@ impl Reads {
         records: Result<Vec<Untrusted<LogRecord>>, ReadFailed>,
     ) -> Option<OldKeysNeeded> {
         if let Err(ReadFailed::Archived(upto)) = records
-            && let Some(view) = cx.log.history.view(upto)
+            && let Some(view) = cx.log().history.view(upto)
             && let Some(ClientRead { purpose: Purpose::Receipt { token }, .. }) = self.ledger.under_way(ticket)
         {
             let result = Ok(QueryAnswer::Archived(TxId::new(view, upto)));
-            cx.actions.push_back(Action::Answer { token: *token, result });
+            cx.emit(Action::Answer { token: *token, result });
             self.ledger.end(ticket);
-            cx.actions.extend(self.ledger.begin_next());
+            cx.emit_all(self.ledger.begin_next());
             return None;
         }
         let record = records.ok().and_then(|records| records.into_iter().next());
         match (self.ledger.under_way(ticket), record) {
-            (Some(read), Some(_)) if cx.log.has_forgotten(read.txid.seqno) => {
+            (Some(read), Some(_)) if cx.log().has_forgotten(read.txid.seqno) => {
                 let needed = match self.ledger.defer(ticket) {
                     Some(refused) => {
                         refuse_read(cx, requests, refused, Refusal::TooManyPending);
@@ -122,13 +122,13 @@ impl Reads {
                     }
                     None => Some(OldKeysNeeded),
                 };
-                cx.actions.extend(self.ledger.begin_next());
+                cx.emit_all(self.ledger.begin_next());
                 return needed;
             }
             (Some(read), Some(record)) => {
                 let (txid, wanted) = (read.txid, read.wanted());
-                let keys = BlockKeys::new(&cx.log.seals);
-                cx.actions.push_back(Action::Open(Opening { ticket, txid, wanted, record, keys }));
+                let keys = BlockKeys::new(&cx.log().seals);
+                cx.emit(Action::Open(Opening { ticket, txid, wanted, record, keys }));
             }
             _ => self.on_opened(cx, requests, ticket, None),
         }
@@ -139,16 +139,16 @@ impl Reads {
     pub fn on_opened(&mut self, cx: &mut Context, requests: &mut Requests, ticket: Ticket, found: Option<Found>) {
         match (self.ledger.end(ticket), found) {
             (Some(Purpose::Receipt { token }), Some(Found::Receipt(receipt))) => {
-                cx.actions.push_back(Action::Answer { token, result: Ok(QueryAnswer::Receipt(receipt)) });
+                cx.emit(Action::Answer { token, result: Ok(QueryAnswer::Receipt(receipt)) });
             }
             (Some(Purpose::Receipt { token }), Some(Found::Private)) => {
-                cx.actions.push_back(Action::Answer { token, result: Ok(QueryAnswer::Private) });
+                cx.emit(Action::Answer { token, result: Ok(QueryAnswer::Private) });
             }
             (Some(Purpose::Retry(waiting)), Some(Found::Answer(answer))) => requests.respond(*waiting, Ok(answer)),
             (Some(purpose), _) => refuse_read(cx, requests, purpose, Refusal::LedgerUnreadable),
             (None, _) => {}
         }
-        cx.actions.extend(self.ledger.begin_next());
+        cx.emit_all(self.ledger.begin_next());
     }
 
     /// Repeats the reads that have waited for old keys.
@@ -166,15 +166,13 @@ impl Reads {
         for purpose in self.ledger.expired(now) {
             refuse_read(cx, requests, purpose, refusal);
         }
-        cx.actions.extend(self.searches.expired(now).map(|token| Action::Answer { token, result: Err(refusal) }));
+        cx.emit_all(self.searches.expired(now).map(|token| Action::Answer { token, result: Err(refusal) }));
         for (context, caller) in self.indexes.expired(now) {
-            if let Engine::Running(consensus) = &mut cx.engine {
+            if let Some(consensus) = cx.consensus_mut() {
                 consensus.forget_read(context);
             }
             match caller {
-                ReadIndexCaller::Query { token } => {
-                    cx.actions.push_back(Action::Answer { token, result: Err(refusal) })
-                }
+                ReadIndexCaller::Query { token } => cx.emit(Action::Answer { token, result: Err(refusal) }),
                 ReadIndexCaller::Refused(refused) => requests.respond(refused.waiting, Err(refusal)),
             }
         }
@@ -183,7 +181,7 @@ impl Reads {
 
 fn refuse_read(cx: &mut Context, requests: &mut Requests, purpose: Purpose, refusal: Refusal) {
     match purpose {
-        Purpose::Receipt { token } => cx.actions.push_back(Action::Answer { token, result: Err(refusal) }),
+        Purpose::Receipt { token } => cx.emit(Action::Answer { token, result: Err(refusal) }),
         Purpose::Retry(waiting) => requests.respond(*waiting, Err(refusal)),
     }
 }

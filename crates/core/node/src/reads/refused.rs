@@ -9,7 +9,7 @@
 
 use synod_types::LogIndex;
 
-use crate::context::{Context, Engine};
+use crate::context::Context;
 use crate::reads::Reads;
 use crate::reads::read_index::ReadIndexCaller;
 use crate::requests::Requests;
@@ -36,8 +36,8 @@ impl Reads {
         waiting: Waiting,
         result: Result<Answer, Refusal>,
     ) {
-        let Engine::Running(consensus) = &mut cx.engine else { unreachable!("a leader's engine runs") };
-        let (deadline, judged_at) = (waiting.deadline, cx.log.chain.last().record.index);
+        let (deadline, judged_at) = (waiting.deadline, cx.log().chain.last().record.index);
+        let Some(consensus) = cx.consensus_mut() else { unreachable!("a leader's engine runs") };
         let caller = ReadIndexCaller::Refused(Box::new(RefusedRequest { waiting, result, judged_at }));
         let context = self.indexes.ask(deadline, caller).expect("only linearizable reads are limited here");
         if consensus.read_index(context).is_err()
@@ -51,7 +51,7 @@ impl Reads {
     pub fn requeue_refused(&mut self, cx: &mut Context, requests: &mut Requests) {
         let mut again = Vec::new();
         for (context, caller) in self.indexes.take_refused() {
-            if let Engine::Running(consensus) = &mut cx.engine {
+            if let Some(consensus) = cx.consensus_mut() {
                 consensus.forget_read(context);
             }
             if let ReadIndexCaller::Refused(refused) = caller {

@@ -8,7 +8,6 @@ use synod_types::TxId;
 use synod_worker::{Executed, Outcome, ToWorker};
 
 use super::{Batched, Executing};
-use crate::context::Engine;
 use crate::event::Action;
 use crate::node::layers::{Done, Layer, Reader};
 use crate::node::records::request_record;
@@ -37,7 +36,7 @@ impl Node {
             self.answer_readers(executing, executed.outcomes);
             return;
         }
-        let Engine::Running(consensus) = &self.cx.engine else { unreachable!("a leader's engine runs") };
+        let Some(consensus) = self.cx.consensus() else { unreachable!("a leader's engine runs") };
         if consensus.transferring_to().is_some() || !self.cx.may_seal_transactions() {
             // The engine accepts no proposals until the transfer has ended.
             self.drop_block(executing);
@@ -95,7 +94,7 @@ impl Node {
     /// Splits a block that is too large to seal: its requests run again, one per block. A single request that is too
     /// large is refused.
     fn split_block(&mut self, done: Vec<Done>, readers: Vec<Reader>, base: TxId) {
-        self.cx.actions.push_back(Action::Worker(ToWorker::Truncate { to: base.seqno }));
+        self.cx.emit(Action::Worker(ToWorker::Truncate { to: base.seqno }));
         let is_one = done.len() + readers.len() == 1;
         let waiting =
             done.into_iter().flat_map(|done| done.waiting).chain(readers.into_iter().map(|(waiting, _)| waiting));
@@ -110,7 +109,7 @@ impl Node {
 
     /// Followers learn of commits at once while their own clients write, because these wait for that.
     fn choose_announcement_delay(&mut self, executing: &Executing) {
-        let (Some(term), Engine::Running(consensus)) = (&mut self.leader.term, &mut self.cx.engine) else { return };
+        let (Some(term), Some(consensus)) = (&mut self.leader.term, self.cx.consensus_mut()) else { return };
         if executing.requests.iter().any(|batched| matches!(batched.waiting.origin, Origin::Peer(..))) {
             term.forwarded_at = executing.env.time;
         }
@@ -134,7 +133,7 @@ impl Node {
             let outcomes = &rest.as_slice()[..request.calls.len()];
             let writes = outcomes.iter().filter(|outcome| outcome.write_set.is_some()).count() as u64;
             // The request was ordered, so the network has this adapter.
-            let adapter = &self.cx.governance.adapters()[usize::from(request.adapter.0)];
+            let adapter = &self.cx.governance().adapters()[usize::from(request.adapter.0)];
             let record = (writes > 0).then(|| request_record(request, adapter, batched.actor, outcomes));
             seqno = seqno.plus(writes);
             let txid = if seqno == executing.base.seqno { executing.base } else { TxId::new(view, seqno) };
@@ -151,13 +150,13 @@ impl Node {
                 readers.extend(waiting.map(|waiting| (waiting, Ok(answer.clone()))));
             }
         }
-        let checkpoint = self.snapshots.newer_than(self.cx.log.chain.last().announced);
+        let checkpoint = self.snapshots.newer_than(self.cx.log().chain.last().announced);
         let (seed, is_packed) = (executing.env.seed, executing.is_packed);
         let content = Content { seed, requests: records, setup: None, checkpoint, speculated, is_packed, signed };
         #[cfg(feature = "adversary")]
         let content = self.cx.forge_write_set(content);
-        let moment = self.cx.log.moment(view, executing.env.time);
-        let Ok(block) = self.cx.log.seals.seal(self.cx.log.chain.last(), moment, &content, &mut *self.probe) else {
+        let moment = self.cx.log().moment(view, executing.env.time);
+        let Ok(block) = self.cx.log().seals.seal(self.cx.log().chain.last(), moment, &content, &mut *self.probe) else {
             return self.split_block(done, readers, executing.base);
         };
         self.leader.pacing().expect("only a leader seals").sealed(block.record.payload.len(), request_bytes);

@@ -1,0 +1,148 @@
+//! Changes the end of the log and the vote record, and has the host write them.
+
+use bytes::Bytes;
+use synod_ledger::Cosigned;
+use synod_misbehaviour::{EntryRef, Proof};
+use synod_types::boundary::{Append, EntryKind, LogRecord, Ticket};
+use synod_types::{LogIndex, NodeId, Time};
+
+use crate::context::{Context, Engine};
+use crate::event::Action;
+use crate::log::chain::Position;
+use crate::log::synced::ANNOUNCE_DELAY;
+
+impl Context {
+    /// Proposes a block that extends the last entry of the log.
+    ///
+    /// # Panics
+    /// If this node does not lead or is transferring its leadership. Callers check this first.
+    pub fn propose(&mut self, position: Position) -> LogIndex {
+        #[cfg(feature = "adversary")]
+        self.seal_twin(&position);
+        let Engine::Running(consensus) = &mut self.engine else { unreachable!("a leader's engine runs") };
+        let record = position.record.clone();
+        self.log.chain.note_checked(position);
+        consensus.propose(&record).expect("a leader without a pending transfer can propose at the end of its log");
+        record.index
+    }
+
+    /// Keeps a checked entry of a leader until the engine appends it.
+    pub fn note_checked(&mut self, position: Position) {
+        self.log.chain.note_checked(position);
+    }
+
+    /// Forgets the checked entries of a message that the engine does not get.
+    pub fn forget_checked(&mut self) {
+        self.log.chain.forget_checked();
+    }
+
+    /// Adds the entries of the engine to the log, and writes them and the vote to disk.
+    pub fn append(&mut self, append: synod_consensus::Append) {
+        let synod_consensus::Append { number, truncate_from, records, vote } = append;
+        for record in &records {
+            if self.log.chain.checked(record.index, record.view).is_none() {
+                // Only engine entries and this node's own configuration changes were not checked on arrival.
+                assert!(record.kind != EntryKind::Block, "block {} was appended unchecked", record.index);
+                let parent = self.log.chain.last();
+                let position =
+                    self.log.seals.check(record, parent).expect("an engine entry of our own follows the log");
+                self.log.chain.note_checked(position);
+            }
+            self.log.chain.append_checked(record.index, record.view);
+        }
+        self.log.vote_record.note_append(vote, &records, self.log.synced.end());
+        // In these cases, the vote record must be on disk before the rest of the append.
+        let needs_vote_record =
+            vote.is_some() || truncate_from.is_some() || records.iter().any(|record| record.kind != EntryKind::Block);
+        let vote = needs_vote_record.then(|| self.sealed_vote_record());
+        let ticket = self.log.synced.appended(number, self.log.chain.end());
+        self.emit(Action::Append(Append { ticket, truncate_from, records, vote }));
+    }
+
+    /// The write `ticket` and all earlier ones are on disk.
+    pub fn note_persisted(&mut self, now: Time, ticket: Ticket) {
+        if self.log.synced.persisted(ticket) {
+            self.log.synced.announce_by(now.after(ANNOUNCE_DELAY));
+        }
+        let Engine::Running(consensus) = &mut self.engine else { panic!("appends begin when the node participates") };
+        consensus.persisted(self.log.synced.persisted_number());
+    }
+
+    /// Removes the entries from `from` on, which newer ones replace. The next append removes them from the disk.
+    pub fn truncate(&mut self, from: LogIndex) {
+        self.note_truncation(from);
+        self.log.chain.truncate(from);
+        self.governance.truncate(from);
+        self.log.synced.cut(self.log.chain.end());
+    }
+
+    /// Removes the entries from `from` on from the disk, because they are on a dead branch of the leader that `proof` convicts. They
+    /// stay in memory, so the node must stop once the write with the returned ticket is on disk.
+    pub fn drop_branch(&mut self, from: LogIndex, proof: Proof) -> Ticket {
+        let consensus = self.consensus().expect("only a running node finds a dead branch");
+        let last = LogIndex(from.0 - 1);
+        let last_view = consensus.view_at(last).expect("the log contains the entry before a fork");
+        let unsigned_at = |index| consensus.record(LogIndex(index)).filter(|record| record.kind != EntryKind::Block);
+        let unsigned: Vec<_> = (1..from.0).rev().map_while(unsigned_at).collect();
+        self.note_truncation(from);
+        self.log.vote_record.drop_branch((last, last_view), &unsigned, proof);
+
+        let ticket = Ticket(self.log.synced.last_ticket().0 + 1);
+        let vote = Some(self.sealed_vote_record());
+        self.emit(Action::RemoveSnapshots { from });
+        self.emit(Action::Append(Append { ticket, truncate_from: Some(from), records: Vec::new(), vote }));
+        ticket
+    }
+
+    /// Locks this node on an entry that it has acknowledged. The append that replaces the entry writes the lock.
+    pub fn lock_acknowledged(&mut self, entry: EntryRef) {
+        self.log.vote_record.lock_acknowledged(entry);
+    }
+
+    /// Locks this node on an entry that it is about to co-sign. Returns the ticket of the write that must be on disk before.
+    pub fn lock_cosigned(&mut self, statement: &Cosigned) -> Ticket {
+        self.log.vote_record.lock_cosigned(statement, self.log.synced.end());
+        let ticket = self.log.synced.written();
+        self.write_vote_record(ticket);
+        ticket
+    }
+
+    /// Notes a committed entry in the vote record. Only that record shows that a configuration change is committed, so it is
+    /// written at once for such a change.
+    pub fn note_in_vote_record(&mut self, committed: &LogRecord) {
+        match committed.kind {
+            EntryKind::Block => self.log.vote_record.note_committed_block(committed.index),
+            EntryKind::Configuration => {
+                self.log.vote_record.note_committed_change(committed.index, self.log.synced.end());
+                self.write_vote_record(self.log.synced.last_ticket());
+            }
+            EntryKind::Engine => {}
+        }
+    }
+
+    /// Schedules the announcement of the synced end for `time`, unless one is scheduled earlier.
+    pub fn announce_by(&mut self, time: Time) {
+        self.log.synced.announce_by(time);
+    }
+
+    /// The next `count` peers, whose turn it is to get the announcement `now`. Schedules the turn after it.
+    pub fn take_turn_to_announce(&mut self, now: Time, count: usize) -> Vec<NodeId> {
+        let peers = self.peers();
+        self.log.synced.announce(now, self.id, peers, count)
+    }
+
+    fn note_truncation(&mut self, from: LogIndex) {
+        let chain = &self.log.chain;
+        self.log.vote_record.note_truncation(from, |index| chain.at(index).map(|position| position.tip.chain));
+    }
+
+    /// Writes the vote record alone.
+    fn write_vote_record(&mut self, ticket: Ticket) {
+        let vote = Some(self.sealed_vote_record());
+        self.emit(Action::Append(Append { ticket, truncate_from: None, records: Vec::new(), vote }));
+    }
+
+    fn sealed_vote_record(&self) -> Bytes {
+        self.log.seals.seal_vote(&self.log.vote_record)
+    }
+}
