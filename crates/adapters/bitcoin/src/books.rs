@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use synod_bridge::{MINTS, Mint, next_number};
 use synod_kv::{Lookup, Map, Tx};
 use synod_types::{ActorId, Time, encode_fields};
-use synod_worker::bridge::{MINTS, Mint, next_number};
 
 use crate::addresses::Owner;
 use crate::keys;

@@ -6,11 +6,11 @@ use bitcoin::constants::genesis_block;
 use bitcoin::hex::FromHex as _;
 use bitcoin::{CompactTarget, Network, OutPoint, Target};
 use serde::Deserialize;
+use synod_bridge::MINTED;
 use synod_kv::{Lookup, Map, Tx};
 use synod_types::codec::field::Blob;
 use synod_types::encode_fields;
 use synod_types::limits::VALUE_BYTES_MAX;
-use synod_worker::bridge::MINTED;
 
 use crate::descriptor::Council;
 use crate::stored::Records as _;

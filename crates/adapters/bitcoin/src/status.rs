@@ -4,10 +4,10 @@ use bitcoin::Script;
 use bitcoin::consensus::encode::serialize_hex;
 use bitcoin::hex::DisplayHex as _;
 use serde::Serialize;
+use synod_bridge::{MINTED, MINTS, next_number};
 use synod_kv::Lookup;
 use synod_types::{ActorId, Time};
 use synod_worker::Reply;
-use synod_worker::bridge::{MINTED, MINTS, next_number};
 
 use crate::addresses::{self, Address};
 use crate::api::{self, btc};

@@ -1,11 +1,11 @@
 //! What moves the [vault](crate::vault): proofs, the holders' messages, and time.
 
 use bitcoin::{OutPoint, Txid};
+use synod_bridge::{TOKEN, Token};
 use synod_crypto::sha256;
 use synod_frost::{Message, Refused, Round};
 use synod_kv::{Lookup, Tx};
 use synod_types::{Digest, Time};
-use synod_worker::bridge::{TOKEN, Token};
 
 use crate::deposits::{self, Deposit, QUEUE_SEARCH_MAX, State};
 use crate::plan::Planner;

@@ -1,9 +1,9 @@
 //! Burnt tokens, and what has become of them. Each has the number of its [`Burn`].
 
 use bitcoin::{Script, Txid};
+use synod_bridge::{BURNS, Burn, next_number};
 use synod_kv::{Lookup, Map, Tx};
 use synod_types::{ActorId, Time, encode_variants};
-use synod_worker::bridge::{BURNS, Burn, next_number};
 
 use crate::deposits::QUEUE_SEARCH_MAX;
 use crate::settings::Settings;

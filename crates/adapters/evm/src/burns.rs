@@ -1,12 +1,12 @@
-//! Records the burns of the token for bitcoin, which the adapter `bitcoin` [pays out](synod_worker::bridge).
+//! Records the burns of the token for bitcoin, which the adapter `bitcoin` [pays out](synod_bridge).
 
 use std::sync::LazyLock;
 
 use alloy_primitives::{Address, B256, Log, U256, keccak256};
 use bytes::Bytes;
+use synod_bridge::{BURNS, Burn, SCRIPT_BYTES_MAX, TOKEN, next_number};
 use synod_kv::Tx;
 use synod_types::ActorId;
-use synod_worker::bridge::{BURNS, Burn, SCRIPT_BYTES_MAX, TOKEN, next_number};
 
 static WITHDRAWAL: LazyLock<B256> = LazyLock::new(|| keccak256("Withdrawal(address,bytes,uint64,uint64)"));
 

@@ -1,11 +1,11 @@
-//! Mints what the adapter `bitcoin` [orders](synod_worker::bridge). The token is `SynodBitcoin.sol` in the package of contracts.
+//! Mints what the adapter `bitcoin` [orders](synod_bridge). The token is `SynodBitcoin.sol` in the package of contracts.
 
 use std::time::Duration;
 
 use alloy_primitives::{Address, U256, keccak256};
+use synod_bridge::{MINTED, MINTS, Mint, TOKEN, Token, next_number};
 use synod_kv::{Lookup, State, Tx};
 use synod_types::{Encode, Time};
-use synod_worker::bridge::{MINTED, MINTS, Mint, TOKEN, Token, next_number};
 use synod_worker::{CallContext, Due};
 
 use crate::call::{Action, Call, SignedTransaction};

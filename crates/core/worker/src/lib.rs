@@ -10,8 +10,6 @@ mod abridged;
 mod adapter;
 mod block;
 mod bonds;
-#[doc(hidden)]
-pub mod bridge;
 mod doubt;
 mod expansion;
 mod failure;

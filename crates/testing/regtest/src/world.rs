@@ -15,11 +15,11 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use synod_bitcoin::api::{Deposit, DepositAddress, RelayReport, Status, Watched, Withdrawal};
 use synod_bitcoin::{Duties, Signer, Watch, message_call};
+use synod_bridge::{BURNS, Burn, MINTED, MINTS, TOKEN, next_number};
 use synod_crypto::NodeKey;
 use synod_frost::Message;
 use synod_kv::{State, Tx};
 use synod_types::{ActorId, Decode, Encode, Seqno, Time, View};
-use synod_worker::bridge::{BURNS, Burn, MINTED, MINTS, TOKEN, next_number};
 use synod_worker::voters::Voters;
 use synod_worker::{ActorFacts, ActorKind, AdapterKit, BlockEnv, CallContext, Method, Plan, Reply, Request};
 
