@@ -5,7 +5,7 @@ use serde::Deserialize;
 use synod_kv::{State, Tx};
 use synod_types::{Decode, Digest, Encode, Time};
 use synod_worker::voters::Voters;
-use synod_worker::{ActorFacts, ContentType, Due, Frontend, Method, Plan, Reply, Request, Then};
+use synod_worker::{ActorFacts, Due, Frontend, Method, Plan, Reply, Request, Then};
 
 use crate::api::{RelayReport, Watched};
 use crate::call::Call;
@@ -14,7 +14,6 @@ use crate::proof::Proof;
 use crate::query::Query;
 use crate::refusal::Refusal;
 use crate::settings::{self, parse_account};
-use crate::signer::Duties;
 use crate::{addresses, deposits, keys, status, transitions, vault, withdrawals};
 
 pub struct CustodyFrontend;
@@ -56,9 +55,6 @@ impl Frontend for CustodyFrontend {
                         .collect(),
                     outpoints: outpoints.map(|outpoint| outpoint.to_string()).collect(),
                 })
-            }
-            Ok(Query::Duties(now)) => {
-                Reply::new(200, ContentType::Binary, Duties::of(state, now, &settings).to_bytes().into())
             }
             Err(_) => Refusal::RequestNotValid.reply(),
         }

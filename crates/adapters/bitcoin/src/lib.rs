@@ -16,6 +16,7 @@ mod addresses;
 pub mod api;
 mod books;
 mod call;
+mod companion;
 pub mod council;
 mod deposits;
 pub mod descriptor;
@@ -45,6 +46,7 @@ use synod_worker::voters::Voters;
 use synod_worker::{Adapter, AdapterKit, CallContext, Reply, SetupError};
 
 use crate::call::Call;
+pub use crate::companion::{COMPANIONS, duties};
 pub use crate::headers::{HEADERS_PER_REQUEST_MAX, next_bits};
 pub use crate::proof::{Proof, Watch};
 use crate::refusal::Refusal;

@@ -4,18 +4,9 @@ use synod_types::{Time, encode_variants};
 
 pub enum Query {
     Status(Time),
-    Deposits {
-        now: Time,
-        before: u64,
-    },
-    Withdrawals {
-        before: u64,
-    },
-    Watched {
-        from: u32,
-    },
-    /// Only a node asks this.
-    Duties(Time),
+    Deposits { now: Time, before: u64 },
+    Withdrawals { before: u64 },
+    Watched { from: u32 },
 }
 
 encode_variants! {
@@ -24,6 +15,5 @@ encode_variants! {
         1 => Deposits { now, before },
         2 => Withdrawals { before },
         3 => Watched { from },
-        4 => Duties(now),
     }
 }

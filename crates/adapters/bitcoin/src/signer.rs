@@ -12,7 +12,6 @@ use synod_types::{Encode, Time, encode_fields};
 use synod_worker::voters::Voters;
 
 use crate::call::Call;
-use crate::query::Query;
 use crate::settings::Settings;
 use crate::spend::Spend;
 use crate::{keys, repairs, status, vault};
@@ -33,11 +32,6 @@ pub struct Duties {
 }
 
 impl Duties {
-    /// The query whose reply is an encoding of the duties.
-    pub fn query(now: Time) -> Bytes {
-        Query::Duties(now).to_bytes().into()
-    }
-
     pub(crate) fn of(view: &impl Lookup, now: Time, settings: &Settings) -> Self {
         let vault = vault::vault(view);
         let is_unspent = vault.as_ref().is_some_and(|vault| vault.halt(view).is_none() && vault.spent(view).is_none());

@@ -13,31 +13,21 @@
 //!
 //! Settings: `{"quota_mib": 1024}`, the content that each author may have at a time.
 
+mod companions;
 mod frontend;
-mod record;
-mod refusal;
 
 use std::sync::Arc;
 
 use serde::Deserialize;
+use synod_companion::payloads::HOLDERS_MAX;
+pub use synod_companion::payloads::{Content, NAME, PAYLOAD_BYTES_MAX, Record, Refusal};
 use synod_crypto::sha256;
 use synod_kv::{Lookup, Map, Tx};
 use synod_types::{ActorId, Decode, Digest};
 use synod_worker::{Adapter, AdapterKit, CallContext, Reply, SetupError};
 
+pub use crate::companions::COMPANIONS;
 use crate::frontend::{Call, PayloadFrontend};
-use crate::record::Status;
-pub use crate::record::{Content, Record};
-pub use crate::refusal::Refusal;
-
-/// The adapter's name in paths and in the constitution.
-pub const NAME: &str = "payloads";
-
-/// The largest payload, in bytes: it is the body of one request.
-pub const PAYLOAD_BYTES_MAX: usize = synod_types::limits::REQUEST_BODY_BYTES_MAX;
-
-/// The most holders of a payload: each needs a node.
-const HOLDERS_MAX: usize = synod_types::limits::NODES_MAX;
 
 /// What a payload counts at least towards its author's quota, in bytes. So the quota also limits the number of files.
 const CHARGED_BYTES_MIN: u64 = 16 << 10;
@@ -54,7 +44,7 @@ pub fn claims(author: ActorId, content: &Content) -> Digest {
 }
 
 /// The record with this ID, whatever its readers. For nodes.
-pub fn record(view: &impl Lookup, id: u64) -> Option<Record> {
+fn record(view: &impl Lookup, id: u64) -> Option<Record> {
     // Only this adapter writes the map.
     RECORDS.get(view, &id).ok().flatten()
 }
@@ -63,17 +53,17 @@ pub fn record(view: &impl Lookup, id: u64) -> Option<Record> {
 ///
 /// # Errors
 /// If it is absent or hidden.
-pub fn record_for(view: &impl Lookup, actor: ActorId, id: u64) -> Result<Record, Refusal> {
+fn record_for(view: &impl Lookup, actor: ActorId, id: u64) -> Result<Record, Refusal> {
     READERS.has(view, &(actor, id)).then(|| record(view, id)).flatten().ok_or(Refusal::PayloadNotFound)
 }
 
 /// Whether any payload has a record, even a deleted one.
-pub fn has_records(view: &impl Lookup) -> bool {
+fn has_records(view: &impl Lookup) -> bool {
     RECORDS.range(view, ..).next().is_some()
 }
 
 /// The IDs of the payloads that the nodes of `holder` must store, ascending.
-pub fn held_by(view: &impl Lookup, holder: ActorId) -> impl Iterator<Item = u64> {
+fn held_by(view: &impl Lookup, holder: ActorId) -> impl Iterator<Item = u64> {
     HELD.range(view, (holder, 0)..=(holder, u64::MAX)).flatten().map(|((_, id), _)| id)
 }
 
@@ -142,7 +132,7 @@ fn create(tx: &mut Tx<'_>, context: &CallContext<'_>, content: Content) -> Resul
         HELD.put(tx, &(*holder, id), &true);
     }
     let secret = sha256(&[b"synod payload secret v1", &context.block.seed, &id.to_le_bytes()]);
-    let record = Record { author, content, status: Status::Stored(secret) };
+    let record = Record::new(author, content, secret);
     RECORDS.put(tx, &id, &record);
     Ok(record.reply(id).with_writes().private().with_claims(claims(author, &record.content)))
 }
@@ -152,7 +142,7 @@ fn delete(tx: &mut Tx<'_>, actor: ActorId, id: u64) -> Result<Reply, Refusal> {
     if record.deleted_by().is_some() {
         return Ok(record.reply(id));
     }
-    let record = Record { status: Status::Deleted(actor), ..record };
+    let record = record.deleted(actor);
     USED.put(tx, &record.author, &used(tx, record.author).saturating_sub(charge(&record.content)));
     record.content.holders.iter().for_each(|holder| HELD.remove(tx, &(*holder, id)));
     RECORDS.put(tx, &id, &record);

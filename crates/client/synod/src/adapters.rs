@@ -1,5 +1,6 @@
 //! The built-in ledger protocols, and the checks of their new settings.
 
+use synod_companion::CompanionKit;
 use synod_governance::Constitution;
 use synod_governance::bounded::TextBlob;
 use synod_governance::entries::AdapterEntry;
@@ -15,6 +16,13 @@ pub fn kits() -> Vec<AdapterKit> {
         synod_corda::kit(),
         synod_bitcoin::kit(),
     ]
+}
+
+/// The companions of all built-in features. Those of an adapter start only in networks that use it.
+pub fn companions() -> Vec<CompanionKit> {
+    let mut kits = synod_companion::BUILT_IN.to_vec();
+    kits.extend([synod_payloads::COMPANIONS, synod_bitcoin::COMPANIONS]);
+    kits
 }
 
 /// Rewrites new settings where nodes would read them differently from their author, adds the defaults of the `protocol`, and prints

@@ -55,7 +55,7 @@ pub use crate::adapters::kits;
 /// Call this first in `main`, always with the same adapters: sandboxes and virtual machines start the program again for each node.
 /// The process of a node ends inside this function.
 pub fn main(kits: &[AdapterKit]) -> ExitCode {
-    if let Some(status) = synod_daemon::run_if_worker(kits).or_else(vm::run_if_shutdown) {
+    if let Some(status) = synod_daemon::run_if_worker(kits, &adapters::companions()).or_else(vm::run_if_shutdown) {
         return status;
     }
     #[cfg(target_os = "linux")]
@@ -78,7 +78,7 @@ pub fn main(kits: &[AdapterKit]) -> ExitCode {
 ///
 /// Threads of the node may still be at work. After its handlers have run, AWS-LC aborts in a thread's first call for random bytes.
 fn run_node(options: &RunOptions, kits: &[AdapterKit]) -> ! {
-    let status = synod_daemon::run(options, kits).map_or_else(|failure| failure.report(), |()| 0);
+    let status = synod_daemon::run(options, kits, &adapters::companions()).map_or_else(|failure| failure.report(), |()| 0);
     signal_hook::low_level::exit(status.into())
 }
 

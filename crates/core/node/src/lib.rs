@@ -61,7 +61,6 @@ pub use event::opening::{Found, Opening};
 pub use event::reexecution::{Reexecuted, Reexecution};
 pub use event::{Action, EntryFault, Event, GovernanceCommitted, OldKeys, Report, RestoredHistory};
 pub use governance::audit::{Audit, AuditRefused, Audited, Replayed};
-pub use governance::bonds::{bond_terms, terms_of};
 pub use governance::genesis::{Genesis, GenesisRefused, adapters_named};
 pub use governance::{refusal as governance_refusal, tables as governance_tables};
 pub use key_manager::forgetting::SHARES_TIMEOUT;
@@ -84,7 +83,6 @@ pub use requests::inbox::{
     GOVERNANCE_RUN_MAX, REQUEST_TIMEOUT, WAITING_GOVERNANCE_BYTES_MAX, WAITING_GOVERNANCE_BYTES_PER_ACTOR_MAX,
     WAITING_GOVERNANCE_REQUESTS_MAX, WAITING_GOVERNANCE_REQUESTS_PER_ACTOR_MAX,
 };
-pub use requests::reports::{report_call, voters};
 pub use requests::signatures::method_name;
 pub use requests::table::WINDOW as REQUEST_ID_WINDOW;
 pub use snapshot::{

@@ -77,6 +77,10 @@ pub trait Adapter: Send {
     ///
     /// # Errors
     /// If the adapter cannot hold bonds under their terms.
+    #[deprecated(
+        since = "0.2.0",
+        note = "bonds are internal to the adapter `evm`; other adapters need not implement this"
+    )]
     fn settle_bonds(&mut self, _tx: &mut Tx<'_>, _orders: &crate::BondOrders) -> Result<(), SetupError> {
         Ok(())
     }
@@ -196,18 +200,26 @@ pub trait Frontend: Send + Sync {
     }
 
     /// Calls that the adapter schedules itself, based on a committed snapshot. The leader asks several times a
-    /// second, on the thread that serves the sessions, and orders the calls like those of requests. A call may be
-    /// ordered twice, so it must check the state again.
+    /// second, and orders the calls like those of requests. Other queries wait meanwhile, so this must be quick. A call
+    /// may be ordered twice, so it must check the state again.
     fn due(&self, _state: &State, _now: Time) -> Vec<Due> {
         Vec::new()
     }
 
     /// Why members should not vote on these terms, with this address for forfeited bonds.
+    #[deprecated(
+        since = "0.2.0",
+        note = "bonds are internal to the adapter `evm`; other adapters need not implement this"
+    )]
     fn review_bonds(&self, _state: &State, _terms: &crate::BondTerms, _fund: [u8; 20]) -> Option<String> {
         None
     }
 
     /// The key and the amount of each bond that has no payee yet, oldest first: see [`Adapter::settle_bonds`].
+    #[deprecated(
+        since = "0.2.0",
+        note = "bonds are internal to the adapter `evm`; other adapters need not implement this"
+    )]
     fn deposits(&self, _state: &State, _terms: &crate::BondTerms) -> Vec<(Digest, u128)> {
         Vec::new()
     }

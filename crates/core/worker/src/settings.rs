@@ -136,6 +136,7 @@ pub fn try_settings(slot: &mut Slot, state: &State, settings: &[u8]) -> Result<W
 ///
 /// # Errors
 /// As [`try_settings`].
+#[expect(deprecated, reason = "programs that replace or wrap the adapter for bonds implement this released method")]
 pub fn try_decided(slot: &mut Slot, state: &State, decided: &DecidedSettings) -> Result<WriteSet, SetupError> {
     match decided.bonds() {
         Some(orders) => setup_writes(slot.name, state, |tx| slot.adapter.settle_bonds(tx, &orders)),

@@ -12,6 +12,7 @@ use std::{fs, thread};
 use synod_enclave::{Enclave, EnclaveError, Launcher, Setup, SnapshotSettings, StartingNode};
 use synod_host::{Acceptor, Host, HostError, LedgerError, explained, terminated};
 use synod_types::boundary::{Listener, Restart, ToHost};
+use synod_companion::CompanionKit;
 use synod_worker::AdapterKit;
 use tokio::runtime::Builder;
 use tokio::sync::{oneshot, watch};
@@ -37,22 +38,22 @@ pub struct RunOptions {
 }
 
 /// Serves as a node's worker, if a node has started this process for that. A program that calls [`run`] must call this first, with the
-/// same adapters.
-pub fn run_if_worker(kits: &[AdapterKit]) -> Option<ExitCode> {
+/// same adapters and companions.
+pub fn run_if_worker(kits: &[AdapterKit], companions: &[CompanionKit]) -> Option<ExitCode> {
     synod_enclave::is_worker_process().then(|| {
         log::start();
         synod_enclave::redact_panics();
-        synod_enclave::run_worker_process(kits)
+        synod_enclave::run_worker_process(kits, companions)
     })
 }
 
-/// Runs a node with these adapters, until it is stopped or fails.
+/// Runs a node with these adapters and companions, until it is stopped or fails.
 ///
 /// The node owns the process: it installs the log and the panic hook, and may start the program again with the same arguments.
 ///
 /// # Errors
 /// If its directory is incomplete, its ports are in use, or it fails.
-pub fn run(options: &RunOptions, kits: &[AdapterKit]) -> Result<(), Failure> {
+pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit]) -> Result<(), Failure> {
     log::start();
     synod_enclave::redact_panics();
     synod_tee::protect_memory().hint("the node needs Linux")?;
@@ -103,6 +104,7 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit]) -> Result<(), Failure> {
         keys,
         peers: known,
         adapters: kits.to_vec(),
+        companions: companions.to_vec(),
         launcher: Launcher::Process,
         ledger: provision::stored_ledger(&host),
         snapshots: host.snapshot_interval().map(|interval| SnapshotSettings {

@@ -7,7 +7,7 @@
 //! | the client port | `listener`, `starting`, `encapsulated` |
 //! | HTTP/1.1 and HTTP/2 | `session` |
 //! | one request | `request`, `connection`, `identity` |
-//! | endpoints and periodic tasks | `governance`, `queries`, `metrics`, `usage`, `readiness`, `expiry`, `upkeep`, `deposits` |
+//! | endpoints and periodic tasks | `governance`, `queries`, `metrics`, `usage`, `readiness`, `expiry` |
 //! | shared state | `service`, and its parts `committed`, `admission`, `node_link`, `telemetry`, `pools`, `payloads` |
 //! | messages | `router`, `probe`, `purpose`, `http` |
 //!
@@ -18,7 +18,6 @@
 mod admission;
 mod committed;
 mod connection;
-mod deposits;
 mod encapsulated;
 mod expiry;
 mod governance;
@@ -41,7 +40,6 @@ mod starting;
 mod telemetry;
 #[cfg(test)]
 mod testing;
-mod upkeep;
 mod usage;
 
 pub use admission::Admission;

@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
+use synod_companion::OwnCall;
+use synod_crypto::RequestIds;
 use synod_node::{Answer, ClientRequest, Event as NodeEvent, Query, QueryAnswer, Refusal, Response, SessionValidity};
 use synod_transport::{Calls, Kept, Lock, ManagerPort};
 use synod_types::{ActorId, AdapterId, RequestId, TxId};
@@ -75,7 +77,7 @@ impl NodeLink {
     }
 
     /// Watches whether this node believes that it is the leader.
-    pub(crate) fn watch_leadership(&self) -> watch::Receiver<bool> {
+    pub fn watch_leadership(&self) -> watch::Receiver<bool> {
         self.leads.subscribe()
     }
 
@@ -90,6 +92,13 @@ impl NodeLink {
         let request = own_request(actor, adapter, call, RequestId(synod_crypto::random_bytes()));
         self.manager.event(NodeEvent::Requests(vec![ClientRequest { token: result.token, ..request }]));
         result.await;
+    }
+
+    /// Submits calls that this node has made itself, in this order, and drops their results.
+    pub fn schedule(&self, calls: Vec<OwnCall>) {
+        let mut ids = RequestIds::new();
+        let request = |OwnCall { actor, adapter, call }| own_request(actor, adapter, call, ids.next_id());
+        self.manager.event(NodeEvent::Requests(calls.into_iter().map(request).collect()));
     }
 
     /// Sets whether this node is the leader.
@@ -157,7 +166,7 @@ impl NodeLink {
 }
 
 /// A request that no client has sent. No session has its token, so the response is dropped.
-pub(crate) fn own_request(actor: ActorId, adapter: AdapterId, call: Bytes, request_id: RequestId) -> ClientRequest {
+fn own_request(actor: ActorId, adapter: AdapterId, call: Bytes, request_id: RequestId) -> ClientRequest {
     let (validity, calls) = (SessionValidity::OF_NODE, vec![call]);
     let (speculations, signed) = (Vec::new(), None);
     ClientRequest { token: 0, connection: 0, actor, validity, request_id, adapter, calls, speculations, signed }

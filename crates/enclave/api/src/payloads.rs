@@ -1,10 +1,10 @@
-//! What client sessions need of the [payloads](synod_payloads) of a node. Storing one involves peers, which this crate does not know.
+//! What client sessions need of the [payloads](synod_companion::payloads) of a node. Storing one involves peers, which this crate does not know.
 
 use std::pin::Pin;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use synod_payloads::{Record, Refusal};
+use synod_companion::payloads::{Record, Refusal};
 use synod_types::ActorId;
 
 /// The contents of payloads.

@@ -32,7 +32,7 @@ pub struct Service {
     pub attester: Arc<Attester>,
     /// Thread pools for long work outside the worker.
     pub pools: Pools,
-    /// Weak, because they refer to this. Their repair task owns them.
+    /// Weak, because they refer to this. The drivers of the companions own them.
     payloads: OnceLock<Weak<dyn PayloadStore>>,
 }
 
@@ -84,6 +84,7 @@ impl Service {
         self.committed.governance.views.committed(snapshot.txid);
         self.committed.calendar.note(snapshot.time);
         self.committed.tables.replace(snapshot);
+        self.committed.changes.send_replace(());
     }
 
     /// Waits until this node has all that the network had committed at the call. Returns false if it cannot find out.

@@ -16,7 +16,7 @@ use synod_transport::{Attester, Calendar, Clock, ManagerPort, ToManager};
 use synod_types::{ActorId, AdapterId, Digest, Seqno, Time, TxId, View};
 use synod_worker::{
     ActorFacts, ActorKind, Adapter, AdapterKit, Apply, BlockEnv, Call, CallContext, Configure, ContentType,
-    DecidedSettings, Due, Execute, Frontend, Method, Plan, Reply, Request, SetupError, Then, ToWorker, Worker,
+    DecidedSettings, Execute, Frontend, Method, Plan, Reply, Request, SetupError, Then, ToWorker, Worker,
 };
 
 use crate::committed::CommittedState;
@@ -123,12 +123,6 @@ impl Frontend for BoxAdapter {
             Ok(Some(value)) => Reply::new(200, ContentType::Binary, value.to_bytes()),
             _ => Reply::text(404, "nothing kept"),
         }
-    }
-
-    fn due(&self, state: &State, _: Time) -> Vec<Due> {
-        let due = VALUES.get(state, &Bytes::from_static(b"due")).unwrap();
-        let call = |key: Value| [key.as_slice(), b"=done"].concat().into();
-        due.map(|key| Due { actor: ACTOR, call: call(key) }).into_iter().collect()
     }
 
     fn takes_long(&self, query: &[u8]) -> bool {

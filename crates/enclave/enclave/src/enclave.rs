@@ -9,6 +9,7 @@ use bytes::Bytes;
 use synod_api::{
     ClientListener, CommittedState, GovernanceApi, GovernanceSnapshot, LOG_BYTES_MAX, ListenerSetup, Pools, Service,
 };
+use synod_companion::{CompanionKit, Identity};
 use synod_crypto::{Certificate, LedgerKeys, NodeKey};
 use synod_jail::{Launcher, Loader, WorkerHandle};
 use synod_ledger::{GenesisPublic, SealedBlock, ServiceIdentity, Tip, check_genesis};
@@ -28,7 +29,7 @@ use tokio::runtime::Builder;
 use tokio::sync::mpsc::unbounded_channel;
 use zeroize::Zeroizing;
 
-use crate::custody::Custody;
+use crate::companions::{Driver, Resources};
 use crate::manager::{Job, Manager};
 use crate::payloads::Payloads;
 use crate::publisher::Publisher;
@@ -52,7 +53,9 @@ pub struct Setup {
     pub peers: PeerAddresses,
     /// The adapters in this binary.
     pub adapters: Vec<AdapterKit>,
-    /// Where they run.
+    /// The companions in this binary.
+    pub companions: Vec<CompanionKit>,
+    /// Where the adapters run.
     pub launcher: Launcher,
     /// The ledger on disk.
     pub ledger: StoredLedger,
@@ -175,6 +178,7 @@ impl Enclave {
         let (stored_snapshots, payload_files) = (setup.ledger.snapshots.clone(), setup.payloads.clone());
         let kept = setup.snapshots.as_ref().map_or(0, |settings| settings.kept);
         let session_limits = setup.sessions;
+        let companion_kits = setup.companions.clone();
         let mut copied = None;
         let resumed = match (resume(setup.clone(), &manager, &clock, &mut copied), copied) {
             (Err(error), Some(index)) if !matches!(error, EnclaveError::Worker(_)) => {
@@ -217,35 +221,35 @@ impl Enclave {
         };
         let network = PeerNetwork::start(peer_setup, &channels)?;
         let peers = Arc::clone(&network.peers);
-        let payloads = match payload_files.filter(|_| service.committed.worker.find(synod_payloads::NAME).is_some()) {
-            Some(files) => Payloads::start(Arc::clone(&service), Arc::clone(&network), Arc::clone(&transfers), files),
-            None => Weak::new(),
-        };
-        let fetches = start("sources")?;
-        let sources = Sources {
+        let has_payloads = service.committed.worker.find(synod_companion::payloads::NAME).is_some();
+        let payloads = payload_files
+            .filter(|_| has_payloads)
+            .map(|files| Payloads::start(Arc::clone(&service), Arc::clone(&network), Arc::clone(&transfers), files));
+        let fetches = Arc::new(start("sources")?);
+        let companions = start("companions")?;
+        let resources = Resources {
             service: Arc::clone(&service),
-            connections: Arc::clone(&connections),
             nodes: Arc::clone(&publisher.nodes),
-            identities: Arc::clone(&publisher.identities),
-            network: publisher.keys.network,
-            node: own.node,
-            key: publisher.keys.own.clone(),
+            sources: Sources {
+                connections: Arc::clone(&connections),
+                calendar: service.committed.calendar.clone(),
+                identities: Arc::clone(&publisher.identities),
+            },
+            fetches: Arc::clone(&fetches),
+            payloads: payloads.clone(),
         };
-        fetches.spawn(sources.run());
-        if let Some(adapter) = service.committed.worker.find(synod_bitcoin::NAME) {
-            let (service, nodes) = (Arc::clone(&service), Arc::clone(&publisher.nodes));
-            fetches.spawn(Custody { service, nodes, adapter, node: own.node }.run(publisher.keys.own.clone()));
-        }
+        start_companions(&companion_kits, resources, own.node, &publisher.keys, &companions);
         let sessions = Arc::new(Sessions {
             service: Arc::clone(&service),
             connections,
             clients,
             network,
-            payloads,
+            payloads: payloads.as_ref().map_or_else(Weak::new, Arc::downgrade),
             client_runtime: runtime.handle().clone(),
             channels,
             handshakes,
             transfers,
+            companions,
             fetches,
         });
         let (to_sessions, sessions_inbox) = unbounded_channel();
@@ -309,6 +313,27 @@ impl Enclave {
     /// The port for messages from the host.
     pub fn port(&self) -> EnclavePort {
         self.port.clone()
+    }
+}
+
+/// Gives each companion of `node` a driver on `thread`.
+fn start_companions(
+    kits: &[CompanionKit],
+    resources: Resources,
+    node: NodeId,
+    keys: &KeyProvider,
+    thread: &TaskThread,
+) {
+    let identity = Identity {
+        network: keys.network,
+        node,
+        key: keys.own.clone(),
+        adapters: resources.service.committed.worker.adapters().to_vec(),
+        stores_payloads: resources.payloads.is_some(),
+    };
+    let resources = Arc::new(resources);
+    for companion in kits.iter().flat_map(|kit| (kit.start)(&identity)) {
+        thread.spawn(Driver::new(companion, Arc::clone(&resources)).run());
     }
 }
 

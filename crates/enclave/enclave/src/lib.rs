@@ -25,8 +25,9 @@
 //! | `sessions` | client connections after the handshake, and their queries to the worker |
 //! | `channels` | peer connections, whose heartbeats must not wait for clients |
 //! | `handshakes` | TLS handshakes of both listeners, and checks of certificates and evidence |
-//! | `transfers` | sends, receives and repairs payloads |
-//! | `sources` | fetches from sources, and reports the results |
+//! | `transfers` | sends and receives payloads |
+//! | `companions` | drives the [companions](synod_companion) of features |
+//! | `sources` | connections to sources |
 //! | `errands` | slow jobs of the node: opens blocks from disk, and gets evidence for leases |
 //! | `reexecution` | has the worker execute the blocks of other nodes again, and compares |
 //! | `snapshots` | seals and writes snapshots |
@@ -45,7 +46,7 @@
 
 #[cfg(feature = "adversary")]
 mod adversary;
-mod custody;
+mod companions;
 mod enclave;
 mod link_meter;
 mod manager;

@@ -53,8 +53,10 @@ pub struct Sessions {
     pub handshakes: Arc<TaskThread>,
     /// The thread that transfers payloads.
     pub transfers: Arc<TaskThread>,
-    /// The thread that asks sources, and signs for bitcoin.
-    pub fetches: TaskThread,
+    /// The thread of the companions.
+    pub companions: TaskThread,
+    /// The thread that asks sources.
+    pub fetches: Arc<TaskThread>,
 }
 
 impl Sessions {
@@ -108,6 +110,7 @@ impl Sessions {
         };
         let _ = self.channels.run(written).await;
         self.channels.stop();
+        self.companions.stop();
         self.transfers.stop();
         self.fetches.stop();
         self.handshakes.stop();

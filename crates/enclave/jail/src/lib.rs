@@ -8,7 +8,7 @@
 //! manager's process                            worker's process
 //! manager      ── blocks ───────────────────▶  executor      owns `Worker`
 //! supervisor   ◀─ outcomes ──────────────────
-//! sessions     ── queries ──────────────────▶  queries       and the pools plan, read, background, settings, payloads
+//! sessions     ── queries ──────────────────▶  queries       and the pools plan, read, background, settings, companions
 //!              ◀─ answers, commits ──────────
 //! snapshots    ◀─ entries of the state ──────  snapshots
 //! reexecution  ◀─ calls and outcomes ───────▶  reexecution
@@ -34,7 +34,6 @@ pub use handle::{
     QueryFailed, Work, WorkerHandle, block_on,
 };
 pub use protocol::queries::{
-    BRIEF_WAIT_MAX, Effort, EncodedRequest, Finish, Health, MissingPayloads, Planned, QUICK_REPLY_BYTES_MAX, Usage,
-    Wants,
+    BRIEF_WAIT_MAX, Effort, EncodedRequest, Finish, Health, Planned, QUICK_REPLY_BYTES_MAX, Usage, Wants,
 };
 pub use worker::{is_worker_process, run_worker_process};

@@ -42,6 +42,7 @@ const WAYS_TO_ADAPTERS: &[&str] = &[
     "Frontend",
     "frontend",
     ". adapter ) (",
+    ". answer ) (",
     "AdapterKit {",
     "check_adapters",
     "seal ( kits",
@@ -76,6 +77,20 @@ fn shipped_crates_depend_on_their_own_row_or_lower_ones() {
         let ours = used.iter().filter(|used| workspace.direct.contains_key(*used));
         let above: Vec<_> = ours.filter(|used| row_of(used).is_none_or(|row| row < own_row)).collect();
         assert!(above.is_empty(), "{name} depends on {above:?}, which ARCHITECTURE.md has in a higher row or in none");
+    }
+}
+
+/// A program lists its adapters and their companions. The node that runs them must work with any such list.
+#[test]
+fn the_node_depends_on_no_adapter() {
+    let workspace = Workspace::load();
+    let is_in = |name: &str, zone: &str| workspace.folder_of.get(name).is_some_and(|folder| folder.starts_with(zone));
+    for zone in ["crates/core/", "crates/enclave/", "crates/daemon/"] {
+        for name in workspace.direct.keys().filter(|name| is_in(name, zone)) {
+            let mut adapters = workspace.all_below(name);
+            adapters.retain(|used| is_in(used, "crates/adapters/"));
+            assert!(adapters.is_empty(), "{name} depends on {adapters:?}; give the feature a companion instead");
+        }
     }
 }
 

@@ -19,7 +19,7 @@ use synod_bridge::{BURNS, Burn, MINTED, MINTS, TOKEN, next_number};
 use synod_crypto::NodeKey;
 use synod_frost::Message;
 use synod_kv::{State, Tx};
-use synod_types::{ActorId, Decode, Encode, Seqno, Time, View};
+use synod_types::{ActorId, Encode, Seqno, Time, View};
 use synod_worker::voters::Voters;
 use synod_worker::{ActorFacts, ActorKind, AdapterKit, BlockEnv, CallContext, Method, Plan, Reply, Request};
 
@@ -258,8 +258,7 @@ impl World {
 
     /// What `state` asks of holders.
     pub fn duties(&self, state: &State) -> Duties {
-        Duties::from_bytes(&self.kit.frontend.read(state, &facts(ACTOR), &Duties::query(self.now)).body)
-            .expect("they decode")
+        synod_bitcoin::duties(state, self.now).expect("custody is configured")
     }
 
     /// The messages of a node, if it runs.

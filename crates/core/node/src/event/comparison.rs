@@ -1,5 +1,6 @@
 //! Checks an application block: that its calls are what actors have asked for, and give the recorded results.
 
+use synod_companion::reports::ReportCheck;
 use synod_crypto::VerifyingKey;
 use synod_governance::{Mode, Tables};
 use synod_kv::State;
@@ -12,7 +13,6 @@ use synod_worker::{
 };
 
 use crate::governance::settings;
-use crate::requests::reports::ReportCheck;
 use crate::requests::signatures::{Place, Signers, source_of};
 
 /// A [`Reexecutor`], in this process or in another. The methods are the same.

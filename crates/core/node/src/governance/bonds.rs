@@ -1,23 +1,12 @@
 //! A node's part in bonds. Governance has the rules, in its own `bonds.rs`.
 
+use synod_companion::bonds::bond_terms;
 use synod_crypto::NodeKey;
-use synod_governance::entries::{BondRule, BondStatus, Deposit};
-use synod_governance::{BOND_ADAPTER, DepositReport, Request, Tables, bonds_ended};
+use synod_governance::entries::{BondStatus, Deposit};
+use synod_governance::{DepositReport, Request, Tables, bonds_ended};
 use synod_kv::State;
-use synod_types::{AdapterId, Digest, NodeId};
+use synod_types::{Digest, NodeId};
 use synod_worker::{BondOrders, BondTerms};
-
-/// The terms in `tables`, if they have a rule for bonds.
-pub fn bond_terms(tables: Tables<'_>) -> Option<BondTerms> {
-    terms_of(&tables.bond_rule().ok()??, tables)
-}
-
-/// The terms of `rule` in a network with these `tables`.
-pub fn terms_of(rule: &BondRule, tables: Tables<'_>) -> Option<BondTerms> {
-    let place = tables.adapters().ok()?.iter().position(|adapter| adapter.name.as_str() == BOND_ADAPTER)?;
-    let (adapter, instance) = (AdapterId(place.try_into().ok()?), rule.instance.as_str().into());
-    Some(BondTerms { adapter, instance, token: rule.token.0, amount: rule.amount.0 })
-}
 
 /// What the adapter must know of `tables`.
 pub fn orders(tables: &State) -> Option<BondOrders> {

@@ -12,6 +12,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use synod_companion::reports::ReportCheck;
 use synod_governance::Tables;
 use synod_ledger::{SignedRequest, Speculated};
 use synod_types::{AdapterId, NodeId, Time, TxId, View};
@@ -25,7 +26,6 @@ use crate::node::tree::Tree;
 use crate::node::{Node, speculation};
 use crate::requests::digest::RequestDigest;
 use crate::requests::inbox::{GOVERNANCE_RUN_MAX, Lane, Origin, REQUEST_TIMEOUT, Waiting};
-use crate::requests::reports::ReportCheck;
 use crate::requests::signatures::{Place, source_of};
 use crate::requests::table::{Known, RequestKey};
 use crate::types::{ClientRequest, Refusal, SessionValidity, answer_of};

@@ -7,7 +7,6 @@ pub mod inbox;
 mod index;
 pub mod priority;
 pub mod quota;
-pub mod reports;
 pub mod signatures;
 pub mod table;
 

@@ -25,6 +25,7 @@ mod reads;
 mod recover;
 mod refused;
 mod relayed;
+mod reports;
 mod restarts;
 mod rotation;
 mod session_validity;

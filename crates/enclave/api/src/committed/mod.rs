@@ -12,6 +12,7 @@ use std::sync::Arc;
 use synod_jail::WorkerHandle;
 use synod_transport::{Calendar, Lock};
 use synod_types::{Seqno, Time, TxId, View};
+use tokio::sync::watch;
 
 use crate::committed::actors::Actors;
 use crate::committed::governance::GovernanceApi;
@@ -37,6 +38,8 @@ pub struct CommittedState {
     pub(crate) waits: Arc<Waits>,
     /// The views of committed transactions, updated for every block before its snapshot is published.
     pub views: Views,
+    /// Wakes the companions.
+    pub(crate) changes: watch::Sender<()>,
 }
 
 impl CommittedState {
@@ -44,7 +47,10 @@ impl CommittedState {
     pub fn new(worker: WorkerHandle, calendar: Calendar, governance: GovernanceApi) -> Self {
         let waits = Arc::<Waits>::default();
         let waiting = Arc::clone(&waits);
+        let changes = watch::Sender::new(());
+        let watchers = changes.clone();
         worker.on_published(move |seqno| {
+            watchers.send_replace(());
             if waiting.any_reached(seqno) {
                 waiting.publish(seqno);
             }
@@ -58,6 +64,7 @@ impl CommittedState {
             governance,
             waits,
             views: Views::new(VIEWS_MAX),
+            changes,
         }
     }
 
@@ -90,8 +97,8 @@ impl CommittedState {
         self.waits.reached(seqno, || self.latest_seqno()).await
     }
 
-    /// Whether `actor` is a member or a participant.
-    pub fn is_actor(&self, actor: &synod_types::ActorId) -> bool {
-        self.actors.find(*actor).is_some()
+    /// Watches for commits that queries or the governance tables show.
+    pub fn watch_changes(&self) -> watch::Receiver<()> {
+        self.changes.subscribe()
     }
 }

@@ -7,11 +7,12 @@
 
 use bytes::Bytes;
 use synod_attest::VendorRoots;
+use synod_companion::bonds;
 use synod_governance::document::{Change, dry_run};
 use synod_governance::statement::{proposal_digest, proposed};
 use synod_governance::{Action, ActionReason, Env, Read, Reason, Refused, SetAdapter, SetBond, Tables};
 use synod_jail::block_on;
-use synod_node::{governance_refusal, terms_of};
+use synod_node::governance_refusal;
 use synod_worker::Reply;
 
 use crate::committed::governance_tables::GovernanceSnapshot;
@@ -77,7 +78,8 @@ fn refused(service: &Service, tables: Tables<'_>, actions: &[Action]) -> Read<Ve
             Some(Reason::AdapterRefuses { name: name.clone(), why: objection(block_on(tried))? })
         }
         Action::SetBond(SetBond { value }) => {
-            let tried = worker.review_bonds(terms_of(value, tables)?, value.fund.0);
+            let query = bonds::review(bonds::terms_of(value, tables)?, value.fund.0);
+            let tried = worker.inquire(query, |answer| bonds::objection(&answer));
             Some(Reason::BondTermsRefused { why: objection(block_on(tried))? })
         }
         _ => None,

@@ -23,7 +23,7 @@ use crate::metrics::sample_growth;
 use crate::purpose::Purpose;
 use crate::service::Service;
 use crate::session::{self, Handshake, monitor};
-use crate::{deposits, expiry, readiness, upkeep};
+use crate::{expiry, readiness};
 
 /// The inputs of a [`ClientListener`].
 pub struct ListenerSetup {
@@ -64,8 +64,6 @@ impl ClientListener {
         let encapsulation = Encapsulation::new(node_key, credentials);
         handshakes.spawn(expiry::watch(Arc::clone(&service)));
         sessions.spawn(sample_growth(Arc::clone(&service)));
-        sessions.spawn(deposits::run(Arc::clone(&service)));
-        sessions.spawn(upkeep::run(Arc::clone(&service)));
         sessions.spawn(readiness::check_readiness(Arc::clone(&service)));
         Ok(Self {
             service,

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use synod_companion::payloads::{PayloadQuery, Refusal as PayloadRefusal, read_record};
 use synod_governance::statement::may_propose;
 use synod_ledger::{CertifiedReceipt, RootProof};
 use synod_node::{Query, QueryAnswer};
-use synod_payloads::Refusal as PayloadRefusal;
 use synod_transport::Permit;
 use synod_types::{AdapterId, Decode, Digest, Encode, Time, TxId};
 use synod_worker::{ContentType, Reply};
@@ -69,7 +69,9 @@ impl Exchange {
         self.wait_for_snapshot().await?;
         let respond = |reply| Ok(Response { reply, txid: Some(service.committed.latest()) });
         let Some(payloads) = service.payloads() else { return respond(PayloadRefusal::PayloadsNotSupported.reply()) };
-        let record = service.committed.worker.payload(actor, id).await.map_err(|failed| unanswered(failed, None))?;
+        let record =
+            service.committed.worker.inquire(PayloadQuery::Record(actor, id).into(), |answer| read_record(&answer));
+        let record = record.await.map_err(|failed| unanswered(failed, None))?;
         let record = match record.ok_or(PayloadRefusal::PayloadNotFound).and_then(|record| payloads.held(record)) {
             Ok(held) => held,
             Err(refusal) => return respond(refusal.reply()),

@@ -122,8 +122,19 @@ macro_rules! metrics {
                 $(metrics!(@write $kind self.$field, $name, $help, out);)*
                 out
             }
+
+            /// Sets the gauge with this name, if there is one.
+            pub fn set_gauge(&self, name: &str, value: u64) {
+                $(metrics!(@set $kind self.$field, $name, name, value);)*
+            }
         }
     };
+    (@set Gauge $gauge:expr, $own:literal, $name:ident, $value:ident) => {
+        if $name == $own {
+            $gauge.set($value);
+        }
+    };
+    (@set $other:ident $metric:expr, $own:literal, $name:ident, $value:ident) => {};
     (@write Counter $value:expr, $name:literal, $help:literal, $out:ident) => {
         $out += &counter($name, $help, $value.get());
     };

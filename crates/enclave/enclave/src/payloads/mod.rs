@@ -1,9 +1,9 @@
-//! The content of [payloads](synod_payloads), which only the nodes of their holders store.
+//! The content of [payloads](synod_companion::payloads), which only the nodes of their holders store.
 //!
 //! 1. The author commits the record, through any node.
 //! 2. It sends the content to a node of a holder. That node checks the digest, and syncs the content to its disk.
 //! 3. The node [sends](transfer) it to one node of each other holder, and responds when these have synced it.
-//! 4. Each node [compares](repair) its files with the records: it fetches what is missing, and removes what is deleted.
+//! 4. Companions compare the files with the records, and have the node [fetch](repair) what is missing and remove what is deleted.
 //!
 //! Neither consensus nor the leader sees the content. Transfers have a thread of their own, and so have the files. A node decides with its committed state to which nodes it sends any.
 
@@ -12,13 +12,13 @@ mod store;
 mod transfer;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use synod_api::{PayloadStore, PayloadWrite, Service};
+use synod_companion::payloads::{PayloadQuery, Record, Refusal, read_record};
 use synod_crypto::sha256;
 use synod_governance::Tables;
-use synod_payloads::{Record, Refusal};
 use synod_peers::{Peer, PeerNetwork};
 use synod_transport::{Lock, Quota, TaskThread};
 use synod_types::boundary::SealedFiles;
@@ -41,14 +41,14 @@ pub struct Payloads {
 }
 
 impl Payloads {
-    /// Keeps the payloads in `files`, and offers them to the clients of `service`. The repair task on the thread `transfers` owns
+    /// Keeps the payloads in `files`, and offers them to the clients of `service`. That lasts while the caller keeps
     /// the result.
     pub fn start(
         service: Arc<Service>,
         network: Arc<PeerNetwork>,
         transfers: Arc<TaskThread>,
         files: Arc<dyn SealedFiles>,
-    ) -> Weak<Self> {
+    ) -> Arc<Self> {
         let writes = Quota::new(WRITES_MAX, WRITES_PER_ACTOR_MAX);
         let payloads = Arc::new(Self {
             service,
@@ -59,8 +59,7 @@ impl Payloads {
             writes,
         });
         payloads.service.set_payloads(Arc::<Self>::downgrade(&payloads));
-        payloads.transfers.spawn(repair::run(Arc::clone(&payloads)));
-        Arc::downgrade(&payloads)
+        payloads
     }
 
     async fn write_everywhere(
@@ -109,7 +108,9 @@ impl Payloads {
 
     /// The record of a payload, if `actor` may read it and this node must store it.
     async fn held_for(&self, actor: ActorId, id: u64) -> Option<Record> {
-        self.held(self.service.committed.worker.payload(actor, id).await.ok()??).ok()
+        let query = PayloadQuery::Record(actor, id).into();
+        let record = self.service.committed.worker.inquire(query, |answer| read_record(&answer)).await;
+        self.held(record.ok()??).ok()
     }
 
     /// The listed nodes with their owners.

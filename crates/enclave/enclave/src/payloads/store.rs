@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
-use synod_payloads::{Record, Refusal};
+use synod_companion::payloads::{Record, Refusal};
 use synod_types::boundary::SealedFiles;
 
 /// One file for each payload, with its ID as the number.
@@ -122,7 +122,8 @@ mod tests {
 
     #[test]
     fn only_damage_removes_a_file() {
-        let content = synod_payloads::Content { digest: sha256(&[b"only copy"]), size: 9, holders: BTreeSet::new() };
+        let content =
+            synod_companion::payloads::Content { digest: sha256(&[b"only copy"]), size: 9, holders: BTreeSet::new() };
         let record = [ActorId::default().to_bytes(), content.to_bytes(), vec![0], Digest([1; 32]).to_bytes()].concat();
         let (record, disk) = (Record::from_bytes(&record).unwrap(), Arc::<Disk>::default());
         let store = Store::new(Arc::clone(&disk) as _);

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use synod_api::PayloadStore;
-use synod_payloads::{PAYLOAD_BYTES_MAX, Refusal};
+use synod_companion::payloads::{PAYLOAD_BYTES_MAX, PayloadIds, PayloadQuery, Refusal, read_subset};
 use synod_peers::{AcceptedPeer, Peer, read_frame, write_frame};
 use synod_transport::{Registration, Stream};
 use synod_types::Seqno;
@@ -113,7 +113,9 @@ impl Payloads {
         let owner = self.owner(peer)?;
         if kind == LIST {
             let present = self.on_disk(peer.key, |payloads| payloads.store.list()).await?.ok()?;
-            let ids = service.committed.worker.held_payloads(owner, &present).await.ok()?;
+            let query = PayloadQuery::Held(owner, PayloadIds(present.clone()));
+            let ids =
+                service.committed.worker.inquire(query.into(), |answer| read_subset(&answer, &present)).await.ok()?;
             return Some(ids.into_iter().flat_map(u64::to_le_bytes).take(PAYLOAD_BYTES_MAX).collect());
         }
         let record = self.held_for(owner, id).await.filter(|record| record.content.holders.contains(&owner))?;

@@ -11,11 +11,12 @@ use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::time_provider::TimeProvider;
 use rustls::{CertificateError, ClientConfig, RootCertStore};
+use synod_companion::Fetch;
 use synod_governance::entries::{Credential, SourceEntry, host_and_port};
 use synod_threshold::CredentialUse;
+use synod_types::Time;
 use synod_types::limits::SOURCE_CERTIFICATE_BYTES_MAX;
-use synod_types::{Digest, Time};
-use synod_worker::sources::{Failure, Observation, Question, Response};
+use synod_worker::sources::{Failure, Observation, Response};
 use tokio::io::AsyncWriteExt;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
@@ -24,12 +25,12 @@ use zeroize::Zeroizing;
 use super::{Sources, http};
 
 impl Sources {
-    /// Sends `question`, which `source` allows.
-    pub(super) async fn fetch(&self, source: &SourceEntry, question: &Question, key: Digest) -> Observation {
+    /// Sends a request, and reads its response.
+    pub async fn fetch(&self, Fetch { source, question, idempotency_key }: &Fetch) -> Observation {
         let origin = source.origin.as_str();
         let credential = source.credential.as_ref().map(|credential| self.decrypt(origin, credential)).transpose()?;
         let header = credential.as_ref().map(|(name, value)| (*name, &value[..]));
-        let request = http::request(origin, question, key, header);
+        let request = http::request(origin, question, *idempotency_key, header);
         let exchange = timeout(Duration::from_millis(source.timeout_ms.into()), self.exchange(source, &request));
         let response = exchange.await.map_err(|_| Failure::TimedOut)??;
         if header.is_some_and(|(_, value)| echoes(&response.body, value)) {
@@ -51,7 +52,7 @@ impl Sources {
         let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned()).map_err(|_| Failure::Unreachable)?;
         let dialled = self.connections.dial_source(format!("{host}:{port}")).await;
         let (stream, _registration) = dialled.map_err(|_| Failure::Unreachable)?;
-        let connector = connector(source, self.service.committed.calendar.now());
+        let connector = connector(source, self.calendar.now());
         let mut tls = connector.connect(name, stream).await.map_err(|error| {
             // The host could make the same handshake, so this tells it nothing.
             tracing::warn!(origin, %error, "the handshake with a source has failed");

@@ -115,6 +115,7 @@ impl Network {
             platform: platform().into(),
             peers: Vec::new(),
             adapters: vec![synod_log::kit()],
+            companions: synod_companion::BUILT_IN.to_vec(),
             launcher: synod_enclave::Launcher::Threads(vec![synod_log::kit()]),
             ledger: stored(vec![self.genesis.clone()]),
             snapshots: None,

@@ -144,7 +144,7 @@ impl WorkerHandle {
         self.0.published.get()
     }
 
-    /// Calls `listener` whenever [`Self::published`] has grown. Only the first listener counts.
+    /// Calls `listener` whenever [`Self::published`] has grown, and when a new worker begins. Only the first listener counts.
     pub fn on_published(&self, listener: impl Fn(Seqno) + Send + Sync + 'static) {
         self.0.published.listener.get_or_init(|| Box::new(listener));
     }

@@ -21,7 +21,8 @@ pub enum Launcher {
     /// In a jailed process of this program, whose `main` must check [`crate::is_worker_process`]. The kernel kills the worker when the
     /// thread that has launched it ends.
     Process,
-    /// In threads of this process, with these adapters. Nothing confines them, and they end only when their pipes close.
+    /// In threads of this process, with these adapters and the built-in companions. Nothing confines them, and they end only
+    /// when their pipes close.
     #[cfg(feature = "testing")]
     Threads(Vec<synod_worker::AdapterKit>),
 }
@@ -88,7 +89,8 @@ impl Launcher {
             #[cfg(feature = "testing")]
             Self::Threads(kits) => {
                 let kits = kits.clone();
-                std::thread::Builder::new().spawn(move || crate::worker::serve(&kits, descriptors, || ()))?;
+                std::thread::Builder::new()
+                    .spawn(move || crate::worker::serve(&kits, &synod_companion::BUILT_IN, descriptors, || ()))?;
             }
         }
         Ok(process)

@@ -51,8 +51,13 @@ impl Published {
             run();
         }
         drop(deferred);
-        self.listener.get().inspect(|listener| listener(seqno));
+        self.notify(seqno);
         Ok(())
+    }
+
+    /// Tells the listener that queries may get new answers.
+    pub fn notify(&self, published: Seqno) {
+        self.listener.get().inspect(|listener| listener(published));
     }
 
     /// Calls `run` when all that is committed now is published.

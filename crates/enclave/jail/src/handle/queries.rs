@@ -3,25 +3,23 @@
 //! The caller limits how many plans and reads each actor has at the worker, and passes the permits as `kept`. Each query can fail with
 //! [`QueryFailed`].
 
-use std::collections::BTreeSet;
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, Thread};
 
 use bytes::Bytes;
-use synod_payloads::{PAYLOAD_BYTES_MAX, Record};
+use synod_companion::AnswerRefused;
 use synod_transport::Kept;
-use synod_types::{ActorId, AdapterId, Decode, Digest, Seqno, Time};
-use synod_worker::sources::Asked;
-use synod_worker::{ActorFacts, BondTerms, Due, Reply, SPECULATION_BYTES_MAX, SpeculationContext, Speculations};
+use synod_types::{ActorId, AdapterId, Decode, Seqno};
+use synod_worker::{ActorFacts, Reply, SPECULATION_BYTES_MAX, SpeculationContext, Speculations};
 
 use super::WorkerHandle;
 use super::link::QueryFailed;
 use crate::pipes::violation;
 use crate::protocol::queries::{
-    Deposits, DueCalls, Effort, EncodedRequest, Health, MissingPayloads, Objection, PayloadIds, Planned,
-    QUICK_REPLY_BYTES_MAX, Query, Questions, Replied, Usage, Wants,
+    Effort, EncodedRequest, ForCompanion, Health, Objection, Planned, QUICK_REPLY_BYTES_MAX, Query, Replied, Usage,
+    Wants,
 };
 
 /// An answer, and the state in which it holds.
@@ -96,26 +94,21 @@ impl WorkerHandle {
         })
     }
 
-    /// The calls that adapters have scheduled. They name any actor, so none may go to governance.
-    pub async fn due(&self, now: Time) -> Result<Vec<(AdapterId, Due)>, QueryFailed> {
-        let check = |DueCalls(calls)| calls.iter().all(|(adapter, _)| self.name(*adapter).is_some()).then_some(calls);
-        self.value(&Query::Due(now), check).await
+    /// Sends a query to the kit of a companion. If `read` refuses the answer, the worker is replaced.
+    pub async fn inquire<T>(
+        &self,
+        query: synod_companion::Query,
+        read: impl FnOnce(Bytes) -> Result<T, AnswerRefused>,
+    ) -> Result<T, QueryFailed> {
+        let query = Query::Companion { kit: query.kit.to_owned(), query: query.bytes, is_quick: query.is_quick };
+        self.value(&query, |ForCompanion(answer)| read(answer).ok()).await
     }
 
-    /// The questions to fetch now. None is of governance.
-    pub async fn questions(&self) -> Result<Vec<(AdapterId, Asked)>, QueryFailed> {
-        let check = |Questions(open)| open.iter().all(|(adapter, _)| self.name(*adapter).is_some()).then_some(open);
-        self.value(&Query::Questions, check).await
-    }
-
-    /// See [`Frontend::review_bonds`](synod_worker::Frontend::review_bonds).
-    pub async fn review_bonds(&self, terms: BondTerms, fund: [u8; 20]) -> Result<Option<String>, QueryFailed> {
-        self.value(&Query::TryBonds { terms, fund }, |Objection(reason)| Some(reason)).await
-    }
-
-    /// See [`Frontend::deposits`](synod_worker::Frontend::deposits).
-    pub async fn deposits(&self, terms: BondTerms) -> Result<Vec<(Digest, u128)>, QueryFailed> {
-        self.value(&Query::Deposits(terms), |Deposits(found)| Some(found)).await
+    /// Replaces the worker, because a companion has refused an answer that [`Self::inquire`] passed on unread.
+    pub fn reject_answer(&self, refused: &AnswerRefused) {
+        let process = Arc::clone(&self.0.link.lock().process);
+        // The guard kills the worker and records the reason. Its result only repeats that.
+        let _ = process.guard::<()>(Err(violation(refused.clone())));
     }
 
     /// The adapter's reason against these settings in a network with this protocol number. May take some tens of milliseconds.
@@ -141,39 +134,6 @@ impl WorkerHandle {
     /// What operators and members must learn of the state.
     pub async fn health(&self) -> Result<Health, QueryFailed> {
         self.value(&Query::Health, Some).await
-    }
-
-    /// Whether any payload has a record, even a deleted one.
-    pub async fn has_payloads(&self) -> Result<bool, QueryFailed> {
-        self.value(&Query::HasPayloads, Some).await
-    }
-
-    /// The record of a payload, if `reader` may see it.
-    pub async fn payload(&self, reader: ActorId, id: u64) -> Result<Option<Record>, QueryFailed> {
-        let fits = |record: &Record| record.content.size as usize <= PAYLOAD_BYTES_MAX;
-        self.value(&Query::Payload { reader, id }, |record: Option<Record>| record.iter().all(fits).then_some(record))
-            .await
-    }
-
-    /// The payloads among `ids` that the nodes of `holder` must store.
-    pub async fn held_payloads(&self, holder: ActorId, ids: &BTreeSet<u64>) -> Result<BTreeSet<u64>, QueryFailed> {
-        let query = Query::HeldPayloads { holder, ids: PayloadIds(ids.clone()) };
-        self.value(&query, |PayloadIds(held)| held.is_subset(ids).then_some(held)).await
-    }
-
-    /// The payloads among `ids` that are deleted.
-    pub async fn deleted_payloads(&self, ids: &BTreeSet<u64>) -> Result<BTreeSet<u64>, QueryFailed> {
-        let query = Query::DeletedPayloads(PayloadIds(ids.clone()));
-        self.value(&query, |PayloadIds(deleted)| deleted.is_subset(ids).then_some(deleted)).await
-    }
-
-    /// The payloads that a node of `holder` must store in addition to `stored`.
-    pub async fn missing_payloads(
-        &self,
-        holder: ActorId,
-        stored: BTreeSet<u64>,
-    ) -> Result<MissingPayloads, QueryFailed> {
-        self.value(&Query::MissingPayloads { holder, stored: PayloadIds(stored) }, Some).await
     }
 
     /// Sends a query of the node itself. Unlike a read in the background, none takes long, so the watchdog covers it.

@@ -164,7 +164,10 @@ impl Attached {
     fn open(&mut self) {
         if let Some(base) = self.unopened.take() {
             *self.handle.0.link.lock() = Arc::clone(&self.link);
-            self.handle.0.published.advance(base.seqno).expect("the base is committed");
+            let published = &self.handle.0.published;
+            published.advance(base.seqno).expect("the base is committed");
+            // Companions may sleep because of a wrong answer of the last worker.
+            published.notify(published.get());
         }
     }
 }

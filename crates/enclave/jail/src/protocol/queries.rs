@@ -5,19 +5,15 @@
 //! answer = token: u64, seqno of the committed state: u64, Option<the answer to this kind>     none if the adapter has failed
 //! ```
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
-use synod_types::codec::field::{FieldCodec, List, ListOf, Optional};
+use synod_types::codec::field::{FieldCodec, List, ListOf, Optional, Text};
 use synod_types::limits::BLOCK_TRANSACTIONS_MAX;
 use synod_types::{
-    ActorId, AdapterId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, Time, encode_fields, encode_variants,
+    ActorId, AdapterId, Decode, DecodeError, Decoder, Encode, Encoder, Time, encode_fields, encode_variants,
 };
-use synod_worker::sources::{Asked, QUESTIONS_LISTED_MAX};
-use synod_worker::{
-    ActorFacts, BondTerms, ContentType, Due, Method, Reply, Request, SettingsRefused, SpeculationContext,
-};
+use synod_worker::{ActorFacts, ContentType, Method, Reply, Request, SettingsRefused, SpeculationContext};
 
 use super::storage::REASON;
 use super::{ANY, BYTES};
@@ -35,30 +31,14 @@ pub enum Query {
     Read { adapter: AdapterId, actor: ActorFacts, query: Bytes, effort: Effort },
     /// [`Replied`].
     Finish { adapter: AdapterId, actor: ActorFacts, token: Bytes, replies: Vec<Reply>, effort: Effort },
-    /// [`DueCalls`].
-    Due(Time),
-    /// [`Questions`].
-    Questions,
-    /// [`Deposits`].
-    Deposits(BondTerms),
-    /// [`Objection`].
-    TryBonds { terms: BondTerms, fund: [u8; 20] },
     /// [`Objection`].
     TrySettings { adapter: AdapterId, settings: Bytes, protocol: u32 },
     /// [`Usage`].
     Usage { reader: ActorFacts, quota: u64 },
     /// [`Health`].
     Health,
-    /// `bool`.
-    HasPayloads,
-    /// `Option<Record>`.
-    Payload { reader: ActorId, id: u64 },
-    /// [`PayloadIds`]: those among `ids`.
-    HeldPayloads { holder: ActorId, ids: PayloadIds },
-    /// [`PayloadIds`]: those among these.
-    DeletedPayloads(PayloadIds),
-    /// [`MissingPayloads`].
-    MissingPayloads { holder: ActorId, stored: PayloadIds },
+    /// [`ForCompanion`]. The node composes the query itself. No client can choose the kit or the bytes.
+    Companion { kit: String, query: Bytes, is_quick: bool },
 }
 
 /// What the worker may add to a plan.
@@ -156,11 +136,8 @@ pub struct Finish {
 /// `None` if [`Effort::Quick`] or [`Effort::Brief`] was not enough.
 pub struct Replied(pub Option<Reply>);
 
-pub struct DueCalls(pub Vec<(AdapterId, Due)>);
-
-pub struct Questions(pub Vec<(AdapterId, Asked)>);
-
-pub struct Deposits(pub Vec<(Digest, u128)>);
+/// An answer in the format of a companion's kit.
+pub struct ForCompanion(pub Bytes);
 
 /// Why settings should not be proposed.
 pub struct Objection(pub Option<String>);
@@ -190,17 +167,6 @@ pub struct Health {
     pub is_history_damaged: Option<bool>,
 }
 
-pub struct PayloadIds(pub BTreeSet<u64>);
-
-/// The payloads that a node lacks.
-#[derive(Clone, Default, PartialEq, Eq)]
-pub struct MissingPayloads {
-    /// Their IDs.
-    pub ids: BTreeSet<u64>,
-    /// The holders of any of them.
-    pub holders: BTreeSet<ActorId>,
-}
-
 /// What a client gets of a reply. The body is not copied.
 struct ForClient;
 
@@ -216,7 +182,7 @@ impl FieldCodec<Reply> for ForClient {
     }
 }
 
-/// Calls in one answer of the worker. The node refuses requests with far fewer, and asks again for scheduled calls.
+/// Calls in one answer of the worker. The node refuses requests with far fewer.
 pub const ANSWER_CALLS_MAX: usize = BLOCK_TRANSACTIONS_MAX;
 
 encode_fields! {
@@ -224,14 +190,10 @@ encode_fields! {
     Wants { may_read, speculation_gas_min }
     Finish { token: BYTES, may_be_quick, effort }
     Replied as "reply" { 0: Optional(ForClient) }
-    DueCalls as "due calls" { 0: List(ANSWER_CALLS_MAX) }
-    Questions as "questions" { 0: List(QUESTIONS_LISTED_MAX) }
-    Deposits as "deposits" { 0: List(ANY) }
+    ForCompanion as "answer for a companion" { 0: BYTES }
     Objection as "objection" { 0: Optional(REASON) }
     Usage as "usage" { own, total, near_quota, largest: List(ACTORS_LISTED_MAX) }
     Health as "health" { refused: List(u8::MAX.into()), is_history_damaged }
-    PayloadIds as "payloads" { 0: List(ANY) }
-    MissingPayloads as "payloads" { ids: List(ANY), holders: List(ANY) }
 }
 
 encode_variants! { Effort { Quick, Write, Read, Brief } }
@@ -241,19 +203,11 @@ encode_variants! {
         0 => Plan { adapter, actor, request, effort, wants },
         1 => Read { adapter, actor, query: BYTES, effort },
         2 => Finish { adapter, actor, token: BYTES, replies: List(ANY), effort },
-        3 => Due(now),
+        3 => Companion { kit: Text(ANY), query: BYTES, is_quick },
         4 => TrySettings { adapter, settings: BYTES, protocol },
         5 => Usage { reader, quota },
         6 => Health,
-        7 => HasPayloads,
-        8 => Payload { reader, id },
-        9 => HeldPayloads { holder, ids },
-        10 => DeletedPayloads(ids),
-        11 => MissingPayloads { holder, stored },
-        12 => Speculate { adapter, context, calls: ListOf(ANY, BYTES) },
-        13 => Deposits(terms),
-        15 => Questions,
-        14 => TryBonds { terms, fund },
+        7 => Speculate { adapter, context, calls: ListOf(ANY, BYTES) },
     }
     Planned as "plan" {
         0 => Answer(reply: ForClient),

@@ -5,25 +5,26 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use synod_companion::CompanionKit;
 use synod_kv::{ReadBudget, State};
 use synod_lsm::Latest;
-use synod_payloads::{has_records, held_by, record, record_for};
 use synod_types::limits::is_near_state_quota;
-use synod_types::{ActorId, AdapterId, Encode, Encoder};
+use synod_types::{AdapterId, Encode, Encoder};
 use synod_worker::{
     ActorFacts, ActorKind, AdapterKit, AdapterSettings, Frontend, Plan, Reader, Reply, Request, Speculations, Then,
     state_used, state_used_by,
 };
 
 use crate::protocol::queries::{
-    ACTORS_LISTED_MAX, ANSWER_CALLS_MAX, Deposits, DueCalls, Effort, Finish, Health, MissingPayloads, Objection,
-    PayloadIds, Planned, QUICK_REPLY_BYTES_MAX, Query, Questions, Replied, Usage, Wants,
+    ACTORS_LISTED_MAX, ANSWER_CALLS_MAX, Effort, Finish, ForCompanion, Health, Objection, Planned,
+    QUICK_REPLY_BYTES_MAX, Query, Replied, Usage, Wants,
 };
 
 /// What queries can read.
 pub struct Sources {
     pub reader: Reader,
     pub kits: Vec<AdapterKit>,
+    pub companions: Vec<CompanionKit>,
     pub history: Option<Latest>,
 }
 
@@ -48,27 +49,17 @@ impl Sources {
                 let finish = |state: &State| self.frontend(adapter).finish(state, &actor, &token, replies);
                 Replied(read(state, effort, finish)).encode(out);
             }
-            Query::Due(now) => DueCalls(self.reader.due(now).into_iter().take(ANSWER_CALLS_MAX).collect()).encode(out),
-            Query::Questions => Questions(self.reader.questions(state)).encode(out),
-            Query::Deposits(terms) => Deposits(self.frontend(terms.adapter).deposits(state, &terms)).encode(out),
-            Query::TryBonds { terms, fund } => {
-                Objection(self.frontend(terms.adapter).review_bonds(state, &terms, fund)).encode(out)
-            }
             Query::TrySettings { adapter, settings, protocol } => {
                 self.objection(adapter, &settings, protocol).encode(out)
             }
             Query::Usage { reader, quota } => usage(state, &reader, quota).encode(out),
             Query::Health => self.health(state).encode(out),
-            Query::HasPayloads => has_records(state).encode(out),
-            Query::Payload { reader, id } => record_for(state, reader, id).ok().encode(out),
-            Query::HeldPayloads { holder, ids } => {
-                PayloadIds(held_by(state, holder).filter(|id| ids.0.contains(id)).collect()).encode(out);
+            Query::Companion { kit, query, .. } => {
+                let kit = self.companions.iter().find(|listed| listed.name == kit);
+                let kit = kit.expect("the manager runs the same program");
+                let answer = (kit.answer)(&self.reader, state, &query).expect("the manager has encoded it");
+                ForCompanion(answer.into()).encode(out);
             }
-            Query::DeletedPayloads(mut ids) => {
-                ids.0.retain(|id| record(state, *id).is_some_and(|record| record.deleted_by().is_some()));
-                ids.encode(out);
-            }
-            Query::MissingPayloads { holder, stored } => missing_payloads(state, holder, &stored).encode(out),
         }
     }
 
@@ -142,15 +133,6 @@ fn usage(state: &State, reader: &ActorFacts, quota: u64) -> Usage {
     Usage { own, total, near_quota, largest }
 }
 
-fn missing_payloads(state: &State, holder: ActorId, stored: &PayloadIds) -> MissingPayloads {
-    let mut missing = MissingPayloads::default();
-    for id in held_by(state, holder).filter(|id| !stored.0.contains(id)) {
-        missing.ids.insert(id);
-        missing.holders.extend(record(state, id).into_iter().flat_map(|record| record.content.holders));
-    }
-    missing
-}
-
 /// Pads lookups by blocking their thread of the pool. If the thread went on, the start of the client's next read would
 /// reveal the end of this one.
 #[derive(Debug)]
@@ -182,7 +164,7 @@ const _: () = assert!(ANSWER_CALLS_MAX > synod_types::limits::REQUEST_CALLS_MAX,
 #[cfg(test)]
 mod tests {
     use synod_kv::{Map, Tx};
-    use synod_types::Seqno;
+    use synod_types::{ActorId, Seqno};
 
     use super::*;
 

@@ -9,6 +9,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
+use synod_companion::CompanionKit;
+use synod_crypto::sha256;
 use synod_lsm::Latest;
 use synod_transport::Lock;
 use synod_transport::{Length, Pool};
@@ -27,7 +29,7 @@ pub struct Dispatcher {
     reads: Pool,
     background: Pool,
     settings: Pool,
-    payloads: Pool,
+    companions: Pool,
     pub read_time: ReadTime,
     /// Counts the large answers to brief reads. After each, the manager must check its quotas again.
     large_answers: Arc<AtomicU64>,
@@ -47,19 +49,20 @@ impl Dispatcher {
     pub fn start(
         reader: Reader,
         kits: &[AdapterKit],
+        companions: &[CompanionKit],
         history: Option<Latest>,
         answers: [Arc<AnswerPipe>; LANES],
         cores: usize,
     ) -> io::Result<Self> {
         Ok(Self {
-            sources: Arc::new(Sources { reader, kits: kits.to_vec(), history }),
+            sources: Arc::new(Sources { reader, kits: kits.to_vec(), companions: companions.to_vec(), history }),
             answers,
             // The busiest actor cannot occupy the last thread.
             plans: Pool::start("plan", cores.min(PLAN_CORES_MAX) + 1)?,
             reads: Pool::start("read", READ_THREADS)?,
             background: Pool::start_background("background", BACKGROUND_THREADS, READ_THREADS - 1)?,
             settings: Pool::start("settings", 1)?,
-            payloads: Pool::start("payloads", 1)?,
+            companions: Pool::start("companions", COMPANION_THREADS)?,
             read_time: ReadTime::default(),
             large_answers: Arc::default(),
         })
@@ -109,12 +112,9 @@ impl Dispatcher {
         let to = |pool, lane, actor| Assignment { pool, lane, actor, length: Length::Unknown, allowance: None };
         Some(match query {
             Query::Plan { effort: Effort::Quick, .. }
-            | Query::Due(_)
-            | Query::TryBonds { .. }
+            | Query::Companion { is_quick: true, .. }
             | Query::Usage { .. }
-            | Query::Health
-            | Query::HasPayloads
-            | Query::Payload { .. } => return None,
+            | Query::Health => return None,
             Query::Plan { actor, request, .. } => {
                 Assignment { length: Length::of_plan(request.size()), ..to(&self.plans, Lane::Plans, actor.id) }
             }
@@ -127,11 +127,9 @@ impl Dispatcher {
                     allowance => Assignment { allowance, ..to(&self.reads, Lane::Reads, actor.id) },
                 },
             },
-            Query::TrySettings { .. } | Query::Deposits(_) => to(&self.settings, Lane::Plans, ActorId::default()),
-            Query::Questions
-            | Query::HeldPayloads { .. }
-            | Query::DeletedPayloads(_)
-            | Query::MissingPayloads { .. } => to(&self.payloads, Lane::Reads, ActorId::default()),
+            Query::TrySettings { .. } => to(&self.settings, Lane::Plans, ActorId::default()),
+            // The pool is fair among actors, and gives none its last thread. Each kit counts as one.
+            Query::Companion { kit, .. } => to(&self.companions, Lane::Reads, ActorId(sha256(&[kit.as_bytes()]).0)),
         })
     }
 }
@@ -236,6 +234,9 @@ const PLAN_CORES_MAX: usize = 16;
 /// Reading threads: each may hold several copies of the largest response.
 const READ_THREADS: usize = 3;
 
+/// Threads for the queries of companions. One that scans a large state leaves a thread to the others.
+const COMPANION_THREADS: usize = 2;
+
 /// Threads for background reads. On a busy node, one such read may take many seconds, so three actors must still leave a thread.
 const BACKGROUND_THREADS: usize = 7;
 
@@ -263,8 +264,8 @@ mod tests {
 
     #[test]
     fn a_brief_read_returns_undone_behind_a_large_or_slow_one() {
-        let kits = vec![AdapterKit { frontend: Arc::new(Echo), ..synod_payloads::kit() }];
-        let sources = Sources { reader: Worker::new(&kits).reader(), kits, history: None };
+        let kits = vec![AdapterKit { frontend: Arc::new(Echo), ..synod_log::kit() }];
+        let sources = Sources { reader: Worker::new(&kits).reader(), kits, companions: Vec::new(), history: None };
         let is_done = |brief: BriefRead, size| {
             let actor = ActorFacts { id: ActorId::default(), kind: ActorKind::Participant };
             let query =

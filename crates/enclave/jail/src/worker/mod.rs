@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::sync::mpsc::channel;
 use std::{io, thread};
 
+use synod_companion::CompanionKit;
 use synod_node::adapters_named;
 use synod_worker::{AdapterKit, Reexecutor};
 
@@ -29,9 +30,9 @@ pub fn is_worker_process() -> bool {
     std::env::args_os().skip(1).eq([WORKER_ARGUMENT])
 }
 
-/// Serves the node that has started this process, with the program's adapters.
-pub fn run_worker_process(kits: &[AdapterKit]) -> ExitCode {
-    let served = prepare().and_then(|descriptors| serve(kits, descriptors, || std::process::exit(1)));
+/// Serves the node that has started this process, with the program's adapters and companions.
+pub fn run_worker_process(kits: &[AdapterKit], companions: &[CompanionKit]) -> ExitCode {
+    let served = prepare().and_then(|descriptors| serve(kits, companions, descriptors, || std::process::exit(1)));
     log_failure(served);
     ExitCode::FAILURE
 }
@@ -51,7 +52,7 @@ fn prepare() -> io::Result<Descriptors> {
 }
 
 /// Runs until a pipe closes. The worker needs all its threads, so each one calls `exit` when it ends.
-pub fn serve(kits: &[AdapterKit], descriptors: Descriptors, exit: fn()) -> io::Result<()> {
+pub fn serve(kits: &[AdapterKit], companions: &[CompanionKit], descriptors: Descriptors, exit: fn()) -> io::Result<()> {
     let numbers: Vec<_> = descriptors.as_slice().iter().map(OwnedFd::as_raw_fd).collect();
     let Pipes { mut blocks, snapshots, reexecution, copies, files, queries, answers } = descriptors.into();
     // This reads the files of the control group.
@@ -71,7 +72,7 @@ pub fn serve(kits: &[AdapterKit], descriptors: Descriptors, exit: fn()) -> io::R
 
     let answers = answers.map(|pipe| AnswerPipe::new(io::PipeWriter::from(pipe)));
     let commits = Arc::clone(&answers[Lane::Commits as usize]);
-    let dispatcher = Dispatcher::start(worker.reader(), &kits, latest.clone(), answers, cores)?;
+    let dispatcher = Dispatcher::start(worker.reader(), &kits, companions, latest.clone(), answers, cores)?;
     spawn("queries", exit, move || dispatcher.run(Receiver::new(queries)))?;
     spawn("copies", exit, move || handovers::send_copies(copies, latest.as_ref()))?;
 

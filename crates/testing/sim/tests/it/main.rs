@@ -1,7 +1,8 @@
-//! Thousands of random seeds, single scenarios, and tests of the checkers.
+//! Thousands of random seeds, single scenarios, single companions, and tests of the checkers.
 
 #![allow(clippy::unwrap_used, reason = "these are tests")]
 
+mod companions;
 mod sabotage;
 mod scenarios;
 mod seeds;

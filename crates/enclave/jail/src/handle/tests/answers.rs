@@ -1,14 +1,15 @@
+use std::collections::BTreeSet;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::mpsc::channel;
 use std::task::{Context, Waker};
 
-use synod_types::{ActorId, AdapterId, Decode, Encode, Seqno, Time};
-use synod_worker::Due;
+use synod_companion::payloads::{PayloadIds, PayloadQuery, read_subset};
+use synod_types::{ActorId, AdapterId, Decode, Encode, Seqno};
 
 use super::{ACTOR, adapters};
 use crate::handle::link::Link;
-use crate::protocol::queries::{DueCalls, NO_QUERY, PayloadIds, Replied};
+use crate::protocol::queries::{ForCompanion, NO_QUERY, Replied};
 use crate::{Effort, QueryFailed, Usage, WorkerHandle, block_on};
 
 /// A node that has committed transaction 9, and whose worker has published 5.
@@ -45,10 +46,6 @@ fn accepts<T>(
 #[test]
 fn answers_must_fit_their_queries() {
     let (handle, link) = connected();
-    for (adapter, expected) in [(AdapterId(1), true), (AdapterId(2), false), (AdapterId::GOVERNANCE, false)] {
-        let due = DueCalls(vec![(adapter, Due { actor: ACTOR.id, call: "vote".into() })]);
-        assert_eq!(accepts(&link, handle.due(Time(0)), 5, due), expected);
-    }
     for (effort, expected) in [(Effort::Quick, true), (Effort::Read, false)] {
         assert_eq!(
             accepts(&link, handle.read(AdapterId(0), ACTOR, "".into(), effort, None), 5, Replied(None)),
@@ -61,11 +58,17 @@ fn answers_must_fit_their_queries() {
             expected
         );
     }
-    for (id, expected) in [(7, true), (8, false)] {
-        assert_eq!(accepts(&link, handle.deleted_payloads(&[7].into()), 5, PayloadIds([id].into())), expected);
-    }
-    assert!(!accepts(&link, handle.has_payloads(), 5, 2u8), "malformed");
-    assert!(!accepts(&link, handle.has_payloads(), 4, true), "outdated");
+    let asked = BTreeSet::from([7]);
+    let deleted = || {
+        let query = PayloadQuery::Deleted(PayloadIds(asked.clone()));
+        handle.inquire(query.into(), |answer| read_subset(&answer, &asked))
+    };
+    let answer = |id| ForCompanion(PayloadIds([id].into()).to_bytes().into());
+    assert!(accepts(&link, deleted(), 5, answer(7)));
+    assert!(!accepts(&link, deleted(), 5, answer(8)), "not asked");
+    assert!(!accepts(&link, deleted(), 5, ForCompanion("x".into())), "malformed for its kit");
+    assert!(!accepts(&link, deleted(), 5, 2u8), "malformed");
+    assert!(!accepts(&link, deleted(), 4, answer(7)), "outdated");
 }
 
 #[test]
@@ -106,5 +109,5 @@ fn queries_fail_once_the_worker_has_ended() {
     let in_flight = handle.read(AdapterId(0), ACTOR, "".into(), Effort::Read, None);
     link.close();
     assert_eq!(block_on(in_flight).err(), Some(QueryFailed::Unavailable));
-    assert_eq!(block_on(handle.has_payloads()), Err(QueryFailed::Unavailable));
+    assert_eq!(block_on(handle.inquire(PayloadQuery::Any.into(), Ok)), Err(QueryFailed::Unavailable));
 }

@@ -3,7 +3,7 @@
 use serde_json::json;
 use synod_worker::Reply;
 
-use crate::{HOLDERS_MAX, PAYLOAD_BYTES_MAX};
+use super::{HOLDERS_MAX, PAYLOAD_BYTES_MAX};
 
 /// Why a request was refused. The response is `{"error":{"code","message","hint"}}`, with the variant as the code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

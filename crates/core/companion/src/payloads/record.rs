@@ -8,7 +8,7 @@ use synod_types::codec::field::List;
 use synod_types::{ActorId, Digest, encode_fields, encode_variants};
 use synod_worker::Reply;
 
-use crate::HOLDERS_MAX;
+use super::HOLDERS_MAX;
 
 /// What an author states about a payload.
 #[derive(Clone, PartialEq, Eq)]
@@ -28,12 +28,12 @@ pub struct Record {
     pub author: ActorId,
     /// What the author has stated.
     pub content: Content,
-    pub(crate) status: Status,
+    status: Status,
 }
 
 /// Both have the same size. So a deletion succeeds at the state quota, and leaves the charge for the record with its author.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Status {
+enum Status {
     /// With the key of the holders' files. It is in the state, so that files stay readable when a node gets a new key, or the network is
     /// recovered.
     Stored(Digest),
@@ -44,6 +44,17 @@ pub(crate) enum Status {
 encode_fields! { Record as "record of a payload" { author, content, status } }
 
 impl Record {
+    /// A new payload. Its files are encrypted with `secret`.
+    pub const fn new(author: ActorId, content: Content, secret: Digest) -> Self {
+        Self { author, content, status: Status::Stored(secret) }
+    }
+
+    /// The record after `actor` has deleted the payload. It has no key.
+    #[must_use]
+    pub fn deleted(self, actor: ActorId) -> Self {
+        Self { status: Status::Deleted(actor), ..self }
+    }
+
     /// The actor that has deleted it.
     pub const fn deleted_by(&self) -> Option<ActorId> {
         if let Status::Deleted(actor) = self.status { Some(actor) } else { None }
@@ -69,7 +80,8 @@ impl Record {
         if let Status::Stored(secret) = self.status { Some(SealingKey::payload(&secret.0)) } else { None }
     }
 
-    pub(crate) fn json(&self, id: u64) -> Value {
+    /// The record as clients see it.
+    pub fn json(&self, id: u64) -> Value {
         let Content { digest, size, holders } = &self.content;
         json!({
             "id": id,
@@ -81,7 +93,8 @@ impl Record {
         })
     }
 
-    pub(crate) fn reply(&self, id: u64) -> Reply {
+    /// A response with [`Self::json`].
+    pub fn reply(&self, id: u64) -> Reply {
         Reply::json(200, self.json(id).to_string())
     }
 }

@@ -1,0 +1,149 @@
+//! Runs a node's [`Signer`] on the committed state, and submits its messages.
+//!
+//! **A node signs only while blocks need co-signatures.** Without them, one broken leader could invent a burn, and a signature
+//! cannot be taken back. The mode and the voters come from the node's own tables, never from its worker.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use bytes::Bytes;
+use synod_companion::reports::voters;
+use synod_companion::{
+    Action, AnswerRefused, Companion, CompanionKit, Event, Facts, Identity, OwnCall, Query, Rounds, Ticket,
+};
+use synod_frost::Fault;
+use synod_governance::Mode;
+use synod_kv::State;
+use synod_types::{AdapterId, Decode, DecodeError, Encode, NodeId, Time};
+use synod_worker::Reader;
+use synod_worker::voters::Voters;
+
+use crate::signer::{Duties, Signer, message_call};
+use crate::{NAME, settings};
+
+/// The companion of the adapter.
+pub const COMPANIONS: CompanionKit = CompanionKit { name: NAME, start, answer };
+
+struct Custodian {
+    node: NodeId,
+    adapter: AdapterId,
+    signer: Signer,
+    /// Each round reads the duties, and submits the calls that follow from them.
+    rounds: Rounds,
+    /// The calls of the running round. They are submitted one after the other.
+    unsent: VecDeque<OwnCall>,
+    /// The last fault in the log. A fault lasts for many rounds.
+    logged: Option<Fault>,
+    actions: VecDeque<Action>,
+}
+
+fn start(identity: &Identity) -> Vec<Box<dyn Companion>> {
+    let Some(adapter) = identity.adapter(NAME) else { return Vec::new() };
+    vec![Box::new(Custodian {
+        node: identity.node,
+        adapter,
+        signer: Signer::new(identity.key.clone()),
+        rounds: Rounds::new(ROUND_INTERVAL),
+        unsent: VecDeque::new(),
+        logged: None,
+        actions: VecDeque::new(),
+    })]
+}
+
+impl Companion for Custodian {
+    fn handle(&mut self, now: Time, facts: &Facts<'_>, event: Event) -> Result<(), AnswerRefused> {
+        match event {
+            Event::Changed => self.rounds.want(now),
+            Event::Answered(None) => self.end_round_and_repeat(now),
+            Event::Answered(Some(answer)) => {
+                let duties = Option::<Duties>::from_bytes(&answer).inspect_err(|_| self.end_round_and_repeat(now))?;
+                // There are none until members have configured custody.
+                if let Some(duties) = duties {
+                    self.set_gauges(now, &duties);
+                    self.unsent = self.calls(facts, &duties);
+                }
+                self.submit_next(now);
+            }
+            Event::Submitted(_) => self.submit_next(now),
+            _ => {}
+        }
+        if self.rounds.begin(now) {
+            let query = Query { kit: NAME, bytes: facts.time.to_bytes().into(), is_quick: false };
+            self.actions.push_back(Action::Query(query));
+        }
+        Ok(())
+    }
+
+    fn poll_action(&mut self) -> Option<Action> {
+        self.actions.pop_front()
+    }
+
+    fn poll_timeout(&self) -> Option<Time> {
+        self.rounds.poll_timeout()
+    }
+}
+
+impl Custodian {
+    fn end_round_and_repeat(&mut self, now: Time) {
+        self.rounds.end();
+        self.rounds.want(now);
+    }
+
+    fn set_gauges(&mut self, now: Time, duties: &Duties) {
+        self.actions.push_back(Action::SetGauge("synod_bitcoin_vault_age_seconds", duties.vault_age));
+        self.actions.push_back(Action::SetGauge("synod_bitcoin_alerts", duties.alerts));
+        self.rounds.want(now.after(GAUGE_INTERVAL));
+    }
+
+    /// What this node has to submit. Its owner pays.
+    fn calls(&mut self, facts: &Facts<'_>, duties: &Duties) -> VecDeque<OwnCall> {
+        let Ok(Some(entry)) = facts.tables.node(self.node) else { return VecDeque::new() };
+        let Some(voters) = voters(facts.tables) else { return VecDeque::new() };
+        let mut calls = Vec::new();
+        if facts.is_leader && voters != duties.voters {
+            calls.push(voters.to_call());
+        }
+        if facts.tables.mode().is_ok_and(Mode::is_cosigned) {
+            calls.extend(self.sign(duties, &voters, facts.entropy));
+        }
+        calls.into_iter().map(|call| OwnCall { actor: entry.owner, adapter: self.adapter, call }).collect()
+    }
+
+    fn sign(&mut self, duties: &Duties, voters: &Voters, entropy: &[u8; 32]) -> Vec<Bytes> {
+        let mut calls = Vec::new();
+        for result in self.signer.step(duties, voters, entropy) {
+            match result {
+                Ok(message) => calls.push(message_call(message)),
+                Err(fault) if self.logged == Some(fault) => {}
+                Err(fault) => {
+                    let warning = format!("this node waits for a new attempt with the key for bitcoin: {fault}");
+                    self.actions.push_back(Action::Warn(warning));
+                    self.logged = Some(fault);
+                }
+            }
+        }
+        calls
+    }
+
+    fn submit_next(&mut self, now: Time) {
+        let Some(call) = self.unsent.pop_front() else { return self.rounds.end() };
+        self.actions.push_back(Action::Submit(Ticket::default(), call));
+        // A call that is lost on its way to the ledger causes no commit. The next round finds it still owed.
+        self.rounds.want(now);
+    }
+}
+
+fn answer(_reader: &Reader, state: &State, query: &[u8]) -> Result<Vec<u8>, DecodeError> {
+    Ok(duties(state, Time::from_bytes(query)?).to_bytes())
+}
+
+/// What `state` asks of holders at this time; `None` until members have configured custody.
+pub fn duties(state: &State, now: Time) -> Option<Duties> {
+    settings::in_force(state).map(|settings| Duties::of(state, now, &settings))
+}
+
+/// How often a node looks for work while commits arrive. A transaction needs two of its messages.
+const ROUND_INTERVAL: Duration = Duration::from_millis(250);
+
+/// How often a node with custody updates its gauges. The vault's age and the alerts change without a commit.
+const GAUGE_INTERVAL: Duration = Duration::from_secs(1);

@@ -1,0 +1,51 @@
+//! Keeps a node's files equal to the records: one companion removes deleted payloads, and another copies missing ones.
+//!
+//! They are separate because a record without content costs its author little. A million of them must not delay a deletion.
+
+mod listing;
+mod removal;
+mod repair;
+
+use synod_companion::payloads::{NAME, PayloadIds, PayloadQuery};
+use synod_companion::{Companion, CompanionKit, Identity};
+use synod_kv::State;
+use synod_types::{ActorId, Decode, DecodeError, Encode};
+use synod_worker::Reader;
+
+use self::removal::Removal;
+use self::repair::{Missing, Repair};
+use crate::{has_records, held_by, record, record_for};
+
+/// The companions of the adapter, and the answers to a node's queries about payloads.
+pub const COMPANIONS: CompanionKit = CompanionKit { name: NAME, start, answer };
+
+fn start(identity: &Identity) -> Vec<Box<dyn Companion>> {
+    if !identity.stores_payloads || identity.adapter(NAME).is_none() {
+        return Vec::new();
+    }
+    vec![Box::new(Removal::new()), Box::new(Repair::new(identity))]
+}
+
+fn answer(_reader: &Reader, state: &State, query: &[u8]) -> Result<Vec<u8>, DecodeError> {
+    Ok(match PayloadQuery::from_bytes(query)? {
+        PayloadQuery::Any => has_records(state).to_bytes(),
+        PayloadQuery::Record(reader, id) => record_for(state, reader, id).ok().to_bytes(),
+        PayloadQuery::Held(holder, PayloadIds(ids)) => {
+            PayloadIds(held_by(state, holder).filter(|id| ids.contains(id)).collect()).to_bytes()
+        }
+        PayloadQuery::Deleted(PayloadIds(mut ids)) => {
+            ids.retain(|id| record(state, *id).is_some_and(|record| record.deleted_by().is_some()));
+            PayloadIds(ids).to_bytes()
+        }
+        PayloadQuery::Missing(holder, stored) => missing(state, holder, &stored).to_bytes(),
+    })
+}
+
+fn missing(state: &State, holder: ActorId, stored: &PayloadIds) -> Missing {
+    let mut missing = Missing::default();
+    for id in held_by(state, holder).filter(|id| !stored.0.contains(id)) {
+        missing.ids.0.insert(id);
+        missing.holders.extend(record(state, id).into_iter().flat_map(|record| record.content.holders));
+    }
+    missing
+}

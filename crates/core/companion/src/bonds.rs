@@ -1,0 +1,126 @@
+//! Tells the node which bonds its committed state holds. Governance has the rules, but only the worker can read the deposits.
+//!
+//! A bond also ends with time alone, and the node checks for that with each report. So the rounds continue without commits.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use synod_governance::entries::{Amount, BondRule, Deposit};
+use synod_governance::{BOND_ADAPTER, Tables};
+use synod_kv::State;
+use synod_types::codec::field::{List, Optional, Text};
+use synod_types::{AdapterId, Decode, DecodeError, Digest, Encode, Time, encode_fields, encode_variants};
+use synod_worker::{BondTerms, Reader};
+
+use crate::companion::{Action, AnswerRefused, Companion, Event, Facts, Query};
+use crate::kit::{CompanionKit, Identity};
+use crate::rounds::Rounds;
+
+pub(crate) const KIT: CompanionKit = CompanionKit { name: "bonds", start, answer };
+
+/// The terms in `tables`, if they have a rule for bonds.
+pub fn bond_terms(tables: Tables<'_>) -> Option<BondTerms> {
+    terms_of(&tables.bond_rule().ok()??, tables)
+}
+
+/// The terms of `rule` in a network with these `tables`.
+pub fn terms_of(rule: &BondRule, tables: Tables<'_>) -> Option<BondTerms> {
+    let place = tables.adapters().ok()?.iter().position(|adapter| adapter.name.as_str() == BOND_ADAPTER)?;
+    let (adapter, instance) = (AdapterId(place.try_into().ok()?), rule.instance.as_str().into());
+    Some(BondTerms { adapter, instance, token: rule.token.0, amount: rule.amount.0 })
+}
+
+/// Asks why members should not vote on these terms, with this address for forfeited bonds. [`objection`] reads the answer.
+pub fn review(terms: BondTerms, fund: [u8; 20]) -> Query {
+    Query { kit: KIT.name, bytes: BondQuery::Review { terms, fund }.to_bytes().into(), is_quick: true }
+}
+
+/// Reads the answer to [`review`].
+///
+/// # Errors
+/// If it is malformed.
+pub fn objection(answer: &[u8]) -> Result<Option<String>, AnswerRefused> {
+    Ok(Objection::from_bytes(answer)?.0)
+}
+
+struct Watcher {
+    rounds: Rounds,
+    /// The terms of the running round.
+    asked: Option<BondTerms>,
+    actions: VecDeque<Action>,
+}
+
+fn start(_identity: &Identity) -> Vec<Box<dyn Companion>> {
+    vec![Box::new(Watcher { rounds: Rounds::new(INTERVAL), asked: None, actions: VecDeque::new() })]
+}
+
+impl Companion for Watcher {
+    fn handle(&mut self, now: Time, facts: &Facts<'_>, event: Event) -> Result<(), AnswerRefused> {
+        let terms = bond_terms(facts.tables);
+        if terms.is_some() {
+            self.rounds.want(now);
+        } else {
+            self.rounds.cancel();
+        }
+        if let Event::Answered(answer) = event {
+            self.rounds.end();
+            let asked = self.asked.take().expect("each round has its terms");
+            if let Some(answer) = answer {
+                let Deposits(found) = Deposits::from_bytes(&answer)?;
+                let deposits = found.into_iter().map(|(key, amount)| Deposit { key, amount: Amount(amount) });
+                self.actions.push_back(Action::ReportDeposits(asked, deposits.collect()));
+            }
+        }
+        if let Some(terms) = terms
+            && self.rounds.begin(now)
+        {
+            let bytes = BondQuery::Deposits(terms.clone()).to_bytes().into();
+            self.actions.push_back(Action::Query(Query { kit: KIT.name, bytes, is_quick: false }));
+            self.asked = Some(terms);
+        }
+        Ok(())
+    }
+
+    fn poll_action(&mut self) -> Option<Action> {
+        self.actions.pop_front()
+    }
+
+    fn poll_timeout(&self) -> Option<Time> {
+        self.rounds.poll_timeout()
+    }
+}
+
+/// Each variant names its answer.
+enum BondQuery {
+    /// [`Deposits`].
+    Deposits(BondTerms),
+    /// [`Objection`].
+    Review { terms: BondTerms, fund: [u8; 20] },
+}
+
+struct Deposits(Vec<(Digest, u128)>);
+
+struct Objection(Option<String>);
+
+encode_variants! { BondQuery { 0 => Deposits(terms), 1 => Review { terms, fund } } }
+
+// Only the size of the worker's messages limits the list of deposits.
+encode_fields! {
+    Deposits as "deposits" { 0: List(usize::MAX) }
+    Objection as "objection" { 0: Optional(Text(OBJECTION_BYTES_MAX)) }
+}
+
+#[expect(deprecated, reason = "programs that replace or wrap the adapter for bonds implement these released methods")]
+fn answer(reader: &Reader, state: &State, query: &[u8]) -> Result<Vec<u8>, DecodeError> {
+    let frontend = |terms: &BondTerms| reader.frontend(terms.adapter).expect("terms name an adapter of the network");
+    Ok(match BondQuery::from_bytes(query)? {
+        BondQuery::Deposits(terms) => Deposits(frontend(&terms).deposits(state, &terms)).to_bytes(),
+        BondQuery::Review { terms, fund } => Objection(frontend(&terms).review_bonds(state, &terms, fund)).to_bytes(),
+    })
+}
+
+/// How often a node reads the deposits. Each round records at most one.
+const INTERVAL: Duration = Duration::from_millis(500);
+
+/// An adapter's reason against terms for bonds, in bytes: far more than a sentence.
+const OBJECTION_BYTES_MAX: usize = 64 << 10;

@@ -1,0 +1,91 @@
+//! Submits the calls that adapters have scheduled, and that no client requests.
+//!
+//! Adapters have no clock, and a call may become due without a commit. So the leader asks them four times a second.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use synod_kv::State;
+use synod_types::codec::field::List;
+use synod_types::limits::BLOCK_TRANSACTIONS_MAX;
+use synod_types::{AdapterId, Decode, DecodeError, Encode, Time, encode_fields};
+use synod_worker::{Due, Reader};
+
+use crate::companion::{Action, AnswerRefused, Companion, Event, Facts, OwnCall, Query};
+use crate::kit::{CompanionKit, Identity};
+use crate::rounds::Rounds;
+
+pub const KIT: CompanionKit = CompanionKit { name: "due", start, answer };
+
+struct Scheduler {
+    identity: Identity,
+    rounds: Rounds,
+    actions: VecDeque<Action>,
+}
+
+fn start(identity: &Identity) -> Vec<Box<dyn Companion>> {
+    vec![Box::new(Scheduler { identity: identity.clone(), rounds: Rounds::new(INTERVAL), actions: VecDeque::new() })]
+}
+
+impl Companion for Scheduler {
+    fn handle(&mut self, now: Time, facts: &Facts<'_>, event: Event) -> Result<(), AnswerRefused> {
+        if facts.is_leader {
+            self.rounds.want(now);
+        } else {
+            self.rounds.cancel();
+        }
+        if let Event::Answered(answer) = event {
+            self.rounds.end();
+            if let Some(answer) = answer {
+                self.schedule(DueCalls::from_shared(&answer)?)?;
+            }
+        }
+        if self.rounds.begin(now) {
+            let query = Query { kit: KIT.name, bytes: facts.time.to_bytes().into(), is_quick: true };
+            self.actions.push_back(Action::Query(query));
+        }
+        Ok(())
+    }
+
+    fn poll_action(&mut self) -> Option<Action> {
+        self.actions.pop_front()
+    }
+
+    fn poll_timeout(&self) -> Option<Time> {
+        self.rounds.poll_timeout()
+    }
+}
+
+impl Scheduler {
+    fn schedule(&mut self, DueCalls(due): DueCalls) -> Result<(), AnswerRefused> {
+        let mut calls = Vec::new();
+        for (adapter, Due { actor, call }) in due {
+            // A due call names any actor. If it could go to governance, the worker could act as a member.
+            if self.identity.adapter_name(adapter).is_none() {
+                return Err(AnswerRefused::AdapterUnknown);
+            }
+            calls.push(OwnCall { actor, adapter, call });
+        }
+        if !calls.is_empty() {
+            self.actions.push_back(Action::Schedule(calls));
+        }
+        Ok(())
+    }
+}
+
+struct DueCalls(Vec<(AdapterId, Due)>);
+
+encode_fields! { DueCalls as "due calls" { 0: List(DUE_CALLS_MAX) } }
+
+fn answer(reader: &Reader, _state: &State, query: &[u8]) -> Result<Vec<u8>, DecodeError> {
+    let mut calls = reader.due(Time::from_bytes(query)?);
+    calls.truncate(DUE_CALLS_MAX);
+    Ok(DueCalls(calls).to_bytes())
+}
+
+/// Due calls in one round: a full block. The others wait for the next round.
+const DUE_CALLS_MAX: usize = BLOCK_TRANSACTIONS_MAX;
+
+/// How often adapters are asked. Ethereum tools wait for up to five empty blocks after a transaction, which arrive at
+/// this interval. A shorter one would add blocks between the transactions of a quiet network, and each takes state.
+const INTERVAL: Duration = Duration::from_millis(250);

@@ -1,0 +1,72 @@
+//! The node's queries about payloads, and the checks of their answers.
+
+use std::collections::BTreeSet;
+
+use synod_types::codec::field::List;
+use synod_types::{ActorId, Decode, Encode, encode_fields, encode_variants};
+
+use super::record::Record;
+use super::{NAME, PAYLOAD_BYTES_MAX};
+use crate::companion::{AnswerRefused, Query};
+
+/// A query about payloads.
+pub enum PayloadQuery {
+    /// Whether any payload has a record, even a deleted one. The answer is a `bool`.
+    Any,
+    /// The record of a payload, if this actor may see it: see [`read_record`].
+    Record(ActorId, u64),
+    /// Those of these payloads that the nodes of this holder must store: see [`read_subset`].
+    Held(ActorId, PayloadIds),
+    /// Those of these payloads that are deleted: see [`read_subset`].
+    Deleted(PayloadIds),
+    /// The payloads that the nodes of this holder must store in addition to these, and their holders.
+    Missing(ActorId, PayloadIds),
+}
+
+/// A set of payloads.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct PayloadIds(pub BTreeSet<u64>);
+
+impl From<PayloadQuery> for Query {
+    fn from(query: PayloadQuery) -> Self {
+        let is_quick = matches!(query, PayloadQuery::Any | PayloadQuery::Record(..));
+        Self { kit: NAME, bytes: query.to_bytes().into(), is_quick }
+    }
+}
+
+/// Reads the answer to [`PayloadQuery::Record`].
+///
+/// # Errors
+/// If it is malformed, or the payload is too large.
+pub fn read_record(answer: &[u8]) -> Result<Option<Record>, AnswerRefused> {
+    let record = Option::<Record>::from_bytes(answer)?;
+    if record.as_ref().is_some_and(|record| record.content.size as usize > PAYLOAD_BYTES_MAX) {
+        return Err(AnswerRefused::PayloadTooLarge);
+    }
+    Ok(record)
+}
+
+/// Reads the answer to a query that selects among the payloads `asked`.
+///
+/// # Errors
+/// If it is malformed, or lists another payload.
+pub fn read_subset(answer: &[u8], asked: &BTreeSet<u64>) -> Result<BTreeSet<u64>, AnswerRefused> {
+    let PayloadIds(selected) = PayloadIds::from_bytes(answer)?;
+    if !selected.is_subset(asked) {
+        return Err(AnswerRefused::PayloadNotAsked);
+    }
+    Ok(selected)
+}
+
+encode_variants! {
+    PayloadQuery {
+        0 => Any,
+        1 => Record(reader, id),
+        2 => Held(holder, ids),
+        3 => Deleted(ids),
+        4 => Missing(holder, stored),
+    }
+}
+
+// Only the size of the worker's messages limits the list.
+encode_fields! { PayloadIds as "payloads" { 0: List(usize::MAX) } }

@@ -1,0 +1,361 @@
+//! Fetches the [questions](synod_worker::sources) in the committed state, and submits reports on them.
+//!
+//! ```text
+//! New ─▶ Waiting ─▶ HasTurn ─▶ Confirming ─▶ Fetching ─▶ Reporting
+//!        for the               that it is                until the state
+//!        source's rate         still open                no longer has it
+//! ```
+//!
+//! **A node fetches nothing from an old disk.** A host could start its node from an old copy of the ledger, and so have it
+//! repeat old requests under old approvals. Before each request, the node therefore catches up with the network, and checks
+//! that the question is still open and still allowed.
+
+mod turns;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+use bytes::Bytes;
+use synod_crypto::sha256;
+use synod_governance::entries::{HttpMethod, SourceEntry};
+use synod_governance::{Read, Tables};
+use synod_kv::State;
+use synod_types::codec::field::List;
+use synod_types::{AdapterId, Decode, DecodeError, Encode, Time, encode_fields};
+use synod_worker::sources::{Asked, Failure, Fetched, Observation, QUESTIONS_LISTED_MAX};
+use synod_worker::{Method, Reader};
+
+use self::turns::Turns;
+use crate::companion::{Action, AnswerRefused, Companion, Event, Facts, Fetch, OwnCall, Query, Ticket};
+use crate::kit::{CompanionKit, Identity};
+use crate::reports::report_call;
+use crate::rounds::Rounds;
+
+pub(crate) const KIT: CompanionKit = CompanionKit { name: "sources", start, answer };
+
+struct Fetcher {
+    identity: Identity,
+    /// Each round lists the open questions. If a question has its turn, the round catches up first.
+    rounds: Rounds,
+    open: BTreeMap<Ticket, Open>,
+    next_ticket: Ticket,
+    turns: Turns,
+    actions: VecDeque<Action>,
+}
+
+/// A question that was open in the last round.
+struct Open {
+    adapter: AdapterId,
+    asked: Asked,
+    stage: Stage,
+}
+
+enum Stage {
+    /// The node has not looked at it yet, or members have removed its actor.
+    New,
+    Waiting,
+    HasTurn,
+    /// The running round began to catch up after the question got its turn.
+    Confirming,
+    Fetching,
+    Reporting(Box<Reporting>),
+}
+
+/// A report may be lost, and a repeated one ends the wait for an agreement. So it is repeated while the question is open.
+struct Reporting {
+    fetched: Fetched,
+    /// `None` while a report is on its way.
+    next_at: Option<Time>,
+    /// The wait after the next report.
+    pause: Duration,
+}
+
+fn start(identity: &Identity) -> Vec<Box<dyn Companion>> {
+    vec![Box::new(Fetcher {
+        identity: identity.clone(),
+        rounds: Rounds::new(ROUND_INTERVAL),
+        open: BTreeMap::new(),
+        next_ticket: Ticket::default(),
+        turns: Turns::default(),
+        actions: VecDeque::new(),
+    })]
+}
+
+impl Companion for Fetcher {
+    fn handle(&mut self, now: Time, facts: &Facts<'_>, event: Event) -> Result<(), AnswerRefused> {
+        // A node that cannot read its tables fetches nothing.
+        let is_fetcher = self.is_fetcher(facts).unwrap_or(false);
+        if !is_fetcher {
+            self.close_all();
+        }
+        match event {
+            Event::Changed => self.rounds.want(now),
+            Event::CaughtUp { is_current } => {
+                if !is_current {
+                    self.confirm_later(now);
+                }
+                self.list_questions();
+            }
+            Event::Answered(answer) => {
+                self.rounds.end();
+                if is_fetcher {
+                    self.on_answer(now, facts, answer)?;
+                }
+            }
+            Event::Fetched(ticket, observation) => self.begin_reporting(now, facts, ticket, observation),
+            Event::Submitted(ticket) => self.on_submitted(now, ticket),
+            _ => {}
+        }
+        if is_fetcher {
+            self.begin_turns(now);
+            self.send_reports(now, facts);
+            self.begin_round(now);
+        } else {
+            self.rounds.cancel();
+        }
+        Ok(())
+    }
+
+    fn poll_action(&mut self) -> Option<Action> {
+        self.actions.pop_front()
+    }
+
+    fn poll_timeout(&self) -> Option<Time> {
+        let reports = self.open.values().filter_map(|open| match &open.stage {
+            Stage::Reporting(reporting) => reporting.next_at,
+            _ => None,
+        });
+        reports.chain(self.turns.poll_timeout()).chain(self.rounds.poll_timeout()).min()
+    }
+}
+
+impl Fetcher {
+    /// Only the leader fetches, unless blocks need co-signatures: then all voters do.
+    fn is_fetcher(&self, facts: &Facts<'_>) -> Read<bool> {
+        let mode = facts.tables.mode()?;
+        if !mode.has_reports() {
+            return Ok(false);
+        }
+        if facts.is_leader {
+            return Ok(true);
+        }
+        if !mode.voters_fetch() {
+            return Ok(false);
+        }
+        Ok(facts.tables.node(self.identity.node)?.is_some_and(|node| node.is_active_voter()))
+    }
+
+    fn begin_turns(&mut self, now: Time) {
+        while let Some(ticket) = self.turns.pop(now) {
+            self.set_stage(ticket, Stage::HasTurn);
+            self.rounds.hurry(now);
+        }
+    }
+
+    fn begin_round(&mut self, now: Time) {
+        if !self.rounds.begin(now) {
+            return;
+        }
+        let with_turn = self.tickets(|stage| matches!(stage, Stage::HasTurn));
+        if with_turn.is_empty() {
+            return self.list_questions();
+        }
+        for ticket in with_turn {
+            self.set_stage(ticket, Stage::Confirming);
+        }
+        self.actions.push_back(Action::CatchUp);
+    }
+
+    fn list_questions(&mut self) {
+        self.actions.push_back(Action::Query(Query { kit: KIT.name, bytes: Bytes::new(), is_quick: false }));
+    }
+
+    /// Lets the next round do what this one could not. Questions keep their turns.
+    fn confirm_later(&mut self, now: Time) {
+        for ticket in self.tickets(|stage| matches!(stage, Stage::Confirming)) {
+            self.set_stage(ticket, Stage::HasTurn);
+        }
+        self.rounds.want(now);
+    }
+
+    fn on_answer(&mut self, now: Time, facts: &Facts<'_>, answer: Option<Bytes>) -> Result<(), AnswerRefused> {
+        let Some(answer) = answer else {
+            self.confirm_later(now);
+            return Ok(());
+        };
+        let listed = self.read_questions(&answer).inspect_err(|_| self.confirm_later(now))?;
+        self.replace_open(listed);
+        for ticket in self.tickets(|stage| matches!(stage, Stage::Confirming)) {
+            self.fetch(now, facts, ticket);
+        }
+        for ticket in self.tickets(|stage| matches!(stage, Stage::New)) {
+            self.enqueue(now, facts, ticket);
+        }
+        Ok(())
+    }
+
+    fn read_questions(&self, answer: &[u8]) -> Result<Vec<(AdapterId, Asked)>, AnswerRefused> {
+        let Questions(listed) = Questions::from_bytes(answer)?;
+        let mut seen = BTreeSet::new();
+        for (adapter, asked) in &listed {
+            if self.identity.adapter_name(*adapter).is_none() {
+                return Err(AnswerRefused::AdapterUnknown);
+            }
+            if !seen.insert((*adapter, asked.id)) {
+                return Err(AnswerRefused::QuestionRepeated);
+            }
+        }
+        Ok(listed)
+    }
+
+    /// Keeps the open questions that are `listed` unchanged, adds the new ones, and closes the others.
+    fn replace_open(&mut self, listed: Vec<(AdapterId, Asked)>) {
+        let mut unlisted: BTreeMap<_, _> =
+            self.open.iter().map(|(ticket, open)| ((open.adapter, open.asked.id), *ticket)).collect();
+        let mut added = BTreeMap::new();
+        for (adapter, asked) in listed {
+            let key = (adapter, asked.id);
+            if unlisted.get(&key).is_some_and(|ticket| self.open[ticket].asked == asked) {
+                unlisted.remove(&key);
+            } else {
+                added.insert(key, Open { adapter, asked, stage: Stage::New });
+            }
+        }
+        for ticket in unlisted.into_values() {
+            self.close(ticket);
+        }
+        for open in added.into_values() {
+            self.open.insert(self.next_ticket, open);
+            self.next_ticket.0 += 1;
+        }
+    }
+
+    fn enqueue(&mut self, now: Time, facts: &Facts<'_>, ticket: Ticket) {
+        let actor = self.open[&ticket].asked.id.actor;
+        // No call of a removed actor is ordered, so no report could close the question.
+        if !matches!(facts.tables.actor(&actor), Ok(Some(_))) {
+            return;
+        }
+        match self.source_for(facts.tables, ticket) {
+            Ok(source) => {
+                self.turns.push(&source, actor, ticket);
+                self.set_stage(ticket, Stage::Waiting);
+            }
+            Err(failure) => self.begin_reporting(now, facts, ticket, Err(failure)),
+        }
+    }
+
+    fn fetch(&mut self, now: Time, facts: &Facts<'_>, ticket: Ticket) {
+        // Members may have changed the source while the question waited.
+        let source = match self.source_for(facts.tables, ticket) {
+            Ok(source) => source,
+            Err(failure) => return self.begin_reporting(now, facts, ticket, Err(failure)),
+        };
+        let Open { adapter, asked, .. } = &self.open[&ticket];
+        let place = (self.identity.network, *adapter).to_bytes();
+        let idempotency_key = sha256(&[b"synod idempotency key v1\0", &place, &asked.to_bytes()]);
+        let fetch = Fetch { source, question: asked.question.clone(), idempotency_key };
+        self.actions.push_back(Action::Fetch(ticket, Box::new(fetch)));
+        self.set_stage(ticket, Stage::Fetching);
+    }
+
+    /// The source of a question, if it allows the question.
+    fn source_for(&self, tables: Tables<'_>, ticket: Ticket) -> Result<SourceEntry, Failure> {
+        let Open { adapter, asked: Asked { id, question }, .. } = &self.open[&ticket];
+        let Ok(Some(source)) = tables.source(&question.source) else { return Err(Failure::SourceUnknown) };
+        let method = match question.method {
+            Method::Get => HttpMethod::Get,
+            Method::Post => HttpMethod::Post,
+            Method::Put => HttpMethod::Put,
+            Method::Delete => HttpMethod::Delete,
+        };
+        // A server that reads no body would take it for the next request.
+        if !question.body.is_empty() && !matches!(method, HttpMethod::Post | HttpMethod::Put) {
+            return Err(Failure::NotAllowed);
+        }
+        let adapter = self.identity.adapter_name(*adapter).expect("`read_questions` has checked the adapter");
+        if !source.allows(&id.actor, &format!("{adapter}/{}", question.asker), method, &question.path) {
+            return Err(Failure::NotAllowed);
+        }
+        Ok(source)
+    }
+
+    fn begin_reporting(&mut self, now: Time, facts: &Facts<'_>, ticket: Ticket, observation: Observation) {
+        // The question may have closed during its fetch.
+        let Some(open) = self.open.get_mut(&ticket) else { return };
+        self.turns.remove(&open.asked.question.source, ticket);
+        let fetched = Fetched { node: self.identity.node, asked: open.asked.clone(), time: facts.time, observation };
+        open.stage = Stage::Reporting(Box::new(Reporting { fetched, next_at: Some(now), pause: REPORT_INTERVAL_MIN }));
+    }
+
+    fn send_reports(&mut self, now: Time, facts: &Facts<'_>) {
+        for (ticket, open) in &mut self.open {
+            let Stage::Reporting(reporting) = &mut open.stage else { continue };
+            if reporting.next_at.is_none_or(|due| due > now) {
+                continue;
+            }
+            let place = (self.identity.network, open.adapter);
+            // The report names the voters under the current tables, so each attempt makes a new one.
+            match report_call(facts.tables, place, reporting.fetched.clone(), &self.identity.key) {
+                Some(call) => {
+                    let call = OwnCall { actor: open.asked.id.actor, adapter: open.adapter, call };
+                    self.actions.push_back(Action::Submit(*ticket, call));
+                    reporting.next_at = None;
+                }
+                None => reporting.repeat_later(now),
+            }
+        }
+    }
+
+    fn on_submitted(&mut self, now: Time, ticket: Ticket) {
+        if let Some(Open { stage: Stage::Reporting(reporting), .. }) = self.open.get_mut(&ticket) {
+            reporting.repeat_later(now);
+        }
+    }
+
+    fn close(&mut self, ticket: Ticket) {
+        let open = self.open.remove(&ticket).expect("the caller has the ticket from this map");
+        self.turns.remove(&open.asked.question.source, ticket);
+        if matches!(open.stage, Stage::Fetching) {
+            self.actions.push_back(Action::CancelFetch(ticket));
+        }
+    }
+
+    fn close_all(&mut self) {
+        for ticket in self.tickets(|_| true) {
+            self.close(ticket);
+        }
+    }
+
+    fn tickets(&self, is_wanted: impl Fn(&Stage) -> bool) -> Vec<Ticket> {
+        self.open.iter().filter(|(_, open)| is_wanted(&open.stage)).map(|(ticket, _)| *ticket).collect()
+    }
+
+    fn set_stage(&mut self, ticket: Ticket, stage: Stage) {
+        self.open.get_mut(&ticket).expect("a closed question leaves its queue").stage = stage;
+    }
+}
+
+impl Reporting {
+    fn repeat_later(&mut self, now: Time) {
+        self.next_at = Some(now.after(self.pause));
+        self.pause = REPORT_INTERVAL_MAX.min(2 * self.pause);
+    }
+}
+
+struct Questions(Vec<(AdapterId, Asked)>);
+
+encode_fields! { Questions as "questions" { 0: List(QUESTIONS_LISTED_MAX) } }
+
+fn answer(reader: &Reader, state: &State, _query: &[u8]) -> Result<Vec<u8>, DecodeError> {
+    Ok(Questions(reader.questions(state)).to_bytes())
+}
+
+/// How often a node looks for new questions while commits arrive.
+const ROUND_INTERVAL: Duration = Duration::from_millis(100);
+
+/// How long a node first waits before it repeats a report. The wait doubles each time.
+const REPORT_INTERVAL_MIN: Duration = Duration::from_secs(1);
+
+/// The longest wait before a node repeats a report.
+const REPORT_INTERVAL_MAX: Duration = Duration::from_secs(8);

@@ -1,0 +1,153 @@
+//! The calls that only nodes may make.
+
+use bytes::Bytes;
+use synod_companion::reports::{ReportCheck, ReportRefused, report_call, voters};
+use synod_crypto::x509::{Validity, actor_certificate};
+use synod_crypto::{NodeKey, Signature};
+use synod_governance::protocol::{SHARED_WORK, WIDE_AREA};
+use synod_governance::{Role, Tables};
+use synod_kv::{MapName, State, WriteSet};
+use synod_node::Genesis;
+use synod_types::{ActorId, AdapterId, Digest, NodeId, Seqno, Time};
+use synod_worker::Method;
+use synod_worker::sources::{Asked, Failure, Fetched, Question, QuestionId, Report, is_report};
+use synod_worker::voters::Voters;
+
+const PLACE: (Digest, AdapterId) = (Digest([1; 32]), AdapterId(0));
+
+fn key(node: u8) -> NodeKey {
+    NodeKey::from_seed(&[node; 32])
+}
+
+fn tables(cosigning: bool) -> State {
+    let mut genesis = Genesis::new("network", Time(1)).unwrap();
+    let owner = actor_certificate(&synod_crypto::ActorKey::from_seed(&[9; 32]), "Port", Validity::days(Time(0), 9));
+    genesis.add_actor(Role::Member, "Port", &owner).unwrap();
+    for node in 1..=4 {
+        let (name, address) = (format!("node {node}"), format!("127.0.0.1:{node}"));
+        genesis.add_node(NodeId(node.into()), &name, owner.actor_id(), key(node).verifying_key(), &address).unwrap();
+    }
+    genesis.add_adapter("log", "").unwrap();
+    (genesis.constitution.protocol, genesis.constitution.cosigning) = (Some(SHARED_WORK), Some(cosigning));
+    let mut state = State::default();
+    state.apply(&genesis.constitution.genesis_writes(Time(1)).unwrap(), Seqno(1));
+    state
+}
+
+/// `tables` with one entry that governance would not write.
+fn with_entry(mut tables: State, map: &'static str, key: &[u8], value: &[u8]) -> State {
+    let mut writes = WriteSet::default();
+    writes.put(&MapName::from_static(map), key, value);
+    tables.apply(&writes, Seqno(2));
+    tables
+}
+
+fn fetched(node: u64) -> Fetched {
+    let (source, path, pointer, asker, body, token) = Default::default();
+    let question = Question { source, method: Method::Get, path, body, pointer, asker, token };
+    let asked = Asked { id: QuestionId { actor: ActorId([2; 32]), seqno: Seqno(3), place: 0 }, question };
+    Fetched { node: NodeId(node), asked, time: Time(4), observation: Err(Failure::TimedOut) }
+}
+
+fn call(tables: &State, node: u64, signer: u8) -> Option<Bytes> {
+    report_call(Tables::new(tables), PLACE, fetched(node), &key(signer))
+}
+
+fn block(tables: &State, leader: u64) -> ReportCheck<'_> {
+    let tables = Tables::new(tables);
+    ReportCheck { network: PLACE.0, leader: NodeId(leader), tables, mode: tables.mode().unwrap() }
+}
+
+/// Checks a request with one call, for a block of node 3.
+fn check(tables: &State, call: &Bytes) -> Result<(), ReportRefused> {
+    block(tables, 3).request(PLACE.1, [call])
+}
+
+#[test]
+fn the_signed_bytes_of_a_report_are_unchanged() {
+    let report = Report::of_call(&call(&tables(true), 1, 1).unwrap()).unwrap();
+    let parts: [&[u8]; 12] = [
+        &[1; 32],                  // the network
+        &[0],                      // the adapter
+        &[1, 0, 0, 0, 0, 0, 0, 0], // the node
+        &[1],                      // the format of the question
+        &[2; 32],                  // its actor
+        &[3, 0, 0, 0, 0, 0, 0, 0], // its transaction
+        &[0; 4],                   // its place there
+        &[0; 4],                   // the empty name of the source
+        &[0],                      // GET
+        &[0; 20],                  // path, body, pointer, asker and token, all empty
+        &[4, 0, 0, 0, 0, 0, 0, 0], // the time
+        &[0, 6],                   // a failure: timed out
+    ];
+    let signature = Signature(report.signature);
+    key(1).verifying_key().verify_labelled("synod report v1", &parts.concat(), &signature).unwrap();
+}
+
+#[test]
+fn only_the_true_voters_reach_an_adapter() {
+    let ordinary = tables(false);
+    let cosigned = tables(true);
+    let mut named = voters(Tables::new(&cosigned)).unwrap();
+    assert_eq!(
+        Vec::from_iter(named.0.iter().map(|(_, key)| key)),
+        [key(1).verifying_key().point()],
+        "one for each owner"
+    );
+    assert_eq!(check(&cosigned, &named.to_call()), Ok(()));
+    assert_eq!(check(&ordinary, &named.to_call()), Err(ReportRefused::WrongVoters));
+    assert_eq!(check(&ordinary, &Voters::default().to_call()), Ok(()));
+    assert_eq!(check(&cosigned, &Voters::default().to_call()), Err(ReportRefused::WrongVoters));
+    assert_eq!(check(&cosigned, &named.to_call().slice(..20)), Err(ReportRefused::Malformed));
+    named.0[0].1 = *key(9).verifying_key().point();
+    assert_eq!(check(&cosigned, &named.to_call()), Err(ReportRefused::WrongVoters));
+}
+
+#[test]
+fn a_node_reports_only_for_itself_and_under_the_rule_in_force() {
+    let ordinary = tables(false);
+    let cosigned = tables(true);
+    let honest = call(&cosigned, 1, 1).unwrap();
+    assert_eq!(check(&cosigned, &honest), Ok(()));
+    assert_eq!(check(&cosigned, &"another call".into()), Ok(()));
+    assert_eq!(block(&cosigned, 3).request(PLACE.1, [&honest, &honest]), Err(ReportRefused::SeveralReports));
+
+    let not_signed = |node| Err(ReportRefused::NotSigned { node: NodeId(node) });
+    assert_eq!(check(&cosigned, &call(&cosigned, 2, 1).unwrap()), not_signed(2), "in the name of another");
+    let other_network = ReportCheck { network: Digest([0; 32]), ..block(&cosigned, 3) };
+    assert_eq!(other_network.request(PLACE.1, [&honest]), not_signed(1));
+    assert_eq!(block(&cosigned, 3).request(AdapterId(1), [&honest]), not_signed(1));
+
+    assert_eq!(call(&cosigned, 5, 5), None);
+    let unlisted = Report { fetched: fetched(5), ..Report::of_call(&honest).unwrap() };
+    assert_eq!(check(&cosigned, &unlisted.to_call()), Err(ReportRefused::NotFromVoter { node: NodeId(5) }));
+
+    let alone = call(&ordinary, 1, 1).unwrap();
+    assert_eq!(check(&cosigned, &alone), Err(ReportRefused::WrongPanel));
+    assert_eq!(block(&ordinary, 1).request(PLACE.1, [&alone]), Ok(()));
+    assert_eq!(check(&ordinary, &alone), Err(ReportRefused::NotFromLeader { node: NodeId(1) }));
+
+    for place in 0..honest.len() {
+        let mut changed = honest.to_vec();
+        changed[place] ^= 1;
+        assert!(!is_report(&changed) || check(&cosigned, &changed.into()).is_err(), "byte {place}");
+    }
+}
+
+#[test]
+fn earlier_protocols_have_no_reports() {
+    let forged = call(&tables(false), 1, 2).unwrap();
+    let earlier = with_entry(tables(false), "gov.protocol", b"", &WIDE_AREA.to_le_bytes());
+    assert_eq!(check(&earlier, &forged), Ok(()));
+}
+
+#[test]
+fn malformed_tables_allow_no_report() {
+    let without_mode = with_entry(tables(true), "gov.cosigning", b"", &[7, 7, 7]);
+    assert_eq!(call(&without_mode, 1, 1), None);
+    assert!(voters(Tables::new(&without_mode)).is_none());
+
+    let honest = call(&tables(true), 1, 1).unwrap();
+    let without_nodes = with_entry(tables(true), "gov.nodes", &[0, 0, 0, 0, 0, 0, 0, 2], &[7, 7, 7]);
+    assert!(matches!(check(&without_nodes, &honest), Err(ReportRefused::Tables(_))));
+}
