@@ -42,6 +42,7 @@ impl Identity {
     /// # Errors
     /// If a file is unreadable or does not contain this.
     pub fn load(certificate: &Path, key: &Path) -> Result<Self, ClientError> {
+        synod_keystore::install();
         let listed = synod_files::certificates(certificate).map_err(ClientError::of_file("certificate"))?;
         let key = match synod_files::private_key(key).map_err(ClientError::of_file("key"))? {
             PrivateKey::Memory(key) => Key::Memory(key),

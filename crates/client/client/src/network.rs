@@ -93,6 +93,7 @@ impl Network {
             return Err(ClientError::NoNodes);
         }
         let nodes = resolve(nodes, encapsulate, path.as_ref(), &base)?;
+        synod_keystore::install();
         Ok(Self {
             service: synod_files::certificates(&base.join(service_certificate))
                 .map_err(ClientError::of_file("service certificate"))?[0]
@@ -140,6 +141,7 @@ fn not_valid(path: &Path, reason: String) -> ClientError {
 /// If one of the two is unreadable.
 pub fn service_text(path: &Path) -> Result<String, ClientError> {
     let (file, base) = read_file(path)?;
+    synod_keystore::install();
     let text = synod_files::pem_text(&base.join(file.service_certificate));
     Ok(text.map_err(ClientError::of_file("service certificate"))?.to_string())
 }

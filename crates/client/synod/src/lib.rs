@@ -62,12 +62,19 @@ pub fn main(kits: &[AdapterKit]) -> ExitCode {
     if vm::is_init() {
         vm::init();
     }
+    if let Some(status) = synod_daemon::run_if_decryptor(synod_keystore::decrypt) {
+        return status;
+    }
     let arguments: Vec<_> = std::env::args_os().collect();
     let Cli { json, command } = match Cli::try_parse_from(&arguments) {
         Ok(cli) => cli,
         Err(error) => return misuse::report(&error, &arguments),
     };
     synod_files::ask_for_passphrases(output::ask_for_passphrase);
+    // A node must not parse encrypted files in its own process.
+    if !matches!(command, Some(Command::Node(NodeCommand::Run(_)))) {
+        synod_keystore::install();
+    }
     // Many commands read or create private keys.
     let hidden = synod_tee::hide_memory().hint("synod needs Linux");
     let status = hidden.and_then(|()| run(command.unwrap_or_else(Command::sandbox), kits, json));
@@ -78,7 +85,8 @@ pub fn main(kits: &[AdapterKit]) -> ExitCode {
 ///
 /// Threads of the node may still be at work. After its handlers have run, AWS-LC aborts in a thread's first call for random bytes.
 fn run_node(options: &RunOptions, kits: &[AdapterKit]) -> ! {
-    let status = synod_daemon::run(options, kits, &adapters::companions()).map_or_else(|failure| failure.report(), |()| 0);
+    let status =
+        synod_daemon::run(options, kits, &adapters::companions()).map_or_else(|failure| failure.report(), |()| 0);
     signal_hook::low_level::exit(status.into())
 }
 

@@ -1,7 +1,8 @@
 //! Runs a node: unseals its key, gets the network's keys, and connects the host to the enclave.
 //!
-//! This crate is trusted with all keys and data. It has three entry points: [`run()`] is the process of a node, [`run_if_worker`] that of
-//! its worker, and [`vm::init`] the first process of a confidential virtual machine. It knows no command line and no client.
+//! This crate is trusted with all keys and data. It has four entry points: [`run()`] is the process of a node, [`run_if_worker`] that of
+//! its worker, [`run_if_decryptor`] the one that opens its encrypted files, and [`vm::init`] the first process of a confidential virtual
+//! machine. It knows no command line and no client.
 //!
 //! The commands of operators leave their work with a node's key to these modules:
 //!
@@ -23,6 +24,7 @@ pub mod terminal;
 pub mod admission;
 pub mod agreed;
 mod clock;
+mod decryptor;
 pub mod disclosure;
 pub mod failure;
 pub mod file;
@@ -40,4 +42,5 @@ pub mod setup;
 mod testing;
 pub mod vm;
 
+pub use decryptor::run_if_decryptor;
 pub use run::{RunOptions, run, run_if_worker};

@@ -9,10 +9,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use std::{fs, thread};
 
+use synod_companion::CompanionKit;
 use synod_enclave::{Enclave, EnclaveError, Launcher, Setup, SnapshotSettings, StartingNode};
 use synod_host::{Acceptor, Host, HostError, LedgerError, explained, terminated};
 use synod_types::boundary::{Listener, Restart, ToHost};
-use synod_companion::CompanionKit;
 use synod_worker::AdapterKit;
 use tokio::runtime::Builder;
 use tokio::sync::{oneshot, watch};
@@ -20,8 +20,9 @@ use tokio::time::sleep;
 
 use crate::admission::{create_keys_at_start, replace_unreadable_key};
 use crate::agreed::Agreed;
+use crate::decryptor::{self, Supplier};
 use crate::failure::{DISK_FAILED, Failure, Hint, REFUSED, cannot_read, unwritable};
-use crate::node_dir::{DISK, NEXT_SLOT_KEY_FILE, NodeDir, OPERATOR_KEY};
+use crate::node_dir::{DISK, NEXT_SLOT_KEY_FILE, NodeDir, OPERATOR_KEY, SLOT_CERTIFICATE};
 use crate::provision::{self, Fetcher, NEXT_KEY, SlotKey, is_caused_by_gap};
 use crate::setup::{Orders, Routes};
 use crate::{log, platform, vm};
@@ -57,6 +58,8 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
     log::start();
     synod_enclave::redact_panics();
     synod_tee::protect_memory().hint("the node needs Linux")?;
+    let is_hosted = options.vm_disk.is_some() || platform::has_untrusted_host();
+    decryptor::install(if is_hosted { Supplier::Host } else { Supplier::Operator });
     let dir = &options.dir;
     let load = || dir.config().map(|config| platform::confined(dir, config)).map_err(|error| host_failure(&error));
     load()?;
@@ -99,7 +102,7 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
     let to_host = host.port();
     let setup = Setup {
         platform: Arc::clone(&platform),
-        slot_certificate: String::from_utf8_lossy(&read(dir, "slot.crt")?).into_owned(),
+        slot_certificate: synod_files::pem_text(&dir.join(SLOT_CERTIFICATE))?.to_string(),
         slot_key: read(dir, "slot.key")?,
         keys,
         peers: known,

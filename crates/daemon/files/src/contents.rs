@@ -8,7 +8,7 @@ use x509_parser::prelude::{CertificateRevocationList, FromDer, X509Certification
 use zeroize::Zeroizing;
 
 use crate::armor::{Block, blocks};
-use crate::passphrase::{self, Part};
+use crate::passphrase::{self, Decrypted};
 use crate::{FileError, SMALL_FILE_BYTES_MAX, invalid};
 
 /// The parts of a file, each kind in the file's order.
@@ -38,6 +38,9 @@ pub enum StoredKey {
     Hsm(String),
 }
 
+/// Decrypts a part that is PKCS #12.
+type Open<'a> = &'a dyn Fn(&[u8]) -> Result<Decrypted, String>;
+
 impl Contents {
     /// Reads a file. Decrypts PKCS #12, but no single key.
     ///
@@ -46,7 +49,7 @@ impl Contents {
     pub fn read(path: &Path) -> Result<Self, FileError> {
         let bytes = Zeroizing::new(crate::bytes(path, SMALL_FILE_BYTES_MAX)?);
         let mut contents = Self::default();
-        contents.add_file(&bytes, path).map_err(invalid(path))?;
+        contents.add_file(&bytes, &|der| passphrase::open(der, path)).map_err(invalid(path))?;
         Ok(contents)
     }
 
@@ -64,7 +67,7 @@ impl Contents {
         }
     }
 
-    fn add_file(&mut self, bytes: &[u8], path: &Path) -> Result<(), String> {
+    fn add_file(&mut self, bytes: &[u8], open: Open<'_>) -> Result<(), String> {
         match bytes {
             [] => return Err("the file is empty".into()),
             [0xfe, 0xed, 0xfe, 0xed, ..] | [0xce, 0xce, 0xce, 0xce, ..] => {
@@ -78,7 +81,7 @@ impl Contents {
             }
             // A length in the long form is not UTF-8. Only keys on small curves are shorter.
             [SEQUENCE, 0x81..=0x84, ..] | [SEQUENCE, _, INTEGER, 1, ..] | [SEQUENCE, _, SEQUENCE, 0..0x20, ..] => {
-                return self.add_all(bytes, path);
+                return self.add_all(bytes, open);
             }
             _ => {}
         }
@@ -89,20 +92,20 @@ impl Contents {
             self.keys.push(StoredKey::Hsm(text.trim().to_owned()));
             return Ok(());
         }
-        blocks(&text)?.into_iter().try_for_each(|block| self.add_block(block, path))
+        blocks(&text)?.into_iter().try_for_each(|block| self.add_block(block, open))
     }
 
-    fn add_all(&mut self, bytes: &[u8], path: &Path) -> Result<(), String> {
+    fn add_all(&mut self, bytes: &[u8], open: Open<'_>) -> Result<(), String> {
         let mut read = 0;
         for element in der::elements(bytes).take_while(|element| element.tag == SEQUENCE) {
-            self.add(element.raw, path)?;
+            self.add(element.raw, open)?;
             read += element.raw.len();
         }
         let is_padding = |byte: &u8| *byte == 0 || byte.is_ascii_whitespace();
         if bytes[read..].iter().all(is_padding) { Ok(()) } else { Err("its DER is incomplete or damaged".into()) }
     }
 
-    fn add_block(&mut self, Block { label, bytes }: Block, path: &Path) -> Result<(), String> {
+    fn add_block(&mut self, Block { label, bytes }: Block, open: Open<'_>) -> Result<(), String> {
         match bytes {
             None => self.keys.push(StoredKey::LegacyEncrypted),
             Some(bytes) if label.starts_with("SYNOD ") => {
@@ -115,7 +118,7 @@ impl Contents {
             }
             // OpenSSL appends its trust settings to a `TRUSTED CERTIFICATE`.
             Some(bytes) => match der::elements(&bytes).next().filter(|first| first.tag == SEQUENCE) {
-                Some(first) => self.add(first.raw, path)?,
+                Some(first) => self.add(first.raw, open)?,
                 None if label.is_empty() => {}
                 None => return Err(format!("the PEM block {label} is damaged: its content is not DER")),
             },
@@ -123,7 +126,7 @@ impl Contents {
         Ok(())
     }
 
-    fn add(&mut self, der: &[u8], path: &Path) -> Result<(), String> {
+    fn add(&mut self, der: &[u8], open: Open<'_>) -> Result<(), String> {
         let tags: Vec<_> = der::fields(der).map(|field| field.tag).take(3).collect();
         match tags[..] {
             [SEQUENCE, SEQUENCE, BIT_STRING] => self.add_signed(der)?,
@@ -132,16 +135,22 @@ impl Contents {
             }
             [SEQUENCE, OCTET_STRING] => self.keys.push(StoredKey::Encrypted(der.to_vec())),
             [SEQUENCE, BIT_STRING] | [INTEGER, INTEGER] => self.others.push("a public key".into()),
-            [INTEGER, SEQUENCE, ..] => {
-                for part in passphrase::open_pkcs12(der, path)? {
-                    match part {
-                        Part::Certificate(der) => self.add_signed(&der)?,
-                        Part::Key(der) => self.keys.push(StoredKey::Plain(der)),
-                    }
-                }
-            }
+            [INTEGER, SEQUENCE, ..] => self.add_decrypted(&open(der)?)?,
             [OBJECT_IDENTIFIER, FIRST_OPTIONAL] => self.add_pkcs7(der)?,
             _ => self.others.push("DER of an unknown kind".into()),
+        }
+        Ok(())
+    }
+
+    fn add_decrypted(&mut self, decrypted: &[u8]) -> Result<(), String> {
+        for part in der::elements(decrypted) {
+            // PKCS #8 begins with its version, and a certificate with a SEQUENCE.
+            let is_key = der::fields(part.raw).next().is_some_and(|first| first.tag == INTEGER);
+            if is_key {
+                self.keys.push(StoredKey::Plain(part.raw.to_vec().into()));
+            } else {
+                self.add_signed(part.raw)?;
+            }
         }
         Ok(())
     }

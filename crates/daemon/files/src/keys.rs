@@ -8,7 +8,7 @@ use synod_crypto::{Purpose, SigningKey};
 use zeroize::Zeroizing;
 
 use crate::contents::{Contents, StoredKey};
-use crate::passphrase::{CONVERT, open_pkcs8};
+use crate::passphrase::{self, CONVERT_KEY};
 use crate::{FileError, invalid};
 
 /// A private key, or its place.
@@ -37,9 +37,9 @@ pub fn private_key(path: &Path) -> Result<PrivateKey, FileError> {
     let der = match contents.keys.pop().ok_or_else(|| contents.lacks("private key")).map_err(invalid(path))? {
         StoredKey::Hsm(uri) => return Ok(PrivateKey::Hsm(uri)),
         StoredKey::Plain(der) => der,
-        StoredKey::Encrypted(der) => open_pkcs8(&der, path).map_err(invalid(path))?,
+        StoredKey::Encrypted(der) => passphrase::open(&der, path).map_err(invalid(path))?,
         StoredKey::LegacyEncrypted => {
-            return Err(invalid(path)(format!("the key is encrypted in OpenSSL's traditional format; {CONVERT}")));
+            return Err(invalid(path)(format!("the key is encrypted in OpenSSL's traditional format; {CONVERT_KEY}")));
         }
     };
     let key = PrivateKeyDer::try_from(&der[..]).map_err(|_| "the private key is damaged").map_err(invalid(path))?;

@@ -8,6 +8,8 @@
 //! | text | UTF-8 and UTF-16, with or without a byte order mark; any line ending |
 //! | certificates | PEM with anything around it, base64, DER, PKCS #7, PKCS #12 |
 //! | private keys | PKCS #8 (also encrypted), SEC 1 and PKCS #1 in PEM or DER; PKCS #12; the URI of a key in an HSM |
+//!
+//! PKCS #12 and encrypted keys need a [`Decryptor`]. `synod-keystore` has the one for commands, and the tests of all forms.
 
 mod armor;
 mod certificates;
@@ -24,7 +26,9 @@ use zeroize::Zeroizing;
 
 pub use certificates::{certificate, certificates, chain, leaf_first, pem_text, revocation_list, starting_at};
 pub use keys::{PrivateKey, p256_key, private_key};
-pub use passphrase::{PASSPHRASE_VARIABLE, Prompt, ask_for_passphrases};
+pub use passphrase::{
+    CONVERT_KEY, DecryptError, Decrypted, Decryptor, PASSPHRASE_VARIABLE, Prompt, ask_for_passphrases, decrypt_with,
+};
 
 /// Why a file is not usable.
 #[derive(Debug, thiserror::Error)]

@@ -1,12 +1,12 @@
-//! Decrypts PKCS #12 and PKCS #8, with a passphrase from a file or from the user.
+//! Opens PKCS #12 and encrypted PKCS #8, with a passphrase from a file or from the user.
+//!
+//! This crate only recognises these formats. Their parsers and ciphers must stay out of the process that holds a network's keys, so each
+//! process chooses a [`Decryptor`].
 
 use std::collections::VecDeque;
 use std::path::Path;
 use std::sync::{Mutex, OnceLock, PoisonError};
 
-use p12_keystore::Pkcs12Archive;
-use p12_keystore::error::Error as Pkcs12Error;
-use pkcs8::EncryptedPrivateKeyInfoRef;
 use synod_crypto::sha256;
 use synod_types::Digest;
 use zeroize::Zeroizing;
@@ -17,73 +17,55 @@ pub const PASSPHRASE_VARIABLE: &str = "SYNOD_KEY_PASSPHRASE_FILE";
 /// Asks the user for the passphrase of a file. Returns `None` without a terminal.
 pub type Prompt = fn(&Path) -> Option<Zeroizing<String>>;
 
+/// Decrypts one DER value: PKCS #12 (RFC 7292), or an EncryptedPrivateKeyInfo (RFC 5958, section 3).
+pub type Decryptor = fn(der: &[u8], passphrase: &str) -> Result<Decrypted, DecryptError>;
+
+/// Certificates, and private keys in PKCS #8: DER values, one after the other.
+pub type Decrypted = Zeroizing<Vec<u8>>;
+
+/// Why a [`Decryptor`] failed.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum DecryptError {
+    /// Another passphrase may work.
+    #[error("it is encrypted, and the passphrase is wrong")]
+    WrongPassphrase,
+    /// No passphrase works. The text has the cause, and where it helps, the way to convert the file.
+    #[error("{0}")]
+    Unusable(String),
+}
+
 static PROMPT: OnceLock<Prompt> = OnceLock::new();
+static DECRYPTOR: OnceLock<Decryptor> = OnceLock::new();
 
 /// Lets this process ask for passphrases if [`PASSPHRASE_VARIABLE`] is not set. A library does not ask by itself.
 pub fn ask_for_passphrases(prompt: Prompt) {
     PROMPT.get_or_init(|| prompt);
 }
 
-/// A decrypted part of a file, DER.
-#[derive(Clone)]
-pub enum Part {
-    /// A certificate.
-    Certificate(Vec<u8>),
-    /// A private key in PKCS #8.
-    Key(Zeroizing<Vec<u8>>),
+/// Chooses how this process decrypts files. Only the first call has an effect; the result says whether this was the first.
+pub fn decrypt_with(decryptor: Decryptor) -> bool {
+    DECRYPTOR.set(decryptor).is_ok()
 }
 
-/// The certificates and keys of a PKCS #12 file (RFC 7292).
-pub fn open_pkcs12(der: &[u8], path: &Path) -> Result<Vec<Part>, String> {
-    open(der, path, |passphrase| match Pkcs12Archive::from_pkcs12(der, passphrase) {
-        Ok(Pkcs12Archive { keys, certs, .. }) => {
-            let certificates = certs.iter().map(|bag| Part::Certificate(bag.cert.as_der().to_vec()));
-            Ok(Some(certificates.chain(keys.iter().map(|bag| Part::Key(bag.key.as_der().to_vec().into()))).collect()))
-        }
-        Err(Pkcs12Error::MacError(_) | Pkcs12Error::Pkcs5Error(_) | Pkcs12Error::UnpadError) => Ok(None),
-        Err(error) => {
-            Err(format!("cannot read this PKCS #12 file: {error}; openssl pkcs12 -in FILE -out PEM converts it"))
-        }
-    })
-}
-
-/// The key in an EncryptedPrivateKeyInfo (RFC 5958, section 3).
-pub fn open_pkcs8(der: &[u8], path: &Path) -> Result<Zeroizing<Vec<u8>>, String> {
-    let unsupported = || format!("the key is encrypted with a scheme other than PBES2; {CONVERT}");
-    let encrypted = EncryptedPrivateKeyInfoRef::try_from(der).map_err(|_| unsupported())?;
-    encrypted.encryption_algorithm.pbes2().ok_or_else(unsupported)?;
-    let decrypt = |passphrase: &str| {
-        encrypted.decrypt(passphrase).ok().map(|key| vec![Part::Key(key.as_bytes().to_vec().into())])
-    };
-    match open(der, path, |passphrase| Ok(decrypt(passphrase)))?.pop() {
-        Some(Part::Key(key)) => Ok(key),
-        _ => Err(unsupported()),
-    }
-}
-
-/// How to get a key whose encryption is supported.
-pub const CONVERT: &str = "openssl pkcs8 -topk8 -in KEY -out NEW converts it";
-
-/// Tries no passphrase, then the user's. `decrypt` returns `None` for a wrong one.
-fn open(
-    der: &[u8],
-    path: &Path,
-    decrypt: impl Fn(&str) -> Result<Option<Vec<Part>>, String>,
-) -> Result<Vec<Part>, String> {
+/// Decrypts a part of the file at `path`. Tries no passphrase, then the user's.
+pub fn open(der: &[u8], path: &Path) -> Result<Decrypted, String> {
     // Programs read their identity again and again, to notice a new one. They must neither ask nor derive a key each time.
-    static OPENED: Mutex<VecDeque<(Digest, Vec<Part>)>> = Mutex::new(VecDeque::new());
+    static OPENED: Mutex<VecDeque<(Digest, Decrypted)>> = Mutex::new(VecDeque::new());
+
+    let decrypt = DECRYPTOR.get().ok_or("it is PKCS #12 or an encrypted key, and this process decrypts no files")?;
     let mut opened = OPENED.lock().unwrap_or_else(PoisonError::into_inner);
     let digest = sha256(&[der]);
-    if let Some((_, parts)) = opened.iter().find(|(known, _)| *known == digest) {
-        return Ok(parts.clone());
+    if let Some((_, decrypted)) = opened.iter().find(|(known, _)| *known == digest) {
+        return Ok(decrypted.clone());
     }
-    let parts = match decrypt("")? {
-        Some(parts) => parts,
-        None => decrypt(&passphrase(path)?)?.ok_or("it is encrypted, and the passphrase is wrong")?,
-    };
-    opened.push_front((digest, parts.clone()));
+    let mut result = decrypt(der, "");
+    if matches!(result, Err(DecryptError::WrongPassphrase)) {
+        result = decrypt(der, &passphrase(path)?);
+    }
+    let decrypted = result.map_err(|error| error.to_string())?;
+    opened.push_front((digest, decrypted.clone()));
     opened.truncate(OPENED_MAX);
-    Ok(parts)
+    Ok(decrypted)
 }
 
 fn passphrase(path: &Path) -> Result<Zeroizing<String>, String> {
@@ -95,5 +77,8 @@ fn passphrase(path: &Path) -> Result<Zeroizing<String>, String> {
     PROMPT.get().and_then(|prompt| prompt(path)).ok_or_else(missing)
 }
 
-/// The most decrypted files that a process remembers: a gateway has two keys, and both may be replaced.
-const OPENED_MAX: usize = 4;
+/// How to get a key whose encryption is supported.
+pub const CONVERT_KEY: &str = "openssl pkcs8 -topk8 -in KEY -out NEW converts it";
+
+/// The most decrypted files that a process remembers: a node reads five files with keys or certificates.
+const OPENED_MAX: usize = 5;

@@ -142,6 +142,7 @@ const MAY_NAME: &[(&str, &[&str])] = &[
             "synod-files",
         ],
     ),
+    ("synod-keystore", &["synod-crypto", "synod-files"]),
     (
         "synod-client",
         &[
@@ -152,6 +153,7 @@ const MAY_NAME: &[(&str, &[&str])] = &[
             "synod-governance",
             "synod-encapsulation",
             "synod-files",
+            "synod-keystore",
         ],
     ),
     (
@@ -222,6 +224,7 @@ const MAY_NAME: &[(&str, &[&str])] = &[
             "synod-daemon",
             "synod-host",
             "synod-files",
+            "synod-keystore",
             "synod-client",
             "synod-describe",
             "synod-console",

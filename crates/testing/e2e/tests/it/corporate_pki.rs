@@ -115,6 +115,24 @@ cat bank.crt desk.key desk.pem > all.pem; put all.pem"#,
 }
 
 #[test]
+fn a_node_starts_from_encrypted_files() {
+    let stopped = Sandbox::with_arguments(&["--nodes=1"]).stop();
+    let script = r#"cd "$SYNOD_DIR"; echo secret > ../passphrase
+openssl pkcs8 -topk8 -in platform.key -passout pass:secret -out ../made; cp ../made platform.key
+openssl pkcs12 -export -nokeys -in platform.crt -passout pass: -out ../made; cp ../made platform.crt
+openssl pkcs12 -export -nokeys -in node-1/slot.crt -passout pass:secret -out ../made; cp ../made node-1/slot.crt
+sha256sum platform.key platform.crt node-1/slot.crt > ../digests
+cd pki
+fails SYNOD_KEY_PASSPHRASE_FILE synod node run --supervised --dir ../node-1
+export SYNOD_KEY_PASSPHRASE_FILE="$SYNOD_DIR/../passphrase"
+fails 'synod image disk' synod node run --supervised --dir ../node-1 --vm-disk disk
+synod sandbox --rpc-port 0 --dir "$SYNOD_DIR" --exec 'synod log put --key 1 --message x'
+cd "$SYNOD_DIR"; sha256sum --check ../digests"#;
+    let environment = [("SYNOD_DIR", stopped.dir.as_os_str())];
+    synod_e2e::shell(&format!("{PRELUDE}\n{script}"), &stopped.dir, &environment).succeeded();
+}
+
+#[test]
 fn useless_authorities_are_refused_at_once() {
     run(
         &Sandbox::with_arguments(&["--nodes=1"]),

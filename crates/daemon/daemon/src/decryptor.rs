@@ -1,0 +1,207 @@
+//! Keeps PKCS #12 and encrypted keys out of the process of a node.
+//!
+//! An operator may have stored `platform.key`, `platform.crt`, `operator.key`, `slot.crt` or `slot.crt.next` in these formats. Whenever the
+//! node meets such a file, a short-lived child process of the same program decrypts it. The file stays as it is: it may be read-only, and
+//! a key with a passphrase must not reach the disk without one.
+//!
+//! ```text
+//! standard input   the encrypted value in DER, then the passphrase
+//! standard output  the certificates and keys in DER, or the reason for a failure
+//! exit status      0, WRONG_PASSPHRASE or UNUSABLE
+//! ```
+//! In a confidential VM or container, the host supplies these files, and a child process would share the machine with the keys. There, the
+//! node refuses them.
+
+use std::io::{self, Read, Write};
+use std::os::unix::process::CommandExt;
+use std::process::{Child, Command, ExitCode, Stdio};
+
+use synod_crypto::der;
+use synod_files::{DecryptError, Decrypted, Decryptor, SMALL_FILE_BYTES_MAX};
+use synod_tee::Build;
+use zeroize::Zeroizing;
+
+/// Who supplies the files in a node's directory.
+#[derive(Clone, Copy, Debug)]
+pub enum Supplier {
+    /// The operator of an ordinary machine, who can read the node's memory anyway.
+    Operator,
+    /// The host of a VM or of a confidential container.
+    Host,
+}
+
+/// Chooses how the node that owns this process treats encrypted files. Call it before the node reads a key or a certificate.
+///
+/// # Panics
+/// If the process has a decryptor already, which could be one that works in this process.
+pub fn install(supplier: Supplier) {
+    let is_first = synod_files::decrypt_with(match supplier {
+        Supplier::Operator => decrypt_in_child,
+        Supplier::Host => refuse,
+    });
+    assert!(is_first, "the process of a node has no other decryptor");
+}
+
+/// Decrypts one file with `decrypt`, if a node has started this process for that. A program that calls [`run`](crate::run()) must call
+/// this first.
+pub fn run_if_decryptor(decrypt: Decryptor) -> Option<ExitCode> {
+    if !std::env::args_os().skip(1).eq([ARGUMENT]) {
+        return None;
+    }
+    let served = synod_tee::protect_memory().and_then(|()| serve(decrypt, io::stdin(), io::stdout()));
+    Some(match served {
+        Ok(status) => ExitCode::from(status),
+        Err(error) => {
+            eprintln!("error: cannot decrypt a file for the node: {error}");
+            ExitCode::FAILURE
+        }
+    })
+}
+
+/// The child's side. Returns the exit status.
+fn serve(decrypt: Decryptor, input: impl Read, mut output: impl Write) -> io::Result<u8> {
+    let request = read_message(input)?;
+    let encrypted = der::elements(&request).next().ok_or_else(|| io::Error::other("the input is not DER"))?.raw;
+    let passphrase = std::str::from_utf8(&request[encrypted.len()..]).map_err(io::Error::other)?;
+    let status = match decrypt(encrypted, passphrase) {
+        Ok(decrypted) => {
+            output.write_all(&decrypted)?;
+            DECRYPTED
+        }
+        Err(DecryptError::WrongPassphrase) => WRONG_PASSPHRASE,
+        Err(DecryptError::Unusable(reason)) => {
+            output.write_all(reason.as_bytes())?;
+            UNUSABLE
+        }
+    };
+    output.flush()?;
+    Ok(status)
+}
+
+fn refuse(_encrypted: &[u8], _passphrase: &str) -> Result<Decrypted, DecryptError> {
+    Err(DecryptError::Unusable(REFUSAL.into()))
+}
+
+fn decrypt_in_child(encrypted: &[u8], passphrase: &str) -> Result<Decrypted, DecryptError> {
+    let mut command = Command::new(Build::own_file().map_err(child_failed)?);
+    // `exec` leaves nothing of this process's memory.
+    command.arg0("synod-decryptor").arg(ARGUMENT).env_clear();
+    ask(command, encrypted, passphrase)
+}
+
+/// The node's side.
+fn ask(mut command: Command, encrypted: &[u8], passphrase: &str) -> Result<Decrypted, DecryptError> {
+    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().map_err(child_failed)?;
+    let answer = exchange(&mut child, encrypted, passphrase);
+    // Both pipes are closed now, so the child cannot wait for this process.
+    let status = child.wait().map_err(child_failed)?;
+    match status.code().and_then(|code| u8::try_from(code).ok()) {
+        Some(DECRYPTED) => answer.map_err(child_failed),
+        Some(WRONG_PASSPHRASE) => Err(DecryptError::WrongPassphrase),
+        Some(UNUSABLE) => {
+            let reason = answer.map_err(child_failed)?;
+            Err(DecryptError::Unusable(String::from_utf8_lossy(&reason).into_owned()))
+        }
+        _ => Err(child_failed(status)),
+    }
+}
+
+fn exchange(child: &mut Child, encrypted: &[u8], passphrase: &str) -> io::Result<Zeroizing<Vec<u8>>> {
+    let mut input = child.stdin.take().expect("standard input is a pipe");
+    let output = child.stdout.take().expect("standard output is a pipe");
+    input.write_all(encrypted)?;
+    input.write_all(passphrase.as_bytes())?;
+    // The child answers only after the end of its input.
+    drop(input);
+    read_message(output)
+}
+
+fn read_message(pipe: impl Read) -> io::Result<Zeroizing<Vec<u8>>> {
+    // One allocation, so that no copy of a secret stays behind.
+    let mut message = Zeroizing::new(Vec::with_capacity(MESSAGE_BYTES_MAX + 1));
+    pipe.take(MESSAGE_BYTES_MAX as u64 + 1).read_to_end(&mut message)?;
+    if message.len() > MESSAGE_BYTES_MAX {
+        return Err(io::Error::other("the message is too large"));
+    }
+    Ok(message)
+}
+
+fn child_failed(cause: impl std::fmt::Display) -> DecryptError {
+    DecryptError::Unusable(format!("it is encrypted, and the process that decrypts it has failed: {cause}"))
+}
+
+/// The only argument of the child process.
+const ARGUMENT: &str = "--internal-decryptor";
+
+// The exit statuses of the child process. 1 and 2 are those of other errors of the program.
+const DECRYPTED: u8 = 0;
+const WRONG_PASSPHRASE: u8 = 3;
+const UNUSABLE: u8 = 4;
+
+/// The largest message to or from the process that decrypts a node's file, in bytes: the file, and a passphrase from another one.
+const MESSAGE_BYTES_MAX: usize = 2 * SMALL_FILE_BYTES_MAX;
+
+const REFUSAL: &str = "it is PKCS #12 or an encrypted key, which a node does not accept from the host of its VM or container; \
+                       synod image disk, synod image settings and synod image run convert it for a VM, and openssl pkcs12 \
+                       or openssl pkey for a container";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A SEQUENCE with one INTEGER.
+    const ENCRYPTED: &[u8] = b"\x30\x03\x02\x01\x03";
+
+    /// Decrypts by doing nothing.
+    fn stand_in(encrypted: &[u8], passphrase: &str) -> Result<Decrypted, DecryptError> {
+        match passphrase {
+            "0pen sésame" => Ok(encrypted.to_vec().into()),
+            "" => Err(DecryptError::WrongPassphrase),
+            _ => Err(DecryptError::Unusable("damaged".into())),
+        }
+    }
+
+    fn ask_shell(script: &str) -> Result<Vec<u8>, DecryptError> {
+        let mut shell = Command::new("sh");
+        shell.args(["-c", script]);
+        ask(shell, ENCRYPTED, "secret").map(|decrypted| decrypted.to_vec())
+    }
+
+    #[test]
+    fn the_child_reports_each_outcome() {
+        let rows: [(&str, u8, &[u8]); 3] =
+            [("0pen sésame", DECRYPTED, ENCRYPTED), ("", WRONG_PASSPHRASE, b""), ("other", UNUSABLE, b"damaged")];
+        for (passphrase, status, answer) in rows {
+            let request = [ENCRYPTED, passphrase.as_bytes()].concat();
+            let mut output = Vec::new();
+            assert_eq!(serve(stand_in, &request[..], &mut output).unwrap(), status);
+            assert_eq!(output, answer);
+        }
+        let cut = serve(stand_in, &ENCRYPTED[..4], io::sink());
+        assert!(cut.unwrap_err().to_string().contains("not DER"));
+    }
+
+    #[test]
+    fn the_node_understands_each_outcome() {
+        assert_eq!(ask_shell("cat"), Ok([ENCRYPTED, b"secret"].concat()));
+        assert_eq!(ask_shell("exit 3"), Err(DecryptError::WrongPassphrase));
+        assert_eq!(ask_shell("cat > /dev/null; printf damaged; exit 4"), Err(DecryptError::Unusable("damaged".into())));
+    }
+
+    #[test]
+    fn a_failed_child_yields_nothing() {
+        for (script, cause) in [
+            ("cat; exit 1", "exit status: 1"),
+            ("cat; kill -KILL $$", "signal: 9"),
+            ("cat > /dev/null; head -c 3000000 /dev/zero; exit 0", "too large"),
+        ] {
+            let error = ask_shell(script).unwrap_err().to_string();
+            assert!(error.contains(cause), "{script}: {error}");
+        }
+    }
+
+    #[test]
+    fn a_refusal_names_the_converting_command() {
+        assert!(refuse(ENCRYPTED, "").unwrap_err().to_string().contains("synod image disk"));
+    }
+}
