@@ -23,8 +23,8 @@ pub(crate) use self::sealed_keys::{
 use self::sealed_keys::{refresh_keys, reseal_key};
 use self::software::endorsements_file;
 pub use self::software::{
-    VOUCHED_DAYS, key_file, lacks_platform_key, own_claims, public_key, public_key_or_new, signing_request,
-    write_certificates,
+    VOUCHED_DAYS, key_file, key_if_encrypted, lacks_platform_key, own_claims, public_key, public_key_or_new,
+    signing_request, write_certificates,
 };
 use crate::failure::Failure;
 use crate::log;

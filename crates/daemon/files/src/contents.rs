@@ -1,5 +1,6 @@
 //! Sorts what a file from a PKI contains. The structure of each part decides its kind, because tools disagree on labels.
 
+use std::cell::Cell;
 use std::path::Path;
 
 use synod_crypto::Certificate;
@@ -174,6 +175,18 @@ impl Contents {
         let sets = fields.filter(|field| [FIRST_OPTIONAL, SECOND_OPTIONAL].contains(&field.tag));
         sets.flat_map(|set| der::elements(set.content)).try_for_each(|signed| self.add_signed(signed.raw))
     }
+}
+
+/// Whether this content of a file has a part that needs a [`Decryptor`](crate::Decryptor). Decrypts nothing.
+pub fn is_encrypted(bytes: &[u8]) -> bool {
+    let has_pkcs12 = Cell::new(false);
+    let mut contents = Contents::default();
+    // If the file is damaged, its reader reports that.
+    let _ = contents.add_file(bytes, &|_| {
+        has_pkcs12.set(true);
+        Ok(Decrypted::default())
+    });
+    has_pkcs12.get() || contents.keys.iter().any(|key| matches!(key, StoredKey::Encrypted(_)))
 }
 
 /// The tag `[0]` of a constructed value.

@@ -25,6 +25,7 @@ use serde::de::DeserializeOwned;
 use zeroize::Zeroizing;
 
 pub use certificates::{certificate, certificates, chain, leaf_first, pem_text, revocation_list, starting_at};
+pub use contents::is_encrypted;
 pub use keys::{PrivateKey, p256_key, private_key};
 pub use passphrase::{
     CONVERT_KEY, DecryptError, Decrypted, Decryptor, PASSPHRASE_VARIABLE, Prompt, ask_for_passphrases, decrypt_with,

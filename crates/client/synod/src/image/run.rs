@@ -8,6 +8,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use synod_daemon::node_dir::{DISK, NODE_CONFIG};
+use synod_daemon::platform;
 use synod_daemon::vm::{Interface, PLATFORM_KEY_ITEM, Settings, import};
 use synod_host::NodeConfig;
 use tokio::io::{AsyncBufReadExt, BufReader};
@@ -127,7 +128,7 @@ impl<'a> Machine<'a> {
             Accelerator::Tcg => ("tcg,thread=multi", "max"),
         };
         let [clients, peers] = self.addresses.map(|address| format!("hostfwd=tcp:{address}-:{}", address.port()));
-        let key = self.node.with_file_name("platform.key");
+        let (key, input) = self.platform_key()?;
         let mut qemu = Command::new(QEMU);
         qemu.args(["-nodefaults", "-no-user-config", "-no-reboot", "-display", "none", "-serial", "stdio"])
             .args(["-accel", accelerator, "-cpu", processor])
@@ -145,7 +146,7 @@ impl<'a> Machine<'a> {
             .args(["-monitor", &format!("unix:{},server=on,wait=off", escaped(&self.monitor()))])
             .arg("-pidfile")
             .arg(self.node.join("pid"))
-            .stdin(Stdio::null())
+            .stdin(input)
             .stdout(Stdio::piped())
             .stderr(messages)
             // Ctrl-C on the terminal reaches only this process, which stops the VM in good order.
@@ -155,6 +156,20 @@ impl<'a> Machine<'a> {
         let mut child = qemu.spawn().map_err(cannot_run(QEMU, hint))?;
         let output = child.stdout.take().expect("standard output is a pipe");
         Ok((child, BufReader::new(output)))
+    }
+
+    /// The file from which QEMU reads the key of the software platform, and QEMU's standard input.
+    ///
+    /// A VM refuses an encrypted key. Such a key is decrypted into a pipe, so that it reaches no disk.
+    fn platform_key(&self) -> Result<(PathBuf, Stdio), Failure> {
+        let Some(pem) = platform::key_if_encrypted(&self.node)? else {
+            return Ok((platform::key_file(&self.node)?, Stdio::null()));
+        };
+        let hint = "raise the process's limit on open files";
+        let (reader, mut writer) = io::pipe().hint(hint)?;
+        // The key fits into the pipe's buffer, so this does not wait for QEMU.
+        writer.write_all(pem.as_bytes()).hint(hint)?;
+        Ok(("/dev/stdin".into(), reader.into()))
     }
 
     /// Asks the VM to turn itself off. QEMU ignores the request if the returned connection is closed at once.

@@ -12,6 +12,7 @@ use synod_crypto::x509::{Validity, der_signature, platform_certificate};
 use synod_crypto::{ActorKey, Certificate, PlatformKey, VerifyingKey};
 use synod_governance::entries::NodeClaims;
 use synod_tee::{Build, Platform};
+use zeroize::Zeroizing;
 
 use crate::clock::now;
 use crate::failure::{Failure, Hint};
@@ -79,6 +80,20 @@ pub fn public_key_or_new(node: &Path) -> Result<VerifyingKey, Failure> {
         write_new(&path, PlatformKey::generate().expose_pem().as_bytes(), Access::Secret)?;
     }
     public_key(node)
+}
+
+/// The key of the software platform in PEM, for a VM. `None` unless its file is encrypted.
+///
+/// # Errors
+/// If the file cannot be decrypted.
+pub fn key_if_encrypted(node: &Path) -> Result<Option<Zeroizing<String>>, Failure> {
+    let path = key_file(node)?;
+    // If the file is unreadable, the program that needs it reports that.
+    let is_encrypted = std::fs::read(&path).is_ok_and(|stored| synod_files::is_encrypted(&Zeroizing::new(stored)));
+    if !is_encrypted {
+        return Ok(None);
+    }
+    Ok(Some(read_key(&path)?.expose_pem()))
 }
 
 /// The certificate signing request for `leaf`, in DER, signed with the key of the software platform.

@@ -13,7 +13,9 @@ use synod_crypto::slot::slot_of;
 use synod_host::NodeConfig;
 use synod_types::NodeId;
 
-use super::settings_files::{ENDORSEMENTS, Files, NODE_FILES, OPERATOR_FILES, OWN_KEY, read_files, write_files};
+use super::settings_files::{
+    ENDORSEMENTS, Files, NODE_FILES, OPERATOR_FILES, OWN_KEY, read_decrypted_files, write_files,
+};
 use crate::admission::Applicant;
 use crate::failure::{Failure, unreadable};
 use crate::node_dir::{NO_NETWORK, NodeDir, OPERATOR_KEY, REQUEST, SLOT_CERTIFICATE};
@@ -66,7 +68,8 @@ impl Settings {
     /// # Errors
     /// If the node has no key, or a file is unreadable.
     pub fn of_node(node: &Path, config: NodeConfig, interface: Interface) -> Result<Self, Failure> {
-        let [operator_files, node_files] = [read_files(node, &OPERATOR_FILES)?, read_files(node, &NODE_FILES)?];
+        let operator_files = read_decrypted_files(node, &OPERATOR_FILES)?;
+        let node_files = read_decrypted_files(node, &NODE_FILES)?;
         if let Some(missing) = OWN_KEY.into_iter().find(|name| !node_files.contains_key(*name))
             && !NodeDir::new(node).creates_keys_at_start()
         {
@@ -93,7 +96,7 @@ impl Settings {
     /// Whether `new` may replace these settings: it belongs to the same network and slot, as far as these have one yet.
     pub fn is_same_node(&self, new: &Self) -> bool {
         // The operator's directory may not know of a network that the node has joined in its VM.
-        let is_learned = new.node.network == NO_NETWORK && self.shares(new, Self::operator_key);
+        let is_learned = new.node.network == NO_NETWORK && self.has_same_operator(new);
         (is_learned || [NO_NETWORK, new.node.network].contains(&self.node.network))
             && self.slot().zip(new.slot()).is_none_or(|(old, new)| old == new)
     }
@@ -101,7 +104,16 @@ impl Settings {
     /// Like [`Self::is_same_node`], for a disk that no person has chosen. Needs the same operator's key, or the same name in a network.
     pub(super) fn is_certainly_same_node(&self, new: &Self) -> bool {
         let is_named = self.node.network != NO_NETWORK && self.shares(new, Self::name);
-        self.is_same_node(new) && (is_named || self.shares(new, Self::operator_key))
+        self.is_same_node(new) && (is_named || self.has_same_operator(new))
+    }
+
+    fn has_same_operator(&self, new: &Self) -> bool {
+        // Earlier versions copied an encrypted key to the disk as it was. New settings have that key in PEM, and a VM cannot compare the
+        // two. The node's name, owner and addresses then identify it.
+        if self.file(OPERATOR_KEY).is_some_and(|key| synod_files::is_encrypted(&key)) {
+            return self.shares(new, |settings| settings.file(REQUEST));
+        }
+        self.shares(new, Self::operator_key)
     }
 
     fn shares<T: PartialEq>(&self, other: &Self, property: fn(&Self) -> Option<T>) -> bool {

@@ -22,7 +22,9 @@ use base64::prelude::BASE64_STANDARD;
 use synod_host::{LEDGER_START, NodeConfig};
 
 use super::settings::Settings;
-use super::settings_files::{Files, NODE_FILES, OPERATOR_FILES, REWRITE, read_files, write_files};
+use super::settings_files::{
+    Files, NODE_FILES, OPERATOR_FILES, REWRITE, read_decrypted_files, read_files, write_files,
+};
 use crate::failure::{Failure, Hint, unreadable, unwritable};
 use crate::node_dir::{DISK, NO_NETWORK, NodeDir, PROPOSAL};
 
@@ -77,7 +79,7 @@ pub fn pass_operator_files(node: &Path) -> Result<bool, Failure> {
         return Ok(false);
     }
     let settings = Settings::read_operators(&disk)?;
-    Settings { operator_files: read_files(node, &OPERATOR_FILES)?, ..settings }.write(&disk).map(|()| true)
+    Settings { operator_files: read_decrypted_files(node, &OPERATOR_FILES)?, ..settings }.write(&disk).map(|()| true)
 }
 
 /// Stores the node's files, network and peers on the VM's disk, if they are new. `node` is its directory, which is in memory.

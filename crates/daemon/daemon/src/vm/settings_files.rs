@@ -7,6 +7,8 @@ use std::path::Path;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
+use synod_crypto::ActorKey;
+use zeroize::Zeroizing;
 
 use crate::failure::{Failure, Hint, unreadable, unwritable};
 use crate::file::{Access, write};
@@ -45,6 +47,28 @@ pub(super) fn read_files(node: &Path, names: &[&str]) -> Result<Files, Failure> 
     Ok(files)
 }
 
+/// Like [`read_files`], for commands. Converts PKCS #12 and encrypted keys to PEM, because a VM refuses them.
+pub(super) fn read_decrypted_files(node: &Path, names: &[&str]) -> Result<Files, Failure> {
+    let mut files = read_files(node, names)?;
+    for (name, text) in &mut files {
+        let content = Zeroizing::new(BASE64_STANDARD.decode(&*text).expect("read_files has encoded it"));
+        let path = node.join(name);
+        let pem = match name.as_str() {
+            OPERATOR_KEY if synod_files::is_encrypted(&content) => {
+                let key: ActorKey = synod_files::p256_key(&path)?;
+                key.expose_pem()
+            }
+            // This leaves out a private key that PKCS #12 has beside the certificate.
+            SLOT_CERTIFICATE | NEXT_SLOT_CERTIFICATE if synod_files::is_encrypted(&content) => {
+                synod_files::pem_text(&path)?
+            }
+            _ => continue,
+        };
+        *text = BASE64_STANDARD.encode(pem.as_bytes());
+    }
+    Ok(files)
+}
+
 /// Writes the files, and removes those of `names` that no longer exist.
 pub(super) fn write_files(node: &Path, names: &[&str], files: &Files) -> Result<(), Failure> {
     for name in names {
@@ -59,3 +83,56 @@ pub(super) fn write_files(node: &Path, names: &[&str], files: &Files) -> Result<
 }
 
 pub(super) const REWRITE: &str = "write the disk with synod image disk";
+
+#[cfg(test)]
+mod tests {
+    use synod_crypto::Certificate;
+    use synod_crypto::x509::{Validity, actor_certificate};
+    use synod_files::{DecryptError, Decrypted};
+    use synod_tee::Cloud;
+    use synod_types::{Digest, Time};
+
+    use super::*;
+    use crate::vm::settings::Settings;
+    use crate::vm::testing::{cloud_node, cloud_settings};
+
+    /// The outline of PKCS #12: a version and a SEQUENCE.
+    const PKCS12: &[u8] = b"\x30\x05\x02\x01\x03\x30\x00";
+
+    fn key() -> ActorKey {
+        ActorKey::from_seed(&[9; 32])
+    }
+
+    /// Finds [`key`] and its certificate in every file.
+    fn stand_in(_encrypted: &[u8], _passphrase: &str) -> Result<Decrypted, DecryptError> {
+        let certificate = actor_certificate(&key(), "north", Validity::days(Time(1_700_000_000_000_000), 30));
+        Ok([certificate.der(), &key().expose_pkcs8_der()[..]].concat().into())
+    }
+
+    #[test]
+    fn commands_convert_encrypted_files_to_pem() {
+        synod_files::decrypt_with(stand_in);
+        let (_folder, dir) = cloud_node("north");
+        for name in [OPERATOR_KEY, SLOT_CERTIFICATE, RELEASE] {
+            fs::write(dir.join(name), PKCS12).unwrap();
+        }
+        let settings = Settings::for_cloud(&dir, Cloud::Gcp).unwrap();
+        assert_eq!(settings.operator_key().unwrap(), *key().expose_pem());
+        assert_eq!(settings.file(RELEASE).unwrap(), PKCS12, "only keys and certificates are converted");
+
+        let files = read_decrypted_files(&dir, &NODE_FILES).unwrap();
+        let pem = String::from_utf8(BASE64_STANDARD.decode(&files[SLOT_CERTIFICATE]).unwrap()).unwrap();
+        assert_eq!(Certificate::from_pem(&pem).unwrap().to_pem(), pem, "the private key stays behind");
+        assert_eq!(fs::read(dir.join(OPERATOR_KEY)).unwrap(), PKCS12, "the operator's file is unchanged");
+    }
+
+    #[test]
+    fn converted_settings_replace_those_with_an_encrypted_key() {
+        let converted = cloud_settings("north");
+        let mut on_disk = converted.clone();
+        on_disk.node.network = Digest([1; 32]);
+        on_disk.operator_files.insert(OPERATOR_KEY.into(), BASE64_STANDARD.encode(PKCS12));
+        assert!(on_disk.is_certainly_same_node(&converted));
+        assert!(!on_disk.is_same_node(&cloud_settings("south")));
+    }
+}

@@ -7,7 +7,7 @@ use synod_host::NodeConfig;
 use synod_tee::Cloud;
 
 use super::settings::Settings;
-use super::settings_files::{ENDORSEMENTS, Files, OPERATOR_FILES, read_files};
+use super::settings_files::{ENDORSEMENTS, Files, OPERATOR_FILES, read_decrypted_files};
 use crate::admission::Applicant;
 use crate::failure::{Failure, Hint};
 use crate::node_dir::{LEDGER, NodeDir, OPERATOR_KEY, REQUEST};
@@ -21,7 +21,7 @@ impl Settings {
     pub fn for_cloud(dir: &NodeDir, cloud: Cloud) -> Result<Self, Failure> {
         let hint = "create the node's directory with synod node init --keys-at-start";
         let config = dir.config().hint(hint)?;
-        let operator_files = read_files(dir, &OPERATOR_FILES)?;
+        let operator_files = read_decrypted_files(dir, &OPERATOR_FILES)?;
         if let Some(name) = missing_file(&operator_files) {
             return Err(Failure::new(format!("{} is missing", dir.join(name).display()), hint));
         }

@@ -28,6 +28,18 @@ fn encrypted_files_need_a_decryptor() {
 }
 
 #[test]
+fn encrypted_files_are_recognised_without_a_decryptor() {
+    for content in [PKCS12, ENCRYPTED_KEY] {
+        assert!(synod_files::is_encrypted(content));
+        assert!(synod_files::is_encrypted(synod_crypto::pem::encode("ANY LABEL", content).as_bytes()));
+    }
+    let plain_key = synod_crypto::ActorKey::generate().expose_pem();
+    for content in [plain_key.as_bytes(), b"", b"{}", &PKCS12[..6]] {
+        assert!(!synod_files::is_encrypted(content), "{content:?}");
+    }
+}
+
+#[test]
 fn the_limit_of_a_text_ignores_its_encoding() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("utf-16");
