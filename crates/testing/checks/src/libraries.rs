@@ -14,10 +14,16 @@ type Graph = BTreeMap<Package, BTreeSet<Package>>;
 
 #[test]
 fn every_library_is_listed_with_what_needs_it() {
-    let graph = graph();
+    let graph = graph("--workspace");
     let page = format!("{}\n{}\n{}", direct(&graph), indirect(&graph), duplicates(&graph));
     let markers = ["<!-- generated: begin -->\n", "<!-- generated: end -->"];
     repository::check_generated("docs/src/internals/dependencies.md", markers, &page);
+}
+
+/// The libraries that the crate `name` needs by itself, without macros and build scripts.
+pub fn below(name: &str) -> BTreeSet<Package> {
+    let graph = graph(&format!("--package {name} --edges normal,no-proc-macro"));
+    graph.into_keys().filter(|(name, _)| !is_ours(name)).collect()
 }
 
 fn direct(graph: &Graph) -> String {
@@ -81,8 +87,8 @@ fn is_ours(name: &str) -> bool {
 }
 
 /// Asks `cargo tree`, because `cargo metadata` also lists optional dependencies that nothing enables.
-fn graph() -> Graph {
-    let arguments = "tree --locked --workspace --target x86_64-unknown-linux-gnu --prefix depth";
+fn graph(selection: &str) -> Graph {
+    let arguments = format!("tree --locked {selection} --target x86_64-unknown-linux-gnu --prefix depth");
     let output = Command::new(env!("CARGO")).args(arguments.split(' ')).current_dir(repository::root()).output();
     let output = output.expect("cargo runs");
     assert!(output.status.success(), "cargo tree: {}", String::from_utf8_lossy(&output.stderr));

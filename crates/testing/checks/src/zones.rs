@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::dependencies::Workspace;
 use crate::tokens::{self, Token};
-use crate::{repository, sources};
+use crate::{libraries, repository, sources};
 
 /// The types of the secret keys of nodes, platforms, services and ledgers, and the ways to get them from a node's directory.
 const SECRETS: &str = "NodeKey PlatformKey ServiceKey LedgerKeys NetworkKeys SessionKeys ApplicationKey AdminKey HistoryKey \
@@ -27,6 +27,10 @@ const SECRETS_OF_CLIENTS: &[(&str, &str)] = &[
     ("synod/src/command/share.rs", "NodeKey"),
     ("synod/src/command/share_backup.rs", "NodeKey"),
 ];
+
+/// The parsers, key derivations and ciphers of PKCS #12 and of encrypted keys.
+const FOR_ENCRYPTED_FILES: &[&str] =
+    &["p12-keystore", "pkcs12", "pkcs5", "cms", "pbkdf2", "scrypt", "salsa20", "cbc", "des", "rc2"];
 
 /// The code of the worker's process.
 const WORKER: &str = "crates/enclave/jail/src/worker";
@@ -107,6 +111,14 @@ fn the_daemon_has_no_command_line_and_no_http_client() {
     let mut below = Workspace::load().all_below("synod-daemon");
     below.retain(|name| name.starts_with("clap") || name.starts_with("hyper"));
     assert!(below.is_empty(), "the trusted daemon must not depend on {below:?}");
+}
+
+#[test]
+fn the_daemon_has_no_parser_for_encrypted_files() {
+    let below = libraries::below("synod-daemon");
+    assert!(below.iter().any(|(name, _)| name == "rustls"), "the search finds the libraries");
+    let found: Vec<_> = below.iter().filter(|(name, _)| FOR_ENCRYPTED_FILES.contains(&name.as_str())).collect();
+    assert!(found.is_empty(), "only synod-keystore may depend on {found:?}");
 }
 
 #[test]
