@@ -7,7 +7,7 @@ use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
 
-use httparse::{EMPTY_HEADER, Response, Status};
+use synod_transport::{HttpResponse, ResponseDecoder, ResponseError, ResponseLimits};
 
 /// A blocking client of one service. Its methods return the body of a successful response.
 #[derive(Clone, Copy, Debug)]
@@ -25,12 +25,25 @@ pub enum MetadataError {
     /// The status is not one of success.
     #[error("the metadata service answered with status {0}")]
     Status(u16),
-    /// The response exceeds [`RESPONSE_BYTES_MAX`].
+    /// The response exceeds [`RESPONSE_BYTES_MAX`], or its head is too large.
     #[error("the answer of the metadata service is too large")]
     TooLarge,
-    /// The response is not HTTP, or its body has an unexpected form.
+    /// The response is not valid HTTP.
+    #[error("the answer of the metadata service is malformed: {0}")]
+    NotHttp(ResponseError),
+    /// The body has an unexpected form.
     #[error("the answer of the metadata service is malformed")]
     Malformed,
+}
+
+impl From<ResponseError> for MetadataError {
+    fn from(error: ResponseError) -> Self {
+        match error {
+            ResponseError::Incomplete => Self::Io(ErrorKind::UnexpectedEof.into()),
+            ResponseError::HeadTooLarge | ResponseError::BodyTooLarge => Self::TooLarge,
+            other => Self::NotHttp(other),
+        }
+    }
 }
 
 /// Names and values of header fields. They must not contain line breaks.
@@ -98,61 +111,26 @@ impl Read for TimedStream {
     }
 }
 
-/// Reads a response, and returns its body. RFC 9112, section 6.3.
+/// Reads a response, and returns its body.
 fn read_response(input: &mut impl BufRead) -> Result<Vec<u8>, MetadataError> {
-    let mut head = Vec::new();
-    while !head.ends_with(b"\r\n\r\n") {
-        head.extend(read_line(input)?);
+    let limits = ResponseLimits { headers_max: HEADERS_MAX, body_bytes_max: RESPONSE_BYTES_MAX as usize };
+    let mut decoder = ResponseDecoder::new(limits);
+    while !decoder.is_complete() {
+        let received = match input.fill_buf() {
+            Ok([]) => break,
+            Ok(received) => received,
+            Err(error) if error.kind() == ErrorKind::Interrupted => continue,
+            Err(error) => return Err(error.into()),
+        };
+        let size = received.len();
+        decoder = decoder.push(received)?;
+        input.consume(size);
     }
-    let mut headers = [EMPTY_HEADER; HEADERS_MAX];
-    let mut response = Response::new(&mut headers);
-    match (response.parse(&head), response.code) {
-        (Ok(Status::Complete(_)), Some(200..300)) => {}
-        (Ok(Status::Complete(_)), Some(status)) => return Err(MetadataError::Status(status)),
-        _ => return Err(MetadataError::Malformed),
+    let HttpResponse { status, body } = decoder.finish()?;
+    if !(200..300).contains(&status) {
+        return Err(MetadataError::Status(status));
     }
-    let header = |name| response.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name));
-    match (header("transfer-encoding"), header("content-length")) {
-        (Some(coding), _) if coding.value.eq_ignore_ascii_case(b"chunked") => read_chunks(input),
-        (Some(_), _) => Err(MetadataError::Malformed),
-        (None, Some(length)) => {
-            read_bytes(input, String::from_utf8_lossy(length.value).parse().map_err(|_| MetadataError::Malformed)?)
-        }
-        (None, None) => {
-            let mut body = Vec::new();
-            input.read_to_end(&mut body)?;
-            Ok(body)
-        }
-    }
-}
-
-fn read_chunks(input: &mut impl BufRead) -> Result<Vec<u8>, MetadataError> {
-    let mut body = Vec::new();
-    loop {
-        match httparse::parse_chunk_size(&read_line(input)?) {
-            Ok(Status::Complete((_, 0))) => return Ok(body),
-            Ok(Status::Complete((_, size))) => body.extend(read_bytes(input, size)?),
-            _ => return Err(MetadataError::Malformed),
-        }
-        if read_line(input)? != b"\r\n" {
-            return Err(MetadataError::Malformed);
-        }
-    }
-}
-
-fn read_line(input: &mut impl BufRead) -> io::Result<Vec<u8>> {
-    let mut line = Vec::new();
-    input.read_until(b'\n', &mut line)?;
-    if line.ends_with(b"\n") { Ok(line) } else { Err(ErrorKind::UnexpectedEof.into()) }
-}
-
-fn read_bytes(input: &mut impl Read, size: u64) -> Result<Vec<u8>, MetadataError> {
-    if size > RESPONSE_BYTES_MAX {
-        return Err(MetadataError::TooLarge);
-    }
-    let mut bytes = vec![0; size as usize];
-    input.read_exact(&mut bytes)?;
-    Ok(bytes)
+    Ok(body)
 }
 
 /// The largest response of a metadata service, with its head: twice the largest value that a cloud stores.

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | connections | [`Connections`] turns the host's messages into a [`Stream`] for each connection |
 //! | identity | [`Credentials`], [`server_config`] and [`client_config`] for TLS; [`Attester`] for evidence |
+//! | HTTP | [`ResponseDecoder`] for the responses of sources and metadata services |
 //! | threads | [`TaskThread`] for async tasks, [`Pool`] for blocking jobs, [`ManagerPort`] to reach the node, [`Calls`] for its results |
 //! | time | [`Clock`] for the node, [`Calendar`] for certificates |
 //! | accounting | [`Quota`], [`Counter`], [`Gauge`] |
@@ -16,6 +17,7 @@ mod clock;
 mod connections;
 mod counter;
 mod fair_queue;
+mod http_response;
 mod lock;
 mod manager_port;
 mod pool;
@@ -30,6 +32,7 @@ pub use calls::{Call, Calls, Kept};
 pub use clock::{Calendar, Clock};
 pub use connections::{Connections, Incoming, Registration};
 pub use counter::{Counter, Gauge};
+pub use http_response::{HttpResponse, ResponseDecoder, ResponseError, ResponseLimits};
 pub use lock::Lock;
 pub use manager_port::{ManagerPort, ToManager};
 pub use pool::{Length, Pool};

@@ -1,13 +1,11 @@
 //! One request and its response in HTTP/1.1 (RFC 9112).
 
-use std::io;
-
-use httparse::Status;
 use synod_node::method_name;
+use synod_transport::{HttpResponse, ResponseDecoder, ResponseError, ResponseLimits};
 use synod_types::Digest;
 use synod_worker::Method;
 use synod_worker::sources::{Failure, Question};
-use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncRead, AsyncReadExt, BufReader};
+use tokio::io::{AsyncBufReadExt, AsyncRead, BufReader};
 use zeroize::Zeroizing;
 
 /// The request for `question`, whose path was checked. A question chooses no header.
@@ -35,110 +33,32 @@ pub fn request(
 /// Reads status and body. A body without a length needs the end of TLS, so that the host cannot cut it short.
 pub async fn response(stream: impl AsyncRead + Unpin, bytes_max: usize) -> Result<(u16, Vec<u8>), Failure> {
     let mut input = BufReader::new(stream);
-    // All heads share one limit.
-    let mut heads = (&mut input).take(RESPONSE_HEAD_BYTES_MAX);
-    let (status, framing) = loop {
-        match parse_head(&read_head(&mut heads).await?).ok_or(Failure::Interrupted)? {
-            (100..200, _) => {}
-            last => break last,
+    let limits = ResponseLimits { headers_max: RESPONSE_HEADERS_MAX, body_bytes_max: bytes_max };
+    let mut decoder = ResponseDecoder::new(limits);
+    while !decoder.is_complete() {
+        // If the connection ends without TLS's `close_notify`, the read fails.
+        let received = input.fill_buf().await.map_err(|_| Failure::Interrupted)?;
+        if received.is_empty() {
+            break;
         }
-    };
-    let mut body = Vec::new();
-    match framing {
-        // No answer has the body of an error, which may be a whole page.
-        _ if status == 204 || status >= 300 => {}
-        Framing::Length(size) => append(&mut input, size, &mut body, bytes_max).await?,
-        Framing::Chunks => loop {
-            let line = read_line(&mut input).await?;
-            // The library takes a line without digits for the last chunk.
-            let size = match httparse::parse_chunk_size(&line) {
-                Ok(Status::Complete((_, size))) if line[0].is_ascii_hexdigit() => size,
-                _ => return Err(Failure::Interrupted),
-            };
-            if size == 0 {
-                break;
-            }
-            append(&mut input, size, &mut body, bytes_max).await?;
-            if read_line(&mut input).await? != b"\r\n" {
-                return Err(Failure::Interrupted);
-            }
-        },
-        Framing::End => _ = input.take(bytes_max as u64 + 1).read_to_end(&mut body).await.map_err(interrupted)?,
+        let size = received.len();
+        decoder = decoder.push(received).map_err(recorded_failure)?;
+        input.consume(size);
     }
-    if body.len() > bytes_max { Err(Failure::TooLarge) } else { Ok((status, body)) }
+    let HttpResponse { status, body } = decoder.finish().map_err(recorded_failure)?;
+    Ok((status, body))
 }
 
-/// Where a body ends (section 6.3).
-enum Framing {
-    Length(u64),
-    Chunks,
-    End,
-}
-
-async fn read_head(input: &mut tokio::io::Take<impl AsyncBufRead + Unpin>) -> Result<Vec<u8>, Failure> {
-    let mut head = Vec::new();
-    while !head.ends_with(b"\n\r\n") && !head.ends_with(b"\n\n") {
-        if input.read_until(b'\n', &mut head).await.map_err(interrupted)? == 0 {
-            return Err(if input.limit() == 0 { Failure::TooLarge } else { Failure::Interrupted });
-        }
+/// The ledger's format has only these two causes.
+const fn recorded_failure(error: ResponseError) -> Failure {
+    match error {
+        ResponseError::HeadTooLarge | ResponseError::BodyTooLarge => Failure::TooLarge,
+        _ => Failure::Interrupted,
     }
-    Ok(head)
 }
-
-fn parse_head(head: &[u8]) -> Option<(u16, Framing)> {
-    let mut headers = [httparse::EMPTY_HEADER; RESPONSE_HEADERS_MAX];
-    let mut response = httparse::Response::new(&mut headers);
-    response.parse(head).ok().filter(Status::is_complete)?;
-    let values = |name: &str| -> Vec<_> {
-        response
-            .headers
-            .iter()
-            .filter(|it| it.name.eq_ignore_ascii_case(name))
-            .map(|it| it.value.trim_ascii())
-            .collect()
-    };
-    let framing = match (&values("transfer-encoding")[..], &values("content-length")[..]) {
-        ([], []) => Framing::End,
-        ([coding], _) if coding.eq_ignore_ascii_case(b"chunked") => Framing::Chunks,
-        ([], [size, rest @ ..]) if size.iter().all(u8::is_ascii_digit) && rest.iter().all(|other| other == size) => {
-            Framing::Length(std::str::from_utf8(size).ok()?.parse().ok()?)
-        }
-        _ => return None,
-    };
-    let is_plain = values("content-encoding").iter().all(|coding| coding.eq_ignore_ascii_case(b"identity"));
-    response.code.filter(|status| is_plain || *status >= 300).map(|status| (status, framing))
-}
-
-async fn read_line(input: &mut (impl AsyncBufRead + Unpin)) -> Result<Vec<u8>, Failure> {
-    let mut line = Vec::new();
-    input.take(CHUNK_LINE_BYTES_MAX).read_until(b'\n', &mut line).await.map_err(interrupted)?;
-    Ok(line)
-}
-
-async fn append(
-    input: &mut (impl AsyncRead + Unpin),
-    size: u64,
-    body: &mut Vec<u8>,
-    bytes_max: usize,
-) -> Result<(), Failure> {
-    let start = body.len();
-    let size = usize::try_from(size).ok().filter(|size| *size <= bytes_max - start).ok_or(Failure::TooLarge)?;
-    body.resize(start + size, 0);
-    input.read_exact(&mut body[start..]).await.map(drop).map_err(interrupted)
-}
-
-fn interrupted(_: io::Error) -> Failure {
-    Failure::Interrupted
-}
-
-/// The most bytes in the heads of a source's response. Security policies and cookies take a few thousand.
-const RESPONSE_HEAD_BYTES_MAX: u64 = 32 << 10;
 
 /// The most headers of a source's response.
 const RESPONSE_HEADERS_MAX: usize = 128;
-
-/// The longest line with the size of a chunk and its extensions, in bytes.
-const CHUNK_LINE_BYTES_MAX: u64 = 256;
 
 #[cfg(test)]
 mod tests {
