@@ -53,7 +53,8 @@ const MAY_NAME: &[(&str, &[&str])] = &[
     ("synod-bitcoin", &["synod-types", "synod-crypto", "synod-kv", "synod-worker", "synod-governance", "synod-companion", "synod-bridge", "synod-frost"]),
     ("synod-tee", &["synod-types", "synod-crypto", "synod-attest"]),
     ("synod-encapsulation", &["synod-types", "synod-crypto"]),
-    ("synod-transport", &["synod-types", "synod-crypto", "synod-node", "synod-attest", "synod-tee"]),
+    ("synod-tls", &["synod-types", "synod-crypto"]),
+    ("synod-transport", &["synod-types", "synod-crypto", "synod-node", "synod-attest", "synod-tee", "synod-tls"]),
     (
         "synod-jail",
         &[

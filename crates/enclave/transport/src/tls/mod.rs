@@ -8,21 +8,18 @@
 //! node could reconnect with an old ticket.
 
 pub mod credentials;
-pub mod verifier;
 
 use std::io;
 use std::sync::Arc;
 
 use rustls::client::Resumption;
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
-use rustls::pki_types::CertificateDer;
-use rustls::server::{NoServerSessionStorage, ParsedCertificate};
+use rustls::server::NoServerSessionStorage;
 use rustls::{ClientConfig, Error, ServerConfig, version};
 use synod_attest::TLS_EXPORTER_LABEL;
-use synod_types::ActorId;
+use synod_tls::{AnyKey, CertificatePolicy, Verifier};
 
 use crate::tls::credentials::Credentials;
-use crate::tls::verifier::{AnyKey, CertificatePolicy, Verifier};
 
 /// Why TLS could not be configured.
 #[derive(Debug, thiserror::Error)]
@@ -84,15 +81,6 @@ pub fn server_config(
 /// The cryptography provider of all TLS connections.
 fn provider() -> Arc<CryptoProvider> {
     Arc::new(aws_lc_rs::default_provider())
-}
-
-/// The digest of the public key in a certificate. The handshake proves possession of the key.
-///
-/// # Errors
-/// If the certificate is malformed.
-pub fn key_id(certificate: &CertificateDer<'_>) -> Result<ActorId, Error> {
-    let parsed = ParsedCertificate::try_from(certificate)?;
-    Ok(ActorId(synod_crypto::sha256(&[&parsed.subject_public_key_info()]).0))
 }
 
 /// The `tls-exporter` value of a connection.

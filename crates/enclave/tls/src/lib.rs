@@ -1,4 +1,6 @@
 //! The certificate verifier of all connections. It checks the signature of the handshake, and leaves the chain to a policy.
+//!
+//! Nodes and clients share it, so it depends on no other crate of the enclave.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -6,10 +8,10 @@ use std::sync::Arc;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{CryptoProvider, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::ParsedCertificate;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
-
-use super::key_id;
+use synod_types::ActorId;
 
 /// Decides which certificates the other side of a connection may present.
 pub trait CertificatePolicy: Debug + Send + Sync + 'static {
@@ -39,7 +41,9 @@ impl CertificatePolicy for AnyKey {
 /// Verifies clients or servers with a policy.
 #[derive(Debug)]
 pub struct Verifier<P> {
+    /// Verifies the signature of the handshake.
     pub provider: Arc<CryptoProvider>,
+    /// Verifies the chain.
     pub policy: P,
 }
 
@@ -106,4 +110,13 @@ impl<P: CertificatePolicy> ServerCertVerifier for Verifier<P> {
     }
 
     verify_handshake_signatures!();
+}
+
+/// The digest of the public key in a certificate. The handshake proves possession of the key.
+///
+/// # Errors
+/// If the certificate is malformed.
+pub fn key_id(certificate: &CertificateDer<'_>) -> Result<ActorId, Error> {
+    let parsed = ParsedCertificate::try_from(certificate)?;
+    Ok(ActorId(synod_crypto::sha256(&[&parsed.subject_public_key_info()]).0))
 }
