@@ -6,13 +6,13 @@
 
 use std::sync::Arc;
 
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor};
-use rustls::crypto::{CryptoProvider, aws_lc_rs, verify_tls13_signature};
+use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::server::ParsedCertificate;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme, version};
-use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::{ClientConfig, Error, RootCertStore, version};
+use rustls_pki_types::{CertificateDer, UnixTime};
+use synod_tls::{CertificatePolicy, Verifier};
 
 use crate::{ClientError, Identity};
 
@@ -26,7 +26,8 @@ pub fn tls_config(service: &CertificateDer<'_>, identity: &Identity) -> Result<A
 
 fn build(service: &CertificateDer<'_>, key: CertifiedKey) -> Result<ClientConfig, Error> {
     let provider = Arc::new(aws_lc_rs::default_provider());
-    let verifier = ServicePin::new(service, Arc::clone(&provider))?;
+    let policy = ServicePin::new(service, Arc::clone(&provider))?;
+    let verifier = Verifier { provider: Arc::clone(&provider), policy };
     let mut config = ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&version::TLS13])?
         .dangerous()
@@ -41,7 +42,7 @@ fn build(service: &CertificateDer<'_>, key: CertifiedKey) -> Result<ClientConfig
 pub(crate) fn verify_node(service: &CertificateDer<'_>, certificates: &[bytes::Bytes]) -> Result<(), Error> {
     let certificates: Vec<_> = certificates.iter().map(|der| CertificateDer::from_slice(der)).collect();
     let (own, between) = certificates.split_first().ok_or(Error::NoCertificatesPresented)?;
-    ServicePin::new(service, Arc::new(aws_lc_rs::default_provider()))?.verify(own, between, UnixTime::now())
+    ServicePin::new(service, Arc::new(aws_lc_rs::default_provider()))?.verify(own, between)
 }
 
 /// Accepts certificates that the service signed, with any server name.
@@ -57,51 +58,12 @@ impl ServicePin {
         roots.add(service.clone().into_owned())?;
         Ok(Self { roots, provider })
     }
-
-    fn verify(&self, node: &CertificateDer<'_>, between: &[CertificateDer<'_>], now: UnixTime) -> Result<(), Error> {
-        let algorithms = self.provider.signature_verification_algorithms.all;
-        verify_server_cert_signed_by_trust_anchor(
-            &ParsedCertificate::try_from(node)?,
-            &self.roots,
-            between,
-            now,
-            algorithms,
-        )
-    }
 }
 
-impl ServerCertVerifier for ServicePin {
-    fn verify_server_cert(
-        &self,
-        end_entity: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        _name: &ServerName<'_>,
-        _ocsp: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
-        self.verify(end_entity, intermediates, now).map(|()| ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        _message: &[u8],
-        _certificate: &CertificateDer<'_>,
-        _signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        // Only TLS 1.3 is offered.
-        Err(Error::InvalidCertificate(CertificateError::ApplicationVerificationFailure))
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(message, certificate, signature, &self.provider.signature_verification_algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.provider.signature_verification_algorithms.supported_schemes()
+impl CertificatePolicy for ServicePin {
+    fn verify(&self, node: &CertificateDer<'_>, between: &[CertificateDer<'_>]) -> Result<(), Error> {
+        let node = ParsedCertificate::try_from(node)?;
+        let algorithms = self.provider.signature_verification_algorithms.all;
+        verify_server_cert_signed_by_trust_anchor(&node, &self.roots, between, UnixTime::now(), algorithms)
     }
 }

@@ -125,8 +125,8 @@ fn the_daemon_has_no_parser_for_encrypted_files() {
 fn clients_reach_the_enclave_only_through_the_daemon() {
     let workspace = Workspace::load();
     let is_in = |name: &str, zone| workspace.folder_of.get(name).is_some_and(|folder| folder.starts_with(zone));
-    // Clients encapsulate requests, measure programs and hide their own memory.
-    let shared = ["synod-encapsulation", "synod-tee"];
+    // Clients encapsulate requests, verify handshakes, measure programs and hide their own memory.
+    let shared = ["synod-encapsulation", "synod-tls", "synod-tee"];
     for (name, used) in workspace.direct.iter().filter(|(name, _)| is_in(name, "crates/client/")) {
         let inner: Vec<_> =
             used.iter().filter(|used| is_in(used, "crates/enclave/") && !shared.contains(&used.as_str())).collect();
