@@ -93,8 +93,10 @@ impl<'a> Directory<'a> {
 /// Asks all nodes. Otherwise, one node could give a name the ID of a rival, which would then read the message.
 async fn agreed_constitution(cx: Context<'_>) -> Result<Constitution, ApiError> {
     let view = cx.governance().agreed_constitution().await?.view;
-    let document =
-        Document::parse(&view.toml).map_err(|_| ApiError::invalid_response("the constitution cannot be read"))?;
+    let document = Document::parse(&view.toml).map_err(|problems| {
+        let first = problems.first().map(ToString::to_string).unwrap_or_default();
+        ApiError::invalid_response(format!("the constitution cannot be read: {first}"))
+    })?;
     Ok(document.constitution().clone())
 }
 

@@ -14,7 +14,7 @@ use synod_types::ActorId;
 
 use crate::cli::ContractArgs;
 use crate::command::json_rpc::{self, Answer, METHOD_UNKNOWN, RpcError, UNAUTHORIZED};
-use crate::failure::{Failure, Hint, SAME_VERSION};
+use crate::failure::{Failure, SAME_VERSION};
 
 /// The word for no manager, and for no rules.
 pub const NONE: &str = "none";
@@ -64,7 +64,10 @@ impl Contract {
     pub async fn open(args: &ContractArgs) -> Result<Self, Failure> {
         let client = args.network.client()?;
         let toml = Governance::new(&client).agreed_constitution().await?.view.toml;
-        let document = Document::parse(&toml).map_err(|_| "the constitution cannot be read").hint(SAME_VERSION)?;
+        let document = Document::parse(&toml).map_err(|problems| {
+            let first = problems.first().map(ToString::to_string).unwrap_or_default();
+            Failure::new(format!("the constitution cannot be read: {first}"), SAME_VERSION)
+        })?;
         let names = document.constitution().names().into_iter().map(|(id, name)| (id, name.to_owned()));
         let actors = Actors(names.collect());
         Ok(Self { address: args.address, actors, client, instance: args.instance.clone() })
