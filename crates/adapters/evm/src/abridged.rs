@@ -25,14 +25,14 @@ use synod_kv::{MapName, Tx, Value, WriteSet};
 use synod_types::Decode;
 use synod_worker::{Abridged, AbridgedCall};
 
-use crate::access::Parties;
 use crate::block::Position;
-use crate::call::{Action, Call, SignedTransaction, Step};
+use crate::call::{Action, Call, Step};
 use crate::claims::Origin;
 use crate::log_index::BlockIndex;
 use crate::maps::Maps;
+use crate::parties::Parties;
 use crate::receipt::{GUARDED, Receipt};
-use crate::signed::Envelope;
+use crate::signed::{Envelope, SignedTransaction};
 use crate::store;
 use crate::varint::{self, Fields};
 

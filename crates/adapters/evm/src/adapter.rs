@@ -21,29 +21,31 @@ use crate::access::managers::{ManagerCall, ManagerRefused};
 use crate::access::siwe::MessageRefused;
 use crate::access::submitter::READ_ONLY;
 use crate::access_rules::records::Editor;
-use crate::call::{Action, Call, SignedTransaction};
+use crate::call::{Action, Call};
 use crate::chain::{AcceptedTransaction, Chain, Runtime};
 use crate::claims::{Origin, claims};
 use crate::code_cache::CodeCache;
 use crate::configure::configure;
 use crate::error::{HttpError, StateError};
 use crate::event_proof::root_claims;
-use crate::historic::{check_importer, put_instance};
+use crate::group_names::GroupId;
+use crate::historic::check_importer;
 use crate::instance::{Instance, Kind, Limits, is_name};
 use crate::live::{LiveBlock, Submission};
 use crate::maps::INSTANCES;
 use crate::meter::{self, Meter};
 use crate::mints::NextMint;
-use crate::privacy::group::{GroupId, Groups};
+use crate::privacy::group::Groups;
 use crate::proposed;
 use crate::refusal::TxRefused;
 use crate::rpc::error::RpcError;
 use crate::rpc::render;
 use crate::settings;
+use crate::signed::SignedTransaction;
 use crate::sources::Callback;
 use crate::speculation::Speculated;
 use crate::steps::Stepped;
-use crate::store;
+use crate::store::{self, put_instance};
 use crate::trailing::Trailing;
 
 /// The EVM adapter's ordered part.
@@ -419,7 +421,7 @@ impl EvmAdapter {
         name: &str,
         action: Action,
     ) -> Result<Reply, HttpError> {
-        if !settings::allow_import(tx) {
+        if !store::allow_import(tx) {
             return Err(HttpError::new(
                 403,
                 "ImportNotAllowed",

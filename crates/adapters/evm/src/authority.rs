@@ -7,6 +7,9 @@ use alloy_primitives::{Address, B256, U256};
 use alloy_rlp::{Decodable, EMPTY_LIST_CODE, EMPTY_STRING_CODE, Encodable, PayloadView};
 use revm::context::{BlockEnv, CfgEnv};
 
+/// The largest `extraData` under proof of authority: the addresses and seals of some 180 validators.
+pub(crate) const AUTHORITY_EXTRA_DATA_SIZE_MAX: usize = 16 << 10;
+
 /// The rules of one block that its header does not show. Such a block has no uncles and no system calls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Authority {

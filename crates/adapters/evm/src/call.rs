@@ -4,22 +4,23 @@ use alloy_consensus::Header;
 use alloy_primitives::{Address, B256};
 use bytes::Bytes;
 use synod_types::codec::DecodeReason;
-use synod_types::codec::field::{Array, Blob};
 use synod_types::limits::REQUEST_BODY_BYTES_MAX;
-use synod_types::{Decode, DecodeError, Decoder, Encode, Encoder, encode_fields};
+use synod_types::{Decode, DecodeError, Decoder, Encode, Encoder};
 
 use crate::access::audit::AUDIT_BODY_BYTES_MAX;
 use crate::access::contract_login::ContractLogin;
 use crate::access::login::{Login, Token};
 use crate::access::managers::ManagerCall;
 use crate::alloc::Alloc;
+use crate::authority::AUTHORITY_EXTRA_DATA_SIZE_MAX;
 use crate::block::Position;
 use crate::block_extras::BlockExtras;
 use crate::fork::Forks;
-use crate::historic::AUTHORITY_EXTRA_DATA_SIZE_MAX;
+use crate::group_names::GroupId;
 use crate::instance::NAME_SIZE_MAX;
-use crate::privacy::group::{Group, GroupId};
+use crate::privacy::group::Group;
 use crate::privacy::quorum::QuorumTransaction;
+use crate::signed::SignedTransaction;
 
 /// A call on one instance.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -102,15 +103,6 @@ pub(crate) enum Step {
     Private(Position, SignedTransaction),
     /// Close the block before this position, if it gets this hash.
     Close(Position, B256),
-}
-
-/// A signed transaction with its recovered sender.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct SignedTransaction {
-    /// The account whose key made the signature of `raw`.
-    pub(crate) sender: Address,
-    /// The signed transaction.
-    pub(crate) raw: Bytes,
 }
 
 /// The most ancestors that BLOCKHASH can reach.
@@ -281,8 +273,6 @@ fn decode_block(input: &mut Decoder<'_>, header_size_max: usize) -> Result<(Box<
 
 /// Ethereum's headers take about 700 bytes, of which `extraData` may take 32.
 const HEADER_SIZE_MAX: usize = 4 << 10;
-
-encode_fields! { SignedTransaction { sender: Array::<20>, raw: Blob(REQUEST_BODY_BYTES_MAX) } }
 
 #[cfg(test)]
 mod tests {

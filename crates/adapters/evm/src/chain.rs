@@ -7,29 +7,26 @@ use revm::context::{BlockEnv, CfgEnv};
 use synod_kv::{Lookup, Tx};
 use synod_types::{ActorId, Seqno};
 
-use crate::access::Parties;
 use crate::access::managers::AccessChanges;
 use crate::access::submitter::{check_submitter, initiator};
 use crate::access_rules::gate::Gate;
 use crate::access_rules::records::Editor;
 use crate::authority::Authority;
 use crate::block::{Position, block_env};
-use crate::call::SignedTransaction;
 use crate::code_cache::CodeCache;
 use crate::error::StateError;
 use crate::evm::{self, PERMUTATIONS_MAX, Purpose};
-use crate::historic::{IMPORTED_BLOCK_GAS_FULL, IMPORTED_GAS_MAX};
 use crate::instance::{Instance, Limits};
 use crate::log_index;
 use crate::maps::Maps;
 use crate::marks::Marks;
 use crate::meter::Meter;
+use crate::parties::Parties;
 use crate::precompiles::Precompiles;
 use crate::receipt::Receipt;
 use crate::refusal::{Facts, TxRefused};
-use crate::settings;
 use crate::settle::settle;
-use crate::signed::{self, Fees};
+use crate::signed::{self, Fees, SignedTransaction};
 use crate::store::{self, Store};
 use crate::varint::{self, Fields};
 
@@ -82,6 +79,14 @@ pub(crate) const RECEIPT_BYTES_MAX: usize = 4 << 20;
 const INDEX_BYTES_MAX: u64 = 12 << 20;
 /// The most transactions of one block: a historic block is closed in one piece.
 const TRANSACTIONS_MAX: u32 = 1 << 16;
+
+/// The most gas that an imported transaction may ask for: some 0.1 s of computation. Since Osaka mainnet's have at most
+/// 16,777,216 (EIP-7825); before, a block's 36 million.
+const IMPORTED_GAS_MAX: u64 = 100_000_000;
+
+/// The gas from which an imported block takes no further transaction, whatever its header allows: closing it reads and hashes
+/// all that they brought, some 25 MB of logs at most.
+const IMPORTED_BLOCK_GAS_FULL: u64 = 200_000_000;
 
 /// The log indexes that are reserved for each confidential transaction. The largest receipt has fewer logs.
 pub(crate) const LOG_INDEXES_PER_TRANSACTION: u64 = 1 << 18;
@@ -290,7 +295,7 @@ impl Chain {
 pub(crate) fn gas_cap(view: &impl Lookup, instance: &Instance, asked: u64) -> Option<u64> {
     let Limits { gas_limit, block_gas_limit, .. } = instance.limits;
     let is_excess = instance.is_live() && gas_limit < asked && asked <= block_gas_limit;
-    (is_excess && settings::caps_gas(view)).then_some(gas_limit)
+    (is_excess && store::caps_gas(view)).then_some(gas_limit)
 }
 
 /// `receipt` as that of the next transaction of `block`.

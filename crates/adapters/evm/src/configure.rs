@@ -4,16 +4,15 @@ use std::collections::BTreeMap;
 
 use synod_kv::{Lookup, Tx};
 
-use crate::access::{Policy, setup};
+use crate::access::setup;
 use crate::access_rules::settings::AccessSettings;
 use crate::code_cache::CodeCache;
-use crate::historic::put_instance;
-use crate::instance::Instance;
+use crate::instance::{Instance, Policy};
 use crate::maps::Maps;
 use crate::meter::Meter;
 use crate::settings::{LiveInstance, Settings};
 use crate::sources;
-use crate::store::{self, Store};
+use crate::store::{self, Store, put_instance};
 
 /// Changes the settings from `old` to `new`. An error lists all reasons.
 ///

@@ -1,5 +1,6 @@
 //! Errors, and their form in each protocol.
 
+use revm::context::result::EVMError;
 use serde::Serialize;
 use synod_kv::HistoryError;
 use synod_worker::Reply;
@@ -16,6 +17,9 @@ pub(crate) enum StateError {
 }
 
 impl revm::database_interface::DBErrorMarker for StateError {}
+
+/// The reason why a transaction or call could not start, or an error during its execution.
+pub(crate) type RunError = EVMError<StateError>;
 
 /// An error outside JSON-RPC: an HTTP status and Synod's JSON error object.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

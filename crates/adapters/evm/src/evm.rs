@@ -11,7 +11,7 @@ use revm::bytecode::opcode::{
     BLOCKHASH, CALLER, CREATE, CREATE2, DIFFICULTY, EXTCODESIZE, KECCAK256, LOG0, NUMBER, ORIGIN, TIMESTAMP,
 };
 use revm::context::JournalTr as _;
-use revm::context::result::{EVMError, ExecutionResult, ResultAndState};
+use revm::context::result::{ExecutionResult, ResultAndState};
 use revm::context::{BlockEnv, CfgEnv, Context, Evm, FrameStack, LocalContext, TxEnv};
 use revm::handler::instructions::EthInstructions;
 use revm::handler::{EthFrame, ExecuteEvm, SystemCallEvm};
@@ -23,7 +23,7 @@ use revm::state::EvmState;
 use revm::{Database, InspectEvm, Inspector, Journal};
 
 use crate::access::guarded;
-use crate::error::StateError;
+use crate::error::{RunError, StateError};
 use crate::fork::blob_fraction;
 use crate::instance::Instance;
 use crate::marks::{MarkedContext, Marks, Step};
@@ -32,9 +32,6 @@ use crate::precompiles::Precompiles;
 use crate::privacy::public;
 use crate::protocol::SystemCall;
 use crate::{constant_gas, frames};
-
-/// The reason why a transaction or call could not start, or an error during its execution.
-pub(crate) type RunError = EVMError<StateError>;
 
 /// The purpose of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

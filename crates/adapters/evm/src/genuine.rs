@@ -2,10 +2,10 @@
 
 use synod_types::Decode;
 
-use crate::call::{Action, Call, SignedTransaction, Step};
+use crate::call::{Action, Call, Step};
 use crate::import;
 use crate::privacy::transaction::PrivateTransaction;
-use crate::signed::{self, Malleable};
+use crate::signed::{self, Malleable, SignedTransaction};
 
 /// Whether the call names the true signer of its transaction, if it has one. Execution refuses a call that does not decode.
 pub(crate) fn is_genuine(input: &[u8]) -> bool {

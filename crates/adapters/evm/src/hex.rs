@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 use std::str::FromStr;
 
-use alloy_primitives::{Bytes, U256, hex};
+use alloy_primitives::{B256, Bytes, U256, hex};
 use serde::de::{Deserializer, Error, Unexpected, Visitor};
 use serde::{Deserialize, de};
 
@@ -55,6 +55,10 @@ pub(crate) struct Number<T>(pub(crate) T);
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Data(pub(crate) Bytes);
 
+/// A hash, or another word of 32 bytes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Word(pub(crate) B256);
+
 /// A key of a JSON object: an address, or a slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Key<T>(pub(crate) T);
@@ -83,6 +87,12 @@ impl<'de, T: TryFrom<U256>> Deserialize<'de> for Number<T> {
 
         let number = deserializer.deserialize_any(NumberVisitor)?;
         T::try_from(number).map(Self).map_err(|_| D::Error::custom("number too large"))
+    }
+}
+
+impl<'de> Deserialize<'de> for Word {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        text(deserializer, "32 bytes: 64 hexadecimal digits with 0x", |text| array::<32>(text).map(B256::new)).map(Self)
     }
 }
 

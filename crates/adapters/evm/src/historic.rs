@@ -8,33 +8,26 @@
 use alloy_consensus::{Header, Transaction as _};
 use alloy_primitives::{B256, U256};
 use synod_kv::{Lookup, Tx};
-use synod_types::{ActorId, Encode, Seqno};
+use synod_types::{ActorId, Seqno};
 use synod_worker::CALL_BYTES_MAX;
 
 use crate::account::Account;
 use crate::alloc::Alloc;
+use crate::authority::AUTHORITY_EXTRA_DATA_SIZE_MAX;
 use crate::block::{Ancestor, Block, without_results};
 use crate::block_extras::{BlockExtras, GENERATIONS_MAX, UNCLES_MAX, Uncle, WITHDRAWALS_MAX};
-use crate::call::SignedTransaction;
 use crate::chain::{AcceptedTransaction, Chain, OpenBlock, Progress, Runtime, placed};
 use crate::continuation::STATE_ROOT;
 use crate::error::{HttpError, StateError};
 use crate::evm;
-use crate::instance::{Instance, Kind};
-use crate::maps::INSTANCES;
+use crate::instance::{CODE_SIZE_MAX, Instance, Kind};
 use crate::meter::{self, Meter};
 use crate::protocol::{self, SystemCall};
 use crate::receipt::Receipt;
 use crate::refusal::TxRefused;
-use crate::settings::CODE_SIZE_MAX;
 use crate::settle::{add_balance, put_account, settle};
-use crate::signed;
+use crate::signed::{self, SignedTransaction};
 use crate::store::{HEAD, OPEN, PROGRESS};
-
-/// Writes the record of an instance.
-pub(crate) fn put_instance(tx: &mut Tx<'_>, name: &str, instance: &Instance) {
-    tx.put(&INSTANCES, name.as_bytes(), instance.to_bytes());
-}
 
 /// Checks that `actor` may continue the import into this instance.
 pub(crate) fn check_importer(instance: &Instance, actor: ActorId) -> Result<(), HttpError> {
@@ -88,13 +81,7 @@ pub(crate) fn check_header(header: &Header, extras: &BlockExtras) -> Result<(), 
     Ok(())
 }
 
-/// The most gas that an imported transaction may ask for: some 0.1 s of computation. Since Osaka mainnet's have at most
-/// 16,777,216 (EIP-7825); before, a block's 36 million.
-pub(crate) const IMPORTED_GAS_MAX: u64 = 100_000_000;
-/// The gas from which an imported block takes no further transaction, whatever its header allows: closing it reads and hashes
-/// all that they brought, some 25 MB of logs at most.
-pub(crate) const IMPORTED_BLOCK_GAS_FULL: u64 = 200_000_000;
-/// So a block of proof of authority has as many bytes as [`IMPORTED_BLOCK_GAS_FULL`] pays for.
+/// So a block of proof of authority has as many bytes as `chain::IMPORTED_BLOCK_GAS_FULL` pays for.
 const BYTES_PER_INDEX_BYTE: u64 = 2;
 /// The largest contract in an allocation, in bytes: each first call of it has to analyse it. Ethereum's have 24 KiB.
 const ALLOC_CODE_MAX: usize = 128 << 10;
@@ -102,8 +89,6 @@ const ALLOC_CODE_MAX: usize = 128 << 10;
 const ALLOC_RECORDS_MAX: usize = CALL_BYTES_MAX / 52;
 /// Ethereum's bound is 32; other chains with its format put signatures there.
 const EXTRA_DATA_SIZE_MAX: usize = 1 << 10;
-/// The largest `extraData` under proof of authority: the addresses and seals of some 180 validators.
-pub(crate) const AUTHORITY_EXTRA_DATA_SIZE_MAX: usize = 16 << 10;
 
 impl Chain {
     /// Adds to the state before the first block.

@@ -15,14 +15,14 @@ use synod_types::limits::REQUEST_CALLS_MAX;
 use crate::authority::Authority;
 use crate::block::Position;
 use crate::block_extras::{BlockExtras, Uncle};
-use crate::call::{ANCESTORS_MAX, Action, SignedTransaction, Step};
+use crate::call::{ANCESTORS_MAX, Action, Step};
 use crate::error::HttpError;
 use crate::fork::{self, Activation, Forks};
 use crate::geth::Accounts;
 use crate::hex::{self, Data, Number};
 use crate::historic;
 use crate::json_keys::{AnyCase, distinct};
-use crate::signed::{self, Envelope, Malleable, SignedRefused};
+use crate::signed::{self, Envelope, Malleable, SignedRefused, SignedTransaction};
 
 /// The parameters of a new historic instance. A file of `mainnet/` with an additional chain id is valid input, because
 /// unknown fields are ignored.

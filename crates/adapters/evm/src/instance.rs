@@ -1,10 +1,10 @@
 //! Instances: the chains within the adapter, and their rules.
 
 use revm::primitives::hardfork::SpecId;
+use serde::Deserialize;
 use synod_types::codec::DecodeReason;
 use synod_types::{ActorId, Decode, DecodeError, Decoder, Encode, Encoder, encode_fields};
 
-use crate::access::Policy;
 use crate::fork::Forks;
 
 /// The longest name of an instance: the names of its maps stay within 64 characters.
@@ -46,6 +46,17 @@ pub(crate) enum Kind {
     },
 }
 
+/// What actors may read of each other's data.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Policy {
+    /// Their own transactions, and what contracts allow.
+    #[default]
+    Confidential,
+    /// Everything, as on a public chain.
+    Transparent,
+}
+
 /// The limits of transactions and blocks in a live instance: policy, where Ethereum has protocol rules.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Limits {
@@ -57,6 +68,9 @@ pub(crate) struct Limits {
     /// The largest contract, in bytes. Init code may be twice as large (EIP-3860).
     pub(crate) code_size_max: u64,
 }
+
+/// The maximum contract size that a network may allow. The first call of a contract analyses its code.
+pub const CODE_SIZE_MAX: u64 = 512 << 10;
 
 impl Limits {
     /// The defaults. `gas_limit`: what a large deployment takes, several times over, and about 0.1 s of

@@ -1,24 +1,24 @@
 //! Live instances: one Ethereum block for each ledger block with one of their transactions.
 
-use alloy_consensus::{EMPTY_OMMER_ROOT_HASH, Header};
-use alloy_eips::eip2935::{HISTORY_SERVE_WINDOW, HISTORY_STORAGE_ADDRESS};
-use alloy_primitives::{B256, Bytes, U256};
+use alloy_consensus::Header;
+use alloy_eips::eip2935::HISTORY_STORAGE_ADDRESS;
+use alloy_primitives::B256;
 use revm::primitives::hardfork::SpecId;
 use synod_kv::{Lookup, Tx};
-use synod_types::{ActorId, Digest, Time};
+use synod_types::{ActorId, Digest};
 use synod_worker::{BlockEnv, CallContext};
 
 use crate::access::event_tree::BlockEvents;
-use crate::block::{Ancestor, Position};
+use crate::block::Position;
 use crate::block_extras::BlockExtras;
-use crate::call::SignedTransaction;
 use crate::chain::{AcceptedTransaction, Chain, OpenBlock, Progress, Runtime, placed};
 use crate::error::StateError;
-use crate::instance::Instance;
+use crate::live_header::{next_header, parent_slot};
 use crate::privacy::group::Groups;
 use crate::privacy::quorum::QuorumTransaction;
 use crate::refusal::TxRefused;
 use crate::settle::put_slot;
+use crate::signed::SignedTransaction;
 use crate::sources;
 
 /// The block of a live instance within the ledger block that is being executed.
@@ -149,37 +149,6 @@ impl LiveBlock {
     }
 }
 
-/// The header of the block after `parent` that begins at `time`.
-pub(crate) fn next_header(instance: &Instance, parent: &Ancestor, time: Time, mix_hash: B256) -> Header {
-    let number = parent.number + 1;
-    let timestamp = time.seconds().max(parent.timestamp);
-    Header {
-        parent_hash: parent.hash,
-        number,
-        timestamp,
-        gas_limit: instance.limits.block_gas_limit,
-        mix_hash,
-        ..live_header(instance.fork_at(number, timestamp))
-    }
-}
-
-/// The common fields of all headers of live blocks. There is no state root: the ledger's own root and receipts replace
-/// it and `eth_getProof`.
-pub(crate) fn live_header(fork: SpecId) -> Header {
-    let cancun = fork.is_enabled_in(SpecId::CANCUN);
-    Header {
-        ommers_hash: EMPTY_OMMER_ROOT_HASH,
-        state_root: B256::ZERO,
-        base_fee_per_gas: Some(0),
-        blob_gas_used: cancun.then_some(0),
-        excess_blob_gas: cancun.then_some(0),
-        parent_beacon_block_root: cancun.then_some(B256::ZERO),
-        requests_hash: fork.is_enabled_in(SpecId::PRAGUE).then_some(NO_REQUESTS),
-        extra_data: Bytes::new(),
-        ..Header::default()
-    }
-}
-
 /// Stores the parent's hash in the history contract (EIP-2935), like the system call.
 fn note_parent(tx: &mut Tx<'_>, chain: &Chain, header: &Header) {
     let fork = chain.instance.fork_at(header.number, header.timestamp);
@@ -188,11 +157,3 @@ fn note_parent(tx: &mut Tx<'_>, chain: &Chain, header: &Header) {
         put_slot(tx, &chain.maps, HISTORY_STORAGE_ADDRESS, parent_slot(header), header.parent_hash.into());
     }
 }
-
-/// Where in the storage of the history contract the block with this header keeps its parent's hash.
-pub(crate) fn parent_slot(header: &Header) -> U256 {
-    U256::from((header.number - 1) % HISTORY_SERVE_WINDOW as u64)
-}
-
-/// SHA-256 of nothing: the hash of an empty list of requests (EIP-7685).
-const NO_REQUESTS: B256 = alloy_eips::eip7685::EMPTY_REQUESTS_HASH;

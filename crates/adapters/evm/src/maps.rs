@@ -7,11 +7,9 @@ use synod_kv::{AppendOnly, MapName};
 use synod_types::Digest;
 
 use crate::instance::{Instance, is_name};
-#[cfg(doc)]
-use crate::store::Store;
 
 /// The names of an instance's maps: `evm.<instance>.<thing>`, or `evm.import.<instance>.<thing>` for imports by actors,
-/// so that members can add an instance with the name of an import. The state keeps earlier accounts and storage: see [`Store::after`].
+/// so that members can add an instance with the name of an import. The state keeps earlier accounts and storage: see [`crate::store::Store::after`].
 #[derive(Clone, Debug)]
 pub(crate) struct Maps {
     /// See [`Self::of_group`].

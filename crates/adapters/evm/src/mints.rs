@@ -8,8 +8,9 @@ use synod_kv::{Lookup, State, Tx};
 use synod_types::{Encode, Time};
 use synod_worker::{CallContext, Due};
 
-use crate::call::{Action, Call, SignedTransaction};
+use crate::call::{Action, Call};
 use crate::chain::Chain;
+use crate::signed::SignedTransaction;
 use crate::{bonds, system};
 
 /// The first mint that has not run.

@@ -13,7 +13,6 @@ use crate::alloc::Alloc;
 use crate::error::StateError;
 use crate::hex;
 use crate::maps::Maps;
-use crate::registry::REGISTRY;
 use crate::settle::put_account;
 
 /// The deterministic deployment proxy: the call data is a salt and init code for CREATE2.
@@ -50,6 +49,9 @@ pub(crate) const SOURCES: Address = address!("0x00000000000000000000000000000000
 
 /// The address of the contract that holds the bonds of nodes. It has code once members have set a bond.
 pub const BONDS_ADDRESS: Address = address!("0xb0d0000000000000000000000000000000000000");
+
+/// The address of the [registry](crate::registry). Live instances have it from revision 3 on.
+pub(crate) const REGISTRY: Address = address!("0x0000000000000000000000000000000000005052");
 
 /// Adds the contracts whose addresses are missing in `alloc`.
 pub(crate) fn add(alloc: &mut Alloc) {

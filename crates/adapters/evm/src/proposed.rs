@@ -14,8 +14,8 @@ use synod_worker::ActorNames;
 
 use crate::alloc::Alloc;
 use crate::geth::{Accounts, after_prefix};
+use crate::group_names::PartyKey;
 use crate::json_keys::{AnyCase, Distinct};
-use crate::privacy::party::PartyKey;
 use crate::settings::Settings;
 
 /// Settings that are ready to be proposed.

@@ -7,8 +7,8 @@ use alloy_primitives::{Address, B256, Bloom, Bytes, Log, LogData, logs_bloom};
 use revm::context::result::ExecutionResult;
 use synod_types::Seqno;
 
-use crate::access::Parties;
 use crate::error::StateError;
+use crate::parties::Parties;
 use crate::varint::{self, Fields};
 
 /// The result of a transaction.

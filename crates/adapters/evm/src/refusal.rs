@@ -6,11 +6,10 @@
 use alloy_primitives::Address;
 use revm::context::result::InvalidTransaction;
 
-use crate::error::StateError;
-use crate::evm::RunError;
+use crate::error::{RunError, StateError};
+use crate::group_names::{MEMBERS_MAX, PartyKey, SAME_MEMBERS_MAX};
 use crate::instance::Instance;
 use crate::jsonrpc::Mistimed;
-use crate::privacy::PrivacyRefused;
 use crate::signed::{Envelope, SignedRefused};
 
 /// The reason why a signed transaction was refused. It wrote nothing.
@@ -59,6 +58,43 @@ pub(crate) enum TxRefused {
     /// An internal error of the node.
     #[error("internal error: {0}")]
     Broken(String),
+}
+
+/// Why a private transaction or a change of a group was refused.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum PrivacyRefused {
+    /// The settings assign no party key to the actor.
+    #[error(
+        "this organisation has no party key; members assign one under \"parties\" in the settings of the adapter evm"
+    )]
+    NoPartyKey,
+    /// The sender's key belongs to another actor, or to none.
+    #[error("privateFrom is not a party key of this organisation")]
+    ForeignSender,
+    /// A key belongs to no actor.
+    #[error("{0} is not the party key of any organisation")]
+    UnknownParty(PartyKey),
+    /// The group would be too large.
+    #[error("a privacy group has at most {MEMBERS_MAX} members")]
+    TooManyMembers,
+    /// The party has created too many groups with these members.
+    #[error("this party has {SAME_MEMBERS_MAX} privacy groups with these members; delete one first")]
+    TooManyGroups,
+    /// The group is absent, deleted or hidden.
+    #[error("the privacy group does not exist, or this party is not a member")]
+    NoSuchGroup,
+    /// Another member has created the group, or a transaction with `privateFor`.
+    #[error("only the party that has created a privacy group can delete it")]
+    NotCreator,
+    /// The input of the signed transaction is not the key of the payload.
+    #[error("the transaction was signed for another payload, or for another privateFrom")]
+    OtherPayload,
+    /// The recipient is absent, public or hidden.
+    #[error("the recipient is not a private contract of this party")]
+    NoSuchContract,
+    /// The contract belongs to other parties.
+    #[error("privateFor must name the same parties as the transaction that has created the contract")]
+    OtherParties,
 }
 
 impl From<StateError> for TxRefused {

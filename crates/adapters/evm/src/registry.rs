@@ -6,7 +6,7 @@
 
 use std::sync::LazyLock;
 
-use alloy_primitives::{Address, B256, Bytes, Log, Selector, U256, address, keccak256};
+use alloy_primitives::{Address, B256, Bytes, Log, Selector, U256, keccak256};
 use revm::context::{ContextTr, JournalTr as _, Transaction as _};
 use revm::interpreter::{CallInputs, Gas, InstructionResult, InterpreterResult};
 
@@ -16,9 +16,7 @@ use crate::access_rules::table::{Principal, Table};
 use crate::access_rules::{Rules, RulesError};
 use crate::error::StateError;
 use crate::marks::Marks;
-
-/// The address of the registry. Live instances have it from revision 3 on.
-pub(crate) const REGISTRY: Address = address!("0x0000000000000000000000000000000000005052");
+use crate::predeploys::REGISTRY;
 
 /// The code at that address: INVALID. It never runs, but Solidity refuses to call an address without code.
 pub(crate) const CODE: &[u8] = &[0xfe];

@@ -10,8 +10,8 @@ use synod_types::limits::REQUEST_BODY_BYTES_MAX;
 use synod_types::{ActorId, Seqno};
 use synod_worker::CALL_GAS_MAX;
 
+use crate::access::audit;
 use crate::access::setup::{self, ACCESS_RULES_REVISION};
-use crate::access::{Policy, audit};
 use crate::access_rules::settings::AccessSettings;
 use crate::alloc::Alloc;
 use crate::block::Block;
@@ -20,19 +20,19 @@ use crate::chain::Chain;
 use crate::continuation::continued;
 use crate::evm::HASHING_GAS_MAX;
 use crate::fork::{self, Forks};
-use crate::hex::Number;
-use crate::historic::put_instance;
-use crate::instance::{Instance, Kind, Limits, NAME_SIZE_MAX, is_name};
-use crate::live::live_header;
+use crate::group_names::PartyKey;
+use crate::hex::{Number, Word};
+use crate::instance::{CODE_SIZE_MAX, Instance, Kind, Limits, NAME_SIZE_MAX, Policy, is_name};
+use crate::live_header::live_header;
 use crate::maps::SETTINGS;
 use crate::marks::{CHECK_GAS, CHECKS_MAX};
 use crate::meter::BYTE_GAS;
 use crate::precompiles::EXTRA_GAS_MAX;
 use crate::predeploys;
-use crate::privacy::party::{self, ACTOR_KEYS_MAX, PartyKey};
-use crate::rpc::Word;
+use crate::privacy::party::{self, ACTOR_KEYS_MAX};
+use crate::sources;
+use crate::store::{self, CAP_GAS, IMPORT, put_instance};
 use crate::trailing::EMPTY_BLOCKS_DEFAULT;
-use crate::{sources, store};
 
 /// The settings: the network's live instances, and permission for historic ones.
 #[derive(Debug, Deserialize)]
@@ -125,8 +125,6 @@ const fn default_true() -> bool {
     true
 }
 
-/// The maximum contract size that a network may allow. The first call of a contract analyses its code.
-pub const CODE_SIZE_MAX: u64 = 512 << 10;
 /// The most gas that a network may allow one transaction: some seconds of computation.
 const GAS_LIMIT_MAX: u64 = 2_000_000_000;
 
@@ -152,22 +150,6 @@ pub(crate) fn write_genesis(tx: &mut Tx<'_>, settings: &[u8]) -> Result<(), Stri
     }
     Ok(())
 }
-
-/// Whether the settings in force allow imports.
-pub(crate) fn allow_import(view: &impl Lookup) -> bool {
-    view.has(&SETTINGS, IMPORT)
-}
-
-/// Key in the map of settings, there if imports are allowed.
-const IMPORT: &[u8] = b"import";
-
-/// Whether the settings in force have `cap_gas`.
-pub(crate) fn caps_gas(view: &impl Lookup) -> bool {
-    view.has(&SETTINGS, CAP_GAS)
-}
-
-/// Key in the map of settings, there if gas is capped.
-const CAP_GAS: &[u8] = b"cap gas";
 
 impl Settings {
     /// Refuses to go back from revision 3, because earlier ones let private transactions call from the zero address.

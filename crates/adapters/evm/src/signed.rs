@@ -10,17 +10,32 @@ use alloy_consensus::{EthereumTxEnvelope, Transaction as _, TxEip4844};
 use alloy_eips::eip2718::{Decodable2718, Encodable2718};
 use alloy_eips::eip7702::{RecoveredAuthority, RecoveredAuthorization, SignedAuthorization};
 use alloy_primitives::{Address, B256, Signature, U256, uint};
+use bytes::Bytes;
 use revm::context::TxEnv;
 use revm::context_interface::cfg::gas::calculate_initial_tx_gas_for_tx;
 use revm::context_interface::either::Either;
 use revm::primitives::hardfork::SpecId;
 use secp256k1::ecdsa::{RecoverableSignature, RecoveryId};
 use secp256k1::{Message, Secp256k1, VerifyOnly};
+use synod_types::codec::field::{Array, Blob};
+use synod_types::encode_fields;
+use synod_types::limits::REQUEST_BODY_BYTES_MAX;
 
 use crate::meter::{self, Meter};
 
 /// A signed transaction of type 0, 1, 2, 3 or 4.
 pub(crate) type Envelope = EthereumTxEnvelope<TxEip4844>;
+
+/// A signed transaction with its recovered sender.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct SignedTransaction {
+    /// The account whose key made the signature of `raw`.
+    pub(crate) sender: Address,
+    /// The signed transaction.
+    pub(crate) raw: Bytes,
+}
+
+encode_fields! { SignedTransaction { sender: Array::<20>, raw: Blob(REQUEST_BODY_BYTES_MAX) } }
 
 /// The reason why bytes are not a validly signed transaction.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

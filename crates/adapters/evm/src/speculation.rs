@@ -12,15 +12,16 @@ use synod_types::{Decode, Encode, Seqno, encode_fields};
 use synod_worker::{ContentType, Reply, Speculation, SpeculationContext};
 
 use crate::account::Account;
-use crate::call::{Action, Call, SignedTransaction};
+use crate::call::{Action, Call};
 use crate::chain::{AcceptedTransaction, Chain, OpenBlock, RECEIPT_BYTES_MAX, Runtime, placed};
 use crate::code_cache::CodeCache;
-use crate::live::next_header;
+use crate::live_header::next_header;
 use crate::maps::Maps;
 use crate::meter::{self, Meter};
 use crate::receipt::Receipt;
 use crate::settle::put_account;
-use crate::{signed, store};
+use crate::signed::{self, SignedTransaction};
+use crate::store;
 
 /// The body of a speculation's reply. The ledger stores it.
 pub(crate) struct Speculated {

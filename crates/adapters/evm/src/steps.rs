@@ -10,14 +10,14 @@ use synod_types::Seqno;
 
 use crate::account::Account;
 use crate::block::Block;
-use crate::call::{SignedTransaction, Step};
+use crate::call::Step;
 use crate::chain::{AcceptedTransaction, Chain, Progress, Runtime, placed};
 use crate::error::{HttpError, StateError};
 use crate::historic::refused;
 use crate::receipt::Receipt;
 use crate::refusal::TxRefused;
 use crate::settle::put_account;
-use crate::signed::{self, Fees};
+use crate::signed::{self, Fees, SignedTransaction};
 use crate::store::{OPEN, PROGRESS};
 
 /// What a step has done.

@@ -6,19 +6,19 @@ use alloy_primitives::{Address, B256, KECCAK256_EMPTY, U256};
 use revm::DatabaseRef;
 use revm::database::WrapDatabaseRef;
 use revm::state::{AccountInfo, Bytecode};
-use synod_kv::{Lookup, MapName, Value};
-use synod_types::{Decode, Digest, Seqno};
+use synod_kv::{Lookup, MapName, Tx, Value};
+use synod_types::{Decode, Digest, Encode, Seqno};
 
 use crate::access_rules::records::{RecordSource, Records};
 use crate::account::{self, Account};
 use crate::block::{Ancestor, Block, Position};
-use crate::call::SignedTransaction;
 use crate::code_cache::CodeCache;
 use crate::error::StateError;
 use crate::instance::Instance;
 use crate::maps::{INSTANCES, Maps, SETTINGS};
 use crate::meter::Meter;
 use crate::receipt::Receipt;
+use crate::signed::SignedTransaction;
 
 /// Key in the meta map: the number of the latest closed block, big-endian.
 pub(crate) const HEAD: &[u8] = b"head";
@@ -53,10 +53,31 @@ pub(crate) fn revision(view: &impl Lookup) -> u8 {
 /// Key in the map of settings, there once the revision has changed.
 pub(crate) const REVISION_KEY: &[u8] = b"revision";
 
+/// Whether the settings in force allow imports.
+pub(crate) fn allow_import(view: &impl Lookup) -> bool {
+    view.has(&SETTINGS, IMPORT)
+}
+
+/// Key in the map of settings, there if imports are allowed.
+pub(crate) const IMPORT: &[u8] = b"import";
+
+/// Whether the settings in force have `cap_gas`.
+pub(crate) fn caps_gas(view: &impl Lookup) -> bool {
+    view.has(&SETTINGS, CAP_GAS)
+}
+
+/// Key in the map of settings, there if gas is capped.
+pub(crate) const CAP_GAS: &[u8] = b"cap gas";
+
 /// The instance with this name.
 pub(crate) fn instance(view: &impl Lookup, name: &str) -> Result<Option<Instance>, StateError> {
     let decode = |value: &Value| Instance::from_bytes(value.as_slice()).map_err(|_| StateError::Damaged("instance"));
     view.get(&INSTANCES, name.as_bytes()).map(decode).transpose()
+}
+
+/// Writes the record of an instance.
+pub(crate) fn put_instance(tx: &mut Tx<'_>, name: &str, instance: &Instance) {
+    tx.put(&INSTANCES, name.as_bytes(), instance.to_bytes());
 }
 
 impl<'a, L: Lookup> Store<'a, L> {

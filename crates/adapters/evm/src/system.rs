@@ -10,11 +10,10 @@ use synod_kv::{Lookup, Tx};
 
 use crate::access::submitter::NODES_SENDER as SENDER;
 use crate::account::Account;
-use crate::call::SignedTransaction;
 use crate::chain::Chain;
 use crate::maps::Maps;
 use crate::settle::put_account;
-use crate::signed;
+use crate::signed::{self, SignedTransaction};
 
 /// The most gas of a transaction of the nodes: the limit of mainnet transactions since Osaka (EIP-7825).
 const SYSTEM_GAS_MAX: u64 = 1 << 24;

@@ -8,8 +8,8 @@ use crate::access_rules::table::Principal;
 use crate::error::StateError;
 use crate::maps::Maps;
 use crate::meter::Meter;
-use crate::registry::{self, REGISTRY};
-use crate::{predeploys, store};
+use crate::predeploys::{self, REGISTRY};
+use crate::{registry, store};
 
 /// The first revision with access rules.
 pub(crate) const ACCESS_RULES_REVISION: u8 = 3;

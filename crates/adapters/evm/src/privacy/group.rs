@@ -2,44 +2,20 @@
 
 use std::collections::BTreeSet;
 
-use alloy_primitives::keccak256;
 use synod_crypto::sha256;
 use synod_kv::{AppendOnly, Lookup, MapName, Tx};
 use synod_types::codec::field::{List, Text};
 use synod_types::{ActorId, Decode, Digest, Encode, encode_fields};
 
-use super::PrivacyRefused;
-use super::party::{self, PartyKey};
+use super::party;
 use crate::error::StateError;
+use crate::group_names::{GroupId, MEMBERS_MAX, PartyKey, SAME_MEMBERS_MAX};
 use crate::meter::{self, Meter};
-use crate::refusal::TxRefused;
+use crate::refusal::{PrivacyRefused, TxRefused};
 use crate::store::between;
-
-super::base64_name! {
-    /// The ID of a privacy group.
-    GroupId, "the ID of a privacy group: 32 bytes in base64"
-}
-
-/// The most members of a group. Each transaction writes an entry for each of them.
-pub(crate) const MEMBERS_MAX: usize = 128;
-
-/// The most groups that one party may have created with the same members. With more, it could make their list too large for the others.
-pub(crate) const SAME_MEMBERS_MAX: usize = 1_000;
 
 /// The longest name or description of a group, in bytes.
 pub(crate) const TEXT_BYTES_MAX: usize = 1 << 10;
-
-impl GroupId {
-    /// The ID of the group of all transactions with `privateFor` among these parties.
-    ///
-    /// Clients compute it too, so the order is that of Besu: by Java's `Arrays.hashCode`.
-    pub(crate) fn of_parties(parties: &BTreeSet<PartyKey>) -> Self {
-        let step = |hash: i32, byte: &u8| hash.wrapping_mul(31).wrapping_add(byte.cast_signed().into());
-        let mut keys: Vec<_> = parties.iter().map(|key| key.0).collect();
-        keys.sort_by_key(|key| key.iter().fold(1, step));
-        Self(keccak256(alloy_rlp::encode(keys)).0)
-    }
-}
 
 /// A privacy group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -17,69 +17,32 @@ pub(crate) mod public;
 pub(crate) mod quorum;
 pub(crate) mod transaction;
 
+pub(crate) use self::marker::MARKER_ADDRESS;
+
 use std::collections::BTreeSet;
 
 use alloy_primitives::{Address, B256, Bytes, keccak256};
 use synod_kv::{Lookup, Tx};
 use synod_types::ActorId;
 
-pub(crate) use self::marker::MARKER_ADDRESS;
-
-use self::group::{GroupId, Groups};
+use self::group::Groups;
 use self::transaction::{PrivateTransaction, Recipients};
 use crate::access::submitter::check_submitter;
 use crate::access_rules::gate::{Gate, Initiator};
 use crate::block::Position;
-use crate::call::SignedTransaction;
 use crate::chain::{AcceptedTransaction, Chain, LOG_INDEXES_PER_TRANSACTION, OpenBlock, RECEIPT_BYTES_MAX, gas_cap};
 use crate::code_cache::CodeCache;
 use crate::error::StateError;
 use crate::evm::{self, PERMUTATIONS_MAX};
+use crate::group_names::{GroupId, PartyKey};
 use crate::marks::{Marks, PublicState};
 use crate::meter::{self, Meter};
 use crate::precompiles::Precompiles;
 use crate::receipt::Receipt;
-use crate::refusal::{Facts, TxRefused};
+use crate::refusal::{Facts, PrivacyRefused, TxRefused};
 use crate::settle::settle;
-use crate::signed::{self, Envelope, Fees};
+use crate::signed::{self, Envelope, Fees, SignedTransaction};
 use crate::store::{self, Store};
-
-/// Why a private transaction or a change of a group was refused.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum PrivacyRefused {
-    /// The settings assign no party key to the actor.
-    #[error(
-        "this organisation has no party key; members assign one under \"parties\" in the settings of the adapter evm"
-    )]
-    NoPartyKey,
-    /// The sender's key belongs to another actor, or to none.
-    #[error("privateFrom is not a party key of this organisation")]
-    ForeignSender,
-    /// A key belongs to no actor.
-    #[error("{0} is not the party key of any organisation")]
-    UnknownParty(party::PartyKey),
-    /// The group would be too large.
-    #[error("a privacy group has at most {} members", group::MEMBERS_MAX)]
-    TooManyMembers,
-    /// The party has created too many groups with these members.
-    #[error("this party has {} privacy groups with these members; delete one first", group::SAME_MEMBERS_MAX)]
-    TooManyGroups,
-    /// The group is absent, deleted or hidden.
-    #[error("the privacy group does not exist, or this party is not a member")]
-    NoSuchGroup,
-    /// Another member has created the group, or a transaction with `privateFor`.
-    #[error("only the party that has created a privacy group can delete it")]
-    NotCreator,
-    /// The input of the signed transaction is not the key of the payload.
-    #[error("the transaction was signed for another payload, or for another privateFrom")]
-    OtherPayload,
-    /// The recipient is absent, public or hidden.
-    #[error("the recipient is not a private contract of this party")]
-    NoSuchContract,
-    /// The contract belongs to other parties.
-    #[error("privateFor must name the same parties as the transaction that has created the contract")]
-    OtherParties,
-}
 
 /// The most return data that is stored with a receipt, in bytes. Gas does not pay for storing it.
 const OUTPUT_BYTES_MAX: usize = 64 << 10;
@@ -179,7 +142,7 @@ impl Chain {
 struct Execution<'a> {
     actor: ActorId,
     group: GroupId,
-    members: &'a BTreeSet<party::PartyKey>,
+    members: &'a BTreeSet<PartyKey>,
     envelope: &'a Envelope,
     /// What members read.
     stored: &'a SignedTransaction,
@@ -199,7 +162,7 @@ pub(crate) enum Name {
 impl Name {
     /// The key under which `member` finds the transaction. It is hashed, because the time of a read from disk depends on the
     /// neighbouring keys.
-    fn key(self, member: party::PartyKey) -> [u8; 32] {
+    fn key(self, member: PartyKey) -> [u8; 32] {
         match self {
             Self::Marker(marker) => synod_crypto::sha256(&[&member.0, &marker.0]).0,
             Self::Hash(hash) => synod_crypto::sha256(&[&member.0, &hash.0, b"hash"]).0,
@@ -228,40 +191,3 @@ impl Groups {
         Ok(self.outputs.get(view, &at.key())?.map(|output| output.to_bytes().into()))
     }
 }
-
-/// Declares a name of 32 bytes, which JSON has in base64.
-macro_rules! base64_name {
-    ($(#[$doc:meta])* $name:ident, $expected:literal) => {
-        $(#[$doc])*
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-        pub(crate) struct $name(pub(crate) [u8; 32]);
-
-        impl std::fmt::Display for $name {
-            fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-                base64::display::Base64Display::new(&self.0, &base64::prelude::BASE64_STANDARD).fmt(f)
-            }
-        }
-
-        impl<'de> serde::Deserialize<'de> for $name {
-            fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-                use base64::prelude::{BASE64_STANDARD, Engine as _};
-                let read = |text: &str| BASE64_STANDARD.decode(text).ok()?.try_into().ok();
-                $crate::hex::text(deserializer, $expected, read).map(Self)
-            }
-        }
-
-        impl synod_types::Encode for $name {
-            fn encode(&self, out: &mut synod_types::Encoder) {
-                out.raw(&self.0);
-            }
-        }
-
-        impl synod_types::Decode for $name {
-            fn decode(input: &mut synod_types::Decoder<'_>) -> Result<Self, synod_types::DecodeError> {
-                input.array().map(Self)
-            }
-        }
-    };
-}
-
-use base64_name;

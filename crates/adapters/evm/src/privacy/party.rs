@@ -8,10 +8,7 @@ use std::collections::BTreeMap;
 use synod_kv::{Lookup, MapName, Tx};
 use synod_types::ActorId;
 
-super::base64_name! {
-    /// A name of an organisation.
-    PartyKey, "a party key: 32 bytes in base64"
-}
+use crate::group_names::PartyKey;
 
 /// The most party keys of one actor. A read looks up each of them.
 pub(crate) const ACTOR_KEYS_MAX: usize = 16;

@@ -15,11 +15,11 @@ use revm::database::WrapDatabaseRef;
 use revm::interpreter::instructions::host;
 use revm::interpreter::{CallInputs, CallScheme, Gas, InstructionResult, InterpreterResult};
 
-use super::group::GroupId;
 use crate::access_rules::gate::{Gate, Initiator};
 use crate::access_rules::records::Records;
 use crate::error::StateError;
 use crate::evm;
+use crate::group_names::GroupId;
 use crate::marks::{Marks, PublicState, Step};
 use crate::meter::{CALL_GAS, Meter};
 use crate::precompiles::Precompiles;

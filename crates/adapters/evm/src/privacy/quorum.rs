@@ -19,17 +19,17 @@ use synod_kv::{Lookup, Tx};
 use synod_types::codec::field::{Blob, List};
 use synod_types::{ActorId, encode_fields};
 
-use super::group::{GroupId, Groups, MEMBERS_MAX, check_members};
-use super::party::{self, PartyKey};
-use super::{Execution, PrivacyRefused};
+use super::Execution;
+use super::group::{Groups, check_members};
+use super::party;
 use crate::account::Account;
-use crate::call::SignedTransaction;
 use crate::chain::{AcceptedTransaction, Chain, OpenBlock, Runtime};
 use crate::code_cache::CodeCache;
+use crate::group_names::{GroupId, MEMBERS_MAX, PartyKey};
 use crate::meter::{self, Meter};
-use crate::refusal::TxRefused;
+use crate::refusal::{PrivacyRefused, TxRefused};
 use crate::settle::put_account;
-use crate::signed::{self, Envelope, SignedRefused, TRANSACTION_BYTES_MAX};
+use crate::signed::{self, Envelope, SignedRefused, SignedTransaction, TRANSACTION_BYTES_MAX};
 use crate::store::between;
 
 /// The key for `payload` of the party `from`, as `/storeraw` returns it. The signature of a transaction covers its payload through this key.

@@ -9,11 +9,11 @@ use serde::Deserialize;
 
 use super::authorizations::{self, AuthorizationObject};
 use super::error::RpcError;
-use super::params::{AddressParam, Quantity, Quantity64, Quantity128, Word};
+use super::params::{AddressParam, Quantity, Quantity64, Quantity128};
 use super::reader::Reader;
 use super::signed_query::{self, Auth, number};
 use super::viewer::Viewer;
-use crate::hex;
+use crate::hex::{self, Word};
 use crate::instance::Instance;
 use crate::json_keys::AnyCase;
 use crate::meter::Meter;

@@ -7,13 +7,14 @@ use synod_types::Digest;
 
 use super::error::RpcError;
 use super::json::Json;
-use super::params::{Params, Quantity64, Word};
+use super::params::{Params, Quantity64};
 use super::reader::Reader;
 use super::simulate::check_gas;
 use super::visible::{Visible, VisibleReceipt};
 use crate::access::event_tree::{BlockEvents, Peaks, TREE_LEAVES_MAX, range_path};
 use crate::block::{Block, Position};
 use crate::event_proof::EventProof;
+use crate::hex::Word;
 use crate::receipt::Receipt;
 
 /// The work of hashing one event into its tree.

@@ -8,7 +8,7 @@ use serde::Deserialize;
 
 use super::error::RpcError;
 use super::json::Json;
-use super::params::{AddressParam, BlockId, Word};
+use super::params::{AddressParam, BlockId};
 use super::reader::Reader;
 use super::render;
 use super::signed_query::{self, Auth, hash, number};
@@ -16,6 +16,7 @@ use super::viewer::Viewer;
 use super::visible::{Allowance, Visible};
 use crate::block::Position;
 use crate::error::StateError;
+use crate::hex::Word;
 use crate::log_index::{AnyOf, Candidates, Item};
 use crate::receipt::Receipt;
 

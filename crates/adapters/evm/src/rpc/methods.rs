@@ -8,7 +8,7 @@ use synod_worker::ActorKind;
 use super::error::RpcError;
 use super::json::Json;
 use super::overrides::Overrides;
-use super::params::{AddressParam, BlockId, Params, Quantity, Quantity64, Word};
+use super::params::{AddressParam, BlockId, Params, Quantity, Quantity64};
 use super::reader::Reader;
 use super::render::{self, Transactions};
 use super::visible::{TransactionId, Visible, VisibleBlock, VisibleReceipt, VisibleTransaction, has_partial_header};
@@ -18,7 +18,7 @@ use super::{
 use crate::access::{audit, siwe};
 use crate::block::{Block, Position};
 use crate::block_extras::{BlockExtras, Uncle};
-use crate::hex;
+use crate::hex::{self, Word};
 use crate::json_keys::Distinct;
 
 /// What `web3_clientVersion` says.

@@ -40,7 +40,6 @@ mod trie;
 mod viewer;
 mod visible;
 
-pub(crate) use params::Word;
 pub(crate) use plan::plan;
 pub use plan::{Sender, sender};
 

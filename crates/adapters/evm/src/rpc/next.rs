@@ -20,7 +20,7 @@ use crate::block::{Ancestor, Block};
 use crate::block_extras::BlockExtras;
 use crate::chain::gas_cap;
 use crate::error::StateError;
-use crate::live::next_header;
+use crate::live_header::next_header;
 
 /// The block in which calls run. It is empty, because readers see no transaction before its commit.
 pub(super) fn pending_block(reader: &Reader<'_>, json: &mut Json) -> Result<(), RpcError> {

@@ -9,11 +9,11 @@ use revm::primitives::hardfork::SpecId;
 use serde::Deserialize;
 
 use super::error::RpcError;
-use super::params::{AddressParam, Quantity, Quantity64, Quantity128, Word};
+use super::params::{AddressParam, Quantity, Quantity64, Quantity128};
 use super::scratch::Scratch;
 use crate::code_cache::analysed;
 use crate::error::StateError;
-use crate::hex;
+use crate::hex::{self, Word};
 use crate::import::WithdrawalObject;
 use crate::json_keys::{Distinct, distinct};
 use crate::precompiles::Precompiles;

@@ -8,7 +8,7 @@ use serde::de::{self, Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
 use super::error::RpcError;
-use crate::hex;
+use crate::hex::{self, Word};
 use crate::json_keys::AnyCase;
 
 /// The parameters of one request, by position.
@@ -75,10 +75,6 @@ hexadecimal! {
     /// An address.
     AddressParam(Address), "an address: 40 hexadecimal digits with 0x",
     |text: &str| hex::array::<20>(text).map(Address::from)
-}
-hexadecimal! {
-    /// A hash, or another word of 32 bytes.
-    Word(B256), "32 bytes: 64 hexadecimal digits with 0x", |text: &str| hex::array::<32>(text).map(B256::new)
 }
 
 /// A block reference: a tag, a number, or an object (EIP-1898).

@@ -14,12 +14,14 @@ use super::params::{AddressParam, BlockId, Params, Quantity64};
 use super::reader::Reader;
 use super::visible::VisibleReceipt;
 use super::{logs, methods, privacy};
-use crate::call::{Action, SignedTransaction};
+use crate::call::Action;
+use crate::group_names::{GroupId, PartyKey};
 use crate::hex;
 use crate::privacy::Name;
-use crate::privacy::group::{GroupId, Groups};
-use crate::privacy::party::{self, PartyKey};
+use crate::privacy::group::Groups;
+use crate::privacy::party;
 use crate::privacy::quorum::QuorumTransaction;
+use crate::signed::SignedTransaction;
 
 /// The second parameter of `eth_sendRawPrivateTransaction`. `privacyFlag` and `mandatoryFor` are ignored: all parties get every transaction.
 #[derive(Deserialize)]

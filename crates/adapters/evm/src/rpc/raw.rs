@@ -5,11 +5,12 @@ use alloy_rlp::Encodable;
 use super::error::RpcError;
 use super::json::Json;
 use super::methods::indexed;
-use super::params::{Params, Word};
+use super::params::Params;
 use super::reader::Reader;
 use super::trie;
 use super::visible::{TransactionId, VisibleReceipt};
 use crate::block::{Block, BlockItem};
+use crate::hex::Word;
 
 /// Writes the result of one of these methods, and refuses all others.
 pub(super) fn answer(reader: &Reader<'_>, method: &str, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {

@@ -15,15 +15,15 @@ use super::params::BlockId;
 use super::simulate::BATCH_GAS_MAX;
 use super::viewer::Viewer;
 use super::visible::Visible;
-use crate::access::Policy;
 use crate::block::{Block, Position};
-use crate::call::SignedTransaction;
 use crate::code_cache::CodeCache;
 use crate::error::StateError;
-use crate::instance::{Instance, Kind};
-use crate::privacy::group::{GroupId, Groups};
+use crate::group_names::GroupId;
+use crate::instance::{Instance, Kind, Policy};
+use crate::privacy::group::Groups;
 use crate::privacy::public::read_sender;
 use crate::receipt::Receipt;
+use crate::signed::SignedTransaction;
 use crate::store::{self, Store};
 
 /// The record size at which decoding and hashing take as long as finding the record.

@@ -12,11 +12,10 @@ use super::reader::Reader;
 use super::trie;
 use super::visible::VisibleReceipt;
 use crate::block::{Block, Position};
-use crate::call::SignedTransaction;
 use crate::chain::{blob_gas_price, effective_gas_price};
 use crate::error::StateError;
 use crate::instance::Instance;
-use crate::signed::{self, Envelope};
+use crate::signed::{self, Envelope, SignedTransaction};
 
 /// The reply of a call to which there is no result: the member `"error"` of its answer.
 pub(crate) fn call_error(error: &RpcError) -> Reply {

@@ -14,17 +14,17 @@ use super::error::RpcError;
 use super::reader::Reader;
 use super::scratch::Scratch;
 use super::viewer::Viewer;
-use crate::access::Parties;
 use crate::access::guarded::{self, CAN_READ_EVENT, CAN_READ_TX, RULE_CALLER};
 use crate::access_rules::caller::Caller;
 use crate::access_rules::gate::{Gate, Initiator};
 use crate::access_rules::table::{Place, Subject, Words};
 use crate::block::block_env;
-use crate::error::StateError;
-use crate::evm::{self, PERMUTATIONS_MAX, Purpose, RunError};
-use crate::live::next_header;
+use crate::error::{RunError, StateError};
+use crate::evm::{self, PERMUTATIONS_MAX, Purpose};
+use crate::live_header::next_header;
 use crate::marks::Marks;
 use crate::meter;
+use crate::parties::Parties;
 use crate::precompiles::Precompiles;
 
 /// Asks the recipient of a transaction whether `viewer` may read it.

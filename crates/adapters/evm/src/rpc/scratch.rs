@@ -13,7 +13,7 @@ use synod_kv::State;
 
 use super::viewer::Viewer;
 use crate::error::StateError;
-use crate::live::parent_slot;
+use crate::live_header::parent_slot;
 use crate::settle::is_removed;
 use crate::store::Store;
 

@@ -6,11 +6,12 @@ use alloy_primitives::{Address, B256, U256, keccak256};
 use serde::Deserialize;
 
 use super::error::RpcError;
-use super::params::{Quantity64, Word};
+use super::params::Quantity64;
 use super::reader::Reader;
 use super::viewer::Viewer;
 use crate::access::login::LOGIN_SECONDS_MAX;
-use crate::{hex, signed};
+use crate::hex::{self, Word};
+use crate::signed;
 
 /// The member `auth` of a call object or a filter.
 #[derive(Clone, Deserialize)]

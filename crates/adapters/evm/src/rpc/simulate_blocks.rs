@@ -33,13 +33,14 @@ use super::simulate::{self, Simulation, call_gas_max, check_gas};
 use super::transfers::Transfers;
 use crate::block::{Block, BlockItem, Position, block_env};
 use crate::block_extras::{BlockExtras, WITHDRAWALS_MAX};
-use crate::call::SignedTransaction;
-use crate::evm::{self, Purpose, RunError};
+use crate::error::RunError;
+use crate::evm::{self, Purpose};
 use crate::fork::blob_params;
 use crate::json_keys::AnyCase;
 use crate::meter;
 use crate::protocol::{self, SystemCall};
 use crate::receipt::Receipt;
+use crate::signed::SignedTransaction;
 use crate::state_trie::StateTrie;
 
 /// The most blocks of one simulation, including those that fill gaps: what geth takes.

@@ -26,7 +26,7 @@ use super::json::Json;
 use super::methods::tag;
 use super::outer_call::OuterCall;
 use super::overrides::Overrides;
-use super::params::{Params, Word};
+use super::params::Params;
 use super::reader::Reader;
 use super::scratch::Scratch;
 use super::simulate::{GateSource, Simulation, call_gas_max};
@@ -35,10 +35,10 @@ use super::visible::{TransactionId, VisibleTransaction};
 use crate::access::submitter;
 use crate::access_rules::gate::Initiator;
 use crate::block::{Block, Position};
-use crate::call::SignedTransaction;
 use crate::error::StateError;
+use crate::hex::Word;
 use crate::receipt::Receipt;
-use crate::signed::{self, Fees};
+use crate::signed::{self, Fees, SignedTransaction};
 use crate::store::Store;
 
 /// The most memory that one trace takes, in bytes: some 50,000 steps with their stacks.

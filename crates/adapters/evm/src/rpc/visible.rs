@@ -25,13 +25,12 @@ use super::error::RpcError;
 use super::reader::Reader;
 use super::rules::{self, Relation};
 use super::viewer::Viewer;
-use crate::access::Parties;
 use crate::block::{Block, Position};
-use crate::call::SignedTransaction;
 use crate::evm::{KECCAK_BLOCK_BYTES, KECCAK_BLOCK_WORK};
 use crate::instance::Instance;
+use crate::parties::Parties;
 use crate::receipt::Receipt;
-use crate::signed::Envelope;
+use crate::signed::{Envelope, SignedTransaction};
 
 /// The records of an instance that a viewer may read.
 pub(super) struct Visible<'a> {
