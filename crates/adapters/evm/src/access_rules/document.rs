@@ -136,7 +136,11 @@ impl Rules {
 
     fn expand(&self) -> Result<(Self, Readers, BTreeMap<Subject, Rule>), RulesError> {
         let mut compiled = match &self.preset {
-            Some(name) => presets::named(name).map_err(at("preset"))?.compile_entries()?,
+            Some(name) => {
+                let json = presets::named(name).map_err(at("preset"))?;
+                let preset: Self = serde_json::from_str(json).expect("a test reads each preset");
+                preset.compile_entries()?
+            }
             None => BTreeMap::new(),
         };
         compiled.extend(self.compile_entries()?);

@@ -5,8 +5,6 @@
 
 use alloy_primitives::{B256, b256};
 
-use super::document::Rules;
-
 /// The names of the presets.
 pub const PRESETS: [&str; 5] = ["erc20", "erc721", "erc1155", "erc3643", "safe"];
 
@@ -34,16 +32,17 @@ pub(crate) const SAFE_CODE_HASHES: [B256; 9] = [
     b256!("180193227186ccb85316c94db1f0d156ed932b14712cfaac78901899178572dc"),
 ];
 
-/// The entries of the preset `name`. The error is the reason.
-pub(super) fn named(name: &str) -> Result<Rules, String> {
+/// The document of the preset `name`, as JSON. The error is the reason.
+pub(super) fn named(name: &str) -> Result<&'static str, String> {
     let place = PRESETS.iter().position(|known| *known == name);
     let place = place.ok_or_else(|| format!("there is no preset \"{name:.40}\"; choose {}", PRESETS.join(", ")))?;
-    Ok(serde_json::from_str(DOCUMENTS[place]).expect("a test reads each preset"))
+    Ok(DOCUMENTS[place])
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::access_rules::Rules;
 
     /// Validators and audits expand presets again. To change one, add a preset with another name, in a new revision.
     #[test]
