@@ -9,6 +9,7 @@ use super::error::RpcError;
 use super::json::Json;
 use super::params::{AddressParam, Params};
 use super::reader::Reader;
+use super::simulation::check_gas;
 use crate::access::managers::{COMPILATION_BYTE_GAS, COMPILATION_GAS, ManagerCall, NO_ACCESS_RULES};
 use crate::access_rules::records::Options;
 use crate::access_rules::settings::{NONE, parse_manager};
@@ -78,7 +79,7 @@ fn get_rules(reader: &Reader<'_>, contract: Address) -> Result<Value, RpcError> 
 /// Expands rules for `contract`, and checks them against its code. It changes nothing.
 fn prepare_rules(reader: &Reader<'_>, contract: Address, rules: &RawValue) -> Result<Value, RpcError> {
     let options = options(reader)?;
-    super::simulate::check_gas(reader)?;
+    check_gas(reader)?;
     reader.spend_gas(COMPILATION_GAS + COMPILATION_BYTE_GAS * rules.get().len() as u64);
     let mut rules = Rules::from_json(rules.get())?;
     if reader.store.running_code_hash(contract)?.is_none() {

@@ -16,7 +16,8 @@ use super::overrides::Overrides;
 use super::params::BlockId;
 use super::reader::Reader;
 use super::rules;
-use super::simulate::{Simulation, check_gas};
+use super::simulation::{Simulation, check_gas};
+use super::visible::Visible;
 use crate::abi;
 use crate::access::managers::COMPILATION_GAS;
 use crate::access_rules::gate::Initiator;
@@ -41,7 +42,7 @@ pub(super) fn rules_of(reader: &Reader<'_>, contract: Address) -> Result<Option<
 
 /// Whether `contract` decides about its events with `canReadEvent`.
 pub(super) fn has_event_rule(reader: &Reader<'_>, contract: Address) -> Result<bool, RpcError> {
-    let visible = reader.visible()?;
+    let visible = Visible::of(reader)?;
     Ok(!visible.padded(|| rules::has_public_events(reader, visible.viewer, contract))?)
 }
 

@@ -6,7 +6,7 @@ use synod_kv::HistoryError;
 
 use super::json::Json;
 use crate::error::StateError;
-use crate::jsonrpc::{BodyError, RequestError};
+use crate::jsonrpc::{BodyError, Mistimed, RequestError};
 use crate::refusal::TxRefused;
 
 /// An error object of JSON-RPC 2.0, with Ethereum's codes (EIP-1474) and go-ethereum's messages.
@@ -187,9 +187,31 @@ impl From<TxRefused> for RpcError {
 impl From<StateError> for RpcError {
     fn from(error: StateError) -> Self {
         match error {
-            StateError::History(HistoryError::BudgetExceeded) => super::logs::too_much(),
+            StateError::History(HistoryError::BudgetExceeded) => too_much(),
             other => Self::new(INTERNAL, format!("internal error: {other}")),
         }
+    }
+}
+
+pub(super) fn too_much() -> RpcError {
+    RpcError::limit("query reads too much, narrow the range or the filter, or send fewer at once")
+}
+
+pub(super) fn too_large() -> RpcError {
+    RpcError::limit("response too large, split the batch")
+}
+
+pub(super) fn not_executed() -> RpcError {
+    RpcError::server("the call was not executed, send it again")
+}
+
+pub(super) fn refused_by_worker(status: u16) -> RpcError {
+    match status {
+        503 => RpcError::limit(Mistimed::BlockFull.to_string()),
+        413 => RpcError::limit("the transaction writes more than a block can hold"),
+        507 => RpcError::limit("this actor has used up its state quota, which members can raise"),
+        500 => RpcError::server("the node failed, and the request had no effect"),
+        _ => RpcError::server("the call was refused"),
     }
 }
 

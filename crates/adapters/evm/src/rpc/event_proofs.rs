@@ -5,11 +5,11 @@ use std::rc::Rc;
 
 use synod_types::Digest;
 
-use super::error::RpcError;
-use super::json::Json;
+use super::error::{RpcError, too_large};
+use super::json::{ANSWER_BYTES_MAX, Json};
 use super::params::{Params, Quantity64};
 use super::reader::Reader;
-use super::simulate::check_gas;
+use super::simulation::check_gas;
 use super::visible::{Visible, VisibleReceipt};
 use crate::access::event_tree::{BlockEvents, Peaks, TREE_LEAVES_MAX, range_path};
 use crate::block::{Block, Position};
@@ -32,12 +32,12 @@ pub(super) fn get_event_proof(reader: &Reader<'_>, params: &Params<'_>, json: &m
     if count > latest {
         return Err(RpcError::invalid_params("the third parameter is not a result of synod_attestEvents"));
     }
-    let visible = reader.visible()?;
+    let visible = Visible::of(reader)?;
     let proof = match visible.receipt(hash)? {
         Some(receipt) => visible.padded(|| prove(&visible, &receipt, log_index, count))?,
         None => None,
     };
-    json.serialized(&proof, super::ANSWER_BYTES_MAX).ok_or_else(super::too_large)
+    json.serialized(&proof, ANSWER_BYTES_MAX).ok_or_else(too_large)
 }
 
 fn prove(

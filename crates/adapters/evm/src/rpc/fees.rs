@@ -8,6 +8,7 @@ use super::error::RpcError;
 use super::json::Json;
 use super::params::{BlockId, Params};
 use super::reader::Reader;
+use super::visible::Visible;
 use crate::block::Block;
 use crate::chain::{blob_gas_price, effective_gas_price};
 use crate::error::StateError;
@@ -71,7 +72,7 @@ fn rewards(reader: &Reader<'_>, block: &Block, percentiles: &[f64]) -> Result<Ve
         return Ok(vec![0; percentiles.len()]);
     }
     let base_fee = block.header.base_fee_per_gas.unwrap_or_default();
-    let transactions = reader.visible()?.transactions(block)?;
+    let transactions = Visible::of(reader)?.transactions(block)?;
     let mut paid = Vec::with_capacity(transactions.len());
     for ((_, stored, _), receipt) in
         transactions.iter().zip(reader.store.receipts(block.header.number, block.transactions))

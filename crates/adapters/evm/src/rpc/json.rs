@@ -6,6 +6,9 @@ use alloy_primitives::U256;
 
 use crate::hex;
 
+/// The most bytes of an answer: what geth gives for a batch.
+pub(super) const ANSWER_BYTES_MAX: usize = 25_000_000;
+
 /// A JSON text that is being written.
 #[derive(Debug, Default)]
 pub(crate) struct Json(String);
@@ -140,6 +143,11 @@ impl std::io::Write for Bounded {
     fn flush(&mut self) -> std::io::Result<()> {
         Ok(())
     }
+}
+
+/// Whether `json` already exceeds the maximum size of a response.
+pub(super) const fn is_too_large(json: &Json) -> bool {
+    json.size() > ANSWER_BYTES_MAX
 }
 
 #[cfg(test)]

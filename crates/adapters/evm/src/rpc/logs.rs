@@ -6,8 +6,8 @@
 use alloy_primitives::{Address, B256, Log};
 use serde::Deserialize;
 
-use super::error::RpcError;
-use super::json::Json;
+use super::error::{RpcError, too_large, too_much};
+use super::json::{Json, is_too_large};
 use super::params::{AddressParam, BlockId};
 use super::reader::Reader;
 use super::render;
@@ -26,8 +26,6 @@ pub(crate) const LOGS_MAX: usize = 10_000;
 pub(crate) const UNFILTERED_BLOCKS_MAX: u64 = 10_000;
 /// The most addresses of one query, and the most topics at one place: what geth takes.
 const ALTERNATIVES_MAX: usize = 1_000;
-/// The most records that one batch reads, index entries, blocks, transactions and receipts: some 0.2 s.
-pub(crate) const BATCH_READS_MAX: u64 = 400_000;
 
 /// What logs to find.
 #[derive(Default, Deserialize)]
@@ -126,7 +124,7 @@ pub(super) fn get_group_logs(
     let mut wanted = wanted(filter.address.take(), filter.topics.take().unwrap_or_default())?;
     wanted.addresses.sort_unstable();
     filter.from_block = filter.from_block.or(filter.block_hash.is_none().then_some(first));
-    let (visible, query) = (reader.visible()?, check(reader, &filter, wanted)?);
+    let (visible, query) = (Visible::of(reader)?, check(reader, &filter, wanted)?);
     Found::write(reader, json, |found| {
         let Some(Query { range: (from, to), wanted }) = query else { return Ok(()) };
         let mut next = Position { block: from, index: 0 };
@@ -219,10 +217,6 @@ fn scan(visible: &Visible<'_>, query: &Query, found: &mut Found) -> Result<(), R
     Ok(())
 }
 
-pub(super) fn too_much() -> RpcError {
-    RpcError::limit("query reads too much, narrow the range or the filter, or send fewer at once")
-}
-
 struct Found {
     json: Json,
     count: usize,
@@ -279,8 +273,8 @@ impl Found {
                 continue;
             }
             self.count += 1;
-            if super::is_too_large(&self.json) {
-                return Err(super::too_large());
+            if is_too_large(&self.json) {
+                return Err(too_large());
             }
             if self.count > LOGS_MAX {
                 return Err(RpcError::limit(format!("query returned more than {LOGS_MAX} results, narrow the range")));

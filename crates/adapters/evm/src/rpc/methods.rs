@@ -5,18 +5,21 @@ use revm::context::result::ExecutionResult;
 use synod_types::Seqno;
 use synod_worker::ActorKind;
 
-use super::error::RpcError;
-use super::json::Json;
+use super::error::{RpcError, too_large};
+use super::json::{Json, is_too_large};
 use super::overrides::Overrides;
-use super::params::{AddressParam, BlockId, Params, Quantity, Quantity64};
+use super::params::{AddressParam, BlockId, Params, Quantity, Quantity64, SLOTS_MAX, tag};
 use super::reader::Reader;
 use super::render::{self, Transactions};
-use super::visible::{TransactionId, Visible, VisibleBlock, VisibleReceipt, VisibleTransaction, has_partial_header};
+use super::visible::{
+    TransactionId, Visible, VisibleBlock, VisibleReceipt, VisibleTransaction, has_partial_header, indexed,
+};
 use super::{
-    access, config, event_proofs, fees, logs, next, privacy, quorum, raw, simulate, simulate_blocks, trace, trie,
+    access, config, event_proofs, fees, logs, next, privacy, private_contracts, raw, simulate, simulate_blocks, trace,
+    trie,
 };
 use crate::access::{audit, siwe};
-use crate::block::{Block, Position};
+use crate::block::Block;
 use crate::block_extras::{BlockExtras, Uncle};
 use crate::hex::{self, Word};
 use crate::json_keys::Distinct;
@@ -82,12 +85,12 @@ pub(crate) fn answer(reader: &Reader<'_>, method: &str, params: &Params<'_>, jso
         "eth_getTransactionByBlockNumberAndIndex" | "eth_getTransactionByBlockHashAndIndex" => {
             get_transaction(reader, indexed(reader, params)?, json)?
         }
-        "eth_getTransactionReceipt" => get_receipt(&reader.visible()?, params.required::<Word>(0)?.0, json)?,
+        "eth_getTransactionReceipt" => get_receipt(&Visible::of(reader)?, params.required::<Word>(0)?.0, json)?,
         "eth_getBlockReceipts" => get_block_receipts(reader, params.required(0)?, json)?,
         "eth_getLogs" => logs::get_logs(reader, json, params.required(0)?)?,
         "synod_nonce" => json.text(&siwe::nonce(reader.actor.id, reader.now)),
         "synod_getSeqno" => {
-            let seqno = reader.visible()?.seqno(params.required::<Word>(0)?.0)?;
+            let seqno = Visible::of(reader)?.seqno(params.required::<Word>(0)?.0)?;
             json.or_null(seqno, |json, seqno| json.quantity(seqno.0));
         }
         "synod_getEventProof" => event_proofs::get_event_proof(reader, params, json)?,
@@ -99,11 +102,6 @@ pub(crate) fn answer(reader: &Reader<'_>, method: &str, params: &Params<'_>, jso
         _ => raw::answer(reader, method, params, json)?,
     }
     Ok(())
-}
-
-/// The block that the parameter at `place` names; the latest if it is missing.
-pub(super) fn tag(params: &Params<'_>, place: usize) -> Result<BlockId, RpcError> {
-    Ok(params.optional(place)?.unwrap_or_default())
 }
 
 /// The overrides of a call. They could replace the code, the lists of readers or the time that protect a contract's data.
@@ -173,9 +171,6 @@ fn get_storage_values(reader: &Reader<'_>, params: &Params<'_>, json: &mut Json)
     Ok(())
 }
 
-/// The most slots that one request reads or proves: what geth takes.
-pub(super) const SLOTS_MAX: usize = 1_024;
-
 fn create_access_list(reader: &Reader<'_>, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
     reader.check_sees_all("eth_createAccessList")?;
     let overrides = Overrides { state: params.optional(2)?, block: None };
@@ -201,7 +196,7 @@ fn get_block(reader: &Reader<'_>, id: BlockId, params: &Params<'_>, json: &mut J
         json.null();
         return Ok(());
     };
-    let visible = reader.visible()?;
+    let visible = Visible::of(reader)?;
     if has_partial_header(reader.instance, &block) {
         let VisibleBlock { block, transactions } = visible.block(&block)?;
         let hashes: Vec<_> = transactions.iter().map(|(index, _, hash)| (*index, *hash)).collect();
@@ -218,7 +213,7 @@ fn get_block(reader: &Reader<'_>, id: BlockId, params: &Params<'_>, json: &mut J
 fn get_header(reader: &Reader<'_>, id: BlockId, json: &mut Json) -> Result<(), RpcError> {
     match reader.block(id)? {
         Some(block) if has_partial_header(reader.instance, &block) => {
-            let shown = reader.visible()?.block(&block)?.block;
+            let shown = Visible::of(reader)?.block(&block)?.block;
             json.object(|json| render::header(json, &shown));
         }
         Some(block) => json.object(|json| render::header(json, &block)),
@@ -229,7 +224,7 @@ fn get_header(reader: &Reader<'_>, id: BlockId, json: &mut Json) -> Result<(), R
 
 fn count_transactions(reader: &Reader<'_>, id: BlockId, json: &mut Json) -> Result<(), RpcError> {
     match reader.block(id)? {
-        Some(block) => json.quantity(reader.visible()?.count(&block)? as u64),
+        Some(block) => json.quantity(Visible::of(reader)?.count(&block)? as u64),
         None => json.null(),
     }
     Ok(())
@@ -252,20 +247,13 @@ fn get_uncle(reader: &Reader<'_>, id: BlockId, params: &Params<'_>, json: &mut J
     Ok(())
 }
 
-/// The position that the first two parameters name, if its block exists.
-pub(super) fn indexed(reader: &Reader<'_>, params: &Params<'_>) -> Result<Option<TransactionId>, RpcError> {
-    let (id, Quantity64(index)) = (params.required(0)?, params.required(1)?);
-    let at = |block: &Block| Some(Position { block: block.header.number, index: u32::try_from(index).ok()? });
-    Ok(reader.block(id)?.as_deref().and_then(at).map(TransactionId::Position))
-}
-
 fn get_transaction(reader: &Reader<'_>, id: Option<TransactionId>, json: &mut Json) -> Result<(), RpcError> {
     if let Some(id) = id
-        && let Some(VisibleTransaction { block, index, stored, hash, .. }) = reader.visible()?.transaction(id)?
+        && let Some(VisibleTransaction { block, index, stored, hash, .. }) = Visible::of(reader)?.transaction(id)?
     {
         render::transaction(json, reader.instance, &block, index, &stored, hash)?;
     } else if let Some(TransactionId::Hash(hash)) = id
-        && let Some((VisibleReceipt { block, index, .. }, stored)) = quorum::find(reader, hash)?
+        && let Some((VisibleReceipt { block, index, .. }, stored)) = private_contracts::find(reader, hash)?
     {
         render::transaction(json, reader.instance, &block, index, &stored, hash)?;
     } else {
@@ -278,7 +266,7 @@ fn get_transaction(reader: &Reader<'_>, id: Option<TransactionId>, json: &mut Js
 pub(super) fn get_receipt(visible: &Visible<'_>, hash: B256, json: &mut Json) -> Result<(), RpcError> {
     let with_transaction = |(receipt, stored)| VisibleReceipt { stored: Some(stored), ..receipt };
     let receipt = match visible.receipt(hash)? {
-        None => quorum::find(visible.reader, hash)?.map(with_transaction),
+        None => private_contracts::find(visible.reader, hash)?.map(with_transaction),
         public => public,
     };
     match receipt {
@@ -293,11 +281,11 @@ fn get_block_receipts(reader: &Reader<'_>, id: BlockId, json: &mut Json) -> Resu
         json.null();
         return Ok(());
     };
-    let visible = reader.visible()?;
+    let visible = Visible::of(reader)?;
     json.list(|json| {
         visible.receipts(&block, |receipt| {
             render::receipt(json, reader, &receipt)?;
-            if super::is_too_large(json) { Err(super::too_large()) } else { Ok(()) }
+            if is_too_large(json) { Err(too_large()) } else { Ok(()) }
         })
     })
 }

@@ -3,6 +3,17 @@
 //! A body is planned without state: each request becomes a call (transactions, pending nonces), a read, or a known
 //! response. Calls are ordered. After their commit, or at once if there are none, the reads use one committed snapshot,
 //! and the responses are combined. The plan is passed between the steps as bytes, see [`batch`].
+//!
+//! No file uses one in a row above its own:
+//!
+//! | layer | files |
+//! |---|---|
+//! | planning and dispatch | `plan`, `quorum`, `methods` |
+//! | methods | `access`, `advice`, `config`, `event_proofs`, `fees`, `logs`, `next`, `privacy`, `private_contracts`, `raw`, `simulate`, `record_date`, `simulate_blocks`, `trace`, and `pending` for gateways |
+//! | parts of responses | `render`, `trie`, `outer_call`, `transfers` |
+//! | unsigned calls | `multicall`, `simulation`, `call_object`, `authorizations`, `signed_query`, `overrides` |
+//! | one snapshot, as one viewer sees it | `visible`, `rules`, `scratch`, `reader`, `viewer` |
+//! | messages | `batch`, `params`, `error`, `json` |
 
 mod access;
 mod advice;
@@ -24,6 +35,7 @@ mod params;
 pub(crate) mod pending;
 mod plan;
 mod privacy;
+mod private_contracts;
 mod quorum;
 mod raw;
 mod reader;
@@ -34,6 +46,7 @@ mod scratch;
 mod signed_query;
 mod simulate;
 mod simulate_blocks;
+mod simulation;
 mod trace;
 mod transfers;
 mod trie;
@@ -48,19 +61,14 @@ use synod_kv::State;
 use synod_worker::{ActorFacts, ContentType, Reply};
 
 use batch::{Batch, Item, Work};
-use error::RpcError;
-use json::Json;
+use error::{RpcError, not_executed, refused_by_worker};
 use params::Params;
-use reader::Reader;
+use reader::{Reader, write};
 use viewer::Viewer;
 use visible::Visible;
 
 use crate::instance::Instance;
-use crate::jsonrpc::Mistimed;
 use crate::store::Store;
-
-/// The most bytes of an answer: what geth gives for a batch.
-const ANSWER_BYTES_MAX: usize = 25_000_000;
 
 /// Combines the response: executes the reads, and takes the replies of calls in order.
 pub(crate) fn finish(
@@ -125,10 +133,6 @@ fn member(reader: &Reader<'_>, item: &Item, replies: &mut impl Iterator<Item = R
     }
 }
 
-fn not_executed() -> RpcError {
-    RpcError::server("the call was not executed, send it again")
-}
-
 /// Whether a call's reply says that its transaction was taken.
 fn is_taken(reply: &Reply) -> bool {
     reply.status == 200 && reply.content_type == ContentType::Binary
@@ -141,29 +145,8 @@ fn receipt(reader: &Reader<'_>, hash: B256) -> Result<String, RpcError> {
     write(reader, |json| methods::get_receipt(&visible, hash, json))
 }
 
-/// Whether `json` already exceeds the maximum size of a response.
-const fn is_too_large(json: &Json) -> bool {
-    json.size() > ANSWER_BYTES_MAX
-}
-
-fn too_large() -> RpcError {
-    RpcError::limit("response too large, split the batch")
-}
-
 fn read(reader: &Reader<'_>, method: &str, params: Option<&str>) -> Result<String, RpcError> {
     write(reader, |json| quorum::answer(reader, method, &Params::parse(params)?, json))
-}
-
-/// Writes a result, unless the response is already too large.
-fn write(reader: &Reader<'_>, result: impl FnOnce(&mut Json) -> Result<(), RpcError>) -> Result<String, RpcError> {
-    if reader.written.get() > ANSWER_BYTES_MAX {
-        return Err(too_large());
-    }
-    let mut json = Json::default();
-    let done = result(&mut json);
-    reader.written.set(reader.written.get().saturating_add(json.size()));
-    done?;
-    if is_too_large(&json) { Err(too_large()) } else { Ok(json.finish()) }
 }
 
 /// Converts a reply of [`crate::adapter`] or the worker to a member: a binary hash, a member in JSON, or an error of
@@ -178,14 +161,4 @@ fn call_member(reply: &Reply) -> String {
 
 fn hash_member(hash: &[u8]) -> String {
     ["\"result\":\"0x", &digits::encode(hash), "\""].concat()
-}
-
-fn refused_by_worker(status: u16) -> RpcError {
-    match status {
-        503 => RpcError::limit(Mistimed::BlockFull.to_string()),
-        413 => RpcError::limit("the transaction writes more than a block can hold"),
-        507 => RpcError::limit("this actor has used up its state quota, which members can raise"),
-        500 => RpcError::server("the node failed, and the request had no effect"),
-        _ => RpcError::server("the call was refused"),
-    }
 }

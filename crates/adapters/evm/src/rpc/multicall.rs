@@ -10,7 +10,7 @@ use revm::context::{ContextTr, JournalTr as _, Transaction as _};
 use revm::interpreter::{CallInputs, CallOutcome, CallScheme};
 
 use super::error::RpcError;
-use super::simulate::Simulation;
+use super::simulation::Simulation;
 use crate::predeploys::MULTICALL3;
 
 /// Makes the calls of the outermost contract those of the sender, if it is enabled.

@@ -10,8 +10,8 @@ use alloy_rpc_types_trace::geth::{
 use revm::context::TxEnv;
 use revm::context::result::ExecutionResult;
 
-use super::error::RpcError;
-use super::json::Json;
+use super::error::{RpcError, too_large};
+use super::json::{ANSWER_BYTES_MAX, Json};
 
 /// The options of such a trace.
 #[derive(Clone, Copy)]
@@ -70,7 +70,7 @@ impl OuterCall {
             error,
             ..CallFrame::default()
         };
-        json.serialized(&frame, super::ANSWER_BYTES_MAX).ok_or_else(super::too_large)
+        json.serialized(&frame, ANSWER_BYTES_MAX).ok_or_else(too_large)
     }
 }
 

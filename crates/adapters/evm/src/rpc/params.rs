@@ -43,6 +43,14 @@ impl<'a> Params<'a> {
     }
 }
 
+/// The block that the parameter at `place` names; the latest if it is missing.
+pub(super) fn tag(params: &Params<'_>, place: usize) -> Result<BlockId, RpcError> {
+    Ok(params.optional(place)?.unwrap_or_default())
+}
+
+/// The most slots that one request reads or proves: what geth takes.
+pub(super) const SLOTS_MAX: usize = 1_024;
+
 macro_rules! hexadecimal {
     ($(#[$doc:meta])* $name:ident($inner:ty), $expected:literal, $read:expr) => {
         $(#[$doc])*

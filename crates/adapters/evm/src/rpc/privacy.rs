@@ -8,8 +8,8 @@ use alloy_consensus::Transaction as _;
 use alloy_primitives::{Bytes, keccak256};
 use serde::Deserialize;
 
-use super::error::RpcError;
-use super::json::Json;
+use super::error::{RpcError, too_large};
+use super::json::{Json, is_too_large};
 use super::overrides::Overrides;
 use super::params::{AddressParam, BlockId, Params};
 use super::reader::Reader;
@@ -155,7 +155,7 @@ impl Private<'_> {
                 let before = json.size();
                 json.raw(&group_object(found?).to_string());
                 self.reader.count_read(json.size() - before)?;
-                if super::is_too_large(json) { Err(super::too_large()) } else { Ok(()) }
+                if is_too_large(json) { Err(too_large()) } else { Ok(()) }
             })
         })
     }

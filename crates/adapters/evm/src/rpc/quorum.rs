@@ -4,24 +4,21 @@
 
 use std::collections::BTreeSet;
 
-use alloy_primitives::{Address, B256};
+use alloy_primitives::Address;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use super::error::RpcError;
 use super::json::Json;
 use super::params::{AddressParam, BlockId, Params, Quantity64};
-use super::reader::Reader;
-use super::visible::VisibleReceipt;
-use super::{logs, methods, privacy};
+use super::private_contracts::{keys, within};
+use super::reader::{Reader, write};
+use super::{logs, methods};
 use crate::call::Action;
 use crate::group_names::{GroupId, PartyKey};
 use crate::hex;
-use crate::privacy::Name;
 use crate::privacy::group::Groups;
-use crate::privacy::party;
 use crate::privacy::quorum::QuorumTransaction;
-use crate::signed::SignedTransaction;
 
 /// The second parameter of `eth_sendRawPrivateTransaction`. `privacyFlag` and `mandatoryFor` are ignored: all parties get every transaction.
 #[derive(Deserialize)]
@@ -83,7 +80,7 @@ fn get_logs(
         // Each reads the filter again.
         reader.count_read(params.size())?;
         let filter = params.required(0)?;
-        lists.push(super::write(reader, |json| match group {
+        lists.push(write(reader, |json| match group {
             Some(id) => within(reader, *id, |group| logs::get_group_logs(group, json, filter, BlockId::Latest)),
             None => logs::get_logs(reader, json, filter),
         })?);
@@ -95,27 +92,6 @@ fn get_logs(
     all.sort_by_cached_key(place);
     json.array(all, |json, log| json.raw(log.get()));
     Ok(())
-}
-
-/// The private transaction with this hash and its receipt, if the actor is a party to it.
-pub(super) fn find(reader: &Reader<'_>, hash: B256) -> Result<Option<(VisibleReceipt, SignedTransaction)>, RpcError> {
-    if keys(reader).is_empty() {
-        return Ok(None);
-    }
-    let lookup = || Ok(Groups::of(reader.name).find(reader.store.view, reader.actor.id, Name::Hash(hash))?);
-    let found = reader.padded(lookup, Option::is_some)?;
-    found.map(|(id, at)| within(reader, id, |group| privacy::load(group, at))).transpose()
-}
-
-/// The actor's party keys that private contracts concern. Without any, its reads take no longer.
-fn keys(reader: &Reader<'_>) -> Vec<PartyKey> {
-    let mut keys = party::keys_of(reader.store.view, reader.actor.id);
-    keys.retain(|key| reader.instance.is_live() && Groups::of(reader.name).is_party(reader.store.view, *key));
-    keys
-}
-
-fn within<T>(reader: &Reader<'_>, id: GroupId, read: impl FnOnce(&Reader<'_>) -> T) -> T {
-    reader.in_group(Some(id), read)
 }
 
 /// The groups of the private contracts that a request names, and whether it also names other addresses.

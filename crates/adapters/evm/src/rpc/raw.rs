@@ -2,13 +2,12 @@
 
 use alloy_rlp::Encodable;
 
-use super::error::RpcError;
-use super::json::Json;
-use super::methods::indexed;
+use super::error::{RpcError, too_large};
+use super::json::{Json, is_too_large};
 use super::params::Params;
 use super::reader::Reader;
 use super::trie;
-use super::visible::{TransactionId, VisibleReceipt};
+use super::visible::{TransactionId, Visible, VisibleReceipt, indexed};
 use crate::block::{Block, BlockItem};
 use crate::hex::Word;
 
@@ -32,7 +31,7 @@ pub(super) fn answer(reader: &Reader<'_>, method: &str, params: &Params<'_>, jso
 
 fn transaction(reader: &Reader<'_>, id: Option<TransactionId>) -> Result<Option<Vec<u8>>, RpcError> {
     let Some(id) = id else { return Ok(None) };
-    Ok(reader.visible()?.transaction(id)?.filter(|found| !found.is_blank).map(|found| found.stored.raw.into()))
+    Ok(Visible::of(reader)?.transaction(id)?.filter(|found| !found.is_blank).map(|found| found.stored.raw.into()))
 }
 
 /// The block with the transactions that the viewer may read.
@@ -40,7 +39,7 @@ fn block(reader: &Reader<'_>, block: &Block) -> Result<Vec<u8>, RpcError> {
     if block.extras.uncles_hash().is_none() {
         return Err(RpcError::server("the import has only the hashes of this block's uncles"));
     }
-    let transactions = reader.visible()?.transactions(block)?;
+    let transactions = Visible::of(reader)?.transactions(block)?;
     let transactions: Vec<_> = transactions.iter().map(|(_, stored, _)| BlockItem(&stored.raw)).collect();
     let mut parts: Vec<&dyn Encodable> = vec![&block.header, &transactions, &block.extras.uncles];
     parts.extend(block.extras.withdrawals.as_ref().map(|withdrawals| withdrawals as &dyn Encodable));
@@ -56,12 +55,12 @@ fn receipts(reader: &Reader<'_>, params: &Params<'_>, json: &mut Json) -> Result
         json.null();
         return Ok(());
     };
-    let visible = reader.visible()?;
+    let visible = Visible::of(reader)?;
     json.list(|json| {
         visible.receipts(&block, |VisibleReceipt { receipt, stored, .. }| {
             let (raw, root) = (stored.unwrap_or_default().raw, trie::receipt_root(reader, &block, &receipt)?);
             json.data(&receipt.encode_2718(&raw, root, &receipt.bloom()));
-            if super::is_too_large(json) { Err(super::too_large()) } else { Ok(()) }
+            if is_too_large(json) { Err(too_large()) } else { Ok(()) }
         })
     })
 }

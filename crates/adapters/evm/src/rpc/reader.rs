@@ -9,12 +9,10 @@ use synod_kv::State;
 use synod_types::Time;
 use synod_worker::ActorFacts;
 
-use super::error::RpcError;
-use super::logs::{BATCH_READS_MAX, too_much};
+use super::error::{RpcError, too_large, too_much};
+use super::json::{ANSWER_BYTES_MAX, Json, is_too_large};
 use super::params::BlockId;
-use super::simulate::BATCH_GAS_MAX;
 use super::viewer::Viewer;
-use super::visible::Visible;
 use crate::block::{Block, Position};
 use crate::code_cache::CodeCache;
 use crate::error::StateError;
@@ -25,6 +23,16 @@ use crate::privacy::public::read_sender;
 use crate::receipt::Receipt;
 use crate::signed::SignedTransaction;
 use crate::store::{self, Store};
+
+/// The maximum gas of a call, even if transactions have less: geth's default. Expensive views are never sent as
+/// transactions.
+pub(super) const VIEW_GAS_MAX: u64 = 50_000_000;
+
+/// The maximum real gas of all calls and estimates in one batch: six of the largest.
+pub(super) const BATCH_GAS_MAX: u64 = 6 * VIEW_GAS_MAX;
+
+/// The most records that one batch reads, index entries, blocks, transactions and receipts: some 0.2 s.
+const BATCH_READS_MAX: u64 = 400_000;
 
 /// The record size at which decoding and hashing take as long as finding the record.
 const READ_BYTES: u64 = 256;
@@ -139,11 +147,6 @@ impl<'a> Reader<'a> {
         Err(RpcError::unauthorized(format!("on a confidential network, only auditors may call {method}")))
     }
 
-    /// The transactions, receipts and logs that the viewer may read.
-    pub(super) fn visible(&self) -> Result<Visible<'_>, RpcError> {
-        Ok(Visible { reader: self, viewer: self.viewer()? })
-    }
-
     /// Counts gas towards the batch's limit.
     pub(crate) fn spend_gas(&self, gas: u64) {
         self.gas_left.set(self.gas_left.get().saturating_sub(gas));
@@ -256,4 +259,19 @@ impl<'a> Reader<'a> {
         let first = self.store.maps.blocks.first(self.store.view, &[0; 8], &[u8::MAX; 8])?;
         Ok(first.and_then(|(key, _)| key.as_slice().try_into().ok()).map_or(0, u64::from_be_bytes))
     }
+}
+
+/// Writes a result, unless the response is already too large.
+pub(super) fn write(
+    reader: &Reader<'_>,
+    result: impl FnOnce(&mut Json) -> Result<(), RpcError>,
+) -> Result<String, RpcError> {
+    if reader.written.get() > ANSWER_BYTES_MAX {
+        return Err(too_large());
+    }
+    let mut json = Json::default();
+    let done = result(&mut json);
+    reader.written.set(reader.written.get().saturating_add(json.size()));
+    done?;
+    if is_too_large(&json) { Err(too_large()) } else { Ok(json.finish()) }
 }

@@ -15,7 +15,7 @@ use super::multicall::KeepSender;
 use super::overrides::Overrides;
 use super::params::BlockId;
 use super::reader::Reader;
-use super::simulate::{self, Simulation, StateAge, call_gas_max};
+use super::simulation::{Simulation, StateAge, call_gas_max, output};
 use crate::frames;
 
 /// `eth_call` on the state after the block `id`.
@@ -33,7 +33,7 @@ pub(super) fn call(reader: &Reader<'_>, object: CallObject, id: BlockId) -> Resu
     let result = old.view(Some(&mut (&mut keep_sender, &mut checker)));
     match checker.refusal {
         Some(refusal) => Err(refusal),
-        None => simulate::output(result?),
+        None => output(result?),
     }
 }
 

@@ -7,7 +7,7 @@ use revm::primitives::hardfork::SpecId;
 use synod_worker::Reply;
 
 use super::error::RpcError;
-use super::json::Json;
+use super::json::{Json, is_too_large};
 use super::reader::Reader;
 use super::trie;
 use super::visible::VisibleReceipt;
@@ -84,7 +84,7 @@ pub(super) fn block_members(
         Transactions::Hashes(all) => json.array(*all, |json, (_, hash)| json.data(hash.as_slice())),
         // What is left out of an answer that is too large already is not missed: the answer is refused.
         Transactions::Full(full) => json.array(*full, |json, (index, stored, hash)| {
-            if super::is_too_large(json) {
+            if is_too_large(json) {
                 return;
             }
             let result = transaction(json, instance, block, *index, stored, *hash);

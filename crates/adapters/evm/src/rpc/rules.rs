@@ -10,7 +10,7 @@ use alloy_primitives::{Address, B256, Log, Selector, TxKind, U256, fixed_bytes};
 use revm::context::TxEnv;
 use revm::context::result::{ExecutionResult, ResultAndState};
 
-use super::error::RpcError;
+use super::error::{RpcError, too_much};
 use super::reader::Reader;
 use super::scratch::Scratch;
 use super::viewer::Viewer;
@@ -202,7 +202,7 @@ fn call(
 }
 
 fn check_gas(reader: &Reader<'_>) -> Result<(), RpcError> {
-    if reader.gas_left.get() > 0 { Ok(()) } else { Err(super::logs::too_much()) }
+    if reader.gas_left.get() > 0 { Ok(()) } else { Err(too_much()) }
 }
 
 fn returns(outcome: &ResultAndState, expected: B256) -> bool {

@@ -20,16 +20,15 @@ use serde_json::value::RawValue;
 use synod_types::Seqno;
 
 use super::call_object::CallObject;
-use super::error::{INTERNAL, RpcError};
+use super::error::{INTERNAL, RpcError, too_large};
 use super::fees::next_base_fee;
-use super::json::Json;
-use super::methods::tag;
+use super::json::{ANSWER_BYTES_MAX, Json, is_too_large};
 use super::overrides::{BlockOverrides, StateOverrides};
-use super::params::{Params, Quantity, Quantity64};
+use super::params::{Params, Quantity, Quantity64, tag};
 use super::reader::Reader;
 use super::render::{self, Transactions};
 use super::scratch::Scratch;
-use super::simulate::{self, Simulation, call_gas_max, check_gas};
+use super::simulation::{self, Simulation, call_gas_max, check_gas, check_recent};
 use super::transfers::Transfers;
 use crate::block::{Block, BlockItem, Position, block_env};
 use crate::block_extras::{BlockExtras, WITHDRAWALS_MAX};
@@ -138,7 +137,7 @@ pub(super) fn simulate(reader: &Reader<'_>, params: &Params<'_>, json: &mut Json
         let now = if reader.instance.is_live() && store.before.is_none() { reader.now.seconds() } else { 0 };
         schedule(requests, &parent.header, now)?
     } else {
-        simulate::check_recent(reader, id)?;
+        check_recent(reader, id)?;
         vec![only_next(requests, request.trace_transfers, &parent.header, reader.now.seconds())?]
     };
     let current = Simulation::in_block(reader, Scratch::new(store, reader.viewer()?), &parent.header);
@@ -237,8 +236,8 @@ impl Simulator<'_> {
                 .output
                 .as_ref()
                 .map_or_else(|error| error.data.as_ref().map_or(0, |data| data.len()), |data| data.len());
-            if 2 * size > super::ANSWER_BYTES_MAX {
-                return Err(super::too_large());
+            if 2 * size > ANSWER_BYTES_MAX {
+                return Err(too_large());
             }
             calls.push(call);
         }
@@ -402,7 +401,7 @@ impl Simulator<'_> {
             done = render::block_members(json, self.current.reader.instance, block, &transactions);
             json.name("calls").array((0..).zip(calls), |json, (index, call)| write_call(json, block, index, call));
         });
-        if super::is_too_large(json) { Err(super::too_large()) } else { Ok(done?) }
+        if is_too_large(json) { Err(too_large()) } else { Ok(done?) }
     }
 }
 
@@ -413,7 +412,7 @@ fn write_call(
     Executed { receipt, logs, gas_spent, output, .. }: &Executed,
 ) {
     // Such a response is refused.
-    if super::is_too_large(json) {
+    if is_too_large(json) {
         return;
     }
     json.object(|json| {
@@ -435,7 +434,7 @@ fn output(result: ExecutionResult, is_capped: bool) -> Result<Bytes, RpcError> {
     let note = if is_capped { " (gas limit was capped by the RPC server's global gas cap)" } else { "" };
     match result {
         ExecutionResult::Halt { reason, .. } => Err(RpcError::new(HALTED, RpcError::halted(&reason).message + note)),
-        other => simulate::output(other),
+        other => simulation::output(other),
     }
 }
 

@@ -21,17 +21,16 @@ use revm::interpreter::{CallInputs, CallOutcome, CreateInputs, CreateOutcome, In
 use revm_inspectors::tracing::DebugInspector;
 use serde_json::value::RawValue;
 
-use super::error::RpcError;
-use super::json::Json;
-use super::methods::tag;
+use super::error::{RpcError, too_large};
+use super::json::{ANSWER_BYTES_MAX, Json};
 use super::outer_call::OuterCall;
 use super::overrides::Overrides;
-use super::params::Params;
+use super::params::{Params, tag};
 use super::reader::Reader;
 use super::scratch::Scratch;
-use super::simulate::{GateSource, Simulation, call_gas_max};
+use super::simulation::{GateSource, Simulation, call_gas_max};
 use super::viewer::Viewer;
-use super::visible::{TransactionId, VisibleTransaction};
+use super::visible::{TransactionId, Visible, VisibleTransaction};
 use crate::access::submitter;
 use crate::access_rules::gate::Initiator;
 use crate::block::{Block, Position};
@@ -57,7 +56,7 @@ pub(super) fn answer(reader: &Reader<'_>, method: &str, params: &Params<'_>, jso
     let options = Asked { options, outer };
     match method {
         "debug_traceTransaction" => {
-            let found = reader.visible()?.transaction(TransactionId::Hash(params.required::<Word>(0)?.0))?;
+            let found = Visible::of(reader)?.transaction(TransactionId::Hash(params.required::<Word>(0)?.0))?;
             let VisibleTransaction { block, index, stored, .. } =
                 found.ok_or_else(|| RpcError::server("transaction not found"))?;
             trace_transaction(reader, (&block, index, &stored), &options, json)
@@ -113,7 +112,7 @@ fn trace_block(reader: &Reader<'_>, block: &Block, options: &Asked, json: &mut J
     if block.header.number == 0 {
         return Err(RpcError::server("genesis is not traceable"));
     }
-    let transactions = reader.visible()?.transactions(block)?;
+    let transactions = Visible::of(reader)?.transactions(block)?;
     json.list(|json| {
         transactions.into_iter().try_for_each(|(index, stored, hash)| {
             json.object(|json| {
@@ -132,7 +131,7 @@ const NOT_OWN: &str = "on a confidential network, only its submitter, its sender
 
 /// The receipt of a visible transaction, if the viewer is its submitter or its sender, or sees all.
 fn own_receipt(reader: &Reader<'_>, block: &Block, index: u32) -> Result<Option<Receipt>, RpcError> {
-    let visible = reader.visible()?;
+    let visible = Visible::of(reader)?;
     let at = Position { block: block.header.number, index };
     visible.padded_unless(|| Ok(Some(reader.receipt(at)?).filter(|own| visible.is_own(own))), Option::is_some)
 }
@@ -177,7 +176,7 @@ fn trace_transaction(
         None => trace(&simulation, options, json)?,
         Some(outer) => {
             let result = simulation.inspect(&mut NoOpInspector)?.result;
-            let logs = reader.visible()?.own_logs(&receipt)?;
+            let logs = Visible::of(reader)?.own_logs(&receipt)?;
             outer.write(json, (&simulation.tx, &result), &logs, viewer.account == Some(stored.sender))?;
             result
         }
@@ -206,9 +205,9 @@ fn trace(simulation: &Simulation<'_>, options: &Options, json: &mut Json) -> Res
     let outcome = outcome?;
     let traced = tracer.get_result(None, &simulation.tx, &simulation.block, &outcome, &mut &simulation.scratch);
     let traced = traced.map_err(|error| RpcError::server(error.to_string()))?;
-    if json.serialized(&traced, super::ANSWER_BYTES_MAX).is_none() {
+    if json.serialized(&traced, ANSWER_BYTES_MAX).is_none() {
         simulation.reader.written.set(usize::MAX);
-        return Err(super::too_large());
+        return Err(too_large());
     }
     Ok(outcome.result)
 }

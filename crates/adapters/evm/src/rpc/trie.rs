@@ -10,11 +10,10 @@ use synod_types::Seqno;
 
 use super::error::RpcError;
 use super::json::Json;
-use super::methods::{SLOTS_MAX, tag};
-use super::params::{AddressParam, Params};
+use super::params::{AddressParam, Params, SLOTS_MAX, tag};
 use super::reader::Reader;
 use super::scratch::Scratch;
-use super::simulate::check_gas;
+use super::simulation::check_gas;
 use crate::block::Block;
 use crate::error::StateError;
 use crate::hex;

@@ -8,7 +8,7 @@ use synod_types::ActorId;
 use synod_worker::Reply;
 
 use super::batch::Batch;
-use super::error::RpcError;
+use super::error::{RpcError, not_executed, refused_by_worker};
 use crate::access::{Credential, audit};
 use crate::error::StateError;
 use crate::instance::Instance;
@@ -50,8 +50,8 @@ impl Viewer {
                     "this actor is not an auditor; members list auditors in the settings of the adapter evm",
                 )),
                 Some(reply) if audit::is_recorded(&reply, digest, batch.now) => Ok(Self { sees_all: true, ..self }),
-                Some(refused) if !refused.writes => Err(super::refused_by_worker(refused.status)),
-                _ => Err(super::not_executed()),
+                Some(refused) if !refused.writes => Err(refused_by_worker(refused.status)),
+                _ => Err(not_executed()),
             },
         }
     }

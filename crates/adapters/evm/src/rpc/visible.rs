@@ -22,6 +22,7 @@ use synod_types::{ActorId, Seqno};
 use synod_worker::{Readers, may_read};
 
 use super::error::RpcError;
+use super::params::{Params, Quantity64};
 use super::reader::Reader;
 use super::rules::{self, Relation};
 use super::viewer::Viewer;
@@ -43,6 +44,13 @@ pub(super) struct Visible<'a> {
 pub(super) enum TransactionId {
     Hash(B256),
     Position(Position),
+}
+
+/// The position that the first two parameters name, if its block exists.
+pub(super) fn indexed(reader: &Reader<'_>, params: &Params<'_>) -> Result<Option<TransactionId>, RpcError> {
+    let (id, Quantity64(index)) = (params.required(0)?, params.required(1)?);
+    let at = |block: &Block| Some(Position { block: block.header.number, index: u32::try_from(index).ok()? });
+    Ok(reader.block(id)?.as_deref().and_then(at).map(TransactionId::Position))
 }
 
 /// A transaction and its place.
@@ -93,7 +101,12 @@ enum Rule<'a> {
     CanReadTx(&'a Parties),
 }
 
-impl Visible<'_> {
+impl<'a> Visible<'a> {
+    /// The transactions, receipts and logs that the viewer of the batch may read.
+    pub(super) fn of(reader: &'a Reader<'a>) -> Result<Self, RpcError> {
+        Ok(Self { reader, viewer: reader.viewer()? })
+    }
+
     /// One transaction.
     pub(super) fn transaction(&self, id: TransactionId) -> Result<Option<VisibleTransaction>, RpcError> {
         let lookup = || {
