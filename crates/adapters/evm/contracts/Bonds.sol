@@ -4,7 +4,7 @@ pragma solidity ^0.8.30;
 // Depositors read the reasons, and tokens differ in what they return.
 /* solhint-disable reason-string, avoid-low-level-calls */
 
-/// Holds the bonds of nodes. Only governance writes `token`, `amount` and each `payee`, directly into the storage: see `src/bonds.rs`.
+/// Holds the bonds of nodes. Only governance writes `token`, `amount` and each `payee`, directly into the storage: see `src/live/bonds.rs`.
 contract Bonds {
     struct Bond {
         address depositor;

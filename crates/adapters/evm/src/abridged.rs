@@ -25,16 +25,16 @@ use synod_kv::{MapName, Tx, Value, WriteSet};
 use synod_types::Decode;
 use synod_worker::{Abridged, AbridgedCall};
 
-use crate::block::Position;
 use crate::call::{Action, Call, Step};
-use crate::claims::Origin;
-use crate::log_index::BlockIndex;
-use crate::maps::Maps;
-use crate::parties::Parties;
-use crate::receipt::{GUARDED, Receipt};
-use crate::signed::{Envelope, SignedTransaction};
-use crate::store;
-use crate::varint::{self, Fields};
+use crate::formats::block::Position;
+use crate::formats::claims::Origin;
+use crate::formats::parties::Parties;
+use crate::formats::receipt::{GUARDED, Receipt};
+use crate::formats::signed::{Envelope, SignedTransaction};
+use crate::formats::varint::{self, Fields};
+use crate::state::log_index::BlockIndex;
+use crate::state::maps::Maps;
+use crate::state::store;
 
 /// The flags of a call. A later format sets a higher one.
 const SUCCESS: u8 = 1;

@@ -23,30 +23,30 @@ use crate::access::submitter::READ_ONLY;
 use crate::access_rules::records::Editor;
 use crate::call::{Action, Call};
 use crate::chain::{AcceptedTransaction, Chain, Runtime};
-use crate::claims::{Origin, claims};
-use crate::code_cache::CodeCache;
-use crate::configure::configure;
 use crate::error::{HttpError, StateError};
-use crate::event_proof::root_claims;
-use crate::group_names::GroupId;
-use crate::historic::check_importer;
-use crate::instance::{Instance, Kind, Limits, is_name};
+use crate::formats::claims::{Origin, claims};
+use crate::formats::event_proof::root_claims;
+use crate::formats::group_names::GroupId;
+use crate::formats::instance::{Instance, Kind, Limits, is_name};
+use crate::formats::refusal::TxRefused;
+use crate::formats::signed::SignedTransaction;
+use crate::import::historic::check_importer;
+use crate::import::steps::Stepped;
+use crate::live::mints::NextMint;
+use crate::live::sources::Callback;
+use crate::live::trailing::Trailing;
 use crate::live::{LiveBlock, Submission};
-use crate::maps::INSTANCES;
 use crate::meter::{self, Meter};
-use crate::mints::NextMint;
 use crate::privacy::group::Groups;
-use crate::proposed;
-use crate::refusal::TxRefused;
 use crate::rpc::error::RpcError;
 use crate::rpc::render;
 use crate::settings;
-use crate::signed::SignedTransaction;
-use crate::sources::Callback;
+use crate::settings::configure::configure;
+use crate::settings::proposed;
 use crate::speculation::Speculated;
-use crate::steps::Stepped;
-use crate::store::{self, put_instance};
-use crate::trailing::Trailing;
+use crate::state::code_cache::CodeCache;
+use crate::state::maps::INSTANCES;
+use crate::state::store::{self, put_instance};
 
 /// The EVM adapter's ordered part.
 #[derive(Debug, Default)]
@@ -76,7 +76,7 @@ impl Adapter for EvmAdapter {
     }
 
     fn settle_bonds(&mut self, tx: &mut Tx<'_>, orders: &BondOrders) -> Result<(), SetupError> {
-        crate::bonds::settle(tx, orders).map_err(|reason| SetupError { adapter: crate::NAME, reason })
+        crate::live::bonds::settle(tx, orders).map_err(|reason| SetupError { adapter: crate::NAME, reason })
     }
 
     fn protocol_needed(&self, settings: &[u8]) -> u32 {
@@ -107,7 +107,7 @@ impl Adapter for EvmAdapter {
         self.meter.take();
         let mut deliver = |callback: Callback| {
             let chain = self.live_chain(tx, &callback.instance).ok()?;
-            let transaction = crate::system::transaction(&chain, callback.contract, callback.input(answer));
+            let transaction = crate::live::system::transaction(&chain, callback.contract, callback.input(answer));
             let taken = self.take_own(tx, context, &callback.instance, &chain, &transaction).ok()?;
             Some(accepted_reply(&callback.instance, Origin::Live, &taken))
         };
@@ -286,7 +286,7 @@ impl EvmAdapter {
         Ok(accepted_reply(name, Origin::Live, &self.in_live_block(tx, context.block, name, &chain, take)??))
     }
 
-    /// Executes a transaction [of the nodes](crate::system).
+    /// Executes a transaction [of the nodes](crate::live::system).
     fn take_own(
         &mut self,
         tx: &mut Tx<'_>,
@@ -299,7 +299,7 @@ impl EvmAdapter {
             live.take(chain, tx, runtime, context, name, Submission::Public(transaction))
         };
         let taken = self.in_live_block(tx, context.block, name, chain, take)??;
-        crate::system::reset_sender(tx, &chain.maps);
+        crate::live::system::reset_sender(tx, &chain.maps);
         Ok(taken)
     }
 
@@ -508,7 +508,7 @@ fn create(
     tx: &mut Tx<'_>,
     name: &str,
     instance: Instance,
-    alloc: &crate::alloc::Alloc,
+    alloc: &crate::state::alloc::Alloc,
     ancestors: &[(u64, alloy_primitives::B256)],
     meter: &Meter,
 ) -> Result<Reply, HttpError> {
@@ -552,7 +552,7 @@ mod tests {
     use synod_kv::State;
 
     use super::*;
-    use crate::fork::Forks;
+    use crate::formats::fork::Forks;
 
     #[test]
     fn an_actors_imports_leave_instances_to_others() {

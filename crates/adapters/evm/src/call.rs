@@ -11,16 +11,16 @@ use crate::access::audit::AUDIT_BODY_BYTES_MAX;
 use crate::access::contract_login::ContractLogin;
 use crate::access::login::{Login, Token};
 use crate::access::managers::ManagerCall;
-use crate::alloc::Alloc;
-use crate::authority::AUTHORITY_EXTRA_DATA_SIZE_MAX;
-use crate::block::Position;
-use crate::block_extras::BlockExtras;
-use crate::fork::Forks;
-use crate::group_names::GroupId;
-use crate::instance::NAME_SIZE_MAX;
+use crate::formats::authority::AUTHORITY_EXTRA_DATA_SIZE_MAX;
+use crate::formats::block::Position;
+use crate::formats::block_extras::BlockExtras;
+use crate::formats::fork::Forks;
+use crate::formats::group_names::GroupId;
+use crate::formats::instance::NAME_SIZE_MAX;
+use crate::formats::signed::SignedTransaction;
 use crate::privacy::group::Group;
 use crate::privacy::quorum::QuorumTransaction;
-use crate::signed::SignedTransaction;
+use crate::state::alloc::Alloc;
 
 /// A call on one instance.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -62,7 +62,7 @@ pub(crate) enum Action {
     Complete,
     /// Execute a signed transaction in the open block of a historic instance.
     Import(SignedTransaction),
-    /// Close an empty block of a live instance, if one is due: see [`crate::trailing`].
+    /// Close an empty block of a live instance, if one is due: see [`crate::live::trailing`].
     CloseEmpty,
     /// Store a login, and return its token.
     Login(Login),
@@ -78,11 +78,11 @@ pub(crate) enum Action {
     DeleteGroup(GroupId),
     /// Create or call a private contract: see [`crate::privacy::quorum`].
     TransactQuorum(QuorumTransaction),
-    /// Take a step of an import: see [`crate::steps`].
+    /// Take a step of an import: see [`crate::import::steps`].
     Step(Step),
-    /// Continue to compute the root of an import's state: see [`crate::state_root`].
+    /// Continue to compute the root of an import's state: see [`crate::state::state_root`].
     HashState,
-    /// Run the mint for bitcoin with this number, if it is the next: see [`crate::mints`].
+    /// Run the mint for bitcoin with this number, if it is the next: see [`crate::live::mints`].
     Mint(u64),
     /// Change the access rules or the manager of a contract.
     Manage(ManagerCall),
@@ -92,7 +92,7 @@ pub(crate) enum Action {
     AttestEvents,
 }
 
-/// One [step](crate::steps) of an import. The ledger stores the encoding.
+/// One [step](crate::import::steps) of an import. The ledger stores the encoding.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Step {
     /// Open the block with this header.
@@ -280,8 +280,8 @@ mod tests {
     use revm::primitives::hardfork::SpecId;
 
     use super::*;
-    use crate::authority::Authority;
-    use crate::block_extras::Uncle;
+    use crate::formats::authority::Authority;
+    use crate::formats::block_extras::Uncle;
 
     #[test]
     fn the_calls_of_access_rules_are_unchanged() {

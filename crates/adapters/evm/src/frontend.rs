@@ -14,19 +14,18 @@ use crate::access::audit::AUDIT_BODY_BYTES_MAX;
 use crate::access::login::Token;
 use crate::call::{Action, Call};
 use crate::chain::{Chain, Runtime};
-use crate::code_cache::CodeCache;
-use crate::continuation;
 use crate::error::HttpError;
+use crate::formats::instance::{Kind, is_name};
+use crate::formats::query::Query;
 use crate::genuine;
-use crate::import;
-use crate::instance::{Kind, is_name};
-use crate::maps::INSTANCES;
+use crate::import::{continuation, requests};
+use crate::live::trailing;
 use crate::meter::Meter;
-use crate::query::Query;
 use crate::rpc::{self, batch::Batch, render};
 use crate::speculation;
-use crate::store;
-use crate::trailing;
+use crate::state::code_cache::CodeCache;
+use crate::state::maps::INSTANCES;
+use crate::state::store;
 
 /// The EVM adapter's stateless part.
 #[derive(Debug, Default)]
@@ -67,15 +66,15 @@ impl Frontend for EvmFrontend {
     }
 
     fn due(&self, state: &State, now: Time) -> Vec<Due> {
-        trailing::due(state).into_iter().chain(crate::mints::due(state, now)).collect()
+        trailing::due(state).into_iter().chain(crate::live::mints::due(state, now)).collect()
     }
 
     fn review_bonds(&self, state: &State, terms: &BondTerms, fund: [u8; 20]) -> Option<String> {
-        crate::bonds::review(state, terms, fund.into()).err()
+        crate::live::bonds::review(state, terms, fund.into()).err()
     }
 
     fn deposits(&self, state: &State, terms: &BondTerms) -> Vec<(Digest, u128)> {
-        crate::bonds::deposits(state, terms)
+        crate::live::bonds::deposits(state, terms)
     }
 
     fn takes_long(&self, query: &[u8]) -> bool {
@@ -133,18 +132,18 @@ fn plan(actor: &ActorFacts, request: &Request<'_>) -> Result<Plan, HttpError> {
         }
         (Method::Post, ["audit"]) => Ok(rpc(Credential::Audit(synod_crypto::sha256(&[request.body])))),
         (Method::Get, []) => Ok(query(&Query::Instance(instance()))),
-        (Method::Put, []) => Ok(one(import::create(request.body)?)),
-        (Method::Post, ["alloc"]) => Ok(one(import::allocate(request.body)?)),
-        (Method::Post, ["blocks"]) => Ok(one(import::open_block(request.body)?)),
+        (Method::Put, []) => Ok(one(requests::create(request.body)?)),
+        (Method::Post, ["alloc"]) => Ok(one(requests::allocate(request.body)?)),
+        (Method::Post, ["blocks"]) => Ok(one(requests::open_block(request.body)?)),
         (Method::Post, ["blocks", "close"]) => Ok(one(Action::CloseBlock)),
         (Method::Post, ["root"]) => Ok(one(Action::HashState)),
         (Method::Post, ["steps"]) => {
-            Ok(execute(name, import::steps(request.body)?, Then::Finish(Bytes::from_static(&[STEPS]))))
+            Ok(execute(name, requests::steps(request.body)?, Then::Finish(Bytes::from_static(&[STEPS]))))
         }
         (Method::Post, ["complete"]) => Ok(one(Action::Complete)),
         (Method::Post, ["transactions"]) => {
             let token = Bytes::from_static(&[IMPORT]);
-            Ok(execute(name, import::transactions(request.body)?, Then::Finish(token)))
+            Ok(execute(name, requests::transactions(request.body)?, Then::Finish(token)))
         }
         (Method::Get, ["blocks", number]) => {
             let number =

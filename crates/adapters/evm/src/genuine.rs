@@ -3,9 +3,9 @@
 use synod_types::Decode;
 
 use crate::call::{Action, Call, Step};
-use crate::import;
+use crate::formats::signed::{self, Malleable, SignedTransaction};
+use crate::import::requests;
 use crate::privacy::transaction::PrivateTransaction;
-use crate::signed::{self, Malleable, SignedTransaction};
 
 /// Whether the call names the true signer of its transaction, if it has one. Execution refuses a call that does not decode.
 pub(crate) fn is_genuine(input: &[u8]) -> bool {
@@ -15,7 +15,7 @@ pub(crate) fn is_genuine(input: &[u8]) -> bool {
         Action::Import(transaction) | Action::Step(Step::Transaction(_, transaction)) => {
             is_signed(&transaction, Malleable::Accepted)
         }
-        Action::Step(Step::Private(at, transaction)) => import::transaction_step(at, &transaction.raw, true)
+        Action::Step(Step::Private(at, transaction)) => requests::transaction_step(at, &transaction.raw, true)
             .is_ok_and(|step| step == Step::Private(at, transaction)),
         Action::TransactPrivately(SignedTransaction { sender, raw }) => {
             PrivateTransaction::decode(&raw).is_ok_and(|private| private.sender().is_ok_and(|signer| signer == sender))

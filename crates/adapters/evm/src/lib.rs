@@ -17,86 +17,41 @@
 //! code. Deviations: live headers have no state root, blocks may share a second, and limits on gas and code are the
 //! network's policy.
 
-mod abi;
 mod abridged;
 mod access;
 pub mod access_rules;
-mod account;
 mod adapter;
-mod alloc;
-pub mod authority;
-mod block;
-mod block_extras;
-mod bonds;
-mod burns;
 mod call;
 mod chain;
-mod claims;
-mod closing;
-mod code_cache;
-mod configure;
-mod constant_gas;
-mod continuation;
 mod error;
-mod event_proof;
-mod evm;
-mod fork;
-mod frames;
+mod execution;
+mod formats;
 mod frontend;
 mod genuine;
-pub mod geth;
-mod group_names;
-mod hex;
-mod historic;
 mod import;
-mod instance;
-mod json_keys;
-pub mod jsonrpc;
 mod live;
-mod live_header;
-mod log_index;
-mod maps;
-mod marks;
 mod meter;
-mod mints;
-mod parties;
-mod precompiles;
-mod predeploys;
 mod privacy;
-mod proposed;
-mod protocol;
-mod query;
-mod receipt;
-mod refusal;
-mod registry;
 mod rpc;
 mod settings;
-mod settle;
-mod signed;
-mod sources;
 mod speculation;
-mod state_root;
-mod state_trie;
-mod steps;
-mod store;
-mod system;
-mod trailing;
-mod varint;
+mod state;
 
 use std::sync::Arc;
 
 use synod_worker::AdapterKit;
 
 pub use crate::access::siwe::LOGIN_STATEMENT;
-pub use crate::claims::{Origin, claims};
-pub use crate::event_proof::{EventProof, MalformedEvent};
-pub use crate::instance::{CODE_SIZE_MAX, is_name as is_instance_name};
-pub use crate::predeploys::BONDS_ADDRESS;
+pub use crate::formats::claims::{Origin, claims};
+pub use crate::formats::event_proof::{EventProof, MalformedEvent};
+pub use crate::formats::instance::{CODE_SIZE_MAX, is_name as is_instance_name};
+pub use crate::formats::{authority, geth, jsonrpc};
 pub use crate::privacy::quorum::payload_key;
-pub use crate::proposed::{NormalizedSettings, normalize_settings};
 pub use crate::rpc::pending::PendingTransaction;
 pub use crate::rpc::{Sender, sender};
 pub use crate::settings::REVISION;
+pub use crate::settings::proposed::{NormalizedSettings, normalize_settings};
+pub use crate::state::predeploys::BONDS_ADDRESS;
 
 /// The adapter's name in paths, genesis documents and names of maps.
 pub const NAME: &str = "evm";

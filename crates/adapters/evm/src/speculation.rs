@@ -11,17 +11,17 @@ use synod_types::codec::field::Blob;
 use synod_types::{Decode, Encode, Seqno, encode_fields};
 use synod_worker::{ContentType, Reply, Speculation, SpeculationContext};
 
-use crate::account::Account;
 use crate::call::{Action, Call};
 use crate::chain::{AcceptedTransaction, Chain, OpenBlock, RECEIPT_BYTES_MAX, Runtime, placed};
-use crate::code_cache::CodeCache;
-use crate::live_header::next_header;
-use crate::maps::Maps;
+use crate::formats::account::Account;
+use crate::formats::live_header::next_header;
+use crate::formats::receipt::Receipt;
+use crate::formats::signed::{self, SignedTransaction};
 use crate::meter::{self, Meter};
-use crate::receipt::Receipt;
-use crate::settle::put_account;
-use crate::signed::{self, SignedTransaction};
-use crate::store;
+use crate::state::code_cache::CodeCache;
+use crate::state::maps::Maps;
+use crate::state::settle::put_account;
+use crate::state::store;
 
 /// The body of a speculation's reply. The ledger stores it.
 pub(crate) struct Speculated {
@@ -64,7 +64,7 @@ pub(crate) fn speculate(
     store::instance(&tx, &name).ok()?;
     let ran = chain.run(&mut tx, runtime, &block, &transaction, Some(context.actor)).ok()?;
     let has_effects_outside =
-        crate::sources::has_asked(&ran.receipt) || crate::burns::may_have_burnt(&ran.receipt.logs);
+        crate::live::sources::has_asked(&ran.receipt) || crate::live::burns::may_have_burnt(&ran.receipt.logs);
     if ran.has_seen_randomness || ran.has_seen_history || has_effects_outside {
         return None;
     }

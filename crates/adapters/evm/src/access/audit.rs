@@ -8,8 +8,8 @@ use synod_types::{ActorId, Digest, Seqno, Time};
 use synod_worker::{CallContext, ContentType, Group, Reply};
 
 use crate::error::StateError;
-use crate::maps::SETTINGS;
-use crate::varint::{self, Fields};
+use crate::formats::varint::{self, Fields};
+use crate::state::maps::SETTINGS;
 
 /// The record of one request.
 ///

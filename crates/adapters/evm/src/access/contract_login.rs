@@ -8,18 +8,18 @@ use synod_kv::Lookup;
 use synod_types::codec::field::Blob;
 use synod_types::{Time, encode_fields};
 
-use super::guarded::RULE_CALLER;
 use super::login::Login;
-use crate::abi;
 use crate::access_rules::gate::{Gate, Initiator};
-use crate::block::block_env;
 use crate::error::{RunError, StateError};
-use crate::evm::{self, PERMUTATIONS_MAX, Purpose};
-use crate::instance::Instance;
-use crate::live_header::next_header;
-use crate::marks::Marks;
-use crate::precompiles::Precompiles;
-use crate::store::Store;
+use crate::execution::evm::{self, PERMUTATIONS_MAX, Purpose};
+use crate::execution::guarded::RULE_CALLER;
+use crate::execution::marks::Marks;
+use crate::execution::precompiles::Precompiles;
+use crate::formats::abi;
+use crate::formats::block::block_env;
+use crate::formats::instance::Instance;
+use crate::formats::live_header::next_header;
+use crate::state::store::Store;
 
 /// A login whose signature is not that of the account's key. The ledger stores the encoding.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! The tree over an instance's restricted events: those of contracts with a table of access rules, or with `canReadEvent`.
 //!
 //! The restricted events of a block form a tree, or several if they are many. Each root joins a Merkle mountain range, of which transactions need only the peaks.
-//! An actor that wants [proofs](crate::event_proof) lets the ledger attest the root of the range, in a transaction of its own. So the
+//! An actor that wants [proofs](crate::formats::event_proof) lets the ledger attest the root of the range, in a transaction of its own. So the
 //! claims of Ethereum transactions keep their form, and no reader needs the receipt of another organisation's transaction.
 //!
 //! ```text
@@ -23,10 +23,10 @@ use synod_types::codec::field::{Array, List, ListOf};
 use synod_types::{Decode, Digest, Encode, encode_fields};
 
 use crate::error::StateError;
-use crate::event_proof::{Event, parent};
-use crate::maps::Maps;
-use crate::receipt::Receipt;
-use crate::store::Store;
+use crate::formats::event_proof::{Event, parent};
+use crate::formats::receipt::Receipt;
+use crate::state::maps::Maps;
+use crate::state::store::Store;
 
 /// The restricted events of one block.
 pub(crate) struct BlockEvents {

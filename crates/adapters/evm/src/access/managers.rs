@@ -16,7 +16,8 @@ use crate::access_rules::records::{ChangeRefused, Editor, Management};
 use crate::access_rules::table::Principal;
 use crate::access_rules::{RULES_BYTES_MAX, Rules, RulesError, SAFE_CODE_HASHES};
 use crate::error::StateError;
-use crate::{meter, registry};
+use crate::execution::registry;
+use crate::meter;
 
 /// A change by the organisation that manages a contract. The ledger stores the encoding.
 #[derive(Clone, Debug, PartialEq, Eq)]

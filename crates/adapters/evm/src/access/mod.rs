@@ -1,6 +1,6 @@
 //! Who may read what on a live instance.
 //!
-//! Under the confidential [policy](crate::instance::Policy), each transaction is stored with its [parties](crate::parties), and
+//! Under the confidential [policy](crate::formats::instance::Policy), each transaction is stored with its [parties](crate::formats::parties), and
 //! block headers contain nothing about transactions. Readers prove an account with a [`login`]; auditors read on the record ([`audit`]).
 //! This module contains what is written. `rpc::visible` applies it to reads, with the rules of contracts (`rpc::rules`).
 //! [`setup`], [`managers`] and [`submitter`] connect an instance with its [access rules](crate::access_rules).
@@ -10,7 +10,6 @@
 pub(crate) mod audit;
 pub(crate) mod contract_login;
 pub(crate) mod event_tree;
-pub(crate) mod guarded;
 pub(crate) mod login;
 pub(crate) mod managers;
 pub(crate) mod setup;

@@ -6,10 +6,11 @@ use crate::access_rules::records::{Editor, Management};
 use crate::access_rules::settings::{AccessSettings, Situation};
 use crate::access_rules::table::Principal;
 use crate::error::StateError;
-use crate::maps::Maps;
+use crate::execution::registry;
 use crate::meter::Meter;
-use crate::predeploys::{self, REGISTRY};
-use crate::{registry, store};
+use crate::state::maps::Maps;
+use crate::state::predeploys::{self, REGISTRY};
+use crate::state::store;
 
 /// The first revision with access rules.
 pub(crate) const ACCESS_RULES_REVISION: u8 = 3;

@@ -12,7 +12,7 @@ use alloy_primitives::{Address, eip191_hash_message, hex};
 use synod_types::{ActorId, Time};
 
 use super::login::Login;
-use crate::signed;
+use crate::formats::signed;
 
 /// The statement that every message must contain.
 pub const LOGIN_STATEMENT: &str = "Allow this site to read all confidential data of my account on Synod.";
@@ -55,7 +55,7 @@ pub(crate) fn parse(actor: ActorId, message: &str) -> Result<Login, MessageRefus
     }
     let mut lines = Lines(message.split('\n').peekable());
     lines.line("domain", |line| line.strip_suffix(" wants you to sign in with your Ethereum account:"))?;
-    let account = lines.line("address", crate::hex::array).map(Address::new)?;
+    let account = lines.line("address", crate::formats::hex::array).map(Address::new)?;
     if !lines.0.by_ref().take(3).eq(["", LOGIN_STATEMENT, ""]) {
         return Err(MessageRefused::StatementDiffers);
     }

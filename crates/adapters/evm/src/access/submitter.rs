@@ -5,10 +5,10 @@ use revm::context::TxEnv;
 use synod_types::ActorId;
 
 use crate::access_rules::gate::{Gate, Initiator};
-use crate::frames::NOT_A_DEPLOYER;
-use crate::refusal::TxRefused;
+use crate::execution::frames::NOT_A_DEPLOYER;
+use crate::formats::refusal::TxRefused;
 
-/// The sender of the [nodes' own transactions](crate::system). It has no key.
+/// The sender of the [nodes' own transactions](crate::live::system). It has no key.
 pub(crate) const NODES_SENDER: Address = alloy_primitives::address!("0x0000000000000000000000000000000000005051");
 
 /// Why a regulator's write is refused.

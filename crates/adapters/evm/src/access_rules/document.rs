@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::presets;
 use super::signature::{Parameter, Signature};
 use super::table::{Limit, PLACES_MAX, PRINCIPALS_MAX, Place, Principal, Readers, Rule, Subject, Table};
-use crate::json_keys::distinct;
+use crate::formats::json_keys::distinct;
 
 /// Who may call the functions of a contract, and who may read its events. What is not listed is only for the readers.
 ///

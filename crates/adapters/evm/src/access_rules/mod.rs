@@ -9,9 +9,9 @@
 //!              presets              settings (votes)
 //! ```
 //!
-//! This module knows nothing of the EVM. `frames` installs the gate in a run, `registry` is the contract through which accounts change
-//! rules, and `rpc::rules` applies the tables to events. Validators execute all of this again, so within a revision, no document may
-//! change its meaning.
+//! This module knows nothing of the EVM. `execution::frames` installs the gate in a run, `execution::registry` is the contract
+//! through which accounts change rules, and `rpc::rules` applies the tables to events. Validators execute all of this again, so
+//! within a revision, no document may change its meaning.
 
 pub(crate) mod caller;
 mod document;

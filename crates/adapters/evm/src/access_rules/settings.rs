@@ -13,14 +13,14 @@ use super::presets::SAFE_CODE_HASHES;
 use super::records::{Editor, Key, LISTED_ACTORS_MAX, Management, Options, SCOPE_CONTRACTS_MAX, Scope};
 use super::table::{Principal, Table};
 use crate::error::StateError;
-use crate::hex;
-use crate::json_keys::distinct;
+use crate::formats::hex;
+use crate::formats::json_keys::distinct;
 
 /// The setting. Members can leave out every key.
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct AccessSettings {
-    /// Whether storage and accounts have the prices of [`crate::constant_gas`]. Without the key, nothing changes.
+    /// Whether storage and accounts have the prices of [`crate::execution::constant_gas`]. Without the key, nothing changes.
     constant_gas: Option<bool>,
     /// Whether Safe's published builds have the preset `safe`. Without the key, nothing changes.
     protect_safes: Option<bool>,

@@ -100,7 +100,7 @@ impl Principal {
 }
 
 fn parse_address(text: &str, digits: &str) -> Result<Address, String> {
-    let address = crate::hex::array(text).map(Address::new);
+    let address = crate::formats::hex::array(text).map(Address::new);
     let address = address.ok_or_else(|| format!("\"{text:.80}\" is not an address, which has 40 digits after 0x"))?;
     let has_checksum = digits != digits.to_ascii_lowercase() && digits != digits.to_ascii_uppercase();
     if has_checksum && address.to_checksum(None) != text {

@@ -9,10 +9,10 @@ use synod_types::{ActorId, Decode, Digest, Encode, encode_fields};
 
 use super::party;
 use crate::error::StateError;
-use crate::group_names::{GroupId, MEMBERS_MAX, PartyKey, SAME_MEMBERS_MAX};
+use crate::formats::group_names::{GroupId, MEMBERS_MAX, PartyKey, SAME_MEMBERS_MAX};
+use crate::formats::refusal::{PrivacyRefused, TxRefused};
 use crate::meter::{self, Meter};
-use crate::refusal::{PrivacyRefused, TxRefused};
-use crate::store::between;
+use crate::state::store::between;
 
 /// The longest name or description of a group, in bytes.
 pub(crate) const TEXT_BYTES_MAX: usize = 1 << 10;

@@ -8,10 +8,10 @@ use alloy_eips::eip2718::Encodable2718;
 use alloy_primitives::{Address, B256, Signature, U256, keccak256};
 
 use crate::chain::{AcceptedTransaction, Chain, OpenBlock};
+use crate::formats::receipt::Receipt;
+use crate::formats::refusal::TxRefused;
+use crate::formats::signed::{self, Envelope, Malleable, SignedTransaction};
 use crate::meter::{self, Meter};
-use crate::receipt::Receipt;
-use crate::refusal::TxRefused;
-use crate::signed::{self, Envelope, Malleable, SignedTransaction};
 
 /// The recipient of all markers, as in Besu.
 pub(crate) const MARKER_ADDRESS: Address = Address::with_last_byte(0x7e);

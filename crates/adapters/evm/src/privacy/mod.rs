@@ -13,7 +13,6 @@
 pub(crate) mod group;
 mod marker;
 pub(crate) mod party;
-pub(crate) mod public;
 pub(crate) mod quorum;
 pub(crate) mod transaction;
 
@@ -29,20 +28,21 @@ use self::group::Groups;
 use self::transaction::{PrivateTransaction, Recipients};
 use crate::access::submitter::check_submitter;
 use crate::access_rules::gate::{Gate, Initiator};
-use crate::block::Position;
 use crate::chain::{AcceptedTransaction, Chain, LOG_INDEXES_PER_TRANSACTION, OpenBlock, RECEIPT_BYTES_MAX, gas_cap};
-use crate::code_cache::CodeCache;
 use crate::error::StateError;
-use crate::evm::{self, PERMUTATIONS_MAX};
-use crate::group_names::{GroupId, PartyKey};
-use crate::marks::{Marks, PublicState};
+use crate::execution::evm::{self, PERMUTATIONS_MAX};
+use crate::execution::marks::{Marks, PublicState};
+use crate::execution::precompiles::Precompiles;
+use crate::execution::public_calls;
+use crate::formats::block::Position;
+use crate::formats::group_names::{GroupId, PartyKey};
+use crate::formats::receipt::Receipt;
+use crate::formats::refusal::{Facts, PrivacyRefused, TxRefused};
+use crate::formats::signed::{self, Envelope, Fees, SignedTransaction};
 use crate::meter::{self, Meter};
-use crate::precompiles::Precompiles;
-use crate::receipt::Receipt;
-use crate::refusal::{Facts, PrivacyRefused, TxRefused};
-use crate::settle::settle;
-use crate::signed::{self, Envelope, Fees, SignedTransaction};
-use crate::store::{self, Store};
+use crate::state::code_cache::CodeCache;
+use crate::state::settle::settle;
+use crate::state::store::{self, Store};
 
 /// The most return data that is stored with a receipt, in bytes. Gas does not pay for storing it.
 const OUTPUT_BYTES_MAX: usize = 64 << 10;
@@ -97,7 +97,7 @@ impl Chain {
         env.gas_limit = gas_cap(&*tx, &self.instance, env.gas_limit).unwrap_or(env.gas_limit);
         let (cfg, facts) = (block.cfg.clone(), Facts::of(envelope));
         let public_store = Store { maps: &self.maps, ..store };
-        let sender = public::transaction_sender(store::revision(&*tx), group);
+        let sender = public_calls::transaction_sender(store::revision(&*tx), group);
         let public = sender.map(|sender| PublicState {
             database: &public_store,
             access_rules: &public_store,

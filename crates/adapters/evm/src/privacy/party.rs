@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use synod_kv::{Lookup, MapName, Tx};
 use synod_types::ActorId;
 
-use crate::group_names::PartyKey;
+use crate::formats::group_names::PartyKey;
 
 /// The most party keys of one actor. A read looks up each of them.
 pub(crate) const ACTOR_KEYS_MAX: usize = 16;

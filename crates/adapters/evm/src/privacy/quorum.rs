@@ -22,15 +22,15 @@ use synod_types::{ActorId, encode_fields};
 use super::Execution;
 use super::group::{Groups, check_members};
 use super::party;
-use crate::account::Account;
 use crate::chain::{AcceptedTransaction, Chain, OpenBlock, Runtime};
-use crate::code_cache::CodeCache;
-use crate::group_names::{GroupId, MEMBERS_MAX, PartyKey};
+use crate::formats::account::Account;
+use crate::formats::group_names::{GroupId, MEMBERS_MAX, PartyKey};
+use crate::formats::refusal::{PrivacyRefused, TxRefused};
+use crate::formats::signed::{self, Envelope, SignedRefused, SignedTransaction, TRANSACTION_BYTES_MAX};
 use crate::meter::{self, Meter};
-use crate::refusal::{PrivacyRefused, TxRefused};
-use crate::settle::put_account;
-use crate::signed::{self, Envelope, SignedRefused, SignedTransaction, TRANSACTION_BYTES_MAX};
-use crate::store::between;
+use crate::state::code_cache::CodeCache;
+use crate::state::settle::put_account;
+use crate::state::store::between;
 
 /// The key for `payload` of the party `from`, as `/storeraw` returns it. The signature of a transaction covers its payload through this key.
 ///

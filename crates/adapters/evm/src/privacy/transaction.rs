@@ -11,8 +11,8 @@ use alloy_consensus::{SignableTransaction as _, TxLegacy};
 use alloy_primitives::{Address, B256, Signature, U256, keccak256};
 use alloy_rlp::{Decodable, EMPTY_LIST_CODE, Encodable, Header};
 
-use crate::group_names::{GroupId, MEMBERS_MAX, PartyKey};
-use crate::signed::{self, Envelope, SignedRefused, TRANSACTION_BYTES_MAX};
+use crate::formats::group_names::{GroupId, MEMBERS_MAX, PartyKey};
+use crate::formats::signed::{self, Envelope, SignedRefused, TRANSACTION_BYTES_MAX};
 
 /// A decoded private transaction.
 pub(crate) struct PrivateTransaction {

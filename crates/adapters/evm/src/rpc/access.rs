@@ -16,7 +16,7 @@ use crate::access_rules::settings::{NONE, parse_manager};
 use crate::access_rules::{RULES_BYTES_MAX, Rules, RulesError};
 use crate::call::Action;
 use crate::error::StateError;
-use crate::jsonrpc::{SET_MANAGER, SET_RULES};
+use crate::formats::jsonrpc::{SET_MANAGER, SET_RULES};
 
 /// The call of a method that changes rules or a manager.
 pub(super) fn plan_call(method: &str, params: &Params<'_>) -> Result<Action, RpcError> {

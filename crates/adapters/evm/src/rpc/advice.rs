@@ -18,13 +18,13 @@ use super::reader::Reader;
 use super::rules;
 use super::simulation::{Simulation, check_gas};
 use super::visible::Visible;
-use crate::abi;
 use crate::access::managers::COMPILATION_GAS;
 use crate::access_rules::gate::Initiator;
 use crate::access_rules::records::Options;
 use crate::access_rules::table::{Principal, Subject};
 use crate::access_rules::{EVERYONE, Entry, Rules};
 use crate::error::StateError;
+use crate::formats::abi;
 
 /// The most gas of one call with which a node examines a contract for its manager. It need only get through proxies.
 const PROBE_GAS_MAX: u64 = 500_000;

@@ -6,8 +6,8 @@ use serde::Deserialize;
 
 use super::error::RpcError;
 use super::params::{AddressParam, Quantity, Quantity64};
+use crate::formats::signed;
 use crate::meter::Meter;
-use crate::signed;
 
 /// An authorization as tools put it into a call object.
 #[derive(Clone, Debug, Deserialize)]

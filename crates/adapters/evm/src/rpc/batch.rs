@@ -5,7 +5,7 @@ use synod_types::limits::{REQUEST_BODY_BYTES_MAX, REQUEST_CALLS_MAX};
 use synod_types::{Digest, Time, encode_fields, encode_variants};
 
 use crate::access::Credential;
-use crate::instance::NAME_SIZE_MAX;
+use crate::formats::instance::NAME_SIZE_MAX;
 
 /// A planned body.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -13,12 +13,12 @@ use super::params::{AddressParam, Quantity, Quantity64, Quantity128};
 use super::reader::Reader;
 use super::signed_query::{self, Auth, number};
 use super::viewer::Viewer;
-use crate::hex::{self, Word};
-use crate::instance::Instance;
-use crate::json_keys::AnyCase;
+use crate::formats::hex::{self, Word};
+use crate::formats::instance::Instance;
+use crate::formats::json_keys::AnyCase;
+use crate::formats::refusal::{TIP_ABOVE_FEE, TxRefused};
+use crate::formats::signed::Envelope;
 use crate::meter::Meter;
-use crate::refusal::{TIP_ABOVE_FEE, TxRefused};
-use crate::signed::Envelope;
 
 /// A call object. Unknown fields are ignored.
 #[derive(Clone, Default, Deserialize)]

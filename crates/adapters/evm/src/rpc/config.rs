@@ -14,7 +14,7 @@ use super::error::RpcError;
 use super::json::Json;
 use super::params::BlockId;
 use super::reader::Reader;
-use crate::fork::{Activation, blob_params};
+use crate::formats::fork::{Activation, blob_params};
 
 const SYSTEM_CONTRACTS: [(&str, Address); 4] = [
     ("BEACON_ROOTS_ADDRESS", BEACON_ROOTS_ADDRESS),

@@ -6,8 +6,8 @@ use synod_kv::HistoryError;
 
 use super::json::Json;
 use crate::error::StateError;
-use crate::jsonrpc::{BodyError, Mistimed, RequestError};
-use crate::refusal::TxRefused;
+use crate::formats::jsonrpc::{BodyError, Mistimed, RequestError};
+use crate::formats::refusal::TxRefused;
 
 /// An error object of JSON-RPC 2.0, with Ethereum's codes (EIP-1474) and go-ethereum's messages.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -88,7 +88,7 @@ impl RpcError {
     ///
     /// Tools show the reason only if the error looks like a revert. For the code alone, viem reports a missing resource.
     pub(crate) fn sender_unproven(reason: &str) -> Self {
-        Self { code: UNAUTHORIZED, ..Self::reverted(crate::abi::revert_data(reason)) }
+        Self { code: UNAUTHORIZED, ..Self::reverted(crate::formats::abi::revert_data(reason)) }
     }
 
     /// The request's token proves no account. The message is the same for all reasons.
@@ -173,7 +173,7 @@ impl From<RequestError<'_>> for RpcError {
 impl From<TxRefused> for RpcError {
     fn from(refused: TxRefused) -> Self {
         let code = match &refused {
-            TxRefused::Signed(crate::signed::SignedRefused::Malformed(_)) => INVALID_PARAMS,
+            TxRefused::Signed(crate::formats::signed::SignedRefused::Malformed(_)) => INVALID_PARAMS,
             TxRefused::Broken(_) => INTERNAL,
             TxRefused::Privacy(_) => PRIVACY,
             // Tools that retry after a lost response expect the message that every Ethereum node returns then.

@@ -12,10 +12,10 @@ use super::reader::Reader;
 use super::simulation::check_gas;
 use super::visible::{Visible, VisibleReceipt};
 use crate::access::event_tree::{BlockEvents, Peaks, TREE_LEAVES_MAX, range_path};
-use crate::block::{Block, Position};
-use crate::event_proof::EventProof;
-use crate::hex::Word;
-use crate::receipt::Receipt;
+use crate::formats::block::{Block, Position};
+use crate::formats::event_proof::EventProof;
+use crate::formats::hex::Word;
+use crate::formats::receipt::Receipt;
 
 /// The work of hashing one event into its tree.
 const EVENT_GAS: u64 = 3_000;

@@ -9,11 +9,11 @@ use super::json::Json;
 use super::params::{BlockId, Params};
 use super::reader::Reader;
 use super::visible::Visible;
-use crate::block::Block;
 use crate::chain::{blob_gas_price, effective_gas_price};
 use crate::error::StateError;
-use crate::hex::Number;
-use crate::signed;
+use crate::formats::block::Block;
+use crate::formats::hex::Number;
+use crate::formats::signed;
 
 /// The most blocks of one answer: what geth gives.
 const BLOCKS_MAX: u64 = 1_024;

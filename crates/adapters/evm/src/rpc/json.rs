@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use alloy_primitives::U256;
 
-use crate::hex;
+use crate::formats::hex;
 
 /// The most bytes of an answer: what geth gives for a batch.
 pub(super) const ANSWER_BYTES_MAX: usize = 25_000_000;

@@ -14,11 +14,11 @@ use super::render;
 use super::signed_query::{self, Auth, hash, number};
 use super::viewer::Viewer;
 use super::visible::{Allowance, Visible};
-use crate::block::Position;
 use crate::error::StateError;
-use crate::hex::Word;
-use crate::log_index::{AnyOf, Candidates, Item};
-use crate::receipt::Receipt;
+use crate::formats::block::Position;
+use crate::formats::hex::Word;
+use crate::formats::receipt::Receipt;
+use crate::state::log_index::{AnyOf, Candidates, Item};
 
 /// The maximum number of logs in one response. Clients then narrow the range; providers of geth use the same limit.
 pub(crate) const LOGS_MAX: usize = 10_000;

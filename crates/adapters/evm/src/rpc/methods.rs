@@ -19,10 +19,10 @@ use super::{
     trie,
 };
 use crate::access::{audit, siwe};
-use crate::block::Block;
-use crate::block_extras::{BlockExtras, Uncle};
-use crate::hex::{self, Word};
-use crate::json_keys::Distinct;
+use crate::formats::block::Block;
+use crate::formats::block_extras::{BlockExtras, Uncle};
+use crate::formats::hex::{self, Word};
+use crate::formats::json_keys::Distinct;
 
 /// What `web3_clientVersion` says.
 const CLIENT_VERSION: &str = concat!("synod/v", env!("CARGO_PKG_VERSION"), "/rust");
@@ -119,7 +119,7 @@ fn by_hash(params: &Params<'_>) -> Result<BlockId, RpcError> {
 }
 
 /// The account that the first parameter names, in the state that the second names.
-fn account(reader: &Reader<'_>, params: &Params<'_>) -> Result<crate::account::Account, RpcError> {
+fn account(reader: &Reader<'_>, params: &Params<'_>) -> Result<crate::formats::account::Account, RpcError> {
     let AddressParam(address) = params.required(0)?;
     Ok(reader.state(tag(params, 1)?)?.account(address)?.unwrap_or_default())
 }

@@ -60,15 +60,14 @@ use alloy_primitives::{B256, hex as digits};
 use synod_kv::State;
 use synod_worker::{ActorFacts, ContentType, Reply};
 
+use crate::formats::instance::Instance;
+use crate::state::store::Store;
 use batch::{Batch, Item, Work};
 use error::{RpcError, not_executed, refused_by_worker};
 use params::Params;
 use reader::{Reader, write};
 use viewer::Viewer;
 use visible::Visible;
-
-use crate::instance::Instance;
-use crate::store::Store;
 
 /// Combines the response: executes the reads, and takes the replies of calls in order.
 pub(crate) fn finish(

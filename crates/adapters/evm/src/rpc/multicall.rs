@@ -11,7 +11,7 @@ use revm::interpreter::{CallInputs, CallOutcome, CallScheme};
 
 use super::error::RpcError;
 use super::simulation::Simulation;
-use crate::predeploys::MULTICALL3;
+use crate::state::predeploys::MULTICALL3;
 
 /// Makes the calls of the outermost contract those of the sender, if it is enabled.
 pub(super) struct KeepSender {

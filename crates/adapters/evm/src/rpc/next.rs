@@ -17,11 +17,11 @@ use super::reader::Reader;
 use super::render::{self, Transactions};
 use super::simulate::estimate_gas;
 use super::simulation::check_gas;
-use crate::block::{Ancestor, Block};
-use crate::block_extras::BlockExtras;
 use crate::chain::gas_cap;
 use crate::error::StateError;
-use crate::live_header::next_header;
+use crate::formats::block::{Ancestor, Block};
+use crate::formats::block_extras::BlockExtras;
+use crate::formats::live_header::next_header;
 
 /// The block in which calls run. It is empty, because readers see no transaction before its commit.
 pub(super) fn pending_block(reader: &Reader<'_>, json: &mut Json) -> Result<(), RpcError> {

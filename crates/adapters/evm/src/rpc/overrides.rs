@@ -11,12 +11,12 @@ use serde::Deserialize;
 use super::error::RpcError;
 use super::params::{AddressParam, Quantity, Quantity64, Quantity128};
 use super::scratch::Scratch;
-use crate::code_cache::analysed;
 use crate::error::StateError;
-use crate::hex::{self, Word};
-use crate::import::WithdrawalObject;
-use crate::json_keys::{Distinct, distinct};
-use crate::precompiles::Precompiles;
+use crate::execution::precompiles::Precompiles;
+use crate::formats::hex::{self, Word};
+use crate::formats::json_keys::{Distinct, distinct};
+use crate::import::requests::WithdrawalObject;
+use crate::state::code_cache::analysed;
 
 /// The overrides of a call. In JSON, these are the options of `debug_traceCall` in addition to those of the tracer.
 #[derive(Default, Deserialize)]

@@ -8,8 +8,8 @@ use serde::de::{self, Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
 use super::error::RpcError;
-use crate::hex::{self, Word};
-use crate::json_keys::AnyCase;
+use crate::formats::hex::{self, Word};
+use crate::formats::json_keys::AnyCase;
 
 /// The parameters of one request, by position.
 #[derive(Debug)]

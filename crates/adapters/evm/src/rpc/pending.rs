@@ -9,8 +9,8 @@ use alloy_primitives::{Address, B256};
 use super::json::Json;
 use super::params::Params;
 use super::render;
-use crate::hex;
-use crate::signed::{self, Envelope, Malleable};
+use crate::formats::hex;
+use crate::formats::signed::{self, Envelope, Malleable};
 
 /// A signed transaction that is in no block.
 #[derive(Debug)]

@@ -14,12 +14,14 @@ use crate::access::contract_login::{ContractLogin, LOGIN_SIGNATURE_BYTES_MAX};
 use crate::access::siwe::MessageRefused;
 use crate::access::{Credential, siwe};
 use crate::call::{Action, Call};
-use crate::hex;
-use crate::jsonrpc::{Body, Request, RequestError, SEND, SEND_EEA, SEND_QUORUM, SEND_SYNC, SET_MANAGER, SET_RULES};
+use crate::formats::hex;
+use crate::formats::jsonrpc::{
+    Body, Request, RequestError, SEND, SEND_EEA, SEND_QUORUM, SEND_SYNC, SET_MANAGER, SET_RULES,
+};
+use crate::formats::refusal::TxRefused;
+use crate::formats::signed::{self, Malleable, SignedTransaction};
 use crate::privacy::quorum;
 use crate::privacy::transaction::PrivateTransaction;
-use crate::refusal::TxRefused;
-use crate::signed::{self, Malleable, SignedTransaction};
 
 /// One planned request: its place in the answer, and the call it needs.
 type Planned = (Item, Option<Action>);

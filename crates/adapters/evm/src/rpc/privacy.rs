@@ -15,18 +15,18 @@ use super::params::{AddressParam, BlockId, Params};
 use super::reader::Reader;
 use super::visible::VisibleReceipt;
 use super::{logs, render, simulate};
-use crate::block::Position;
 use crate::call::Action;
 use crate::error::StateError;
-use crate::group_names::{GroupId, MEMBERS_MAX, PartyKey};
-use crate::hex::{self, Word};
-use crate::jsonrpc::SEND_EEA;
+use crate::formats::block::Position;
+use crate::formats::group_names::{GroupId, MEMBERS_MAX, PartyKey};
+use crate::formats::hex::{self, Word};
+use crate::formats::jsonrpc::SEND_EEA;
+use crate::formats::refusal::{PrivacyRefused, TxRefused};
+use crate::formats::signed::SignedTransaction;
 use crate::privacy::group::{Group, Groups, TEXT_BYTES_MAX};
 use crate::privacy::party;
 use crate::privacy::transaction::{PrivateTransaction, RESTRICTED, Recipients};
 use crate::privacy::{MARKER_ADDRESS, Name};
-use crate::refusal::{PrivacyRefused, TxRefused};
-use crate::signed::SignedTransaction;
 
 /// The call that a method needs, if it changes something.
 pub(super) fn plan_call(method: &str, params: Option<&str>) -> Result<Option<Action>, RpcError> {

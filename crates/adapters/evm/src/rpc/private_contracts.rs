@@ -6,10 +6,10 @@ use super::error::RpcError;
 use super::privacy;
 use super::reader::Reader;
 use super::visible::VisibleReceipt;
-use crate::group_names::{GroupId, PartyKey};
+use crate::formats::group_names::{GroupId, PartyKey};
+use crate::formats::signed::SignedTransaction;
 use crate::privacy::group::Groups;
 use crate::privacy::{Name, party};
-use crate::signed::SignedTransaction;
 
 /// The private transaction with this hash and its receipt, if the actor is a party to it.
 pub(super) fn find(reader: &Reader<'_>, hash: B256) -> Result<Option<(VisibleReceipt, SignedTransaction)>, RpcError> {

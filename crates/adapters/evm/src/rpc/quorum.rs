@@ -15,8 +15,8 @@ use super::private_contracts::{keys, within};
 use super::reader::{Reader, write};
 use super::{logs, methods};
 use crate::call::Action;
-use crate::group_names::{GroupId, PartyKey};
-use crate::hex;
+use crate::formats::group_names::{GroupId, PartyKey};
+use crate::formats::hex;
 use crate::privacy::group::Groups;
 use crate::privacy::quorum::QuorumTransaction;
 

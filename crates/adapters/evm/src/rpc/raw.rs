@@ -8,8 +8,8 @@ use super::params::Params;
 use super::reader::Reader;
 use super::trie;
 use super::visible::{TransactionId, Visible, VisibleReceipt, indexed};
-use crate::block::{Block, BlockItem};
-use crate::hex::Word;
+use crate::formats::block::{Block, BlockItem};
+use crate::formats::hex::Word;
 
 /// Writes the result of one of these methods, and refuses all others.
 pub(super) fn answer(reader: &Reader<'_>, method: &str, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {

@@ -13,16 +13,16 @@ use super::error::{RpcError, too_large, too_much};
 use super::json::{ANSWER_BYTES_MAX, Json, is_too_large};
 use super::params::BlockId;
 use super::viewer::Viewer;
-use crate::block::{Block, Position};
-use crate::code_cache::CodeCache;
 use crate::error::StateError;
-use crate::group_names::GroupId;
-use crate::instance::{Instance, Kind, Policy};
+use crate::execution::public_calls::read_sender;
+use crate::formats::block::{Block, Position};
+use crate::formats::group_names::GroupId;
+use crate::formats::instance::{Instance, Kind, Policy};
+use crate::formats::receipt::Receipt;
+use crate::formats::signed::SignedTransaction;
 use crate::privacy::group::Groups;
-use crate::privacy::public::read_sender;
-use crate::receipt::Receipt;
-use crate::signed::SignedTransaction;
-use crate::store::{self, Store};
+use crate::state::code_cache::CodeCache;
+use crate::state::store::{self, Store};
 
 /// The maximum gas of a call, even if transactions have less: geth's default. Expensive views are never sent as
 /// transactions.

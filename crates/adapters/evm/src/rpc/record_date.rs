@@ -16,7 +16,7 @@ use super::overrides::Overrides;
 use super::params::BlockId;
 use super::reader::Reader;
 use super::simulation::{Simulation, StateAge, call_gas_max, output};
-use crate::frames;
+use crate::execution::frames;
 
 /// `eth_call` on the state after the block `id`.
 pub(super) fn call(reader: &Reader<'_>, object: CallObject, id: BlockId) -> Result<Bytes, RpcError> {

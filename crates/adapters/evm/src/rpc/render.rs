@@ -11,11 +11,11 @@ use super::json::{Json, is_too_large};
 use super::reader::Reader;
 use super::trie;
 use super::visible::VisibleReceipt;
-use crate::block::{Block, Position};
 use crate::chain::{blob_gas_price, effective_gas_price};
 use crate::error::StateError;
-use crate::instance::Instance;
-use crate::signed::{self, Envelope, SignedTransaction};
+use crate::formats::block::{Block, Position};
+use crate::formats::instance::Instance;
+use crate::formats::signed::{self, Envelope, SignedTransaction};
 
 /// The reply of a call to which there is no result: the member `"error"` of its answer.
 pub(crate) fn call_error(error: &RpcError) -> Reply {

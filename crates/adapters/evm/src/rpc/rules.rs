@@ -14,18 +14,18 @@ use super::error::{RpcError, too_much};
 use super::reader::Reader;
 use super::scratch::Scratch;
 use super::viewer::Viewer;
-use crate::access::guarded::{self, CAN_READ_EVENT, CAN_READ_TX, RULE_CALLER};
 use crate::access_rules::caller::Caller;
 use crate::access_rules::gate::{Gate, Initiator};
 use crate::access_rules::table::{Place, Subject, Words};
-use crate::block::block_env;
 use crate::error::{RunError, StateError};
-use crate::evm::{self, PERMUTATIONS_MAX, Purpose};
-use crate::live_header::next_header;
-use crate::marks::Marks;
+use crate::execution::evm::{self, PERMUTATIONS_MAX, Purpose};
+use crate::execution::guarded::{self, CAN_READ_EVENT, CAN_READ_TX, RULE_CALLER};
+use crate::execution::marks::Marks;
+use crate::execution::precompiles::Precompiles;
+use crate::formats::block::block_env;
+use crate::formats::live_header::next_header;
+use crate::formats::parties::Parties;
 use crate::meter;
-use crate::parties::Parties;
-use crate::precompiles::Precompiles;
 
 /// Asks the recipient of a transaction whether `viewer` may read it.
 ///

@@ -13,9 +13,9 @@ use synod_kv::State;
 
 use super::viewer::Viewer;
 use crate::error::StateError;
-use crate::live_header::parent_slot;
-use crate::settle::is_removed;
-use crate::store::Store;
+use crate::formats::live_header::parent_slot;
+use crate::state::settle::is_removed;
+use crate::state::store::Store;
 
 /// A committed state with changes, and without the balances that are hidden from the viewer.
 pub(super) struct Scratch<'a> {
@@ -55,7 +55,7 @@ impl<'a> Scratch<'a> {
         Ok(self.accounts.entry(address).or_default().get_or_insert_default())
     }
 
-    /// Keeps the changes of a run, like [`crate::settle`].
+    /// Keeps the changes of a run, like [`crate::state::settle`].
     pub(super) fn commit(&mut self, state: EvmState) {
         for (address, touched) in state.into_iter().filter(|(_, touched)| touched.is_touched()) {
             let committed = || Some(Changed { keeps_storage: true, ..Changed::default() });

@@ -10,8 +10,8 @@ use super::params::Quantity64;
 use super::reader::Reader;
 use super::viewer::Viewer;
 use crate::access::login::LOGIN_SECONDS_MAX;
-use crate::hex::{self, Word};
-use crate::signed;
+use crate::formats::hex::{self, Word};
+use crate::formats::signed;
 
 /// The member `auth` of a call object or a filter.
 #[derive(Clone, Deserialize)]

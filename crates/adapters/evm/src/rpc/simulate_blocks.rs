@@ -30,17 +30,17 @@ use super::render::{self, Transactions};
 use super::scratch::Scratch;
 use super::simulation::{self, Simulation, call_gas_max, check_gas, check_recent};
 use super::transfers::Transfers;
-use crate::block::{Block, BlockItem, Position, block_env};
-use crate::block_extras::{BlockExtras, WITHDRAWALS_MAX};
 use crate::error::RunError;
-use crate::evm::{self, Purpose};
-use crate::fork::blob_params;
-use crate::json_keys::AnyCase;
+use crate::execution::evm::{self, Purpose};
+use crate::execution::protocol::{self, SystemCall};
+use crate::formats::block::{Block, BlockItem, Position, block_env};
+use crate::formats::block_extras::{BlockExtras, WITHDRAWALS_MAX};
+use crate::formats::fork::blob_params;
+use crate::formats::json_keys::AnyCase;
+use crate::formats::receipt::Receipt;
+use crate::formats::signed::SignedTransaction;
 use crate::meter;
-use crate::protocol::{self, SystemCall};
-use crate::receipt::Receipt;
-use crate::signed::SignedTransaction;
-use crate::state_trie::StateTrie;
+use crate::state::state_trie::StateTrie;
 
 /// The most blocks of one simulation, including those that fill gaps: what geth takes.
 const SIMULATED_BLOCKS_MAX: u64 = 256;

@@ -19,16 +19,16 @@ use super::scratch::Scratch;
 use super::viewer::Viewer;
 use super::visible::Visible;
 use crate::access_rules::gate::{Gate, Initiator};
-use crate::block::{Ancestor, block_env};
 use crate::error::{RunError, StateError};
-use crate::evm::{self, KECCAK_BLOCK_WORK, PERMUTATIONS_MAX, Purpose};
-use crate::frames::NOT_A_DEPLOYER;
-use crate::instance::Instance;
-use crate::live_header::next_header;
-use crate::marks::{MarkedContext, Marks, PublicState};
-use crate::precompiles::Precompiles;
-use crate::refusal::{Facts, describe};
-use crate::store::Store;
+use crate::execution::evm::{self, KECCAK_BLOCK_WORK, PERMUTATIONS_MAX, Purpose};
+use crate::execution::frames::NOT_A_DEPLOYER;
+use crate::execution::marks::{MarkedContext, Marks, PublicState};
+use crate::execution::precompiles::Precompiles;
+use crate::formats::block::{Ancestor, block_env};
+use crate::formats::instance::Instance;
+use crate::formats::live_header::next_header;
+use crate::formats::refusal::{Facts, describe};
+use crate::state::store::Store;
 
 /// The most permutations of KECCAK256 in `eth_call`: the work of a whole batch. A loop that spends 67 gas or more on each
 /// hash can use all its gas.
@@ -242,7 +242,7 @@ impl<'a> Simulation<'a> {
         Ok(Ok((outcome, logs)))
     }
 
-    /// Returns the outcome, and the contracts whose logs are [guarded](crate::access::guarded).
+    /// Returns the outcome, and the contracts whose logs are [guarded](crate::execution::guarded).
     fn try_transact<'s>(
         &'s self,
         gas_limit: u64,

@@ -33,12 +33,12 @@ use super::viewer::Viewer;
 use super::visible::{TransactionId, Visible, VisibleTransaction};
 use crate::access::submitter;
 use crate::access_rules::gate::Initiator;
-use crate::block::{Block, Position};
 use crate::error::StateError;
-use crate::hex::Word;
-use crate::receipt::Receipt;
-use crate::signed::{self, Fees, SignedTransaction};
-use crate::store::Store;
+use crate::formats::block::{Block, Position};
+use crate::formats::hex::Word;
+use crate::formats::receipt::Receipt;
+use crate::formats::signed::{self, Fees, SignedTransaction};
+use crate::state::store::Store;
 
 /// The most memory that one trace takes, in bytes: some 50,000 steps with their stacks.
 const TRACE_BYTES_MAX: usize = 64 << 20;

@@ -1,4 +1,4 @@
-//! State roots and proofs for small imported chains, from a [trie](crate::state_trie) that is computed for each request.
+//! State roots and proofs for small imported chains, from a [trie](crate::state::state_trie) that is computed for each request.
 
 use std::collections::BTreeMap;
 
@@ -14,11 +14,11 @@ use super::params::{AddressParam, Params, SLOTS_MAX, tag};
 use super::reader::Reader;
 use super::scratch::Scratch;
 use super::simulation::check_gas;
-use crate::block::Block;
 use crate::error::StateError;
-use crate::hex;
-use crate::receipt::Receipt;
-use crate::state_trie::{self, LEAF_GAS, StateTrie};
+use crate::formats::block::Block;
+use crate::formats::hex;
+use crate::formats::receipt::Receipt;
+use crate::state::state_trie::{self, LEAF_GAS, StateTrie};
 
 /// The most accounts and slots of a state with a trie: some 50 ms of work.
 const TRIE_ENTRIES_MAX: usize = 20_000;

@@ -11,8 +11,8 @@ use super::batch::Batch;
 use super::error::{RpcError, not_executed, refused_by_worker};
 use crate::access::{Credential, audit};
 use crate::error::StateError;
-use crate::instance::Instance;
-use crate::store::Store;
+use crate::formats::instance::Instance;
+use crate::state::store::Store;
 
 /// Who reads.
 #[derive(Clone, Copy)]

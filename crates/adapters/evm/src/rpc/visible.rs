@@ -26,12 +26,12 @@ use super::params::{Params, Quantity64};
 use super::reader::Reader;
 use super::rules::{self, Relation};
 use super::viewer::Viewer;
-use crate::block::{Block, Position};
-use crate::evm::{KECCAK_BLOCK_BYTES, KECCAK_BLOCK_WORK};
-use crate::instance::Instance;
-use crate::parties::Parties;
-use crate::receipt::Receipt;
-use crate::signed::{Envelope, SignedTransaction};
+use crate::execution::evm::{KECCAK_BLOCK_BYTES, KECCAK_BLOCK_WORK};
+use crate::formats::block::{Block, Position};
+use crate::formats::instance::Instance;
+use crate::formats::parties::Parties;
+use crate::formats::receipt::Receipt;
+use crate::formats::signed::{Envelope, SignedTransaction};
 
 /// The records of an instance that a viewer may read.
 pub(super) struct Visible<'a> {

@@ -1,0 +1,115 @@
+//! Closes blocks: computes roots and the bloom filter, and updates the indexes.
+
+use std::ops::Bound;
+
+use alloy_consensus::proofs::{ordered_trie_root, ordered_trie_root_encoded};
+use alloy_primitives::{B256, Bloom};
+use alloy_rlp::Encodable;
+use revm::primitives::BLOCK_HASH_HISTORY;
+use revm::primitives::hardfork::SpecId;
+use synod_kv::{Lookup, Tx};
+
+use super::{Chain, OpenBlock, Runtime};
+use crate::access::event_tree::BlockEvents;
+use crate::error::StateError;
+use crate::formats::block::{Ancestor, Block, BlockItem, Position};
+use crate::formats::block_extras::BlockExtras;
+use crate::meter;
+use crate::state::log_index::BlockIndex;
+use crate::state::store::HEAD;
+
+impl Chain {
+    /// Closes a block after its last transaction: computes what the transactions
+    /// leave in the header, writes the block and makes it the head. With access rules, it also commits to its restricted `events`.
+    pub(crate) fn close(
+        &self,
+        tx: &mut Tx<'_>,
+        runtime: Runtime<'_>,
+        OpenBlock { mut header, begins, progress, .. }: OpenBlock,
+        extras: BlockExtras,
+        mut events: Option<BlockEvents>,
+    ) -> Result<Block, StateError> {
+        let number = header.number;
+        let mut index = BlockIndex::default();
+        let contents = self.contents(tx, runtime, (number, progress.transactions), &mut index, events.as_mut())?;
+        header.gas_used = progress.gas_used;
+        header.logs_bloom = contents.bloom;
+        header.transactions_root = contents.transactions_root;
+        // Before Byzantium a receipt held the state root after its transaction, which we do not
+        // compute: the given root stays.
+        if self.instance.fork_at(number, header.timestamp).is_enabled_in(SpecId::BYZANTIUM) {
+            header.receipts_root = contents.receipts_root;
+        }
+        header.withdrawals_root = extras.withdrawals.as_deref().map(ordered_trie_root);
+
+        let block = Block::new((header, begins), extras, progress.transactions, contents.size);
+        index.write(tx, &self.maps, number);
+        if let Some(events) = events {
+            events.write(tx, &self.maps)?;
+        }
+        self.put_head(tx, &block);
+        Ok(block)
+    }
+
+    /// Writes a closed block and makes it the head.
+    pub(crate) fn put_head(&self, tx: &mut Tx<'_>, block: &Block) {
+        let number = block.header.number.to_be_bytes();
+        self.maps.blocks.put(tx, number, block.encode());
+        self.maps.numbers.put(tx, block.hash.as_slice(), number);
+        tx.put(&self.maps.meta, HEAD, number);
+
+        let oldest = block.header.number.saturating_sub(BLOCK_HASH_HISTORY - 1).to_be_bytes();
+        let outdated = tx.range(&self.maps.ancestors, (Bound::Unbounded, Bound::Excluded(&oldest[..])));
+        let outdated: Vec<_> = outdated.map(|(number, _)| number.to_vec()).collect();
+        outdated.iter().for_each(|number| tx.remove(&self.maps.ancestors, number.as_slice()));
+        tx.put(&self.maps.ancestors, number, Ancestor::from(block).encode());
+    }
+
+    fn contents(
+        &self,
+        tx: &Tx<'_>,
+        runtime: Runtime<'_>,
+        (number, count): (u64, u32),
+        index: &mut BlockIndex,
+        mut events: Option<&mut BlockEvents>,
+    ) -> Result<Contents, StateError> {
+        let store = self.store(tx, runtime);
+        let mut bloom = Bloom::ZERO;
+        let (mut transactions, mut receipts) = (Vec::new(), Vec::new());
+        for (place, receipt) in (0..).zip(store.receipts(number, count)) {
+            let receipt = receipt?;
+            index.add(place, &receipt);
+            if let Some(events) = &mut events {
+                events.add(&store, place, &receipt)?;
+            }
+            // All actors read this header and its hash, so it covers only public transactions.
+            if receipt.parties.is_some() {
+                continue;
+            }
+            let transaction = store.transaction(Position { block: number, index: place })?;
+            let transaction = transaction.ok_or(StateError::Damaged("transaction"))?;
+            let own_bloom = receipt.bloom();
+            bloom |= own_bloom;
+            receipts.push(receipt.encode_2718(&transaction.raw, None, &own_bloom));
+            transactions.push(transaction.raw);
+        }
+        let size = transactions.iter().map(|raw| BlockItem(raw).length()).sum::<usize>();
+        runtime.meter.spend_each(transactions.len(), meter::CALL_GAS);
+        let bytes = size + receipts.iter().map(Vec::len).sum::<usize>();
+        runtime.meter.spend_each(bytes, meter::BYTE_GAS);
+        Ok(Contents {
+            bloom,
+            transactions_root: ordered_trie_root_encoded(&transactions),
+            receipts_root: ordered_trie_root_encoded(&receipts),
+            size,
+        })
+    }
+}
+
+struct Contents {
+    bloom: Bloom,
+    transactions_root: B256,
+    receipts_root: B256,
+    /// What the transactions take in the block's encoding, in bytes.
+    size: usize,
+}

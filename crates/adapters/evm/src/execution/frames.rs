@@ -1,0 +1,102 @@
+//! Applies the [gate](crate::access_rules::gate) of a run to its call frames and creations.
+//!
+//! revm asks its provider of precompiled contracts before each call frame, including the outermost one, and undoes the transfer of
+//! value if that returns a revert. Creations bypass the provider, so the instructions CREATE and CREATE2 are wrapped.
+
+use alloy_primitives::{Bytes, U256};
+use revm::Database;
+use revm::context::{ContextTr, JournalTr as _, Transaction as _};
+use revm::interpreter::instructions::contract;
+use revm::interpreter::interpreter_types::{LoopControl as _, ReturnData as _, RuntimeFlag as _};
+use revm::interpreter::{CallInputs, FrameInput, Gas, InstructionResult, InterpreterAction, InterpreterResult};
+
+use super::marks::{Marks, Step};
+use super::registry;
+use crate::access_rules::gate::{Frame, Refusal};
+use crate::error::StateError;
+use crate::formats::abi;
+
+/// Why a transaction or a contract may not create a contract.
+pub(crate) const NOT_A_DEPLOYER: &str = "access rules: members have not listed this organisation as a deployer";
+
+/// The result of a call that the registry answers, or that the rules refuse. `None` if the callee may run.
+pub(crate) fn intercept<'m>(
+    context: &mut impl ContextTr<Chain = Marks<'m>>,
+    inputs: &CallInputs,
+) -> Result<Option<InterpreterResult>, StateError> {
+    let Some(gate) = &context.chain().gate else { return Ok(None) };
+    if registry::is_called(inputs) && gate.is_public_state() {
+        return registry::call(context, inputs).map(Some);
+    }
+    if !is_entry(inputs) {
+        return Ok(None);
+    }
+    let input = inputs.input.as_bytes(context);
+    let frame = Frame {
+        // The journal has already counted this frame.
+        is_outermost: context.journal().depth() == 1,
+        contract: inputs.target_address,
+        code_hash: inputs.known_bytecode.0,
+        input: &input,
+    };
+    let Some(table) = gate.table_for(&frame)? else { return Ok(None) };
+    if context.chain().checks_left == 0 {
+        let gas = Gas::new_spent_with_reservoir(inputs.gas_limit, 0);
+        return Ok(Some(InterpreterResult::new(InstructionResult::OutOfGas, Bytes::new(), gas)));
+    }
+    let origin = context.tx().caller();
+    let mut caller = gate.caller(inputs.caller, origin);
+    let refusal = gate.check(&mut caller, table, &frame)?;
+    drop(input);
+    let marks = context.chain_mut();
+    marks.count_check(&caller);
+    marks.note_decision(&caller, inputs.caller == origin);
+    let Some(refusal) = refusal else { return Ok(None) };
+
+    let CallInputs { caller, target_address: contract, .. } = inputs;
+    let reason = match refusal {
+        Refusal::Caller(selector) => format!("access rules: {caller:#x} may not call {selector} of {contract:#x}"),
+        Refusal::Argument(selector) => {
+            format!(
+                "access rules: {caller:#x} has called {selector} of {contract:#x} with an address that is not listed"
+            )
+        }
+    };
+    Ok(Some(InterpreterResult::new(InstructionResult::Revert, abi::revert_data(&reason), Gas::new(inputs.gas_limit))))
+}
+
+/// Whether a frame enters a contract: it runs the code of the account whose storage it uses.
+///
+/// A proxy's DELEGATECALL to its implementation continues a call that the proxy's table has admitted. But a contract that batches
+/// its own functions by DELEGATECALL to itself enters again, with another selector.
+pub(crate) fn is_entry(inputs: &CallInputs) -> bool {
+    inputs.bytecode_address == inputs.target_address && !inputs.known_bytecode.1.is_empty()
+}
+
+/// CREATE and CREATE2 in a run with a gate. They check the deployer, and note who has created which contract.
+pub(crate) fn create<const IS_CREATE2: bool, D: Database>(context: Step<'_, '_, D>) -> Result<(), InstructionResult> {
+    let Step { interpreter, host } = context;
+    let gate = host.chain.gate.as_mut().expect("only runs with a gate have this instruction");
+    if !gate.may_create() && !interpreter.runtime_flag.is_static() {
+        // The creator sees what it would see if the constructor had reverted.
+        if !interpreter.gas.record_regular_cost(host.cfg.gas_params.create_cost()) {
+            return Err(InstructionResult::OutOfGas);
+        }
+        // The result takes the place of the last operand.
+        let operand_count = if IS_CREATE2 { 4 } else { 3 };
+        for _ in 1..operand_count {
+            interpreter.stack.pop()?;
+        }
+        interpreter.stack.set(0, U256::ZERO)?;
+        interpreter.return_data.set_buffer(abi::revert_data(NOT_A_DEPLOYER));
+        return Ok(());
+    }
+    let outcome = contract::create::<IS_CREATE2, _, _>(Step { interpreter: &mut *interpreter, host: &mut *host });
+    if let Some(InterpreterAction::NewFrame(FrameInput::Create(inputs))) = interpreter.bytecode.action()
+        && let Some(creator) = host.journaled_state.evm_state().get(&inputs.caller())
+        && let Some(gate) = &mut host.chain.gate
+    {
+        gate.effects.creations.push((inputs.caller(), inputs.created_address(creator.info.nonce)));
+    }
+    outcome
+}

@@ -1,0 +1,108 @@
+//! What Synod's instructions count and note during one run of the EVM. revm keeps it in the field `chain` of its context.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use alloy_primitives::{Address, B256};
+use revm::context::{BlockEnv, CfgEnv, Context, TxEnv};
+use revm::interpreter::InstructionContext;
+use revm::interpreter::interpreter::EthInterpreter;
+use revm::{DatabaseRef, Journal};
+
+use crate::access_rules::caller::Caller;
+use crate::access_rules::gate::Gate;
+use crate::access_rules::records::RecordSource;
+use crate::error::StateError;
+use crate::meter::Meter;
+
+/// The most calls of protected contracts in one run; further ones are out of gas. A check uses none of the caller's gas, so gas does not
+/// bound their work. Ordinary calls use more than 2,000 gas each, so this many would exceed the gas of a view.
+pub(crate) const CHECKS_MAX: u64 = 25_000;
+
+/// The work of one check, as gas. It does not follow the number of lookups, which may depend on hidden arguments.
+pub(crate) const CHECK_GAS: u64 = 1_200;
+
+/// A check counts once more for each of this many principals in the lists that it reads.
+const LISTED_PER_CHECK: usize = 64;
+
+/// The marks of one run. They include calls that have reverted.
+#[derive(Debug)]
+pub(crate) struct Marks<'m> {
+    pub(crate) meter: &'m Meter,
+    /// The permutations of KECCAK256 that the run may still use.
+    pub(crate) permutations_left: u64,
+    /// The calls of protected contracts that the run may still make.
+    pub(crate) checks_left: u64,
+    /// Whether a contract has read the sender of the run, with CALLER or ORIGIN.
+    pub(crate) has_seen_sender: bool,
+    /// Whether a contract has executed PREVRANDAO.
+    pub(crate) has_seen_randomness: bool,
+    /// Whether one has executed NUMBER or BLOCKHASH.
+    pub(crate) has_seen_number: bool,
+    /// Whether one has executed TIMESTAMP.
+    pub(crate) has_seen_time: bool,
+    /// The contracts that have emitted a [guarded](crate::execution::guarded) log. Only confidential runs note them.
+    pub(crate) guarded: BTreeSet<Address>,
+    /// Whether the code with this hash guards its logs, so that a run searches each code once.
+    pub(crate) searched: BTreeMap<B256, bool>,
+    /// Set for a run in a privacy group that may call public contracts.
+    pub(crate) public: Option<PublicState<'m>>,
+    /// `None` if the state has no access rules.
+    pub(crate) gate: Option<Gate<'m>>,
+}
+
+impl<'m> Marks<'m> {
+    /// The marks at the start of a run that may hash up to `permutations_max`.
+    pub(crate) const fn new(meter: &'m Meter, permutations_max: u64, gate: Option<Gate<'m>>) -> Self {
+        Self {
+            meter,
+            permutations_left: permutations_max,
+            checks_left: CHECKS_MAX,
+            has_seen_sender: false,
+            has_seen_randomness: false,
+            has_seen_number: false,
+            has_seen_time: false,
+            guarded: BTreeSet::new(),
+            searched: BTreeMap::new(),
+            public: None,
+            gate,
+        }
+    }
+
+    /// Counts the work of the check that has decided about `caller`.
+    pub(crate) fn count_check(&mut self, caller: &Caller) {
+        let count = self.checks_left.min(1 + (caller.listed_count / LISTED_PER_CHECK) as u64);
+        self.checks_left -= count;
+        self.meter.spend(count * CHECK_GAS);
+    }
+
+    /// Notes what a decision of the gate has depended on. `is_sender` says whether `caller` is the sender of the run.
+    pub(crate) const fn note_decision(&mut self, caller: &Caller, is_sender: bool) {
+        self.has_seen_sender |= caller.has_used_account && is_sender;
+        self.has_seen_time |= caller.has_used_time;
+    }
+}
+
+/// The accounts and the storage of the instance, as a [privacy group](crate::execution::public_calls) calls them.
+#[derive(Clone, Copy)]
+pub(crate) struct PublicState<'a> {
+    pub(crate) database: &'a dyn DatabaseRef<Error = StateError>,
+    /// The latest access rules of the instance.
+    pub(crate) access_rules: &'a dyn RecordSource,
+    /// What public contracts see as `msg.sender` and `tx.origin`.
+    pub(crate) sender: Address,
+    /// If set, a call ends the whole run with this error.
+    pub(crate) refusal: Option<&'static str>,
+}
+
+impl fmt::Debug for PublicState<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("PublicState")
+    }
+}
+
+/// Mainnet's context with marks.
+pub(crate) type MarkedContext<'m, D> = Context<BlockEnv, TxEnv, CfgEnv, D, Journal<D>, Marks<'m>>;
+
+/// The argument of an instruction.
+pub(crate) type Step<'a, 'm, D> = InstructionContext<'a, MarkedContext<'m, D>, EthInterpreter>;

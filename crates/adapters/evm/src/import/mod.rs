@@ -1,0 +1,7 @@
+//! Imports of other chains: `requests` converts bodies to calls, `historic` and `steps` execute them, and `continuation` verifies
+//! that a live instance can follow.
+
+pub(crate) mod continuation;
+pub(crate) mod historic;
+pub(crate) mod requests;
+pub(crate) mod steps;

@@ -1,0 +1,165 @@
+//! Live instances: one Ethereum block for each ledger block with one of their transactions.
+
+pub(crate) mod bonds;
+pub(crate) mod burns;
+pub(crate) mod mints;
+pub(crate) mod sources;
+pub(crate) mod system;
+pub(crate) mod trailing;
+
+use alloy_consensus::Header;
+use alloy_eips::eip2935::HISTORY_STORAGE_ADDRESS;
+use alloy_primitives::B256;
+use revm::primitives::hardfork::SpecId;
+use synod_kv::{Lookup, Tx};
+use synod_types::{ActorId, Digest};
+use synod_worker::{BlockEnv, CallContext};
+
+use crate::access::event_tree::BlockEvents;
+use crate::chain::{AcceptedTransaction, Chain, OpenBlock, Progress, Runtime, placed};
+use crate::error::StateError;
+use crate::formats::block::Position;
+use crate::formats::block_extras::BlockExtras;
+use crate::formats::live_header::{next_header, parent_slot};
+use crate::formats::refusal::TxRefused;
+use crate::formats::signed::SignedTransaction;
+use crate::privacy::group::Groups;
+use crate::privacy::quorum::QuorumTransaction;
+use crate::state::settle::put_slot;
+
+/// The block of a live instance within the ledger block that is being executed.
+#[derive(Debug)]
+pub(crate) struct LiveBlock {
+    block: OpenBlock,
+    /// The progress and the actor before the latest transaction, which the worker may have dropped (see [`LiveBlock::resync`]).
+    before: (Progress, ActorId),
+    /// The actor of the latest transaction; the default id before the first.
+    pub(crate) actor: ActorId,
+    /// The secret of the block's tree of events.
+    events_key: Digest,
+}
+
+/// A transaction for a live instance.
+#[derive(Clone, Copy)]
+pub(crate) enum Submission<'a> {
+    /// It runs on the state of the instance.
+    Public(&'a SignedTransaction),
+    /// It runs on the state of a privacy group.
+    Private(&'a SignedTransaction),
+    /// Like `Private`, from a client of GoQuorum.
+    Quorum(&'a QuorumTransaction),
+}
+
+impl LiveBlock {
+    /// Opens the block after the head. The writes become part of the first transaction.
+    pub(crate) fn open(
+        chain: &Chain,
+        tx: &mut Tx<'_>,
+        runtime: Runtime<'_>,
+        env: &BlockEnv,
+        name: &str,
+    ) -> Result<Self, StateError> {
+        let parent = chain.store(&*tx, runtime).latest()?;
+        let randao = synod_crypto::sha256(&[b"synod evm prevrandao", name.as_bytes(), &env.seed]);
+        let header = next_header(&chain.instance, &parent, env.time, B256::new(randao.0));
+        note_parent(tx, chain, &header);
+        Ok(Self {
+            block: OpenBlock::new(&chain.instance, header, env.first_seqno),
+            before: Default::default(),
+            actor: ActorId::default(),
+            events_key: synod_crypto::sha256(&[b"synod evm events key", name.as_bytes(), &env.seed]),
+        })
+    }
+
+    /// Adds a transaction that the actor of `context` has sent to the instance `name`.
+    pub(crate) fn take(
+        &mut self,
+        chain: &Chain,
+        tx: &mut Tx<'_>,
+        runtime: Runtime<'_>,
+        context: &CallContext<'_>,
+        name: &str,
+        submission: Submission<'_>,
+    ) -> Result<AcceptedTransaction, TxRefused> {
+        let (Submission::Public(transaction)
+        | Submission::Private(transaction)
+        | Submission::Quorum(QuorumTransaction { signed: transaction, .. })) = submission;
+        // The seed is secret, and the header's `mixHash` is another digest of it. So no reader can compute this value.
+        // A refused transaction uses no seqno, and must not preview the value of the next one.
+        let (seed, seqno) = (&context.block.seed, context.seqno.0.to_be_bytes());
+        let randomness = synod_crypto::sha256(&[b"synod evm randomness", seed, &seqno, &transaction.raw]);
+        self.block.env.prevrandao = Some(B256::new(randomness.0));
+        self.block.seqno = context.seqno;
+        let actor = context.actor.id;
+        let salt = || B256::new(synod_crypto::sha256(&[b"synod evm marker", seed, &seqno]).0);
+        let taken = match submission {
+            Submission::Private(_) => {
+                chain.take_private(tx, &Groups::of(name), &self.block, (actor, transaction), salt(), runtime.meter)?
+            }
+            Submission::Quorum(quorum) => {
+                chain.take_quorum(tx, &Groups::of(name), &self.block, (actor, quorum), salt(), runtime.meter)?
+            }
+            Submission::Public(_) => {
+                let receipt = chain.run(tx, runtime, &self.block, transaction, Some(actor))?.receipt;
+                sources::ask_all(tx, context, name, &receipt)?;
+                burns::record(tx, actor, name, (receipt.hash, &receipt.logs));
+                chain.record(tx, &self.block, transaction, &placed(receipt, &self.block))?
+            }
+        };
+        Ok(self.advance(taken, actor))
+    }
+
+    /// Like [`Self::take`], for a transaction that has run already, and that `record` adds to the block.
+    pub(crate) fn complete(
+        &mut self,
+        context: &CallContext<'_>,
+        record: impl FnOnce(&OpenBlock) -> Option<AcceptedTransaction>,
+    ) -> Option<AcceptedTransaction> {
+        self.block.seqno = context.seqno;
+        let taken = record(&self.block)?;
+        Some(self.advance(taken, context.actor.id))
+    }
+
+    const fn advance(&mut self, taken: AcceptedTransaction, actor: ActorId) -> AcceptedTransaction {
+        self.before = (self.block.progress, self.actor);
+        (self.block.progress, self.actor) = (taken.progress, actor);
+        taken
+    }
+
+    /// Reverts the latest transaction if the worker dropped it because of its size. Returns whether the block still
+    /// contains a transaction; otherwise, it is not open.
+    pub(crate) fn resync(&mut self, chain: &Chain, tx: &Tx<'_>) -> bool {
+        if let Some(latest) = self.block.progress.transactions.checked_sub(1) {
+            let key = Position { block: self.block.header.number, index: latest }.key();
+            if chain.maps.transactions.recent(tx, &key).is_none() {
+                (self.block.progress, self.actor) = self.before;
+            }
+        }
+        self.block.progress.transactions > 0
+    }
+
+    /// Closes the block.
+    pub(crate) fn close(mut self, chain: &Chain, tx: &mut Tx<'_>, runtime: Runtime<'_>) -> Result<(), StateError> {
+        // All actors read the header.
+        if chain.instance.is_confidential() {
+            self.block.progress.gas_used = 0;
+        }
+        // Tools expect no block to use more than its limit.
+        let header = &mut self.block.header;
+        header.gas_limit = header.gas_limit.max(self.block.progress.gas_used);
+        let shanghai = chain.instance.fork_at(header.number, header.timestamp) >= SpecId::SHANGHAI;
+        let extras = BlockExtras { withdrawals: shanghai.then(Vec::new), ..BlockExtras::default() };
+        let options = chain.store(&*tx, runtime).records().options()?;
+        let events = options.filter(|options| options.is_enforced).map(|_| BlockEvents::new(self.events_key, header));
+        chain.close(tx, runtime, self.block, extras, events).map(|_| ())
+    }
+}
+
+/// Stores the parent's hash in the history contract (EIP-2935), like the system call.
+fn note_parent(tx: &mut Tx<'_>, chain: &Chain, header: &Header) {
+    let fork = chain.instance.fork_at(header.number, header.timestamp);
+    let deployed = tx.has(&chain.maps.accounts, HISTORY_STORAGE_ADDRESS.as_slice());
+    if fork.is_enabled_in(SpecId::PRAGUE) && deployed {
+        put_slot(tx, &chain.maps, HISTORY_STORAGE_ADDRESS, parent_slot(header), header.parent_hash.into());
+    }
+}

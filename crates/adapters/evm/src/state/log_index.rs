@@ -1,0 +1,246 @@
+//! The index over logs: the transactions of each block that emitted an address or topic.
+//!
+//! There is one entry for each (item, block). An item is an address, or a topic at one of the four positions. The key
+//! is a byte for the position, the item, and the big-endian block number, so the blocks of an item are adjacent and in
+//! order. The value lists the indexes of the transactions as varint differences. Entries are written when a block
+//! closes.
+//!
+//! A query intersects the block lists of its items ("leapfrog": Veldhuizen, Triejoin, 2014). Its cost depends on the
+//! rarest item, not on the most common one.
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+
+use alloy_primitives::{Address, B256};
+use synod_kv::{Lookup, Tx};
+
+use super::maps::Maps;
+use crate::error::StateError;
+use crate::formats::receipt::Receipt;
+use crate::formats::varint::{self, Fields};
+
+/// A search key for logs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Item {
+    /// The emitting address.
+    Address(Address),
+    /// A topic at this position (0 to 3).
+    Topic(u8, B256),
+}
+
+impl Item {
+    fn key(&self, block: u64) -> Vec<u8> {
+        let (position, item) = match self {
+            Self::Address(address) => (0, address.as_slice()),
+            Self::Topic(place, topic) => (1 + place, topic.as_slice()),
+        };
+        [&[position][..], item, &block.to_be_bytes()].concat()
+    }
+}
+
+/// Collects the entries of one block, and the hashes of its transactions.
+#[derive(Debug, Default)]
+pub(crate) struct BlockIndex {
+    places: BTreeMap<Item, Vec<u32>>,
+    hashes: Vec<u8>,
+}
+
+impl BlockIndex {
+    /// Adds the logs of the transaction at place `index`; places come in ascending order.
+    pub(crate) fn add(&mut self, index: u32, receipt: &Receipt) {
+        self.hashes.extend_from_slice(receipt.hash.as_slice());
+        for log in &receipt.logs {
+            let topics = log.topics().iter().zip(0..).map(|(topic, place)| Item::Topic(place, *topic));
+            for item in topics.chain([Item::Address(log.address)]) {
+                let places = self.places.entry(item).or_default();
+                if places.last() != Some(&index) {
+                    places.push(index);
+                }
+            }
+        }
+    }
+
+    /// Writes the entries of block `number`.
+    pub(crate) fn write(self, tx: &mut Tx<'_>, maps: &Maps, number: u64) {
+        if !self.hashes.is_empty() {
+            maps.contents.put(tx, number.to_be_bytes(), self.hashes);
+        }
+        for (item, places) in self.places {
+            let mut value = Vec::with_capacity(places.len());
+            let mut before = 0;
+            for place in places {
+                varint::put(&mut value, u64::from(place - before));
+                before = place;
+            }
+            maps.logs.put(tx, item.key(number).as_slice(), value);
+        }
+    }
+}
+
+/// What the entries for a receipt's logs take at most in a write set, in bytes.
+pub(crate) fn size_max(receipt: &Receipt) -> u64 {
+    receipt.logs.iter().map(|log| (1 + log.topics().len() as u64) * ENTRY_BYTES_MAX).sum()
+}
+
+/// A key of 41 bytes, one place in the block, lengths and marks.
+const ENTRY_BYTES_MAX: u64 = 64;
+
+/// One condition: any of these items.
+pub(crate) type AnyOf = Vec<Item>;
+
+/// Iterates over the blocks and transactions that meet all conditions.
+pub(crate) struct Candidates<'a, L> {
+    view: &'a L,
+    maps: &'a Maps,
+    conditions: &'a [AnyOf],
+    /// The next block to look at, or `None` at the end.
+    next: Option<u64>,
+    to: u64,
+    /// The remaining number of entries that may be read, shared with other queries.
+    budget: &'a Cell<u64>,
+    is_exhausted: bool,
+}
+
+impl<'a, L: Lookup> Candidates<'a, L> {
+    /// Searches the blocks `from` to `to` for transactions that meet all of `conditions` (at least one, none empty).
+    /// Reads at most `budget` entries.
+    pub(crate) const fn new(
+        view: &'a L,
+        maps: &'a Maps,
+        conditions: &'a [AnyOf],
+        (from, to): (u64, u64),
+        budget: &'a Cell<u64>,
+    ) -> Self {
+        Self { view, maps, conditions, next: Some(from), to, budget, is_exhausted: false }
+    }
+
+    /// Whether the search stopped because of its budget.
+    pub(crate) const fn is_exhausted(&self) -> bool {
+        self.is_exhausted
+    }
+
+    /// The next block with candidates and their places in it, ascending; `None` at the end or when the
+    /// budget is used up.
+    pub(crate) fn next(&mut self) -> Result<Option<(u64, Vec<u32>)>, StateError> {
+        while let Some(block) = self.next.filter(|block| *block <= self.to) {
+            let Some(common) = self.common_block(block)? else { break };
+            self.next = common.checked_add(1);
+            let places = self.common_places(common)?;
+            if !places.is_empty() {
+                return Ok(Some((common, places)));
+            }
+        }
+        self.next = None;
+        Ok(None)
+    }
+
+    /// The first block at or after `block` in which every condition has an entry.
+    fn common_block(&mut self, mut block: u64) -> Result<Option<u64>, StateError> {
+        let mut agreed = 0;
+        let mut at = 0;
+        // Each iteration advances `block`, at most to `to`, or increments `agreed`.
+        while agreed < self.conditions.len() {
+            if !self.spend(self.conditions[at].len() as u64) {
+                return Ok(None);
+            }
+            let Some(found) = self.first_block(&self.conditions[at], block)? else { return Ok(None) };
+            agreed = if found == block { agreed + 1 } else { 1 };
+            block = found;
+            at = (at + 1) % self.conditions.len();
+        }
+        Ok(Some(block))
+    }
+
+    /// Takes entries out of the budget. Returns whether it suffices.
+    fn spend(&mut self, entries: u64) -> bool {
+        let left = self.budget.get().checked_sub(entries);
+        self.is_exhausted = left.is_none();
+        self.budget.set(left.unwrap_or_else(|| self.budget.get()));
+        !self.is_exhausted
+    }
+
+    /// The first block, from `from` on, with an entry for any item.
+    fn first_block(&self, condition: &AnyOf, from: u64) -> Result<Option<u64>, StateError> {
+        let mut first = None;
+        for item in condition {
+            // Later blocks of other items do not matter.
+            let to = first.unwrap_or(self.to);
+            if let Some((key, _)) = self.maps.logs.first(self.view, &item.key(from), &item.key(to))? {
+                let number = key.as_slice().last_chunk().expect("keys end with a block number");
+                first = Some(u64::from_be_bytes(*number));
+            }
+        }
+        Ok(first)
+    }
+
+    fn common_places(&self, block: u64) -> Result<Vec<u32>, StateError> {
+        let mut common: Option<Vec<u32>> = None;
+        for condition in self.conditions {
+            let mut places = Vec::new();
+            for item in condition {
+                if let Some(value) = self.maps.logs.get(self.view, &item.key(block))? {
+                    places.extend(places_decode(value.as_slice())?);
+                }
+            }
+            places.sort_unstable();
+            places.dedup();
+            common = Some(match common {
+                None => places,
+                Some(before) => before.into_iter().filter(|place| places.binary_search(place).is_ok()).collect(),
+            });
+        }
+        Ok(common.unwrap_or_default())
+    }
+}
+
+fn places_decode(value: &[u8]) -> Result<Vec<u32>, StateError> {
+    let mut fields = Fields::new(value, "log index");
+    let mut places = Vec::new();
+    let mut place = 0u64;
+    while !fields.rest().is_empty() {
+        place = place.saturating_add(fields.number()?);
+        places.push(u32::try_from(place).map_err(|_| StateError::Damaged("log index"))?);
+    }
+    Ok(places)
+}
+
+#[cfg(test)]
+mod tests {
+    use alloy_primitives::{Bytes, Log, LogData, hex};
+    use revm::primitives::hardfork::SpecId;
+    use synod_kv::State;
+
+    use super::*;
+    use crate::formats::fork::Forks;
+    use crate::formats::instance::{Instance, Kind, Limits};
+
+    #[test]
+    fn each_item_has_one_index_entry_per_block() {
+        let topic = B256::repeat_byte(0xee);
+        let log = Log { address: Address::repeat_byte(0xaa), data: LogData::new_unchecked(vec![topic], Bytes::new()) };
+        let receipt = Receipt { success: true, hash: topic, logs: vec![log.clone(), log], ..Receipt::default() };
+        let mut index = BlockIndex::default();
+        for place in [0, 1, 300] {
+            index.add(place, &receipt);
+        }
+        let (forks, kind) = (Forks::always(SpecId::PRAGUE), Kind::Live { empty_blocks: 0, policy: Default::default() });
+        let live = Instance { chain_id: 1, forks, limits: Limits::DEFAULT, kind, imported: None };
+        let (state, maps) = (State::default(), Maps::of("main", &live));
+        let mut tx = Tx::new(&state);
+        index.write(&mut tx, &maps, 5);
+        let written = tx.into_write_set();
+        let entries: Vec<_> = written
+            .iter()
+            .filter(|(map, ..)| *map == maps.logs.name())
+            .map(|(_, key, value)| (hex::encode(key), hex::encode(value.expect("entries are not removed"))))
+            .collect();
+        let number = "0000000000000005";
+        let expected = [
+            (format!("00{}{number}", "aa".repeat(20)), "0001ab02"),
+            (format!("01{}{number}", "ee".repeat(32)), "0001ab02"),
+        ];
+        assert_eq!(entries, expected.map(|(key, value)| (key, value.to_owned())));
+        assert_eq!(places_decode(&hex!("0001ab02")), Ok(vec![0, 1, 300]));
+        assert!(places_decode(&hex!("00ff")).is_err() && places_decode(&hex!("ffffffffffffffffff01")).is_err());
+    }
+}
