@@ -8,10 +8,25 @@
 //! Tools send JSON-RPC to `POST /app/evm/<instance>`. The state at `latest` is committed; the pending nonce of a sender
 //! is the only visible uncommitted data.
 //!
-//! The path of a request: `frontend` plans it (decoding, signature recovery); `adapter` executes its calls, in
-//! `live` or `historic` blocks through `chain`, `evm` and `settle`; `closing` ends a block; `rpc`
-//! responds from committed snapshots through `store`, with what `access` allows the reader to see. The tables of
-//! [`access_rules`] protect contracts that know nothing of this. Groups of organisations can also have contracts of their own: see `privacy`.
+//! The path of a request: `frontend` plans it (decoding, signature recovery); `adapter` executes its calls, in the blocks of
+//! `live` or `import`, through `chain` and `execution`; `rpc` responds from committed snapshots, with what the reader may see.
+//! No module uses one in a row above its own:
+//!
+//! | layer | modules |
+//! |---|---|
+//! | the worker's two traits | `adapter`, `frontend` |
+//! | what other nodes execute, expand or check | `speculation`, `abridged`, `genuine` |
+//! | JSON-RPC, and the decisions of members | `rpc`, `settings` |
+//! | the two sources of blocks | `live`, with the contracts for sources, bonds and bitcoin; `import` |
+//! | what the ledger orders | `call` |
+//! | contracts of groups of organisations | `privacy` |
+//! | transactions in a block | `chain` |
+//! | logins, auditors, and managers of contracts | `access` |
+//! | one run of the EVM | `execution` |
+//! | the maps of an instance | `state` |
+//! | tables that protect unmodified contracts | [`access_rules`] |
+//! | values and their encodings | `formats` |
+//! | errors and the measure of work | `error`, `meter` |
 //!
 //! Sources: the Ethereum execution specifications (ethereum/execution-specs, execution-apis) and the EIPs cited in the
 //! code. Deviations: live headers have no state root, blocks may share a second, and limits on gas and code are the

@@ -8,10 +8,6 @@ use crate::repository;
 
 /// The crates that have cycles, each with the modules on them. This list may only shrink.
 const TOLERATED: &[(&str, &str)] = &[
-    (
-        "crates/adapters/evm",
-        "access alloc call chain continuation evm historic import instance live log_index maps predeploys privacy receipt refusal rpc settings settle sources store trailing",
-    ),
     ("crates/adapters/log", "private refusal"),
     ("crates/adapters/sawtooth", "chain execution"),
     ("crates/base/crypto", "chain crl rotated seal secret slot x509"),
