@@ -14,6 +14,8 @@ build_tests() {
     export CARGO_BUILD_BUILD_DIR=${CARGO_BUILD_BUILD_DIR:-$target} CARGO_TARGET_DIR=$tests
     export SYNOD_RUSTC_WRAPPER=${RUSTC_WRAPPER:-} RUSTC_WRAPPER=$PWD/crates/testing/tools/rustc-for-tests
     export SYNOD_BIN=${SYNOD_BIN:-$tests/release/synod}
+    export SYNOD_TEST_MEASUREMENTS=$tests/measurements
+    mkdir -p "$SYNOD_TEST_MEASUREMENTS"
     cargo test --locked --release --workspace --no-run --message-format json-render-diagnostics >"$tests/build.$$"
     mv "$tests/build.$$" "$tests/build.json"
 }

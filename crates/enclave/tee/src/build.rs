@@ -19,10 +19,15 @@ impl Build {
     /// If the binary cannot be read.
     pub fn of_this_process() -> io::Result<Self> {
         static MEASURED: OnceLock<Build> = OnceLock::new();
-        match MEASURED.get() {
-            Some(build) => Ok(*build),
-            None => Self::of_file(&Self::own_file()?).map(|build| *MEASURED.get_or_init(|| build)),
+        if let Some(build) = MEASURED.get() {
+            return Ok(*build);
         }
+        let program = Self::own_file()?;
+        #[cfg(not(feature = "remembered-builds"))]
+        let build = Self::of_file(&program)?;
+        #[cfg(feature = "remembered-builds")]
+        let build = Self(crate::remembered::digest(&program, || Ok(Self::of_file(&program)?.0))?);
+        Ok(*MEASURED.get_or_init(|| build))
     }
 
     /// The binary of this process. On Linux, the path leads to the file that was started, even if another one has replaced it since.

@@ -19,6 +19,8 @@ mod inherited;
 mod machine;
 mod memory;
 mod platform;
+#[cfg(feature = "remembered-builds")]
+mod remembered;
 mod sealed;
 #[cfg(feature = "slow-reports")]
 mod slow;
