@@ -1,6 +1,6 @@
 //! What a small write costs the nodes and workers of a cluster, without sockets, TLS and disks.
 //!
-//! `cargo run --release -p synod-node --example write_cost` prints microseconds of one core per write, for one node (the
+//! `cargo bench -p synod-node --bench write_cost` prints microseconds of one core per write, for one node (the
 //! leader's part) and for three (the leader's and two followers'), for several sizes of blocks.
 
 #![expect(clippy::unwrap_used, dead_code, reason = "an example stops at what it does not expect")]

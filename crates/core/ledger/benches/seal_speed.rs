@@ -1,6 +1,6 @@
 //! Measures sealing a block, checking and opening it, and verifying receipts.
 //!
-//! `cargo run --release -p synod-ledger --example seal_speed [TRANSACTIONS [WRITE_SET_BYTES]]`
+//! `cargo bench -p synod-ledger --bench seal_speed -- TRANSACTIONS WRITE_SET_BYTES`, for example with 1000 and 120.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -16,7 +16,9 @@ use synod_types::{ActorId, AdapterId, Decode, Encode, Epoch, NodeId, RequestId, 
 const ROUNDS: u32 = 200;
 
 fn main() {
-    let mut arguments = std::env::args().skip(1).map(|text| text.parse().expect("arguments are numbers"));
+    // Cargo adds the option.
+    let arguments = std::env::args().skip(1).filter(|argument| argument != "--bench");
+    let mut arguments = arguments.map(|text| text.parse().expect("arguments are numbers"));
     let count: usize = arguments.next().unwrap_or(1000);
     let size: usize = arguments.next().unwrap_or(120);
 
