@@ -17,11 +17,17 @@ def synod(network: Sandbox, *arguments: str) -> Json:
     return result
 
 
-def decide(network: Sandbox, action: str) -> None:
-    """Lets two members accept a proposal with this action, in TOML."""
+def accept(network: Sandbox, file: pathlib.Path) -> None:
+    """Submits the proposal in this file, and lets two members accept it."""
     folder = pathlib.Path(network.nodes).parent
-    (folder / "proposal.toml").write_text(f"[[action]]\n{action}\n")
     members = [["--identity", str(folder / f"members/member-{number}")] for number in (1, 2)]
-    proposal = synod(network, "proposal", "submit", str(folder / "proposal.toml"), *members[0])["proposal"]
+    proposal = synod(network, "proposal", "submit", str(file), *members[0])["proposal"]
     for member in members:
         synod(network, "ballot", "submit", str(proposal), "accept", *member)
+
+
+def decide(network: Sandbox, action: str) -> None:
+    """Lets two members accept a proposal with this action, in TOML."""
+    file = pathlib.Path(network.nodes).with_name("proposal.toml")
+    file.write_text(f"[[action]]\n{action}\n")
+    accept(network, file)

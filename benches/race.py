@@ -17,6 +17,7 @@ import urllib.request
 
 import chart
 import etcd
+import postgres
 from sandbox import MAINNET, WORKLOADS, Sandbox
 
 HERE = pathlib.Path(__file__).resolve().parent
@@ -29,11 +30,6 @@ def output(*command):
 def median_of(rounds, sandbox, arguments):
     results = [sandbox.bench(*arguments) for _ in range(rounds)]
     return {name: round(statistics.median(result[name] for result in results), 2) for name in results[0]}
-
-
-def postgres_rates():
-    """The lines of the script are: mode, clients, transactions a second, mean latency."""
-    return [float(line.split()[-2]) for line in output(HERE / "postgres.sh", "3").splitlines() if line.startswith("ANY 1")]
 
 
 def beside_database(name, rates):
@@ -110,7 +106,7 @@ for name in ["log", "one", "many", "erc20", "call"] + ["mainnet"] * bool(MAINNET
     with Sandbox(synod, "--policy", "confidential" if name == "call" else "transparent") as sandbox:
         table[name] = median_of(5, sandbox, WORKLOADS[name])
     print(name, table[name], file=sys.stderr)
-report["ratios"] = beside_database("postgres", postgres_rates) | beside_database("etcd", lambda: list(etcd.rates(3).values())) | beside_anvil()
+report["ratios"] = beside_database("postgres", lambda: postgres.rates(3)) | beside_database("etcd", lambda: list(etcd.rates(3).values())) | beside_anvil()
 latency_curve(table["log"]["per_s"])
 nodes_curve()
 print(json.dumps(report, indent=2))

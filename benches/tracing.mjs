@@ -1,4 +1,4 @@
-// Fifty clients that trace, simulate and subscribe, until this process is ended. See tracing.sh.
+// Fifty clients that trace, simulate and subscribe, until this process is ended. See tracing.py.
 //
 //     node tracing.mjs URL LOAD
 //
