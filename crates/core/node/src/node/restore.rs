@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use synod_consensus::Restored;
+use synod_governance::Tables;
 use synod_kv::{DiskMaps, Entry, StateBuilder};
 use synod_ledger::Checkpoint;
 use synod_types::boundary::EntryKind;
@@ -14,7 +15,7 @@ use synod_worker::{ToWorker, WorkerSnapshot};
 use crate::context::SnapshotLog;
 use crate::event::{Action, GovernanceCommitted, RestoredHistory};
 use crate::governance::tables::GovernanceTables;
-use crate::log::certification::Certification;
+use crate::log::certification::{Certification, cosigners_among};
 use crate::log::chain::Position;
 use crate::node::recover::entry;
 use crate::node::start::Start;
@@ -106,6 +107,10 @@ impl Start {
         }
         let restored_log = Restored::after(prefix.clone());
         let configuration = restored_log.configuration(self.consensus.voters.iter().copied()).ok_or(parts.damaged())?;
+        // A copy from another node is confirmed only later, so governance may not have written these tables.
+        if cosigners_among(tip.network, Tables::new(&tables), |_| true).is_err() {
+            return Err(parts.damaged());
+        }
         let position = Position {
             certification: Certification::restore(state.certificates, configuration.voters, tip.network, &tables),
             // Nothing reads these of a committed entry.
