@@ -42,7 +42,7 @@ fn build(service: &CertificateDer<'_>, key: CertifiedKey) -> Result<ClientConfig
 pub(crate) fn verify_node(service: &CertificateDer<'_>, certificates: &[bytes::Bytes]) -> Result<(), Error> {
     let certificates: Vec<_> = certificates.iter().map(|der| CertificateDer::from_slice(der)).collect();
     let (own, between) = certificates.split_first().ok_or(Error::NoCertificatesPresented)?;
-    ServicePin::new(service, Arc::new(aws_lc_rs::default_provider()))?.verify(own, between)
+    ServicePin::new(service, Arc::new(aws_lc_rs::default_provider()))?.verify(own, between, UnixTime::now())
 }
 
 /// Accepts certificates that the service signed, with any server name.
@@ -61,9 +61,9 @@ impl ServicePin {
 }
 
 impl CertificatePolicy for ServicePin {
-    fn verify(&self, node: &CertificateDer<'_>, between: &[CertificateDer<'_>]) -> Result<(), Error> {
+    fn verify(&self, node: &CertificateDer<'_>, between: &[CertificateDer<'_>], now: UnixTime) -> Result<(), Error> {
         let node = ParsedCertificate::try_from(node)?;
         let algorithms = self.provider.signature_verification_algorithms.all;
-        verify_server_cert_signed_by_trust_anchor(&node, &self.roots, between, UnixTime::now(), algorithms)
+        verify_server_cert_signed_by_trust_anchor(&node, &self.roots, between, now, algorithms)
     }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{CertificateError, ClientConfig, Error, ServerConfig};
 use synod_crypto::chain::ChainRefused;
 use synod_crypto::slot::SlotRefused;
@@ -112,7 +112,12 @@ struct NodeKey {
 }
 
 impl CertificatePolicy for NodeKey {
-    fn verify(&self, certificate: &CertificateDer<'_>, between: &[CertificateDer<'_>]) -> Result<(), Error> {
+    fn verify(
+        &self,
+        certificate: &CertificateDer<'_>,
+        between: &[CertificateDer<'_>],
+        _now: UnixTime,
+    ) -> Result<(), Error> {
         // Use the calendar, not the time that rustls passes: that is the host's clock alone.
         match self.nodes.peer(key_id(certificate)?, certificate, between, self.calendar.now()) {
             Ok(peer) if self.only.is_none_or(|only| only == peer.node) => Ok(()),
@@ -127,9 +132,14 @@ impl CertificatePolicy for NodeKey {
 struct NodeOrOperatorKey(NodeKey);
 
 impl CertificatePolicy for NodeOrOperatorKey {
-    fn verify(&self, certificate: &CertificateDer<'_>, between: &[CertificateDer<'_>]) -> Result<(), Error> {
+    fn verify(
+        &self,
+        certificate: &CertificateDer<'_>,
+        between: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<(), Error> {
         if self.0.nodes.operated_by(key_id(certificate)?).is_empty() {
-            self.0.verify(certificate, between)
+            self.0.verify(certificate, between, now)
         } else {
             Ok(())
         }

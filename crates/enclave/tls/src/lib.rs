@@ -18,11 +18,16 @@ pub trait CertificatePolicy: Debug + Send + Sync + 'static {
     /// Whether a server refuses clients without a certificate.
     const CLIENT_AUTH_MANDATORY: bool = true;
 
-    /// Checks the chain of the other side.
+    /// Checks the chain of the other side. `now` is from the time provider of rustls: by default, the host's clock.
     ///
     /// # Errors
     /// If the chain is not acceptable. The error determines the TLS alert.
-    fn verify(&self, end_entity: &CertificateDer<'_>, intermediates: &[CertificateDer<'_>]) -> Result<(), Error>;
+    fn verify(
+        &self,
+        end_entity: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<(), Error>;
 }
 
 /// Accepts everyone who proves possession of its certificate's key.
@@ -33,7 +38,12 @@ impl CertificatePolicy for AnyKey {
     /// Probes and proxies have no certificate.
     const CLIENT_AUTH_MANDATORY: bool = false;
 
-    fn verify(&self, end_entity: &CertificateDer<'_>, _intermediates: &[CertificateDer<'_>]) -> Result<(), Error> {
+    fn verify(
+        &self,
+        end_entity: &CertificateDer<'_>,
+        _intermediates: &[CertificateDer<'_>],
+        _now: UnixTime,
+    ) -> Result<(), Error> {
         key_id(end_entity).map(drop)
     }
 }
@@ -87,9 +97,9 @@ impl<P: CertificatePolicy> ClientCertVerifier for Verifier<P> {
         &self,
         end_entity: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
-        _now: UnixTime,
+        now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        self.policy.verify(end_entity, intermediates)?;
+        self.policy.verify(end_entity, intermediates, now)?;
         Ok(ClientCertVerified::assertion())
     }
 
@@ -103,9 +113,9 @@ impl<P: CertificatePolicy> ServerCertVerifier for Verifier<P> {
         intermediates: &[CertificateDer<'_>],
         _server_name: &ServerName<'_>,
         _ocsp_response: &[u8],
-        _now: UnixTime,
+        now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        self.policy.verify(end_entity, intermediates)?;
+        self.policy.verify(end_entity, intermediates, now)?;
         Ok(ServerCertVerified::assertion())
     }
 
