@@ -2,7 +2,7 @@
 //!
 //! An operator may have stored `platform.key`, `platform.crt`, `operator.key`, `slot.crt` or `slot.crt.next` in these formats. Whenever the
 //! node meets such a file, a short-lived child process of the same program decrypts it. The file stays as it is: it may be read-only, and
-//! a key with a passphrase must not reach the disk without one.
+//! a key with a passphrase must not lose it unasked.
 //!
 //! ```text
 //! standard input   the encrypted value in DER, then the passphrase

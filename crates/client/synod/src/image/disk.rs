@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
+use std::os::unix::fs::OpenOptionsExt;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 
@@ -90,7 +91,9 @@ pub fn check_stopped(disk: &Path) -> Result<(), Failure> {
 pub fn make(disk: &Path, settings: &Settings, size_gib: u64) -> Result<(), Failure> {
     let name = disk.file_name().unwrap_or_default().to_string_lossy();
     let draft = disk.with_file_name(format!(".{name}.draft"));
-    let file = File::create(&draft).map_err(unwritable(&draft))?;
+    // The settings contain the operator's key.
+    let file = File::options().write(true).create(true).truncate(true).mode(0o600).open(&draft);
+    let file = file.map_err(unwritable(&draft))?;
     file.set_len(size_gib << 30).map_err(unwritable(&draft))?;
     settings.write(&draft)?;
     let NodeConfig { directory, network, .. } = &settings.node;

@@ -56,6 +56,7 @@ pub(super) fn read_decrypted_files(node: &Path, names: &[&str]) -> Result<Files,
         let pem = match name.as_str() {
             OPERATOR_KEY if synod_files::is_encrypted(&content) => {
                 let key: ActorKey = synod_files::p256_key(&path)?;
+                eprintln!("warning: the settings of the VM will contain {} without its passphrase", path.display());
                 key.expose_pem()
             }
             // This leaves out a private key that PKCS #12 has beside the certificate.
