@@ -17,6 +17,8 @@ mod digest;
 pub mod issue;
 pub mod labels;
 pub mod pem;
+#[cfg(feature = "remembered-signatures")]
+mod remembered;
 mod request_ids;
 pub mod rotated;
 mod seal;

@@ -161,7 +161,10 @@ impl<P: Purpose> SigningKey<P> {
     pub fn sign(&self, message: &[u8]) -> Signature {
         // AWS-LC generates the nonce itself and ignores this generator.
         let signature = self.pair.sign(&SystemRandom::new(), message).expect("signing with a checked key succeeds");
-        Signature(signature.as_ref().try_into().expect("a fixed-size signature has 64 bytes"))
+        let signature = Signature(signature.as_ref().try_into().expect("a fixed-size signature has 64 bytes"));
+        #[cfg(feature = "remembered-signatures")]
+        crate::remembered::note(&self.public, message, &signature);
+        signature
     }
 
     /// Signs `message` with one of the [`crate::labels`] as a prefix.

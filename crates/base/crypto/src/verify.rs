@@ -94,6 +94,10 @@ impl VerifyingKey {
     /// # Errors
     /// If the signature is not valid.
     pub fn verify(&self, message: &[u8], signature: &Signature) -> Result<(), SignatureInvalid> {
+        #[cfg(feature = "remembered-signatures")]
+        if crate::remembered::contains(self, message, signature) {
+            return Ok(());
+        }
         self.parsed.verify_sig(message, &signature.0).map_err(|_| SignatureInvalid)
     }
 
