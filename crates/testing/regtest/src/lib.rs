@@ -1,12 +1,13 @@
-//! Bitcoin for tests: a [`Chain`] of valid regtest blocks, a [`World`] with the adapter and its signers around one, and a [simulation](simulate).
+//! Bitcoin for tests: a [`Chain`] of valid regtest blocks, the [`checks`] of custody, and a [`World`] with the adapter and its signers.
 //!
-//! The world executes calls one after another, as a certified ledger does. That the ledger is one while fewer than a third lie is the claim
-//! of `synod-sim`.
+//! `synod-sim` runs the chain and the checks with real nodes. The world has no consensus: it executes calls one after another, as a
+//! certified ledger does. So its [simulation](simulate) can cover days, and hosts that show their nodes a fork.
 
 mod chain;
+pub mod checks;
 mod simulation;
 mod world;
 
 pub use chain::Chain;
 pub use simulation::{Counts, simulate};
-pub use world::{ACTOR, World, council_key, recipient, settings};
+pub use world::{ACTOR, World, council_key, recipient, script, settings};

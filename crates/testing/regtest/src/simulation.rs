@@ -5,17 +5,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bitcoin::{OutPoint, ScriptBuf};
 use rand_chacha::rand_core::Rng as _;
 use serde_json::json;
 use synod_bitcoin::Signer;
-use synod_bitcoin::api::{RelayReport, Status};
+use synod_bitcoin::api::RelayReport;
 use synod_frost::{Message, Step};
 use synod_kv::State;
-use synod_types::{ActorId, Digest};
+use synod_types::ActorId;
 
-use crate::world::script;
-use crate::{World, recipient};
+use crate::checks::{Accounts, Broken, Nonces, deals_shares};
+use crate::world::World;
 
 /// How often each kind of event has happened.
 pub type Counts = BTreeMap<&'static str, u64>;
@@ -28,18 +27,10 @@ struct Simulation {
     renews_keys: bool,
     /// Earlier states of the ledger.
     disks: Vec<State>,
-    /// By account, which has one deposit: the outpoint, the value, and the tokens that it has burnt.
-    deposits: BTreeMap<u8, (OutPoint, u64, u64)>,
-    /// By recipient, who has one withdrawal: the account and the amount.
-    withdrawals: Vec<(u8, u64)>,
+    accounts: Accounts,
     /// How often each node has started again.
-    restarts: BTreeMap<u8, u32>,
-    /// Every commitment to nonces of an honest node, with its round and the node's restarts.
-    nonces: BTreeMap<Vec<u8>, (Digest, u32)>,
-    /// By round and node: its latest commitments.
-    committed: BTreeMap<(Digest, u8), Vec<u8>>,
-    /// What each of those has signed.
-    signed: BTreeMap<Vec<u8>, Vec<u8>>,
+    restarts: BTreeMap<u8, u64>,
+    nonces: Nonces,
     /// The nodes that have given shares for each transaction.
     signers: BTreeMap<String, BTreeSet<u8>>,
     last_signed: Option<String>,
@@ -59,12 +50,9 @@ pub fn simulate(seed: u64) -> Counts {
         liars: BTreeSet::new(),
         renews_keys: seed.is_multiple_of(3),
         disks: Vec::new(),
-        deposits: BTreeMap::new(),
-        withdrawals: Vec::new(),
+        accounts: Accounts::default(),
         restarts: BTreeMap::new(),
-        nonces: BTreeMap::new(),
-        committed: BTreeMap::new(),
-        signed: BTreeMap::new(),
+        nonces: Nonces::default(),
         signers: BTreeMap::new(),
         last_signed: None,
         sent: Vec::new(),
@@ -148,18 +136,9 @@ impl Simulation {
         }
     }
 
-    /// Checks that no nonce is chosen twice, or signs twice.
-    fn observe(&mut self, node: u8, Message { id, step, body, .. }: &Message) {
-        if *step == Step::Nonces {
-            let origin = (*id, self.restarts.get(&node).copied().unwrap_or(0));
-            for nonce in body.chunks(33) {
-                assert_eq!(*self.nonces.entry(nonce.to_vec()).or_insert(origin), origin, "no nonce is chosen twice");
-            }
-            self.committed.insert((*id, node), body.clone());
-        } else if *step == Step::SignatureShares {
-            let nonces = self.committed[&(*id, node)].clone();
-            assert_eq!(self.signed.entry(nonces).or_insert_with(|| body.clone()), body, "nonces sign once");
-        }
+    fn observe(&mut self, node: u8, message: &Message) {
+        let restarts = self.restarts.get(&node).copied().unwrap_or(0);
+        must(self.nonces.observe(node.into(), restarts, message));
     }
 
     fn restart(&mut self, node: u8) {
@@ -230,11 +209,12 @@ impl Simulation {
     }
 
     fn deposit(&mut self) {
-        let (account, value) = (self.deposits.len() as u8 + 1, 100_000 + self.below(5_000_000));
+        let account = self.accounts.next_account();
+        let value = 100_000 + self.below(5_000_000);
         // While too many holders have left, there are no addresses.
         let is_held = self.world.status().key_awaits.is_none();
         if account <= 8 && is_held {
-            self.deposits.insert(account, (self.world.deposit(account, value), value, 0));
+            self.accounts.deposit(self.world.deposit(account, value), value);
         }
     }
 
@@ -242,9 +222,7 @@ impl Simulation {
         let place = self.below(self.world.balances.len().max(1) as u64) as usize;
         let Some((&account, &balance)) = self.world.balances.iter().nth(place) else { return };
         let (amount, fee_max) = (self.below(balance + 1), [500, 5_000, u64::MAX][self.below(3) as usize]);
-        self.world.withdraw(account, recipient(self.withdrawals.len() as u8), amount, fee_max);
-        self.withdrawals.push((account, amount));
-        self.deposits.entry(account).and_modify(|deposit| deposit.2 += amount);
+        self.world.withdraw(account, self.accounts.withdraw(account, amount), amount, fee_max);
     }
 
     fn mine(&mut self, count: u64) {
@@ -260,10 +238,10 @@ impl Simulation {
         self.world.relay();
         self.world.chain.undo(depth as usize);
         self.count("reorganisations");
-        if let Some((_, (payment, ..))) = self.deposits.last_key_value().map(|(account, it)| (*account, *it))
+        if let Some(payment) = self.accounts.last_deposit()
             && self.below(2) == 0
         {
-            self.world.chain.double_spend(payment.txid);
+            self.world.chain.double_spend(payment);
         }
         self.mine(depth + 1);
         self.world.relay();
@@ -271,20 +249,8 @@ impl Simulation {
 
     fn check(&mut self) {
         let status = self.world.status();
-        let scripts: Vec<ScriptBuf> = status.keys.iter().map(|key| script(&key.vault_address)).collect();
-        let real: u64 = scripts.iter().flat_map(|script| self.world.chain.paid_to(script)).sum();
-        let tokens: u64 = self.world.balances.values().sum();
-        assert!(tokens <= real, "{tokens} tokens exist, but Bitcoin has {real} in the vault");
-        let vault = status.vault.expect("the vault stays");
-        assert!(tokens <= status.supply && status.supply + status.unpaid <= vault.value, "the vault covers its debts");
-        assert!(!status.alerts.iter().any(|alert| alert.starts_with("Nothing moves")), "{:?}", status.alerts);
-        for (number, (_, amount)) in (0..).zip(&self.withdrawals) {
-            let paid = self.world.chain.paid_to(&recipient(number));
-            assert!(
-                paid.len() <= 1 && paid.iter().all(|paid| paid < amount),
-                "a withdrawal is paid once, less its fee"
-            );
-        }
+        assert!(status.vault.is_some(), "the vault stays");
+        must(self.accounts.check(&self.world.chain, &status, self.world.balances.values().sum()));
         let signed = status.transaction.and_then(|transaction| transaction.signed);
         if let Some(new) = signed.as_ref().filter(|_| signed != self.last_signed) {
             let txid = bitcoin::consensus::encode::deserialize_hex::<bitcoin::Transaction>(new)
@@ -322,55 +288,26 @@ impl Simulation {
                 self.world.wait(24 * 3_600);
             }
             quiet = if status.transaction.is_none() && !deals_shares(&status) && !waits { quiet + 1 } else { 0 };
-            if quiet == 6 && self.are_accounts_final() {
+            if quiet == 6 && self.accounts.are_swept(&self.world.chain, &status) {
                 return self.check_accounts();
             }
             quiet %= 6;
         }
     }
 
-    fn are_accounts_final(&mut self) -> bool {
-        let deposits = Vec::from_iter(self.deposits.keys().copied());
-        let scripts = self.world.status().keys.into_iter().map(|key| script(&key.vault_address));
-        let vaults: usize = scripts.map(|script| self.world.chain.paid_to(&script).len()).sum();
-        assert_eq!(vaults, 1, "all funds lie in one output");
-        deposits
-            .iter()
-            .all(|account| self.world.chain.unspent().all(|(outpoint, _)| outpoint != self.deposits[account].0))
-    }
-
     fn check_accounts(&mut self) {
-        let (deposits, withdrawals) = (self.world.deposits(), self.world.withdrawals());
-        let mut returned = BTreeMap::<u8, u64>::new();
-        assert_eq!(withdrawals.len(), self.withdrawals.len());
-        for it in withdrawals {
-            let (account, amount) = self.withdrawals[it.number as usize];
-            assert_eq!(self.world.chain.paid_to(&recipient(it.number as u8)), Vec::from_iter(it.paid), "{it:?}");
-            assert_eq!(it.status, if it.paid.is_some() { "paid" } else { "returned" });
-            *returned.entry(account).or_default() += if it.paid.is_some() { 0 } else { amount };
-            self.count(if it.paid.is_some() { "withdrawals paid" } else { "withdrawals returned" });
-        }
-        for (account, (outpoint, value, burnt)) in self.deposits.clone() {
-            let mined = self
-                .world
-                .chain
-                .blocks
-                .iter()
-                .flat_map(|block| &block.txdata)
-                .any(|it| it.compute_txid() == outpoint.txid);
-            let minted = self.world.balances.get(&account).unwrap_or(&0) + burnt - returned.get(&account).unwrap_or(&0);
-            let credit =
-                deposits.iter().find(|deposit| deposit.outpoint == outpoint.to_string()).and_then(|it| it.credit);
-            assert!(
-                minted < value && minted == credit.unwrap_or(0) && mined == credit.is_some(),
-                "a real deposit mints once"
-            );
-            self.count(if mined { "deposits minted" } else { "deposits undone" });
-        }
         let status = self.world.status();
-        assert_eq!((status.supply, status.unpaid), (self.world.balances.values().sum(), 0));
-        assert_eq!(status.vault.map(|vault| vault.address), status.keys.last().map(|key| key.vault_address.clone()));
-        *self.counts.entry("new keys").or_default() += status.keys.len() as u64 - 1;
+        let deposits = self.world.deposits();
+        let withdrawals = self.world.withdrawals();
+        let World { chain, balances, .. } = &self.world;
+        let outcomes = must(self.accounts.check_final(chain, &status, (&deposits, &withdrawals), balances));
+        self.counts.extend([
+            ("deposits minted", outcomes.minted),
+            ("deposits undone", outcomes.undone),
+            ("withdrawals paid", outcomes.paid),
+            ("withdrawals returned", outcomes.returned),
+            ("new keys", status.keys.len() as u64 - 1),
+        ]);
     }
 
     fn highest_node(&self) -> u8 {
@@ -402,8 +339,9 @@ impl Simulation {
     }
 }
 
-const fn deals_shares(status: &Status) -> bool {
-    status.key_awaits.is_some() || status.repair_awaits.is_some()
+#[track_caller]
+fn must<T>(checked: Result<T, Broken>) -> T {
+    checked.unwrap_or_else(|Broken { claim, seen }| panic!("violated: {claim}: {seen}"))
 }
 
 /// The random steps of a seed: some forty blocks.

@@ -334,6 +334,10 @@ fn account_text(account: u8) -> String {
     format!("0x{}", [account; 20].as_hex())
 }
 
-pub(crate) fn script(address: &str) -> ScriptBuf {
+/// The script of an address.
+///
+/// # Panics
+/// If it is malformed.
+pub fn script(address: &str) -> ScriptBuf {
     address.parse::<bitcoin::Address<_>>().expect("it is an address").assume_checked().script_pubkey()
 }
