@@ -1,6 +1,7 @@
 //! Performs and checks the actions of nodes.
 
 mod appends;
+mod companions;
 mod lifecycle;
 mod snapshots;
 mod worker;
@@ -95,7 +96,12 @@ impl World {
                 self.through_worker(node, Item::Respond(responses, told))?;
             }
             Action::Answer { token, result } => self.through_worker(node, Item::Answer(token, result))?,
-            Action::Committed { txid, .. } => self.through_worker(node, Item::Committed(txid))?,
+            Action::Committed { txid, time } => {
+                if let Some(process) = self.process(node) {
+                    process.block_time = time;
+                }
+                self.through_worker(node, Item::Committed(txid))?;
+            }
             Action::Reauthenticate(_) => {
                 return violated("permanently authenticated clients are not asked again", node.to_string());
             }
@@ -152,6 +158,8 @@ impl World {
         let clock = machine.clock;
         let Some(process) = &mut machine.process else { return Ok(()) };
         let status = process.node.status();
+        let leads = status.role == Role::Leader;
+        let has_new_role = std::mem::replace(&mut process.leads, leads) != leads;
         if let Some(time) = process.node.poll_timeout() {
             process.spins = if time <= shown { process.spins + 1 } else { 0 };
             if process.spins > SPINS_MAX {
@@ -162,6 +170,9 @@ impl World {
             if process.wake_at.is_none_or(|planned| at < planned) {
                 self.plan_wake(node, at);
             }
+        }
+        if has_new_role {
+            self.announce_role(node);
         }
         if matches!(self.machines[&node].fate, Fate::RolledBack) && status.role != Role::Resuming {
             let seen = format!("node {node} is a {} in view {}", status.role.name(), status.view);

@@ -4,13 +4,15 @@
 use synod_node::{Answer, Query, QueryAnswer, Refusal, Response, TxStatus};
 use synod_types::limits::RETRY_TIME_MAX;
 use synod_types::{ActorId, NodeId, RequestId, Time, TxId, View};
-use synod_worker::{ActorFacts, SpeculationContext};
+use synod_worker::{ActorFacts, Method, SpeculationContext};
 
+use crate::adapters::Adapters;
 use crate::check::history::{Call, History, Observation};
 use crate::check::{Checked, audit, violated};
 use crate::clock::Instant;
-use crate::consortium::{ACTORS, Consortium, kits};
-use crate::machine::Session;
+use crate::consortium::{ACTORS, Consortium};
+use crate::fragile;
+use crate::machine::{NO_SESSION, Session};
 use crate::prng::Prng;
 use crate::swarm::{Delay, Workload};
 use crate::trace::short;
@@ -165,8 +167,7 @@ impl World {
     }
 
     fn note_request(&mut self, number: usize, request_id: RequestId, calls: Vec<Call>) -> usize {
-        let kits = kits();
-        self.history.ask(self.clients[number].actor, request_id, calls, &*kits[0].frontend)
+        self.history.ask(self.clients[number].actor, request_id, calls, &*fragile::kit().frontend)
     }
 
     /// Sends a request to a node, or to a random one, and sets the timeout for the next attempt.
@@ -194,13 +195,14 @@ impl World {
     pub(crate) fn ask_arrives(&mut self, node: NodeId, client: usize, request: usize) -> Checked {
         let token = self.session(node, Session::Write { client, request });
         let mut request = self.history.request(request, token);
-        self.sign_request(node, &mut request);
+        let target = format!("/app/{}/{}", synod_log::NAME, fragile::BATCH);
+        self.sign_request(node, &mut request, Method::Post, target, |request| fragile::batch(&request.calls));
         if let Some(process) = self.process(node)
             && let Some(gas_min) = process.node.speculation_gas_min()
         {
             let context = SpeculationContext::new(request.actor, Time(0), gas_min);
             request.speculations =
-                context.speculate(&*kits()[0].frontend, &process.reader.latest().state, &request.calls);
+                context.speculate(&*fragile::kit().frontend, &process.reader.latest().state, &request.calls);
         }
         self.event(node, synod_node::Event::Requests(vec![request]))
     }
@@ -229,16 +231,26 @@ impl World {
 
     /// A node responds to a request.
     pub(crate) fn response(&mut self, node: NodeId, response: Response) -> Checked {
-        // A liar has made the request up.
-        if response.token == 0 && self.liars.contains_key(&node) {
+        // A liar has made the request up, or a companion has scheduled it.
+        let has_companions = self.process(node).is_some_and(|process| !process.companions.is_empty());
+        if response.token == NO_SESSION && (self.liars.contains_key(&node) || has_companions) {
             return Ok(());
         }
-        let session = self.process(node).and_then(|process| process.sessions.remove(&response.token));
-        if let Some(Session::Govern { request_id }) = session {
-            return self.governed(node, request_id, &response.result);
-        }
-        let Some(Session::Write { client, request }) = session else {
-            return violated("each request is answered once", format!("node {node} answers token {}", response.token));
+        let (client, request) = match self.process(node).and_then(|process| process.sessions.remove(&response.token)) {
+            Some(Session::Write { client, request }) => (client, request),
+            Some(Session::Govern { request_id }) => return self.governed(node, request_id, &response.result),
+            Some(Session::User { task }) => {
+                self.respond_to_user(task, response);
+                return Ok(());
+            }
+            Some(Session::Submit { place, ticket }) => {
+                self.deliver(Delay::QUICK, node, place, synod_companion::Event::Submitted(ticket));
+                return Ok(());
+            }
+            _ => {
+                let seen = format!("node {node} answers token {}", response.token);
+                return violated("each request is answered once", seen);
+            }
         };
         match &response.result {
             Ok(answer) => {
@@ -270,6 +282,7 @@ impl World {
             return violated("each query is answered once", format!("node {node} answers token {token}"));
         };
         match (session, result) {
+            (Session::CatchUp { place }, result) => self.read_index_arrives(node, place, &result),
             (_, Err(_)) => self.probes.questions_refused += 1,
             (Session::ReadIndex { key, floor }, Ok(QueryAnswer::ReadIndex(txid))) => {
                 self.probes.read_indexes += 1;
@@ -296,6 +309,10 @@ impl World {
             }
             (Session::Receipt(txid), Ok(QueryAnswer::Archived(upto))) if txid.seqno <= upto.seqno => {
                 self.probes.receipts_archived += 1;
+            }
+            // The transaction is an application's, and only its actor gets the receipt.
+            (Session::Receipt(txid), Ok(QueryAnswer::Private)) if self.swarm.adapters == Adapters::All => {
+                self.truth.must_be_committed(node, txid)?;
             }
             (session, Ok(answer)) => {
                 return violated("a query gets its own answer", format!("node {node}: {session:?}, {answer:?}"));

@@ -14,8 +14,9 @@ use synod_ledger::{BlockKind, SealedBlock};
 use synod_node::{Genesis, KeyRecords};
 use synod_types::boundary::LogRecord;
 use synod_types::{ActorId, Decode, Digest, Epoch, NodeId};
-use synod_worker::{ActorFacts, ActorKind, AdapterKit};
+use synod_worker::{ActorFacts, ActorKind};
 
+use crate::adapters::{self, Adapters};
 use crate::check::secrecy::MARKER;
 use crate::clock::EPOCH;
 use crate::swarm::RuleSet;
@@ -37,6 +38,8 @@ pub struct Consortium {
     pub tables: State,
     /// All actors. The last one is not in the tables.
     pub actors: Vec<ActorFacts>,
+    /// The adapters.
+    pub adapters: Adapters,
     /// The network's id.
     pub network: Digest,
     /// The genesis block.
@@ -75,14 +78,21 @@ pub const RESERVE: u64 = 4;
 pub const ACTORS: usize = 5;
 
 impl Consortium {
-    /// The network with `nodes` nodes and these rules. Created on first use.
+    /// The network with `nodes` nodes, these rules, and only the log.
     pub fn of(nodes: u64, rules: RuleSet) -> Arc<Self> {
-        static MADE: Mutex<BTreeMap<(u64, RuleSet), Arc<Consortium>>> = Mutex::new(BTreeMap::new());
-        let mut made = MADE.lock().unwrap_or_else(PoisonError::into_inner);
-        Arc::clone(made.entry((nodes, rules)).or_insert_with(|| Arc::new(Self::found(nodes, rules))))
+        Self::with_adapters(nodes, rules, Adapters::Log)
     }
 
-    fn found(count: u64, rules: RuleSet) -> Self {
+    /// The network with `nodes` nodes, these rules and these adapters. Created on first use.
+    pub fn with_adapters(nodes: u64, rules: RuleSet, adapters: Adapters) -> Arc<Self> {
+        type Shape = (u64, RuleSet, Adapters);
+        static MADE: Mutex<BTreeMap<Shape, Arc<Consortium>>> = Mutex::new(BTreeMap::new());
+        let mut made = MADE.lock().unwrap_or_else(PoisonError::into_inner);
+        let found = || Arc::new(Self::found(nodes, rules, adapters));
+        Arc::clone(made.entry((nodes, rules, adapters)).or_insert_with(found))
+    }
+
+    fn found(count: u64, rules: RuleSet, adapters: Adapters) -> Self {
         let nodes: Vec<_> = (1..=count).map(NodeId).collect();
         let reserve: Vec<_> = (count + 1..=count + RESERVE).map(NodeId).collect();
         let slots = nodes.iter().chain(&reserve);
@@ -136,9 +146,13 @@ impl Consortium {
         constitution.speculation_gas_min =
             matches!(rules, RuleSet::Validated | RuleSet::Sampled | RuleSet::Speculated).then_some(0);
         constitution.lease_seconds = (rules == RuleSet::Leased).then_some(60);
-        genesis.add_adapter(synod_log::NAME, "").expect("a name");
+        let kits = adapters.kits();
+        let operators: Vec<_> = members.iter().map(Organisation::id).collect();
+        for kit in &kits {
+            genesis.add_adapter(kit.name, &adapters::settings(kit.name, &operators)).expect("a name");
+        }
         let genesis = genesis
-            .seal(&kits(), &service_key, &session_keys(), seed(b'g', count))
+            .seal(&kits, &service_key, &session_keys(), seed(b'g', count))
             .expect("the genesis document of the simulation is valid");
         let block = SealedBlock::from_shared(&genesis.payload).expect("the genesis block was just made");
         let mut audit = synod_node::Audit::new(AuditorKeys::new(&[session_keys()]));
@@ -152,6 +166,7 @@ impl Consortium {
             others,
             tables,
             actors,
+            adapters,
             network,
             genesis,
             service_key,
@@ -223,11 +238,6 @@ fn session_keys() -> SessionKeys {
         application: ApplicationKey::new(seed(b'p', 1)),
         admin: AdminKey::new(seed(b'p', 2)),
     }
-}
-
-/// The available adapters.
-pub fn kits() -> Vec<AdapterKit> {
-    vec![crate::fragile::kit()]
 }
 
 fn seed(purpose: u8, number: u64) -> [u8; 32] {

@@ -1,6 +1,6 @@
 //! Injects faults.
 
-use synod_node::{Event, Role};
+use synod_node::{Event, Refusal, Response, Role};
 use synod_types::boundary::FreeSpace;
 use synod_types::{NodeId, View};
 
@@ -131,10 +131,13 @@ impl World {
     /// Ends the process and closes its connections.
     pub(crate) fn switch_off(&mut self, node: NodeId, ending: Ending) {
         let sessions = self.machine(node).end(ending);
-        for session in sessions {
+        for (token, session) in sessions {
             match session {
                 Session::Write { client, request } => self.break_connection(client, request),
                 Session::Govern { .. } => self.break_from_members(),
+                Session::User { task } => {
+                    self.respond_to_user(task, Response { token, result: Err(Refusal::Stopping) })
+                }
                 _ => {}
             }
         }

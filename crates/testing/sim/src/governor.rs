@@ -30,7 +30,7 @@ use crate::world::{Local, ScheduledEvent, World};
 #[derive(Debug)]
 pub struct Governor {
     /// Decisions to make.
-    queue: VecDeque<Decision>,
+    queue: VecDeque<Motion>,
     /// The decision in progress.
     deciding: Option<Deciding>,
     /// All requests by ID.
@@ -39,6 +39,15 @@ pub struct Governor {
     turned: BTreeSet<ActorId>,
     turn: u64,
     prng: Prng,
+}
+
+/// What the members are asked to decide.
+#[derive(Debug)]
+enum Motion {
+    /// Its actions depend on the state when its turn comes.
+    Drawn(Decision),
+    /// An application needs this action.
+    Fixed(Box<Action>),
 }
 
 /// A proposal in progress.
@@ -64,6 +73,9 @@ pub struct Asked {
 
 /// How long the members wait for a response before they retry at another node.
 const PATIENCE: Delay = Delay { min: 200_000, max: 2_000_000 };
+
+/// How long the members wait before they propose a node without a bond again, in microseconds.
+const BOND_PAUSE: u64 = 500_000;
 
 impl Governor {
     /// Members without decisions to make.
@@ -113,7 +125,16 @@ impl Governor {
 impl World {
     /// Queues a decision.
     pub fn decide(&mut self, decision: Decision) {
-        self.governor.queue.push_back(decision);
+        self.queue_motion(Motion::Drawn(decision));
+    }
+
+    /// Queues a decision on this action.
+    pub fn decide_on(&mut self, action: Action) {
+        self.queue_motion(Motion::Fixed(Box::new(action)));
+    }
+
+    fn queue_motion(&mut self, motion: Motion) {
+        self.governor.queue.push_back(motion);
         if self.governor.deciding.is_none() {
             self.plan_governor_turn(0);
         }
@@ -138,9 +159,14 @@ impl World {
             self.propose(vec![Action::ResumeNetwork(ResumeNetwork { after, root })], pause);
         }
         if self.governor.deciding.is_none() {
-            let Some(decision) = self.governor.queue.pop_front() else { return };
-            self.trace.remark(self.now, NodeId(0), || format!("{decision:?}"));
-            let mut actions = self.actions_of(decision);
+            let mut actions = match self.governor.queue.pop_front() {
+                Some(Motion::Drawn(decision)) => {
+                    self.trace.remark(self.now, NodeId(0), || format!("{decision:?}"));
+                    self.actions_of(decision)
+                }
+                Some(Motion::Fixed(action)) => vec![*action],
+                None => return,
+            };
             self.relax_quorums(&mut actions);
             if actions.is_empty() {
                 return self.plan_governor_turn(0);
@@ -366,6 +392,11 @@ impl World {
             Ok(answer) if answer.replies.iter().all(|reply| matches!(reply.status, 409 | 503)) => {}
             // Another pause has replaced the one that the proposal names. Or a node is down, and cannot report its protocol.
             Ok(answer) if is_refused_as(answer, "OtherPause") || is_refused_as(answer, "ProtocolUnknown") => {}
+            // The application has not locked the bond of the new node yet.
+            Ok(answer) if is_refused_as(answer, "NoBond") => {
+                self.plan_governor_turn(BOND_PAUSE);
+                return Ok(());
+            }
             // The node was ejected meanwhile, so the decision is dropped.
             Ok(answer) if !self.liars.is_empty() && is_refused_as(answer, "NoSuchNode") => {
                 self.governor.deciding = None

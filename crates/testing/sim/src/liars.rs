@@ -6,12 +6,12 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use synod_governance::Tables;
 use synod_ledger::{RootProof, SealedBlock, SignedMessage, SignedRequest};
-use synod_node::{ClientRequest, Event, Lie, cosigners_among};
+use synod_node::{ClientRequest, Event, Lie, cosigners_among, method_name};
 use synod_types::{Decode, NodeId, TxId};
+use synod_worker::Method;
 
 use crate::check::truth::last_seqno;
 use crate::check::{Checked, violated};
-use crate::fragile;
 use crate::swarm::{Decision, RuleSet};
 use crate::world::World;
 
@@ -44,7 +44,13 @@ impl World {
                 Lie::ForgeWriteSet | Lie::ForgeAdmission | Lie::ForgeSender | Lie::ForgeCall | Lie::Equivocate
             )
         };
-        self.liars.get(&node).copied().filter(lasts)
+        self.liars.get(&node).copied().filter(lasts).filter(|_| !self.have_lies_ended)
+    }
+
+    /// Restarts all liars without their lies. A new key for the vault needs each of its holders, so one liar can prevent it for good.
+    pub(crate) fn end_lies(&mut self) -> Checked {
+        self.have_lies_ended = true;
+        Vec::from_iter(self.liars.keys().copied()).into_iter().try_for_each(|node| self.shut_down(node))
     }
 
     /// Whether liars can stop the network: the others are too few for a certificate, or a leader has locked them on two histories.
@@ -67,15 +73,22 @@ impl World {
     }
 
     /// Signs `request` if the network needs that. Clients have the clock of the leader.
-    pub(crate) fn sign_request(&mut self, node: NodeId, request: &mut ClientRequest) {
+    pub(crate) fn sign_request(
+        &mut self,
+        node: NodeId,
+        request: &mut ClientRequest,
+        method: Method,
+        target: String,
+        body: impl FnOnce(&ClientRequest) -> Bytes,
+    ) {
         let (consortium, now) = (self.consortium.clone(), self.now);
         let signer = consortium.members.iter().chain(&consortium.others).find(|it| it.id() == request.actor);
         let Some(signer) = signer.filter(|_| self.swarm.rules == RuleSet::Signed) else { return };
         let time = self.machines[&self.leader().unwrap_or(node)].clock.shows(now).max(self.latest_block);
         let message = SignedMessage {
-            method: "POST".into(),
-            target: format!("/app/{}/{}", synod_log::NAME, fragile::BATCH),
-            body: fragile::batch(&request.calls),
+            method: method_name(method).into(),
+            target,
+            body: body(request),
             signed_at: time,
             signature: Bytes::new(),
             planned_at: time,

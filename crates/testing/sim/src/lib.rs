@@ -9,11 +9,12 @@
 //! cargo run -p synod-sim -- --seed 7 --log       replays one seed and prints its events
 //! cargo run -p synod-sim -- --count 10000        runs many seeds
 //! cargo run -p synod-sim -- --liars --count 500  runs seeds in which a node lies
+//! cargo run -p synod-sim -- --product --count 50 runs seeds with all adapters, companions and applications
 //! ```
 //!
-//! Real: nodes, consensus, ledger, sealing, worker, the log adapter, chunk files and their scan, the offline verifier,
+//! Real: nodes, consensus, ledger, sealing, worker, adapters, companions, chunk files and their scan, the offline verifier,
 //! receipts. Modelled: authenticated and encrypted channels between nodes ([`network`]), the host's disk thread
-//! ([`disk`]), sessions (a token), and clocks.
+//! ([`disk`]), sessions (a token), clocks, the servers of sources, transfers of payloads, and Bitcoin's miners and relay.
 //!
 //! The design follows TigerBeetle's VOPR and FoundationDB's simulator. With `--liars`, one node lies; with
 //! `--cosigned`, fewer than a third do. Otherwise, the adversary is only the host, which may roll back a disk, return wrong records, and read everything that it stores. In
@@ -22,6 +23,8 @@
 
 mod accountability;
 mod actions;
+pub mod adapters;
+pub mod applications;
 pub mod check;
 pub mod client;
 pub mod clock;
@@ -33,6 +36,7 @@ mod faults;
 mod fragile;
 pub mod governor;
 pub mod history;
+mod hosted;
 mod liars;
 pub mod machine;
 pub mod medium;
@@ -45,12 +49,13 @@ pub mod sabotage;
 pub mod scenario;
 pub mod swarm;
 pub mod trace;
+mod users;
 pub mod world;
 
 pub use recovery::RECOVERY_MAX;
 pub use report::{
-    Failure, Probes, Report, simulate, simulate_cosigned, simulate_liar, simulate_quorums, simulate_relays,
-    simulate_swarm, simulate_upgrade,
+    Failure, Probes, Report, simulate, simulate_cosigned, simulate_liar, simulate_product, simulate_quorums,
+    simulate_relays, simulate_swarm, simulate_upgrade,
 };
 pub use swarm::Swarm;
 pub use world::World;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
+use synod_companion::{Identity, Ticket};
 use synod_kv::DiskMaps;
 use synod_ledger::SealedBlock;
 use synod_lsm::{ManifestRefused, Snapshots, Store};
@@ -17,9 +18,10 @@ use synod_worker::{BlockEnv, Executed, Reader, Reexecutor, ToWorker, Worker};
 
 use crate::check::{Checked, Violation, violated};
 use crate::clock::{Clock, Instant};
-use crate::consortium::{Consortium, kits};
+use crate::consortium::Consortium;
 use crate::copy::Offer;
 use crate::disk::{Disk, Ending, SNAPSHOTS_KEPT};
+use crate::hosted::Hosted;
 use crate::medium::Image;
 
 /// A machine.
@@ -31,6 +33,8 @@ pub struct Machine {
     pub clock: Clock,
     /// Its disk.
     pub disk: Disk,
+    /// The files of payloads on that disk, by ID.
+    pub payloads: BTreeMap<u64, Vec<u8>>,
     /// The running process, if any.
     pub process: Option<Process>,
     /// Counts the starts, so that events for an earlier process can be dropped.
@@ -87,6 +91,16 @@ pub struct Process {
     pub node: Node,
     /// Its worker.
     pub worker: Worker,
+    /// Executes the blocks of other nodes again.
+    reexecutor: Reexecutor,
+    /// Its companions.
+    pub(crate) companions: Vec<Hosted>,
+    /// When it has started: the origin of the companions' clock.
+    pub started_at: Instant,
+    /// Whether its companions were last told that it leads.
+    pub leads: bool,
+    /// The time of the last block that it has reported as committed.
+    pub block_time: Time,
     /// Moves entries to disk.
     pub store: Store,
     /// Where sessions read from.
@@ -149,6 +163,23 @@ pub enum Session {
         /// The request.
         request_id: RequestId,
     },
+    /// A write of an application.
+    User {
+        /// The application's task.
+        task: usize,
+    },
+    /// A call of a companion.
+    Submit {
+        /// The companion.
+        place: usize,
+        /// Its ticket for the call.
+        ticket: Ticket,
+    },
+    /// A companion asks what the network has committed.
+    CatchUp {
+        /// The companion.
+        place: usize,
+    },
     /// A linearizable read.
     ReadIndex {
         /// The key to read.
@@ -164,14 +195,17 @@ pub enum Session {
     Certificate(TxId),
 }
 
+/// The token of requests whose response is dropped.
+pub const NO_SESSION: u64 = 0;
+
 impl Process {
     /// Executes blocks again.
     ///
     /// # Errors
     /// If that panics.
-    pub fn reexecute(&self, blocks: Reexecution) -> Checked<Event> {
+    pub fn reexecute(&mut self, blocks: Reexecution) -> Checked<Event> {
         let base = self.worker.snapshot_at(blocks.base());
-        caught(self.node.status().id, || blocks.run(&mut Reexecutor::new(&kits()), base))
+        caught(self.node.status().id, || blocks.run(&mut self.reexecutor, base))
     }
 }
 
@@ -182,6 +216,7 @@ impl Machine {
             id,
             clock,
             disk,
+            payloads: BTreeMap::new(),
             process: None,
             incarnation: 0,
             paused_until: Instant(0),
@@ -195,6 +230,12 @@ impl Machine {
     pub fn shows(&mut self, now: Instant) -> Time {
         self.last_shown = self.last_shown.max(self.clock.shows(now));
         self.last_shown
+    }
+
+    /// The later of the clock and the time of the last committed block.
+    pub fn date(&mut self, now: Instant) -> Time {
+        let block_time = self.process.as_ref().map_or(Time(0), |process| process.block_time);
+        self.shows(now).max(block_time)
     }
 
     /// The status of the node, if it is running.
@@ -218,7 +259,7 @@ impl Machine {
         self.incarnation += 1;
         // The clock may be set back while the machine is off.
         self.last_shown = self.clock.shows(now);
-        let started = caught(id, || start(id, self.last_shown, &self.disk, consortium, facts))?;
+        let started = caught(id, || start(id, (now, self.last_shown), &self.disk, consortium, facts))?;
         let (process, actions) = started.map_err(|error| refused(format!("node {id}: {error:?}")))?;
         if facts.is_snapshot_damaged {
             // A starting node removes the snapshots that it cannot use.
@@ -228,11 +269,10 @@ impl Machine {
         Ok((actions, torn))
     }
 
-    /// Ends the process and applies the effect on the disk. Returns the open sessions.
-    pub fn end(&mut self, ending: Ending) -> Vec<Session> {
+    /// Ends the process and applies the effect on the disk. Returns the open sessions by their tokens.
+    pub fn end(&mut self, ending: Ending) -> BTreeMap<u64, Session> {
         self.disk.end_with(ending);
-        let sessions = self.process.take().map(|process| process.sessions);
-        sessions.into_iter().flatten().map(|(_, session)| session).collect()
+        self.process.take().map(|process| process.sessions).unwrap_or_default()
     }
 
     /// Lets the node handle an event.
@@ -277,7 +317,7 @@ const MEMTABLE_BYTES: usize = 1_000;
 
 fn start(
     id: NodeId,
-    shown: Time,
+    (now, shown): (Instant, Time),
     disk: &Disk,
     consortium: &Consortium,
     facts: StartFacts,
@@ -303,11 +343,24 @@ fn start(
     let mut actions: Vec<_> = std::iter::from_fn(|| start.poll_action()).collect();
     let mut node = start.finish(shown, disk.vote().map(Untrusted::new))?;
     actions.extend(std::iter::from_fn(|| node.poll_action()));
-    let worker = Worker::new(&kits());
+    let kits = consortium.adapters.kits();
+    let worker = Worker::new(&kits);
+    let identity = Identity {
+        network: consortium.network,
+        node: id,
+        key: consortium.node_key(id),
+        adapters: kits.iter().map(|kit| kit.name.to_owned()).collect(),
+        stores_payloads: true,
+    };
     let process = Process {
         node,
         reader: worker.reader(),
         worker,
+        reexecutor: Reexecutor::new(&kits),
+        companions: Hosted::start_all(&consortium.adapters.companions(), &identity),
+        started_at: now,
+        leads: false,
+        block_time: Time(0),
         store,
         queue: VecDeque::new(),
         wake_at: None,
@@ -356,7 +409,7 @@ fn restore(start: &mut Start, disk: &Disk, facts: StartFacts) -> Store {
 }
 
 /// Runs node code. A panic is a violation and does not end the simulation.
-fn caught<T>(node: NodeId, run: impl FnOnce() -> T) -> Checked<T> {
+pub(crate) fn caught<T>(node: NodeId, run: impl FnOnce() -> T) -> Checked<T> {
     catch_unwind(AssertUnwindSafe(run)).or_else(|panic| {
         let text = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref::<&str>().copied());
         violated("no input stops a node", format!("node {node} panicked: {}", text.unwrap_or("without a word")))

@@ -4,8 +4,8 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use synod_sim::{
-    Failure, Probes, Report, simulate, simulate_cosigned, simulate_liar, simulate_quorums, simulate_relays,
-    simulate_upgrade,
+    Failure, Probes, Report, simulate, simulate_cosigned, simulate_liar, simulate_product, simulate_quorums,
+    simulate_relays, simulate_upgrade,
 };
 
 /// Prints a line. Ignores a closed pipe.
@@ -29,7 +29,7 @@ const FAILURES_MAX: u64 = 10;
 fn main() -> ExitCode {
     let Some(options) = parse(std::env::args().skip(1)) else {
         eprintln!(
-            "usage: synod-sim [--seed N] [--count N] [--liars | --cosigned | --quorums | --relays | --upgrade] [--log]"
+            "usage: synod-sim [--seed N] [--count N] [--liars | --cosigned | --quorums | --relays | --upgrade | --product] [--log]"
         );
         return ExitCode::from(2);
     };
@@ -70,6 +70,7 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Option<Options> {
             "--quorums" => options.run = simulate_quorums,
             "--relays" => options.run = simulate_relays,
             "--upgrade" => options.run = simulate_upgrade,
+            "--product" => options.run = simulate_product,
             _ => return None,
         }
     }

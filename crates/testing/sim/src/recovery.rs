@@ -6,6 +6,7 @@ use synod_governance::Tables;
 use synod_node::Role;
 use synod_types::{Configuration, NodeId, Time};
 
+use crate::adapters::Adapters;
 use crate::check::audit::Audit;
 use crate::check::{Checked, membership, violated};
 use crate::governor::READABLE;
@@ -42,6 +43,9 @@ impl World {
             self.write_and_settle()?;
         }
         self.await_conviction()?;
+        if self.swarm.adapters == Adapters::All {
+            self.participants().into_iter().try_for_each(|node| self.compare_state(node))?;
+        }
         Ok(recovery)
     }
 
@@ -145,7 +149,7 @@ impl World {
     }
 
     /// The listed nodes that were not refused, and do not lie beside certificates.
-    fn participants(&self) -> Vec<NodeId> {
+    pub(crate) fn participants(&self) -> Vec<NodeId> {
         let listed = self.truth.listed();
         let participates = |machine: &&Machine| self.is_reliable(machine) && listed.contains(&machine.id);
         self.machines.values().filter(participates).map(|machine| machine.id).collect()
@@ -175,6 +179,11 @@ impl World {
             })
     }
 
+    /// Whether the faults have ended, and the nodes are those that members have decided on.
+    pub(crate) fn is_calm(&self) -> bool {
+        self.healed_at.is_some() && self.is_followed()
+    }
+
     /// Whether all clients were served, and all nodes have committed the same entries.
     pub fn is_settled(&self) -> bool {
         let committed = self.truth.last();
@@ -194,7 +203,7 @@ impl World {
             && self.is_followed()
     }
 
-    fn summary(&self) -> String {
+    pub(crate) fn summary(&self) -> String {
         let of = |machine: &Machine| match machine.status() {
             Some(status) => {
                 let role = status.role.name();

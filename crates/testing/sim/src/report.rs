@@ -1,9 +1,12 @@
 //! Runs a seed to its end and reports the result.
 
+use std::cell::RefCell;
 use std::fmt;
 
 use synod_types::NodeId;
 
+use crate::adapters::Adapters;
+use crate::applications;
 use crate::check::{Checked, Violation};
 use crate::clock::Instant;
 use crate::recovery::SERVES_EVERYONE;
@@ -165,6 +168,44 @@ probes! {
     roll_backs_refused,
     /// Logs refused because the host had added unsigned entries.
     forgeries_refused,
+    /// Calls that adapters have scheduled.
+    due_calls,
+    /// Queries of companions that the worker has failed to answer.
+    companion_queries_failed,
+    /// Transfers of a token with access rules.
+    transfers,
+    /// Reads that access rules have refused or filtered.
+    reads_denied,
+    /// Payloads that a node has copied from another.
+    payloads_copied,
+    /// Files of deleted payloads that nodes have removed.
+    payloads_removed,
+    /// Requests to a source.
+    fetches,
+    /// Questions with a value.
+    questions_answered,
+    /// Questions that have ended without one.
+    questions_failed,
+    /// Bonds that went back to their depositor.
+    bonds_released,
+    /// Bonds that went to the fund.
+    bonds_forfeited,
+    /// Wrong messages of a node with a share of the vault's key.
+    lies_of_holders,
+    /// Reorganisations of the Bitcoin chain.
+    reorganisations,
+    /// Deposits of bitcoin that were minted.
+    deposits_minted,
+    /// Withdrawals that were paid.
+    withdrawals_paid,
+    /// Bitcoin transactions that nodes signed before the faults ended.
+    signed_during_faults,
+    /// Keys of the vault after the first one.
+    vault_keys_replaced,
+    /// Batches of Sawtooth that had read an outdated value.
+    batches_in_conflict,
+    /// Transactions of Corda that spent a state again.
+    double_spends_refused,
 }
 
 /// The result of a seed.
@@ -251,6 +292,14 @@ pub fn simulate_upgrade(seed: u64, prints: bool) -> Result<Report, Failure> {
     simulate_swarm(seed, Swarm::draw_with_upgrade(seed), prints).map_err(|it| Failure { option: " --upgrade", ..it })
 }
 
+/// Like [`simulate`], with all adapters, their companions and their applications.
+///
+/// # Errors
+/// The first violation.
+pub fn simulate_product(seed: u64, prints: bool) -> Result<Report, Failure> {
+    simulate_swarm(seed, Swarm::draw_product(seed), prints).map_err(|it| Failure { option: " --product", ..it })
+}
+
 /// How many seeds there are for each one that outlasts all timeouts: that doubles the virtual time of a run.
 const TIMEOUTS_OUTLASTED_EVERY: u64 = 4;
 
@@ -259,33 +308,42 @@ const TIMEOUTS_OUTLASTED_EVERY: u64 = 4;
 /// # Errors
 /// The first violation.
 pub fn simulate_swarm(seed: u64, swarm: Swarm, prints: bool) -> Result<Report, Failure> {
-    let (faults_last, has_liar) =
-        (Instant(swarm.faults_last), swarm.faults.iter().any(|(_, fault)| matches!(fault, Fault::Lie(_))));
-    let mut world = World::new(seed, swarm, prints);
-    let run = |world: &mut World| -> Checked<u64> {
-        world.run_until(faults_last)?;
-        let recovery = match world.recover() {
-            Err(violation) if violation.claim == SERVES_EVERYONE && world.may_wait_for_members() => {
-                world.probes.forks_left_to_members += 1;
-                return Ok(0);
-            }
-            Err(violation) if violation.claim == SERVES_EVERYONE && world.may_be_stopped_by_liars() => {
-                world.probes.stopped_by_liars += 1;
-                return world.audit_stopped().map(|()| 0);
-            }
-            recovery => recovery?,
-        };
-        if seed.is_multiple_of(TIMEOUTS_OUTLASTED_EVERY) && !has_liar {
-            world.outlast_timeouts()?;
-        }
-        world.audit(seed)?;
-        Ok(recovery)
+    let faults_last = Instant(swarm.faults_last);
+    let has_liar = swarm.faults.iter().any(|(_, fault)| matches!(fault, Fault::Lie(_)));
+    let adapters = swarm.adapters;
+    let world = RefCell::new(World::new(seed, swarm, prints));
+    let served = match adapters {
+        Adapters::Log => world.borrow_mut().run_until(faults_last),
+        Adapters::All => applications::run(seed, &world),
     };
-    match run(&mut world) {
+    let mut world = world.into_inner();
+    // With companions, some request is always on its way.
+    let outlasts_timeouts = seed.is_multiple_of(TIMEOUTS_OUTLASTED_EVERY) && !has_liar && adapters == Adapters::Log;
+    match end(&mut world, seed, served, outlasts_timeouts) {
         Ok(recovery) => Ok(Report { trace: world.trace.digest(), probes: world.final_probes(), recovery }),
         Err(violation) => {
             world.trace.remark(world.now, NodeId(0), || violation.to_string());
             Err(Failure { seed, at: world.now(), option: if has_liar { " --liars" } else { "" }, violation })
         }
     }
+}
+
+/// Ends the faults, and audits the run. `served` is its result so far. Returns how long the recovery took.
+fn end(world: &mut World, seed: u64, served: Checked, outlasts_timeouts: bool) -> Checked<u64> {
+    let recovery = match served.and_then(|()| world.recover()) {
+        Err(violation) if violation.claim == SERVES_EVERYONE && world.may_wait_for_members() => {
+            world.probes.forks_left_to_members += 1;
+            return Ok(0);
+        }
+        Err(violation) if violation.claim == SERVES_EVERYONE && world.may_be_stopped_by_liars() => {
+            world.probes.stopped_by_liars += 1;
+            return world.audit_stopped().map(|()| 0);
+        }
+        recovery => recovery?,
+    };
+    if outlasts_timeouts {
+        world.outlast_timeouts()?;
+    }
+    world.audit(seed)?;
+    Ok(recovery)
 }

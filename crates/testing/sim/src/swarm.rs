@@ -8,12 +8,14 @@ mod decisions;
 mod disks;
 mod faults;
 mod links;
+mod product;
 mod workload;
 
 use synod_node::{Lie, Times};
 
 use self::decisions::{decision, quorums};
 use self::faults::faults;
+use crate::adapters::Adapters;
 use crate::consortium::RESERVE;
 use crate::prng::Prng;
 use crate::sabotage::Sabotage;
@@ -65,6 +67,10 @@ pub struct Swarm {
     pub nodes: u64,
     /// The rules for blocks.
     pub rules: RuleSet,
+    /// The adapters.
+    pub adapters: Adapters,
+    /// How many of a million actions of companions fail, because of the worker, the disk or a server.
+    pub companion_faults_ppm: u32,
     /// The behaviour of clients.
     pub workload: Workload,
     /// The network.
@@ -291,6 +297,8 @@ impl Swarm {
         Self {
             nodes,
             rules: RuleSet::Default,
+            adapters: Adapters::Log,
+            companion_faults_ppm: 0,
             workload: Workload::none(),
             links: LinkFaults::none(),
             disks: DiskFaults::none(),

@@ -1,12 +1,13 @@
 //! A simulated cluster: machines, network, clients and checkers, driven by one event queue.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use synod_kv::State;
 use synod_ledger::Checkpoint;
-use synod_node::{Answer, Event, Lie, Refusal, Role};
+use synod_node::{Answer, Event, Lie, Refusal, Response, Role};
+use synod_regtest::checks::Nonces;
 use synod_types::boundary::LogRecord;
 use synod_types::{Digest, LogIndex, NodeId, RequestId, Time, TxId};
 use synod_worker::Executed;
@@ -15,12 +16,14 @@ use crate::accountability::Liar;
 use crate::check::Checked;
 use crate::check::epochs::SentKeys;
 use crate::check::history::History;
+use crate::check::questions::Questions;
 use crate::check::truth::Truth;
 use crate::client::Client;
 use crate::clock::{Clock, Instant};
 use crate::consortium::Consortium;
 use crate::disk::Disk;
 use crate::governor::Governor;
+use crate::hosted::Step;
 use crate::machine::{Fate, Machine, Process};
 use crate::network::{Network, Packet};
 use crate::prng::Prng;
@@ -40,6 +43,8 @@ pub struct World {
     pub(crate) liar: Option<Liar>,
     /// The nodes that lie while voters co-sign, each with its last lie.
     pub(crate) liars: BTreeMap<NodeId, Lie>,
+    /// Whether they start without that lie from now on.
+    pub(crate) have_lies_ended: bool,
     pub(crate) now: Instant,
     pub(crate) queue: Queue<ScheduledEvent>,
     pub(crate) trace: Trace,
@@ -49,10 +54,20 @@ pub struct World {
     pub(crate) truth: Truth,
     pub(crate) history: History,
     pub(crate) sent_keys: SentKeys,
+    pub(crate) questions: Questions,
+    pub(crate) nonces: Nonces,
+    /// The payloads whose deletion an application has requested.
+    pub(crate) deleted_payloads: BTreeSet<u64>,
+    /// The responses that have reached applications, by token.
+    pub(crate) responses: BTreeMap<u64, Result<Answer, Refusal>>,
+    /// The task of an application that the last event has woken.
+    pub(crate) woken: Option<usize>,
     /// The digests of the states in snapshots.
     pub(crate) states: BTreeMap<LogIndex, Digest>,
     pub(crate) probes: Probes,
     pub(crate) chance: Prng,
+    /// The randomness of companions and their drivers.
+    pub(crate) companion_chance: Prng,
     pub(crate) node_seeds: Prng,
     pub(crate) tokens: u64,
     pub(crate) healed_at: Option<Instant>,
@@ -77,6 +92,8 @@ pub(crate) enum ScheduledEvent {
     Told { client: usize, request: usize, result: Result<Answer, Refusal> },
     /// A client's connection is refused or closes.
     Broken { client: usize, request: usize },
+    /// The task of an application continues, perhaps with a response.
+    Resume { task: usize, response: Option<Response> },
     /// The next step of the members, unless it is outdated.
     GovernorTurn { turn: u64 },
     /// The members make a decision.
@@ -112,6 +129,8 @@ pub(crate) enum Local {
     Done(Event),
     /// A snapshot is on disk.
     SnapshotStored(Checkpoint, Vec<Bytes>, State),
+    /// The next step of a companion's driver.
+    Companion { place: usize, step: Box<Step> },
     /// A client's request arrives.
     Ask { client: usize, request: usize },
     /// A governance request arrives.
@@ -138,7 +157,7 @@ pub(crate) enum Question {
 impl World {
     /// Creates the cluster of `seed`. With `prints`, each event is a line on stdout.
     pub fn new(seed: u64, swarm: Swarm, prints: bool) -> Self {
-        let consortium = Consortium::of(swarm.nodes, swarm.rules);
+        let consortium = Consortium::with_adapters(swarm.nodes, swarm.rules, swarm.adapters);
         let mut clocks = Prng::new(seed, "clocks");
         let machine = |node: &NodeId| {
             let disk_chance = Prng::new(seed ^ (node.0 << 48), "disk");
@@ -166,10 +185,17 @@ impl World {
             history: History::default(),
             liar: None,
             liars: BTreeMap::new(),
+            have_lies_ended: false,
             sent_keys: SentKeys::default(),
+            questions: Questions::default(),
+            nonces: Nonces::default(),
+            deleted_payloads: BTreeSet::new(),
+            responses: BTreeMap::new(),
+            woken: None,
             states: BTreeMap::new(),
             probes: Probes::default(),
             chance: Prng::new(seed, "chance"),
+            companion_chance: Prng::new(seed, "companions"),
             node_seeds: Prng::new(seed, "nodes"),
             tokens: 0,
             healed_at: None,
@@ -238,6 +264,10 @@ impl World {
             ScheduledEvent::ClientTurn { client, turn } => self.client_turn(client, turn),
             ScheduledEvent::Told { client, request, result } => self.client_answered(client, request, &result),
             ScheduledEvent::Broken { client, request } => self.client_lost(client, request),
+            ScheduledEvent::Resume { task, response } => {
+                self.responses.extend(response.map(|response| (response.token, response.result)));
+                self.woken = Some(task);
+            }
             ScheduledEvent::GovernorTurn { turn } => self.governor_turn(turn),
             ScheduledEvent::Decide(decision) if self.healed_at.is_none() => self.decide(decision),
             ScheduledEvent::Decide(_) => {}
@@ -286,6 +316,7 @@ impl World {
             Local::Executed(executed) => self.executed(node, Some(executed)),
             Local::Done(event) => self.event(node, event),
             Local::SnapshotStored(checkpoint, parts, state) => self.snapshot_stored(node, checkpoint, parts, &state),
+            Local::Companion { place, step } => self.companion_step(node, place, *step),
             Local::Ask { client, request } => self.ask_arrives(node, client, request),
             Local::Govern { request_id } => self.govern_arrives(node, request_id),
             Local::Look { key, at_least, patience } => self.look(node, key, at_least, patience),
@@ -342,6 +373,12 @@ impl World {
     /// The running nodes.
     pub fn running(&self) -> Vec<NodeId> {
         self.machines.iter().filter(|(_, machine)| machine.process.is_some()).map(|(node, _)| *node).collect()
+    }
+
+    /// Whether a node is running, and not paused.
+    pub(crate) fn is_serving(&self, node: NodeId) -> bool {
+        let machine = &self.machines[&node];
+        machine.process.is_some() && machine.paused_until <= self.now
     }
 
     /// The leader of the highest view, if there is one.

@@ -42,6 +42,7 @@ impl Context {
                 self.adversary.repeats.push(request.clone());
                 (Some(request), self.executed_request(requests))
             }
+            Some(Lie::ForgeSender) if !has_sender(&request) => (Some(request), None),
             Some(lie @ (Lie::ForgeSender | Lie::ForgeCall)) => {
                 self.adversary.lie = None;
                 (None, forged(lie, request))
@@ -60,6 +61,11 @@ impl Context {
         self.adversary.forged.insert(request.request_id);
         Some(ClientRequest { token: NO_SESSION, ..request })
     }
+}
+
+/// Whether `request` is an Ethereum transaction, or goes to the adapter that stands in for Ethereum in the simulator.
+fn has_sender(request: &ClientRequest) -> bool {
+    request.adapter == AdapterId(0) || request.calls.first().is_some_and(|call| call.starts_with(TRANSACT))
 }
 
 /// `request` with another first call.

@@ -5,6 +5,7 @@ use synod_node::{BLOCK_TIME_AHEAD_MAX, Event};
 use synod_types::boundary::{Append, EntryKind, LogRecord};
 use synod_types::{Decode, NodeId};
 
+use crate::adapters::Adapters;
 use crate::check::{Checked, Violation, secrecy, violated};
 use crate::disk::Job;
 use crate::machine::Process;
@@ -69,7 +70,8 @@ impl World {
             return violated("a block's calls see its own facts", seen);
         }
         // Governance blocks contain the members' signatures, which differ from run to run.
-        let is_governed = self.swarm.new_nodes > 0 || self.swarm.rules > RuleSet::Serial;
+        let is_governed =
+            self.swarm.new_nodes > 0 || self.swarm.rules > RuleSet::Serial || self.swarm.adapters == Adapters::All;
         Ok(if is_governed { 0 } else { short(&block.entry_digest().0) })
     }
 

@@ -78,6 +78,7 @@ impl World {
         self.probes.starts += 1;
         self.probes.torn_tails += u64::from(torn);
         self.trace.note(self.now, node, "starts", &[("torn", u64::from(torn))]);
+        self.announce_role(node);
         for action in actions {
             self.perform_action(node, action)?;
         }

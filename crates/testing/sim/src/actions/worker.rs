@@ -5,6 +5,7 @@ use synod_types::{NodeId, Seqno};
 use synod_worker::{Executed, ToWorker};
 
 use crate::accountability::is_forged;
+use crate::adapters::Adapters;
 use crate::check::truth::last_seqno;
 use crate::check::{Checked, violated};
 use crate::fragile::journal;
@@ -23,6 +24,11 @@ impl World {
         {
             process.executes = Some(execute.env);
             self.truth.draws(node, execute.env.seed)?;
+        }
+        if let ToWorker::Configure(configure) = &message
+            && let Some(process) = self.process(node)
+        {
+            process.executes = Some(configure.env);
         }
         self.through_worker(node, Item::Message(message))
     }
@@ -116,15 +122,25 @@ impl World {
             // The second is any earlier transaction.
             let written = [upto, Seqno(1 + upto.0.wrapping_mul(7_919) % upto.0)];
             let written = written.map(|seqno| (seqno, journal().get(&snapshot.state, &seqno.0.to_be_bytes())));
-            let digest = snapshot.state.digest();
-            self.trace.note(self.now, node, "shows", &[("seqno", upto.0), ("state", short(&digest.0))]);
-            self.truth.state(node, upto, digest)?;
+            if self.swarm.adapters == Adapters::Log || upto.0.is_multiple_of(STATE_COMPARED_EVERY) {
+                self.compare_state(node)?;
+            }
             for (seqno, found) in written {
                 self.probes.reads_from_disk += u64::from(seqno <= moved);
                 self.truth.journal(node, seqno, found)?;
             }
+            self.note_open_questions(node);
+            self.announce_commit(node);
         }
         Ok(executed)
+    }
+
+    /// Checks that the committed state of a running node equals that of all others at its seqno.
+    pub(crate) fn compare_state(&mut self, node: NodeId) -> Checked {
+        let Some(committed) = self.process(node).map(|process| process.reader.latest()) else { return Ok(()) };
+        let digest = committed.state.digest();
+        self.trace.note(self.now, node, "shows", &[("seqno", committed.seqno.0), ("state", short(&digest.0))]);
+        self.truth.state(node, committed.seqno, digest)
     }
 
     fn let_out(&mut self, node: NodeId, item: Item) -> Checked {
@@ -168,6 +184,9 @@ impl World {
         }
     }
 }
+
+/// With all adapters, hashing each committed state would take a quarter of a run. So only some are compared, and the last.
+const STATE_COMPARED_EVERY: u64 = 8;
 
 /// The gas that the worker uses per microsecond.
 const GAS_PER_MICROSECOND: u64 = 1_000;

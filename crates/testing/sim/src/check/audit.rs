@@ -18,7 +18,7 @@ use super::secrecy;
 use super::services::Services;
 use super::truth::Truth;
 use super::{Checked, Violation, violated};
-use crate::consortium::{Consortium, kits};
+use crate::consortium::Consortium;
 use crate::disk::Disk;
 use crate::governor::{Asked, Governor, READABLE};
 
@@ -159,7 +159,7 @@ struct Replay<'a> {
 
 impl<'a> Replay<'a> {
     fn new(audit: &'a Audit<'a>, services: &'a Services, keys: LedgerKeys) -> Self {
-        let worker = Worker::new(&kits());
+        let worker = Worker::new(&audit.consortium.adapters.kits());
         let mut observations: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (place, observation) in audit.history.observations.iter().enumerate() {
             observations.entry(observation.seqno).or_default().push(place);
@@ -212,7 +212,7 @@ impl<'a> Replay<'a> {
             return violated("a request is executed at most once", seen("a second time".into()));
         }
         self.claims.insert(header.first_seqno, Some(governance_claims(&block.public)));
-        self.apply(block, &[synod_kv::WriteSet::default().to_bytes().into()])?;
+        self.apply(block, [(ActorId::default(), &synod_kv::WriteSet::default().to_bytes().into())])?;
         self.check_state(header.last_seqno())
     }
 
@@ -242,19 +242,21 @@ impl<'a> Replay<'a> {
         }
         let opened = self.open(block)?;
         let content = opened.content.expect("blocks of the simulation have an application part");
-        let write_sets = match &content.setup {
-            Some(setup) => vec![setup.clone()],
-            None => content.writing_calls().filter_map(|call| call.write_set.clone()).collect::<Vec<_>>(),
-        };
-        self.apply(block, &write_sets)?;
+        match &content.setup {
+            Some(setup) => self.apply(block, [(ActorId::default(), setup)])?,
+            None => self.apply(block, content.requests.iter().flat_map(write_sets))?,
+        }
         self.requests(block, &content)?;
         self.check_state(header.last_seqno())
     }
 
-    fn apply(&mut self, block: &SealedBlock, write_sets: &[Bytes]) -> Checked {
+    fn apply<'w>(
+        &mut self,
+        block: &SealedBlock,
+        write_sets: impl IntoIterator<Item = (ActorId, &'w Bytes)>,
+    ) -> Checked {
         let header = &block.header;
-        let apply =
-            Apply::from_encoded(header.first_seqno, write_sets.iter().map(|writes| (ActorId::default(), writes)));
+        let apply = Apply::from_encoded(header.first_seqno, write_sets);
         let apply = apply.map_err(|refused| Violation {
             claim: "each write set can be read",
             seen: format!("one of entry {}: {refused}", header.index),
@@ -268,19 +270,10 @@ impl<'a> Replay<'a> {
         let mut seqno = Seqno(block.header.first_seqno.0 - 1);
         for record in &content.requests {
             let seen = |what: &str| format!("request {} in entry {}: {what}", record.request_id, block.header.index);
-            let Some(asked) = self.audit.history.by_id(record.request_id) else {
-                return violated("only requested operations are executed", seen("no client requested it"));
-            };
-            let inputs = record.calls.iter().map(|call| &call.input);
-            if record.actor.id != asked.actor.id || !inputs.eq(&asked.planned) {
-                return violated("only requested operations are executed", seen("the request was different"));
-            }
-            let tables = Tables::new(self.governance.tables());
-            if tables.actor(&record.actor.id).expect(READABLE).is_none() {
-                return violated("only actors of the network act", seen("an unknown actor's"));
-            }
-            if tables.pause().expect(READABLE).is_some() {
-                return violated("a paused network executes only governance", seen("during a pause"));
+            // The leader passes decided settings to their adapter by itself.
+            if record.adapter != AdapterId::SETTINGS {
+                self.check_requested(record)
+                    .map_err(|violation| Violation { seen: seen(&violation.seen), ..violation })?;
             }
             for call in record.calls.iter().filter(|call| call.write_set.is_some()) {
                 seqno = seqno.next();
@@ -297,10 +290,25 @@ impl<'a> Replay<'a> {
         Ok(())
     }
 
+    fn check_requested(&self, record: &RequestRecord) -> Checked {
+        let Some((actor, calls)) = self.audit.history.calls_of(record.request_id) else {
+            return violated("only requested operations are executed", "no client requested it");
+        };
+        if record.actor.id != actor || !record.calls.iter().map(|call| &call.input).eq(calls) {
+            return violated("only requested operations are executed", "the request was different");
+        }
+        let tables = Tables::new(self.governance.tables());
+        if tables.actor(&record.actor.id).expect(READABLE).is_none() {
+            return violated("only actors of the network act", "an unknown actor's");
+        }
+        if tables.pause().expect(READABLE).is_some() {
+            return violated("a paused network executes only governance", "during a pause");
+        }
+        Ok(())
+    }
+
     fn check_state(&mut self, seqno: Seqno) -> Checked {
-        let snapshot = self.reader.latest();
-        let digest = snapshot.state.digest();
-        if self.audit.truth.state_at(seqno).is_some_and(|known| known != digest) {
+        if self.audit.truth.state_at(seqno).is_some_and(|known| known != self.reader.latest().state.digest()) {
             return violated("states equal a replay of the ledger", format!("they differ at seqno {seqno}"));
         }
         for place in self.observations.remove(&seqno).unwrap_or_default() {
@@ -341,6 +349,13 @@ impl<'a> Replay<'a> {
             }
             self.check_random(asked.calls.iter().zip(&answer.replies), answer.txid)?;
         }
+        for (id, submitted) in &self.audit.history.submitted {
+            let in_ledger = self.done.get(id).map(|done| done.txid);
+            if let Some(txid) = submitted.txid.filter(|txid| Some(*txid) != in_ledger) {
+                let seen = format!("request {id} was answered with {txid}, and the ledger has {in_ledger:?}");
+                return violated("acknowledged requests are in the ledger", seen);
+            }
+        }
         self.audit.receipts(&self.claims, self.services)?;
         self.audit.statuses()
     }
@@ -366,9 +381,14 @@ impl<'a> Replay<'a> {
     }
 }
 
+/// The write sets of a request, each with the actor that pays for it.
+fn write_sets(request: &RequestRecord) -> impl Iterator<Item = (ActorId, &Bytes)> {
+    request.calls.iter().filter_map(|call| Some((request.actor.id, call.write_set.as_ref()?)))
+}
+
 /// The value of `key` in the latest snapshot, as a client reads it.
 pub fn read(reader: &Reader, actor: &ActorFacts, key: u64) -> Reply {
-    let frontend = reader.frontend(AdapterId(0)).expect("the simulation has one adapter");
+    let frontend = reader.frontend(AdapterId(0)).expect("the log is the first adapter");
     let path = key.to_string();
     match frontend.plan(actor, &Request { method: Method::Get, path: &path, query: "", body: b"", now: Time(0) }) {
         Plan::Read(query) => frontend.read(&reader.latest().state, actor, &query),

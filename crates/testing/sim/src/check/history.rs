@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use synod_node::{Answer, ClientRequest, Refusal, SessionValidity, TxStatus};
-use synod_types::{AdapterId, NodeId, RequestId, Seqno, Time, TxId};
+use synod_types::{ActorId, AdapterId, NodeId, RequestId, Seqno, Time, TxId};
 use synod_worker::{ActorFacts, Frontend, Method, Plan, Reply, Request};
 
 use super::secrecy::MARKER;
@@ -57,6 +57,17 @@ pub struct Asked {
     pub times: u32,
 }
 
+/// A request of an application or a companion. The ledger must have it unchanged, if at all.
+#[derive(Clone, Debug)]
+pub struct Submitted {
+    /// The actor.
+    pub actor: ActorId,
+    /// The calls.
+    pub calls: Vec<Bytes>,
+    /// Its last transaction, if a response has said that it wrote.
+    pub txid: Option<TxId>,
+}
+
 /// A read from a committed snapshot.
 #[derive(Clone, Debug)]
 pub struct Observation {
@@ -75,6 +86,8 @@ pub struct Observation {
 pub struct History {
     asked: Vec<Asked>,
     by_id: BTreeMap<RequestId, usize>,
+    /// The requests of applications and companions.
+    pub submitted: BTreeMap<RequestId, Submitted>,
     /// The last transaction in any response.
     told: Seqno,
     /// Reads, to be compared with a replay.
@@ -117,6 +130,20 @@ impl History {
             calls,
             speculations: Vec::new(),
             signed: None,
+        }
+    }
+
+    /// Adds a request of an application or a companion, unless it is a retry.
+    pub fn note_submitted(&mut self, request: &ClientRequest) {
+        let submitted = || Submitted { actor: request.actor, calls: request.calls.clone(), txid: None };
+        self.submitted.entry(request.request_id).or_insert_with(submitted);
+    }
+
+    /// The actor and the calls of any request with this ID.
+    pub fn calls_of(&self, id: RequestId) -> Option<(ActorId, &[Bytes])> {
+        match self.by_id(id) {
+            Some(asked) => Some((asked.actor.id, &asked.planned)),
+            None => self.submitted.get(&id).map(|submitted| (submitted.actor, &submitted.calls[..])),
         }
     }
 

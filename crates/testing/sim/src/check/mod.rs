@@ -8,12 +8,16 @@
 //! | [`membership`] | the committed entries, at the end | all participants and signers of a transaction are listed |
 //! | [`epochs`] | the session keys that nodes send, at the end | removed nodes get no later ones |
 //! | [`services`] | the keys that sign blocks, at the end | nodes have reported each key |
+//! | [`questions`] | every request to a source | all copies have one idempotency key; none comes from an old disk |
 //! | [`secrecy`] | every byte that a host sees | no planted private data |
+//!
+//! Each [application](crate::applications) also checks what its own users see.
 
 pub mod audit;
 pub mod epochs;
 pub mod history;
 pub mod membership;
+pub mod questions;
 pub mod secrecy;
 pub mod services;
 pub mod truth;

@@ -43,7 +43,15 @@ pub fn check_history(node: NodeId, files: &Files) -> Checked {
     files.contents().try_for_each(|file| check(node, "a file with history", &file))
 }
 
-fn check(node: NodeId, what: &str, bytes: &Bytes) -> Checked {
+/// Checks the file of a payload.
+///
+/// # Errors
+/// If it contains the marker.
+pub fn check_payload(node: NodeId, file: &[u8]) -> Checked {
+    check(node, "the file of a payload", file)
+}
+
+fn check(node: NodeId, what: &str, bytes: &[u8]) -> Checked {
     if holds_marker(bytes) {
         return violated("hosts see no private data", format!("{what} of node {node} holds {MARKER}"));
     }
@@ -52,15 +60,7 @@ fn check(node: NodeId, what: &str, bytes: &Bytes) -> Checked {
 
 /// Whether `bytes` contains the marker.
 pub fn holds_marker(bytes: &[u8]) -> bool {
-    let marker = MARKER.as_bytes();
-    // The marker has sixteen bytes, so every eighth byte is enough to hit its first or second half.
-    let stride = marker.len() / 2;
-    bytes.chunks_exact(stride).enumerate().any(|(place, chunk)| {
-        (0..=marker.len() - stride).any(|shift| {
-            let start = (place * stride).checked_sub(shift);
-            chunk == &marker[shift..shift + stride] && start.is_some_and(|start| bytes[start..].starts_with(marker))
-        })
-    })
+    memchr::memmem::find(bytes, MARKER.as_bytes()).is_some()
 }
 
 #[cfg(test)]

@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use synod_regtest::checks::Broken;
+
 /// A violated property.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
@@ -17,6 +19,12 @@ pub type Checked<T = ()> = Result<T, Violation>;
 /// Creates a violation of `claim`.
 pub fn violated<T>(claim: &'static str, seen: impl Into<String>) -> Checked<T> {
     Err(Violation { claim, seen: seen.into() })
+}
+
+impl From<Broken> for Violation {
+    fn from(Broken { claim, seen }: Broken) -> Self {
+        Self { claim, seen }
+    }
 }
 
 impl fmt::Display for Violation {

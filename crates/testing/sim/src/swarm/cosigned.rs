@@ -76,9 +76,14 @@ impl Swarm {
         }
     }
 
-    fn add_lies(&mut self, prng: &mut Prng) {
+    /// The lies that the rules of this swarm defeat.
+    pub(super) fn lies(&self) -> Vec<Lie> {
         let about_calls = LIES_ABOUT_CALLS.into_iter().filter(|_| self.rules == RuleSet::Signed);
-        let lies: Vec<_> = LIES.into_iter().chain(about_calls).collect();
+        LIES.into_iter().chain(about_calls).collect()
+    }
+
+    fn add_lies(&mut self, prng: &mut Prng) {
+        let lies = self.lies();
         for _ in 0..prng.between(1, 2 * self.liars_max as u64) {
             self.faults.push((prng.between(500_000, self.faults_last * 2 / 3), Fault::Lie(*prng.pick(&lies))));
         }
