@@ -1,7 +1,7 @@
 //! Decrypts PKCS #12 files and encrypted private keys, for [`synod_files`].
 //!
 //! These formats need more than thirty libraries, among them old ciphers. This crate keeps them above `synod-daemon`: commands and clients
-//! call [`install`], and a node runs [`decrypt`] in a child process.
+//! call [`install`], and a node runs [`decrypt`] in a jailed child process.
 
 use p12_keystore::Pkcs12Archive;
 use p12_keystore::error::Error as Pkcs12Error;

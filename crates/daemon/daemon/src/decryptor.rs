@@ -9,36 +9,26 @@
 //! standard output  the certificates and keys in DER, or the reason for a failure
 //! exit status      0, WRONG_PASSPHRASE or UNUSABLE
 //! ```
-//! In a confidential VM or container, the host supplies these files, and a child process would share the machine with the keys. There, the
-//! node refuses them.
+//! In a confidential VM or container, the untrusted host supplies these files, and the child shares the machine with the keys. So the child
+//! enters the worker's jail before the node sends it a file. A child that the file takes over can then only answer, and the node parses
+//! that answer like a plain file from the host. Without seccomp, the child runs as the worker does: with a warning, and without a jail.
 
 use std::io::{self, Read, Write};
-use std::os::unix::process::CommandExt;
-use std::process::{Child, Command, ExitCode, Stdio};
+use std::process::{Child, Command, ExitCode};
 
 use synod_crypto::der;
+use synod_enclave::{confine_child, own_program, spawn_confined};
 use synod_files::{DecryptError, Decrypted, Decryptor, SMALL_FILE_BYTES_MAX};
-use synod_tee::Build;
 use zeroize::Zeroizing;
 
-/// Who supplies the files in a node's directory.
-#[derive(Clone, Copy, Debug)]
-pub enum Supplier {
-    /// The operator of an ordinary machine, who can read the node's memory anyway.
-    Operator,
-    /// The host of a VM or of a confidential container.
-    Host,
-}
+use crate::log;
 
-/// Chooses how the node that owns this process treats encrypted files. Call it before the node reads a key or a certificate.
+/// Lets the node that owns this process decrypt files in child processes. Call it before the node reads a key or a certificate.
 ///
 /// # Panics
 /// If the process has a decryptor already, which could be one that works in this process.
-pub fn install(supplier: Supplier) {
-    let is_first = synod_files::decrypt_with(match supplier {
-        Supplier::Operator => decrypt_in_child,
-        Supplier::Host => refuse,
-    });
+pub fn install() {
+    let is_first = synod_files::decrypt_with(decrypt_in_child);
     assert!(is_first, "the process of a node has no other decryptor");
 }
 
@@ -48,8 +38,7 @@ pub fn run_if_decryptor(decrypt: Decryptor) -> Option<ExitCode> {
     if !std::env::args_os().skip(1).eq([ARGUMENT]) {
         return None;
     }
-    let served = synod_tee::protect_memory().and_then(|()| serve(decrypt, io::stdin(), io::stdout()));
-    Some(match served {
+    Some(match run_child(decrypt) {
         Ok(status) => ExitCode::from(status),
         Err(error) => {
             eprintln!("error: cannot decrypt a file for the node: {error}");
@@ -59,6 +48,13 @@ pub fn run_if_decryptor(decrypt: Decryptor) -> Option<ExitCode> {
 }
 
 /// The child's side. Returns the exit status.
+fn run_child(decrypt: Decryptor) -> io::Result<u8> {
+    synod_tee::protect_memory()?;
+    confine_child()?;
+    serve(decrypt, io::stdin(), io::stdout())
+}
+
+/// Answers one request. Returns the exit status.
 fn serve(decrypt: Decryptor, input: impl Read, mut output: impl Write) -> io::Result<u8> {
     let request = read_message(input)?;
     let encrypted = der::elements(&request).next().ok_or_else(|| io::Error::other("the input is not DER"))?.raw;
@@ -78,20 +74,18 @@ fn serve(decrypt: Decryptor, input: impl Read, mut output: impl Write) -> io::Re
     Ok(status)
 }
 
-fn refuse(_encrypted: &[u8], _passphrase: &str) -> Result<Decrypted, DecryptError> {
-    Err(DecryptError::Unusable(REFUSAL.into()))
-}
-
 fn decrypt_in_child(encrypted: &[u8], passphrase: &str) -> Result<Decrypted, DecryptError> {
-    let mut command = Command::new(Build::own_file().map_err(child_failed)?);
-    // `exec` leaves nothing of this process's memory.
-    command.arg0("synod-decryptor").arg(ARGUMENT).env_clear();
+    let command = own_program("synod-decryptor", ARGUMENT).map_err(child_failed)?;
     ask(command, encrypted, passphrase)
 }
 
 /// The node's side.
-fn ask(mut command: Command, encrypted: &[u8], passphrase: &str) -> Result<Decrypted, DecryptError> {
-    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().map_err(child_failed)?;
+fn ask(command: Command, encrypted: &[u8], passphrase: &str) -> Result<Decrypted, DecryptError> {
+    let (mut child, confinement) = spawn_confined(command).map_err(child_failed)?;
+    if !confinement.seccomp {
+        let hint = "use a kernel with seccomp filters, and allow the node the system calls seccomp and landlock_*";
+        tracing::warn!(target: log::RUN, hint, "the process that decrypts a file is not jailed");
+    }
     let answer = exchange(&mut child, encrypted, passphrase);
     // Both pipes are closed now, so the child cannot wait for this process.
     let status = child.wait().map_err(child_failed)?;
@@ -141,10 +135,6 @@ const UNUSABLE: u8 = 4;
 /// The largest message to or from the process that decrypts a node's file, in bytes: the file, and a passphrase from another one.
 const MESSAGE_BYTES_MAX: usize = 2 * SMALL_FILE_BYTES_MAX;
 
-const REFUSAL: &str = "it is PKCS #12 or an encrypted key, which a node does not accept from the host of its VM or container; \
-                       synod image disk, synod image settings and synod image run convert it for a VM, and openssl pkcs12 \
-                       or openssl pkey for a container";
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -161,9 +151,10 @@ mod tests {
         }
     }
 
+    /// The shell first reports the confinement that the node has asked for.
     fn ask_shell(script: &str) -> Result<Vec<u8>, DecryptError> {
         let mut shell = Command::new("sh");
-        shell.args(["-c", script]);
+        shell.arg("-c").arg(format!("ulimit -c 0; head -c 2; {script}"));
         ask(shell, ENCRYPTED, "secret").map(|decrypted| decrypted.to_vec())
     }
 
@@ -200,8 +191,13 @@ mod tests {
         }
     }
 
+    /// A child that a file has taken over must not get that file again in a weaker jail.
     #[test]
-    fn a_refusal_names_the_converting_command() {
-        assert!(refuse(ENCRYPTED, "").unwrap_err().to_string().contains("synod image disk"));
+    fn a_child_that_has_seen_the_file_gets_no_second_try() {
+        let folder = tempfile::tempdir().unwrap();
+        let seen = folder.path().join("seen");
+        let error = ask_shell(&format!("cat >> '{}'; kill -s SYS $$", seen.display())).unwrap_err().to_string();
+        assert!(error.contains("SIGSYS"), "{error}");
+        assert_eq!(std::fs::read(&seen).unwrap(), [ENCRYPTED, b"secret"].concat());
     }
 }

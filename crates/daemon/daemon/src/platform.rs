@@ -113,11 +113,6 @@ fn is_in_our_vm() -> bool {
     std::env::current_exe().is_ok_and(|program| program == Path::new("/init"))
 }
 
-/// Whether this process runs in our VM or in a confidential container, even if their host has selected the software platform.
-pub(crate) fn has_untrusted_host() -> bool {
-    is_in_our_vm() || std::env::var_os(CONTAINER_CONTEXT).is_some()
-}
-
 /// Whether the node that owns this process runs in a confidential container. Its keys then end with the process.
 pub(crate) fn is_container() -> bool {
     RUNNING.get().is_some_and(|(_, platform)| platform.kind() == Tee::AzureContainers)

@@ -20,12 +20,11 @@ use tokio::time::sleep;
 
 use crate::admission::{create_keys_at_start, replace_unreadable_key};
 use crate::agreed::Agreed;
-use crate::decryptor::{self, Supplier};
 use crate::failure::{DISK_FAILED, Failure, Hint, REFUSED, cannot_read, unwritable};
 use crate::node_dir::{DISK, NEXT_SLOT_KEY_FILE, NodeDir, OPERATOR_KEY, SLOT_CERTIFICATE};
 use crate::provision::{self, Fetcher, NEXT_KEY, SlotKey, is_caused_by_gap};
 use crate::setup::{Orders, Routes};
-use crate::{log, platform, vm};
+use crate::{decryptor, log, platform, vm};
 
 /// Which node to run, and under what supervisor.
 #[derive(Clone, Debug)]
@@ -58,8 +57,7 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
     log::start();
     synod_enclave::redact_panics();
     synod_tee::protect_memory().hint("the node needs Linux")?;
-    let is_hosted = options.vm_disk.is_some() || platform::has_untrusted_host();
-    decryptor::install(if is_hosted { Supplier::Host } else { Supplier::Operator });
+    decryptor::install();
     let dir = &options.dir;
     let load = || dir.config().map(|config| platform::confined(dir, config)).map_err(|error| host_failure(&error));
     load()?;

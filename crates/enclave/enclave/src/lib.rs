@@ -60,7 +60,7 @@ mod supervisor;
 pub use enclave::{Enclave, EnclaveError, EnclavePort, SLOT_KEY, Setup, redact_panics};
 pub use snapshots::SnapshotSettings;
 pub use synod_api::{StartingConnection, StartingNode};
-pub use synod_jail::{Launcher, is_worker_process, run_worker_process};
+pub use synod_jail::{Launcher, confine_child, is_worker_process, own_program, run_worker_process, spawn_confined};
 pub use synod_peers::{
     Answer, ContinueError, CopyTarget, LockedError, LockedNode, MissingShares, OlderRecords, Outline, PeerAddresses,
     Provision, ProvisionError, RENEWAL_PAUSE, RecordSource, RenewalAnswer, SlotUnknown, Stored, StoredLedger,

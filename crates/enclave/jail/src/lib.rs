@@ -21,13 +21,17 @@
 //!
 //! A worker has nothing that the node cannot restore. A [`Loader`] gives a new one the committed state from disk, and
 //! [`WorkerHandle::attach`] adds what the node has sent since.
+//!
+//! [`spawn_confined`] puts another child of the node into the same jail: the one that decrypts its files.
 
+mod child;
 mod confinement;
 mod handle;
 mod pipes;
 mod protocol;
 mod worker;
 
+pub use child::{confine_child, own_program, spawn_confined};
 pub use confinement::Confinement;
 pub use handle::{
     Answered, Attached, HistoryCopy, HistorySettings, Launcher, Loader, PendingReexecution, PendingSnapshot,

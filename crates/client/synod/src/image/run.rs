@@ -160,7 +160,7 @@ impl<'a> Machine<'a> {
 
     /// The file from which QEMU reads the key of the software platform, and QEMU's standard input.
     ///
-    /// A VM refuses an encrypted key. Such a key is decrypted into a pipe, so that it reaches no disk.
+    /// A VM gets no passphrase. An encrypted key is therefore decrypted into a pipe, so that it reaches no disk.
     fn platform_key(&self) -> Result<(PathBuf, Stdio), Failure> {
         let Some(pem) = platform::key_if_encrypted(&self.node)? else {
             return Ok((platform::key_file(&self.node)?, Stdio::null()));

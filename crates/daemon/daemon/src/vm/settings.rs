@@ -108,12 +108,13 @@ impl Settings {
     }
 
     fn has_same_operator(&self, new: &Self) -> bool {
-        // Earlier versions copied an encrypted key to the disk as it was. New settings have that key in PEM, and a VM cannot compare the
-        // two. The node's name, owner and addresses then identify it.
-        if self.file(OPERATOR_KEY).is_some_and(|key| synod_files::is_encrypted(&key)) {
-            return self.shares(new, |settings| settings.file(REQUEST));
+        if self.shares(new, Self::operator_key) {
+            return true;
         }
-        self.shares(new, Self::operator_key)
+        // Earlier versions copied an encrypted key to the disk as it was. New settings have that key in PEM, and the first process of a
+        // VM cannot compare the two. The node's name, owner and addresses then identify it.
+        let has_encrypted_key = self.file(OPERATOR_KEY).is_some_and(|key| synod_files::is_encrypted(&key));
+        has_encrypted_key && self.shares(new, |settings| settings.file(REQUEST))
     }
 
     fn shares<T: PartialEq>(&self, other: &Self, property: fn(&Self) -> Option<T>) -> bool {

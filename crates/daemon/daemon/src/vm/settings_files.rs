@@ -47,7 +47,7 @@ pub(super) fn read_files(node: &Path, names: &[&str]) -> Result<Files, Failure> 
     Ok(files)
 }
 
-/// Like [`read_files`], for commands. Converts PKCS #12 and encrypted keys to PEM, because a VM refuses them.
+/// Like [`read_files`], for commands. Converts PKCS #12 and encrypted keys to PEM, because a VM gets no passphrase.
 pub(super) fn read_decrypted_files(node: &Path, names: &[&str]) -> Result<Files, Failure> {
     let mut files = read_files(node, names)?;
     for (name, text) in &mut files {
@@ -135,5 +135,16 @@ mod tests {
         on_disk.operator_files.insert(OPERATOR_KEY.into(), BASE64_STANDARD.encode(PKCS12));
         assert!(on_disk.is_certainly_same_node(&converted));
         assert!(!on_disk.is_same_node(&cloud_settings("south")));
+    }
+
+    #[test]
+    fn an_unconverted_key_still_identifies_its_node() {
+        let encrypted_key = BASE64_STANDARD.encode(synod_crypto::pem::encode("PKCS12", PKCS12));
+        let mut on_disk = cloud_settings("north");
+        on_disk.operator_files.insert(OPERATOR_KEY.into(), encrypted_key);
+        let mut edited = on_disk.clone();
+        edited.operator_files.insert(REQUEST.into(), BASE64_STANDARD.encode("# edited"));
+        on_disk.node.network = Digest([1; 32]);
+        assert!(on_disk.is_certainly_same_node(&edited));
     }
 }

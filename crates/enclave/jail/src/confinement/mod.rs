@@ -1,4 +1,4 @@
-//! The jail: what the kernel still lets the worker do.
+//! The jail: what the kernel still lets a child of the node do, such as the worker.
 //!
 //! A seccomp filter allows only the system calls for memory, threads, clocks and the given pipes. That alone is a complete jail. A Landlock
 //! domain without any rule is the second line: it denies files, TCP, signals and ptrace, as far as the kernel knows these rights.
@@ -35,3 +35,11 @@ impl Confinement {
         }
     }
 }
+
+/// What a new child tries, in this order. A filter around the node, such as systemd's, may kill it for the attempt to confine itself.
+pub const ATTEMPTS: [Confinement; 4] = [
+    Confinement { seccomp: true, landlock: true },
+    Confinement { seccomp: true, landlock: false },
+    Confinement { seccomp: false, landlock: true },
+    Confinement { seccomp: false, landlock: false },
+];

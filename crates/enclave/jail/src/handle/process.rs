@@ -4,13 +4,14 @@ use std::io;
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
-use std::process::{Child, Command, ExitStatus};
+use std::process::{Child, ExitStatus};
 use std::sync::OnceLock;
 
 use synod_transport::Lock;
 
 use super::watchdog::Watchdog;
-use crate::confinement::Confinement;
+use crate::child::own_program;
+use crate::confinement::{ATTEMPTS, Confinement};
 use crate::pipes::{Descriptors, Pipes};
 use crate::protocol::WORKER_ARGUMENT;
 use crate::protocol::blocks::Hello;
@@ -36,17 +37,6 @@ pub struct Process {
     offence: OnceLock<String>,
     pub watchdog: Watchdog,
 }
-
-/// What a new worker tries, in this order. A filter around the node, such as systemd's, may kill it for the attempt to confine itself.
-const ATTEMPTS: [Confinement; 4] = [
-    Confinement { seccomp: true, landlock: true },
-    Confinement { seccomp: true, landlock: false },
-    Confinement { seccomp: false, landlock: true },
-    Confinement { seccomp: false, landlock: false },
-];
-
-/// The worker's share of the environment. Other variables may contain passphrases.
-const VARIABLES: [&str; 3] = ["SYNOD_LOG", "NO_COLOR", "LD_LIBRARY_PATH"];
 
 impl Launcher {
     /// Starts a worker with these adapters, and waits until it is confined.
@@ -74,12 +64,7 @@ impl Launcher {
             Self::Process => {
                 let (own, theirs) = UnixStream::pair()?;
                 descriptors.send(own)?;
-                // The measured file, even if an upgrade has replaced its name. `exec` leaves nothing of this process's memory.
-                let child = Command::new(synod_tee::Build::own_file()?)
-                    .arg0("synod-worker")
-                    .arg(WORKER_ARGUMENT)
-                    .env_clear()
-                    .envs(VARIABLES.iter().filter_map(|name| Some((name, std::env::var_os(name)?))))
+                let child = own_program("synod-worker", WORKER_ARGUMENT)?
                     .stdin(OwnedFd::from(theirs))
                     // Ctrl-C must reach only the node, which needs the worker for its last responses.
                     .process_group(0)

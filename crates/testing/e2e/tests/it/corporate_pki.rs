@@ -125,8 +125,10 @@ sha256sum platform.key platform.crt node-1/slot.crt > ../digests
 cd pki
 fails SYNOD_KEY_PASSPHRASE_FILE synod node run --supervised --dir ../node-1
 export SYNOD_KEY_PASSPHRASE_FILE="$SYNOD_DIR/../passphrase"
-fails 'synod image disk' synod node run --supervised --dir ../node-1 --vm-disk disk
-synod sandbox --rpc-port 0 --dir "$SYNOD_DIR" --exec 'synod log put --key 1 --message x'
+# The node takes this for a confidential container, whose host has chosen the software platform.
+UVM_SECURITY_CONTEXT_DIR="$PWD" synod sandbox --rpc-port 0 --dir "$SYNOD_DIR" --exec 'synod log put --key 1 --message x'
+grep 'from outside this container' ../node-1/log
+if grep 'is not jailed' ../node-1/log; then exit 1; fi
 cd "$SYNOD_DIR"; sha256sum --check ../digests"#;
     let environment = [("SYNOD_DIR", stopped.dir.as_os_str())];
     synod_e2e::shell(&format!("{PRELUDE}\n{script}"), &stopped.dir, &environment).succeeded();

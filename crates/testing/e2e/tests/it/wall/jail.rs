@@ -1,7 +1,9 @@
 //! What the kernel lets a worker do, and what a node says about it.
 
+use std::io::{Read, Write};
 use std::net::{TcpListener, UdpSocket};
 use std::os::unix::net::UnixListener;
+use std::process::{Command, Stdio};
 use std::{fs, thread};
 
 use seccompiler::{BpfProgram, SeccompAction, SeccompFilter};
@@ -78,6 +80,29 @@ fn a_worker_ends_with_its_node() {
         end(&mut node);
         wait_until("the worker ends", || (!is_running()).then_some(()));
     }
+}
+
+/// The test plays the node. The child gains a filter before it has any file, and its parser still works under that filter.
+#[test]
+fn the_decryptor_is_jailed_before_it_gets_a_file() {
+    let filters_of = |process: &str| -> u32 {
+        let status = fs::read_to_string(format!("/proc/{process}/status")).unwrap();
+        status.lines().find_map(|line| line.strip_prefix("Seccomp_filters:")).unwrap().trim().parse().unwrap()
+    };
+    let mut command = Command::new(synod_e2e::synod());
+    let mut child = command.arg("--internal-decryptor").stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+    // One byte for seccomp, and one for Landlock.
+    child.stdin.as_mut().unwrap().write_all(&[1, 1]).unwrap();
+    let mut entered = [0; 2];
+    child.stdout.as_mut().unwrap().read_exact(&mut entered).unwrap();
+    let filters = filters_of(&child.id().to_string());
+
+    // The outline of PKCS #12: a version and an empty SEQUENCE.
+    child.stdin.as_mut().unwrap().write_all(b"\x30\x05\x02\x01\x03\x30\x00").unwrap();
+    let answer = child.wait_with_output().unwrap();
+    assert_eq!(entered[0], 1);
+    assert_eq!(filters, filters_of("thread-self") + 1);
+    assert!(answer.stdout.starts_with(b"cannot read this PKCS #12 file"), "{answer:?}");
 }
 
 /// A filter applies to one thread and its children, so other tests do not get it.
