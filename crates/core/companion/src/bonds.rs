@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use synod_governance::entries::{Amount, BondRule, Deposit};
 use synod_governance::{BOND_ADAPTER, Tables};
-use synod_kv::State;
+use synod_kv::{EntryRefused, State};
 use synod_types::codec::field::{List, Optional, Text};
 use synod_types::{AdapterId, Decode, DecodeError, Digest, Encode, Time, encode_fields, encode_variants};
 use synod_worker::{BondTerms, Reader};
@@ -18,16 +18,37 @@ use crate::rounds::Rounds;
 
 pub(crate) const KIT: CompanionKit = CompanionKit { name: "bonds", start, answer };
 
-/// The terms in `tables`, if they have a rule for bonds.
-pub fn bond_terms(tables: Tables<'_>) -> Option<BondTerms> {
-    terms_of(&tables.bond_rule().ok()??, tables)
+/// Why the tables do not show the terms for bonds.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum TermsUnavailable {
+    /// Governance did not write these tables.
+    #[error("the governance tables cannot be decoded: {0}")]
+    Tables(#[from] EntryRefused),
+    /// Governance accepts no rule for bonds in such a network.
+    #[error("the network has no adapter {BOND_ADAPTER}")]
+    AdapterMissing,
+}
+
+/// The terms in `tables`; `None` if they have no rule for bonds.
+///
+/// # Errors
+/// If governance did not write these tables. That does not mean that nodes need no bond.
+pub fn bond_terms(tables: Tables<'_>) -> Result<Option<BondTerms>, TermsUnavailable> {
+    let Some(rule) = tables.bond_rule()? else { return Ok(None) };
+    terms_of(&rule, tables).map(Some)
 }
 
 /// The terms of `rule` in a network with these `tables`.
-pub fn terms_of(rule: &BondRule, tables: Tables<'_>) -> Option<BondTerms> {
-    let place = tables.adapters().ok()?.iter().position(|adapter| adapter.name.as_str() == BOND_ADAPTER)?;
-    let (adapter, instance) = (AdapterId(place.try_into().ok()?), rule.instance.as_str().into());
-    Some(BondTerms { adapter, instance, token: rule.token.0, amount: rule.amount.0 })
+///
+/// # Errors
+/// If the list of adapters cannot be decoded, or lacks the adapter that holds bonds.
+pub fn terms_of(rule: &BondRule, tables: Tables<'_>) -> Result<BondTerms, TermsUnavailable> {
+    let adapters = tables.adapters()?;
+    let Some(place) = adapters.iter().position(|adapter| adapter.name.as_str() == BOND_ADAPTER) else {
+        return Err(TermsUnavailable::AdapterMissing);
+    };
+    let adapter = AdapterId(u8::try_from(place).expect("the table of adapters has one byte as its key"));
+    Ok(BondTerms { adapter, instance: rule.instance.as_str().into(), token: rule.token.0, amount: rule.amount.0 })
 }
 
 /// Asks why members should not vote on these terms, with this address for forfeited bonds. [`objection`] reads the answer.
@@ -47,16 +68,34 @@ struct Watcher {
     rounds: Rounds,
     /// The terms of the running round.
     asked: Option<BondTerms>,
+    /// Whether the log says that the terms are unavailable. Otherwise, each commit would repeat that.
+    has_warned: bool,
     actions: VecDeque<Action>,
 }
 
 fn start(_identity: &Identity) -> Vec<Box<dyn Companion>> {
-    vec![Box::new(Watcher { rounds: Rounds::new(INTERVAL), asked: None, actions: VecDeque::new() })]
+    vec![Box::new(Watcher { rounds: Rounds::new(INTERVAL), asked: None, has_warned: false, actions: VecDeque::new() })]
+}
+
+impl Watcher {
+    fn warn_once(&mut self, cause: &TermsUnavailable) {
+        if !self.has_warned {
+            self.has_warned = true;
+            self.actions.push_back(Action::Warn(format!("this node cannot report deposits of bonds: {cause}")));
+        }
+    }
 }
 
 impl Companion for Watcher {
     fn handle(&mut self, now: Time, facts: &Facts<'_>, event: Event) -> Result<(), AnswerRefused> {
-        let terms = bond_terms(facts.tables);
+        let terms = match bond_terms(facts.tables) {
+            Ok(terms) => terms,
+            // Without terms, the node vouches for no deposit. The worker is not at fault, so this is no `AnswerRefused`.
+            Err(cause) => {
+                self.warn_once(&cause);
+                None
+            }
+        };
         if terms.is_some() {
             self.rounds.want(now);
         } else {

@@ -87,7 +87,8 @@ impl SettingsProgress {
         let place = self.0.iter().position(|of| of.decided != of.applied)?;
         let adapters = Tables::new(tables).adapters().expect("governance has read and written the tables");
         let Some(entry) = adapters.get(place) else {
-            let orders = bonds::orders(tables).expect("governance has written the rule for bonds");
+            let orders = bonds::orders(tables).expect("governance has read and written the tables");
+            let orders = orders.expect("orders are due only under a rule for bonds");
             return Some(DecidedSettings::of_bonds(self.0[place].decided, &orders));
         };
         let settings = Bytes::copy_from_slice(&entry.settings);

@@ -118,9 +118,11 @@ impl Node {
         if !self.cx.is_running() {
             return;
         }
-        let (tables, last) = (self.cx.committed_tables(), self.cx.log().chain.last());
-        let report = bonds::report(tables, (last.tip.network, self.cx.id(), last.sealer.node_key()), terms, deposits);
-        let is_due = self.leader.is_leading() && tables.are_bonds_due(now) == Ok(true);
+        let tables = self.cx.committed_tables();
+        let last = self.cx.log().chain.last();
+        let reporter = (last.tip.network, self.cx.id(), last.sealer.node_key());
+        let report = bonds::report(tables, reporter, terms, deposits).expect(READABLE);
+        let is_due = self.leader.is_leading() && tables.are_bonds_due(now).expect(READABLE);
         let due: Vec<_> = report.into_iter().chain(is_due.then_some(Request::AdvanceBonds)).collect();
         self.request_one_of(now, &due);
     }
@@ -150,3 +152,5 @@ impl Node {
         self.leader.layers.push(Layer { index, upto: txid, requests: vec![done], readers: Vec::new() });
     }
 }
+
+const READABLE: &str = "governance has read and written the tables";

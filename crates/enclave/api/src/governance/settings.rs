@@ -7,11 +7,12 @@
 
 use bytes::Bytes;
 use synod_attest::VendorRoots;
-use synod_companion::bonds;
+use synod_companion::bonds::{self, TermsUnavailable};
 use synod_governance::document::{Change, dry_run};
+use synod_governance::entries::BondRule;
 use synod_governance::statement::{proposal_digest, proposed};
-use synod_governance::{Action, ActionReason, Env, Read, Reason, Refused, SetAdapter, SetBond, Tables};
-use synod_jail::block_on;
+use synod_governance::{Action, ActionReason, Env, ProposalBody, Read, Reason, Refused, SetAdapter, SetBond, Tables};
+use synod_jail::{QueryFailed, WorkerHandle, block_on};
 use synod_node::governance_refusal;
 use synod_worker::Reply;
 
@@ -54,36 +55,66 @@ pub fn next_env(service: &Service, snapshot: &GovernanceSnapshot) -> Env {
 pub fn refusal(service: &Service, request: &[u8]) -> Option<Reply> {
     let is_for_adapters = |action: &Action| matches!(action, Action::SetAdapter(_) | Action::SetBond(_));
     let body = proposed(request).filter(|body| body.actions.iter().any(is_for_adapters))?;
-    let snapshot = service.committed.tables.latest();
-    let digest = proposal_digest(&service.committed.governance.network, &body);
-    if Tables(&snapshot.state).proposal_by_digest(&digest).ok()?.is_some() {
-        return None;
+    match refusal_of_proposal(service, &body) {
+        Ok(reply) => reply,
+        // To submit the proposal would skip the check.
+        Err(unreadable) => Some(governance_refusal(&unreadable.into())),
     }
-    let reasons = try_out(service, &snapshot, &body.actions).ok()?.err()?;
+}
+
+fn refusal_of_proposal(service: &Service, body: &ProposalBody) -> Read<Option<Reply>> {
+    let snapshot = service.committed.tables.latest();
+    let digest = proposal_digest(&service.committed.governance.network, body);
+    if Tables(&snapshot.state).proposal_by_digest(&digest)?.is_some() {
+        return Ok(None);
+    }
+    let Err(reasons) = try_out(service, &snapshot, &body.actions)? else { return Ok(None) };
     // The leader reports governance's own reasons when it orders the request.
     let is_adapters = |reason: &ActionReason| {
         matches!(reason.reason, Reason::AdapterRefuses { .. } | Reason::BondTermsRefused { .. })
     };
-    reasons.iter().any(is_adapters).then(|| governance_refusal(&Refused::Actions { reasons }))
+    Ok(reasons.iter().any(is_adapters).then(|| governance_refusal(&Refused::Actions { reasons })))
 }
 
 /// The adapters' reasons against the settings and the rules for bonds in these actions.
 fn refused(service: &Service, tables: Tables<'_>, actions: &[Action]) -> Read<Vec<ActionReason>> {
-    let (worker, protocol) = (&service.committed.worker, tables.protocol()?);
-    let objection =
-        |tried: Result<_, _>| tried.unwrap_or_else(|failed| Some(format!("they could not be checked: {failed}")));
-    let reason = |action: &Action| match action {
-        Action::SetAdapter(SetAdapter { name, settings }) => {
-            let tried = worker.try_settings(worker.find(name.as_str())?, Bytes::copy_from_slice(settings), protocol);
-            Some(Reason::AdapterRefuses { name: name.clone(), why: objection(block_on(tried))? })
+    let worker = &service.committed.worker;
+    let protocol = tables.protocol()?;
+    let mut reasons = Vec::new();
+    for (place, action) in actions.iter().enumerate() {
+        let reason = match action {
+            Action::SetAdapter(action) => reason_against_settings(worker, action, protocol),
+            Action::SetBond(SetBond { value }) => reason_against_bond_rule(worker, value, tables)?,
+            _ => None,
+        };
+        if let Some(reason) = reason {
+            reasons.push(ActionReason { action: Some(place), reason });
         }
-        Action::SetBond(SetBond { value }) => {
-            let query = bonds::review(bonds::terms_of(value, tables)?, value.fund.0);
-            let tried = worker.inquire(query, |answer| bonds::objection(&answer));
-            Some(Reason::BondTermsRefused { why: objection(block_on(tried))? })
-        }
-        _ => None,
+    }
+    Ok(reasons)
+}
+
+fn reason_against_settings(worker: &WorkerHandle, action: &SetAdapter, protocol: u32) -> Option<Reason> {
+    let SetAdapter { name, settings } = action;
+    // Governance itself refuses settings for an adapter that the network lacks.
+    let adapter = worker.find(name.as_str())?;
+    let tried = block_on(worker.try_settings(adapter, Bytes::copy_from_slice(settings), protocol));
+    objection(tried).map(|why| Reason::AdapterRefuses { name: name.clone(), why })
+}
+
+fn reason_against_bond_rule(worker: &WorkerHandle, rule: &BondRule, tables: Tables<'_>) -> Read<Option<Reason>> {
+    let terms = match bonds::terms_of(rule, tables) {
+        Ok(terms) => terms,
+        // Governance itself refuses the rule for this reason.
+        Err(TermsUnavailable::AdapterMissing) => return Ok(None),
+        Err(TermsUnavailable::Tables(unreadable)) => return Err(unreadable),
     };
-    let reasons = actions.iter().enumerate().filter_map(|(place, action)| Some((Some(place), reason(action)?)));
-    Ok(reasons.map(|(action, reason)| ActionReason { action, reason }).collect())
+    let query = bonds::review(terms, rule.fund.0);
+    let tried = block_on(worker.inquire(query, |answer| bonds::objection(&answer)));
+    Ok(objection(tried).map(|why| Reason::BondTermsRefused { why }))
+}
+
+/// A check that has failed counts as an objection.
+fn objection(tried: Result<Option<String>, QueryFailed>) -> Option<String> {
+    tried.unwrap_or_else(|failed| Some(format!("they could not be checked: {failed}")))
 }

@@ -19,6 +19,7 @@ use synod_api::{PayloadStore, PayloadWrite, Service};
 use synod_companion::payloads::{PayloadQuery, Record, Refusal, read_record};
 use synod_crypto::sha256;
 use synod_governance::Tables;
+use synod_jail::QueryFailed;
 use synod_peers::{Peer, PeerNetwork};
 use synod_transport::{Lock, Quota, TaskThread};
 use synod_types::boundary::SealedFiles;
@@ -38,6 +39,17 @@ pub struct Payloads {
     connections: Lock<BTreeMap<NodeId, transfer::Slot>>,
     /// Limits the contents that are being stored.
     writes: Arc<Quota>,
+}
+
+/// Why a node has no record under which it would store or send a content.
+#[derive(Debug, thiserror::Error)]
+enum NotHeld {
+    /// The worker has not answered, so the node may still be a holder.
+    #[error("the record of the payload cannot be read")]
+    Unanswered(#[from] QueryFailed),
+    /// The payload is absent, hidden or deleted, or it belongs on other nodes.
+    #[error(transparent)]
+    Refused(#[from] Refusal),
 }
 
 impl Payloads {
@@ -69,7 +81,8 @@ impl Payloads {
         record: Record,
         content: Bytes,
     ) -> Result<(), Refusal> {
-        let (nodes, own) = (self.nodes(), self.owner(self.network.own));
+        let nodes = self.nodes();
+        let own = self.owner(self.network.own);
         let of = |holder: &ActorId| nodes.iter().filter(|(_, owner)| owner == holder).map(|(peer, _)| *peer).collect();
         let others: Vec<Vec<Peer>> =
             record.content.holders.iter().filter(|holder| Some(**holder) != own).map(of).collect();
@@ -107,10 +120,11 @@ impl Payloads {
     }
 
     /// The record of a payload, if `actor` may read it and this node must store it.
-    async fn held_for(&self, actor: ActorId, id: u64) -> Option<Record> {
+    async fn held_for(&self, actor: ActorId, id: u64) -> Result<Record, NotHeld> {
         let query = PayloadQuery::Record(actor, id).into();
-        let record = self.service.committed.worker.inquire(query, |answer| read_record(&answer)).await;
-        self.held(record.ok()??).ok()
+        let record = self.service.committed.worker.inquire(query, |answer| read_record(&answer)).await?;
+        let record = record.ok_or(Refusal::PayloadNotFound)?;
+        Ok(self.held(record)?)
     }
 
     /// The listed nodes with their owners.

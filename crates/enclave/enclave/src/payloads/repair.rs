@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 
+use synod_jail::QueryFailed;
 use synod_peers::Peer;
 use synod_types::NodeId;
 
-use super::Payloads;
+use super::{NotHeld, Payloads};
 
 impl Payloads {
     /// The payloads on this node's disk; `None` if it fails.
@@ -42,7 +43,13 @@ impl Payloads {
         let own = self.network.own;
         for id in &self.list_of(peer).await? & ids {
             let Some(owner) = self.owner(own) else { break };
-            let Some(record) = self.held_for(owner, id).await else { continue };
+            let record = match self.held_for(owner, id).await {
+                Ok(record) => record,
+                // The worker is restarting, so the queries for the other payloads would fail too.
+                Err(NotHeld::Unanswered(failed @ QueryFailed::Unavailable)) => return Err(io::Error::other(failed)),
+                // The payload stays in `ids`, and the companion decides whether to ask again.
+                Err(NotHeld::Unanswered(QueryFailed::AdapterFailed) | NotHeld::Refused(_)) => continue,
+            };
             let Some(content) = self.fetch(peer, id).await? else { continue };
             if self.write_here(own.key, id, record, content).await.is_ok() {
                 ids.remove(&id);

@@ -118,7 +118,11 @@ impl Payloads {
                 service.committed.worker.inquire(query.into(), |answer| read_subset(&answer, &present)).await.ok()?;
             return Some(ids.into_iter().flat_map(u64::to_le_bytes).take(PAYLOAD_BYTES_MAX).collect());
         }
-        let record = self.held_for(owner, id).await.filter(|record| record.content.holders.contains(&owner))?;
+        // A peer must not learn the cause, which would show whether a hidden payload exists.
+        let Ok(record) = self.held_for(owner, id).await else { return None };
+        if !record.content.holders.contains(&owner) {
+            return None;
+        }
         match kind {
             PUT => self.write_here(peer.key, id, record, request.slice_ref(content)).await.ok().map(|()| Bytes::new()),
             GET => self.on_disk(peer.key, move |payloads| payloads.read(id, &record)).await?,
