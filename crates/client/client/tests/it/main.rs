@@ -7,4 +7,5 @@ mod dialling;
 mod governance;
 mod hedging;
 mod pipelining;
+mod time_provider;
 mod virtual_time;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
+use std::io;
 use std::os::unix::fs::OpenOptionsExt;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
@@ -91,9 +92,7 @@ pub fn check_stopped(disk: &Path) -> Result<(), Failure> {
 pub fn make(disk: &Path, settings: &Settings, size_gib: u64) -> Result<(), Failure> {
     let name = disk.file_name().unwrap_or_default().to_string_lossy();
     let draft = disk.with_file_name(format!(".{name}.draft"));
-    // The settings contain the operator's key.
-    let file = File::options().write(true).create(true).truncate(true).mode(0o600).open(&draft);
-    let file = file.map_err(unwritable(&draft))?;
+    let file = create_private(&draft).map_err(unwritable(&draft))?;
     file.set_len(size_gib << 30).map_err(unwritable(&draft))?;
     settings.write(&draft)?;
     let NodeConfig { directory, network, .. } = &settings.node;
@@ -104,6 +103,17 @@ pub fn make(disk: &Path, settings: &Settings, size_gib: u64) -> Result<(), Failu
     })
 }
 
+/// Creates a file that only its owner can read, because the settings on a disk contain the operator's key.
+fn create_private(path: &Path) -> io::Result<File> {
+    // The draft of an interrupted command would keep its permissions, and other users may have it open.
+    if let Err(error) = fs::remove_file(path)
+        && error.kind() != io::ErrorKind::NotFound
+    {
+        return Err(error);
+    }
+    File::options().write(true).create_new(true).mode(0o600).open(path)
+}
+
 /// The socket for QEMU's commands, next to the disk.
 pub const MONITOR: &str = "monitor";
 
@@ -111,6 +121,7 @@ pub const MONITOR: &str = "monitor";
 mod tests {
     use std::ffi::OsString;
     use std::io::{BufRead, BufReader, Write};
+    use std::os::unix::fs::PermissionsExt;
     use std::process::Stdio;
 
     use clap::Parser;
@@ -139,6 +150,17 @@ mod tests {
         copy_ledger(&args.out, &net.path().join("copy"), Settings::read(&args.out).unwrap().node.network).unwrap();
         disk(&args).unwrap();
         assert!(!net.path().join(".disk.draft").exists());
+    }
+
+    #[test]
+    fn only_its_owner_can_read_a_new_disk() {
+        let net = made_for_test(1);
+        let args = args(net.path());
+        let old_draft = File::create(net.path().join(".disk.draft")).unwrap();
+        old_draft.set_permissions(fs::Permissions::from_mode(0o644)).unwrap();
+        disk(&args).unwrap();
+        assert_eq!(fs::metadata(&args.out).unwrap().permissions().mode() & 0o777, 0o600);
+        assert_eq!(old_draft.metadata().unwrap().len(), 0, "a file that was open before gets no settings");
     }
 
     #[test]

@@ -94,6 +94,9 @@ impl Start {
         while parts.next(&mut read)?.is_some() {}
         let tables = tables.finish();
         let governance = GovernanceTables::of(tables.clone())?;
+        // A copy from another node is confirmed only later, so governance may not have written these tables. `Certification` relies on
+        // the keys of all voters, also of those that begin to co-sign later.
+        cosigners_among(state.tip.network, Tables::new(&tables), |_| true)?;
         let maps = maps.finish(state.tip.seqno, &state.payers, &manifest).map_err(SnapshotRefused::History)?;
         let digest = state_digest(&state, &requests.committed(0), &tables, maps);
         let checkpoint = Checkpoint { index: state.tip.index, format: FORMAT, digest, size: parts.size() };
@@ -107,10 +110,6 @@ impl Start {
         }
         let restored_log = Restored::after(prefix.clone());
         let configuration = restored_log.configuration(self.consensus.voters.iter().copied()).ok_or(parts.damaged())?;
-        // A copy from another node is confirmed only later, so governance may not have written these tables.
-        if cosigners_among(tip.network, Tables::new(&tables), |_| true).is_err() {
-            return Err(parts.damaged());
-        }
         let position = Position {
             certification: Certification::restore(state.certificates, configuration.voters, tip.network, &tables),
             // Nothing reads these of a committed entry.

@@ -35,7 +35,7 @@ use synod_worker::WorkerSnapshot;
 use crate::governance::settings::SettingsProgress;
 use crate::keys::epochs::{EpochStart, EpochState};
 use crate::keys::recovery::KeyRecords;
-use crate::log::certification::Records;
+use crate::log::certification::{CosignersUnreadable, Records};
 use crate::log::chain::Position;
 use crate::log::history::History;
 use crate::log::{Log, NewService};
@@ -88,6 +88,9 @@ pub enum SnapshotRefused {
     /// Another version wrote the governance tables in the snapshot.
     #[error("this version cannot decode the governance tables in the snapshot")]
     Tables(#[from] EntryRefused),
+    /// The node that has sent the snapshot lists a voter that governance would not accept.
+    #[error("the snapshot has an invalid list of voters")]
+    Voters(#[from] CosignersUnreadable),
 }
 
 impl Snapshot {

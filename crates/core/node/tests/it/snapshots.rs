@@ -1,8 +1,9 @@
 //! Nodes that start from a snapshot.
 
 use bytes::Bytes;
+use synod_crypto::NodeKey;
 use synod_governance::{Action, RotateServiceIdentity, SetProposalExpiry};
-use synod_node::{SnapshotRefused, StartError};
+use synod_node::{CosignersUnreadable, SnapshotRefused, StartError};
 use synod_types::NodeId;
 use synod_types::boundary::{EntryKind, LogRecord};
 
@@ -87,6 +88,27 @@ fn copies_need_a_confirmation_in_the_ledger() {
     assert_eq!(cluster.read(other, 7), Some("hello".into()));
     cluster.stop(other);
     assert!(unconfirmed(cluster.start_from_copy(other, copy, older)), "this ledger has no digest yet");
+}
+
+/// A node restores a copy before the ledger confirms it, so the sender chooses what the tables contain.
+#[test]
+fn copies_with_an_invalid_voter_key_are_refused() {
+    let (mut cluster, leader) = cluster();
+    cluster.write(leader, 1, put(7, "hello")).unwrap();
+    cluster.run_idle();
+    let other = cluster.nodes().find(|node| *node != leader).unwrap();
+    let honest = cluster.copy_snapshot(leader, other, |_| ());
+    cluster.restore(other, &honest).unwrap();
+
+    let key = NodeKey::from_seed(&[2; 32]).verifying_key().to_spki_der();
+    let find = |bytes: &[u8], wanted: &[u8]| bytes.windows(wanted.len()).position(|found| found == wanted);
+    let forged = cluster.copy_snapshot(leader, other, |part| {
+        let Some(node_list) = find(part, b"gov.nodes") else { return };
+        let offset = find(&part[node_list..], &key).expect("the harness gives node 2 this key");
+        part[node_list + offset] ^= 1;
+    });
+    let refused = cluster.restore(other, &forged).unwrap_err();
+    assert!(matches!(refused, SnapshotRefused::Voters(CosignersUnreadable::Key { node: NodeId(2) })), "{refused:?}");
 }
 
 #[test]

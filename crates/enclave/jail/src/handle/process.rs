@@ -24,7 +24,7 @@ pub enum Launcher {
     Process,
     /// In threads of this process, with these adapters and the built-in companions. Nothing confines them, and they end only
     /// when their pipes close.
-    #[cfg(feature = "testing")]
+    #[cfg(any(test, feature = "testing"))]
     Threads(Vec<synod_worker::AdapterKit>),
 }
 
@@ -71,7 +71,7 @@ impl Launcher {
                     .spawn()?;
                 process.child = Some(Lock::new(child));
             }
-            #[cfg(feature = "testing")]
+            #[cfg(any(test, feature = "testing"))]
             Self::Threads(kits) => {
                 let kits = kits.clone();
                 std::thread::Builder::new()

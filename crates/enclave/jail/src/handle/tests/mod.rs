@@ -3,6 +3,7 @@
 mod answers;
 mod files;
 mod journal;
+mod restarts;
 mod streams;
 
 use synod_types::ActorId;
