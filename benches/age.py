@@ -13,7 +13,7 @@ import sys
 import time
 from collections.abc import Callable
 
-from members import accept, synod
+from members import Json, accept, synod
 from processes import free_ports, resident_mb, running
 from sandbox import Sandbox, processes_of
 
@@ -68,11 +68,20 @@ def prepare_fourth_node(network: Sandbox, folder: pathlib.Path) -> None:
     (folder / "add-node.toml").write_bytes(proposal)
 
 
-def fourth_node_follows(network: Sandbox, folder: pathlib.Path) -> bool:
+def fourth_node_status(network: Sandbox, folder: pathlib.Path) -> Json:
     # The command fails while a node is silent, but still prints the status.
     command = [network.synod, "node", "status", "--json", "--nodes", folder / "four.json"]
-    status = json.loads(subprocess.run(command, capture_output=True, check=False).stdout)
-    return any(node["id"] == 4 and node["role"] == "follower" for node in status["nodes"])
+    nodes: list[Json] = json.loads(subprocess.run(command, capture_output=True, check=False).stdout)["nodes"]
+    return next(node for node in nodes if node["id"] == 4)
+
+
+def follows(status: Json) -> bool:
+    return bool(status["role"] == "follower")
+
+
+def has_whole_ledger(status: Json) -> bool:
+    """Only a node that has joined from a snapshot misses records. A young network has no snapshot."""
+    return follows(status) and status.get("missing_records") is None
 
 
 def wait_until(condition: Callable[[], bool], node: subprocess.Popen[bytes]) -> None:
@@ -91,9 +100,9 @@ def join(network: Sandbox, folder: pathlib.Path) -> None:
         accept(network, folder / "add-node.toml")
         started = time.monotonic()
         with log.open("w") as output, running(run_node, stdout=output, stderr=output) as node:
-            wait_until(lambda: fourth_node_follows(network, folder), node)
+            wait_until(lambda: follows(fourth_node_status(network, folder)), node)
             print(f"the fourth node follows after {time.monotonic() - started:.1f} s", flush=True)
-            wait_until(lambda: "the ledger is complete" in log.read_text(), node)
+            wait_until(lambda: has_whole_ledger(fourth_node_status(network, folder)), node)
             print(f"it has the whole ledger after {time.monotonic() - started:.1f} s", flush=True)
             finish(load)
 
