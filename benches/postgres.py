@@ -5,6 +5,7 @@ This is the yardstick beside `synod bench log`. Each transaction is one upsert i
 use TLS and prepared statements. Needs openssl, Debian's postgresql-15 and, if run as root, its user `postgres`.
 """
 
+import math
 import os
 import pathlib
 import re
@@ -96,6 +97,10 @@ class Cluster:
         options = f"--no-vacuum --protocol prepared --file upsert.sql --client {clients} --jobs 2 --time {seconds}"
         report = self.run(PROGRAMS / "pgbench", *options.split(), "postgres")
         figures = dict(re.findall(r"^(tps|latency average) = ([0-9.]+)", report, re.MULTILINE))
+        # The time includes the TLS handshakes. If they use all of it, pgbench succeeds without a transaction.
+        if "tps" not in figures:
+            print(f"warning: {clients} clients needed more than {seconds} s to connect", file=sys.stderr)
+            return 0.0, math.nan
         return float(figures["tps"]), float(figures["latency average"])
 
 
