@@ -9,10 +9,10 @@ use serde_json::{Value, json};
 use synod_client::Client;
 use synod_client::governance::Governance;
 use synod_evm::access_rules::Rules;
-use synod_governance::document::Document;
 use synod_types::ActorId;
 
 use crate::cli::ContractArgs;
+use crate::command::constitution_text::parse_constitution;
 use crate::command::json_rpc::{self, Answer, METHOD_UNKNOWN, RpcError, UNAUTHORIZED};
 use crate::failure::{Failure, SAME_VERSION};
 
@@ -64,11 +64,8 @@ impl Contract {
     pub async fn open(args: &ContractArgs) -> Result<Self, Failure> {
         let client = args.network.client()?;
         let toml = Governance::new(&client).agreed_constitution().await?.view.toml;
-        let document = Document::parse(&toml).map_err(|problems| {
-            let first = problems.first().map(ToString::to_string).unwrap_or_default();
-            Failure::new(format!("the constitution cannot be read: {first}"), SAME_VERSION)
-        })?;
-        let names = document.constitution().names().into_iter().map(|(id, name)| (id, name.to_owned()));
+        let constitution = parse_constitution(&toml, SAME_VERSION)?;
+        let names = constitution.names().into_iter().map(|(id, name)| (id, name.to_owned()));
         let actors = Actors(names.collect());
         Ok(Self { address: args.address, actors, client, instance: args.instance.clone() })
     }

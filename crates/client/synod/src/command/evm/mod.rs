@@ -13,9 +13,9 @@ use alloy_primitives::B256;
 use serde_json::{Value, json};
 use synod_client::Client;
 use synod_client::governance::Governance;
-use synod_governance::document::Document;
 
 use crate::cli::{EvmCommand, EvmImportArgs};
+use crate::command::constitution_text::parse_constitution;
 use crate::failure::{Failure, Hint};
 use crate::output;
 use authority::{CODE_SIZE_DEFAULT, Rules};
@@ -121,9 +121,8 @@ impl Survey {
 /// The adapter's settings in force.
 async fn settings(client: &Client) -> Result<Value, Failure> {
     let toml = Governance::new(client).agreed_constitution().await?.view.toml;
-    let document =
-        Document::parse(&toml).map_err(|_| "the constitution is not valid").hint("check the versions of the nodes")?;
-    let evm = document.constitution().adapters.iter().find(|adapter| adapter.name.as_str() == synod_evm::NAME);
+    let constitution = parse_constitution(&toml, "check the versions of the nodes")?;
+    let evm = constitution.adapters.iter().find(|adapter| adapter.name.as_str() == synod_evm::NAME);
     Ok(evm.and_then(|evm| serde_json::from_slice(&evm.settings).ok()).unwrap_or_default())
 }
 

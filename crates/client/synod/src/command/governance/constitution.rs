@@ -8,15 +8,16 @@ use serde_json::{Value, json};
 use synod_client::governance::AgreedConstitution;
 use synod_client::now;
 use synod_describe::settings_diff;
-use synod_governance::document::{Change, Document, diff};
+use synod_governance::document::{Change, diff};
 use synod_governance::renewal::{Expiring, expiring};
 use synod_governance::{Constitution, Role};
 use synod_worker::AdapterKit;
 
 use super::session::Session;
 use crate::cli::{ConstitutionCommand, ConstitutionDiffArgs};
+use crate::command::constitution_text::parse_constitution;
 use crate::command::node::warn_of_refused_settings;
-use crate::failure::{Failure, Hint};
+use crate::failure::Failure;
 use crate::founding::{Founding, Refused, read_expected};
 use crate::output;
 
@@ -43,8 +44,7 @@ pub async fn constitution(command: ConstitutionCommand, kits: &[AdapterKit], jso
 
 /// Reads a node's response.
 fn parse(toml: &str) -> Result<Constitution, Failure> {
-    let document = Document::parse(toml).map_err(|_| "the node's response contains no constitution");
-    Ok(document.hint("check that client and nodes have the same version")?.constitution().clone())
+    parse_constitution(toml, "check that client and nodes have the same version")
 }
 
 /// Prints how the constitution in force differs from the file.

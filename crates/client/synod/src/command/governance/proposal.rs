@@ -8,7 +8,6 @@ use synod_client::now;
 use synod_crypto::random_bytes;
 use synod_describe::{evidence, proposal as show, settings_diff};
 use synod_governance::bounded::{Blob, List, Note};
-use synod_governance::document::Document;
 use synod_governance::{Action, ProposalBody, Refused, Request, SetProtocol, WithdrawalBody};
 use synod_types::Digest;
 
@@ -16,6 +15,7 @@ use crate::cli::{
     ProposalCommand, ProposalIdArgs, ProposalListArgs, ProposalPrepareArgs, ProposalSubmitArgs, ProposalTerms,
 };
 use crate::command::bitcoin::warn_of_repair;
+use crate::command::constitution_text::parse_constitution;
 use crate::failure::{Failure, Hint};
 use crate::output;
 
@@ -206,8 +206,8 @@ async fn show_one(args: ProposalIdArgs, json: bool) -> Result<(), Failure> {
     }
     // It decides what members read before they vote: names, and whether nodes follow the rules.
     let in_force = session.governance.agreed_constitution().await?.view;
-    let document = Document::parse(&in_force.toml).map_err(|_| Failure::new(NO_CONSTITUTION, DO_NOT_VOTE))?;
-    output::text(&show::proposal(&answer.view, body.as_ref(), document.constitution()))
+    let constitution = parse_constitution(&in_force.toml, DO_NOT_VOTE)?;
+    output::text(&show::proposal(&answer.view, body.as_ref(), &constitution))
 }
 
 async fn withdraw(args: ProposalIdArgs, json: bool) -> Result<(), Failure> {
@@ -219,9 +219,6 @@ async fn withdraw(args: ProposalIdArgs, json: bool) -> Result<(), Failure> {
     let signed = session.sign(&WithdrawalBody { proposal: args.id, digest }, &signer)?;
     session.submit_on_proposal(&Request::Withdraw(signed), json).await
 }
-
-/// The error if a node's constitution is malformed.
-const NO_CONSTITUTION: &str = "the node's response contains no constitution";
 
 #[cfg(test)]
 mod tests {

@@ -14,6 +14,7 @@ use synod_governance::view::RequestResult;
 use synod_governance::{Constitution, Request, Statement};
 
 use crate::cli::NetworkArgs;
+use crate::command::constitution_text::parse_constitution;
 use crate::failure::{Failure, Hint};
 use crate::output;
 use synod_types::ActorId;
@@ -125,12 +126,11 @@ pub async fn actor_ids(governance: &Governance, actors: &[String]) -> Result<Vec
         return Ok(ids);
     }
     let in_force = governance.agreed_constitution().await?.view;
-    let document =
-        Document::parse(&in_force.toml).map_err(|_| Failure::new("the constitution cannot be read", MISMATCH))?;
+    let constitution = parse_constitution(&in_force.toml, MISMATCH)?;
     let id_of = |actor: &String| {
         let unknown =
             || Failure::new(format!("there is no actor {actor:?}"), "synod constitution show lists the actors");
-        ActorId::from_hex(actor).or_else(|| document.constitution().actor_named(actor)).ok_or_else(unknown)
+        ActorId::from_hex(actor).or_else(|| constitution.actor_named(actor)).ok_or_else(unknown)
     };
     actors.iter().map(id_of).collect()
 }

@@ -8,6 +8,7 @@ use synod_governance::document::Document;
 use synod_types::Digest;
 
 use crate::cli::TrustArgs;
+use crate::command::constitution_text::parse_constitution;
 use crate::failure::{Failure, Hint};
 use crate::output;
 
@@ -75,8 +76,7 @@ impl TrustArgs {
 
 /// Reads a constitution that a node sent.
 pub(super) fn parse(text: &str) -> Result<Constitution, Failure> {
-    let document = Document::parse(text).map_err(|_| "the constitution cannot be read").hint(VERSIONS)?;
-    Ok(document.constitution().clone())
+    parse_constitution(text, VERSIONS)
 }
 
 const VERSIONS: &str = "the node and this program have different versions";
