@@ -25,5 +25,8 @@ pub const SHARED_WORK: u32 = 5;
 /// public contracts from an address of its own.
 pub const ACCESS_RULES: u32 = 6;
 
+/// The rules that let a network outlive its machines, keys and founders. They share their number with [`ACCESS_RULES`].
+pub const LIFETIMES: u32 = 6;
+
 /// The highest protocol that this program knows. New networks begin with it.
 pub const LATEST: u32 = ACCESS_RULES;
