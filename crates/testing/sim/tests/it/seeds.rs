@@ -7,8 +7,8 @@ use std::time::Duration;
 use synod_node::Times;
 use synod_sim::swarm::{Decision, Delay, DiskFaults, Fault, Target, Workload};
 use synod_sim::{
-    Failure, Probes, Report, Swarm, simulate, simulate_cosigned, simulate_liar, simulate_quorums, simulate_relays,
-    simulate_swarm, simulate_upgrade,
+    Failure, Probes, Report, Swarm, simulate, simulate_cosigned, simulate_liar, simulate_product, simulate_quorums,
+    simulate_relays, simulate_swarm, simulate_upgrade,
 };
 
 /// The range of seeds, from `SYNOD_SIM_SEED` and `SYNOD_SIM_SEEDS`.
@@ -64,6 +64,7 @@ fn a_thousand_seeds_pass_and_reach_every_fault() {
         assert!(total.forks_left_to_members * 20 < total.lies_proven, "nodes resolve most forks themselves: {total:?}");
         let never: Vec<_> = total
             .named()
+            .take_while(|(name, _)| *name != FIRST_PRODUCT_PROBE)
             .filter(|(name, count)| {
                 *count == 0
                     && !["given_up", "lease_restarts", "forks_left_to_members", "stopped_by_liars"].contains(name)
@@ -71,6 +72,28 @@ fn a_thousand_seeds_pass_and_reach_every_fault() {
             .collect();
         assert!(never.is_empty(), "a simulation in which this never happens does not test it: {never:?}");
     }
+}
+
+/// This counter and all later ones count only in seeds with all adapters.
+const FIRST_PRODUCT_PROBE: &str = "due_calls";
+
+#[test]
+fn seeds_with_all_adapters_use_every_feature() {
+    let total = run(0..14, simulate_product).unwrap_or_else(|failure| panic!("{failure}"));
+    let of_features = total.named().skip_while(|(name, _)| *name != FIRST_PRODUCT_PROBE);
+    // A conviction of the one node with a bond takes more seeds.
+    let never: Vec<_> = of_features.filter(|(name, count)| *count == 0 && *name != "bonds_forfeited").collect();
+    assert!(never.is_empty(), "a simulation in which this never happens does not test it: {never:?}");
+    assert_eq!(total.stopped_by_liars, 0, "a stopped run skips the last checks of its applications");
+}
+
+/// Signatures are random, and the vault's key must not depend on them.
+#[test]
+fn a_seed_with_custody_gives_the_same_event_log() {
+    let [first, second] =
+        [7, 7].map(|seed| simulate_product(seed, false).unwrap_or_else(|failure| panic!("{failure}")));
+    assert_eq!(first, second);
+    assert!(first.probes.deposits_minted > 0);
 }
 
 /// Otherwise the seeds with fewer liars would show nothing.
