@@ -127,10 +127,10 @@ impl Accounts {
         Ok(())
     }
 
-    /// Whether all funds lie in one output, and no deposit beside it.
-    pub fn are_swept(&self, chain: &Chain, status: &Status) -> bool {
+    /// Whether no deposit is left unspent on the chain.
+    pub fn are_swept(&self, chain: &Chain) -> bool {
         let is_deposit = |outpoint| self.deposits.values().any(|payment| payment.outpoint == outpoint);
-        vault_outputs(chain, status).len() == 1 && !chain.unspent().any(|(outpoint, _)| is_deposit(outpoint))
+        !chain.unspent().any(|(outpoint, _)| is_deposit(outpoint))
     }
 
     /// Whether the network has `listed` each withdrawal as paid or returned.
@@ -165,6 +165,9 @@ impl Accounts {
         }
         if status.supply != balances.values().sum::<u64>() || status.unpaid != 0 {
             return broken("the supply is the sum of all balances", format!("{balances:?}, with {status:?}"));
+        }
+        if vault_outputs(chain, status).len() != 1 {
+            return broken("all funds lie in one output", format!("{:?}", vault_outputs(chain, status)));
         }
         if !is_under_newest_key(status) {
             return broken("the vault moves to the newest key", format!("{status:?}"));

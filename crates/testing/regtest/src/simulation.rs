@@ -288,7 +288,7 @@ impl Simulation {
                 self.world.wait(24 * 3_600);
             }
             quiet = if status.transaction.is_none() && !deals_shares(&status) && !waits { quiet + 1 } else { 0 };
-            if quiet == 6 && self.accounts.are_swept(&self.world.chain, &status) {
+            if quiet == 6 && self.accounts.are_swept(&self.world.chain) {
                 return self.check_accounts();
             }
             quiet %= 6;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use synod_companion::{Companion, CompanionKit, Event, Identity, Query};
+use synod_companion::{Companion, CompanionKit, Event, Identity, Query, Ticket};
 use synod_types::{NodeId, Seqno};
 
 use crate::clock::Instant;
@@ -18,6 +18,8 @@ pub struct Hosted {
     pub spins: u32,
     /// Until then, commits do not wake it.
     pub ignores_commits_until: Instant,
+    /// The fetches that it has cancelled, and whose results it does not get.
+    pub dropped_fetches: BTreeSet<Ticket>,
     /// Whether a [`Step::Commit`] is in the queue.
     pub is_commit_planned: bool,
 }
@@ -49,6 +51,7 @@ impl Hosted {
                 wake_at: None,
                 spins: 0,
                 ignores_commits_until: Instant(0),
+                dropped_fetches: BTreeSet::new(),
                 is_commit_planned: false,
             }));
         }

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use synod_governance::Tables;
+use synod_governance::{Action, RemoveNode, Tables};
 use synod_ledger::{RootProof, SealedBlock, SignedMessage, SignedRequest};
 use synod_node::{ClientRequest, Event, Lie, cosigners_among, method_name};
 use synod_types::{Decode, NodeId, TxId};
@@ -51,6 +51,14 @@ impl World {
     pub(crate) fn end_lies(&mut self) -> Checked {
         self.have_lies_ended = true;
         Vec::from_iter(self.liars.keys().copied()).into_iter().try_for_each(|node| self.shut_down(node))
+    }
+
+    /// Has members remove the listed liars that cannot start from their own forged ledgers.
+    pub(crate) fn remove_refused_liars(&mut self) {
+        let is_refused = |node: &NodeId| self.liars.contains_key(node) && !self.machines[node].participates();
+        for node in Vec::from_iter(self.truth.listed().into_iter().filter(is_refused)) {
+            self.decide_on(Action::RemoveNode(RemoveNode { node }));
+        }
     }
 
     /// Whether liars can stop the network: the others are too few for a certificate, or a leader has locked them on two histories.

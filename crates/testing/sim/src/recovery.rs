@@ -72,10 +72,12 @@ impl World {
         // Only its own clock stops a removed node that does not know of its removal, and that clock may be slow.
         let patience = synod_node::REQUEST_TIMEOUT * if self.swarm.new_nodes > 0 { 2 } else { 1 };
         let until = self.now.after(patience).plus(1_000_000);
+        // Companions keep sending requests.
+        let last_token = if self.swarm.adapters == Adapters::Log { u64::MAX } else { self.tokens };
         self.run_until(until)?;
         for (node, machine) in &self.machines {
             let sessions = machine.process.as_ref().map(|process| &process.sessions);
-            if let Some(session) = sessions.and_then(|sessions| sessions.values().next()) {
+            if let Some((_, session)) = sessions.and_then(|sessions| sessions.range(..=last_token).next()) {
                 return violated("everyone gets an answer", format!("node {node} has left {session:?} without one"));
             }
         }

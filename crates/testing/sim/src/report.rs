@@ -11,6 +11,7 @@ use crate::check::{Checked, Violation};
 use crate::clock::Instant;
 use crate::recovery::SERVES_EVERYONE;
 use crate::swarm::{Fault, Swarm};
+use crate::users::USERS_FINISH;
 use crate::world::World;
 
 macro_rules! probes {
@@ -190,6 +191,8 @@ probes! {
     bonds_released,
     /// Bonds that went to the fund.
     bonds_forfeited,
+    /// Runs in which too few organisations had co-signing voters to generate a key for the vault.
+    runs_without_vault,
     /// Wrong messages of a node with a share of the vault's key.
     lies_of_holders,
     /// Reorganisations of the Bitcoin chain.
@@ -317,8 +320,7 @@ pub fn simulate_swarm(seed: u64, swarm: Swarm, prints: bool) -> Result<Report, F
         Adapters::All => applications::run(seed, &world),
     };
     let mut world = world.into_inner();
-    // With companions, some request is always on its way.
-    let outlasts_timeouts = seed.is_multiple_of(TIMEOUTS_OUTLASTED_EVERY) && !has_liar && adapters == Adapters::Log;
+    let outlasts_timeouts = seed.is_multiple_of(TIMEOUTS_OUTLASTED_EVERY) && !has_liar;
     match end(&mut world, seed, served, outlasts_timeouts) {
         Ok(recovery) => Ok(Report { trace: world.trace.digest(), probes: world.final_probes(), recovery }),
         Err(violation) => {
@@ -330,7 +332,15 @@ pub fn simulate_swarm(seed: u64, swarm: Swarm, prints: bool) -> Result<Report, F
 
 /// Ends the faults, and audits the run. `served` is its result so far. Returns how long the recovery took.
 fn end(world: &mut World, seed: u64, served: Checked, outlasts_timeouts: bool) -> Checked<u64> {
-    let recovery = match served.and_then(|()| world.recover()) {
+    let recovered = match served {
+        Ok(()) => world.recover(),
+        // Only a network that has stopped as a whole may excuse that.
+        Err(unfinished) if unfinished.claim == USERS_FINISH && world.may_be_stopped_by_liars() => {
+            world.recover().and(Err(unfinished))
+        }
+        Err(violation) => Err(violation),
+    };
+    let recovery = match recovered {
         Err(violation) if violation.claim == SERVES_EVERYONE && world.may_wait_for_members() => {
             world.probes.forks_left_to_members += 1;
             return Ok(0);

@@ -56,11 +56,13 @@ pub fn run(seed: u64, world: &RefCell<World>) -> Checked {
 async fn end_faults(task: &Task<'_>) -> Checked {
     let faults_last = task.world().swarm.faults_last;
     task.sleep(Delay { min: faults_last, max: faults_last }).await;
-    let mut world = task.world();
     // The log's client has spread its few writes over the time of the faults.
-    world.swarm.workload.think = Delay::QUICK;
-    world.heal()?;
-    world.end_lies()
+    task.world().swarm.workload.think = Delay::QUICK;
+    task.world().heal()?;
+    task.world().end_lies()?;
+    task.sleep(RESTART_TAKES).await;
+    task.world().remove_refused_liars();
+    Ok(())
 }
 
 /// Waits before the next of about `steps` steps, so that they spread over the time of the faults.
@@ -68,6 +70,9 @@ async fn think(task: &Task<'_>, steps: u64) {
     let faults_last = task.world().swarm.faults_last;
     task.sleep(Delay { min: 0, max: 2 * faults_last / steps }).await;
 }
+
+/// Longer than a shutdown and the start after it.
+const RESTART_TAKES: Delay = Delay { min: 1_500_000, max: 1_500_000 };
 
 /// How long the applications may take after the faults, in microseconds. This allows for the third attempt to generate a key, and
 /// for the longest pause before a node copies payloads again.

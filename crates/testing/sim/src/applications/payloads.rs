@@ -42,12 +42,7 @@ pub async fn run(task: &Task<'_>) -> Checked {
     task.until_true("the removal of a deleted payload", |world| nodes_with(world, &deleted).is_empty()).await;
     for payload in &payloads {
         task.until_true("a copy on each node of a holder", |world| is_everywhere(world, payload)).await;
-        let world = task.world();
-        for node in nodes_with(&world, payload).into_iter().filter(|node| world.is_serving(*node)) {
-            if world.read_payload(node, author.actor.id, payload.id)?.is_some_and(|read| read != payload.content) {
-                return violated("a payload keeps its content", format!("payload {} at node {node}", payload.id));
-            }
-        }
+        task.until("the content from each of these", async || is_readable(&task.world(), author, payload)).await?;
     }
     Ok(())
 }
@@ -97,6 +92,23 @@ fn lose_a_copy(world: &mut World, payload: &Payload) {
 fn is_everywhere(world: &World, payload: &Payload) -> bool {
     let nodes = nodes_with(world, payload);
     nodes.is_empty() || nodes == nodes_of_holders(world, payload)
+}
+
+/// `Some` if each node with a file returns the content. A node that has just started may still lack the record.
+fn is_readable(world: &World, reader: User<'_>, payload: &Payload) -> Checked<Option<()>> {
+    for node in nodes_with(world, payload) {
+        if !world.is_serving(node) {
+            return Ok(None);
+        }
+        match world.read_payload(node, reader.actor.id, payload.id)? {
+            None => return Ok(None),
+            Some(content) if content == payload.content => {}
+            Some(_) => {
+                return violated("a payload keeps its content", format!("payload {} at node {node}", payload.id));
+            }
+        }
+    }
+    Ok(Some(()))
 }
 
 fn nodes_with(world: &World, payload: &Payload) -> Vec<NodeId> {

@@ -14,10 +14,7 @@ impl Swarm {
         let drawn = Self::draw(seed);
         let (nodes, rules) = *prng.pick(&NETWORKS);
         let faults_last = prng.between(6_000_000, 16_000_000);
-        let mut faults = faults(prng, nodes, faults_last);
-        // With co-signatures, a node with an old disk counts as a liar.
-        let is_for_good = |fault: &Fault| matches!(fault, Fault::RollBack { .. } | Fault::Forge { .. });
-        faults.retain(|(_, fault)| !is_for_good(fault));
+        let faults = faults(prng, nodes, faults_last);
         // The applications make most of the load.
         let think = Delay { min: 0, max: faults_last };
         let mut swarm = Self {
@@ -37,6 +34,10 @@ impl Swarm {
             0 => swarm.change_one_node(prng),
             1 if rules.is_cosigned() => swarm.add_liar(prng),
             _ => {}
+        }
+        // With co-signatures, a node with an old disk counts as a liar. And members would have to remove it before they change another.
+        if rules.is_cosigned() || !swarm.decisions.is_empty() {
+            swarm.faults.retain(|(_, fault)| !matches!(fault, Fault::RollBack { .. } | Fault::Forge { .. }));
         }
         swarm.faults.sort_by_key(|(at, _)| *at);
         swarm

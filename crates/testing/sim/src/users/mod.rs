@@ -16,7 +16,6 @@ use synod_worker::ActorFacts;
 use crate::check::{Checked, violated};
 use crate::clock::Instant;
 use crate::prng::Prng;
-use crate::recovery::SERVES_EVERYONE;
 use crate::swarm::Delay;
 use crate::world::{ScheduledEvent, World};
 
@@ -43,6 +42,9 @@ pub struct User<'t> {
     pub actor: ActorFacts,
 }
 
+/// The property that a run violates if a story does not end.
+pub const USERS_FINISH: &str = "without faults, each user finishes its work";
+
 /// The work of a task.
 pub type Story<'t> = Pin<Box<dyn Future<Output = Checked> + 't>>;
 
@@ -61,7 +63,7 @@ pub fn run(world: &RefCell<World>, stories: Vec<(&Task<'_>, Story<'_>)>, deadlin
             if world.queue.next_at().is_none_or(|at| at > deadline) {
                 let waiting =
                     open.iter().flatten().map(|(task, _)| format!("{} awaits {}; ", task.name, task.awaits.get()));
-                return violated(SERVES_EVERYONE, waiting.collect::<String>() + &world.summary());
+                return violated(USERS_FINISH, waiting.collect::<String>() + &world.summary());
             }
             world.step()?;
             world.woken.take()

@@ -56,6 +56,7 @@ impl World {
                 Event::Timeout
             }
             Step::Wake(_) => return Ok(()),
+            Step::Deliver(Event::Fetched(ticket, _)) if hosted.dropped_fetches.contains(&ticket) => return Ok(()),
             Step::Deliver(event) => event,
             Step::Answer(query) => {
                 // The answer is from an earlier state than the facts that arrive with it.
@@ -162,8 +163,12 @@ impl World {
                 self.plan_step(after, node, place, Step::CopyPayloads(from, ids));
             }
             Action::Warn(warning) => self.trace.remark(self.now, node, || warning),
-            // The result of a cancelled fetch may still arrive, and here it always does.
-            Action::CancelFetch(_) | Action::SetGauge(..) => {}
+            // The result of a cancelled fetch may still arrive.
+            Action::CancelFetch(_) if self.companion_chance.chance(300_000) => {}
+            Action::CancelFetch(ticket) => {
+                self.hosted(node, place).dropped_fetches.insert(ticket);
+            }
+            Action::SetGauge(..) => {}
         }
         Ok(())
     }

@@ -1,12 +1,12 @@
 //! The files of payloads on the nodes' disks, and their transfers.
 //!
-//! The checks and their order are those of the enclave (`payloads/transfer.rs`), with the same queries and the same encryption. A
-//! transfer succeeds if the two nodes have a clear channel.
+//! A transfer uses the queries and the encryption of the enclave (`payloads/transfer.rs`), but no connection of its own. It succeeds
+//! if the two nodes have a clear channel.
 
 use std::collections::BTreeSet;
 
 use synod_companion::Event;
-use synod_companion::payloads::{PayloadQuery, Record, read_record};
+use synod_companion::payloads::{PayloadIds, PayloadQuery, Record, read_record, read_subset};
 use synod_governance::Tables;
 use synod_types::{ActorId, NodeId};
 
@@ -40,8 +40,11 @@ impl World {
         }
         // The sender decides with its own tables whose node is asking.
         let Some(owner) = self.owner_at(from, node) else { return Ok(ids) };
-        let mut remaining = Vec::new();
-        for id in ids {
+        let present: BTreeSet<_> = self.machines[&from].payloads.keys().copied().collect();
+        let answer = self.answer_query(from, &PayloadQuery::Held(owner, PayloadIds(present.clone())).into())?;
+        let offered = read_subset(&answer, &present).expect("this worker keeps the format");
+        let mut remaining: Vec<_> = ids.difference(&offered).copied().collect();
+        for id in &ids & &offered {
             match self.read_payload(from, owner, id)? {
                 Some(content) if self.store_payload(node, id, &content)? => self.probes.payloads_copied += 1,
                 _ => remaining.push(id),

@@ -16,7 +16,7 @@ impl World {
         self.trace.note(self.now, node, "fetches", &[("question", tag)]);
         self.probes.fetches += 1;
         self.questions.fetched(node, self.started_at(node), tag, fetch.idempotency_key)?;
-        let observation = if self.liars.contains_key(&node) {
+        let observation = if self.liars.contains_key(&node) && !self.have_lies_ended {
             Ok(price_response(FORGED_PRICE))
         } else if self.draws_companion_fault() {
             self.questions.note_failure(tag);

@@ -2,7 +2,7 @@
 
 mod relay;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
 use alloy_primitives::Address;
@@ -16,13 +16,14 @@ use synod_governance::bounded::{Name, TextBlob};
 use synod_governance::entries::AdapterEntry;
 use synod_regtest::checks::{Accounts, deals_shares, is_under_newest_key};
 use synod_regtest::{Chain, script};
-use synod_types::Threshold;
 
 use self::relay::{Relay, request};
 use super::ethereum::{self, Wallet, input_with_bytes, word};
 use crate::check::Checked;
 use crate::clock::EPOCH;
+use crate::governor::READABLE;
 use crate::users::{Http, Task, User};
+use crate::world::World;
 
 /// An organisation with its customers, and Bitcoin.
 struct Custody<'t> {
@@ -85,19 +86,28 @@ async fn configure(user: User<'_>) -> Checked<Address> {
     Ok(token)
 }
 
-/// The vault's address; `None` if the network can have no key. That needs co-signatures, and four organisations with voters.
+/// The vault's address; `None` if the network can have no key.
 async fn first_key(user: User<'_>) -> Checked<Option<String>> {
     let attempt = async || {
         let status: Status = request(user, &Http::get(NAME, "status")).await?;
-        let world = user.task.world();
-        let owners = synod_companion::reports::voters(world.tables()).expect("a node has shown these tables").0.len();
-        Ok(match status.keys.into_iter().next() {
-            Some(key) => Some(Some(key.vault_address)),
-            None if world.is_calm() && owners < Threshold::PARTIES_TO_TOLERATE_A_LIAR => Some(None),
-            None => None,
-        })
+        if let Some(key) = status.keys.into_iter().next() {
+            return Ok(Some(Some(key.vault_address)));
+        }
+        let mut world = user.task.world();
+        if !world.is_calm() || can_hold_bitcoin(&world) {
+            return Ok(None);
+        }
+        world.probes.runs_without_vault += 1;
+        Ok(Some(None))
     };
     user.task.until("the first key", attempt).await
+}
+
+/// Custody needs co-signatures, and four organisations with voters.
+fn can_hold_bitcoin(world: &World) -> bool {
+    let nodes = world.tables().nodes().expect(READABLE);
+    let owners: BTreeSet<_> = nodes.values().filter(|node| node.is_active_voter()).map(|node| node.owner).collect();
+    world.swarm.rules.is_cosigned() && owners.len() >= 4
 }
 
 impl Custody<'_> {
@@ -144,7 +154,7 @@ impl Custody<'_> {
         if status.transaction.is_some() || deals_shares(&status) || !is_under_newest_key(&status) {
             return Ok(None);
         }
-        if !self.accounts.are_swept(&self.chain, &status) {
+        if !self.accounts.are_swept(&self.chain) {
             // The deposit may lack a confirmation after a reorganisation.
             self.blocks_wanted = 1;
             return Ok(None);
