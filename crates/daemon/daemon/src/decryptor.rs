@@ -12,9 +12,13 @@
 //! In a confidential VM or container, the untrusted host supplies these files, and the child shares the machine with the keys. So the child
 //! enters the worker's jail before the node sends it a file. A child that the file takes over can then only answer, and the node parses
 //! that answer like a plain file from the host. Without seccomp, the child runs as the worker does: with a warning, and without a jail.
+//!
+//! Only the node writes to the log. It kills a child that takes too long, and shortens and escapes the child's reason.
 
 use std::io::{self, Read, Write};
-use std::process::{Child, Command, ExitCode};
+use std::process::{Child, Command, ExitCode, ExitStatus};
+use std::thread;
+use std::time::Duration;
 
 use synod_crypto::der;
 use synod_enclave::{confine_child, own_program, spawn_confined};
@@ -51,7 +55,16 @@ pub fn run_if_decryptor(decrypt: Decryptor) -> Option<ExitCode> {
 fn run_child(decrypt: Decryptor) -> io::Result<u8> {
     synod_tee::protect_memory()?;
     confine_child()?;
-    serve(decrypt, io::stdin(), io::stdout())
+    match serve(decrypt, io::stdin(), io::stdout()) {
+        Ok(status) => Ok(status),
+        Err(error) => {
+            // The node discards this process's standard error.
+            let mut output = io::stdout();
+            write!(output, "cannot decrypt it: {error}")?;
+            output.flush()?;
+            Ok(UNUSABLE)
+        }
+    }
 }
 
 /// Answers one request. Returns the exit status.
@@ -76,33 +89,73 @@ fn serve(decrypt: Decryptor, input: impl Read, mut output: impl Write) -> io::Re
 
 fn decrypt_in_child(encrypted: &[u8], passphrase: &str) -> Result<Decrypted, DecryptError> {
     let command = own_program("synod-decryptor", ARGUMENT).map_err(child_failed)?;
-    ask(command, encrypted, passphrase)
+    ask(command, encrypted, passphrase, DECRYPTION_TIMEOUT)
 }
 
 /// The node's side.
-fn ask(command: Command, encrypted: &[u8], passphrase: &str) -> Result<Decrypted, DecryptError> {
+fn ask(command: Command, encrypted: &[u8], passphrase: &str, timeout: Duration) -> Result<Decrypted, DecryptError> {
     let (mut child, confinement) = spawn_confined(command).map_err(child_failed)?;
     if !confinement.seccomp {
         let hint = "use a kernel with seccomp filters, and allow the node the system calls seccomp and landlock_*";
         tracing::warn!(target: log::RUN, hint, "the process that decrypts a file is not jailed");
     }
-    let answer = exchange(&mut child, encrypted, passphrase);
-    // Both pipes are closed now, so the child cannot wait for this process.
-    let status = child.wait().map_err(child_failed)?;
+    let input = child.stdin.take().expect("standard input is a pipe");
+    let output = child.stdout.take().expect("standard output is a pipe");
+    let (ended, answer) = thread::scope(|scope| {
+        let conversation = scope.spawn(move || exchange(input, output, encrypted, passphrase));
+        // The end of the child closes its pipes, and so ends the conversation.
+        let ended = wait_or_kill(&mut child, timeout);
+        let answer = conversation.join().expect("an exchange does not panic");
+        (ended, answer)
+    });
+    let Some(status) = ended.map_err(child_failed)? else {
+        return Err(DecryptError::Unusable(format!(
+            "it is encrypted, and decrypting it takes more than {timeout:?}; encrypt it again with a lower iteration count"
+        )));
+    };
     match status.code().and_then(|code| u8::try_from(code).ok()) {
         Some(DECRYPTED) => answer.map_err(child_failed),
         Some(WRONG_PASSPHRASE) => Err(DecryptError::WrongPassphrase),
         Some(UNUSABLE) => {
             let reason = answer.map_err(child_failed)?;
-            Err(DecryptError::Unusable(String::from_utf8_lossy(&reason).into_owned()))
+            Err(DecryptError::Unusable(printable_reason(&reason)))
         }
         _ => Err(child_failed(status)),
     }
 }
 
-fn exchange(child: &mut Child, encrypted: &[u8], passphrase: &str) -> io::Result<Zeroizing<Vec<u8>>> {
-    let mut input = child.stdin.take().expect("standard input is a pipe");
-    let output = child.stdout.take().expect("standard output is a pipe");
+/// Waits until the child ends. Kills it after `timeout`, and then returns `None`.
+///
+/// Like the worker's watchdog, this counts checks instead of time, because the whole machine may be suspended.
+fn wait_or_kill(child: &mut Child, timeout: Duration) -> io::Result<Option<ExitStatus>> {
+    let checks = timeout.as_millis() / CHECK_INTERVAL.as_millis();
+    for _ in 0..checks {
+        if let Some(status) = child.try_wait()? {
+            return Ok(Some(status));
+        }
+        thread::sleep(CHECK_INTERVAL);
+    }
+    child.kill()?;
+    child.wait()?;
+    Ok(None)
+}
+
+/// The child's reason as one short line, which can neither forge a line of the log nor control a terminal.
+fn printable_reason(reason: &[u8]) -> String {
+    let kept = &reason[..reason.len().min(REASON_BYTES_MAX)];
+    let mut line = String::from_utf8_lossy(kept).escape_debug().to_string();
+    if kept.len() < reason.len() {
+        line.push_str("...");
+    }
+    line
+}
+
+fn exchange(
+    mut input: impl Write,
+    output: impl Read,
+    encrypted: &[u8],
+    passphrase: &str,
+) -> io::Result<Zeroizing<Vec<u8>>> {
     input.write_all(encrypted)?;
     input.write_all(passphrase.as_bytes())?;
     // The child answers only after the end of its input.
@@ -135,6 +188,15 @@ const UNUSABLE: u8 = 4;
 /// The largest message to or from the process that decrypts a node's file, in bytes: the file, and a passphrase from another one.
 const MESSAGE_BYTES_MAX: usize = 2 * SMALL_FILE_BYTES_MAX;
 
+/// The longest reason that a node quotes from the process that decrypts its file, in bytes: a parser's error and a hint.
+const REASON_BYTES_MAX: usize = 400;
+
+/// How long a node waits for the decryption of a file, whose iteration count has no bound. Usual files take under a second.
+const DECRYPTION_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// How often the node checks whether the child has ended.
+const CHECK_INTERVAL: Duration = Duration::from_millis(10);
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -151,11 +213,15 @@ mod tests {
         }
     }
 
-    /// The shell first reports the confinement that the node has asked for.
     fn ask_shell(script: &str) -> Result<Vec<u8>, DecryptError> {
+        ask_shell_within(script, DECRYPTION_TIMEOUT)
+    }
+
+    /// The shell first reports the confinement that the node has asked for.
+    fn ask_shell_within(script: &str, timeout: Duration) -> Result<Vec<u8>, DecryptError> {
         let mut shell = Command::new("sh");
         shell.arg("-c").arg(format!("ulimit -c 0; head -c 2; {script}"));
-        ask(shell, ENCRYPTED, "secret").map(|decrypted| decrypted.to_vec())
+        ask(shell, ENCRYPTED, "secret", timeout).map(|decrypted| decrypted.to_vec())
     }
 
     #[test]
@@ -189,6 +255,24 @@ mod tests {
             let error = ask_shell(script).unwrap_err().to_string();
             assert!(error.contains(cause), "{script}: {error}");
         }
+    }
+
+    /// The second child has closed its pipes, so the node waits only for its exit.
+    #[test]
+    fn a_slow_child_is_killed() {
+        for script in ["exec sleep 600", "exec sleep 600 <&- >&-"] {
+            let error = ask_shell_within(script, Duration::from_millis(50)).unwrap_err().to_string();
+            assert!(error.contains("takes more than 50ms"), "{script}: {error}");
+            assert!(error.contains("iteration count"), "{script}: {error}");
+        }
+    }
+
+    #[test]
+    fn a_reason_is_one_short_line() {
+        let escaped = ask_shell(r"cat > /dev/null; printf 'one\ntwo\033[2J'; exit 4").unwrap_err();
+        assert_eq!(escaped.to_string(), r"one\ntwo\u{1b}[2J");
+        let shortened = ask_shell("cat > /dev/null; printf %01000d 0; exit 4").unwrap_err();
+        assert_eq!(shortened.to_string(), format!("{}...", "0".repeat(REASON_BYTES_MAX)));
     }
 
     /// A child that a file has taken over must not get that file again in a weaker jail.

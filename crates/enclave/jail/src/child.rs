@@ -34,12 +34,15 @@ pub fn own_program(name: &str, argument: &str) -> io::Result<Command> {
 
 /// Starts a child that calls [`confine_child`], and waits until it has done so. Its standard input and output are pipes.
 ///
+/// The child's standard error is discarded: a child that its data has taken over could otherwise forge lines of the
+/// node's log. The kernel kills the child when the calling thread ends.
+///
 /// Returns the child, and the mechanisms that the kernel has accepted. As for a worker, there may be none.
 ///
 /// # Errors
 /// If the child does not start, or ends before its report.
 pub fn spawn_confined(mut command: Command) -> io::Result<(Child, Confinement)> {
-    command.stdin(Stdio::piped()).stdout(Stdio::piped());
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
     for wanted in ATTEMPTS {
         let mut child = command.spawn()?;
         let error = match request_confinement(&mut child, wanted) {
@@ -60,9 +63,20 @@ pub fn spawn_confined(mut command: Command) -> io::Result<(Child, Confinement)> 
 /// # Errors
 /// If the parent has ended, or does not follow the protocol.
 pub fn confine_child() -> io::Result<()> {
+    // If the parent has ended before this call, it has sent no data, and the child meets the end of its input.
+    end_with_parent()?;
     let wanted = receive(io::stdin())?;
     let entered = wanted.enter(&[libc::STDIN_FILENO]);
     send(io::stdout(), entered)
+}
+
+/// Lets the kernel kill this process when the thread that has started it ends. Call it before entering the jail, which
+/// forbids changing that.
+pub(crate) fn end_with_parent() -> io::Result<()> {
+    // Elsewhere, a child ends when it finds its pipes closed.
+    #[cfg(target_os = "linux")]
+    rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL))?;
+    Ok(())
 }
 
 fn request_confinement(child: &mut Child, wanted: Confinement) -> io::Result<Confinement> {
@@ -103,6 +117,11 @@ mod tests {
     fn a_child_that_a_filter_kills_tries_less() {
         let entered = reported_by(r"[ $wanted = 0100 ] || kill -s SYS $$; printf '\001\000'").unwrap();
         assert_eq!(entered, Confinement { seccomp: true, landlock: false });
+    }
+
+    #[test]
+    fn a_child_cannot_write_to_the_log() {
+        reported_by(r"[ /dev/stderr -ef /dev/null ] && printf '\000\000'").unwrap();
     }
 
     #[test]

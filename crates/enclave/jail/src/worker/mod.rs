@@ -21,6 +21,7 @@ use synod_worker::{AdapterKit, Reexecutor};
 use self::dispatcher::{AnswerPipe, Dispatcher};
 use self::executor::{Executor, Loaded};
 use self::files::ManagerFiles;
+use crate::child::end_with_parent;
 use crate::pipes::{Descriptors, Lane, Pipes, Receiver};
 use crate::protocol::WORKER_ARGUMENT;
 use crate::protocol::blocks::Hello;
@@ -41,12 +42,9 @@ fn prepare() -> io::Result<Descriptors> {
     // If memory runs out, the kernel should kill this process and not the one with the keys. The state usually makes it the larger one anyway.
     let _ = std::fs::write("/proc/self/oom_score_adj", "500");
     synod_tee::protect_memory()?;
-    // Elsewhere, the worker ends when its pipes close.
+    end_with_parent()?;
     #[cfg(target_os = "linux")]
-    {
-        rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL))?;
-        rustix::thread::set_name(c"synod-worker")?;
-    }
+    rustix::thread::set_name(c"synod-worker")?;
     Descriptors::receive(io::stdin())
         .map_err(|_| io::Error::other("it has no pipes: only `synod node run` starts a worker"))
 }

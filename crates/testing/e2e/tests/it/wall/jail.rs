@@ -3,6 +3,7 @@
 use std::io::{Read, Write};
 use std::net::{TcpListener, UdpSocket};
 use std::os::unix::net::UnixListener;
+use std::os::unix::process::ExitStatusExt;
 use std::process::{Command, Stdio};
 use std::{fs, thread};
 
@@ -103,6 +104,21 @@ fn the_decryptor_is_jailed_before_it_gets_a_file() {
     assert_eq!(entered[0], 1);
     assert_eq!(filters, filters_of("thread-self") + 1);
     assert!(answer.stdout.starts_with(b"cannot read this PKCS #12 file"), "{answer:?}");
+}
+
+/// A thread plays the node, and ends. The child's input stays open, so only the kernel's signal can end the child.
+#[test]
+fn the_decryptor_ends_with_its_node() {
+    let node = thread::spawn(|| {
+        let mut command = Command::new(synod_e2e::synod());
+        let mut child = command.arg("--internal-decryptor").stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
+        child.stdin.as_mut().unwrap().write_all(&[1, 1])?;
+        child.stdout.as_mut().unwrap().read_exact(&mut [0; 2])?;
+        std::io::Result::Ok(child)
+    });
+    let mut child = node.join().unwrap().unwrap();
+    let status = wait_until("the decryptor ends", || child.try_wait().unwrap());
+    assert_eq!(status.signal(), Some(libc::SIGKILL));
 }
 
 /// A filter applies to one thread and its children, so other tests do not get it.
