@@ -13,8 +13,8 @@
 //! The operator can write both parts, so a VM trusts them as little as a node trusts its host. The settings are not measured,
 //! so that all nodes have the same measurement.
 
-use std::fs::{File, OpenOptions};
-use std::os::unix::fs::FileExt;
+use std::fs::{self, File, OpenOptions, Permissions};
+use std::os::unix::fs::{FileExt, PermissionsExt};
 use std::path::Path;
 
 use base64::Engine;
@@ -26,14 +26,17 @@ use super::settings_files::{
     Files, NODE_FILES, OPERATOR_FILES, REWRITE, read_decrypted_files, read_files, write_files,
 };
 use crate::failure::{Failure, Hint, unreadable, unwritable};
-use crate::node_dir::{DISK, NO_NETWORK, NodeDir, PROPOSAL};
+use crate::node_dir::{DISK, NO_NETWORK, NodeDir, OPERATOR_KEY, PROPOSAL};
 
 impl Settings {
-    /// Writes the operator's settings to a disk.
+    /// Writes the operator's settings to a disk. If they contain the operator's key, first closes the disk to other users.
     ///
     /// # Errors
-    /// If they are too large, or the disk is not writable.
+    /// If they are too large, or the disk is not writable, or stays open to other users.
     pub fn write(&self, disk: &Path) -> Result<(), Failure> {
+        if self.operator_files.contains_key(OPERATOR_KEY) {
+            restrict_to_owner(disk)?;
+        }
         write_part(disk, FROM_OPERATOR, Some(self))
     }
 
@@ -130,6 +133,27 @@ pub fn proposal(disk: &Path) -> Result<Vec<u8>, Failure> {
     BASE64_STANDARD.decode(text).hint(REWRITE)
 }
 
+/// Removes the permissions of the group and of others from the file of a disk. Earlier versions created it with mode 0644.
+fn restrict_to_owner(disk: &Path) -> Result<(), Failure> {
+    let metadata = fs::metadata(disk).map_err(unwritable(disk))?;
+    // The system manages the permissions of a device, such as the disk inside a VM.
+    if !metadata.is_file() {
+        return Ok(());
+    }
+    let mode = metadata.permissions().mode();
+    let owners_mode = mode & 0o700;
+    if mode & 0o777 == owners_mode {
+        return Ok(());
+    }
+    if let Err(error) = fs::set_permissions(disk, Permissions::from_mode(owners_mode)) {
+        let what =
+            format!("cannot close {} to other users, who could read {OPERATOR_KEY} there: {error}", disk.display());
+        return Err(Failure::new(what, "run this command as the owner of the disk"));
+    }
+    eprintln!("note: only its owner can now open {}, because it gets {OPERATOR_KEY}", disk.display());
+    Ok(())
+}
+
 /// Writes the settings over the older copy of a part.
 fn write_part(disk: &Path, part: u64, settings: Option<&Settings>) -> Result<(), Failure> {
     let last = read_part(disk, part).map_or(0, |(number, _)| number);
@@ -184,7 +208,6 @@ const COPY_SIZE: usize = LEDGER_START as usize / 4;
 #[cfg(test)]
 mod tests {
 
-    use std::fs;
     use std::path::PathBuf;
 
     use synod_governance::limits::EVIDENCE_BYTES_MAX;
@@ -224,6 +247,20 @@ mod tests {
         settings.write(&node.join(DISK)).unwrap();
         assert_eq!(Settings::read(&node.join(DISK)).unwrap(), settings);
         assert!(!settings.node_files.contains_key("platform.key"), "the key of the platform is not on the disk");
+    }
+
+    #[test]
+    fn a_disk_with_the_operators_key_is_private() {
+        let (net, node, without_key) = made();
+        let disk = node.join(DISK);
+        let mode = || fs::metadata(&disk).unwrap().permissions().mode() & 0o777;
+        fs::set_permissions(&disk, Permissions::from_mode(0o644)).unwrap();
+        without_key.write(&disk).unwrap();
+        assert_eq!(mode(), 0o644);
+
+        fs::copy(net.path().join("platform.key"), node.join(OPERATOR_KEY)).unwrap();
+        settings(&node).write(&disk).unwrap();
+        assert_eq!(mode(), 0o600);
     }
 
     #[test]
