@@ -6,10 +6,11 @@ use synod_attest::{
 use synod_crypto::{random_bytes, sha256};
 use synod_governance::Constitution;
 use synod_governance::document::Document;
+use synod_governance::view::ConstitutionView;
 use synod_types::{Decode, Digest, NodeId, Time};
 use tokio::time::timeout_at;
 
-use crate::governance::Governance;
+use crate::governance::{Governance, GovernanceError};
 use crate::{Client, Link, LinkError, NodeEntry, Request, now};
 
 /// A node's evidence, and the binding that its report must contain.
@@ -70,11 +71,29 @@ pub struct Requirement {
 
 impl Requirement {
     /// The requirement under the constitution on which all nodes of `client` agree that respond. `None` if they disagree, or
-    /// none responds.
+    /// none responds, or the constitution cannot be read. [`Self::try_agreed`] returns the cause.
     pub async fn agreed(client: &Client, assurance: Assurance) -> Option<Self> {
-        let view = Governance::new(client).agreed_constitution().await.ok()?.view;
-        let constitution = Document::parse(&view.toml).ok()?.constitution().clone();
-        Some(Self { network: Digest::from_hex(&view.network)?, constitution, assurance })
+        Self::try_agreed(client, assurance).await.ok()
+    }
+
+    /// Like [`Self::agreed`], with the cause of a failure.
+    ///
+    /// # Errors
+    /// If no node responds, or two have different constitutions, or this version cannot read their constitution.
+    pub async fn try_agreed(client: &Client, assurance: Assurance) -> Result<Self, GovernanceError> {
+        let view = Governance::new(client).agreed_constitution().await?.view;
+        Self::parse(&view, assurance)
+    }
+
+    fn parse(view: &ConstitutionView, assurance: Assurance) -> Result<Self, GovernanceError> {
+        let Some(network) = Digest::from_hex(&view.network) else {
+            return Err(GovernanceError::InvalidResponse { why: "the network id is malformed".into() });
+        };
+        let document = Document::parse(&view.toml).map_err(|problems| {
+            let first = problems.first().map(ToString::to_string).unwrap_or_default();
+            GovernanceError::InvalidResponse { why: format!("the constitution cannot be read: {first}") }
+        })?;
+        Ok(Self { network, constitution: document.constitution().clone(), assurance })
     }
 
     /// Requests evidence on a new connection and verifies it. The node may use a report that its connections share.
@@ -160,4 +179,18 @@ pub fn appraise(
         }
     };
     Ok((claims, reasons))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unreadable_constitution_names_its_cause() {
+        for (network, cause) in [("0".repeat(64), "surprise"), ("short".to_owned(), "the network id")] {
+            let view = ConstitutionView { network, txid: "2.1".into(), time: 0, toml: "\nsurprise = 1\n".into() };
+            let error = Requirement::parse(&view, Assurance::None).unwrap_err().to_string();
+            assert!(error.contains(cause), "{error}");
+        }
+    }
 }

@@ -15,6 +15,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::attestation::Requirement;
 use crate::client::is_unavailable;
+use crate::governance::GovernanceError;
 use crate::{Client, ClientError, LinkError, NodeEntry, Purpose, Request, Response};
 
 /// The random bytes that `synod` and the gateway put before a file, so that its digest confirms no guess.
@@ -164,7 +165,13 @@ impl Client {
     async fn nodes_of(&self, holders: &[ActorId]) -> Result<Vec<(NodeEntry, Digest)>, ClientError> {
         let requirement = match self.requirement() {
             Some(requirement) => requirement,
-            None => Requirement::agreed(self, Assurance::None).await.ok_or(ClientError::NodeListUnknown)?.into(),
+            None => match Requirement::try_agreed(self, Assurance::None).await {
+                Ok(requirement) => requirement.into(),
+                Err(GovernanceError::InvalidResponse { why }) => {
+                    return Err(ClientError::InvalidResponse { node: self.preferred(), what: why });
+                }
+                Err(_) => return Err(ClientError::NodeListUnknown),
+            },
         };
         let with_key = |node: NodeEntry| {
             let listed =

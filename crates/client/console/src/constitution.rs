@@ -33,8 +33,13 @@ impl InForce {
     }
 
     pub fn parse(view: &ConstitutionView) -> Result<Self, Problem> {
-        let parsed = Digest::from_hex(&view.network).zip(Document::parse(&view.toml).ok());
-        let (network, document) = parsed.ok_or_else(|| Problem::invalid_response("the constitution cannot be read"))?;
+        let Some(network) = Digest::from_hex(&view.network) else {
+            return Err(Problem::invalid_response("the network id is malformed"));
+        };
+        let document = Document::parse(&view.toml).map_err(|problems| {
+            let first = problems.first().map(ToString::to_string).unwrap_or_default();
+            Problem::invalid_response(format!("the constitution cannot be read: {first}"))
+        })?;
         Ok(Self { network, constitution: document.constitution().clone(), silent: Vec::new() })
     }
 }
@@ -147,5 +152,19 @@ impl<'c> Sections<'c> {
         let automatic =
             constitution.auto_votes.iter().map(|(kind, it)| (format!("Automatic votes on {kind}"), inline(it)));
         fixed.map(|(name, value)| (name.to_owned(), value)).into_iter().chain(proposers).chain(automatic).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unreadable_constitution_names_its_cause() {
+        for (network, cause) in [("0".repeat(64), "surprise"), ("short".to_owned(), "the network id")] {
+            let view = ConstitutionView { network, txid: "2.1".into(), time: 0, toml: "\nsurprise = 1\n".into() };
+            let Err(problem) = InForce::parse(&view) else { panic!("it is no constitution") };
+            assert!(problem.message.contains(cause), "{}", problem.message);
+        }
     }
 }

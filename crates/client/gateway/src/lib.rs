@@ -61,7 +61,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use synod_client::attestation::Requirement;
-use synod_client::governance::Governance;
+use synod_client::governance::{Governance, GovernanceError};
 use synod_client::{Client, ClientError, ClientOptions, Network};
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
@@ -296,12 +296,23 @@ async fn follow_the_leader(state: &GatewayState) {
 
 /// Keeps the requirement up to date: members admit nodes and code while the gateway runs.
 async fn follow_the_constitution(client: &Client) {
+    let mut has_warned = false;
     while let Some(requirement) = client.requirement() {
         tokio::time::sleep(CONSTITUTION_EVERY).await;
         // One node must not decide the rules for all.
-        let current = Requirement::agreed(client, requirement.assurance).await;
-        if let Some(current) = current.filter(|current| current.constitution != requirement.constitution) {
-            client.require(current);
+        match Requirement::try_agreed(client, requirement.assurance).await {
+            Ok(current) => {
+                has_warned = false;
+                if current.constitution != requirement.constitution {
+                    client.require(current);
+                }
+            }
+            Err(GovernanceError::InvalidResponse { why }) if !has_warned => {
+                has_warned = true;
+                eprintln!("warning: {}; keeping the current rules for nodes", why.escape_debug());
+            }
+            // The next round asks again.
+            Err(_) => {}
         }
     }
 }

@@ -24,6 +24,11 @@ impl Failure {
         Self(self.0.with_exit(exit))
     }
 
+    /// The error and its causes, without the hint.
+    pub fn message(&self) -> String {
+        self.0.message()
+    }
+
     /// What the user can do.
     pub fn hint(&self) -> &str {
         self.0.hint()

@@ -6,10 +6,12 @@ use serde::Serialize;
 use synod_client::Client;
 use synod_client::governance::Governance;
 use synod_governance::Constitution;
-use synod_governance::document::Document;
 use synod_governance::entries::shares_needed;
 use synod_types::NodeId;
 use tokio::time::timeout;
+
+use crate::command::constitution_text::parse_constitution;
+use crate::failure::SAME_VERSION;
 
 /// The organisations that own nodes. Each holds a share of the network's keys.
 #[derive(Debug, PartialEq, Serialize)]
@@ -29,11 +31,17 @@ struct KeyHolder {
     is_listed: bool,
 }
 
-/// Reads the constitution; `None` if no node sends it soon.
+/// Reads the constitution; `None` if no node sends it soon. If it cannot be parsed, warns and returns `None`.
 pub async fn constitution(client: &Client) -> Option<Constitution> {
     let governance = Governance::new(client);
     let constitution = timeout(WAIT_MAX, governance.constitution()).await.ok()?.ok()?;
-    Some(Document::parse(&constitution.view.toml).ok()?.constitution().clone())
+    match parse_constitution(&constitution.view.toml, SAME_VERSION) {
+        Ok(constitution) => Some(constitution),
+        Err(failure) => {
+            eprintln!("warning: {}\nhint: {}", failure.message(), failure.hint());
+            None
+        }
+    }
 }
 
 impl KeyHolders {
