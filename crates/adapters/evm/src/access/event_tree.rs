@@ -1,8 +1,9 @@
 //! The tree over an instance's restricted events: those of contracts with a table of access rules, or with `canReadEvent`.
 //!
-//! The restricted events of a block form a tree, or several if they are many. Each root joins a Merkle mountain range, of which transactions need only the peaks.
-//! An actor that wants [proofs](crate::formats::event_proof) lets the ledger attest the root of the range, in a transaction of its own. So the
-//! claims of Ethereum transactions keep their form, and no reader needs the receipt of another organisation's transaction.
+//! The restricted events of a block form a tree, or several if they are many. Each root joins a Merkle mountain range,
+//! of which transactions need only the peaks. An actor that wants [proofs](crate::formats::event_proof) lets the ledger
+//! attest the root of the range, in a transaction of its own. So the claims of Ethereum transactions keep their form,
+//! and no reader needs the receipt of another organisation's transaction.
 //!
 //! ```text
 //! meta     "event peaks"             Peaks

@@ -1,9 +1,10 @@
 //! Who may read what on a live instance.
 //!
-//! Under the confidential [policy](crate::formats::instance::Policy), each transaction is stored with its [parties](crate::formats::parties), and
-//! block headers contain nothing about transactions. Readers prove an account with a [`login`]; auditors read on the record ([`audit`]).
-//! This module contains what is written. `rpc::visible` applies it to reads, with the rules of contracts (`rpc::rules`).
-//! [`setup`], [`managers`] and [`submitter`] connect an instance with its [access rules](crate::access_rules).
+//! Under the confidential [policy](crate::formats::instance::Policy), each transaction is stored with its
+//! [parties](crate::formats::parties), and block headers contain nothing about transactions. Readers prove an account
+//! with a [`login`]; auditors read on the record ([`audit`]). This module contains what is written. `rpc::visible`
+//! applies it to reads, with the rules of contracts (`rpc::rules`). [`setup`], [`managers`] and [`submitter`] connect
+//! an instance with its [access rules](crate::access_rules).
 //!
 //! A transaction that was executed under the transparent policy has no parties, and stays public.
 

@@ -2,8 +2,8 @@
 //!
 //! An import has several steps: create, allocate (repeatedly, if the state exceeds one request), then open,
 //! transactions and close for each block, and finally complete. Only the actor that created the instance may continue
-//! the import. [`crate::import::steps`] does the same for whole chains. Historic instances accept no new transactions, before or after their completion, unless
-//! members [continue](crate::import::continuation) them.
+//! the import. [`crate::import::steps`] does the same for whole chains. Historic instances accept no new transactions,
+//! before or after their completion, unless members [continue](crate::import::continuation) them.
 
 use alloy_consensus::{Header, Transaction as _};
 use alloy_primitives::{B256, U256};

@@ -56,7 +56,7 @@ pub(crate) fn estimate_gas(
 ) -> Result<u64, RpcError> {
     let simulation = Simulation::new(reader, object, block, overrides, reader.instance.limits.gas_limit)?;
     let mut high = simulation.tx.gas_limit;
-    if simulation.unproven.is_some() {
+    if simulation.unproven().is_some() {
         // Tools add a margin, and the result must stay within the limit.
         let ample = high.min(reader.instance.limits.gas_limit / 2);
         return Ok(if simulation.is_plain_transfer()? { TRANSFER_GAS } else { ample });

@@ -46,7 +46,7 @@ pub(super) struct Simulation<'a> {
     pub(super) precompiles: Precompiles,
     pub(super) tx: TxEnv,
     /// The `from` that the caller has not proven. The call then runs from the default sender of the viewer.
-    pub(super) unproven: Option<Address>,
+    unproven: Option<Address>,
     /// Set within a privacy group that may call public contracts.
     public: Option<PublicContracts<'a>>,
     /// `None` within a privacy group, whose state has no access rules.
@@ -180,6 +180,12 @@ impl<'a> Simulation<'a> {
             public: None,
             gate_source: GateSource::of(reader),
         }
+    }
+
+    /// The `from` that the caller has not proven. It is read-only: without it, a call that depends on its sender would
+    /// not be refused.
+    pub(super) fn unproven(&self) -> Option<Address> {
+        self.unproven
     }
 
     /// The gate for one run; `None` if the state has no access rules.

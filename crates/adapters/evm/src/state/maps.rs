@@ -9,7 +9,8 @@ use synod_types::Digest;
 use crate::formats::instance::{Instance, is_name};
 
 /// The names of an instance's maps: `evm.<instance>.<thing>`, or `evm.import.<instance>.<thing>` for imports by actors,
-/// so that members can add an instance with the name of an import. The state keeps earlier accounts and storage: see [`crate::state::store::Store::after`].
+/// so that members can add an instance with the name of an import. The state keeps earlier accounts and storage: see
+/// [`crate::state::store::Store::after`].
 #[derive(Clone, Debug)]
 pub(crate) struct Maps {
     /// See [`Self::of_group`].
@@ -31,7 +32,8 @@ pub(crate) struct Maps {
     pub(crate) blocks: AppendOnly,
     /// Block hash to number.
     pub(crate) numbers: AppendOnly,
-    /// Number to [`crate::formats::block::Ancestor`] of the last 256 blocks. So transactions need no older entries, which may be on disk.
+    /// Number to [`crate::formats::block::Ancestor`] of the last 256 blocks. So transactions need no older entries,
+    /// which may be on disk.
     pub(crate) ancestors: MapName,
     /// Block number to the hashes of its transactions; absent if it has none.
     pub(crate) contents: AppendOnly,
