@@ -195,6 +195,8 @@ impl VoteRecord {
 
     /// Notes that the entries from `from` on are about to leave the log. `chain_at` returns the chain up to an entry of that log.
     pub fn note_truncation(&mut self, from: LogIndex, chain_at: impl Fn(LogIndex) -> Option<Digest>) {
+        // After a copy, `committed` is the word of the sender. With co-signatures, a leader may still replace such entries.
+        self.committed = self.committed.min(LogIndex(from.0 - 1));
         if let Some(lock) = &mut self.cosigned {
             lock.truncate(from, chain_at);
         }
@@ -374,6 +376,16 @@ mod tests {
         let vote = |view| Vote { view: View(view), voted_for: None };
         let synced = (LogIndex(3), View(2));
         VoteRecord::first(vote(4), synced, &[]).note_append(Some(vote(3)), &[], synced);
+    }
+
+    #[test]
+    fn a_truncated_copy_leaves_a_readable_record() {
+        let vote = Vote { view: View(2), voted_for: None };
+        let mut record = VoteRecord::first(vote, (LogIndex(9), View(2)), &[]);
+        record.note_truncation(LogIndex(8), |_| None);
+        record.note_append(None, &[], (LogIndex(7), View(2)));
+        assert_eq!(record.committed(), LogIndex(7));
+        assert_eq!(VoteRecord::from_bytes(&record.to_bytes()), Ok(record));
     }
 
     #[test]
