@@ -381,6 +381,7 @@ impl Node {
         self.follow_election_timeout();
         self.review_routes(now);
         self.drain_effects(now);
+        self.count_confirmations();
         self.cosign(now);
         self.verify_answers(now);
 

@@ -20,7 +20,7 @@ use synod_threshold::SealedShare;
 use synod_types::codec::DecodeReason;
 use synod_types::codec::field::{Blob, FieldCodec, ListOf};
 use synod_types::{
-    ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, LogIndex, NodeId, Seqno, Time, TxId, View,
+    ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, LogIndex, NodeId, Quorums, Seqno, Time, TxId, View,
     encode_fields, limits,
 };
 use synod_worker::{Reply, SPECULATION_BYTES_MAX};
@@ -436,6 +436,24 @@ impl KnownNodes {
     /// All nodes.
     pub fn nodes(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.voters.union(&self.others).copied()
+    }
+
+    /// Whether the voters for which `counts` is true overlap with every commit quorum.
+    pub fn is_quorum(&self, counts: impl Fn(NodeId) -> bool) -> bool {
+        let counted = self.voters.iter().filter(|voter| counts(**voter)).count();
+        Quorums::with_commit_size(self.voters.len(), self.chosen_commit_size()).meets_every_commit(counted)
+    }
+
+    /// Whether this is from a later point than `other`, with commits that a quorum of `other` may miss.
+    pub fn supersedes(&self, other: &Self) -> bool {
+        if self.known_at <= other.known_at {
+            return false;
+        }
+        self.voters != other.voters || self.chosen_commit_size() < other.chosen_commit_size()
+    }
+
+    fn chosen_commit_size(&self) -> usize {
+        self.commit_size.map_or(usize::MAX, usize::from)
     }
 }
 

@@ -30,6 +30,11 @@ impl Channels {
         self.open.contains_key(&peer)
     }
 
+    /// The peers to which there is a channel.
+    pub fn connected(&self) -> impl Iterator<Item = NodeId> + '_ {
+        self.open.keys().copied()
+    }
+
     /// The shortest round trip to a connected peer, if one was measured.
     pub fn round_trip(&self, peer: NodeId) -> Option<Duration> {
         self.open.get(&peer).copied().flatten()

@@ -15,14 +15,15 @@
 //! A follower also distrusts what certificates do not cover: the leader's [answers], its [progress], and the claims of
 //! [witnesses].
 //!
-//! `synod-model` checks these rules. [`crate::log::certification`] has those for the log.
+//! `synod-model` checks these rules. [`crate::log::certification`] has those for the log, and [`crate::resume::confirmations`] says
+//! when a node may co-sign after its start.
 
 pub mod answers;
 mod oversight;
 mod progress;
 pub mod witnesses;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use synod_consensus::{Admitted, Role};
@@ -63,8 +64,8 @@ pub struct Cosigning {
     complaints: Complaints,
     /// The nodes that should not lead.
     suspects: Suspects,
-    /// The last claim of each kind that each co-signer has made since this node has started.
-    claims: Vec<(NodeId, Claim)>,
+    /// The claims that co-signers have made since this node has started.
+    claims: BTreeSet<(NodeId, Claim)>,
 }
 
 #[derive(Debug)]

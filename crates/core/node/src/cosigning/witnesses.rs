@@ -1,7 +1,4 @@
-//! With co-signatures, a node acts on what peers merely say only if one of them must be honest.
-
-use std::collections::BTreeSet;
-use std::mem::discriminant;
+//! With co-signatures, a node stops or leaves on the word of its peers only if one of them must be honest.
 
 use synod_types::{NodeId, Threshold};
 
@@ -9,24 +6,25 @@ use super::Cosigning;
 use crate::context::Context;
 
 /// What a peer can say without a proof.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Claim {
     /// Members have removed this node.
     Removed,
     /// Its disk lacks something that it has promised.
     RolledBack,
-    /// After its last commit, these are the voters, and so many of them commit.
-    Voters(BTreeSet<NodeId>, Option<u8>),
 }
 
 impl Cosigning {
     /// Notes the `claim` of `peer`. Returns whether to believe it: a third of the co-signers have made it, or there are none.
-    pub fn confirm_claim(&mut self, cx: &Context, peer: NodeId, claim: &Claim) -> bool {
+    pub fn confirm_claim(&mut self, cx: &Context, peer: NodeId, claim: Claim) -> bool {
         let Some(cosigners) = cx.log().chain.committed().certification.cosigners() else { return true };
-        self.claims.retain(|(witness, old)| *witness != peer || discriminant(old) != discriminant(claim));
-        self.claims.push((peer, claim.clone()));
+        // Every node has the service's key, so one liar could issue certificates for the slots of all co-signers.
+        if cx.has_unlisted_key(peer) {
+            return false;
+        }
+        self.claims.insert((peer, claim));
         self.claims.retain(|(witness, _)| cosigners.key(*witness).is_some());
-        let witnesses = self.claims.iter().filter(|(_, other)| other == claim).count();
+        let witnesses = self.claims.iter().filter(|(_, other)| *other == claim).count();
         Threshold::Witnesses.is_met(witnesses, cosigners.nodes().len())
     }
 }

@@ -5,6 +5,27 @@
 //! A leader records certificates in blocks of their own. A node that reads its disk or catches up commits by these, and by nothing else.
 //! The certificate of a change of the co-signers or of the configuration is the next thing that a leader must record.
 //!
+//! # Trust follows the ledger
+//! A node trusts the genesis block, or the last entry that it has committed, and no peer. The co-signers of that entry are those of its
+//! *term*. A term ends in one of two ways:
+//!
+//! - **A handover.** The co-signers certify the entry that names their successors, or that switches co-signatures off. No transaction and
+//!   no further change may follow before that certificate is recorded, so a peer cannot skip a term.
+//! - **A recovery.** Members sign the root of one history and the node that continues it. Every node executes these approvals again.
+//!   That node alone signs the blocks up to the next term, in which it is the only co-signer.
+//!
+//! Assume that fewer than a third of each term's co-signers lie. Then a term has one certified history, and so one successor unless
+//! members decide otherwise. By induction, a node that has been away for any number of terms commits the same entries as all others.
+//! A forged entry lacks a certificate. A truncated ledger is a true beginning, which the next leader continues.
+//!
+//! The argument has three limits:
+//!
+//! - **The assumption never expires.** The keys of more than two thirds of a past term can certify another history from there on. After a
+//!   recovery, that is one key. This deceives only nodes that have not passed that term, because a node takes no commit back.
+//! - **Entries without co-signatures** are as trustworthy as the nodes of their time. Each of them can sign another history from there.
+//! - **A recovery from an older copy** abandons certified entries. A peer can still show them to a new node, which then cannot follow the
+//!   recovery, and needs an empty disk. It serves no clients meanwhile, because the abandoned history does not list it.
+//!
 //! # Is the log co-signed?
 //! The answers differ on purpose while members switch co-signatures on or off:
 //!
@@ -128,6 +149,11 @@ impl Certification {
     /// What a snapshot must store.
     pub fn records(&self) -> &Records {
         &self.records
+    }
+
+    /// The voters of consensus, whether or not they are still listed.
+    pub fn voters(&self) -> &BTreeSet<NodeId> {
+        &self.voters
     }
 
     /// Those who must co-sign the next entry; `None` if it commits without a certificate.

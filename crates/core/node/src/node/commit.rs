@@ -22,7 +22,9 @@ impl Node {
         self.cosigning.accept_early(&self.cx);
         self.commit_certified(now);
         self.cosigning.ask(now, &mut self.cx);
-        if let Some((index, may_try)) = self.cosigning.due(&self.cx) {
+        if self.promises.may_cosign()
+            && let Some((index, may_try)) = self.cosigning.due(&self.cx)
+        {
             if self.validation.has_executed(&self.cx, index) {
                 self.cosigning.sign(&mut self.cx);
             } else if may_try && self.validation.execute_log(&mut self.cx, &mut self.requests.table, index) {
@@ -80,6 +82,10 @@ impl Node {
 
     /// Handles a committed entry: its transactions are final, and waiting clients get their responses.
     pub(super) fn on_committed(&mut self, record: &LogRecord) {
+        if record.kind == EntryKind::Configuration {
+            // One event may commit several changes, and so pass the voters that have confirmed the disk.
+            self.count_confirmations();
+        }
         let position = self.cx.commit_next();
         let expected = (position.record.index, position.record.view);
         assert_eq!((record.index, record.view), expected, "entries commit in order");

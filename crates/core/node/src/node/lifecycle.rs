@@ -1,15 +1,18 @@
 //! How a node begins to participate, follows the node list, leaves and stops.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use synod_governance::protocol::LATEST;
-use synod_types::Time;
+use synod_types::{Digest, NodeId, Time};
 
 use crate::event::Action;
+use crate::log::quorums;
 use crate::log::synced::REPEAT_DELAY;
 use crate::membership;
 use crate::membership::reconfigure::Step;
 use crate::node::Node;
+use crate::peer::KnownNodes;
 use crate::types::{Refusal, StopReason};
 
 impl Node {
@@ -27,6 +30,26 @@ impl Node {
         self.cx.announce_by(now.after(REPEAT_DELAY));
         // The next start should not have to apply as much of the ledger as this one.
         self.take_snapshot_if_due();
+    }
+
+    /// Lets this node co-sign from now on, if a quorum of the committed voters has confirmed its disk.
+    pub(super) fn count_confirmations(&mut self) {
+        let Some(confirmations) = &self.promises.confirmations else { return };
+        // A starting node may still learn that these voters have retired.
+        if !self.cx.is_running() {
+            return;
+        }
+        let chain = &self.cx.log().chain;
+        let committed = KnownNodes {
+            known_at: chain.committed().tip.index,
+            voters: chain.committed().certification.voters().clone(),
+            others: BTreeSet::new(),
+            commit_size: quorums::commit_size(chain),
+        };
+        let has_key = |node: NodeId, digest: Digest| self.cx.keys_of(node).any(|key| key.digest() == digest);
+        if confirmations.are_quorum_of(&committed, has_key) {
+            self.promises.confirmations = None;
+        }
     }
 
     /// As leader, makes at most one step towards the node list. Every node checks whether it was removed or replaced.

@@ -36,8 +36,10 @@ impl Node {
             return;
         }
         let is_unconfirmed = self.promises.is_unconfirmed(peer);
+        let awaits_confirmations =
+            !self.promises.may_cosign() && self.cx.log().chain.expects_certificates_at_either_end();
         // This must be the first message on a new channel: the peer has seen nothing yet of this node since its start.
-        if self.promises.unconfirmed_peers.is_none() || is_unconfirmed {
+        if self.promises.unconfirmed_peers.is_none() || is_unconfirmed || awaits_confirmations {
             self.cx.send(peer, &PeerMessage::Resume);
         }
         // A peer that is starting needs this too, because this node may have stopped before it could announce its log
@@ -139,7 +141,7 @@ impl Node {
                 }
             }
             PeerMessage::Relayed(relayed) => self.on_relayed(now, from, relayed),
-            PeerMessage::Removed if !self.cosigning.confirm_claim(&self.cx, from, &Claim::Removed) => {}
+            PeerMessage::Removed if !self.cosigning.confirm_claim(&self.cx, from, Claim::Removed) => {}
             PeerMessage::Removed => self.leave(),
             PeerMessage::RequestKeys(check) => self.keys.on_request_keys(now, &mut self.cx, from, check),
             PeerMessage::Keys(keys) => {
@@ -174,23 +176,32 @@ impl Node {
     }
 
     pub(super) fn ask_all(&mut self) {
-        for peer in self.cx.peers() {
+        let mut peers = self.cx.peers();
+        if self.cx.log().chain.committed().certification.needs_certificate() {
+            // The known nodes may all be gone, and this node adopts no others from its peers.
+            let unknown: Vec<_> = self.cx.channels().connected().filter(|peer| !peers.contains(peer)).collect();
+            peers.extend(unknown);
+        }
+        for peer in peers {
             self.cx.send(peer, &PeerMessage::Resume);
         }
     }
 
     fn on_remembered(&mut self, now: Time, from: NodeId, seen: Promise, known_nodes: KnownNodes) {
         let (was_unconfirmed, is_unlisted) = (self.promises.is_unconfirmed(from), self.cx.is_unlisted(from));
-        let is_believed = known_nodes.known_at <= self.cx.log().chain.committed().tip.index
-            || self.cosigning.confirm_claim(
-                &self.cx,
-                from,
-                &Claim::Voters(known_nodes.voters.clone(), known_nodes.commit_size),
-            );
-        let known_nodes = if is_believed { known_nodes } else { KnownNodes::default() };
+        if let Some(confirmations) = &mut self.promises.confirmations {
+            if is_unlisted && confirmations.is_full() {
+                return;
+            }
+            confirmations.note(from, self.cx.channels().key(from).copied(), seen, &known_nodes);
+        }
+        let may_lie = self.cx.log().chain.committed().certification.needs_certificate();
         let checked = if let Some(resuming) = self.cx.resuming() {
             resuming.is_unlisted(from, is_unlisted);
-            resuming.confirm(now, from, seen, known_nodes)
+            match may_lie {
+                true => resuming.confirm_with_claim(now, from, seen, known_nodes),
+                false => resuming.confirm(now, from, seen, known_nodes),
+            }
         } else if let Some(consensus) = self.cx.consensus()
             && let Some(unconfirmed_peers) = &mut self.promises.unconfirmed_peers
         {
@@ -202,7 +213,7 @@ impl Node {
             Ok(())
         };
         match checked {
-            Err(_) if !self.cosigning.confirm_claim(&self.cx, from, &Claim::RolledBack) => {}
+            Err(_) if !self.cosigning.confirm_claim(&self.cx, from, Claim::RolledBack) => {}
             Err(reason) => self.stop(reason),
             // An unlisted peer stays unconfirmed, and could mistake this for a memory from before this node's start.
             Ok(()) if was_unconfirmed && !self.promises.is_unconfirmed(from) => self.announce_to(&[from]),

@@ -45,6 +45,7 @@ use crate::peer::KnownNodes;
 use crate::probe::NoProbe;
 use crate::reads::Reads;
 use crate::requests::Requests;
+use crate::resume::confirmations::Confirmations;
 use crate::resume::{Disk, Promises, Resuming};
 use crate::snapshot::Schedule;
 use crate::types::CommitPoint;
@@ -380,6 +381,7 @@ impl Start {
         if self.node.cx.log().was_removed(id) && known_nodes.nodes().all(|node| node != id) {
             self.node.membership.mark_removed();
         }
+        self.node.promises.confirmations = Some(Confirmations::new(id, self.disk.clone()));
         let resuming = Resuming::new(now, id, known_nodes, self.disk);
         self.node.cx.begin_resuming(resuming, config, self.restored);
         self.node.accountability.on_started(now, &mut self.node.cx);

@@ -8,7 +8,8 @@
 //! [`crate::resume::unconfirmed_peers`].
 //!
 //! The set of nodes may have changed while the node was offline. Each answer therefore contains the nodes that the
-//! sender knows, and the answer with the latest committed entry counts.
+//! sender knows, and the answer with the latest committed entry counts. With co-signatures, that answer may be a lie, so
+//! the node believes none of them: see [`crate::resume::confirmations`].
 //!
 //! The node asks all peers, not only a quorum, because the leader sees an acknowledgement at once and the other nodes a
 //! little later. If all nodes start together, none remembers anything, and they hold an election. The threat model in
@@ -16,16 +17,18 @@
 //!
 //! A crash must not look like a rollback: [`Promise`] explains what is compared.
 
+pub mod confirmations;
 pub mod unconfirmed_peers;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use synod_consensus::{BrokenPromise, LogPrefix, Promise, Vote};
-use synod_types::{LogIndex, NodeId, Quorums, Time, View};
+use synod_types::{LogIndex, NodeId, Time, View};
 
 use crate::log::synced::LogEnd;
 use crate::peer::KnownNodes;
+use crate::resume::confirmations::Confirmations;
 use crate::resume::unconfirmed_peers::UnconfirmedPeers;
 use crate::types::StopReason;
 
@@ -36,6 +39,8 @@ pub struct Promises {
     pub of_peers: PeerPromises,
     /// Peers that have not confirmed this node's disk; `None` until the node participates.
     pub unconfirmed_peers: Option<UnconfirmedPeers>,
+    /// Peers that have confirmed it; `None` once they were enough for this node to co-sign.
+    pub confirmations: Option<Confirmations>,
 }
 
 /// How often a starting node repeats its question, which may be lost with the channel.
@@ -157,6 +162,8 @@ pub struct Resuming {
     disk: Disk,
     known_nodes: KnownNodes,
     confirmed: BTreeSet<NodeId>,
+    /// With co-signatures: the nodes that each confirmed peer claims to know.
+    claims: BTreeMap<NodeId, KnownNodes>,
     /// The confirmed peers that authenticated with an unlisted key.
     unlisted_peers: BTreeSet<NodeId>,
     /// When the confirmed peers and this node became a quorum.
@@ -172,6 +179,7 @@ impl Resuming {
             disk,
             known_nodes,
             confirmed: BTreeSet::new(),
+            claims: BTreeMap::new(),
             unlisted_peers: BTreeSet::new(),
             quorum_at: None,
             ask_at: now,
@@ -211,6 +219,24 @@ impl Resuming {
         Ok(())
     }
 
+    /// Like [`Self::confirm`] for a peer that may lie. The nodes that it claims to know replace no others.
+    ///
+    /// # Errors
+    /// If the peer remembers a promise that the disk lacks.
+    pub fn confirm_with_claim(
+        &mut self,
+        now: Time,
+        peer: NodeId,
+        seen: Promise,
+        claimed: KnownNodes,
+    ) -> Result<(), StopReason> {
+        self.disk.check(self.node, peer, seen)?;
+        self.confirmed.insert(peer);
+        self.claims.insert(peer, claimed);
+        self.note_quorum(now);
+        Ok(())
+    }
+
     fn note_quorum(&mut self, now: Time) {
         if self.is_quorum() {
             self.quorum_at.get_or_insert(now);
@@ -219,17 +245,23 @@ impl Resuming {
         }
     }
 
-    /// Whether the confirmed peers overlap with every commit quorum, together with this node if it is a voter.
+    /// Whether the confirmed peers overlap with every commit quorum, together with this node if it is a voter. Any claim of later
+    /// voters will do, so that a false one cannot keep this node waiting.
     fn is_quorum(&self) -> bool {
-        let voters = &self.known_nodes.voters;
-        let answered = voters.iter().filter(|voter| **voter == self.node || self.confirmed.contains(voter));
-        Quorums::with_commit_size(voters.len(), self.known_nodes.commit_size.map_or(usize::MAX, usize::from))
-            .meets_every_commit(answered.count())
+        let later = self.claims.values().filter(|claimed| claimed.known_at > self.known_nodes.known_at);
+        let mut lists = std::iter::once(&self.known_nodes).chain(later);
+        lists.any(|list| list.is_quorum(|voter| voter == self.node || self.counts_for(voter, list)))
+    }
+
+    /// Whether `peer` has confirmed, and has not claimed that `list` is outdated.
+    fn counts_for(&self, peer: NodeId, list: &KnownNodes) -> bool {
+        let knows_later_voters = self.claims.get(&peer).is_some_and(|claimed| claimed.supersedes(list));
+        self.confirmed.contains(&peer) && !knows_later_voters
     }
 
     /// Whether all peers have confirmed, or a quorum has and the others had enough time.
     pub fn is_confirmed(&self, now: Time) -> bool {
-        self.peers().all(|peer| self.confirmed.contains(&peer))
+        self.peers().all(|peer| self.counts_for(peer, &self.known_nodes))
             || self.quorum_at.is_some_and(|at| now >= at.after(LAST_ANSWERS_WAIT))
     }
 
@@ -267,6 +299,11 @@ impl Promises {
     /// Whether this node participates without a confirmation from `peer`.
     pub fn is_unconfirmed(&self, peer: NodeId) -> bool {
         self.unconfirmed_peers.as_ref().is_some_and(|unconfirmed_peers| unconfirmed_peers.includes(peer))
+    }
+
+    /// Whether voters that the ledger names have confirmed the disk.
+    pub const fn may_cosign(&self) -> bool {
+        self.confirmations.is_none()
     }
 }
 
@@ -336,6 +373,22 @@ mod tests {
         assert!(!resuming.is_confirmed(later), "what it knows is older");
         resuming.confirm(Time(0), NodeId(6), Promise::default(), known_nodes(39, 3..=6)).unwrap();
         assert!(resuming.is_confirmed(later), "three of five");
+    }
+
+    #[test]
+    fn a_quorum_of_claimed_voters_starts_a_node() {
+        let later = Time(0).after(LAST_ANSWERS_WAIT);
+        let mut resuming = Resuming::new(Time(0), NodeId(4), known_nodes(4, 1..=4), disk(9));
+        let mut claim = |peer, claimed| {
+            resuming.confirm_with_claim(Time(0), NodeId(peer), Promise::default(), claimed).unwrap();
+            resuming.is_confirmed(later)
+        };
+        assert!(!claim(7, known_nodes(1_000, 90..=99)), "a lie, which must not hide the truth");
+        assert!(!claim(1, known_nodes(40, 4..=7)));
+        assert!(!claim(2, known_nodes(40, 4..=7)), "the retired voters know their successors");
+        assert!(!claim(5, known_nodes(40, 4..=7)));
+        assert!(claim(6, known_nodes(41, 4..=7)));
+        assert_eq!(*resuming.known_nodes(), known_nodes(4, 1..=4));
     }
 
     #[test]

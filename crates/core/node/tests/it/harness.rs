@@ -77,6 +77,8 @@ pub struct Cluster {
     pub refused_entries: Vec<(NodeId, EntryFault)>,
     /// Whether messages with shares are lost.
     pub drops_shares: bool,
+    /// Whether the answers to starting nodes are lost.
+    pub drops_confirmations: bool,
     /// Why nodes have stopped.
     stops: BTreeMap<NodeId, StopReason>,
     /// The node that crashes in its next append, and the number of entries on its disk then.
@@ -206,6 +208,7 @@ impl Cluster {
             old_keys: BTreeMap::new(),
             refused_entries: Vec::new(),
             drops_shares: false,
+            drops_confirmations: false,
             stops: BTreeMap::new(),
             crash: None,
             now,

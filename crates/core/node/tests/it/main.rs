@@ -4,6 +4,7 @@
 #![expect(clippy::unwrap_used, reason = "a test stops at what it does not expect")]
 
 mod clocks;
+mod cosigning;
 mod disk_space;
 mod drift;
 mod epochs;

@@ -13,7 +13,7 @@ use crate::organisation::{body, founder_of, network, propose};
 use crate::rotation::keys_of_ledger;
 
 /// The approval to continue the log of `from` with the new machine `rescue`.
-fn approvals(cluster: &mut Cluster, from: NodeId, rescue: NodeId) -> List<Statement, APPROVALS_MAX> {
+pub fn approvals(cluster: &mut Cluster, from: NodeId, rescue: NodeId) -> List<Statement, APPROVALS_MAX> {
     let Action::AddNode(node) = new_node(cluster, rescue.0) else { unreachable!("it adds a node") };
     let header = last_block(cluster, from).header;
     let body = RecoveryBody { last: header.last_seqno().0, root: header.root, node };

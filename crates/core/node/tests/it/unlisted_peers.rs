@@ -41,11 +41,17 @@ fn candidacy(view: View, (commit, commit_view): (usize, View)) -> Vec<u8> {
 
 /// The answer of a peer that remembers `promise`, and knows no nodes.
 fn remembered(promise: Promise) -> Vec<u8> {
+    remembered_with(promise, LogIndex(0), &[])
+}
+
+/// The answer of a peer that remembers `promise`, and knows these `voters` after the entry `known_at`.
+pub fn remembered_with(promise: Promise, known_at: LogIndex, voters: &[NodeId]) -> Vec<u8> {
     let mut out = Encoder::default();
     4u8.encode(&mut out);
     promise.encode(&mut out);
-    LogIndex(0).encode(&mut out);
-    (0..2).for_each(|_| out.count(0));
+    known_at.encode(&mut out);
+    out.list(voters);
+    out.count(0);
     out.finish()
 }
 

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use synod_node::{Action, Event, Node, Refusal, Report};
 use synod_types::boundary::{Append, LedgerRange, LogRecord};
 use synod_types::{Digest, NodeId, Untrusted};
+use synod_worker::Reexecutor;
 
 use super::{Cluster, Machine, snapshots};
 
@@ -15,6 +16,8 @@ impl Cluster {
                 Action::Send { to, .. } if self.blocked.contains(&(id, to)) => {}
                 // The format is that of `PeerMessage::Share`.
                 Action::Send { bytes, .. } if self.drops_shares && bytes.first() == Some(&10) => {}
+                // The format is that of `PeerMessage::Remembered`.
+                Action::Send { bytes, .. } if self.drops_confirmations && bytes.first() == Some(&4) => {}
                 Action::Send { to, bytes, .. } => {
                     // The format is that of `PeerMessage::Keys`.
                     if bytes.first() == Some(&8) {
@@ -56,10 +59,12 @@ impl Cluster {
                 Action::Report(Report::EntryRefused { fault, .. }) => self.refused_entries.push((id, fault)),
                 // A leader that was rolled back signs its blocks a second time.
                 Action::Report(_) => {}
-                Action::Conflict(_) | Action::Reexecute(_) | Action::Attest(_) | Action::RemoveSnapshots { .. } => {
-                    unreachable!(
-                        "these networks have no validator, speculation, renewed lease or fork: the simulation has"
-                    )
+                Action::Reexecute(blocks) => {
+                    let base = machine.worker.snapshot_at(blocks.base());
+                    self.events.push_back((id, blocks.run(&mut Reexecutor::new(&self.kits), base)));
+                }
+                Action::Conflict(_) | Action::Attest(_) | Action::RemoveSnapshots { .. } => {
+                    unreachable!("these networks have no speculation, renewed lease or fork: the simulation has")
                 }
                 Action::StateCompared { is_equal: true, .. } => {}
                 Action::StateCompared { .. } => {

@@ -38,6 +38,10 @@ impl Adapter for Settable {
         let gas = if input.ends_with(b"heavy") { BLOCK_GAS_FULL } else { 0 };
         self.0.execute(tx, context, input).with_gas(gas)
     }
+
+    fn is_repeatable(&self, input: &[u8]) -> bool {
+        self.0.is_repeatable(input)
+    }
 }
 
 impl Cluster {

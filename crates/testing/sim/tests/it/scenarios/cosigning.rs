@@ -1,7 +1,12 @@
-//! The price of co-signatures, in virtual time.
+//! Networks with co-signatures: the price in virtual time, and the replacement of their nodes.
 
+use synod_governance::{Action, RemoveNode};
+use synod_node::Role;
+use synod_sim::consortium::RESERVE;
 use synod_sim::scenario::calm_with_rules;
-use synod_sim::swarm::RuleSet;
+use synod_sim::swarm::{Decision, RuleSet};
+use synod_sim::{Swarm, World};
+use synod_types::NodeId;
 
 use super::ONE;
 
@@ -27,4 +32,25 @@ fn round_trips(rules: RuleSet) -> [u64; 2] {
 #[test]
 fn a_certificate_takes_one_more_round_trip() {
     assert_eq!([RuleSet::Default, RuleSet::Signed].map(round_trips), [[1, 2], [2, 3]]);
+}
+
+#[test]
+fn new_nodes_join_after_the_founding_nodes_are_gone() {
+    let swarm = Swarm { rules: RuleSet::Cosigned, new_nodes: RESERVE, ..Swarm::calm(4) };
+    let mut world = World::new(4, swarm, false);
+    world.await_leader();
+    for founder in (1..=4).map(NodeId) {
+        let successor = NodeId(founder.0 + 4);
+        world.decide(Decision::AddNode);
+        world.run_to("the successor is listed", |world| world.listed().contains(&successor));
+        world.start(successor);
+        world.run_to("the successor votes", |world| {
+            world.status(successor).is_some_and(|status| matches!(status.role, Role::Follower | Role::Leader))
+        });
+        world.decide_on(Action::RemoveNode(RemoveNode { node: founder }));
+        world.await_decisions();
+        world.kill(founder);
+    }
+    assert_eq!(world.listed(), [5, 6, 7, 8].map(NodeId));
+    world.end_well();
 }

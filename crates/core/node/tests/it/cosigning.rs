@@ -1,0 +1,130 @@
+//! With co-signatures, new and long-absent nodes follow the ledger through handovers and recoveries.
+
+use std::time::Duration;
+
+use synod_consensus::Promise;
+use synod_governance::protocol::SHARED_WORK;
+use synod_governance::{Action, AddNode, Tables};
+use synod_node::Role;
+use synod_types::{Digest, LogIndex, NodeId, View};
+
+use crate::harness::{Cluster, put};
+use crate::membership::{check, decided, new_node, others, removal, run_until_voter, voters};
+use crate::recover::approvals;
+use crate::unlisted_peers::remembered_with;
+
+/// Four voters that co-sign from the genesis block on, under the protocol of release 46d60007.
+fn founded() -> Cluster {
+    Cluster::with_constitution(4, |constitution| {
+        constitution.protocol = Some(SHARED_WORK);
+        constitution.cosigning = Some(true);
+    })
+}
+
+/// Replaces the founding node `old` by a new machine of the same owner. Its slot is higher by four.
+fn replace(cluster: &mut Cluster, old: u8) {
+    let founder = NodeId(old.into());
+    let successor = NodeId(founder.0 + 4);
+    let owner = Tables::new(&cluster.tables(founder)).node(founder).unwrap().unwrap().owner;
+    let Action::AddNode(node) = new_node(cluster, successor.0) else { unreachable!("it adds a node") };
+    let leader = cluster.run_until_leader();
+    decided(cluster, leader, 2 * old, vec![Action::AddNode(AddNode { owner, ..node })]);
+    cluster.start(successor);
+    run_until_voter(cluster, successor);
+    cluster.run_idle();
+    decided(cluster, successor, 2 * old + 1, vec![removal(founder)]);
+    cluster.run_idle();
+    cluster.stop(founder);
+}
+
+/// Stops all nodes, and continues the ledger of `from` with the new machine `rescue`.
+fn recover(cluster: &mut Cluster, from: NodeId, rescue: NodeId) {
+    cluster.run_idle();
+    cluster.nodes().for_each(|node| cluster.stop(node));
+    let approvals = approvals(cluster, from, rescue);
+    cluster.recover(rescue, from, approvals).unwrap();
+    cluster.start(rescue);
+    assert_eq!(cluster.run_until_leader(), rescue);
+    cluster.run_idle();
+}
+
+/// `liar` confirms the disk of `node`, and claims to be the only voter.
+fn claim_to_vote_alone(cluster: &mut Cluster, liar: NodeId, node: NodeId) {
+    cluster.deliver_message(node, liar, remembered_with(Promise::default(), LogIndex(1_000_000), &[liar]));
+    cluster.run_for(Duration::from_secs(2));
+    assert_ne!(cluster.status(node).role, Role::Resuming);
+}
+
+#[test]
+fn a_network_outlives_all_its_founding_nodes() {
+    let mut cluster = founded();
+    check(&mut cluster, &[1, 2, 3, 4], 1);
+    (1..=4).for_each(|old| replace(&mut cluster, old));
+    assert_eq!(check(&mut cluster, &[5, 6, 7, 8], 2), voters(&[5, 6, 7, 8]));
+}
+
+#[test]
+fn a_voter_returns_after_all_its_peers_were_replaced() {
+    let mut cluster = founded();
+    check(&mut cluster, &[1, 2, 3, 4], 1);
+    cluster.stop(NodeId(4));
+    (1..=3).for_each(|old| replace(&mut cluster, old));
+    // Without its vote there is no leader, and without its co-signature no commit.
+    let leader = cluster.run_until_leader();
+    cluster.stop(leader);
+    cluster.start(NodeId(4));
+    let running: Vec<_> = cluster.nodes().map(|node| node.0).collect();
+    assert_eq!(check(&mut cluster, &running, 2), voters(&[4, 5, 6, 7]));
+}
+
+#[test]
+fn a_network_grows_after_each_recovery() {
+    let mut cluster = founded();
+    check(&mut cluster, &[1, 2, 3, 4], 1);
+    for (from, rescue, second) in [(1, 5, 6), (6, 7, 8)] {
+        recover(&mut cluster, NodeId(from), NodeId(rescue));
+        let adding = new_node(&mut cluster, second);
+        decided(&mut cluster, NodeId(rescue), second as u8, vec![adding]);
+        cluster.start(NodeId(second));
+        run_until_voter(&mut cluster, NodeId(second));
+        check(&mut cluster, &[rescue, second], second as u8);
+    }
+}
+
+#[test]
+fn a_false_list_of_voters_gets_no_cosignature() {
+    let mut cluster = founded();
+    check(&mut cluster, &[1, 2, 3, 4], 1);
+    let leader = cluster.run_until_leader();
+    let [liar, node, down] = others(&cluster, &[leader])[..] else { panic!("four nodes") };
+    cluster.drops_confirmations = true;
+    cluster.restart(node);
+    claim_to_vote_alone(&mut cluster, liar, node);
+
+    cluster.stop(down);
+    let before = cluster.entries(node);
+    cluster.submit(leader, 1_000, 2, put(2, "needs three of four"));
+    cluster.run_idle();
+    assert!(cluster.entries(node) > before, "it follows the leader");
+    assert!(!cluster.is_answered(1_000));
+
+    cluster.drops_confirmations = false;
+    cluster.restart(node);
+    cluster.answer(1_000).unwrap();
+}
+
+#[test]
+fn forged_keys_are_no_witnesses() {
+    let mut cluster = founded();
+    check(&mut cluster, &[1, 2, 3, 4], 1);
+    let node = NodeId(4);
+    cluster.drops_confirmations = true;
+    cluster.restart(node);
+    let rolled_back = remembered_with(Promise::seen_in(View(1_000)), LogIndex(0), &[]);
+    for witness in [NodeId(1), NodeId(2)] {
+        cluster.authenticate(node, witness, Digest([99; 32]));
+        cluster.deliver_message(node, witness, rolled_back.clone());
+    }
+    cluster.run_idle();
+    assert_eq!(cluster.stop_reason(node), None);
+}
