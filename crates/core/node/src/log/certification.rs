@@ -175,6 +175,11 @@ impl Certification {
         self.cosigners.is_some()
     }
 
+    /// Whether the log is between a recovery block and the next election, where entries need no certificate.
+    pub fn is_recovering(&self) -> bool {
+        self.records.is_recovering
+    }
+
     /// Whether the next entry needs a certificate, or an earlier one still lacks its record.
     pub fn expects_certificates(&self) -> bool {
         self.needs_certificate() || self.records.open.is_some()

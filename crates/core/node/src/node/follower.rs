@@ -134,6 +134,9 @@ impl Node {
         let Some(mut parent) = self.cx.log().chain.at(entries.after).cloned() else { return Err(Refused) };
         let mut chains = Vec::with_capacity(entries.records.len());
         for record in &entries.records {
+            if self.is_replaced_by_recovery(from, &parent) {
+                return Err(Refused);
+            }
             let position = match self.cx.log().chain.checked(record.index, record.view) {
                 // The leader may send an entry again before the engine has appended it. It is the same entry only if
                 // its predecessors are the same too.
@@ -184,6 +187,17 @@ impl Node {
             parent = position;
         }
         Ok(None)
+    }
+
+    /// Whether this node still lists `sender`, although `parent` is part of a recovery that has removed it.
+    ///
+    /// The entries after a recovery block have neither a signature nor a certificate. A listed leader could invent them, and have them
+    /// committed. An unlisted one must also send the next block, which only the recovery's node can sign.
+    fn is_replaced_by_recovery(&self, sender: NodeId, parent: &Position) -> bool {
+        if !parent.certification.is_recovering() || self.cx.is_unlisted(sender) {
+            return false;
+        }
+        !parent.tip.signers.may_lead(sender, self.cx.channels().key(sender).copied())
     }
 
     /// Accuses the nodes that have made blocks invalid, and continues with the appends that have waited.

@@ -6,12 +6,13 @@ use synod_consensus::Promise;
 use synod_governance::protocol::SHARED_WORK;
 use synod_governance::{Action, AddNode, Tables};
 use synod_node::Role;
-use synod_types::{Digest, LogIndex, NodeId, View};
+use synod_types::boundary::EntryKind;
+use synod_types::{Digest, Encode, Encoder, LogIndex, NodeId, View};
 
 use crate::harness::{Cluster, put};
 use crate::membership::{check, decided, new_node, others, removal, run_until_voter, voters};
 use crate::recover::approvals;
-use crate::unlisted_peers::remembered_with;
+use crate::unlisted_peers::{append, remembered_with};
 
 /// Four voters that co-sign from the genesis block on, under the protocol of release 46d60007.
 fn founded() -> Cluster {
@@ -127,4 +128,42 @@ fn forged_keys_are_no_witnesses() {
     }
     cluster.run_idle();
     assert_eq!(cluster.stop_reason(node), None);
+}
+
+#[test]
+fn a_former_node_cannot_continue_a_recovery() {
+    let mut cluster = founded();
+    check(&mut cluster, &[1, 2, 3, 4], 1);
+    let [former, rescue, node] = [1, 5, 6].map(NodeId);
+    recover(&mut cluster, former, rescue);
+    let adding = new_node(&mut cluster, node.0);
+    decided(&mut cluster, rescue, 0, vec![adding]);
+    cluster.partition(&[rescue], &[node]);
+    cluster.start(node);
+    claim_to_vote_alone(&mut cluster, former, node);
+
+    // The true entries up to the recovery block, and then an election in place of the changes of the configuration.
+    let recovery_index = cluster.entries(former) + 2;
+    let genuine = &cluster.log(rescue)[1..recovery_index];
+    let view = View(genuine.last().unwrap().view.0 + 1);
+    let mut entries = Encoder::default();
+    entries.count(genuine.len() + 1);
+    for record in genuine {
+        record.kind.encode(&mut entries);
+        record.view.encode(&mut entries);
+        if record.kind == EntryKind::Block {
+            record.first_seqno.encode(&mut entries);
+            record.count.encode(&mut entries);
+            record.payload.encode(&mut entries);
+        }
+    }
+    EntryKind::Engine.encode(&mut entries);
+    view.encode(&mut entries);
+    cluster.deliver_message(node, former, append(view, (1, View(1)), recovery_index + 1, &entries.finish()));
+    cluster.run_idle();
+    assert_eq!(cluster.entries(node), 1);
+
+    cluster.reconnect();
+    run_until_voter(&mut cluster, node);
+    check(&mut cluster, &[5, 6], 2);
 }

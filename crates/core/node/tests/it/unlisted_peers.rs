@@ -30,7 +30,7 @@ pub fn heartbeat(view: View, commit: usize) -> Vec<u8> {
 }
 
 /// An append of the entries in `rest`, after entry `after` of `after_view`.
-fn append(view: View, (after, after_view): (usize, View), commit: usize, rest: &[u8]) -> Vec<u8> {
+pub fn append(view: View, (after, after_view): (usize, View), commit: usize, rest: &[u8]) -> Vec<u8> {
     consensus(1, &[view.0, after as u64, after_view.0, commit as u64], rest)
 }
 
