@@ -240,7 +240,7 @@ impl Node {
             known_by_all: protocol::protocol_of_all(&self.cx),
         };
         let Position { certification, tip, .. } = self.cx.log().chain.committed();
-        let first = certification.handovers().first().map(|handover| &handover.from);
+        let first = certification.handovers().next().map(|handover| &handover.from);
         let first = first.or(certification.open_handover().map(|(_, from)| from));
         let cosigners = certification
             .cosigners()

@@ -67,7 +67,7 @@ pub struct Records {
     last: Recorded,
     /// A change whose certificate is not recorded yet.
     open: Option<OpenHandover>,
-    /// The recorded changes of the co-signers, oldest first.
+    /// The recorded changes of the co-signers, oldest first. A term that a recovery has ended is among them, without signatures.
     handovers: Arc<Vec<Handover>>,
     /// Whether the configuration follows a recovery block, with no leader to certify each step.
     is_recovering: bool,
@@ -196,8 +196,19 @@ impl Certification {
     }
 
     /// The recorded changes of the co-signers, oldest first.
-    pub fn handovers(&self) -> &[Handover] {
-        &self.records.handovers
+    pub fn handovers(&self) -> impl Iterator<Item = &Handover> {
+        self.records.handovers.iter().filter(|handover| !handover.certificate.signatures.is_empty())
+    }
+
+    /// The co-signers of the first term that has not ended before the entry `index`.
+    pub fn cosigners_at(&self, index: LogIndex) -> Option<&Cosigners> {
+        let ended = self.records.handovers.iter().find(|handover| handover.certificate.statement.index >= index);
+        ended.map(|handover| &handover.from).or(self.current_term())
+    }
+
+    /// Those who sign the next recorded certificate.
+    fn current_term(&self) -> Option<&Cosigners> {
+        self.open_handover().map(|(_, from)| from).or(self.cosigners())
     }
 
     /// The change whose certificate must be recorded next, with those who sign it.
@@ -260,9 +271,15 @@ impl Certification {
     /// The state after a governance transaction. A recovery needs no certificate: members have signed it.
     pub fn after_governance(&self, tip: &Tip, tables: &State, is_recovery: bool) -> Self {
         let mut next = self.clone();
-        if is_recovery && self.expects_certificates() {
+        if is_recovery && let Some(ended) = self.current_term() {
+            // The receipts of this term need its co-signers. A handover without signatures stores them in the format that snapshots
+            // of protocol 5 have, and no verifier follows it.
+            let certificate = Certificate { statement: statement_about(tip, ended, None), signatures: Vec::new() };
             let records = Arc::make_mut(&mut next.records);
-            (next.cosigners, records.open, records.is_recovering) = (None, None, true);
+            Arc::make_mut(&mut records.handovers).push(Handover { from: ended.clone(), certificate });
+            records.open = None;
+            records.is_recovering = true;
+            next.cosigners = None;
         }
         next.follow(tip, tables, false)
     }

@@ -157,14 +157,11 @@ impl Search {
         if statement.seqno < self.wanted.seqno {
             return Ok(None);
         }
-        let earlier =
-            log.handovers().iter().take_while(|handover| handover.certificate.statement.index < statement.index);
+        let earlier = log.handovers().take_while(|handover| handover.certificate.statement.index < statement.index);
         let handovers: Vec<_> = earlier.cloned().collect();
-        let later = log.handovers().get(handovers.len()).map(|handover| &handover.from);
-        let current = log.open_handover().map(|(_, from)| from).or(log.cosigners());
-        // A recovery ends a term without a handover.
-        let cosigners =
-            later.or(current).filter(|it| it.digest() == statement.by).ok_or(Refusal::NotCertified)?.clone();
+        // A snapshot of release 46d60007 lacks the terms that recoveries have ended.
+        let cosigners = log.cosigners_at(statement.index).filter(|cosigners| cosigners.digest() == statement.by);
+        let cosigners = cosigners.ok_or(Refusal::NotCertified)?.clone();
         let trees = self.trees.iter().filter(|(index, _)| *index <= statement.index).map(|(_, tree)| *tree).collect();
         let proof = RootProof { trees, certificate, cosigners, handovers };
         proof.verify(root, statement.by).map_err(|_| Refusal::LedgerUnreadable)?;

@@ -5,9 +5,10 @@ use std::time::Duration;
 use synod_consensus::Promise;
 use synod_governance::protocol::SHARED_WORK;
 use synod_governance::{Action, AddNode, Tables};
-use synod_node::Role;
+use synod_ledger::RootProof;
+use synod_node::{Query, QueryAnswer, Role};
 use synod_types::boundary::EntryKind;
-use synod_types::{Digest, Encode, Encoder, LogIndex, NodeId, View};
+use synod_types::{Decode, Digest, Encode, Encoder, LogIndex, NodeId, View};
 
 use crate::harness::{Cluster, put};
 use crate::membership::{check, decided, new_node, others, removal, run_until_voter, voters};
@@ -166,4 +167,29 @@ fn a_former_node_cannot_continue_a_recovery() {
     cluster.reconnect();
     run_until_voter(&mut cluster, node);
     check(&mut cluster, &[5, 6], 2);
+}
+
+#[test]
+fn certified_receipts_outlive_a_recovery() {
+    let mut cluster = founded();
+    let leader = cluster.run_until_leader();
+    let before = cluster.write(leader, 1, put(1, "before")).unwrap().txid;
+    cluster.run_idle();
+    let proof = cluster.query(leader, Query::Certificate(before)).unwrap();
+
+    let rescue = NodeId(5);
+    cluster.snapshot_interval = Some(1);
+    recover(&mut cluster, leader, rescue);
+    let after = cluster.write(rescue, 2, put(2, "after")).unwrap().txid;
+    cluster.run_idle();
+    assert_eq!(cluster.query(rescue, Query::Certificate(before)).unwrap(), proof);
+    let Ok(QueryAnswer::Certificate(later)) = cluster.query(rescue, Query::Certificate(after)) else {
+        panic!("no certificate")
+    };
+    let later = RootProof::from_bytes(&later).unwrap();
+    assert!(later.handovers.is_empty() && later.cosigners.nodes().eq([rescue]));
+
+    cluster.restart(rescue);
+    cluster.run_until_leader();
+    assert_eq!(cluster.query(rescue, Query::Certificate(before)).unwrap(), proof, "also from a snapshot");
 }
