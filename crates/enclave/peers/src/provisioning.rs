@@ -6,7 +6,8 @@
 //!                 ◀──  an [`Answer`]  ──
 //! ```
 //! A node hands over keys only if its own log has reached their epoch, and shares only to nodes that the recovery record itself
-//! lists. So a node with an old disk, whose list still contains a removed node, gives it nothing new.
+//! lists. So a node with an old disk, whose list still contains a removed node, gives it nothing new. If the record is
+//! later than the node's own ledger, its list decides alone: the other nodes may be unable to start without this share.
 //!
 //! The key must be in the committed node list, and the evidence must satisfy the members' rules: see
 //! [`crate::attestation`]. So no operator copies keys. The starting node knows the network's id, the digest of the
@@ -17,15 +18,17 @@ use std::io;
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::SeedableRng;
 use rustls::AlertDescription;
+use synod_attest::Binding;
 use synod_crypto::{HistoryKey, LedgerKeys, NetworkKeys, NodeKey, ServiceKey, SessionKeys, VerifyingKey, random_bytes};
+use synod_governance::Tables;
 use synod_ledger::{SealedBlock, check_genesis};
-use synod_node::{KeyRecords, RecoveryRecord};
+use synod_node::{KeyRecords, RecoveryRecord, check_peer};
 use synod_threshold::{PublicKey, SealedKeyShares, ShareRefused};
 use synod_transport::HANDSHAKE_TIME_MAX;
 use synod_types::boundary::LogRecord;
 use synod_types::codec::DecodeReason;
 use synod_types::limits::{BLOCK_BYTES_MAX, NODES_MAX};
-use synod_types::{ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, NodeId};
+use synod_types::{ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, NodeId, Time};
 use zeroize::Zeroizing;
 
 use crate::attestation::RefusedByPeer;
@@ -163,6 +166,35 @@ impl Answer {
     }
 }
 
+/// Checks the node with this key against the node list and the rules in the record whose shares it wants.
+pub fn check_recipient(
+    asked: &RecoveryRecord,
+    key: &VerifyingKey,
+    evidence: &[u8],
+    binding: &Binding,
+    now: Time,
+) -> io::Result<()> {
+    let (tables, key) = (asked.tables().map_err(io::Error::other)?, key.to_spki_der());
+    let nodes = Tables::new(&tables).nodes().map_err(io::Error::other)?;
+    // Its certificate may name any slot.
+    let (slot, _) = nodes
+        .into_iter()
+        .find(|(_, node)| node.public_key[..] == key[..])
+        .ok_or_else(|| io::Error::other(ONLY_LISTED))?;
+    check_peer(&tables, slot, evidence, binding, now).map_err(io::Error::other)?.map_err(io::Error::other)
+}
+
+/// Whether the record is later than a ledger that assigns `next_slot` next. It then lists no node that this ledger has removed, because slots are
+/// never reused. A forged list opens no true share: see [`RecoveryRecord::scope`].
+pub fn is_later_record(asked: &RecoveryRecord, next_slot: NodeId) -> io::Result<bool> {
+    let tables = asked.tables().map_err(io::Error::other)?;
+    let nodes = Tables::new(&tables).nodes().map_err(io::Error::other)?;
+    Ok(nodes.keys().any(|slot| *slot >= next_slot))
+}
+
+/// Why a peer gets neither keys nor shares.
+pub const ONLY_LISTED: &str = "only listed nodes get the keys";
+
 // The kinds of answers.
 pub const PROVISION: u8 = 0;
 const SHARES: u8 = 1;
@@ -209,7 +241,7 @@ mod tests {
     use synod_governance::Role;
     use synod_kv::State;
     use synod_node::{Genesis, HistoryShares};
-    use synod_types::{Epoch, Seqno, Time};
+    use synod_types::{Epoch, Seqno};
 
     use super::*;
 

@@ -1,16 +1,21 @@
-//! Key replacement while nodes are offline.
+//! Keys that change while nodes are offline.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use synod_crypto::Certificate;
+use synod_enclave::LockedNode;
 use synod_governance::bounded::Blob;
-use synod_governance::{Action, ReplaceNode, RotateServiceIdentity};
-use synod_types::NodeId;
+use synod_governance::{Action, RemoveNode, ReplaceNode, RotateServiceIdentity};
+use synod_ledger::SealedBlock;
+use synod_types::boundary::{Listener, LogRecord};
+use synod_types::{Decode, NodeId};
+use tokio::io::duplex;
 use tokio::time::{sleep, timeout};
 
-use crate::membership::{SOON, until_it_is};
+use crate::membership::{SOON, newcomer, until_it_is};
 use crate::removal::{decide, decide_next};
-use crate::world::{MemoryHost, Network};
+use crate::world::{MemoryHost, Network, platform, stored};
 
 /// Creates a new key for a slot, and the action that assigns it.
 fn other_key(network: &mut Network, node: u64) -> Action {
@@ -79,4 +84,40 @@ async fn returning_nodes_accept_replaced_node_and_service_keys() {
     write(&network, &hosts[0], "by three of five").await;
     timeout(SOON, async { write(&network, &again, "by the one that was away").await }).await.unwrap();
     check_reads(&network, &hosts[1], "by the one that was away").await;
+}
+
+/// Node `id` with this ledger, before it has the network's keys.
+fn locked(network: &Network, id: u64, ledger: &[LogRecord]) -> LockedNode {
+    let certificate = Certificate::from_pem(&network.setup(id).slot_certificate).unwrap();
+    let key = network.slots[id as usize - 1].1.clone();
+    let header = SealedBlock::from_bytes(&network.genesis.payload).unwrap().header;
+    LockedNode::new(header.network, certificate, key, &[], platform().into(), &stored(ledger.to_vec())).unwrap()
+}
+
+/// Whether a node without keys sends its shares to `asking`.
+async fn gets_shares(asking: &LockedNode, holder: &LockedNode) -> bool {
+    let (near, far) = duplex(1 << 20);
+    matches!(tokio::join!(asking.ask(near), holder.serve(far)).0, Ok(None))
+}
+
+/// The asking node may be the only one that could send them the ledger.
+#[tokio::test]
+async fn nodes_that_lag_send_shares_to_later_nodes() {
+    let mut network = Network::new(1);
+    let adds = [2, 3].map(|slot| newcomer(&mut network, slot));
+    let founder = network.start(1);
+    timeout(SOON, decide(&network, &founder, adds.into())).await.unwrap();
+    let with_third = founder.log();
+    let removal = Action::RemoveNode(RemoveNode { node: NodeId(3) });
+    timeout(SOON, decide_next(&network, &founder, 2, vec![removal])).await.unwrap();
+    founder.stop().await;
+    let third = locked(&network, 3, &with_third);
+
+    let joining = network.start(2);
+    let (near, far) = duplex(1 << 20);
+    joining.accept_at(Listener::Peer, far);
+    assert!(timeout(SOON, third.ask(near)).await.unwrap().unwrap().is_none(), "it sends shares, and no keys");
+
+    assert!(gets_shares(&third, &locked(&network, 1, &with_third[..1])).await);
+    assert!(!gets_shares(&third, &locked(&network, 1, &founder.log())).await, "this ledger has its removal");
 }

@@ -14,7 +14,6 @@ use std::io;
 use std::sync::Arc;
 
 use rustls::ServerConfig;
-use synod_attest::Binding;
 use synod_crypto::slot::slot_of;
 use synod_crypto::{Certificate, LedgerKeys, NodeKey, VerifyingKey};
 use synod_governance::Tables;
@@ -26,7 +25,7 @@ use synod_threshold::{KeyShares, PrivateKey, SealedKeyShares, ShareRefused};
 use synod_transport::{Attester, Calendar, Clock, Credentials, HANDSHAKE_TIME_MAX, Lock, TlsSetupError, exporter};
 use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::limits::BLOCK_BYTES_MAX;
-use synod_types::{ActorId, Decode, Digest, LogIndex, NodeId, Time};
+use synod_types::{ActorId, Decode, Digest, LogIndex, NodeId};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
 use tokio_rustls::client::TlsStream;
@@ -37,7 +36,10 @@ use crate::copy::{Asked, send_records, stream};
 use crate::frame::{read_frame, write_frame};
 use crate::locked::recover::ContinueError;
 use crate::nodes::{NodeKeys, Peer};
-use crate::provisioning::{Answer, KEYS_BYTES_MAX, PROVISION_TIME_MAX, Provision, ProvisionError};
+use crate::provisioning::{
+    Answer, KEYS_BYTES_MAX, ONLY_LISTED, PROVISION_TIME_MAX, Provision, ProvisionError, check_recipient,
+    is_later_record,
+};
 use crate::stored::{RecordSource, StoredLedger, StoredSnapshots};
 use crate::tls::{KEYS_PROTOCOLS, applicant_tls, dial_name, has_chosen, peer_tls};
 
@@ -89,6 +91,8 @@ struct PublicLedger {
     recovery: RecoveryRecord,
     /// Its tables.
     tables: State,
+    /// The first slot that no node has had.
+    next_slot: NodeId,
     nodes: Arc<NodeKeys>,
     tls: Arc<ServerConfig>,
     stored: RecordSource,
@@ -246,11 +250,6 @@ impl LockedNode {
         let exporter = exporter(connection)?;
         let (peer, key) = ledger.peer(connection.peer_certificates().unwrap_or_default(), &self.calendar)?;
         let is_known = ledger.recovery.owner(&key).is_some();
-        // Before this node joins, it may know only the first nodes of the network. The record whose shares the other node wants then
-        // decides: it contains the nodes that may have them.
-        if !is_known && self.is_listed() {
-            return Err(io::Error::other(ONLY_LISTED));
-        }
         let now = self.calendar.now();
         let evidence = prepare(now, &mut tls, exporter, &self.attester).await?;
         let expected = binding(exporter, self.network, Digest(peer.key.0));
@@ -268,6 +267,10 @@ impl LockedNode {
         let answer = match RecoveryRecord::from_bytes(&asked) {
             // The other node may have more or fewer blocks, and so another record.
             Ok(asked) => {
+                // A node that has not joined yet, or was away, lacks the latest nodes. The list in the record then decides.
+                if !is_known && self.is_listed() && !is_later_record(&asked, ledger.next_slot)? {
+                    return Err(io::Error::other(ONLY_LISTED));
+                }
                 // Its rules may be newer than those of this node's ledger.
                 check_recipient(&asked, &key, &evidence_of_peer, &expected, now)?;
                 Answer::shares(self.network, &asked, &self.own, &key)?
@@ -349,6 +352,7 @@ impl PublicLedger {
             records: key_records,
             recovery,
             tables,
+            next_slot: NodeId(history.slots().last().unwrap_or_default().0 + 1),
             nodes,
             tls,
             stored: Arc::clone(&ledger.records),
@@ -374,23 +378,3 @@ fn public_part(snapshots: &StoredSnapshots, index: LogIndex, network: Digest, ow
     let part = snapshots.parts(index).next()?.ok()?;
     part.check(|part| public_state(&part, network, own.iter()).ok_or(())).ok()
 }
-
-/// Checks the node with this key against the node list and the rules in the record whose shares it wants.
-fn check_recipient(
-    asked: &RecoveryRecord,
-    key: &VerifyingKey,
-    evidence: &[u8],
-    binding: &Binding,
-    now: Time,
-) -> io::Result<()> {
-    let (tables, key) = (asked.tables().map_err(io::Error::other)?, key.to_spki_der());
-    let nodes = Tables::new(&tables).nodes().map_err(io::Error::other)?;
-    // Its certificate may name any slot.
-    let (slot, _) = nodes
-        .into_iter()
-        .find(|(_, node)| node.public_key[..] == key[..])
-        .ok_or_else(|| io::Error::other(ONLY_LISTED))?;
-    check_peer(&tables, slot, evidence, binding, now).map_err(io::Error::other)?.map_err(io::Error::other)
-}
-
-const ONLY_LISTED: &str = "only listed nodes get the keys";

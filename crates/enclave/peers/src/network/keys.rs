@@ -12,11 +12,12 @@ use tokio::time::timeout;
 use zeroize::Zeroizing;
 
 use super::PeerNetwork;
+use super::evidence::Presented;
 use crate::attestation::PeerStream;
 use crate::copy::Asked;
 use crate::frame::{read_frame, write_frame};
 use crate::nodes::Peer;
-use crate::provisioning::{Answer, PROVISION_TIME_MAX};
+use crate::provisioning::{Answer, ONLY_LISTED, PROVISION_TIME_MAX, check_recipient, is_later_record};
 
 impl PeerNetwork {
     /// Hands the keys to `peer`, which has connected with this `tls-exporter` value.
@@ -24,14 +25,19 @@ impl PeerNetwork {
     where
         S: PeerStream,
     {
-        let mut tls = self.attest(peer, exporter, tls).await?;
+        let (mut tls, presented) = self.attest_and_keep(peer, exporter, tls).await?;
         let keys = &self.keys;
         let sending = async {
             let asked = read_frame(&mut tls, BLOCK_BYTES_MAX).await?;
-            let recipient = self.listed_key(peer)?;
+            let Ok(recipient) = self.listed_key(peer) else {
+                let shares = self.shares_for_unlisted(peer, &asked, &presented)?;
+                write_frame(&mut tls, &shares).await?;
+                tls.shutdown().await?;
+                return io::Result::Ok(None);
+            };
             // A recovery record is far longer.
             if let Ok(asked) = Asked::from_bytes(&asked) {
-                return io::Result::Ok(Some((tls, asked)));
+                return Ok(Some((tls, asked)));
             }
             let asked = if asked.is_empty() {
                 None
@@ -60,13 +66,26 @@ impl PeerNetwork {
         Ok(())
     }
 
+    /// The answer to a peer that only the record `asked` lists. A node that is still catching up may hold a share without which its leader
+    /// cannot restart.
+    fn shares_for_unlisted(&self, peer: Peer, asked: &[u8], presented: &Presented) -> io::Result<Vec<u8>> {
+        let Ok(asked) = RecoveryRecord::from_bytes(asked) else { return Err(io::Error::other(ONLY_LISTED)) };
+        let next_slot = Tables::new(&self.nodes.tables()).next_slot().expect("the node has read these tables");
+        if !is_later_record(&asked, next_slot)? {
+            return Err(io::Error::other(ONLY_LISTED));
+        }
+        let listed = asked.node(peer.node).filter(|(_, key)| key.digest() == Digest(peer.key.0));
+        let Some((_, recipient)) = listed else { return Err(io::Error::other(ONLY_LISTED)) };
+        check_recipient(&asked, &recipient, &presented.evidence, &presented.binding, presented.at)?;
+        Answer::shares(self.keys.network, &asked, std::slice::from_ref(&self.keys.own), &recipient)
+    }
+
     /// The key of a listed peer. Check it after each wait: members may have removed the node meanwhile, and evidence about
     /// unlisted keys is not checked.
     fn listed_key(&self, peer: Peer) -> io::Result<VerifyingKey> {
         let listed = Tables::new(&self.nodes.tables()).node(peer.node).expect("the node has read these tables");
         let key = listed.and_then(|node| VerifyingKey::from_spki_der(&node.public_key).ok());
-        key.filter(|key| key.digest() == Digest(peer.key.0))
-            .ok_or_else(|| io::Error::other("only listed nodes get the keys"))
+        key.filter(|key| key.digest() == Digest(peer.key.0)).ok_or_else(|| io::Error::other(ONLY_LISTED))
     }
 }
 
