@@ -16,6 +16,8 @@
 //! sender must be in the last node list of that ledger, which must contain the new node too, and satisfy the members' rules for what nodes run.
 //! Otherwise, the node discards the copy. A removed node could send an older ledger, but only one from after the new node was added.
 //!
+//! **With co-signatures**, no node sends or accepts a copy, not even of a snapshot from before that mode: one lying sender could change the history.
+//!
 //! The records come from the disk of the sender, whose host may add some that were never committed. The chain shows this. Until it is checked,
 //! the vote record names none of them as committed.
 //!

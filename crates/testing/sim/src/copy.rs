@@ -57,7 +57,11 @@ impl World {
     /// The sender, its snapshot and its records, if it has these and they list `node`.
     fn offer_to(&self, node: NodeId, sender: NodeId) -> Option<(NodeId, LogIndex, Vec<LogRecord>)> {
         let machine = &self.machines[&sender];
-        let Offer { snapshot, last } = machine.process.as_ref()?.offer;
+        let process = machine.process.as_ref()?;
+        if process.node.status().cosigners.is_some() {
+            return None;
+        }
+        let Offer { snapshot, last } = process.offer;
         let snapshot = snapshot.filter(|index| machine.disk.snapshot(*index).is_some())?;
         let records: Vec<_> = machine.disk.readable().take_while(|record| record.index <= last).cloned().collect();
         let governance = blocks(&records).filter(|block| block.header.kind.is_governance());

@@ -10,7 +10,8 @@ use synod_enclave::{
     CopyTarget, LockedNode, OlderRecords, Provision, ProvisionError, Setup, SnapshotSettings, StoredLedger,
     StoredSnapshots,
 };
-use synod_governance::{Action, RemoveNode};
+use synod_governance::protocol::SHARED_WORK;
+use synod_governance::{Action, RemoveNode, SetCosigning};
 use synod_ledger::{BlockHeader, BlockKind, Moment, PublicChange, SealedBlock, Sealer, check_genesis, open_admin};
 use synod_types::boundary::{Append, EntryKind, Listener, LogRecord, SealedFiles};
 use synod_types::chunk::{FILE_HEADER_SIZE, RECORD_OVERHEAD};
@@ -162,6 +163,20 @@ async fn write_until_copied(
             return copy;
         }
     }
+}
+
+#[tokio::test]
+async fn cosigning_ends_the_copies_of_earlier_snapshots() {
+    let network = Network::with_actors(2, |genesis| genesis.constitution.protocol = Some(SHARED_WORK));
+    let served = Arc::new(Mutex::new(vec![network.genesis.clone()]));
+    let (host, _other) = start_two(&network, &served);
+    timeout(SOON, write_until_copied(&network, &host, &served)).await.unwrap();
+    let switch_on = Action::SetCosigning(SetCosigning { value: Some(true) });
+    timeout(SOON, decide(&network, &host, vec![switch_on])).await.unwrap();
+    *served.lock().unwrap() = host.log();
+    let (copied, copy) = ask(&network, &host, 2).await;
+    copied.unwrap();
+    assert_eq!(copy, std::slice::from_ref(&network.genesis));
 }
 
 #[tokio::test]

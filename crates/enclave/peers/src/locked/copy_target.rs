@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
 use synod_crypto::{NetworkKeys, SealingKey, SessionKeys, VerifyingKey, random_bytes};
+use synod_governance::Tables;
 use synod_lsm::{CopyPart, FilesCopy};
 use synod_node::{ReceivedState, SnapshotCopy, check_peer, follower_vote};
 use synod_transport::{exporter, key_id};
@@ -357,6 +358,9 @@ impl<'c> Receiving<'c> {
         }
         if ledger.derived.tip.chain != ledger.chain {
             return Err(invalid("the disk of the other node contains another ledger"));
+        }
+        if Tables::new(ledger.derived.audit.tables()).is_cosigned().map_err(invalid)? {
+            return Err(invalid("the network requires co-signatures, and a copy has none"));
         }
         let Sending { exporter, key: sender, evidence, began } = &self.sending;
         let nodes = &ledger.derived.tip.signers.keys().nodes;
