@@ -134,7 +134,7 @@ impl Tables<'_> {
                 (false, Some(_)) => steps.push(Step::Deadline(node, None)),
                 (true, None) => steps.push(Step::Deadline(node, Some(notice_end))),
                 // One at a time, because each changes what a quorum needs.
-                (true, Some(at)) if at <= now.0 && suspension.is_none() && self.may_lose(node)? => {
+                (true, Some(at)) if at <= now.0 && suspension.is_none() && self.gate()?.can_spare(node) => {
                     suspension = Some(Step::Suspend(node, entry));
                 }
                 _ => {}
@@ -142,14 +142,6 @@ impl Tables<'_> {
         }
         // A leader refuses a suspension while too few nodes run, and that must not hold up the other steps.
         Ok(if steps.is_empty() { Vec::from_iter(suspension) } else { steps })
-    }
-
-    /// Whether a quorum remains without `node`. With co-signatures, each lost voter also lowers the number of liars that do no harm.
-    pub(crate) fn may_lose(&self, node: NodeId) -> Read<bool> {
-        let nodes = self.nodes()?;
-        let others = nodes.iter().filter(|(slot, entry)| **slot != node && entry.is_active_voter()).count();
-        let tolerates_a_liar = others >= Threshold::PARTIES_TO_TOLERATE_A_LIAR || !nodes[&node].role.is_voter();
-        Ok(self.may_suspend(node)? && (tolerates_a_liar || !self.is_cosigned()?))
     }
 
     /// Whether an open proposal would settle the bond, or admit its first node. Anyone may propose a former node's key again.

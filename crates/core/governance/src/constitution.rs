@@ -301,18 +301,6 @@ impl Constitution {
         plain.chain(self.other_tees.clone()).collect()
     }
 
-    /// The actors that hold a share of the network's keys: the owners of nodes that are not suspended, in the order of
-    /// their first slots.
-    pub fn share_holders(&self) -> Vec<ActorId> {
-        let mut seen = BTreeSet::new();
-        self.nodes
-            .values()
-            .filter(|node| !node.is_suspended())
-            .map(|node| node.owner)
-            .filter(|owner| seen.insert(*owner))
-            .collect()
-    }
-
     /// The role of a listed node, as documents name it: `voter`, `validator` or `replica`.
     pub fn role_name(&self, slot: &NodeId) -> &'static str {
         match self.nodes.get(slot).is_none_or(|node| node.role.is_voter()) {

@@ -6,15 +6,13 @@
 //! The service key is replaced by a second transaction. A new service key derives from the session keys, and the culprit knows
 //! those of the epoch in which it is convicted.
 
-use std::collections::BTreeMap;
-
 use synod_crypto::VerifyingKey;
 use synod_misbehaviour::{Offence, Proof, ProofRefused, Verified};
 use synod_types::{ActorId, Decode, NodeId, Threshold};
 
 use crate::actions::{Action, RemoveNode, request_rotation};
 use crate::context::Work;
-use crate::entries::{Consequence, Conviction, EncodedProof, NodeEntry, voters};
+use crate::entries::{Consequence, Conviction, EncodedProof, NodeEntry};
 use crate::event::Event;
 use crate::proposals::propose::propose_for;
 use crate::protocol::SHARED_WORK;
@@ -73,32 +71,6 @@ impl Tables<'_> {
     /// Whether a convicted node knows the service key.
     pub fn is_rotation_due(&self) -> bool {
         ROTATION_DUE.has(self.0, &())
-    }
-
-    /// Whether a quorum remains if `node` is suspended.
-    pub fn may_suspend(&self, node: NodeId) -> Read<bool> {
-        self.has_quorum(&self.nodes_after_suspension(node)?)
-    }
-
-    fn nodes_after_suspension(&self, node: NodeId) -> Read<BTreeMap<NodeId, NodeEntry>> {
-        let mut nodes = self.nodes()?;
-        let suspended = nodes.remove(&node).map(NodeEntry::suspended);
-        nodes.extend(suspended.map(|entry| (node, entry)));
-        Ok(nodes)
-    }
-
-    /// Whether a quorum remains if `node` is removed.
-    pub fn may_remove(&self, node: NodeId) -> Read<bool> {
-        let (mut nodes, rule) = (self.nodes()?, self.quorum_rule()?);
-        // The removal itself must commit without the node, while its group still counts.
-        let commits =
-            rule.is_majority() || rule.commits(&voters(&nodes), |it| it != node && !nodes[&it].is_suspended());
-        nodes.remove(&node);
-        Ok(commits && self.has_quorum(&nodes)?)
-    }
-
-    fn has_quorum(&self, nodes: &BTreeMap<NodeId, NodeEntry>) -> Read<bool> {
-        Ok(self.quorum_rule()?.suffice(&voters(nodes), |node| !nodes[&node].is_suspended()))
     }
 }
 

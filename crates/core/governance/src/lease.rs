@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! begin ── 3/4 of the lease ──▶ challenge ── the node restarts, and sends evidence ──▶ renewed
-//!                                   └────── 1/4 of the lease ──▶ suspended, if a quorum remains
+//!                                   └────── 1/4 of the lease ──▶ suspended, if the gate can spare it
 //! ```
 //! The leader chooses when to take the next step, so that only one node restarts at a time. This module checks by ledger time
 //! that no step comes too early.
@@ -20,7 +20,7 @@ use crate::event::Event;
 use crate::format::bounded::Blob;
 use crate::format::macros::record;
 use crate::limits::EVIDENCE_BYTES_MAX;
-use crate::protocol::CLOUDS;
+use crate::protocol::{CLOUDS, LIFETIMES};
 use crate::refused::Refused;
 use crate::tables::{LEASES, NODES, Read, Tables};
 
@@ -103,7 +103,10 @@ pub(crate) fn advance(work: &mut Work<'_>, node: NodeId) -> Result<(), Refused> 
 }
 
 fn suspend(work: &mut Work<'_>, node: NodeId, entry: NodeEntry) -> Result<(), Refused> {
-    if !work.tables().may_suspend(node)? {
+    let tables = work.tables();
+    let is_spare =
+        if tables.protocol()? >= LIFETIMES { tables.gate()?.can_spare(node) } else { tables.may_suspend(node)? };
+    if !is_spare {
         return Err(Refused::NoQuorumWithout { node });
     }
     NODES.put(&mut work.tx, &node, &entry.suspended());

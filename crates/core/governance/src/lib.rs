@@ -26,6 +26,7 @@ pub mod entries;
 mod event;
 mod execute;
 pub mod format;
+pub mod gate;
 pub mod identity;
 mod key_renewal;
 mod lease;

@@ -3,7 +3,7 @@
 //! Code that needs to know the mode asks a question that is named after its purpose, so that each rule is decided only here. The
 //! checks of governance's own requests compare the [protocol number](crate::protocol) themselves.
 
-use crate::protocol::SHARED_WORK;
+use crate::protocol::{LIFETIMES, SHARED_WORK};
 
 /// The decisions that select formats and checks, at one position of the log.
 ///
@@ -53,6 +53,16 @@ impl Mode {
     /// Whether every voter fetches the response of a source. Otherwise, only the leader does.
     pub const fn voters_fetch(self) -> bool {
         self.is_cosigned
+    }
+
+    /// Whether the response of a source needs no report of a listed voter that does not co-sign yet.
+    pub const fn excuses_joining_voters(self) -> bool {
+        self.is_cosigned && self.protocol >= LIFETIMES
+    }
+
+    /// Whether all nodes can decode the announcement of a node's [copies](crate::gate::Copies).
+    pub const fn announces_copies(self) -> bool {
+        self.protocol >= LIFETIMES
     }
 
     /// Whether actors must sign the requests with which they write.

@@ -6,8 +6,9 @@ use synod_attest::{Claims, FirmwareId, Platform, Policy, TcbMinimum, Tee};
 use synod_types::{NodeId, Threshold};
 
 use crate::constitution::Constitution;
-use crate::entries::voters;
 use crate::format::bounded::Name;
+use crate::gate::{Gate, Need};
+use crate::limits::LEASE_SECONDS_MIN;
 use crate::protocol::CLOUDS;
 use crate::shares::missing_shares;
 
@@ -75,6 +76,11 @@ pub enum Warning {
         "blocks are co-signed, but a leader can still invent calls that carry no Ethereum signature; set signed_requests"
     )]
     RequestsUnsigned,
+    /// Earlier protocols allow a lease of so few seconds.
+    #[error(
+        "a lease of {0} s is too short for a restart, and suspends healthy nodes; set at least {LEASE_SECONDS_MIN} s"
+    )]
+    LeaseTooShort(u64),
 }
 
 impl Constitution {
@@ -82,6 +88,7 @@ impl Constitution {
     pub fn warnings(&self) -> BTreeSet<Warning> {
         let mut warnings = BTreeSet::from_iter(self.quorum_warnings());
         warnings.extend(self.cosigning_warnings());
+        warnings.extend(self.lease_seconds.filter(|seconds| *seconds < LEASE_SECONDS_MIN).map(Warning::LeaseTooShort));
         let allowed = || self.tee_rules().into_iter().filter(|(_, rule)| rule.allowed).map(|(platform, _)| platform);
         let missing = missing_shares(&self.nodes, |owner| self.share_keys.contains_key(owner));
         if missing > 0 {
@@ -104,11 +111,24 @@ impl Constitution {
     }
 
     fn quorum_warnings(&self) -> Vec<Warning> {
-        let (rule, voters) = (self.quorums.clone().unwrap_or_default().rule(&self.nodes), voters(&self.nodes));
-        let is_needed = |node: &&NodeId| voters.len() > 2 && !rule.suffice(&voters, |other| other != **node);
-        let has_lapsed = !voters.is_empty() && !rule.has_groups(&voters);
-        let needed = voters.iter().filter(is_needed).map(|node| Warning::NodeIndispensable(*node));
-        needed.chain(has_lapsed.then_some(Warning::GroupsLapsed)).collect()
+        let gate = Gate::of_constitution(self);
+        let voters = gate.voters();
+        let has_quorum =
+            |running: &BTreeSet<NodeId>| gate.is_met(Need::Commits, running) && gate.is_met(Need::Elections, running);
+        let mut warnings = Vec::new();
+        // Without chosen quorums, only a suspension makes one of three or more voters indispensable.
+        if voters.len() > 2 && self.quorums.is_some() {
+            for &node in voters.intersection(&gate.active()) {
+                if !has_quorum(&(voters - &BTreeSet::from([node]))) {
+                    warnings.push(Warning::NodeIndispensable(node));
+                }
+            }
+        }
+        let rule = self.quorums.clone().unwrap_or_default().rule(&self.nodes);
+        if !voters.is_empty() && !rule.has_groups(voters) {
+            warnings.push(Warning::GroupsLapsed);
+        }
+        warnings
     }
 
     fn cosigning_warnings(&self) -> impl Iterator<Item = Warning> {

@@ -30,6 +30,7 @@ Other actions, with their keys:
   add_node             as `synod node join` prints it
   replace_node         node, name, owner, public_key, address, evidence
   remove_node          node
+  accept_loss          loss: \"payloads\", \"records\", \"shares\" or \"vault\", which the other actions may cost
   approve_code         measurement, framework, adapter, adapter_version, source_commit
   deny_code, forget_code: measurement
   set_proposers        kind, value: \"members\" or \"actors\"

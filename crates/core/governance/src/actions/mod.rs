@@ -1,5 +1,6 @@
 //! The actions of proposals. To add an action, implement [`ActionHandler`] in a new file and add a line to the registry below.
 
+mod accept_loss;
 mod add_actor;
 mod add_node;
 mod begin_epoch;
@@ -30,6 +31,7 @@ mod set_tee_rule;
 mod settings;
 mod sources;
 
+pub use accept_loss::{AcceptLoss, Loss};
 pub use add_actor::AddActor;
 pub use add_node::AddNode;
 pub(crate) use add_node::{check_node, states_cloud, violation};
@@ -318,12 +320,14 @@ registry! {
     47 => SettleBond(SettleBond), "settle_bond", "Forfeits or unfreezes the bond of a convicted node.";
     48 => ApproveSource(ApproveSource), "approve_source", "Lets transactions ask an HTTPS service, or changes its rules.";
     49 => RemoveSource(RemoveSource), "remove_source", "Withdraws the approval of a source.";
+    56 => AcceptLoss(AcceptLoss), "accept_loss", "Accepts a loss that the proposal's other actions cause.";
 }
 
 impl ActionKind {
     /// The first [protocol](crate::protocol) that has this kind.
     pub const fn protocol(self) -> u32 {
         match self {
+            Self::AcceptLoss => protocol::LIFETIMES,
             Self::SetProtocol => protocol::CORPORATE_PKI,
             Self::ApproveFirmware | Self::RemoveFirmware | Self::SetOperatorKey => protocol::CLOUDS,
             Self::SetElectionTimeout | Self::SetQuorums => protocol::WIDE_AREA,
@@ -345,6 +349,8 @@ impl ActionKind {
         match self {
             Self::ApproveFirmware | Self::RemoveFirmware => Some(Self::SetTeeRule),
             Self::SetOperatorKey => Some(Self::ReplaceNode),
+            // In earlier protocols, a removal could cause each of these losses.
+            Self::AcceptLoss => Some(Self::RemoveNode),
             Self::SetElectionTimeout => Some(Self::SetBlocks),
             Self::SetQuorums | Self::SetRole | Self::SetCosigning | Self::SetSignedRequests => Some(Self::RemoveNode),
             // Both can take a node out.

@@ -292,6 +292,12 @@ coded! {
             /// Its name.
             name: Name,
         } => "give each group its own name, and list each node once",
+        /// Too few nodes, copies or shares would remain. Only dry runs return this: the leader refuses the deciding ballot instead.
+        #[error("{why}")]
+        TooLittleRemains {
+            /// What would be missing, and the remedy.
+            why: String,
+        } => "while this holds, the leader refuses the deciding ballot",
         /// No commit could have copies in two groups.
         #[error("commits need two groups or organisations, but fewer would have a voter")]
         TooFewGroups => "give two of them a voter, or let set_quorums drop groups and two_owners in the same proposal",

@@ -96,6 +96,8 @@ fn each_kind_of_action_changes_only_its_own_entries() {
         ActionKind::SetCosigning,
         ActionKind::SetSignedRequests,
     ]);
+    // See `gate.rs`.
+    executed.insert(ActionKind::AcceptLoss);
     // See `sources.rs`.
     executed.extend([ActionKind::ApproveSource, ActionKind::RemoveSource]);
     // See `bonds.rs`.

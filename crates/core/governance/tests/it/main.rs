@@ -8,6 +8,7 @@ mod attestation;
 mod bonds;
 mod cost;
 mod document;
+mod gate;
 mod identity;
 mod key_renewal;
 mod mode;

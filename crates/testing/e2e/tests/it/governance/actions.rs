@@ -146,7 +146,8 @@ fn cloud_rows() -> [Row; 3] {
 }
 
 /// The actions that are tested with the features that they control.
-const WITH_OWN_TESTS: [&str; 14] = [
+const WITH_OWN_TESTS: [&str; 15] = [
+    "accept_loss",
     "approve_source",
     "remove_source",
     "set_bond",

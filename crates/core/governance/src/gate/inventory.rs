@@ -1,0 +1,147 @@
+//! What nodes hold beside their logs: copies of payloads, old records, and shares of the vault's keys.
+//!
+//! The tables do not show this. Companions report it to their node, and nodes announce their [`Copies`] to each other. No
+//! recorded result depends on it. A node that lies about its copies can at most make members accept a loss that does not occur,
+//! or hide that it lacks its own.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use synod_crypto::VerifyingKey;
+use synod_types::codec::field::List;
+use synod_types::limits::NODES_MAX;
+use synod_types::{Digest, NodeId, encode_fields};
+
+use super::Gate;
+use crate::tables::ProposalId;
+
+/// What one node knows about the holdings of all nodes.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Inventory {
+    /// The last announcement of each node. A node without one has all records, and no payloads.
+    pub copies: BTreeMap<NodeId, Copies>,
+    /// The keys of the vault under which funds lie, or are about to.
+    pub vault_keys: Vec<VaultKey>,
+}
+
+/// A part of a node's [`Inventory`]. It replaces the last one of its kind.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Holding {
+    /// The older records of the ledger on this node.
+    Records {
+        /// Whether the node has joined from a snapshot, and still fetches them.
+        are_missing: bool,
+    },
+    /// The payloads on this node.
+    Payloads(PayloadCopies),
+    /// The funded keys of the network.
+    VaultKeys(Vec<VaultKey>),
+}
+
+/// What a node announces about its disk.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Copies {
+    /// Whether the node has still to fetch older records.
+    pub lacks_records: bool,
+    /// `None` until the node has counted its payloads, and if it stores none by design.
+    pub payloads: Option<PayloadCopies>,
+}
+
+/// A count of the payloads on one node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PayloadCopies {
+    /// The latest proposal when the count began. The count includes what the node has stored before that proposal.
+    pub proposal: ProposalId,
+    /// The groups of which the node has at least one payload.
+    pub groups: Vec<PayloadGroup>,
+}
+
+/// All payloads with the same holders, as one node has them. Its size does not depend on their number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PayloadGroup {
+    /// The digest of the holders.
+    pub holders: Digest,
+    /// The digest of the IDs that the node lacks; `None` if it has all.
+    pub gaps: Option<Digest>,
+}
+
+/// A key that nodes use together.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct VaultKey {
+    /// The keys of the nodes that have a share, as points.
+    pub holders: Vec<[u8; 65]>,
+    /// How many of them sign.
+    pub threshold: u16,
+}
+
+/// The most groups of payloads that a node announces: 17 kB, and enough for all that eight organisations can form.
+pub const PAYLOAD_GROUPS_MAX: usize = 256;
+
+encode_fields! {
+    Copies as "copies of a node" { lacks_records, payloads }
+    PayloadCopies { proposal, groups: List(PAYLOAD_GROUPS_MAX) }
+    PayloadGroup { holders, gaps }
+    VaultKey { holders: List(NODES_MAX), threshold }
+}
+
+impl Inventory {
+    /// Notes what the node `own`, whose inventory this is, has learned.
+    pub fn note(&mut self, own: NodeId, holding: Holding) {
+        match holding {
+            Holding::Records { are_missing } => self.copies.entry(own).or_default().lacks_records = are_missing,
+            Holding::Payloads(payloads) => self.copies.entry(own).or_default().payloads = Some(payloads),
+            Holding::VaultKeys(keys) => self.vault_keys = keys,
+        }
+    }
+
+    /// Whether a funded key could no longer sign with the `running` nodes, if the nodes `lost` lose their shares.
+    ///
+    /// A key that lacks shares already does not count: only the council can move its funds, whatever happens to the nodes.
+    pub fn locks_vault(&self, gate: &Gate, lost: &BTreeSet<NodeId>, running: &BTreeSet<NodeId>) -> bool {
+        self.vault_keys.iter().any(|key| {
+            let threshold = usize::from(key.threshold);
+            let holders = key.listed_holders(gate);
+            if holders.len() < threshold || holders.is_disjoint(lost) {
+                return false;
+            }
+            holders.difference(lost).filter(|node| running.contains(*node)).count() < threshold
+        })
+    }
+
+    /// The last count of the payloads on `node`.
+    pub(super) fn payloads(&self, node: NodeId) -> Option<&PayloadCopies> {
+        self.copies.get(&node)?.payloads.as_ref()
+    }
+
+    /// Whether the `keepers` have every payload that `node` has.
+    pub(super) fn has_other_copies(&self, node: NodeId, keepers: &BTreeSet<NodeId>) -> bool {
+        let Some(own) = self.payloads(node) else { return true };
+        let counts = keepers.iter().filter_map(|keeper| self.payloads(*keeper));
+        let kept: Vec<&PayloadGroup> = counts.flat_map(|count| &count.groups).collect();
+        own.groups.iter().all(|group| kept.iter().any(|other| other.covers(group)))
+    }
+
+    /// Whether `node` has the older records, provided that it has joined.
+    pub(super) fn has_records(&self, node: NodeId) -> bool {
+        self.copies.get(&node).is_none_or(|copies| !copies.lacks_records)
+    }
+}
+
+impl PayloadGroup {
+    /// Whether this has every payload of `other`. An author may never send a content, so equal gaps must be enough.
+    fn covers(&self, other: &Self) -> bool {
+        self.holders == other.holders && (self.gaps.is_none() || self.gaps == other.gaps)
+    }
+}
+
+impl VaultKey {
+    /// The listed nodes whose current key has a share.
+    fn listed_holders(&self, gate: &Gate) -> BTreeSet<NodeId> {
+        let mut holders = BTreeSet::new();
+        for (slot, node) in &gate.nodes {
+            if VerifyingKey::from_spki_der(&node.public_key).is_ok_and(|key| self.holders.contains(key.point())) {
+                holders.insert(*slot);
+            }
+        }
+        holders
+    }
+}

@@ -1,0 +1,255 @@
+//! The gate: the one place that decides whether enough remains.
+//!
+//! A [`Gate`] is made from the governance tables, or from a constitution. Its caller says which nodes run, and learns whether each
+//! [`Need`] is met, and how many more failures it survives.
+//!
+//! | caller | asks |
+//! |---|---|
+//! | the leader, before it orders a change of the nodes; dry runs | [`Transition`], with the [`Inventory`] that companions report |
+//! | convictions | [`Tables::may_suspend`], [`Tables::may_remove`] |
+//! | leases, bonds | [`Gate::can_spare`] |
+//! | the reserve of disk space | [`Gate::commits`] |
+//! | the key manager | [`Gate::majorities_have_shares`] |
+//! | `synod node status`, the console, warnings | [`Gate::margin`] |
+//!
+//! Followers and audits repeat convictions and suspensions. A change of their answers therefore needs a new protocol number.
+
+mod inventory;
+mod margins;
+mod transition;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use synod_types::{ActorId, NodeId, QuorumRule, Quorums, Threshold, are_two_thirds};
+
+pub use self::inventory::{Copies, Holding, Inventory, PAYLOAD_GROUPS_MAX, PayloadCopies, PayloadGroup, VaultKey};
+pub use self::transition::{Shortfall, Transition, dry_run};
+use crate::constitution::Constitution;
+use crate::entries::{NodeEntry, shares_needed, voters};
+use crate::protocol::LIFETIMES;
+use crate::tables::{Read, Tables};
+
+/// What the network needs running nodes for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Need {
+    /// The leader stays in office, and a quorum stores its entries.
+    Commits,
+    /// The voters can elect another leader.
+    Elections,
+    /// Enough voters co-sign. Without co-signatures, this need is always met.
+    Certificates,
+    /// The nodes can restore the network's keys from their owners' shares, after all of them have stopped.
+    Shares,
+}
+
+/// The nodes of a network, and the rules that say how many of them are enough.
+#[derive(Clone, Debug)]
+pub struct Gate {
+    protocol: u32,
+    nodes: BTreeMap<NodeId, NodeEntry>,
+    /// The voters, including suspended ones.
+    voters: BTreeSet<NodeId>,
+    /// They never count as running.
+    suspended: BTreeSet<NodeId>,
+    rule: QuorumRule,
+    is_cosigned: bool,
+    share_threshold: Option<u32>,
+    /// The owners of nodes that have a share key.
+    share_keys: BTreeSet<ActorId>,
+}
+
+impl Gate {
+    /// The gate for these tables, in which every listed voter counts.
+    ///
+    /// # Errors
+    /// If another version of the code wrote the tables.
+    pub fn of(tables: Tables<'_>) -> Read<Self> {
+        let nodes = tables.nodes()?;
+        let mut share_keys = BTreeSet::new();
+        for node in nodes.values() {
+            if tables.share_key(&node.owner)?.is_some() {
+                share_keys.insert(node.owner);
+            }
+        }
+        Ok(Self {
+            protocol: tables.protocol()?,
+            voters: voters(&nodes),
+            suspended: suspended(&nodes),
+            rule: tables.quorum_rule()?,
+            is_cosigned: tables.is_cosigned()?,
+            share_threshold: tables.settings()?.share_threshold,
+            share_keys,
+            nodes,
+        })
+    }
+
+    /// The gate for this constitution, in which every listed voter counts.
+    pub fn of_constitution(constitution: &Constitution) -> Self {
+        let nodes = constitution.nodes.clone();
+        Self {
+            protocol: constitution.protocol_number(),
+            voters: voters(&nodes),
+            suspended: suspended(&nodes),
+            rule: constitution.quorums.clone().unwrap_or_default().rule(&nodes),
+            is_cosigned: constitution.cosigning == Some(true),
+            share_threshold: constitution.share_threshold,
+            share_keys: constitution.share_keys.keys().copied().collect(),
+            nodes,
+        }
+    }
+
+    /// This gate with only those listed voters that vote in consensus. A new node does so once it has caught up.
+    #[must_use]
+    pub fn among(mut self, voters: &BTreeSet<NodeId>) -> Self {
+        self.voters.retain(|voter| voters.contains(voter));
+        self
+    }
+
+    /// The voters, including suspended ones.
+    pub const fn voters(&self) -> &BTreeSet<NodeId> {
+        &self.voters
+    }
+
+    /// The listed nodes that are not suspended.
+    pub fn active(&self) -> BTreeSet<NodeId> {
+        self.nodes.keys().copied().filter(|node| !self.suspended.contains(node)).collect()
+    }
+
+    /// Whether the `running` nodes meet `need`.
+    pub fn is_met(&self, need: Need, running: &BTreeSet<NodeId>) -> bool {
+        let running = running - &self.suspended;
+        let runs = |node: NodeId| running.contains(&node);
+        match need {
+            // A leader steps down without a majority, even if fewer voters commit.
+            Need::Commits => QuorumRule::default().elects(&self.voters, runs) && self.rule.commits(&self.voters, runs),
+            Need::Elections => self.rule.elects(&self.voters, runs),
+            Need::Certificates => {
+                !self.is_cosigned || are_two_thirds(self.cosigners().map(|(node, owner)| (owner, runs(node))))
+            }
+            Need::Shares => self.owners_of(&running).len() >= self.shares_needed(),
+        }
+    }
+
+    /// Whether the current leader can commit with the `running` nodes.
+    pub fn commits(&self, running: &BTreeSet<NodeId>) -> bool {
+        self.is_met(Need::Commits, running) && self.is_met(Need::Certificates, running)
+    }
+
+    /// Whether the `running` nodes can elect a leader, and commit.
+    pub fn continues(&self, running: &BTreeSet<NodeId>) -> bool {
+        self.is_met(Need::Elections, running) && self.commits(running)
+    }
+
+    /// Whether a lease or a missing bond may suspend `node`, which has not lied.
+    ///
+    /// A suspended node stops being a co-signer, which lowers the number of liars that do no harm. That number must not reach zero.
+    pub fn can_spare(&self, node: NodeId) -> bool {
+        let after = self.with_suspension(node);
+        if !after.is_viable() {
+            return false;
+        }
+        if !self.is_cosigned || !self.voters.contains(&node) {
+            return true;
+        }
+        if self.protocol < LIFETIMES {
+            return after.cosigners().count() >= Threshold::PARTIES_TO_TOLERATE_A_LIAR;
+        }
+        after.margin(Need::Certificates, &after.active()).is_some_and(|margin| margin > 0)
+    }
+
+    /// The actors that hold a share of the network's keys, in the order of their first slots.
+    ///
+    /// These are the owners of nodes. A suspended node has no key that could open a share. From [`LIFETIMES`] on, its owner
+    /// keeps the share if it has a share key.
+    pub fn share_holders(&self) -> Vec<ActorId> {
+        let mut holders = Vec::new();
+        for (slot, node) in &self.nodes {
+            let has_offline_share = self.protocol >= LIFETIMES && self.share_keys.contains(&node.owner);
+            let has_share = has_offline_share || !self.suspended.contains(slot);
+            if has_share && !holders.contains(&node.owner) {
+                holders.push(node.owner);
+            }
+        }
+        holders
+    }
+
+    /// How many share holders restore the network's keys.
+    pub fn shares_needed(&self) -> usize {
+        shares_needed(self.share_threshold, self.share_holders().len())
+    }
+
+    /// Whether every majority of the voters has enough shares to restore old keys.
+    ///
+    /// An organisation that has only validators or replicas holds a share too, so it counts like one voter.
+    pub fn majorities_have_shares(&self) -> bool {
+        let mut weights = BTreeMap::<ActorId, usize>::new();
+        for (slot, node) in &self.nodes {
+            *weights.entry(node.owner).or_default() += usize::from(self.voters.contains(slot));
+        }
+        let mut weights: Vec<usize> = weights.into_values().map(|weight| weight.max(1)).collect();
+        weights.sort_unstable();
+        let all: usize = weights.iter().sum();
+        let most_with_too_few_shares: usize = weights.iter().rev().take(self.shares_needed().saturating_sub(1)).sum();
+        !Quorums::majorities_of(all).commits(most_with_too_few_shares)
+    }
+
+    /// Whether the network works, and can start again, if all nodes run that are not suspended.
+    fn is_viable(&self) -> bool {
+        let active = self.active();
+        let has_quorum = self.is_met(Need::Commits, &active) && self.is_met(Need::Elections, &active);
+        // In earlier protocols, every share holder has a node that is not suspended.
+        has_quorum && (self.protocol < LIFETIMES || self.is_met(Need::Shares, &active))
+    }
+
+    fn with_suspension(&self, node: NodeId) -> Self {
+        let mut after = self.clone();
+        after.suspended.insert(node);
+        after
+    }
+
+    /// The voters that are not suspended, with their owners.
+    fn cosigners(&self) -> impl Iterator<Item = (NodeId, ActorId)> {
+        self.voters.difference(&self.suspended).map(|node| (*node, self.nodes[node].owner))
+    }
+
+    /// The owners of those of these `nodes` that are listed.
+    fn owners_of(&self, nodes: &BTreeSet<NodeId>) -> BTreeSet<ActorId> {
+        nodes.iter().filter_map(|node| self.nodes.get(node)).map(|node| node.owner).collect()
+    }
+}
+
+impl Tables<'_> {
+    /// [`Gate::of`] these tables.
+    pub fn gate(&self) -> Read<Gate> {
+        Gate::of(*self)
+    }
+
+    /// Whether enough remains if a conviction suspends `node`. A liar has failed already, so no margin is kept.
+    pub fn may_suspend(&self, node: NodeId) -> Read<bool> {
+        Ok(self.gate()?.with_suspension(node).is_viable())
+    }
+
+    /// Whether enough remains if a conviction removes `node`.
+    pub fn may_remove(&self, node: NodeId) -> Read<bool> {
+        let mut gate = self.gate()?;
+        // The removal itself must commit without the node, while its group still counts.
+        let stores = |other: NodeId| other != node && !gate.suspended.contains(&other);
+        if !gate.rule.is_majority() && !gate.rule.commits(&gate.voters, stores) {
+            return Ok(false);
+        }
+        gate.nodes.remove(&node);
+        gate.voters.remove(&node);
+        Ok(gate.is_viable())
+    }
+}
+
+impl Constitution {
+    /// [`Gate::share_holders`] under this constitution.
+    pub fn share_holders(&self) -> Vec<ActorId> {
+        Gate::of_constitution(self).share_holders()
+    }
+}
+
+fn suspended(nodes: &BTreeMap<NodeId, NodeEntry>) -> BTreeSet<NodeId> {
+    nodes.iter().filter(|(_, node)| node.is_suspended()).map(|(slot, _)| *slot).collect()
+}

@@ -1,0 +1,281 @@
+//! Whether enough remains after a governance transaction.
+//!
+//! The tables show which nodes are listed, but neither which run nor what they hold. The leader knows that, and refuses to order a
+//! transaction after which too little remains. Followers do not repeat this check: it affects when a decision is executed, not its
+//! result. The last voter can send its ballot again.
+//!
+//! Members can accept each [`Loss`], so that no node can prevent its own removal. They cannot accept the loss of a quorum: nothing
+//! would commit afterwards, not even a correction.
+
+use std::collections::BTreeSet;
+
+use synod_kv::{State, Tx};
+use synod_types::NodeId;
+
+use super::{Gate, Inventory, Need};
+use crate::actions::{AcceptLoss, Action, Loss};
+use crate::context::Env;
+use crate::entries::shares_needed;
+use crate::proposals::decide::apply_actions;
+use crate::protocol::LIFETIMES;
+use crate::tables::{ProposalId, Read, Tables};
+
+/// The network before and after a governance transaction, as one node sees it.
+#[derive(Clone, Copy, Debug)]
+pub struct Transition<'t> {
+    /// The gate before it, [among](Gate::among) the voters of consensus.
+    pub before: &'t Gate,
+    /// The gate after it, among the same voters.
+    pub after: &'t Gate,
+    /// The actions of the proposal that it accepts; none for an automatic step.
+    pub actions: &'t [Action],
+    /// The nodes that respond.
+    pub reachable: &'t BTreeSet<NodeId>,
+    /// The nodes that have the ledger, even if they are down. A node that members have only admitted lacks it.
+    pub joined: &'t BTreeSet<NodeId>,
+    /// What the nodes hold.
+    pub inventory: &'t Inventory,
+}
+
+/// What would be missing after a transaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages explain the variants and their fields")]
+pub enum Shortfall {
+    #[error("no current voter would remain: no further transaction could commit")]
+    NoVoter,
+    #[error("only {reachable} of the {remaining} remaining voters can be reached: that is no quorum")]
+    Voters { remaining: usize, reachable: usize },
+    #[error("only one group would have a current voter: add the other's nodes first")]
+    Group,
+    #[error("too few voters can be reached to co-sign the next block")]
+    Cosigners,
+    #[error("the other voters are too few to co-sign without node {node}, which is down until it has its new key")]
+    CosignerNeeded { node: NodeId },
+    #[error("node {node} has not yet reported which payloads it has")]
+    Uncounted { node: NodeId },
+    #[error("node {node} has payloads of which no remaining node that runs has a copy")]
+    Payloads { node: NodeId },
+    #[error("no remaining node that runs has the older records of the ledger")]
+    Records,
+    #[error("a restart of all nodes would need {needed} organisations, but the nodes of only {joined} have joined")]
+    Shares { needed: usize, joined: usize },
+    #[error("too few running nodes would have a share of a key that holds bitcoin, so the vault may be locked")]
+    Vault,
+}
+
+impl Shortfall {
+    /// The stable code of the error.
+    pub const fn code(self) -> &'static str {
+        match self {
+            Self::NoVoter | Self::Voters { .. } | Self::Group | Self::Cosigners | Self::CosignerNeeded { .. } => {
+                "TooFewNodesAnswer"
+            }
+            Self::Uncounted { .. } | Self::Payloads { .. } | Self::Records | Self::Shares { .. } | Self::Vault => {
+                "LossNotAccepted"
+            }
+        }
+    }
+
+    /// The recommended next step.
+    pub const fn hint(self) -> &'static str {
+        match self {
+            Self::NoVoter | Self::Voters { .. } | Self::Group | Self::Cosigners => {
+                "start a quorum of the remaining nodes and wait until new nodes have caught up, then send the ballot again"
+            }
+            Self::CosignerNeeded { .. } => {
+                "add voters until four organisations have one, and replace one key at a time; if the key is stolen, remove the node"
+            }
+            Self::Uncounted { .. } => "send the ballot again in a few seconds",
+            Self::Payloads { .. } => {
+                "let another node of a holder copy them first, or add the action accept_loss with loss = \"payloads\""
+            }
+            Self::Records => {
+                "wait until a remaining node has fetched them, or add the action accept_loss with loss = \"records\""
+            }
+            Self::Shares { .. } => {
+                "start the admitted nodes first and admit fewer at once, or add the action accept_loss with loss = \"shares\""
+            }
+            Self::Vault => {
+                "change one node at a time and wait until the funds have moved, or add the action accept_loss with loss = \"vault\""
+            }
+        }
+    }
+}
+
+impl Transition<'_> {
+    /// Checks that the reachable nodes can commit afterwards. New nodes do not count until they have caught up.
+    ///
+    /// # Errors
+    /// If they cannot, and the transaction changes the nodes, the quorums or the mode.
+    pub fn check_quorums(&self) -> Result<(), Shortfall> {
+        let changed = self.changed();
+        // A node with a new key may not have started with it yet.
+        let running = self.reachable - &changed;
+        if !changed.is_disjoint(&self.before.voters) || self.after.rule != self.before.rule {
+            self.check_voters(&running)?;
+        }
+        let changes_cosigners = !self.before.is_cosigned || self.after.nodes != self.before.nodes;
+        if !changes_cosigners || self.after.is_met(Need::Certificates, &running) {
+            return Ok(());
+        }
+        let unchanged = &self.after.voters - &changed;
+        if !self.after.is_met(Need::Certificates, &unchanged)
+            && let Some((node, _)) = self.after.cosigners().find(|(node, _)| changed.contains(node))
+        {
+            return Err(Shortfall::CosignerNeeded { node });
+        }
+        Err(Shortfall::Cosigners)
+    }
+
+    /// Checks that the nodes have counted their payloads since `proposal` was submitted, if it takes a node's files away.
+    ///
+    /// # Errors
+    /// If the last count of a reachable node is older.
+    pub fn check_counts(&self, proposal: ProposalId) -> Result<(), Shortfall> {
+        if !self.must_keep(Loss::Payloads) || self.losing_payloads().is_empty() {
+            return Ok(());
+        }
+        for &node in self.reachable {
+            if self.inventory.payloads(node).is_some_and(|count| count.proposal < proposal) {
+                return Err(Shortfall::Uncounted { node });
+            }
+        }
+        Ok(())
+    }
+
+    /// The losses of a vote that its proposal does not accept.
+    pub fn losses(&self) -> Vec<Shortfall> {
+        let mut losses = Vec::new();
+        if self.must_keep(Loss::Payloads) {
+            losses.extend(self.lost_payloads());
+        }
+        if self.must_keep(Loss::Records) && self.loses_records() {
+            losses.push(Shortfall::Records);
+        }
+        if self.must_keep(Loss::Shares) {
+            losses.extend(self.lost_shares());
+        }
+        if self.must_keep(Loss::Vault) && self.locks_vault() {
+            losses.push(Shortfall::Vault);
+        }
+        losses
+    }
+
+    /// Whether a funded key could no longer sign.
+    pub fn locks_vault(&self) -> bool {
+        self.inventory.locks_vault(self.before, &self.changed(), self.reachable)
+    }
+
+    fn check_voters(&self, running: &BTreeSet<NodeId>) -> Result<(), Shortfall> {
+        let Self { before, after, reachable, .. } = *self;
+        if before.rule.has_groups(&before.voters) && !after.rule.has_groups(&after.voters) {
+            return Err(Shortfall::Group);
+        }
+        if after.voters.is_empty() {
+            return Err(Shortfall::NoVoter);
+        }
+        // Renewing keys and removing dead nodes is how a leader regains an election quorum, so these must not need one.
+        let removes_running_voter = before.voters.difference(&after.voters).any(|node| reachable.contains(node));
+        let is_repair = after.rule.commit_size == before.rule.commit_size && !removes_running_voter;
+        if after.is_met(Need::Commits, running) && (is_repair || after.is_met(Need::Elections, running)) {
+            return Ok(());
+        }
+        let reachable = after.voters.intersection(running).count();
+        Err(Shortfall::Voters { remaining: after.voters.len(), reachable })
+    }
+
+    /// Earlier protocols lack the action that accepts a loss. A refusal could there keep a stolen key in the network.
+    fn must_keep(&self, loss: Loss) -> bool {
+        self.before.protocol >= LIFETIMES && !self.actions.contains(&Action::AcceptLoss(AcceptLoss { loss }))
+    }
+
+    /// The nodes that are removed, suspended, or get a new key.
+    fn changed(&self) -> BTreeSet<NodeId> {
+        let mut changed = BTreeSet::new();
+        for (slot, node) in &self.before.nodes {
+            if self.after.nodes.get(slot).is_none_or(|after| after.public_key != node.public_key) {
+                changed.insert(*slot);
+            }
+        }
+        changed
+    }
+
+    fn removed(&self) -> BTreeSet<NodeId> {
+        self.before.nodes.keys().copied().filter(|node| !self.after.nodes.contains_key(node)).collect()
+    }
+
+    /// A node serves only the payloads of its owner. It keeps its files when it is suspended or gets a new key.
+    fn losing_payloads(&self) -> BTreeSet<NodeId> {
+        let mut nodes = self.removed();
+        for action in self.actions {
+            if let Action::ReplaceNode(change) = action
+                && let Some(owner) = change.owner
+                && self.before.nodes.get(&change.node).is_some_and(|node| node.owner != owner)
+            {
+                nodes.insert(change.node);
+            }
+        }
+        nodes
+    }
+
+    fn lost_payloads(&self) -> Vec<Shortfall> {
+        let losing = self.losing_payloads();
+        let keepers = self.reachable - &losing;
+        let with_last_copy = losing.into_iter().filter(|node| !self.inventory.has_other_copies(*node, &keepers));
+        with_last_copy.map(|node| Shortfall::Payloads { node }).collect()
+    }
+
+    fn loses_records(&self) -> bool {
+        let removed = self.removed();
+        let has_records = |node: &NodeId| self.joined.contains(node) && self.inventory.has_records(*node);
+        removed.iter().any(has_records) && !self.reachable.difference(&removed).any(has_records)
+    }
+
+    /// A new organisation raises the threshold at once, but its node can open the share only after it has joined.
+    fn lost_shares(&self) -> Option<Shortfall> {
+        let Self { before, after, joined, .. } = *self;
+        if after.is_met(Need::Shares, joined) || !before.is_met(Need::Shares, joined) {
+            return None;
+        }
+        // Where even one more organisation takes the margin, as in a network of one, growth has no safer order.
+        let present = before.owners_of(&(joined - &before.suspended)).len();
+        if shares_needed(before.share_threshold, present + 1) > present {
+            return None;
+        }
+        let joined = after.owners_of(&(joined - &after.suspended)).len();
+        Some(Shortfall::Shares { needed: after.shares_needed(), joined })
+    }
+}
+
+/// What would be missing if members accepted these `actions` now, and all nodes ran that have joined. `voters` are those of
+/// consensus.
+///
+/// Returns nothing for invalid actions, and below [`LIFETIMES`].
+///
+/// # Errors
+/// If another version of the code wrote the tables.
+pub fn dry_run(
+    state: &State,
+    env: &Env,
+    actions: &[Action],
+    voters: &BTreeSet<NodeId>,
+    inventory: &Inventory,
+) -> Read<Vec<Shortfall>> {
+    let listed = Gate::of(Tables::new(state))?;
+    if listed.protocol < LIFETIMES {
+        return Ok(Vec::new());
+    }
+    let mut tx = Tx::new(state);
+    if !apply_actions(&mut tx, env, actions)?.is_empty() {
+        return Ok(Vec::new());
+    }
+    let joining = &listed.voters - voters;
+    let joined = &listed.active() - &joining;
+    let before = listed.among(voters);
+    let after = Gate::of(Tables::new(&tx))?.among(voters);
+    let transition =
+        Transition { before: &before, after: &after, actions, reachable: &joined, joined: &joined, inventory };
+    let mut shortfalls = Vec::from_iter(transition.check_quorums().err());
+    shortfalls.extend(transition.losses());
+    Ok(shortfalls)
+}

@@ -1,0 +1,214 @@
+//! Whether enough remains: margins, suspensions, and the losses of a vote.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use synod_governance::entries::QuorumSettings;
+use synod_governance::gate::{
+    Gate, Holding, Inventory, Need, PayloadCopies, PayloadGroup, Shortfall, Transition, VaultKey,
+};
+use synod_governance::protocol::{LIFETIMES, SHARED_WORK};
+use synod_governance::*;
+use synod_types::{Decode, Digest, Encode, NodeId};
+
+use crate::attestation::refusals;
+use crate::world::{Org, START, World, constitution, new_node, node, node_key};
+
+const LEASE: Duration = Duration::from_secs(60);
+
+/// The organisation with a letter from `a` to `f`.
+fn org(letter: u8) -> Org {
+    Org::new(["Alpha", "Beta", "Gamma", "Delta", "Echo", "Foxtrot"][usize::from(letter - b'a')])
+}
+
+/// Alpha is the only member. There is one voter for each letter of `owners`.
+fn network(owners: &str) -> Constitution {
+    let mut network = Constitution { protocol: Some(LIFETIMES), ..constitution(&[&org(b'a')]) };
+    network.actors.extend((b'b'..=b'f').map(|letter| (Role::Participant, org(letter).add())));
+    for (slot, letter) in (1..).zip(owners.bytes()) {
+        network.nodes.insert(NodeId(slot), node(&format!("vn{slot}"), org(letter).id()));
+    }
+    network
+}
+
+fn cosigned(owners: &str) -> Constitution {
+    Constitution { cosigning: Some(true), ..network(owners) }
+}
+
+fn slots(slots: &[u64]) -> BTreeSet<NodeId> {
+    slots.iter().copied().map(NodeId).collect()
+}
+
+fn removal(slot: u64) -> Action {
+    Action::RemoveNode(RemoveNode { node: NodeId(slot) })
+}
+
+fn accept(loss: Loss) -> Action {
+    Action::AcceptLoss(AcceptLoss { loss })
+}
+
+/// What is missing after `actions`, if the nodes `running` vote and respond, and no other has joined.
+fn shortfalls(network: &Constitution, running: &[u64], inventory: &Inventory, actions: &[Action]) -> Vec<Shortfall> {
+    let running = slots(running);
+    let before = Gate::of_constitution(network).among(&running);
+    let after = Gate::of_constitution(&network.after(actions, START)).among(&running);
+    let transition =
+        Transition { before: &before, after: &after, actions, reachable: &running, joined: &running, inventory };
+    transition.check_quorums().err().into_iter().chain(transition.losses()).collect()
+}
+
+#[test]
+fn a_margin_is_one_less_than_the_fewest_fatal_failures() {
+    let quorums = QuorumSettings { commit: Some(2), two_owners: true, ..QuorumSettings::default() };
+    for owners in ["a", "abc", "abcd", "abcc", "aaaab", "aabbcd", "aaabcde"] {
+        let gate = Gate::of_constitution(&Constitution { quorums: Some(quorums.clone()), ..cosigned(owners) });
+        let count = owners.len() as u64;
+        let subset = |bits: u64| -> BTreeSet<NodeId> {
+            (1..=count).filter(|slot| (bits >> (slot - 1)) & 1 == 1).map(NodeId).collect()
+        };
+        let subsets: Vec<BTreeSet<NodeId>> = (0..1_u64 << count).map(subset).collect();
+        for need in [Need::Commits, Need::Elections, Need::Certificates] {
+            let fatal: Vec<_> = subsets.iter().filter(|rest| !gate.is_met(need, rest)).collect();
+            for running in &subsets {
+                let failures =
+                    fatal.iter().filter(|rest| rest.is_subset(running)).map(|rest| running.len() - rest.len());
+                let expected = failures.min().unwrap().checked_sub(1);
+                assert_eq!(gate.margin(need, running), expected, "{owners}, {need:?}, {running:?}");
+            }
+        }
+    }
+}
+
+/// Lets the lease of the node in `slot` end.
+fn end_lease(world: &mut World, slot: u64) -> Result<(), Refused> {
+    let advance = Request::AdvanceLease(NodeId(slot));
+    for _ in 0..2 {
+        world.request(&org(b'a'), &advance).unwrap();
+        world.time = world.time.after(LEASE);
+    }
+    world.request(&org(b'a'), &advance).map(drop)
+}
+
+#[test]
+fn a_lease_leaves_cosigners_that_tolerate_a_liar() {
+    let rows = [
+        ("abcd", SHARED_WORK, true),
+        ("abcd", LIFETIMES, false),
+        ("abcde", LIFETIMES, true),
+        ("abcdd", LIFETIMES, false),
+    ];
+    for (owners, protocol, is_suspended) in rows {
+        let network =
+            Constitution { protocol: Some(protocol), lease_seconds: Some(LEASE.as_secs()), ..cosigned(owners) };
+        assert_eq!(end_lease(&mut World::of(&network), 2).is_ok(), is_suspended, "{owners} under {protocol}");
+    }
+}
+
+#[test]
+fn a_suspension_keeps_the_share_of_a_share_key() {
+    for (protocol, has_share_key, holders) in [(LIFETIMES, true, 3), (LIFETIMES, false, 2), (SHARED_WORK, true, 2)] {
+        let mut network =
+            Constitution { protocol: Some(protocol), lease_seconds: Some(LEASE.as_secs()), ..network("abc") };
+        if has_share_key {
+            network.share_keys.insert(org(b'c').id(), node("share", org(b'c').id()).public_key);
+        }
+        let mut world = World::of(&network);
+        end_lease(&mut world, 3).unwrap();
+        assert_eq!(world.tables().gate().unwrap().share_holders().len(), holders, "under {protocol}");
+    }
+}
+
+#[test]
+fn a_lease_must_leave_time_for_a_restart() {
+    let alpha = org(b'a');
+    let lease = |seconds| vec![Action::SetLease(SetLease { seconds: Some(seconds) })];
+    let mut world = World::of(&network("abc"));
+    assert_eq!(refusals(world.propose(&alpha, lease(11))), ["RuleOutOfRange"]);
+    assert_eq!(world.decide(&[&alpha], lease(12)), Status::Accepted);
+    let earlier = Constitution { protocol: Some(SHARED_WORK), ..network("abc") };
+    assert!(earlier.after(&lease(1), START).warnings().contains(&Warning::LeaseTooShort(1)));
+}
+
+#[test]
+fn majorities_of_few_owners_lack_shares() {
+    for (owners, expected) in [("a", true), ("abc", true), ("aabbc", true), ("aab", false), ("abccc", false)] {
+        assert_eq!(Gate::of_constitution(&network(owners)).majorities_have_shares(), expected, "{owners}");
+    }
+    for owners in ["abcd", "abca"] {
+        let mut network = network(owners);
+        network.nodes.get_mut(&NodeId(4)).unwrap().role = NodeRole::Validator;
+        assert!(Gate::of_constitution(&network).majorities_have_shares(), "{owners} with a validator");
+    }
+}
+
+#[test]
+fn one_of_three_cosigners_can_be_removed_but_not_rekeyed() {
+    let public_key = Some(node("new", org(b'b').id()).public_key);
+    let rekey = ReplaceNode { node: NodeId(2), name: None, owner: None, public_key, address: None, evidence: None };
+    let check = |action: Action| shortfalls(&cosigned("abc"), &[1, 2, 3], &Inventory::default(), &[action]);
+    assert_eq!(check(Action::ReplaceNode(rekey)), [Shortfall::CosignerNeeded { node: NodeId(2) }]);
+    assert!(check(removal(2)).is_empty());
+}
+
+#[test]
+fn the_last_copy_of_a_payload_goes_only_if_members_accept_that() {
+    let with_gaps = |old: Option<u8>, new: Option<u8>| {
+        let mut inventory = Inventory::default();
+        for (slot, gaps) in [(3, old), (4, new)] {
+            let group = PayloadGroup { holders: Digest([1; 32]), gaps: gaps.map(|byte| Digest([byte; 32])) };
+            inventory.note(NodeId(slot), Holding::Payloads(PayloadCopies { proposal: 0, groups: vec![group] }));
+        }
+        inventory
+    };
+    let all = [1, 2, 3, 4];
+    let current = network("abcc");
+    let copying = with_gaps(None, Some(7));
+    assert_eq!(shortfalls(&current, &all, &copying, &[removal(3)]), [Shortfall::Payloads { node: NodeId(3) }]);
+    assert!(shortfalls(&current, &all, &copying, &[removal(3), accept(Loss::Payloads)]).is_empty());
+    assert!(!shortfalls(&current, &all, &copying, &[removal(3), accept(Loss::Vault)]).is_empty());
+    assert!(shortfalls(&current, &all, &copying, &[removal(4)]).is_empty());
+    assert!(shortfalls(&current, &all, &with_gaps(Some(7), Some(7)), &[removal(3)]).is_empty(), "a content never came");
+    let earlier = Constitution { protocol: Some(SHARED_WORK), ..current };
+    assert!(shortfalls(&earlier, &all, &copying, &[removal(3)]).is_empty());
+}
+
+#[test]
+fn one_remaining_node_must_have_the_older_records() {
+    let mut inventory = Inventory::default();
+    inventory.note(NodeId(2), Holding::Records { are_missing: true });
+    assert_eq!(shortfalls(&network("aa"), &[1, 2], &inventory, &[removal(1)]), [Shortfall::Records]);
+    assert!(shortfalls(&network("aaa"), &[1, 2, 3], &inventory, &[removal(1)]).is_empty());
+}
+
+#[test]
+fn admitted_nodes_must_join_before_they_are_needed_for_a_restart() {
+    let check = |owners: &str, running: &[u64]| {
+        let admission = Action::AddNode(new_node("new", org(b'f').id()));
+        shortfalls(&network(owners), running, &Inventory::default(), &[admission])
+    };
+    assert!(check("abcd", &[1, 2, 3]).is_empty());
+    assert_eq!(check("abcde", &[1, 2, 3]), [Shortfall::Shares { needed: 4, joined: 3 }]);
+    assert!(check("a", &[1]).is_empty(), "a network of one has no other way to grow");
+}
+
+#[test]
+fn a_funded_key_keeps_enough_holders() {
+    let holders = (1..=6).map(|slot| *node_key(&format!("vn{slot}")).verifying_key().point()).collect();
+    let mut inventory = Inventory::default();
+    inventory.note(NodeId(1), Holding::VaultKeys(vec![VaultKey { holders, threshold: 5 }]));
+    let check = |actions: &[Action]| shortfalls(&cosigned("abcdef"), &[1, 2, 3, 4, 5, 6], &inventory, actions);
+    assert!(check(&[removal(6)]).is_empty());
+    assert_eq!(check(&[removal(5), removal(6)]), [Shortfall::Vault]);
+    assert!(check(&[removal(5), removal(6), accept(Loss::Vault)]).is_empty());
+}
+
+#[test]
+fn accepting_a_loss_needs_the_protocol_and_keeps_its_encoding() {
+    let alpha = org(b'a');
+    let action: Action = toml::from_str("action = 'accept_loss'\nloss = 'vault'").unwrap();
+    assert_eq!(action.to_bytes(), [56, 3]);
+    assert_eq!(Action::from_bytes(&[56, 3]), Ok(accept(Loss::Vault)));
+    assert_eq!(World::of(&network("abc")).decide(&[&alpha], vec![removal(3), action.clone()]), Status::Accepted);
+    let mut earlier = World::of(&Constitution { protocol: Some(SHARED_WORK), ..network("abc") });
+    assert_eq!(refusals(earlier.propose(&alpha, vec![action])), ["KindNeedsProtocol"]);
+}
